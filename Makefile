@@ -24,7 +24,7 @@ test:
 
 # Before a release: the long tests too.
 test-all:
-	@scripts/install-deps test
+	@scripts/install-deps long
 	@scripts/run-tests all
 
 # The dashboard in Debian's Chromium, which is a large download (SCREENSHOTS=DIR keeps pictures).

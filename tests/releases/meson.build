@@ -1,0 +1,1 @@
+# Programs and data of the released commits (docs/versions.md).

@@ -1,0 +1,54 @@
+"""The released commits, taken from git history: their files, and their builds."""
+import contextlib
+import fcntl
+import os
+import shutil
+import subprocess
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+ROOT = os.path.dirname(os.path.dirname(HERE))
+CACHE = os.environ.get("FENCELOCK_RELEASES", os.path.join(ROOT, "build", "releases"))
+BINARY_SINCE = "4a3fb76"  # from this release on, compiled programs and generated stubs keep working too
+
+
+def commits(since=None):
+    """Oldest first."""
+    with open(os.path.join(HERE, "commits")) as file:
+        found = [words[0] for line in file if (words := line.partition("#")[0].split())]
+    if not found:
+        raise RuntimeError("tests/releases/commits lists no release")
+    return found[found.index(since):] if since else found
+
+
+@contextlib.contextmanager
+def _alone(name):
+    os.makedirs(CACHE, exist_ok=True)
+    with open(os.path.join(CACHE, f"{name}.lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def source(commit):
+    """A directory with the files of the commit."""
+    directory = os.path.join(CACHE, commit)
+    with _alone(commit):
+        if not os.path.isdir(directory):
+            archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True)
+            if archive.returncode != 0:
+                raise RuntimeError(f"cannot read release {commit} from git history: {archive.stderr.decode().strip()}. "
+                                   "In a shallow clone, run `git fetch --unshallow`")
+            shutil.rmtree(f"{directory}.part", ignore_errors=True)
+            os.mkdir(f"{directory}.part")
+            subprocess.run(["tar", "-x", "-C", f"{directory}.part"], input=archive.stdout, check=True)
+            os.rename(f"{directory}.part", directory)
+    return directory
+
+
+def build(commit, *targets):
+    """The build directory of the commit, with its tool, its daemon and these targets. Takes minutes: suite `long`."""
+    directory = os.path.join(source(commit), "build")
+    with _alone(f"{commit}-build"):
+        if not os.path.exists(os.path.join(directory, "build.ninja")):
+            subprocess.run(["meson", "setup", "-Dtests=true", "-Dwerror=false", directory, source(commit)], check=True)
+        subprocess.run(["ninja", "--quiet", "-C", directory, "bin/fencelock", "bin/fencelockd", *targets], check=True)
+    return directory
