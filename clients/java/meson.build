@@ -7,6 +7,6 @@ java_package = custom_target('java-package',
         'dev/fencelock/Holder.java', 'dev/fencelock/InvalidArgument.java', 'dev/fencelock/Lock.java',
         'dev/fencelock/LockLost.java', 'dev/fencelock/LockOptions.java', 'dev/fencelock/LockTimeout.java',
         'dev/fencelock/Mode.java', 'dev/fencelock/NameInfo.java', 'dev/fencelock/PermissionDenied.java',
-        'dev/fencelock/Unavailable.java'),
+        'dev/fencelock/Tier.java', 'dev/fencelock/Unavailable.java'),
     command: [files('build'), '@INPUT@', '@OUTPUT@'])
 packages += java_package

@@ -127,6 +127,9 @@ export class Client {
 export class Lock {
   private constructor();
   readonly name: string;
+  readonly mode: Mode;
+  /** A cluster without Redis grants a strict lock in place of a fast one. */
+  readonly tier: "strict" | "fast";
 
   /** Aborted when the lock is lost, with a LockLost as its reason. A blocked event loop delays this: call check() there. */
   readonly signal: AbortSignal;
@@ -175,8 +178,18 @@ export class Election {
   close(): Promise<void>;
 }
 
+/** The properties of a new error. */
+export interface ErrorDetails {
+  cause?: unknown;
+  code?: number;
+  reason?: string;
+  retryAfter?: number;
+  holder?: Holder;
+  field?: string;
+}
+
 export class FencelockError extends Error {
-  protected constructor();
+  constructor(message?: string, details?: ErrorDetails);
   /** FL_E_* of fencelock.h. */
   readonly code: number;
   /** The server's constant, e.g. "SESSION_NOT_FOUND". */

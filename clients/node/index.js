@@ -1,42 +1,12 @@
 "use strict";
 // index.d.ts documents what this module exports.
+const { FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable } = require("./errors");
 const native = require("./native");
 const { koffi, lib, memory, callbacks, listeners, listen } = native;
 
 const MODES = ["", "exclusive", "shared", "counted"];
 
 // ---- Errors ----
-
-class FencelockError extends Error {
-  constructor(info) {
-    super(info.message);
-    this.code = info.code;
-    this.reason = info.reason;
-    this.retryAfter = info.retry_after_ms;
-  }
-
-  get name() {
-    return this.constructor.name;
-  }
-}
-
-class LockTimeout extends FencelockError {
-  constructor(info) {
-    super(info);
-    this.holder = tokenOf(info.holder) ? holderFrom(info.holder) : undefined;
-  }
-}
-
-class LockLost extends FencelockError {}
-class Unavailable extends FencelockError {}
-class PermissionDenied extends FencelockError {}
-
-class InvalidArgument extends FencelockError {
-  constructor(info) {
-    super(info);
-    this.field = info.field;
-  }
-}
 
 const ERRORS = {
   [-2]: InvalidArgument, [-8]: Unavailable, [-15]: LockTimeout, [-16]: Unavailable, [-17]: PermissionDenied,
@@ -46,12 +16,14 @@ const ERRORS = {
 
 /** Returns the result of a native function, or throws its error. */
 function check(answer) {
-  if (answer.code < 0) throw new (ERRORS[answer.code] ?? FencelockError)(answer);
+  if (answer.code < 0) throw new (ERRORS[answer.code] ?? FencelockError)(answer.message, {
+    ...answer, retryAfter: answer.retry_after_ms, holder: tokenOf(answer.holder) ? holderFrom(answer.holder) : undefined,
+  });
   return answer.result;
 }
 
 function lost(message) {
-  return new LockLost({ code: -20, reason: "LOST", retry_after_ms: 0, message });
+  return new LockLost(message);
 }
 
 // ---- Arguments and results ----
@@ -134,7 +106,7 @@ class Client {
       }));
       if (signal?.aborted) lib.fl_lock_free(answer.result); // granted at the same moment
       signal?.throwIfAborted();
-      return new Lock(session, name, check(answer), number, whileHeld.signal);
+      return new Lock(session, name, check(answer), number, whileHeld.signal, MODES[permits ? 3 : shared ? 2 : 1]);
     } catch (error) {
       listeners.delete(number);
       throw error;
@@ -206,12 +178,14 @@ class Lock {
   #number;
   #released;
 
-  constructor(session, name, handle, number, signal) {
+  constructor(session, name, handle, number, signal, mode) {
     this.#session = session;
     this.#handle = handle;
     this.#number = number;
     this.name = name;
     this.signal = signal;
+    this.mode = mode;
+    this.tier = this.token ? "strict" : "fast";
   }
 
   #held() {
@@ -262,7 +236,7 @@ class Lock {
         const code = lib.fl_release_async(this.#handle, callbacks.released, this.#number);
         if (code < 0) resolve({ code });
       }));
-      if (ERRORS[answer.code] === LockLost) throw this.signal.reason ?? new LockLost(answer);
+      if (ERRORS[answer.code] === LockLost) throw this.signal.reason ?? new LockLost(answer.message, answer);
     } finally {
       lib.fl_lock_free(this.#handle);
       listeners.delete(this.#number);

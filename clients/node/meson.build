@@ -1,6 +1,6 @@
 node_package = custom_target('node-package',
     output: 'package',
     input: fencelock_bundle,
-    depend_files: files('README.md', 'index.d.ts', 'index.js', 'native.js', 'package.json'),
+    depend_files: files('README.md', 'errors.js', 'index.d.ts', 'index.js', 'native.js', 'package.json'),
     command: [files('build'), '@INPUT@', '@OUTPUT@'])
 packages += node_package

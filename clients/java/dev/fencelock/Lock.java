@@ -41,14 +41,16 @@ public final class Lock implements AutoCloseable {
     });
 
     private final String name;
+    private final Mode mode;
     private final long number;
     private final long token;
     private final long fastToken;
     private final AtomicReference<String> lossCause;
     private final Handle handle;
 
-    private Lock(String name, long number, AtomicReference<String> lossCause, Pointer lock) {
+    private Lock(String name, Mode mode, long number, AtomicReference<String> lossCause, Pointer lock) {
         this.name = name;
+        this.mode = mode;
         this.number = number;
         this.lossCause = lossCause;
         token = C.fl_lock_token(lock);
@@ -76,7 +78,7 @@ public final class Lock implements AutoCloseable {
             if (given.lock == null)
                 throw FencelockException.of(given.error);
             lock = given.lock;
-            return new Lock(name, number, lossCause, lock);
+            return new Lock(name, options.mode, number, lossCause, lock);
         } catch (InterruptedException e) {
             if (waits.remove(number) != null)
                 client.cancel(number);
@@ -96,6 +98,15 @@ public final class Lock implements AutoCloseable {
     /** The name that was locked. */
     public String name() {
         return name;
+    }
+
+    public Mode mode() {
+        return mode;
+    }
+
+    /** A cluster without Redis grants a strict lock in place of a fast one. */
+    public Tier tier() {
+        return token != 0 ? Tier.STRICT : Tier.FAST;
     }
 
     /**

@@ -8,7 +8,12 @@ public final class LockLost extends FencelockException {
         super(error);
     }
 
-    LockLost(String message) {
+    public LockLost(String message) {
         super(-20, "LOST", message);
+    }
+
+    public LockLost(String message, Throwable cause) {
+        this(message);
+        initCause(cause);
     }
 }

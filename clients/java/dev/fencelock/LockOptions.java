@@ -8,7 +8,7 @@ import java.util.function.Consumer;
 
 /** What kind of lock to acquire: {@code new LockOptions().shared()}. By default exclusive. */
 public final class LockOptions {
-    private Mode mode = Mode.EXCLUSIVE;
+    Mode mode = Mode.EXCLUSIVE;
     private int permits;
     private boolean isFast;
     private Duration maxHold = Duration.ZERO;
