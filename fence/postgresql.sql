@@ -1,7 +1,8 @@
 -- Fencelock's fence for PostgreSQL (12 and later). The database stores the highest token that it
--- has seen for each resource, and rejects lower ones. Load this file once per database:
+-- has seen for each resource, and rejects lower ones. Load this file into each database. Loading it
+-- again keeps tokens and rights:
 --
---     psql -v ON_ERROR_STOP=1 -f postgresql.sql
+--     fencelock fence postgresql | psql -1 -v ON_ERROR_STOP=1 -f - payouts
 --
 -- In the transaction of every protected write:
 --
@@ -33,6 +34,17 @@ CREATE TABLE IF NOT EXISTS fencelock.fence (
     claimed_at timestamptz NOT NULL DEFAULT now(),
     checked_in bigint      NOT NULL DEFAULT txid_current() -- the transaction that claimed or checked last
 );
+
+-- When that transaction began. Its number alone is not enough: after a dump and restore, the new
+-- server uses the same numbers again. ADD COLUMN IF NOT EXISTS would lock the table at every load.
+DO $$
+BEGIN
+    PERFORM FROM pg_attribute WHERE attrelid = 'fencelock.fence'::regclass AND attname = 'checked_at';
+    IF NOT FOUND THEN
+        ALTER TABLE fencelock.fence ADD COLUMN checked_at timestamptz NOT NULL DEFAULT now();
+    END IF;
+END
+$$;
 
 COMMENT ON TABLE fencelock.fence IS
     'The highest fencing token seen for each resource. Never delete a row while an old holder may still write.';
@@ -73,7 +85,7 @@ BEGIN
         PERFORM fencelock.refuse(claim.resource, claim.token, before);
     END IF;
     UPDATE fencelock.fence f
-        SET token = claim.token, checked_in = txid_current(),
+        SET token = claim.token, checked_in = txid_current(), checked_at = now(),
             claimed_at = CASE WHEN f.token < claim.token THEN now() ELSE f.claimed_at END
         WHERE f.resource = claim.resource;
     RETURN before;
@@ -87,7 +99,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     seen bigint;
 BEGIN
-    UPDATE fencelock.fence f SET checked_in = txid_current()
+    UPDATE fencelock.fence f SET checked_in = txid_current(), checked_at = now()
         WHERE f.resource = "check".resource AND f.token = "check".token;
     IF FOUND THEN
         RETURN;
@@ -113,6 +125,11 @@ BEGIN
         RAISE EXCEPTION 'fencelock: check_shared() needs a resource and a token above 0'
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
+    IF current_setting('transaction_read_only')::boolean THEN
+        RAISE EXCEPTION 'fencelock: a shared check cannot protect a read-only transaction or a replica'
+            USING ERRCODE = 'read_only_sql_transaction',
+                  HINT = 'The check must lock the fence row: use BEGIN READ WRITE on the primary.';
+    END IF;
     SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource FOR SHARE;
     IF seen > check_shared.token THEN
         PERFORM fencelock.refuse(check_shared.resource, check_shared.token, seen);
@@ -124,7 +141,8 @@ $$;
 CREATE OR REPLACE FUNCTION fencelock.demand(resource text) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    PERFORM 1 FROM fencelock.fence f WHERE f.resource = demand.resource AND f.checked_in = txid_current();
+    PERFORM 1 FROM fencelock.fence f
+        WHERE f.resource = demand.resource AND f.checked_in = txid_current() AND f.checked_at = now();
     IF NOT FOUND THEN
         RAISE EXCEPTION 'fencelock: write to "%" without a token check', demand.resource
             USING ERRCODE = 'FL003',
@@ -132,6 +150,54 @@ BEGIN
     END IF;
 END
 $$;
+
+-- The value of a column as text that is the same on every connection.
+CREATE OR REPLACE FUNCTION fencelock.row_key(guarded record, key_column text) RETURNS text
+LANGUAGE plpgsql SET TimeZone = 'UTC' SET DateStyle = 'ISO' SET IntervalStyle = 'postgres'
+    SET bytea_output = 'hex' SET extra_float_digits = 1 AS $$
+DECLARE
+    key text := to_jsonb(guarded) ->> key_column;
+BEGIN
+    IF key IS NULL THEN
+        RAISE EXCEPTION 'fencelock: the row has no resource: its column "%" is null or missing', key_column
+            USING ERRCODE = 'FL003';
+    END IF;
+    RETURN key;
+END
+$$;
+
+-- demand() for a row. `local_name` is the resource as this connection would write it, for example in
+-- its time zone. That name fences only holders with the same settings, so it counts only until
+-- somebody claims `resource`.
+CREATE OR REPLACE FUNCTION fencelock.demand_row(resource text, local_name text) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF local_name <> resource THEN
+        IF ARRAY(SELECT f.resource FROM fencelock.fence f
+                 WHERE f.resource IN (demand_row.resource, local_name)) = ARRAY[local_name] THEN
+            RAISE WARNING 'fencelock: the resource "%" depends on the settings of this connection', local_name
+                USING HINT = format('Claim "%s" instead.', resource);
+            resource := local_name;
+        END IF;
+    END IF;
+    PERFORM fencelock.demand(resource);
+END
+$$;
+
+-- PostgreSQL fires a statement trigger only for the table that the statement names. These are the
+-- partitions and child tables that lack a statement guard of their parent.
+CREATE OR REPLACE FUNCTION fencelock.unguarded_partitions()
+RETURNS TABLE (parent regclass, child regclass, guard oid) LANGUAGE sql STABLE AS $$
+    SELECT i.inhparent::regclass, i.inhrelid::regclass, t.oid
+    FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_trigger t ON t.tgrelid = i.inhparent
+    WHERE t.tgfoid = to_regprocedure('fencelock.guard()') AND t.tgenabled <> 'D'
+        AND t.tgtype & 1 = 0 -- not FOR EACH ROW
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger c
+            WHERE (c.tgrelid, c.tgfoid, c.tgtype, c.tgargs) = (i.inhrelid, t.tgfoid, t.tgtype, t.tgargs))
+$$;
+
+-- guard() calls these as the application, which may have been granted the other functions one by one.
+GRANT EXECUTE ON FUNCTION fencelock.row_key, fencelock.demand_row, fencelock.unguarded_partitions TO PUBLIC;
 
 -- A trigger that rejects writes without a token check. One fence for a whole table:
 --
@@ -142,20 +208,60 @@ $$;
 --
 --     CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE ON invoice
 --         FOR EACH ROW EXECUTE FUNCTION fencelock.guard('invoice/', 'id');
+--
+-- The first form also works FOR EACH ROW, without TRUNCATE. Partitions inherit row triggers.
 CREATE OR REPLACE FUNCTION fencelock.guard() RETURNS trigger
 LANGUAGE plpgsql AS $$
+DECLARE
+    unguarded regclass;
 BEGIN
     IF TG_LEVEL = 'STATEMENT' THEN
         PERFORM fencelock.demand(TG_ARGV[0]);
-        RETURN NULL;
-    END IF;
-    IF TG_OP <> 'INSERT' THEN
-        PERFORM fencelock.demand(TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]));
+        SELECT child INTO unguarded FROM fencelock.unguarded_partitions() WHERE parent = TG_RELID;
+        IF FOUND THEN
+            RAISE WARNING 'fencelock: partition % lacks the guard of %', unguarded, TG_RELID::regclass
+                USING HINT = 'Run SELECT fencelock.guard_partitions() as its owner.';
+        END IF;
+    ELSIF TG_NARGS = 1 THEN
+        PERFORM fencelock.demand(TG_ARGV[0]);
+    ELSE
+        IF TG_OP <> 'INSERT' THEN
+            PERFORM fencelock.demand_row(TG_ARGV[0] || fencelock.row_key(OLD, TG_ARGV[1]),
+                                         TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]));
+        END IF;
+        IF TG_OP <> 'DELETE' THEN
+            PERFORM fencelock.demand_row(TG_ARGV[0] || fencelock.row_key(NEW, TG_ARGV[1]),
+                                         TG_ARGV[0] || (to_jsonb(NEW) ->> TG_ARGV[1]));
+        END IF;
     END IF;
     IF TG_OP = 'DELETE' THEN
         RETURN OLD;
     END IF;
-    PERFORM fencelock.demand(TG_ARGV[0] || (to_jsonb(NEW) ->> TG_ARGV[1]));
     RETURN NEW;
 END
 $$;
+
+-- Copies each statement guard to all partitions and child tables, at any depth. Call it after you
+-- create a guard or a partition.
+CREATE OR REPLACE FUNCTION fencelock.guard_partitions() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    missing record;
+    failed regclass[] := '{}';
+BEGIN
+    LOOP
+        FOR missing IN SELECT * FROM fencelock.unguarded_partitions() WHERE child <> ALL (failed) LOOP
+            BEGIN
+                EXECUTE replace(pg_get_triggerdef(missing.guard),
+                                format(' ON %s ', missing.parent), format(' ON %s ', missing.child));
+            EXCEPTION WHEN insufficient_privilege OR duplicate_object OR wrong_object_type THEN
+                RAISE WARNING 'fencelock: cannot guard partition %: %', missing.child, SQLERRM;
+                failed := failed || missing.child;
+            END;
+        END LOOP;
+        EXIT WHEN NOT FOUND;
+    END LOOP;
+END
+$$;
+
+DO $$ BEGIN PERFORM fencelock.guard_partitions(); END $$;

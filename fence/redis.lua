@@ -2,7 +2,7 @@
 -- Fencelock's fence for Redis (7 and later): a function library that stores the highest token seen
 -- for each resource in a key of its own, and rejects lower ones. Load it once on every primary:
 --
---     redis-cli -x FUNCTION LOAD REPLACE < redis.lua
+--     fencelock fence redis | redis-cli -x FUNCTION LOAD REPLACE
 --
 -- The lock holder claims before its first read, and writes through the library:
 --
@@ -15,14 +15,24 @@
 -- of a Redis Cluster.
 --
 -- The fence is as durable as the data next to it: after a failover that lost writes, an old token
--- can be accepted until the next claim.
+-- can be accepted until the next claim. The server must not evict fence keys.
 
--- Tokens are below 2^53, so Lua's numbers hold them exactly.
-local function parse(token)
-    if not token or not string.match(token, '^[1-9]%d*$') or tonumber(token) > 2 ^ 53 then
+-- Tokens are below 2^53, so Lua's numbers hold them exactly. Drivers send a float as "417.0".
+local function parse(text)
+    local digits = text and (string.match(text, '^[1-9]%d*$') or string.match(text, '^([1-9]%d*)%.0+$'))
+    if not digits or tonumber(digits) > 2 ^ 53 then
         return nil
     end
-    return tonumber(token)
+    return tonumber(digits)
+end
+
+-- The server's policy if it evicts keys without an expiry. Also nil if the user may not run INFO.
+local function eviction_policy()
+    local memory = redis.pcall('INFO', 'memory')
+    if type(memory) ~= 'string' or string.find(memory, '\nmaxmemory:0\r', 1, true) then
+        return nil
+    end
+    return string.match(memory, '\nmaxmemory_policy:(allkeys%S+)')
 end
 
 local function refuse(kind, key, token, what)
@@ -43,14 +53,20 @@ local function claim(keys, args)
     if seen and tonumber(seen) > token then
         return stale(keys[1], args[1], seen)
     end
-    redis.call('SET', keys[1], args[1])
+    -- A key that was evicted looks like one that was never claimed.
+    local policy = not seen and eviction_policy()
+    if policy then
+        return refuse('FENCELOCK_EVICTION', keys[1], args[1], 'cannot be checked: maxmemory-policy ' ..
+                      policy .. ' evicts fence keys; set noeviction or a volatile policy')
+    end
+    redis.call('SET', keys[1], string.format('%.0f', token))
     return redis.status_reply('OK')
 end
 
 local function write(keys, args)
     local token = parse(args[1])
-    if #keys ~= 2 or #args < 2 or not token then
-        return redis.error_reply('FENCELOCK_ARGUMENT a write needs two keys, a token above 0 and a command')
+    if #keys ~= 2 or keys[1] == keys[2] or #args < 2 or not token then
+        return redis.error_reply('FENCELOCK_ARGUMENT a write needs two different keys, a token above 0 and a command')
     end
     local seen = redis.call('GET', keys[1])
     if seen and tonumber(seen) > token then

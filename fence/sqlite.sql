@@ -1,5 +1,8 @@
 -- Fencelock's fence for SQLite (3.24 and later). The database stores the highest token that it has
--- seen for each resource, and rejects lower ones. Load this file once per database.
+-- seen for each resource, and rejects lower ones. Load this file into each database. Loading it
+-- again keeps the tokens:
+--
+--     fencelock fence sqlite | sqlite3 -bail payouts.db
 --
 -- In the transaction of every protected write (BEGIN IMMEDIATE locks out other writers):
 --
@@ -16,6 +19,12 @@
 -- An equal token is accepted: one holder may write twice. A lower one fails with "fencelock: stale
 -- token" (SQLITE_CONSTRAINT_TRIGGER): roll back, and acquire the lock again. Both are views and
 -- store nothing.
+--
+-- Drivers bind a token as an integer, a real or text, and a resource as text or a blob. The casts
+-- below give all of these the same meaning.
+
+-- Unlike BEGIN, this also works inside the transaction of a migration.
+SAVEPOINT fencelock_load;
 
 CREATE TABLE IF NOT EXISTS fencelock_fence (
     resource   TEXT    PRIMARY KEY NOT NULL,
@@ -23,24 +32,36 @@ CREATE TABLE IF NOT EXISTS fencelock_fence (
     claimed_at TEXT    NOT NULL DEFAULT CURRENT_TIMESTAMP
 ) WITHOUT ROWID;
 
+-- Release 0.1.0 kept a resource that was bound as a blob apart from the same text.
+INSERT INTO fencelock_fence (resource, token, claimed_at)
+    SELECT CAST(resource AS TEXT), token, claimed_at FROM fencelock_fence WHERE typeof(resource) = 'blob'
+    ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token);
+DELETE FROM fencelock_fence WHERE typeof(resource) = 'blob';
+
 CREATE VIEW IF NOT EXISTS fencelock_claim (resource, token) AS SELECT NULL, NULL WHERE 0;
 CREATE VIEW IF NOT EXISTS fencelock_check (resource, token) AS SELECT NULL, NULL WHERE 0;
 
-CREATE TRIGGER IF NOT EXISTS fencelock_claim_insert INSTEAD OF INSERT ON fencelock_claim
+DROP TRIGGER IF EXISTS fencelock_claim_insert;
+CREATE TRIGGER fencelock_claim_insert INSTEAD OF INSERT ON fencelock_claim
 BEGIN
     SELECT RAISE(ABORT, 'fencelock: a claim needs a resource and a token above 0')
-        WHERE NEW.resource IS NULL OR NEW.token IS NULL OR typeof(NEW.token) != 'integer' OR NEW.token <= 0;
+        WHERE NEW.resource IS NULL OR NEW.token IS NULL
+            OR CAST(NEW.token AS INTEGER) != NEW.token OR CAST(NEW.token AS INTEGER) <= 0;
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
-        FROM fencelock_fence WHERE resource = NEW.resource AND token > NEW.token;
-    INSERT INTO fencelock_fence (resource, token) VALUES (NEW.resource, NEW.token)
+        FROM fencelock_fence WHERE resource = CAST(NEW.resource AS TEXT) AND token > NEW.token;
+    INSERT INTO fencelock_fence (resource, token) VALUES (CAST(NEW.resource AS TEXT), NEW.token)
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token, claimed_at = CURRENT_TIMESTAMP
         WHERE excluded.token > fencelock_fence.token;
 END;
 
-CREATE TRIGGER IF NOT EXISTS fencelock_check_insert INSTEAD OF INSERT ON fencelock_check
+DROP TRIGGER IF EXISTS fencelock_check_insert;
+CREATE TRIGGER fencelock_check_insert INSTEAD OF INSERT ON fencelock_check
 BEGIN
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
-        FROM fencelock_fence WHERE resource = NEW.resource AND token > NEW.token;
+        FROM fencelock_fence WHERE resource = CAST(NEW.resource AS TEXT) AND token > NEW.token;
     SELECT RAISE(ABORT, 'fencelock: the token was not claimed; claim it before the first read')
-        WHERE NOT EXISTS (SELECT 1 FROM fencelock_fence WHERE resource = NEW.resource AND token = NEW.token);
+        WHERE NOT EXISTS (SELECT 1 FROM fencelock_fence
+            WHERE resource = CAST(NEW.resource AS TEXT) AND token = NEW.token);
 END;
+
+RELEASE fencelock_load;

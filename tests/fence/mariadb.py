@@ -1,10 +1,11 @@
-"""A MariaDB server for one test, in a temporary directory, with a Unix socket there."""
+"""A MariaDB server for one test, in a temporary directory, with a Unix socket there and a port on loopback."""
 import os
 import shutil
 import subprocess
 import tempfile
 import time
 
+import programs
 import sql_fence
 
 SERVER = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin:/usr/libexec")
@@ -13,40 +14,53 @@ SERVER = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin:/usr/lib
 class MariaDB:
     """with MariaDB() as server: server.sql("SELECT 1")"""
 
+    program, client, dumper = SERVER, "mariadb", "mariadb-dump"
+
     def __init__(self):
+        self.port, self.process = programs.free_port(), None
         self.dir = tempfile.mkdtemp(prefix="fl-my-")
         self.user = "nobody" if os.getuid() == 0 else None  # the server refuses to run as root
         if self.user:
             shutil.chown(self.dir, self.user)
         self.data = os.path.join(self.dir, "data")
         self.socket = os.path.join(self.dir, "socket")
+        self.options = ["--no-defaults", f"--datadir={self.data}", *([f"--user={self.user}"] if self.user else []),
+                        f"--tmpdir={self.dir}"]
 
     def __enter__(self):
-        user = [f"--user={self.user}"] if self.user else []
-        subprocess.run(["mariadb-install-db", "--no-defaults", *user, f"--datadir={self.data}",
-                        "--auth-root-authentication-method=normal", "--skip-test-db"], check=True,
-                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.install()
+        self.start()
+        self.await_start()
+        self.sql("CREATE DATABASE payouts", database="mysql")
+        return self
+
+    def install(self):
+        subprocess.run(["mariadb-install-db", *self.options, "--auth-root-authentication-method=normal",
+                        "--skip-test-db"], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def start(self, *options):
         with open(os.path.join(self.dir, "log"), "w") as log:
             self.process = subprocess.Popen(
-                [SERVER, "--no-defaults", *user, f"--datadir={self.data}", f"--socket={self.socket}", "--skip-networking",
-                 "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=16M",
-                 f"--pid-file={self.dir}/pid"], stdout=log, stderr=log)
+                [self.program, *self.options, f"--socket={self.socket}", "--bind-address=127.0.0.1",
+                 f"--port={self.port}", "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=16M",
+                 f"--pid-file={self.dir}/pid", *options], stdout=log, stderr=log)
+
+    def await_start(self):
         end = time.monotonic() + sql_fence.PATIENCE_S
         while self.sql("SELECT 1", check=False, database="mysql").returncode != 0:
             if self.process.poll() is not None or time.monotonic() > end:
                 with open(os.path.join(self.dir, "log")) as log:
-                    raise AssertionError("MariaDB does not start: " + log.read()[-2000:])
+                    raise AssertionError(f"{self.program} does not start: " + log.read()[-2000:])
             time.sleep(0.05)
-        self.sql("CREATE DATABASE payouts", database="mysql")
-        return self
 
     def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
+        if self.process:
+            self.process.kill()
+            self.process.wait()
         shutil.rmtree(self.dir)
 
     def command(self, user="root", database="payouts"):
-        return ["mariadb", "--no-defaults", f"--socket={self.socket}", f"--user={user}", "--batch", "--skip-column-names",
+        return [self.client, "--no-defaults", f"--socket={self.socket}", f"--user={user}", "--batch", "--skip-column-names",
                 database]
 
     def sql(self, text, check=True, user="root", database="payouts"):

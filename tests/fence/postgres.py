@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import tempfile
 
+import programs
 import sql_fence
 
 
@@ -17,14 +18,15 @@ def bin_dir():
 class Postgres:
     """with Postgres() as server: server.sql("SELECT 1")"""
 
-    def __init__(self, options="-c fsync=off"):
-        """`options` are the server's, beside its address."""
+    def __init__(self, options="-c fsync=off", tcp=False):
+        """`options` are the server's, beside its address. `tcp`: it also listens on loopback, at `port`."""
         self.dir = tempfile.mkdtemp(prefix="fl-pg-")
         self.user = "postgres" if os.getuid() == 0 else None
         if self.user:
             shutil.chown(self.dir, self.user)
         self.data = os.path.join(self.dir, "data")
-        self.options = f"-c listen_addresses='' -c unix_socket_directories='{self.dir}' {options}"
+        host, self.port = ("127.0.0.1", programs.free_port()) if tcp else ("", 5432)
+        self.options = f"-p {self.port} -c listen_addresses='{host}' -c unix_socket_directories='{self.dir}' {options}"
 
     def command(self, *args):
         prefix = ["runuser", "-u", self.user, "--"] if self.user else []
@@ -53,7 +55,7 @@ class Postgres:
 
     def psql_command(self, stop_on_error=True):
         return [os.path.join(bin_dir(), "psql"), "-h", self.dir, "-U", "fencelock", "-d", "postgres", "-X", "-q",
-                "-A", "-t", "-v", f"ON_ERROR_STOP={int(stop_on_error)}", "-v", "VERBOSITY=verbose"]
+                "-p", str(self.port), "-A", "-t", "-v", f"ON_ERROR_STOP={int(stop_on_error)}", "-v", "VERBOSITY=verbose"]
 
     def sql(self, text, check=True):
         return subprocess.run(self.psql_command() + ["-c", text], check=check, capture_output=True, text=True)
