@@ -46,7 +46,7 @@ type NameInfo struct {
 var modes = map[C.int]string{C.FL_EXCLUSIVE: "exclusive", C.FL_SHARED: "shared", C.FL_COUNTED: "counted"}
 
 func newHolder(h *C.struct_fl_holder) Holder {
-	return Holder{C.GoString(&h.client[0]), uint64(h.token + h.fast_token.value), duration(h.held_for_ms),
+	return Holder{C.GoString(&h.client[0]), uint64(h.token | h.fast_token.value), duration(h.held_for_ms),
 		duration(h.lease_left_ms), modes[h.mode]}
 }
 
@@ -106,7 +106,7 @@ func (c *Client) names(prefix string, fast bool) ([]NameInfo, error) {
 		}
 		for _, i := range unsafe.Slice(found.items, found.n_items) {
 			names = append(names, NameInfo{C.GoString(i.name), modes[i.mode], int(i.holders), int(i.waiters),
-				C.GoString(i.client), uint64(i.token + i.fast_token.value), duration(i.held_for_ms)})
+				C.GoString(i.client), uint64(i.token | i.fast_token.value), duration(i.held_for_ms)})
 		}
 		free(page)
 		page = newText(C.GoString(found.next_page))

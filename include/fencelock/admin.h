@@ -48,6 +48,10 @@ struct fl_cluster_status {
 FL_API int fl_cluster_status(struct fl_client *client, bool all_nodes,
                              struct fl_cluster_status **ret, struct fl_error_info *error);
 FL_API void fl_cluster_status_free(struct fl_cluster_status *status);
+/* Whether the cluster supports a feature of docs/api.md through the present endpoint. Release 0.1.0
+ * supports none. */
+FL_API int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
+                               struct fl_error_info *error);
 
 struct fl_session_item {
     const char *session_id, *client;

@@ -100,7 +100,8 @@ static void dispatch_or_exit(void *ctx, uint64_t until_ms)
 static bool record_lock(const struct keeper *k, struct keeper_record *ret_record)
 {
     *ret_record = (struct keeper_record){.token = fl_lock_token(k->lock),
-                                         .fast_token = fl_lock_fast_token(k->lock).value};
+                                         .fast_token = fl_lock_fast_token(k->lock).value,
+                                         .pid = getpid()};
     snprintf(ret_record->name, sizeof ret_record->name, "%s", k->name);
     fl_client_session_id(k->client, ret_record->session);
     return keeper_write(k->file, ret_record);
@@ -176,10 +177,15 @@ static void run_keeper(struct keeper *k)
 
 /* ---- The command ---- */
 
+static json_t *token_json(uint64_t token)
+{
+    return token != 0 ? json_integer((json_int_t)token) : NULL;
+}
+
 static int print_report(const struct keeper *k, const struct report *report)
 {
     const struct keeper_record *record = &report->record;
-    bool is_fast = record->fast_token != 0;
+    bool is_fast = record->token == 0;
     uint64_t token = is_fast ? record->fast_token : record->token;
 
     if (report->exit_code != 0) {
@@ -188,9 +194,10 @@ static int print_report(const struct keeper *k, const struct report *report)
         return exit_code != 0 ? exit_code : report->exit_code;
     }
     if (k->common->json)
-        cli_print_json(json_pack("{s:s, s:s, s:I, s:s}", "name", record->name, "session",
-                                 record->session, is_fast ? "fast_token" : "token",
-                                 (json_int_t)token, "file", k->path));
+        cli_print_json(json_pack("{s:s, s:s, s:o*, s:o*, s:I, s:s}", "name", record->name,
+                                 "session", record->session, "token", token_json(record->token),
+                                 "fast_token", token_json(record->fast_token), "keeper",
+                                 (json_int_t)record->pid, "file", k->path));
     else
         printf("%stoken %" PRIu64 "\n", is_fast ? "fast " : "", token);
     return 0;
@@ -260,7 +267,7 @@ const struct cli_command cli_acquire = {
             "\n"
             "FILE has the lines FENCELOCK_TOKEN, FENCELOCK_SESSION and FENCELOCK_NAME, for\n"
             "shells and for systemd's EnvironmentFile. With FILE, any host or container can\n"
-            "release the lock.\n"
+            "release the lock. FENCELOCK_KEEPER is the ID of the background process.\n"
             "\n"
             "Use \"fencelock run\" where you can: \"fencelock acquire\" does not stop your work\n"
             "when the lock is lost. It only adds a line FENCELOCK_LOST to FILE. If the\n"

@@ -46,9 +46,10 @@ bool keeper_write(int file, const struct keeper_record *record)
         return false;
     if (record->token != 0)
         fprintf(to, "FENCELOCK_TOKEN=%" PRIu64 "\n", record->token);
-    else
+    if (record->fast_token != 0)
         fprintf(to, "FENCELOCK_FAST_TOKEN=%" PRIu64 "\n", record->fast_token);
-    fprintf(to, "FENCELOCK_SESSION=%s\nFENCELOCK_NAME=", record->session);
+    fprintf(to, "FENCELOCK_SESSION=%s\nFENCELOCK_KEEPER=%ld\nFENCELOCK_NAME=", record->session,
+            record->pid);
     print_quoted(to, record->name);
     if (fclose(to) != 0)
         return false;

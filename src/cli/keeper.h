@@ -11,7 +11,8 @@
 
 struct keeper_record {
     char name[513], session[40];
-    uint64_t token, fast_token; /* one of them is 0 */
+    uint64_t token, fast_token; /* 0: none */
+    long pid;                   /* of the keeper; for scripts, never read back */
     char lost[128];             /* why the lock was lost; empty: it is held */
 };
 

@@ -27,7 +27,7 @@
 
 /* Sent to the forked process when the lock is granted; then it executes the command. */
 struct command_start {
-    uint64_t token, fast_token; /* one of them is 0 */
+    uint64_t token, fast_token; /* 0: none */
     uint64_t lease_ms;
     char session[40];
 };

@@ -1,5 +1,6 @@
 /* Calls for operators. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "admin.pb-c.h"
 #include "client/client.h"
@@ -15,6 +16,29 @@
 static char *text_or_empty(const char *text)
 {
     return (char *)(text != NULL ? text : "");
+}
+
+int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
+                        struct fl_error_info *error)
+{
+    Fencelock__V1__GetFeaturesRequest request = FENCELOCK__V1__GET_FEATURES_REQUEST__INIT;
+    Fencelock__V1__GetFeaturesResponse *response;
+    int r;
+
+    *ret = false;
+    if (feature == NULL)
+        return fl_error_set_invalid(error, "feature", "is missing");
+    response = fl_call__unary(client, "/fencelock.v1.LockService/GetFeatures", true, &request.base,
+                              &fencelock__v1__get_features_response__descriptor, &r, error);
+    if (r == FL_E_UNSUPPORTED) {
+        if (error != NULL)
+            *error = (struct fl_error_info){0};
+        return FL_OK;
+    }
+    for (size_t i = 0; response != NULL && i < response->n_features; i++)
+        *ret = *ret || strcmp(response->features[i], feature) == 0;
+    fl_unpacked_free(response);
+    return r;
 }
 
 /* ---- Status ---- */

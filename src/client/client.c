@@ -372,6 +372,12 @@ static char *own_name(const char *name)
 
 static int check_options(const struct fl_client_options *options, struct fl_error_info *error)
 {
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+
+    if (options->release_on_disconnect && !atomic_flag_test_and_set(&has_warned))
+        fputs("libfencelock: release_on_disconnect has no effect: a session ends when it is closed "
+              "or its TTL expires\n",
+              stderr);
     if (options->name != NULL && strlen(options->name) > NAME_BYTES_MAX)
         return fl_error_set_invalid(error, "name", "must be at most 128 bytes");
     if (options->ttl_ms != 0 && (options->ttl_ms < TTL_MS_MIN || options->ttl_ms > TTL_MS_MAX))

@@ -91,6 +91,7 @@ struct fl_lock {
     struct fl_cluster *cluster; /* which grants the lock */
     struct fl_client_request request;
     struct fl_fast_hold fast; /* used instead of `request` if is_direct */
+    bool wants_fast;          /* also if a cluster without Redis granted a strict lock */
     bool is_direct;           /* the client connects to Redis for this lock */
     unsigned lease_session;   /* cluster->lease_session at the grant */
     atomic_bool is_over;      /* lost, or released */

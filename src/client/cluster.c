@@ -262,7 +262,7 @@ static int start_channels(struct fl_cluster *cluster, const char *endpoints, uin
 {
     struct fl_client *client = cluster->client;
     struct fl_rpc_channel_config config = {.endpoints = endpoints,
-                                           .user_agent = "libfencelock/" FL_VERSION,
+                                           .user_agent = "libfencelock/" FL_VERSION " (level 2)",
                                            .random_seed = seed,
                                            .tls = client->tls,
                                            .tls_name = client->server_name,

@@ -405,6 +405,7 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
                                    .limit = options->limit,
                                    .wait_ms = options->wait_ms,
                                    .min_hold_ms = options->min_hold_ms};
+    lock->wants_fast = options->tier == FL_FAST;
     lock->max_hold_ms = options->max_hold_ms;
     lock->hold_timer = FL_TIMER_INIT(check_progress);
     lock->on_lost = options->on_lost != NULL ? options->on_lost : client->on_lost;
@@ -527,7 +528,7 @@ uint64_t fl_lock_token(const struct fl_lock *lock)
 
 struct fl_fast_token fl_lock_fast_token(const struct fl_lock *lock)
 {
-    if (lock == NULL || lock->request.tier != FL_FAST)
+    if (lock == NULL || !lock->wants_fast)
         return (struct fl_fast_token){0};
     return (struct fl_fast_token){lock->is_direct ? lock->fast.token : lock->request.token};
 }

@@ -3,6 +3,7 @@
 #include <sys/random.h>
 
 #include "base/assert.h"
+#include "gateway/aliases.h"
 #include "gateway/internal.h"
 #include "node/wire.h"
 
@@ -48,6 +49,7 @@ bool fl_gateway__identify_call(struct fl_rpc_call *call, struct fl_gateway *gate
     if (!fl_gateway_identify(gateway, fl_rpc_call_peer(call), fl_rpc_call_identity(call),
                              fl_str_from(fl_rpc_call_authorization(call)), ret_caller, outcome))
         return false;
+    ret_caller->sums_tokens = fl_aliases_sums_tokens(fl_rpc_call_user_agent(call));
     if (fl_gateway_has_valid_credential(gateway, ret_caller))
         fl_rpc_call_trust(call);
     return true;
@@ -115,7 +117,7 @@ bool fl_gateway__read(const struct fl_gateway *gateway, const ProtobufCMessage *
     struct fl_arguments args = {
         .request = request, .has_fast_tier = gateway->fast != NULL, .in_stream = in_stream};
 
-    if (fl_calls[request->type].read(&args, message))
+    if (fl_call_read(&args, message))
         return true;
     fl_outcome_of_arguments(outcome, &args);
     return false;

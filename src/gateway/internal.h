@@ -51,7 +51,9 @@ struct fl_gateway {
         const struct fl_rules *rules; /* borrowed; from this process's file; NULL: none */
         uint64_t again_ms;
         bool is_settled; /* the cluster accepted or refused them */
+        bool has_warned; /* that the cluster does not support them yet */
     } offer;
+    bool has_warned_of_alias;
     struct fl_gateway_link links[FL_ROUTER_LINKS_MAX];
     struct fl_timer tick;
     uint32_t leaderless_ms;

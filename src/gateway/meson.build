@@ -24,6 +24,7 @@ descriptors = custom_target('descriptors',
     capture: true)
 # What the simulator drives too.
 gateway_callers = files(
+    'aliases.c',
     'audit.c',
     'caller.c',
     'calls.c',

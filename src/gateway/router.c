@@ -363,6 +363,7 @@ static int on_push(struct fl_router *router, uint64_t now_ms, struct link *link,
             router->ops.members(router->ctx, push.index, push.text);
         break;
     case FL_PUSH_RULES:
+    case FL_PUSH_LARGE_RULES:
         if (router->ops.rules != NULL)
             router->ops.rules(router->ctx, push.index, push.text);
         break;

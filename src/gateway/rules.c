@@ -60,6 +60,13 @@ static void on_offered(struct fl_routed_request *routed, enum fl_routed_result h
     struct fl_gateway *gateway = FL_CONTAINER_OF(offer, struct fl_gateway, offer);
     unsigned long long serial = fl_rules_serial(offer->rules);
 
+    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_INVALID && !offer->has_warned) {
+        offer->has_warned = true;
+        fl_warn("gateway",
+                "the rules file with serial %llu is not applied yet: rules above 256 KiB need "
+                "format level 2. Upgrade and start all nodes, or shorten the file",
+                serial);
+    }
     if (how != FL_ROUTED_REPLIED || reply->status != FL_REPLY_ANSWER)
         return; /* retried by a later tick */
     offer->is_settled = true;
@@ -83,6 +90,8 @@ void fl_gateway__rules_tick(struct fl_gateway *gateway, uint64_t now_ms)
     offer->routed.done = on_offered;
     request.from_index = fl_rules_serial(offer->rules);
     request.rules = fl_rules_bytes(offer->rules);
+    if (request.rules.len > FL_RULES_LEVEL_1_BYTES_MAX)
+        request.type = FL_REQ_SET_LARGE_RULES;
     (void)fl_router_send(gateway->router, now_ms, &offer->routed, &request, FL_ROUTE_LEADER, 0);
 }
 
@@ -97,6 +106,6 @@ void fl_gateway_offer_rules(struct fl_gateway *gateway, const struct fl_rules *r
         return;
     fl_router_abandon(gateway->router, &offer->routed);
     offer->again_ms = 0;
-    offer->is_settled = false;
+    offer->is_settled = offer->has_warned = false;
     fl_gateway__rules_tick(gateway, fl_loop_now_ms(gateway->loop));
 }

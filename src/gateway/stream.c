@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "gateway/aliases.h"
 #include "gateway/answers.h"
 #include "gateway/internal.h"
 #include "gateway/throttle.h"
@@ -48,7 +49,8 @@ struct stream {
     enum stream_state state;
     struct fl_session_id session;
     uint32_t ttl_ms;
-    bool is_new; /* opened, not resumed */
+    bool is_new;               /* opened, not resumed */
+    struct fl_aliases aliases; /* for notices, which do not say what tier was requested */
     bool is_listed;
     bool is_slow_reader; /* the client does not read its messages */
     bool is_paused;      /* we do not read from the client, for that reason or because of too many
@@ -78,6 +80,7 @@ struct stream_request {
     struct fl_list in_stream;
     struct stream *stream;
     uint64_t request_id;
+    struct fl_aliases aliases;
     bool is_acquire;
 };
 
@@ -207,6 +210,7 @@ static bool send_part(struct stream *stream, struct fl_arena *arena,
     Fencelock__V1__OpenSessionResponse response = FENCELOCK__V1__OPEN_SESSION_RESPONSE__INIT;
     enum fl_reason fault = FL_REASON_COUNT;
 
+    fl_aliases_add(stream->aliases, part);
     response.message_case = name;
     response.opened = part; /* or another pointer of the same union */
     if (fl_rpc_call_queued(stream->call) > STREAM_BACKLOG_MAX)
@@ -439,7 +443,8 @@ static bool refuse_if_overloaded(struct stream *stream, const uint8_t *data, siz
 
 /* --- Acquires, releases, cancels --- */
 
-static bool send_acquired(struct stream *stream, uint64_t request_id, const struct fl_reply *reply)
+static bool send_acquired(struct stream *stream, uint64_t request_id, struct fl_aliases aliases,
+                          const struct fl_reply *reply)
 {
     struct fl_arena arena;
 
@@ -448,6 +453,7 @@ static bool send_acquired(struct stream *stream, uint64_t request_id, const stru
     acquired->request_id = request_id;
     acquired->response = (Fencelock__V1__AcquireResponse *)fl_answer_acquire(
         &arena, reply, request_id, fl_wall_ms());
+    fl_aliases_add(aliases, &acquired->response->base);
     return send_part(stream, &arena, PART(ACQUIRED), acquired);
 }
 
@@ -468,6 +474,7 @@ static void on_request_done(struct fl_routed_request *routed, enum fl_routed_res
     struct stream_request *request = FL_CONTAINER_OF(routed, struct stream_request, routed);
     struct stream *stream = request->stream;
     uint64_t request_id = request->request_id;
+    struct fl_aliases aliases = request->aliases;
     bool is_acquire = request->is_acquire, is_open;
     struct fl_outcome outcome;
 
@@ -482,7 +489,7 @@ static void on_request_done(struct fl_routed_request *routed, enum fl_routed_res
     if (!fl_outcome_of(&outcome, how, reply))
         is_open = send_error(stream, request_id, &outcome.status);
     else if (is_acquire)
-        is_open = send_acquired(stream, request_id, reply);
+        is_open = send_acquired(stream, request_id, aliases, reply);
     else
         is_open = send_released(stream, request_id, reply);
     if (is_open)
@@ -491,7 +498,7 @@ static void on_request_done(struct fl_routed_request *routed, enum fl_routed_res
 
 /* False: the stream has ended. */
 static bool send_request(struct stream *stream, uint64_t request_id,
-                         const struct fl_request *request)
+                         const struct fl_request *request, const ProtobufCMessage *message)
 {
     struct stream_request *pending = fl_xcalloc(1, sizeof *pending);
     struct fl_outcome outcome;
@@ -500,6 +507,8 @@ static bool send_request(struct stream *stream, uint64_t request_id,
     pending->routed.done = on_request_done;
     pending->stream = stream;
     pending->request_id = request_id;
+    pending->aliases = fl_aliases_read(stream->gateway, &stream->base.caller, message);
+    stream->aliases.wants_fast_token |= pending->aliases.wants_fast_token;
     pending->is_acquire = request->type == FL_REQ_ACQUIRE;
     fl_list_append(&stream->requests, &pending->in_stream);
     if (pending->is_acquire)
@@ -532,7 +541,7 @@ static void on_request(struct stream *stream, enum fl_request_type type,
     } else if (type == FL_REQ_ACQUIRE &&
                !fl_gateway__admit(stream->gateway, &stream->base.caller, &request, &outcome)) {
         stream_refuse(stream, &request, request_id, &outcome);
-    } else if (send_request(stream, request_id, &request)) {
+    } else if (send_request(stream, request_id, &request, message)) {
         update_pause(stream);
     }
 }
@@ -650,6 +659,7 @@ static void on_first_message(struct stream *stream,
         stream_fail(stream, FL_REASON_BAD_SEQUENCE);
         return;
     }
+    stream->aliases = fl_aliases_read(stream->gateway, &stream->base.caller, part);
     if (fl_gateway__read(stream->gateway, part, false, &request, &outcome) &&
         fl_gateway__admit(stream->gateway, &stream->base.caller, &request, &outcome))
         send_opening(stream, &request);

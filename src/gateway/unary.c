@@ -7,9 +7,11 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "gateway/aliases.h"
 #include "gateway/answers.h"
 #include "gateway/cycles.h"
 #include "gateway/internal.h"
+#include "node/feature.h"
 #include "node/wire.h"
 
 struct fl_unary {
@@ -23,6 +25,7 @@ struct fl_unary {
     uint64_t request_id;
     uint16_t call_id; /* for ACQUIRE: distinguishes calls for the same request */
     uint8_t type, tier;
+    struct fl_aliases aliases;
     bool is_own_request_id;
     bool is_answered;      /* and waits for its receipt */
     struct gather *gather; /* for STATUS of all nodes */
@@ -57,6 +60,7 @@ static ProtobufCMessage *get_fast_tier(struct fl_arena *arena, const struct fl_g
     response->cluster_id = fl_call_cluster_id(arena, gateway->instance);
     response->strict_prefixes =
         (char **)(uintptr_t)fl_strict_prefixes(gateway->strict, &response->n_strict_prefixes);
+    fl_aliases_add((struct fl_aliases){0}, &response->base);
     return &response->base;
 }
 
@@ -113,12 +117,35 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
                    is_urgent ? 0 : REPEAT_WITHIN_MS);
 }
 
-static ProtobufCMessage *add_cycles(struct fl_arena *arena, struct fl_str bytes)
+static ProtobufCMessage *unpack_reply(struct fl_arena *arena, const struct fl_reply *reply)
 {
     const char *field;
-    ProtobufCMessage *response = fl_wire_unpack(
-        arena, &fencelock__v1__list_waits_response__descriptor, bytes.data, bytes.len, &field);
 
+    return fl_wire_unpack(arena, fl_calls[reply->request_type].response, reply->body.data,
+                          reply->body.len, &field);
+}
+
+/* A leader of format level 1 does not know the call. */
+static bool has_no_features(enum fl_routed_result how, const struct fl_reply *reply)
+{
+    return how == FL_ROUTED_REPLIED && reply->request_type == FL_REQ_GET_FEATURES &&
+           reply->status == FL_REPLY_INVALID && fl_str_equal(reply->field, FL_STR("call"));
+}
+
+static ProtobufCMessage *limit_features(ProtobufCMessage *response)
+{
+    Fencelock__V1__GetFeaturesResponse *features = (Fencelock__V1__GetFeaturesResponse *)response;
+
+    if (features == NULL)
+        return NULL;
+    if (features->format_level == 0) /* has_no_features() */
+        features->format_level = 1;
+    fl_features_keep_known(features);
+    return response;
+}
+
+static ProtobufCMessage *add_cycles(struct fl_arena *arena, ProtobufCMessage *response)
+{
     if (response != NULL)
         fl_cycles_find(arena, (Fencelock__V1__ListWaitsResponse *)response);
     return response;
@@ -138,7 +165,13 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
     case FL_REQ_RELEASE:
         return fl_answer_release(arena, reply);
     case FL_REQ_LIST_WAITS:
-        return add_cycles(arena, reply->body);
+        return add_cycles(arena, unpack_reply(arena, reply));
+    case FL_REQ_GET_FEATURES:
+        return limit_features(unpack_reply(arena, reply));
+    case FL_REQ_DESCRIBE:
+        return unpack_reply(arena, reply);
+    case FL_REQ_LIST:
+        return unary->aliases.wants_fast_token ? unpack_reply(arena, reply) : NULL;
     default:
         return NULL;
     }
@@ -147,11 +180,13 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
 static void respond(struct fl_unary *unary, const struct fl_reply *reply)
 {
     struct fl_arena arena;
-    const ProtobufCMessage *response;
+    ProtobufCMessage *response;
 
     fl_audit_order(&unary->gateway->audit, unary->order, NULL);
     fl_arena_init(&arena);
     response = response_of(&arena, unary, reply);
+    if (response != NULL)
+        fl_aliases_add(unary->aliases, response);
     unary->sink->reply(unary->ctx,
                        response != NULL ? fl_wire_packed(&arena, response) : reply->body,
                        unary->is_answered);
@@ -172,7 +207,7 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     struct fl_outcome outcome;
     bool wants_receipt;
 
-    if (fl_outcome_of(&outcome, how, reply)) {
+    if (has_no_features(how, reply) || fl_outcome_of(&outcome, how, reply)) {
         wants_receipt = unary->is_answered = must_confirm(unary, reply);
         respond(unary, reply);
         if (wants_receipt)
@@ -335,8 +370,9 @@ static void fill_request(struct fl_unary *unary, struct fl_request *request,
         request->request_id = fl_gateway__new_request_id();
         unary->is_own_request_id = true;
     }
+    unary->aliases = fl_aliases_read(unary->gateway, &unary->caller, message);
     if (fl_request_has_body(request->type)) {
-        message = name_actor(unary, message, arena);
+        message = name_actor(unary, fl_aliases_remove(arena, message), arena);
         request->body = fl_wire_packed(arena, message);
         unary->order = fl_audit_begin(&unary->gateway->audit, &unary->caller,
                                       &fl_calls[request->type], message);

@@ -110,7 +110,7 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
     batch->bytes += size_of(command);
 }
 
-static uint16_t entry_level(const struct fl_node *node)
+uint16_t fl_node__level(const struct fl_node *node)
 {
     uint16_t applied = fl_machine_level(node->machine);
 
@@ -121,7 +121,7 @@ static uint16_t entry_level(const struct fl_node *node)
 static void write_entry(struct fl_node *node, const struct batch *batch)
 {
     fl_buf_clear(&node->entry);
-    fl_batch_begin(&node->entry, entry_level(node), fl_node__log_now(node));
+    fl_batch_begin(&node->entry, fl_node__level(node), fl_node__log_now(node));
     for (size_t i = 0; i < batch->n; i++)
         fl_batch_add(&node->entry, &batch->commands[i]);
 }

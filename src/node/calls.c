@@ -18,6 +18,14 @@ static bool fault(struct fl_arguments *args, const char *field, const char *why)
     return false;
 }
 
+/* A field of a later release may change the meaning of the request. */
+static bool knows_all_fields(struct fl_arguments *args, const ProtobufCMessage *message)
+{
+    return message->n_unknown_fields == 0 ||
+           fault(args, "message",
+                 "contains a field that this node does not support: update the node");
+}
+
 static bool read_session(struct fl_arguments *args, const char *session_id)
 {
     struct fl_session_id id;
@@ -86,6 +94,8 @@ static bool read_options(struct fl_arguments *args, const Fencelock__V1__Session
 
     if (options == NULL)
         options = &none;
+    if (!knows_all_fields(args, &options->base))
+        return false;
     q->client = fl_str_from(options->client);
     why = fl_client_name_fault(q->client);
     if (why != NULL)
@@ -153,7 +163,8 @@ static bool read_grant(struct fl_arguments *args, const Fencelock__V1__ReleaseRe
         return false;
     if (message->has_fast_token_case == FENCELOCK__V1__RELEASE_REQUEST__HAS_FAST_TOKEN__NOT_SET)
         return read_token(args, "token", message->token);
-    if (message->token != 0)
+    /* Without Redis a grant has its token in both fields, and a client may send both back. */
+    if (message->token != 0 && (args->has_fast_tier || message->token != message->fast_token))
         return fault(args, "fast_token", "cannot be combined with token");
     set_fast_tier(args);
     return read_token(args, "fast_token", message->fast_token);
@@ -239,6 +250,8 @@ READER(describe)
     if (!read_page_size(args, q->page_size) || !read_place(args, q->page_token) ||
         !read_name(args, q->name) || !read_tier(args, (int)q->tier))
         return false;
+    if (q->waiters_max > FL_PAGE_MAX)
+        return fault(args, "waiters_max", "must be at most 1000");
     /* Only the fast tier's gateway knows its locks. */
     args->request->stale_ok = q->stale_ok && args->request->tier == FL_TIER_STRICT;
     return true;
@@ -391,6 +404,7 @@ static bool accept_any(struct fl_arguments *args, const ProtobufCMessage *messag
 #define read_transfer_leader accept_any
 #define read_begin_backup    accept_any
 #define read_get_placement   accept_any
+#define read_get_features    accept_any
 #define read_set_placement   accept_any
 
 /* --- The table. Columns: name, path, messages and checks; way, right, rate limit, handler, traits,
@@ -448,6 +462,8 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
                               fl_node__refuse_foreign},
     [FL_REQ_GET_PLACEMENT] = {LOCK(GetPlacement, get_placement), READS, FL_RIGHTS_ALL, BY_PEER,
                               fl_node__get_placement, FL_CALL_FOR_ANY_NAME},
+    [FL_REQ_GET_FEATURES] = {LOCK(GetFeatures, get_features), READS, FL_RIGHTS_ALL, BY_PEER,
+                             fl_node__get_features, FL_CALL_FOR_ANY_NAME},
     [FL_REQ_LIST_SESSIONS] = {ADMIN(ListSessions, list_sessions), READS,
                               FL_RIGHT_ADMIN /* not needed for own sessions */, BY_PEER,
                               fl_node__list_sessions},
@@ -484,6 +500,8 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     [FL_REQ_GET_SESSION] = {.way = READS, 0, UNLIMITED, fl_node__get_session},
     [FL_REQ_PING] = {.way = ANYWHERE, 0, UNLIMITED, fl_node__pong},
     [FL_REQ_SET_RULES] = {.way = WRITES, 0, UNLIMITED, fl_node__set_rules, 0, FL_CMD_SET_RULES},
+    [FL_REQ_SET_LARGE_RULES] =
+        {.way = WRITES, 0, UNLIMITED, fl_node__set_rules, 0, FL_CMD_SET_RULES},
 };
 
 enum fl_request_type fl_call_find(const char *path)
@@ -510,10 +528,15 @@ bool fl_call_open(struct fl_arena *arena, struct fl_arguments *args)
         return fault(args, field, "is not valid UTF-8, or contains a zero byte");
     if (request->message == NULL)
         return fault(args, "message", "is not the message of this call");
-    if (request->message->n_unknown_fields != 0)
-        return fault(args, "message",
-                     "contains a field that this node does not support: update the node");
-    return call->read(args, request->message);
+    return knows_all_fields(args, request->message) && call->read(args, request->message);
+}
+
+bool fl_call_read(struct fl_arguments *args, const ProtobufCMessage *message)
+{
+    enum fl_request_type type = args->request->type;
+
+    return (fl_request_has_body(type) || knows_all_fields(args, message)) &&
+           fl_calls[type].read(args, message);
 }
 
 bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *request)

@@ -76,6 +76,9 @@ enum fl_request_type fl_call_find(const char *path);
 
 /* Unpacks and checks the request's message, if it carries one. False: `args` has the error. */
 bool fl_call_open(struct fl_arena *arena, struct fl_arguments *args);
+/* Checks a client's message at a gateway. Refuses unknown fields that the node would not receive.
+ */
+bool fl_call_read(struct fl_arguments *args, const ProtobufCMessage *message);
 /* The placement table as text in the arena, without exact names that the caller may neither acquire
  * nor read: they are in use. NULL: empty. */
 char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table,

@@ -82,6 +82,8 @@ struct batch {
 /* The command must be valid; its strings are copied. `owner` may be NULL. */
 void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
                         struct pending *owner);
+/* The format level of the next entry. */
+uint16_t fl_node__level(const struct fl_node *node);
 /* Proposes the oldest batch if none is in flight; with `even_empty`, also an empty one. */
 void fl_node__batch_propose(struct fl_node *node, bool even_empty);
 /* The batch in flight was applied or dropped. */
@@ -320,6 +322,7 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
 FL_SERVE(force_release);
 FL_SERVE(end_session);
 FL_SERVE(set_rules);
+FL_SERVE(get_features);
 FL_SERVE(get_placement);
 FL_SERVE(list_placed_names);
 FL_SERVE(set_placement);

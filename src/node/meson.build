@@ -1,6 +1,7 @@
 node_sources = files(
     'batch.c',
     'calls.c',
+    'feature.c',
     'history.c',
     'links.c',
     'liveness.c',

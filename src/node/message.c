@@ -56,6 +56,7 @@ static const uint32_t own_fields[FL_REQ_LAST + 1] = {
     [FL_REQ_UNWATCH] = F_REQUEST_ID,
     [FL_REQ_WATCH_MORE] = F_REQUEST_ID,
     [FL_REQ_SET_RULES] = F_FROM_INDEX | F_RULES,
+    [FL_REQ_SET_LARGE_RULES] = F_FROM_INDEX | F_RULES,
     [FL_REQ_GET_SESSION] = F_SESSION,
 };
 
@@ -335,6 +336,7 @@ static const uint32_t push_fields[FL_PUSH_LAST + 1] = {
     [FL_PUSH_RULES] = P_INDEX | P_LONG_TEXT,
     [FL_PUSH_STRICT] = P_TEXT,
     [FL_PUSH_PLACEMENT] = P_TAG | P_LONG_TEXT,
+    [FL_PUSH_LARGE_RULES] = P_INDEX | P_LONG_TEXT,
 };
 
 static void code_push(struct fl_codec *c, struct fl_push *p)
@@ -373,7 +375,8 @@ static void code_push(struct fl_codec *c, struct fl_push *p)
     if (fields & P_TEXT)
         fl_codec_str(c, &p->text, FL_MESSAGE_STR_MAX);
     if (fields & P_LONG_TEXT)
-        fl_codec_str(c, &p->text, FL_PLACEMENT_BYTES_MAX);
+        fl_codec_str(c, &p->text,
+                     p->type == FL_PUSH_PLACEMENT ? FL_PLACEMENT_BYTES_MAX : FL_RULES_BYTES_MAX);
 }
 
 void fl_push_encode(struct fl_buf *buf, const struct fl_push *push)

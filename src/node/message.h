@@ -60,8 +60,10 @@ enum fl_request_type {
     FL_REQ_GET_PLACEMENT = 30,
     FL_REQ_SET_PLACEMENT = 31,
     FL_REQ_LIST_PLACED = 32,
+    FL_REQ_GET_FEATURES = 33,
+    FL_REQ_SET_LARGE_RULES = 34, /* as SET_RULES; a node of level 1 refuses it by its type */
 };
-#define FL_REQ_LAST FL_REQ_LIST_PLACED
+#define FL_REQ_LAST FL_REQ_SET_LARGE_RULES
 
 /* A node sends a watch this many events, then waits. Each WATCH_MORE acknowledges half as many, and
  * allows as many more. */
@@ -190,8 +192,10 @@ enum fl_push_type {
                               * strict locks; after the handshake and on each change */
     FL_PUSH_PLACEMENT = 11,  /* tag: the ID of this cluster, text: placement/placement.h; after the
                               * handshake and on each change; empty: no table */
+    /* As RULES. A gateway of level 1 would ignore these rules: this type closes its link. */
+    FL_PUSH_LARGE_RULES = 12,
 };
-#define FL_PUSH_LAST FL_PUSH_PLACEMENT
+#define FL_PUSH_LAST FL_PUSH_LARGE_RULES
 
 struct fl_push {
     enum fl_push_type type;

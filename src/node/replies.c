@@ -187,6 +187,8 @@ void fl_node__push_rules(struct fl_node *node, struct link *link)
     if (rules == NULL)
         return;
     push.text = fl_rules_bytes(rules);
+    if (push.text.len > FL_RULES_LEVEL_1_BYTES_MAX)
+        push.type = FL_PUSH_LARGE_RULES;
     fl_node__send_push(node, link, &push);
 }
 

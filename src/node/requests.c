@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "node/feature.h"
 #include "node/internal.h"
 
 /* --- Refusals: they name the missing rule, but not the holder of a lock --- */
@@ -332,7 +333,10 @@ FL_SERVE(set_rules)
         r = fl_rules_compare(fl_machine_rules(node->machine), rules);
         fl_rules_free(rules);
     }
-    if (r == 1) {
+    if (r == 1 && request->rules.len > FL_RULES_LEVEL_1_BYTES_MAX &&
+        !fl_feature_is_available(FL_FEATURE_LARGE_RULES, fl_node__level(node))) {
+        fl_node__refuse_invalid(node, link, request, "rules", "need format level 2");
+    } else if (r == 1) {
         fl_node__submit(node, link, request);
     } else {
         reply.answer = r == 0 ? FL_ANS_OK : FL_ANS_OLD_RULES;

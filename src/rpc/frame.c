@@ -292,6 +292,9 @@ int fl_rpc_head_add(struct fl_rpc_head *head, const uint8_t *name, size_t name_l
             fl_timeout_parse((const char *)value, value_len, &head->timeout_ms) < 0;
     } else if (is_name(name, name_len, "authorization")) {
         keep_value(&head->authorization, value, value_len);
+    } else if (is_name(name, name_len, "user-agent")) {
+        snprintf(head->user_agent, sizeof head->user_agent, "%.*s", (int)value_len,
+                 (const char *)value);
     }
     return FL_OK;
 }

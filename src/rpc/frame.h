@@ -66,6 +66,7 @@ void fl_timeout_format(uint64_t ms, char out[FL_TIMEOUT_TEXT_SIZE]);
  * single byte. */
 struct fl_rpc_head {
     char *path, *authorization; /* owned; NULL: absent */
+    char user_agent[24];        /* its first bytes */
     size_t bytes;               /* of all headers */
     uint64_t timeout_ms;
     bool is_post, is_content_type_ok, is_encoding_bad, has_timeout, is_timeout_bad;

@@ -1279,6 +1279,11 @@ const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)
     return call->head.authorization;
 }
 
+const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
+{
+    return call->head.user_agent;
+}
+
 size_t fl_rpc_call_queued(const struct fl_rpc_call *call)
 {
     return call->out.bytes;

@@ -88,6 +88,8 @@ const char *fl_rpc_call_identity(const struct fl_rpc_call *call);
 void fl_rpc_call_trust(struct fl_rpc_call *call);
 /* The header "authorization"; NULL: absent. Borrowed for the call's life. */
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call);
+/* The first bytes of the header "user-agent"; empty: absent. */
+const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call);
 
 /* Takes ownership of `message`, also on failure. False: the client reads too slowly, or the call
  * has ended. The message is queued, but the handler must wait for on_writable before it sends more.

@@ -75,8 +75,10 @@ class ClusterTest(unittest.TestCase):
                 self.assertEqual(self.cluster.json("describe", "cache/1", *option)["holders"][0]["token"], token)
                 self.assertEqual([item["token"] for item in self.cluster.json("ls", "cache/", *option)["names"]], [token])
             self.cluster.tool("release", file, check=True)
-        run = ["run", "cache/1", "--tier", "fast", "--", "sh", "-c", 'echo "$FENCELOCK_TOKEN$FENCELOCK_FAST_TOKEN"']
-        self.assertGreater(int(self.cluster.tool(*run, check=True).stdout), token)
+        run = ["run", "cache/1", "--tier", "fast", "--", "sh", "-c", 'echo "$FENCELOCK_TOKEN $FENCELOCK_FAST_TOKEN"']
+        strict, fast = map(int, self.cluster.tool(*run, check=True).stdout.split())
+        self.assertGreater(strict, token)
+        self.assertEqual(fast, strict)
         self.assertEqual(self.cluster.tool("run", "cache/1", "--tier", "fast", "--shared", "--", "true").returncode, 64)
 
     def test_a_run_that_would_wait_for_its_own_caller_says_so_at_once(self):

@@ -37,7 +37,7 @@ class Upgrade(unittest.TestCase):
             bed.converged()
             self.swap(bed, 2, NEXT)
             self.swap(bed, 3, NEXT)
-            wait_for(lambda: any("format level 2" in bed.log(i) for i in bed.nodes), "the new level to be written")
+            wait_for(lambda: any("format level 3" in bed.log(i) for i in bed.nodes), "the new level to be written")
             self.assertTrue(session.acquire("all/new").granted)
             bed.converged()
             self.assertEqual([h.token for h in bed.lock(1).Describe(name="held").holders], [held])

@@ -341,7 +341,7 @@ TEST_WITH(without_redis_a_fast_lock_is_a_strict_one, struct service *s)
     q.tier = look.tier = FENCELOCK__V1__TIER__FAST;
     first = acquired(call_with(s, LOCK("Acquire"), &q.base));
     assert_int_equal(first->tier, FENCELOCK__V1__TIER__STRICT);
-    assert_true(first->token != 0 && first->fast_token == 0);
+    assert_true(first->token != 0 && first->fast_token == first->token);
     call = call_with(s, LOCK("Describe"), &look.base);
     described = call_read(call, &fencelock__v1__describe_response__descriptor);
     assert_int_equal(described->tier, FENCELOCK__V1__TIER__STRICT);

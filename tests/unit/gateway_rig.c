@@ -109,6 +109,12 @@ void fl_rpc_call_trust(struct fl_rpc_call *call)
     lived(call)->is_trusted = true;
 }
 
+const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
+{
+    (void)call;
+    return "";
+}
+
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)
 {
     return lived(call)->authorization;

@@ -207,12 +207,12 @@ def test_fast_tier(locks):
     for field in ("token", "fast_token"):
         granted = locks.Acquire(acquire(a, tier=lock_pb2.FAST), timeout=10)
         check("who asks for a fast lock gets a strict one", granted.tier == lock_pb2.STRICT
-              and granted.token > 0 and not granted.HasField("fast_token"), granted)
+              and granted.token > 0 and granted.fast_token == granted.token, granted)
         locks.Release(lock_pb2.ReleaseRequest(session_id=a, name="invoice/1", **{field: granted.token}), timeout=10)
     check("and either field gives it back",
           not locks.Describe(lock_pb2.DescribeRequest(name="invoice/1"), timeout=10).held)
     check_error("both tokens", lambda: locks.Release(lock_pb2.ReleaseRequest(
-        session_id=a, name="invoice/1", token=1, fast_token=1), timeout=10),
+        session_id=a, name="invoice/1", token=1, fast_token=2), timeout=10),
         Code.INVALID_ARGUMENT, "BAD_ARGUMENT", "fast_token")
     locks.CloseSession(lock_pb2.CloseSessionRequest(session_id=a), timeout=10)
 

@@ -237,6 +237,12 @@ void fl_rpc_call_trust(struct fl_rpc_call *call)
     (void)call;
 }
 
+const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
+{
+    (void)call;
+    return "";
+}
+
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)
 {
     (void)call;

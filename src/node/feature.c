@@ -1,0 +1,52 @@
+#include "node/feature.h"
+
+#include <string.h>
+
+#include "node/internal.h"
+#include "node/wire.h"
+
+static const struct {
+    const char *name;
+    uint16_t level;
+} features[FL_FEATURE_COUNT] = {
+    [FL_FEATURE_LARGE_RULES] = {"large_rules", 2},
+};
+
+bool fl_feature_is_available(enum fl_feature feature, uint32_t level)
+{
+    return level >= features[feature].level;
+}
+
+static bool is_known_feature(const char *name)
+{
+    for (enum fl_feature feature = 0; feature < FL_FEATURE_COUNT; feature++)
+        if (strcmp(features[feature].name, name) == 0)
+            return true;
+    return false;
+}
+
+void fl_features_keep_known(Fencelock__V1__GetFeaturesResponse *response)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < response->n_features; i++)
+        if (is_known_feature(response->features[i]))
+            response->features[n++] = response->features[i];
+    response->n_features = n;
+}
+
+FL_SERVE(get_features)
+{
+    Fencelock__V1__GetFeaturesResponse response = FENCELOCK__V1__GET_FEATURES_RESPONSE__INIT;
+    char *names[FL_FEATURE_COUNT];
+    struct fl_arena arena;
+
+    response.format_level = fl_node__level(node);
+    response.features = names;
+    for (enum fl_feature feature = 0; feature < FL_FEATURE_COUNT; feature++)
+        if (fl_feature_is_available(feature, response.format_level))
+            names[response.n_features++] = (char *)features[feature].name;
+    fl_arena_init(&arena);
+    fl_node__respond(node, link, request, fl_wire_packed(&arena, &response.base));
+    fl_arena_deinit(&arena);
+}

@@ -1,0 +1,19 @@
+/* What a cluster supports beyond release 4a3fb76. A feature is available when the cluster writes
+ * its format level, and both the leader and the client's gateway know it (docs/api.md). */
+#ifndef FL_NODE_FEATURE_H
+#define FL_NODE_FEATURE_H
+
+#include <stdbool.h>
+
+#include "lock.pb-c.h"
+
+enum fl_feature {
+    FL_FEATURE_LARGE_RULES, /* above FL_RULES_LEVEL_1_BYTES_MAX */
+    FL_FEATURE_COUNT,
+};
+
+bool fl_feature_is_available(enum fl_feature feature, uint32_t level);
+/* For a gateway: removes from the leader's response what this release does not know. */
+void fl_features_keep_known(Fencelock__V1__GetFeaturesResponse *response);
+
+#endif
