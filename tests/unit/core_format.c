@@ -80,7 +80,7 @@ static const struct {
 
 static void encode(struct fl_buf *buf, uint64_t now_ms, const struct fl_command *c, size_t n)
 {
-    fl_batch_begin(buf, fl_format_level, now_ms);
+    fl_batch_begin(buf, 1, now_ms);
     for (size_t i = 0; i < n; i++)
         fl_batch_add(buf, &c[i]);
 }
@@ -364,7 +364,7 @@ TEST(a_malformed_batch_changes_nothing_but_the_index)
 
     assert_int_equal(fl_machine_apply(m, 2, 1, "\x01\0zz", 4, NULL, NULL), FL_E_MALFORMED);
     assert_int_equal(fl_machine_index(m), 2);
-    assert_int_equal(fl_machine_apply(m, 3, 1, "\x02\0zz", 4, NULL, NULL), FL_E_VERSION);
+    assert_int_equal(fl_machine_apply(m, 3, 1, "\xff\0zz", 4, NULL, NULL), FL_E_VERSION);
     assert_int_equal(fl_machine_index(m), 2);
     assert_int_equal(fl_machine_token(m), before);
     fl_machine_free(m);

@@ -53,7 +53,7 @@ static struct fl_machine *new_machine(void)
                               .lock_delay_ms = 5000};
     struct fl_buf batch = FL_BUF_INIT;
 
-    fl_batch_begin(&batch, fl_format_level, 1000);
+    fl_batch_begin(&batch, 1, 1000);
     fl_batch_add(&batch, &open);
     for (uint64_t i = 1; i <= 2; i++) {
         struct fl_command acquire = {.type = FL_CMD_ACQUIRE,
