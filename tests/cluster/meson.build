@@ -226,3 +226,9 @@ test('upgrade', python,
     },
     depends: [fencelock_tool, fencelockd, fencelockd_next],
     suite: 'cluster', protocol: 'exitcode', timeout: 300)
+
+test('completion', python,
+    args: files('completion.py'),
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [fencelock_tool, fencelockd],
+    suite: 'cluster', protocol: 'exitcode', timeout: 120, priority: 5)
