@@ -44,7 +44,8 @@ began = time.monotonic()
 opened = lock.CreateSession(pb.CreateSessionRequest(options=pb.SessionOptions(client="grpc-stubs")))
 session = opened.session_id
 threading.Thread(target=send_heartbeats, args=(session, opened.ttl_ms / 1000, began), daemon=True).start()
-got = lock.Acquire(pb.AcquireRequest(session_id=session, name="payout/INV-55102", wait_ms=5000))
+# Each acquire of a session gets a new request_id. A retry keeps it, and so finds a grant whose answer was lost.
+got = lock.Acquire(pb.AcquireRequest(session_id=session, name="payout/INV-55102", wait_ms=5000, request_id=1))
 if got.granted:
     print("settle the invoice with token", got.token)
     time.sleep(seconds)  # the work

@@ -29,7 +29,7 @@ struct fl_unary *fl_unary_start(struct fl_gateway *gateway, enum fl_request_type
                                 const struct fl_unary_sink *sink, void *ctx);
 
 enum fl_unary_end {
-    FL_UNARY_DELIVERED,    /* the client received the answer, as far as we know */
+    FL_UNARY_DELIVERED,    /* the client may have received the answer */
     FL_UNARY_CANCELLED,    /* the client cancelled the call, or its deadline expired */
     FL_UNARY_DISCONNECTED, /* the connection broke: the client may repeat the request */
 };

@@ -694,7 +694,7 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     (void)error;
     (void)why;
     connection_abandon(c);
-    report_receipt(c, !fl_conn_is_undelivered(conn, c->sent_before));
+    report_receipt(c, fl_conn_sent(conn) > c->sent_before);
     fl_timer_clear(server->loop, &c->deadline);
     fl_list_remove(&c->link);
     server->stats.connections--;

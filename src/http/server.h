@@ -70,7 +70,7 @@ void fl_http_trust(struct fl_http_exchange *x);
  * fl_http_reply() or fl_http_stream_end(). NULL removes it. */
 void fl_http_on_gone(struct fl_http_exchange *x, void (*gone)(void *data), void *data);
 /* Call it just before fl_http_reply(). `receipt` is called once, later, and says whether the client
- * has probably received the response. */
+ * may have received the response. False only if none of it was sent. */
 void fl_http_on_receipt(struct fl_http_exchange *x, void (*receipt)(void *data, bool is_seen),
                         void *data);
 

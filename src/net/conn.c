@@ -1,14 +1,12 @@
 #include "net/conn.h"
 
 #include <errno.h>
-#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include "base/alloc.h"
@@ -86,7 +84,6 @@ struct fl_conn {
     size_t unwritten;        /* unwritten bytes at the last check for progress */
     uint64_t submitted;      /* bytes passed to libuv */
     uint64_t sent;           /* bytes passed to the kernel before the connection closed */
-    uint64_t delivered; /* bytes that the peer acknowledged before it closed; else UINT64_MAX */
     char peer[FL_ADDRESS_HOST_SIZE + 8];
     char why[FL_TLS_WHY_BYTES];
     int error;
@@ -179,22 +176,6 @@ uint64_t fl_conn_sent(const struct fl_conn *c)
     return c->state == FL_CONN_CLOSING ? c->sent : bytes_sent(c);
 }
 
-/* The peer has closed the connection. Its last segment acknowledges all data that it received. */
-static void note_delivered(struct fl_conn *c)
-{
-    uv_os_fd_t fd;
-    int unacknowledged;
-
-    if (uv_fileno((const uv_handle_t *)&c->tcp, &fd) == 0 &&
-        ioctl(fd, SIOCOUTQ, &unacknowledged) == 0)
-        c->delivered = bytes_sent(c) - (uint64_t)unacknowledged;
-}
-
-bool fl_conn_is_undelivered(const struct fl_conn *c, uint64_t since)
-{
-    return c->delivered <= since || fl_conn_sent(c) <= since;
-}
-
 void fl_conn_close(struct fl_conn *c, int error, const char *why)
 {
     if (c->state == FL_CONN_CLOSING)
@@ -225,7 +206,6 @@ static void close_by_uv(struct fl_conn *c, int status)
         fl_conn_close(c, fl_error_from_errno(-status), uv_strerror(status));
         return;
     }
-    note_delivered(c);
     fl_conn_close(c, FL_E_CLOSED, "the peer closed the connection");
 }
 
@@ -449,8 +429,6 @@ static void report_refusal(const struct fl_conn *c, const char *why)
 /* Sends the stream's last output first, such as an alert. */
 static void end_tls(struct fl_conn *c, int error)
 {
-    if (error == FL_E_CLOSED)
-        note_delivered(c);
     report_refusal(c, fl_tls_stream_why(c->tls));
     leave_handshake(c);
     close_once_sent(c, error, fl_tls_stream_why(c->tls));
@@ -675,7 +653,6 @@ static struct fl_conn *conn_new(struct fl_loop *loop, const struct fl_conn_handl
     if (c == NULL)
         return NULL;
     c->loop = loop;
-    c->delivered = UINT64_MAX;
     c->handler = handler;
     c->ctx = ctx;
     c->read_timer = FL_TIMER_INIT(on_read_timer);

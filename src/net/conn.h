@@ -67,10 +67,9 @@ void fl_conn_trust(struct fl_conn *c);
  * written. */
 int fl_conn_write(struct fl_conn *c, const void *data, size_t len);
 size_t fl_conn_queued(const struct fl_conn *c); /* not passed to the kernel yet */
-uint64_t fl_conn_sent(const struct fl_conn *c); /* bytes passed to the kernel so far */
-/* For on_close. True: the peer received nothing that was written after fl_conn_sent() returned
- * `since`. False: it may have. */
-bool fl_conn_is_undelivered(const struct fl_conn *c, uint64_t since);
+/* Bytes passed to the kernel so far. The peer may read them whatever TCP reports: it can still read
+ * after its FIN, and a reset can overtake its acknowledgement. */
+uint64_t fl_conn_sent(const struct fl_conn *c);
 /* Requests a call of on_turn_end. */
 void fl_conn_mark(struct fl_conn *c);
 /* Closes the connection when nothing was received for this time; 0: never. */

@@ -773,7 +773,8 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
             c->idle_frames = 0;
         break;
     case NGHTTP2_RST_STREAM:
-        if (call == NULL && frame->rst_stream.error_code != NGHTTP2_NO_ERROR)
+        /* Other codes, such as STREAM_CLOSED, can follow a response that the client has read. */
+        if (call == NULL && frame->rst_stream.error_code == NGHTTP2_CANCEL)
             take_late_reset(c, frame->hd.stream_id);
         break;
     case NGHTTP2_PING:
@@ -1020,9 +1021,8 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     (void)why;
     fl_timer_clear(s->loop, &c->alive);
     while ((answered = first_answered(c)) != NULL)
-        finish_answered(answered, fl_conn_is_undelivered(conn, answered->sent_before)
-                                      ? FL_RPC_GONE_LOST
-                                      : FL_RPC_GONE_DONE);
+        finish_answered(answered, fl_conn_sent(conn) <= answered->sent_before ? FL_RPC_GONE_LOST
+                                                                              : FL_RPC_GONE_DONE);
     while ((link = fl_list_first(&c->calls)) != NULL) {
         struct fl_rpc_call *call = FL_CONTAINER_OF(link, struct fl_rpc_call, link);
 

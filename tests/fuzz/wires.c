@@ -250,13 +250,6 @@ uint64_t fl_conn_sent(const struct fl_conn *c)
     return 0;
 }
 
-/* Nobody reads the output. */
-bool fl_conn_is_undelivered(const struct fl_conn *c, uint64_t since)
-{
-    (void)c, (void)since;
-    return true;
-}
-
 void fl_conn_mark(struct fl_conn *c)
 {
     c->is_marked = true;
