@@ -44,14 +44,14 @@ client_threads_dep = declare_dependency(
 # with hidden visibility, and what comes out of the layers below is kept in by the linker.
 fencelock_lib = shared_library('fencelock',
     objects: client_threads_lib.extract_all_objects(recursive: false),
-    dependencies: [rpc_dep, fast_dep, net_dep, proto_dep, placement_dep],
+    dependencies: [rpc_client_dep, fast_dep, net_dep, proto_dep, placement_dep],
     link_args: ['-Wl,--exclude-libs,ALL', '-Wl,--version-script,' + meson.current_source_dir() / 'fencelock.map',
         '-Wl,-z,nodelete'], # threads may hang in DNS lookups or file reads
     link_depends: 'fencelock.map',
     version: '1.0.0',
     install: true)
 fencelock_static_lib = static_library('fencelock',
-    link_whole: [client_threads_lib, rpc_lib, fast_lib, net_lib, proto_lib, placement_lib, base_lib],
+    link_whole: [client_threads_lib, rpc_client_lib, fast_lib, net_lib, proto_lib, placement_lib, base_lib],
     dependencies: [uv, nghttp2, openssl, hiredis],
     install: true)
 fencelock_dep = declare_dependency(

@@ -207,32 +207,15 @@ static void fill_methods(struct fl_gateway *gateway)
     }
 }
 
-/* protoc writes a FileDescriptorSet. Its field 1 is the file that reflection serves. */
-static struct fl_rpc_file file_of(const char *name, const uint8_t *set, size_t len)
-{
-    struct fl_reader r = fl_reader_from(set, len);
-    uint8_t key = fl_reader_u8(&r);
-    struct fl_str file = fl_reader_str(&r, len);
-
-    FL_REQUIRE(key == 0x0a && fl_reader_end(&r) == FL_OK);
-    return (struct fl_rpc_file){
-        .name = name, .descriptor = (const uint8_t *)file.data, .len = file.len};
-}
-
 static int start_server(struct fl_gateway *gateway, const struct fl_gateway_config *config,
                         char *why)
 {
     struct fl_rpc_server_config server = {
         .address = config->address,
         .tls = config->tls,
-        .files = gateway->files,
-        .n_files = FL_ARRAY_LEN(gateway->files),
+        .descriptors = {(const char *)fl_descriptors, fl_descriptors_len},
     };
 
-    gateway->files[0] =
-        file_of("fencelock/v1/lock.proto", fl_descriptor_lock, fl_descriptor_lock_len);
-    gateway->files[1] =
-        file_of("fencelock/v1/admin.proto", fl_descriptor_admin, fl_descriptor_admin_len);
     fill_methods(gateway);
     return fl_rpc_server_new(gateway->loop, &server, gateway->methods, gateway->n_methods,
                              &gateway->server, why);

@@ -70,7 +70,6 @@ struct fl_gateway {
     size_t n_methods;
     struct fl_rpc_method methods[FL_REQ_LAST + 1];
     struct fl_gateway_method bindings[FL_REQ_LAST + 1];
-    struct fl_rpc_file files[2];
 };
 
 /* --- calls.c: common to all calls --- */

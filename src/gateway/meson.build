@@ -17,10 +17,18 @@ gateway_pure_dep = declare_dependency(
     include_directories: src_inc,
     dependencies: [node_dep, core_dep, base_dep, proto_dep])
 
+grpc_protos = '/usr/share/grpc-proto'
+if not import('fs').is_dir(grpc_protos)
+    error('grpc-proto is missing: run scripts/install-deps')
+endif
+grpc_descriptors = custom_target('descriptor-grpc',
+    output: 'grpc.descriptor',
+    command: [protoc, '--proto_path=' + grpc_protos, '--descriptor_set_out=@OUTPUT@', 'grpc/health/v1/health.proto',
+        'grpc/reflection/v1/reflection.proto', 'grpc/reflection/v1alpha/reflection.proto'])
 descriptors = custom_target('descriptors',
-    input: proto_descriptors,
+    input: [proto_descriptors, grpc_descriptors],
     output: 'descriptors.c',
-    command: [files('embed'), 'lock', '@INPUT0@', 'admin', '@INPUT1@'],
+    command: [files('embed'), '@INPUT@'],
     capture: true)
 # What the simulator drives too.
 gateway_callers = files(

@@ -14,6 +14,7 @@
 #include "base/list.h"
 #include "http/limits.h"
 #include "net/conn.h"
+#include "rpc/gzip.h"
 
 /* TCP keepalive detects a dead client, even while its request waits for a day. */
 #define KEEPALIVE_AFTER_S 15
@@ -55,6 +56,7 @@ enum fl_http_header {
     FL_HTTP_EXPECT,
     FL_HTTP_AUTHORIZATION,
     FL_HTTP_TRANSFER_ENCODING,
+    FL_HTTP_CONTENT_ENCODING,
     FL_HTTP_HEADERS_USED,
 };
 
@@ -95,6 +97,7 @@ static const char *const known_headers[FL_HTTP_HEADERS_USED] = {
     [FL_HTTP_EXPECT] = "expect",
     [FL_HTTP_AUTHORIZATION] = "authorization",
     [FL_HTTP_TRANSFER_ENCODING] = "transfer-encoding",
+    [FL_HTTP_CONTENT_ENCODING] = "content-encoding",
 };
 
 /* For parser callbacks: the return value stops the parser. */
@@ -202,10 +205,29 @@ static int on_body(llhttp_t *parser, const char *data, size_t len)
     return 0;
 }
 
+static int decompress_body(struct fl_http_connection *c)
+{
+    uint8_t *plain;
+    size_t len;
+    int r = fl_gunzip(c->body.data, c->body.len, FL_HTTP_BODY_BYTES_MAX, &plain, &len);
+
+    if (r < 0)
+        return end_parsing(c, r == FL_E_TOO_BIG ? 413 : 415);
+    fl_buf_clear(&c->body);
+    fl_buf_put(&c->body, plain, len);
+    free(plain);
+    return 0;
+}
+
 /* Stops the parser: the next request needs a new one. */
 static int on_message_complete(llhttp_t *parser)
 {
-    ((struct fl_http_connection *)parser->data)->is_complete = true;
+    struct fl_http_connection *c = parser->data;
+
+    if (c->body.len != 0 && is_text(str_of(&c->values[FL_HTTP_CONTENT_ENCODING]), "gzip") &&
+        decompress_body(c) < 0)
+        return -1;
+    c->is_complete = true;
     return HPE_PAUSED;
 }
 
@@ -532,6 +554,8 @@ static const char *refusal_text(unsigned status)
         return "the request body is longer than 65536 bytes";
     case 414:
         return "the URL is longer than 4096 bytes";
+    case 415:
+        return "cannot decompress the body: Content-Encoding says gzip";
     case 417:
         return "unsupported Expect header: only 100-continue is supported";
     case 431:

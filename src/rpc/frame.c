@@ -39,7 +39,8 @@ static int read_prefix(struct fl_deframer *d)
     d->len = 0;
     if (flag > 1)
         return FL_E_MALFORMED;
-    if (flag == 1)
+    d->is_compressed = flag == 1;
+    if (d->is_compressed && !d->allows_compressed)
         return FL_E_UNSUPPORTED;
     return d->need > d->max ? FL_E_TOO_BIG : FL_OK;
 }
@@ -285,7 +286,8 @@ int fl_rpc_head_add(struct fl_rpc_head *head, const uint8_t *name, size_t name_l
     } else if (is_name(name, name_len, "content-type")) {
         head->is_content_type_ok = is_grpc_type(value, value_len);
     } else if (is_name(name, name_len, "grpc-encoding")) {
-        head->is_encoding_bad = !is_name(value, value_len, "identity");
+        head->is_gzip = is_name(value, value_len, "gzip");
+        head->is_encoding_bad = !head->is_gzip && !is_name(value, value_len, "identity");
     } else if (is_name(name, name_len, "grpc-timeout")) {
         head->has_timeout = true;
         head->is_timeout_bad =

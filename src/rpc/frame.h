@@ -15,6 +15,8 @@ struct fl_deframer {
     size_t prefix_len;
     uint8_t *message; /* owned */
     size_t len, need, capacity, max;
+    bool allows_compressed; /* set by the owner, which decompresses */
+    bool is_compressed;     /* `message` */
 };
 
 void fl_deframer_init(struct fl_deframer *d, size_t message_bytes_max);
@@ -22,8 +24,8 @@ void fl_deframer_deinit(struct fl_deframer *d);
 
 /* Reads `data` up to the end of the next message, and sets *ret_taken to the number of bytes used.
  * 1: d->message and d->len have a complete message, valid until the next call. 0: needs more data.
- * FL_E_TOO_BIG: the prefix exceeds the limit. FL_E_UNSUPPORTED: compressed. FL_E_MALFORMED: invalid
- * flag. FL_E_NOMEM. */
+ * FL_E_TOO_BIG: the prefix exceeds the limit. FL_E_UNSUPPORTED: compressed, but not allowed.
+ * FL_E_MALFORMED: invalid flag. FL_E_NOMEM. */
 int fl_deframer_feed(struct fl_deframer *d, const uint8_t *data, size_t len, size_t *ret_taken);
 /* Whether a message is incomplete. */
 bool fl_deframer_is_inside(const struct fl_deframer *d);
@@ -69,7 +71,7 @@ struct fl_rpc_head {
     char user_agent[24];        /* its first bytes */
     size_t bytes;               /* of all headers */
     uint64_t timeout_ms;
-    bool is_post, is_content_type_ok, is_encoding_bad, has_timeout, is_timeout_bad;
+    bool is_post, is_content_type_ok, is_gzip, is_encoding_bad, has_timeout, is_timeout_bad;
     bool is_over_limit; /* some headers were dropped */
 };
 

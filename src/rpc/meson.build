@@ -1,16 +1,25 @@
-rpc_lib = static_library('fencelock-rpc', files(
+# The part that libfencelock contains.
+rpc_client_lib = static_library('fencelock-rpc-client', files(
     'channel.c',
     'frame.c',
     'h2.c',
-    'health.c',
-    'reflect.c',
-    'server.c',
     'status.c',
 ),
     include_directories: src_inc,
     dependencies: [net_dep, nghttp2],
     pic: true)
-rpc_dep = declare_dependency(
-    link_with: rpc_lib,
+rpc_client_dep = declare_dependency(
+    link_with: rpc_client_lib,
     include_directories: src_inc,
     dependencies: [net_dep, nghttp2])
+
+rpc_lib = static_library('fencelock-rpc', files(
+    'gzip.c',
+    'health.c',
+    'reflect.c',
+    'server.c',
+),
+    dependencies: [rpc_client_dep, zlib])
+rpc_dep = declare_dependency(
+    link_with: rpc_lib,
+    dependencies: [rpc_client_dep, zlib])

@@ -11,17 +11,12 @@ enum { TELL_REQUEST = 2, TELL_FILES = 4, TELL_SERVICES = 6, TELL_ERROR = 7 };
 enum { FILE_PACKAGE = 2, FILE_DEPENDENCY = 3, FILE_MESSAGE = 4, FILE_ENUM = 5, FILE_SERVICE = 6 };
 enum { ANY_NAME = 1 };
 
-static struct fl_str descriptor_of(const struct fl_rpc_file *file)
-{
-    return (struct fl_str){(const char *)file->descriptor, file->len};
-}
-
 /* Whether the file defines the service or type at the start of the symbol: "package.Service" for
  * "package.Service.Method". */
-static bool file_has_symbol(const struct fl_rpc_file *file, struct fl_str symbol)
+static bool file_has_symbol(struct fl_str file, struct fl_str symbol)
 {
-    struct fl_str d = descriptor_of(file), package = fl_wire_find(d, FILE_PACKAGE);
-    struct fl_reader r = fl_reader_from(d.data, d.len);
+    struct fl_str package = fl_wire_find(file, FILE_PACKAGE);
+    struct fl_reader r = fl_reader_from(file.data, file.len);
     struct fl_wire_field f;
     struct fl_str name;
 
@@ -39,32 +34,32 @@ static bool file_has_symbol(const struct fl_rpc_file *file, struct fl_str symbol
     return false;
 }
 
-static const struct fl_rpc_file *find_file(const struct fl_rpc_reflection *s, unsigned by,
-                                           struct fl_str what)
+/* Returns a FileDescriptorProto; empty: not found. */
+static struct fl_str find_file(const struct fl_rpc_reflection *s, unsigned by, struct fl_str what)
 {
-    for (size_t i = 0; i < s->n_files; i++) {
-        const struct fl_rpc_file *file = &s->files[i];
+    struct fl_reader r = fl_reader_from(s->descriptors.data, s->descriptors.len);
+    struct fl_wire_field file;
 
-        if (by == ASK_FILE ? fl_str_equal(fl_str_from(file->name), what)
-                           : file_has_symbol(file, what))
-            return file;
-    }
-    return NULL;
+    while (fl_wire_next(&r, &file))
+        if (by == ASK_FILE ? fl_str_equal(fl_wire_find(file.bytes, ANY_NAME), what)
+                           : file_has_symbol(file.bytes, what))
+            return file.bytes;
+    return FL_STR("");
 }
 
 /* The file and those of its imports that we have. */
-static void put_files(const struct fl_rpc_reflection *s, struct fl_buf *buf,
-                      const struct fl_rpc_file *file, unsigned depth)
+static void put_files(const struct fl_rpc_reflection *s, struct fl_buf *buf, struct fl_str file,
+                      unsigned depth)
 {
-    struct fl_reader r = fl_reader_from(file->descriptor, file->len);
+    struct fl_reader r = fl_reader_from(file.data, file.len);
     struct fl_wire_field f;
 
-    fl_wire_put_bytes(buf, 1, descriptor_of(file));
+    fl_wire_put_bytes(buf, 1, file);
     while (depth != 0 && fl_wire_next(&r, &f)) {
-        const struct fl_rpc_file *import =
-            f.number == FILE_DEPENDENCY ? find_file(s, ASK_FILE, f.bytes) : NULL;
+        struct fl_str import =
+            f.number == FILE_DEPENDENCY ? find_file(s, ASK_FILE, f.bytes) : FL_STR("");
 
-        if (import != NULL)
+        if (import.len != 0)
             put_files(s, buf, import, depth - 1);
     }
 }
@@ -82,10 +77,10 @@ static void put_error(struct fl_buf *buf, enum fl_rpc_code code, const char *tex
 static void put_found(const struct fl_rpc_reflection *s, struct fl_buf *buf, unsigned by,
                       struct fl_str what)
 {
-    const struct fl_rpc_file *file = find_file(s, by, what);
+    struct fl_str file = find_file(s, by, what);
     struct fl_buf files = FL_BUF_INIT;
 
-    if (file == NULL) {
+    if (file.len == 0) {
         put_error(buf, FL_RPC_NOT_FOUND, by == ASK_FILE ? "no such file" : "no such symbol");
         return;
     }

@@ -7,8 +7,7 @@
 #include "rpc/server.h"
 
 struct fl_rpc_reflection {
-    const struct fl_rpc_file *files;
-    size_t n_files;
+    struct fl_str descriptors;            /* a FileDescriptorSet */
     const struct fl_rpc_method **methods; /* sorted by path */
     size_t n_methods;
 };

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/list.h"
 #include "rpc/frame.h"
+#include "rpc/gzip.h"
 #include "rpc/h2.h"
 #include "rpc/health.h"
 #include "rpc/limits.h"
@@ -183,7 +184,7 @@ static void make_trailers(const struct fl_rpc_call *call, struct trailers *t)
         add_text(t, "fencelock-retry-after-ms", t->retry);
     }
     if (call->head.is_encoding_bad)
-        add_text(t, "grpc-accept-encoding", "identity");
+        add_text(t, "grpc-accept-encoding", "identity,gzip");
 }
 
 static void send_trailers(struct fl_rpc_call *call)
@@ -528,7 +529,7 @@ static bool refuse_headers(struct fl_rpc_call *call)
         answer_http(call, "415");
     } else if (call->head.is_encoding_bad) {
         finish_plain(call, FL_RPC_UNIMPLEMENTED,
-                     "compressed messages are not supported: send them uncompressed");
+                     "unsupported grpc-encoding: use gzip, or no compression");
     } else if (call->head.is_timeout_bad) {
         finish_plain(call, FL_RPC_INTERNAL, "invalid grpc-timeout header");
     } else {
@@ -552,6 +553,7 @@ static void call_headers_end(struct fl_rpc_call *call)
         call->is_gone = true; /* no handler knows the call */
         return;
     }
+    call->deframer.allows_compressed = call->head.is_gzip;
     call->began_ms = fl_loop_now_ms(c->server->loop);
     fl_list_append(&c->arriving, &call->arriving_link);
     fl_h2_set_urgency(c->session, call->stream_id,
@@ -588,10 +590,33 @@ static void refuse_input(struct fl_rpc_call *call, int error)
         finish_plain(call, FL_RPC_RESOURCE_EXHAUSTED, "the server is out of memory");
         break;
     default:
-        finish_plain(call, FL_RPC_INTERNAL, "invalid gRPC frame");
+        finish_plain(call, FL_RPC_INTERNAL,
+                     call->deframer.is_compressed ? "invalid gzip data in the request"
+                                                  : "invalid gRPC frame");
         break;
     }
     call_gone(call, FL_RPC_GONE_REFUSED);
+}
+
+static void deliver_message(struct fl_rpc_call *call)
+{
+    const struct fl_deframer *d = &call->deframer;
+    size_t len, len_max = d->max;
+    uint8_t *plain;
+    int r;
+
+    if (!d->is_compressed || d->len == 0) {
+        call->method->handler->on_message(call, d->message, d->len);
+        return;
+    }
+    if (call->n_messages > 1 && d->len * FL_RPC_GZIP_RATIO_MAX < len_max)
+        len_max = d->len * FL_RPC_GZIP_RATIO_MAX;
+    r = fl_gunzip(d->message, d->len, len_max, &plain, &len);
+    if (r < 0)
+        refuse_input(call, r);
+    else
+        call->method->handler->on_message(call, plain, len);
+    free(plain);
 }
 
 /* A unary message is handled at the end of the input, when it is known to be the only one. */
@@ -600,7 +625,7 @@ static void take_message(struct fl_rpc_call *call)
     call->n_messages++;
     if (call->method->is_stream) {
         count_request(call);
-        call->method->handler->on_message(call, call->deframer.message, call->deframer.len);
+        deliver_message(call);
     } else if (call->n_messages > 1) {
         finish_plain(call, FL_RPC_UNIMPLEMENTED, "a unary call must have exactly one message");
         call_gone(call, FL_RPC_GONE_REFUSED);
@@ -648,7 +673,7 @@ static void call_input_end(struct fl_rpc_call *call)
             call_gone(call, FL_RPC_GONE_REFUSED);
             return;
         }
-        handler->on_message(call, call->deframer.message, call->deframer.len);
+        deliver_message(call);
     }
     if (handler->on_half_close != NULL && !ignores_messages(call))
         handler->on_half_close(call);
@@ -1108,8 +1133,7 @@ static int take_methods(struct fl_rpc_server *s, const struct fl_rpc_method *met
     for (size_t i = 0; i < FL_ARRAY_LEN(own); i++)
         s->methods[s->n_methods++] = &s->own_methods[i];
     qsort(s->methods, s->n_methods, sizeof *s->methods, compare_methods);
-    s->reflection =
-        (struct fl_rpc_reflection){s->config.files, s->config.n_files, s->methods, s->n_methods};
+    s->reflection = (struct fl_rpc_reflection){s->config.descriptors, s->methods, s->n_methods};
     return FL_OK;
 }
 

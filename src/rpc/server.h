@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/str.h"
 #include "net/loop.h"
 #include "net/tls.h"
 #include "rpc/status.h"
@@ -52,15 +53,9 @@ struct fl_rpc_server_config {
     size_t message_bytes_max;       /* 0: 64 KiB */
     /* Resets a stream whose client reads nothing for this time; 0: one minute. */
     unsigned stall_ms;
-    /* For reflection: the serialized FileDescriptorProto of each .proto file; borrowed for the
-     * server's life. */
-    const struct fl_rpc_file *files;
-    size_t n_files;
-};
-struct fl_rpc_file {
-    const char *name; /* "fencelock/v1/lock.proto" */
-    const uint8_t *descriptor;
-    size_t len;
+    /* For reflection: a serialized FileDescriptorSet with all services, also health and reflection;
+     * borrowed for the server's life. */
+    struct fl_str descriptors;
 };
 
 /* `methods` are borrowed for the server's life. The server adds grpc.health.v1.Health and

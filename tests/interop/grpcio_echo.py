@@ -64,7 +64,10 @@ def test_unary(channel):
     check("unary after cancel", echo(b"still") == b"still")
     missing = channel.unary_unary("/test.Echo/Missing", lambda b: b, lambda b: b)
     check("unknown method", code_of(lambda: missing(b"")) == grpc.StatusCode.UNIMPLEMENTED)
-    check("compressed", code_of(lambda: echo(b"x" * 1000, compression=grpc.Compression.Gzip))
+    gzip = {"compression": grpc.Compression.Gzip}
+    check("gzip", echo(b"x" * 200000, **gzip) == b"x" * 200000)
+    check("gzip over the limit", code_of(lambda: echo(b"x" * 10**7, **gzip)) == grpc.StatusCode.RESOURCE_EXHAUSTED)
+    check("deflate", code_of(lambda: echo(b"x" * 1000, compression=grpc.Compression.Deflate))
           == grpc.StatusCode.UNIMPLEMENTED)
     check("metadata over the limit", code_of(lambda: echo(b"a", metadata=[("x-big", "v" * 20000)]))
           == grpc.StatusCode.RESOURCE_EXHAUSTED)

@@ -68,7 +68,7 @@ async function testUnary(client) {
 async function testCompression() {
   const client = new Echo(address, grpc.credentials.createInsecure(),
     {'grpc.default_compression_algorithm': grpc.compressionAlgorithms.gzip});
-  check('compressed', await codeOf(client, Buffer.alloc(1000, 'x')) === status.UNIMPLEMENTED);
+  check('compressed', await codeOf(client, Buffer.alloc(1000, 'x')) === status.OK);
   client.close();
 }
 
