@@ -380,6 +380,11 @@ static bool has_reason(const struct fl_rpc_status *status, const char *reason)
 
 static int code_of(const struct fl_rpc_status *status)
 {
+    /* The call broke on its way, for example at a proxy. No node has refused it. */
+    if (status->is_of_transport &&
+        (status->code == FL_RPC_CANCELLED || status->code == FL_RPC_INTERNAL ||
+         status->code == FL_RPC_UNKNOWN))
+        return FL_E_UNREACHABLE;
     switch (status->code) {
     case FL_RPC_OK:
         return FL_OK;

@@ -13,14 +13,20 @@
 #include "rpc/frame.h"
 #include "rpc/h2.h"
 #include "rpc/limits.h"
+#include "rpc/response.h"
 
 #define CONNECT_TIMEOUT_MS 2000
 #define BACKOFF_MIN_MS     50
 #define BACKOFF_MAX_MS     2000
-/* While calls are open: ping the server after this idle time, and close if it does not respond. */
+/* While calls are open: probe the server after this idle time, and close if it does not respond. */
 #define KEEPALIVE_MS         10000
 #define KEEPALIVE_TIMEOUT_MS 5000
-#define MESSAGE_BYTES_MAX    (4u * 1024 * 1024)
+/* If there are other endpoints: probe this soon after a new call, and wait only as long as for a
+ * connection. The call then has time left for the next endpoint. */
+#define EARLY_PROBE_MS    1000
+#define PROBE_PATH        "/grpc.health.v1.Health/Check"
+#define REQUEST_HEADERS   7 /* that each request has */
+#define MESSAGE_BYTES_MAX (4u * 1024 * 1024)
 /* Limits retries to a server that refuses all calls. */
 #define REPLAYS_MAX 8
 /* Large enough that one call does not block the others. */
@@ -61,8 +67,8 @@ struct link {
     nghttp2_session *session; /* NULL until connected */
     struct fl_list calls;
     bool is_ready; /* received the server's SETTINGS */
-    bool is_ping_open;
-    uint64_t last_read_ms;
+    bool is_probe_open, is_probe_early;
+    uint64_t probe_at_ms;
     struct fl_timer alive;
     char endpoint[];
 };
@@ -85,9 +91,7 @@ struct fl_rpc_client_call {
      * can be sent again. */
     struct fl_rpc_queue out, sent;
     struct fl_deframer deframer;
-    int http_status;
-    bool has_status;
-    struct fl_rpc_status end; /* its texts are owned */
+    struct fl_rpc_response response;
 };
 
 /* --- Ending a call --- */
@@ -102,9 +106,7 @@ static void finish_call(struct fl_rpc_client_call *call, const struct fl_rpc_sta
     fl_rpc_queue_clear(&call->out);
     fl_rpc_queue_clear(&call->sent);
     fl_deframer_deinit(&call->deframer);
-    free((char *)call->end.message);
-    free((char *)call->end.reason);
-    free((char *)call->end.field);
+    fl_rpc_response_deinit(&call->response);
     free(call->path);
     free(call);
 }
@@ -158,6 +160,14 @@ void fl_rpc_client_call_resume(struct fl_rpc_client_call *call)
     fl_conn_mark(call->on->conn);
 }
 
+void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
+{
+    if (call->on == NULL || call->on != call->channel->current)
+        return;
+    call->channel->current = NULL;
+    fl_conn_mark(call->on->conn); /* it closes after its last call */
+}
+
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
 {
     reset_stream(call);
@@ -188,6 +198,22 @@ static ssize_t read_output(nghttp2_session *session, int32_t stream_id, uint8_t 
     return n != 0 ? (ssize_t)n : NGHTTP2_ERR_DEFERRED;
 }
 
+static void set_request_headers(const struct link *link, const char *path, nghttp2_nv *headers)
+{
+    const struct fl_rpc_channel_config *config = &link->channel->config;
+    const char *scheme = config->tls != NULL ? "https" : "http";
+
+    headers[0] = fl_h2_header(":method", "POST", 4);
+    headers[1] = fl_h2_header(":scheme", scheme, strlen(scheme));
+    headers[2] = fl_h2_header(":path", path, strlen(path));
+    headers[3] = fl_h2_header(":authority", link->endpoint, strlen(link->endpoint));
+    headers[4] = fl_h2_header("te", "trailers", 8);
+    headers[5] = fl_h2_header("content-type", "application/grpc", 16);
+    headers[6] = fl_h2_header("user-agent", config->user_agent, strlen(config->user_agent));
+}
+
+static void expect_answer(struct link *link);
+
 static int call_start(struct fl_rpc_client_call *call, struct link *link)
 {
     static const nghttp2_data_provider provider = {.read_callback = read_output};
@@ -196,17 +222,10 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     const struct fl_rpc_channel_config *config = &call->channel->config;
     const char *authorization =
         config->authorization != NULL ? config->authorization(config->ctx) : NULL;
-    nghttp2_nv headers[9] = {
-        fl_h2_header(":method", "POST", 4),
-        fl_h2_header(":scheme", "http", 4),
-        fl_h2_header(":path", call->path, strlen(call->path)),
-        fl_h2_header(":authority", link->endpoint, strlen(link->endpoint)),
-        fl_h2_header("te", "trailers", 8),
-        fl_h2_header("content-type", "application/grpc", 16),
-        fl_h2_header("user-agent", config->user_agent, strlen(config->user_agent)),
-    };
-    size_t n = 7;
+    nghttp2_nv headers[REQUEST_HEADERS + 2];
+    size_t n = REQUEST_HEADERS;
 
+    set_request_headers(link, call->path, headers);
     if (call->deadline_ms != UINT64_MAX) {
         fl_timeout_format(call->deadline_ms > now_ms ? call->deadline_ms - now_ms : 1, timeout);
         headers[n++] = fl_h2_header("grpc-timeout", timeout, strlen(timeout));
@@ -222,6 +241,7 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     call->on = link;
     fl_list_move(&link->calls, &call->link);
     fl_conn_mark(link->conn);
+    expect_answer(link);
     return FL_OK;
 }
 
@@ -395,6 +415,7 @@ static void assign_call(struct fl_rpc_client_call *call)
 /* The server has not processed the call: retries it, or fails it. */
 static void call_replay(struct fl_rpc_client_call *call)
 {
+    fl_rpc_client_call_leave_endpoint(call);
     call->was_sent = false;
     call->on = NULL;
     call->stream_id = 0;
@@ -456,42 +477,18 @@ static void link_gone(struct link *link, int error, const char *why)
 
 /* --- Receiving --- */
 
-static char *copy(struct fl_str value)
+/* The server itself has sent something, not only a proxy. */
+static void note_alive(struct link *link)
 {
-    return strndup(value.data, value.len);
-}
-
-static long read_number(struct fl_str value)
-{
-    uint64_t number;
-
-    return fl_str_to_number(value, 999999999, &number) ? (long)number : -1;
+    link->is_probe_open = link->is_probe_early = false;
+    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + KEEPALIVE_MS;
 }
 
 static void call_header(struct fl_rpc_client_call *call, struct fl_str name, struct fl_str value)
 {
     call->has_headers = true; /* the server processed the call: no retries */
     fl_rpc_queue_clear(&call->sent);
-    if (fl_str_equal(name, FL_STR(":status"))) {
-        call->http_status = (int)read_number(value);
-    } else if (fl_str_equal(name, FL_STR("grpc-status"))) {
-        call->has_status = true;
-        call->end.code = fl_rpc_code_from_number(read_number(value));
-    } else if (fl_str_equal(name, FL_STR("grpc-message")) && call->end.message == NULL) {
-        char *message = copy(value);
-
-        if (message != NULL)
-            fl_percent_decode(message);
-        call->end.message = message;
-    } else if (fl_str_equal(name, FL_STR("fencelock-reason")) && call->end.reason == NULL) {
-        call->end.reason = copy(value);
-    } else if (fl_str_equal(name, FL_STR("fencelock-field")) && call->end.field == NULL) {
-        call->end.field = copy(value);
-    } else if (fl_str_equal(name, FL_STR("fencelock-retry-after-ms"))) {
-        long number = read_number(value);
-
-        call->end.retry_after_ms = number > 0 ? (uint32_t)number : 0;
-    }
+    fl_rpc_response_add(&call->response, name, value);
 }
 
 static void refuse_input(struct fl_rpc_client_call *call, int error)
@@ -527,66 +524,36 @@ static void call_input(struct fl_rpc_client_call *call, const uint8_t *data, siz
     }
 }
 
-/* https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md */
-static enum fl_rpc_code code_of_http(int status)
-{
-    switch (status) {
-    case 401:
-        return FL_RPC_UNAUTHENTICATED;
-    case 403:
-        return FL_RPC_PERMISSION_DENIED;
-    case 404:
-        return FL_RPC_UNIMPLEMENTED;
-    case 429:
-    case 502:
-    case 503:
-    case 504:
-        return FL_RPC_UNAVAILABLE;
-    default:
-        return FL_RPC_UNKNOWN;
-    }
-}
-
-static void fail_without_status(struct fl_rpc_client_call *call, uint32_t error_code)
-{
-    char text[128];
-
-    if (call->http_status != 0 && call->http_status != 200) {
-        snprintf(text, sizeof text, "the server answered HTTP %d: is this a gRPC port?",
-                 call->http_status);
-        call_done(call, code_of_http(call->http_status), text);
-        return;
-    }
-    switch (error_code) {
-    case NGHTTP2_ENHANCE_YOUR_CALM:
-        call_done(call, FL_RPC_RESOURCE_EXHAUSTED,
-                  "the server rejected the call: too much load from this client");
-        break;
-    case NGHTTP2_CANCEL:
-        call_done(call, FL_RPC_CANCELLED, "the server cancelled the call");
-        break;
-    case NGHTTP2_REFUSED_STREAM:
-        call_done(call, FL_RPC_UNAVAILABLE, "the server refused the call");
-        break;
-    default:
-        snprintf(text, sizeof text, "the stream ended without a status (%s)",
-                 nghttp2_http2_strerror(error_code));
-        call_done(call, FL_RPC_INTERNAL, text);
-        break;
-    }
-}
-
-/* The stream was closed with this HTTP/2 error code. */
+/* The response has ended, with this HTTP/2 error code. */
 static void call_closed(struct fl_rpc_client_call *call, uint32_t error_code)
 {
-    if (call->has_status && call->end.code == FL_RPC_OK && fl_deframer_is_inside(&call->deframer))
+    char text[448];
+    struct fl_rpc_status status =
+        fl_rpc_response_status(&call->response, error_code, call->on->endpoint, text, sizeof text);
+
+    if (status.code == FL_RPC_OK && fl_deframer_is_inside(&call->deframer))
         call_done(call, FL_RPC_INTERNAL, "the response is incomplete");
-    else if (call->has_status)
-        finish_call(call, &call->end);
     else if (error_code == NGHTTP2_REFUSED_STREAM && !call->has_headers)
         call_replay(call);
     else
-        fail_without_status(call, error_code);
+        finish_call(call, &status);
+}
+
+/* Ends a call whose result is known although its stream stays open: a proxy sends an error page, or
+ * ends only its own side. */
+static void end_if_answered(nghttp2_session *session, const nghttp2_frame_hd *frame)
+{
+    struct fl_rpc_client_call *call =
+        nghttp2_session_get_stream_user_data(session, frame->stream_id);
+
+    if (call == NULL)
+        return;
+    if ((frame->flags & NGHTTP2_FLAG_END_STREAM) != 0
+            ? nghttp2_session_get_stream_local_close(session, frame->stream_id) == 0
+            : fl_rpc_response_is_foreign(&call->response)) {
+        reset_stream(call);
+        call_closed(call, NGHTTP2_NO_ERROR);
+    }
 }
 
 /* --- HTTP/2 callbacks --- */
@@ -597,12 +564,13 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 {
     struct fl_rpc_client_call *call =
         nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+    struct fl_str key = {(const char *)name, name_len}, text = {(const char *)value, value_len};
 
     (void)flags;
-    (void)user_data;
+    if (fl_str_equal(key, FL_STR(":status")) && !fl_str_has_prefix(text, FL_STR("5")))
+        note_alive(user_data);
     if (call != NULL)
-        call_header(call, (struct fl_str){(const char *)name, name_len},
-                    (struct fl_str){(const char *)value, value_len});
+        call_header(call, key, text);
     return 0;
 }
 
@@ -610,8 +578,11 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
 {
     struct link *link = user_data;
 
-    (void)session;
     switch (frame->hd.type) {
+    case NGHTTP2_HEADERS:
+    case NGHTTP2_DATA:
+        end_if_answered(session, &frame->hd);
+        break;
     case NGHTTP2_SETTINGS:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 && !link->is_ready) {
             link->is_ready = true;
@@ -620,7 +591,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         break;
     case NGHTTP2_PING:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
-            link->is_ping_open = false;
+            note_alive(link);
         break;
     case NGHTTP2_GOAWAY:
         link_draining(link);
@@ -637,14 +608,15 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
     struct fl_rpc_client_call *call = nghttp2_session_get_stream_user_data(session, stream_id);
 
     (void)flags;
-    (void)user_data;
     (void)nghttp2_session_consume_connection(session, len);
     if (call != NULL && call->is_paused)
         call->unconsumed += len;
     else
         (void)nghttp2_session_consume_stream(session, stream_id, len);
-    if (call != NULL)
+    if (call != NULL) {
+        note_alive(user_data);
         call_input(call, data, len);
+    }
     return 0;
 }
 
@@ -705,24 +677,71 @@ static void watch_alive(struct link *link, uint64_t at_ms)
         link_close(link, fl_error_text(FL_E_NOMEM));
 }
 
+static void expect_answer(struct link *link)
+{
+    if (link->channel->endpoints.n == 1 || link->is_probe_open || link->is_probe_early)
+        return;
+    link->is_probe_early = true;
+    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
+    watch_alive(link, link->probe_at_ms);
+}
+
+static ssize_t read_empty_message(nghttp2_session *session, int32_t stream_id, uint8_t *buf,
+                                  size_t length, uint32_t *flags, nghttp2_data_source *source,
+                                  void *user_data)
+{
+    /* If the window is smaller, the server's error is an answer, too. */
+    size_t n = length < FL_RPC_PREFIX_BYTES ? length : FL_RPC_PREFIX_BYTES;
+
+    (void)session, (void)stream_id, (void)source, (void)user_data;
+    memset(buf, 0, n);
+    *flags |= NGHTTP2_DATA_FLAG_EOF;
+    return (ssize_t)n;
+}
+
+static bool has_free_stream(const struct link *link)
+{
+    uint32_t n = 0;
+
+    FL_LIST_EACH(call, &link->calls)
+    {
+        n++;
+    }
+    return nghttp2_session_check_request_allowed(link->session) != 0 &&
+           n < nghttp2_session_get_remote_settings(link->session,
+                                                   NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
+}
+
+/* A call if possible: a proxy answers a ping itself, also while its server is frozen. */
+static void send_probe(struct link *link)
+{
+    static const nghttp2_data_provider provider = {.read_callback = read_empty_message};
+    nghttp2_nv headers[REQUEST_HEADERS];
+
+    set_request_headers(link, PROBE_PATH, headers);
+    if (!has_free_stream(link) ||
+        nghttp2_submit_request(link->session, NULL, headers, REQUEST_HEADERS, &provider, NULL) < 0)
+        (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
+    link->is_probe_open = true;
+    fl_conn_mark(link->conn);
+}
+
 static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
 {
     struct link *link = FL_CONTAINER_OF(timer, struct link, alive);
 
     if (!link->is_ready) {
         link_close(link, "no HTTP/2 response: is this a gRPC port?");
-    } else if (now_ms - link->last_read_ms < KEEPALIVE_MS) {
-        link->is_ping_open = false;
-        watch_alive(link, link->last_read_ms + KEEPALIVE_MS);
-    } else if (fl_list_is_empty(&link->calls)) {
+    } else if (link->is_probe_open) {
+        link_close(link, "the server does not answer");
+    } else if (now_ms < link->probe_at_ms) {
+        watch_alive(link, link->probe_at_ms);
+    } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
         watch_alive(link, now_ms + KEEPALIVE_MS);
-    } else if (!link->is_ping_open) {
-        link->is_ping_open = true;
-        (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
-        fl_conn_mark(link->conn);
-        watch_alive(link, now_ms + KEEPALIVE_TIMEOUT_MS);
     } else {
-        link_close(link, "ping timeout");
+        send_probe(link);
+        watch_alive(link, now_ms + (link->is_probe_early ? link->channel->config.connect_timeout_ms
+                                                         : KEEPALIVE_TIMEOUT_MS));
     }
 }
 
@@ -730,13 +749,14 @@ static void on_open(struct fl_conn *conn, void *ctx)
 {
     struct link *link = ctx;
 
-    link->last_read_ms = fl_loop_now_ms(link->channel->loop);
+    note_alive(link);
     if (fl_h2_session_new(false, STREAM_WINDOW, CONN_WINDOW, link->channel->callbacks, link,
                           &link->session) < 0) {
         link_close(link, fl_error_text(FL_E_NOMEM));
         return;
     }
-    watch_alive(link, link->last_read_ms + link->channel->config.connect_timeout_ms);
+    watch_alive(link,
+                fl_loop_now_ms(link->channel->loop) + link->channel->config.connect_timeout_ms);
     fl_conn_mark(conn);
 }
 
@@ -745,7 +765,6 @@ static int on_read(struct fl_conn *conn, void *ctx, const uint8_t *data, size_t 
     struct link *link = ctx;
     ssize_t n;
 
-    link->last_read_ms = fl_loop_now_ms(link->channel->loop);
     if (!link->is_ready && fl_tls_is_answer(data, len)) {
         fl_conn_close(conn, FL_E_TLS,
                       "the server requires TLS: set the CA that signed its certificate");

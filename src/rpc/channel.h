@@ -64,6 +64,9 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call);
 /* Flow control: the server can send one more window of data while the call is paused. */
 void fl_rpc_client_call_pause(struct fl_rpc_client_call *call);
 void fl_rpc_client_call_resume(struct fl_rpc_client_call *call);
+/* For on_done: later calls go to the next endpoint, unless the channel has already left the one of
+ * this call. Open calls continue. */
+void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call);
 /* Calls on_done with CANCELLED before it returns. */
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call);
 

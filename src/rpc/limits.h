@@ -11,9 +11,10 @@
 #define FL_RPC_CONN_WINDOW (4 * 1024 * 1024)
 /* Valid requests are smaller. */
 #define FL_RPC_MESSAGE_BYTES_MAX (64 * 1024)
-/* How much gzip may expand each message of a stream after the first. Flow control counts compressed
- * bytes, so one window could otherwise hold 40 MB. The longest name of one letter expands by 15. */
-#define FL_RPC_GZIP_RATIO_MAX 32
+/* How much gzip may expand a message, and the extra for the first one of a call. Flow control
+ * counts compressed bytes, so one window could otherwise hold 60 MB. */
+#define FL_RPC_GZIP_RATIO_MAX   32
+#define FL_RPC_GZIP_EXTRA_BYTES (256 * 1024)
 /* The most memory that an announced message length can allocate. */
 #define FL_RPC_FIRST_ALLOC_MAX (16 * 1024)
 /* Names and values, plus 32 bytes for each header (RFC 9113 section 6.5.2). A call with more is

@@ -3,6 +3,7 @@ rpc_client_lib = static_library('fencelock-rpc-client', files(
     'channel.c',
     'frame.c',
     'h2.c',
+    'response.c',
     'status.c',
 ),
     include_directories: src_inc,

@@ -601,7 +601,7 @@ static void refuse_input(struct fl_rpc_call *call, int error)
 static void deliver_message(struct fl_rpc_call *call)
 {
     const struct fl_deframer *d = &call->deframer;
-    size_t len, len_max = d->max;
+    size_t len, len_max = d->len * FL_RPC_GZIP_RATIO_MAX;
     uint8_t *plain;
     int r;
 
@@ -609,9 +609,9 @@ static void deliver_message(struct fl_rpc_call *call)
         call->method->handler->on_message(call, d->message, d->len);
         return;
     }
-    if (call->n_messages > 1 && d->len * FL_RPC_GZIP_RATIO_MAX < len_max)
-        len_max = d->len * FL_RPC_GZIP_RATIO_MAX;
-    r = fl_gunzip(d->message, d->len, len_max, &plain, &len);
+    if (call->n_messages == 1)
+        len_max += FL_RPC_GZIP_EXTRA_BYTES;
+    r = fl_gunzip(d->message, d->len, len_max < d->max ? len_max : d->max, &plain, &len);
     if (r < 0)
         refuse_input(call, r);
     else

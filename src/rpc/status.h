@@ -2,6 +2,7 @@
 #ifndef FL_RPC_STATUS_H
 #define FL_RPC_STATUS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* https://grpc.github.io/grpc/core/md_doc_statuscodes.html */
@@ -36,6 +37,8 @@ struct fl_rpc_status {
     const char *home;           /* trailer fencelock-home: its name */
     const char *home_endpoints; /* trailer fencelock-home-endpoints: "HOST:PORT,..." */
     const char *home_url;       /* of its HTTP port, only in JSON; empty: not known */
+    /* No server sent this status: it stands for an HTTP status, or for a reset of the stream. */
+    bool is_of_transport;
 };
 
 const char *fl_rpc_code_text(enum fl_rpc_code code); /* "NOT_FOUND" */

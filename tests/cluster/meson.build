@@ -10,6 +10,7 @@ foreach name, seconds : {
     'fast_tier': 10,
     'large_answers': 10,
     'several_clusters': 15,
+    'stock_clients': 5,
     'zones': 20,
 }
     test(name, python,
