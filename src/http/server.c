@@ -532,6 +532,8 @@ void fl_http_on_receipt(struct fl_http_exchange *x, void (*receipt)(void *data, 
     c->receipt = receipt;
     c->receipt_data = data;
     c->sent_before = fl_conn_sent(c->conn);
+    if (fl_conn_has_disconnected(c->conn)) /* only an unsent response can be withdrawn */
+        fl_conn_close(c->conn, FL_E_CLOSED, "the peer closed the connection");
 }
 
 static void report_receipt(struct fl_http_connection *c, bool is_seen)

@@ -476,9 +476,7 @@ static void begin_tls(struct fl_conn *c)
         continue_handshake(c);
 }
 
-/* Skip the handshakes of clients that have already disconnected. Otherwise, when many clients
- * reconnect at once, these handshakes delay the others until they time out too. */
-static bool has_disconnected(const struct fl_conn *c)
+bool fl_conn_has_disconnected(const struct fl_conn *c)
 {
     uv_os_fd_t fd;
     uint8_t byte;
@@ -495,7 +493,9 @@ static void read_secure(struct fl_conn *c, const uint8_t *data, size_t len)
     uint8_t plain[RECORD_BYTES];
     long n = 1;
 
-    if (c->listener != NULL && data[0] == HANDSHAKE_RECORD && has_disconnected(c)) {
+    /* Skip the handshakes of clients that have already disconnected. Otherwise, when many clients
+     * reconnect at once, these handshakes delay the others until they time out too. */
+    if (c->listener != NULL && data[0] == HANDSHAKE_RECORD && fl_conn_has_disconnected(c)) {
         fail_handshake(c, FL_E_CLOSED);
         return;
     }

@@ -2,6 +2,7 @@
 import gzip
 import http.client
 import json
+import queue
 import socket
 import unittest
 
@@ -98,9 +99,11 @@ class StockClients(unittest.TestCase):
                                                lock_pb2.OpenSessionResponse.FromString)
 
         def acquire(name):
-            messages = [request(open={"options": {"client": "z" * 100}}),
-                        request(acquire={"name": name, "request_id": 1})]
-            answers = call(iter(messages), compression=grpc.Compression.Gzip, timeout=PATIENCE)
+            messages = queue.SimpleQueue()
+            self.addCleanup(messages.put, None)
+            messages.put(request(open={"options": {"client": "z" * 100}}))
+            messages.put(request(acquire={"name": name, "request_id": 1}))
+            answers = call(iter(messages.get, None), compression=grpc.Compression.Gzip, timeout=PATIENCE)
             return next(answer.acquired.response for answer in answers if answer.HasField("acquired"))
 
         self.assertTrue(acquire("z" * 512).granted)

@@ -250,6 +250,12 @@ uint64_t fl_conn_sent(const struct fl_conn *c)
     return 0;
 }
 
+bool fl_conn_has_disconnected(const struct fl_conn *c)
+{
+    (void)c;
+    return false;
+}
+
 void fl_conn_mark(struct fl_conn *c)
 {
     c->is_marked = true;
