@@ -238,8 +238,8 @@ const char *cli_format_duration(uint64_t ms, char *out)
         if (i == 3 || ms % units[i].ms / units[i + 1].ms == 0)
             snprintf(out, 32, "%" PRIu64 " %s", whole, units[i].unit);
         else
-            snprintf(out, 32, "%" PRIu64 " %s %" PRIu64 " %s", whole, units[i].unit,
-                     ms % units[i].ms / units[i + 1].ms, units[i + 1].unit);
+            snprintf(out, 32, "%" PRIu64 " %s %u %s", whole, units[i].unit,
+                     (uint8_t)(ms % units[i].ms / units[i + 1].ms), units[i + 1].unit);
         return out;
     }
     snprintf(out, 32, "%" PRIu64 " ms", ms);
