@@ -1,4 +1,9 @@
-cli_lib = static_library('fencelock-cli', files(
+kits = custom_target('kits',
+    input: ['../../fence/mysql.sql', '../../fence/postgresql.sql', '../../fence/redis.lua', '../../fence/sqlite.sql'],
+    output: 'kits_data.c',
+    command: [files('../../scripts/embed'), 'kits', '@INPUT@'],
+    capture: true)
+cli_lib = static_library('fencelock-cli', kits, files(
     'acquire.c',
     'backup.c',
     'begin.c',
@@ -10,6 +15,7 @@ cli_lib = static_library('fencelock-cli', files(
     'descendants.c',
     'describe.c',
     'dev.c',
+    'fence.c',
     'history.c',
     'keeper.c',
     'ls.c',

@@ -2,7 +2,7 @@ assets = custom_target('assets',
     input: ['dashboard/index.html', 'dashboard/style.css', 'dashboard/app.js', 'dashboard/views.js', 'dashboard/plot.js',
         'dashboard/page.js', 'dashboard/icon.svg'],
     output: 'assets_data.c',
-    command: [files('embed'), '@INPUT@'],
+    command: [files('../../scripts/embed'), 'assets', '@INPUT@'],
     capture: true)
 http_lib = static_library('fencelock-http', [assets, files(
     'json.c',

@@ -1,0 +1,118 @@
+/* `fencelock fence`: prints a kit of fence/. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/asset.h"
+#include "cli/cli.h"
+
+#define STORES "postgresql, mysql, mariadb, sqlite, redis or valkey"
+
+extern const struct fl_asset fl_kits[];
+extern const unsigned fl_n_kits;
+
+static const struct store {
+    const char *name;
+    const char *kit_path; /* NULL: there is nothing to load */
+} stores[] = {
+    {"postgresql", "/postgresql.sql"},
+    {"postgres", "/postgresql.sql"},
+    {"mysql", "/mysql.sql"},
+    {"mariadb", "/mysql.sql"},
+    {"sqlite", "/sqlite.sql"},
+    {"sqlite3", "/sqlite.sql"},
+    {"redis", "/redis.lua"},
+    {"valkey", "/redis.lua"},
+    {"s3", NULL},
+    {"mongodb", NULL},
+    {"dynamodb", NULL},
+};
+
+static const struct store *find_store(const char *name)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(stores); i++)
+        if (strcasecmp(stores[i].name, name) == 0)
+            return &stores[i];
+    return NULL;
+}
+
+static const struct fl_asset *find_kit(const struct store *store)
+{
+    for (unsigned i = 0; store->kit_path != NULL && i < fl_n_kits; i++)
+        if (strcmp(fl_kits[i].path, store->kit_path) == 0)
+            return &fl_kits[i];
+    return NULL;
+}
+
+/* DELIMITER is a command of the mysql client. The server finds the end of a procedure by itself. */
+static void print_without_delimiter(const struct fl_asset *kit)
+{
+    const char *line = (const char *)kit->data;
+    const char *kit_end = line + kit->len;
+
+    for (const char *end; (end = memchr(line, '\n', (size_t)(kit_end - line))); line = end + 1) {
+        int len = (int)(end - line);
+
+        if (strncmp(line, "DELIMITER ", strlen("DELIMITER ")) == 0)
+            continue;
+        if (len >= 3 && memcmp(end - 3, " //", 3) == 0)
+            printf("%.*s;\n", len - 3, line);
+        else
+            printf("%.*s\n", len, line);
+    }
+}
+
+static int fence(struct cli_common *common, int argc, char **argv)
+{
+    bool no_delimiter = false;
+    const struct cli_option options[] = {{"no-delimiter", cli_flag, &no_delimiter}, {0}};
+    const struct store *store;
+    const struct fl_asset *kit;
+
+    if (!cli_parse(common, argc, argv, options) ||
+        !cli_check_arguments(common, argc, argv, 1, "STORE"))
+        return common->exit_code;
+    if (common->json)
+        return cli_usage_error(common, "--json does not apply: a kit is SQL or Lua");
+    store = find_store(argv[optind]);
+    if (store == NULL)
+        return cli_usage_error(common, "unknown store \"%s\": use " STORES, argv[optind]);
+    kit = find_kit(store);
+    if (kit == NULL)
+        return cli_usage_error(common,
+                               "%s needs no kit: follow its recipe in docs/fences.md, or use the "
+                               "Python module fencelock.%s",
+                               store->name, store->name);
+    if (no_delimiter)
+        print_without_delimiter(kit);
+    else
+        fwrite(kit->data, 1, kit->len, stdout);
+    if (fflush(stdout) != 0 || ferror(stdout))
+        return cli_error("cannot write the kit: %s", strerror(errno));
+    return 0;
+}
+
+const struct cli_command cli_fence = {
+    .name = "fence",
+    .summary = "print the code that lets a database refuse stale tokens",
+    .help = "Usage: fencelock fence STORE [OPTIONS]\n"
+            "\n"
+            "Prints the fence kit: the code with which a database refuses the writes of a\n"
+            "stale lock holder. Loading it again keeps the tokens and the application's\n"
+            "rights. This command needs no cluster.\n"
+            "\n"
+            "STORE is " STORES ".\n"
+            "\n"
+            "Options:\n"
+            "  --no-delimiter             MySQL: leave out DELIMITER, for a migration tool\n"
+            "                             that sends the whole file through a driver\n"
+            "  --help                     show this help\n"
+            "\n"
+            "Examples:\n"
+            "  fencelock fence postgresql | psql -v ON_ERROR_STOP=1 payouts\n"
+            "  fencelock fence mysql | mysql payouts\n"
+            "  fencelock fence sqlite > migrations/0042_fence.sql\n"
+            "  fencelock fence redis | redis-cli -x FUNCTION LOAD REPLACE\n",
+    .run = fence,
+};
