@@ -375,7 +375,7 @@ TEST(a_snapshot_of_a_later_level_differs_from_a_damaged_one)
     struct fl_buf buf = rich_snapshot();
     struct fl_machine *m;
 
-    buf.data[4]++;
+    buf.data[4] = (uint8_t)(fl_format_level + 1);
     assert_int_equal(load(buf.data, buf.len, SIZE_MAX, &m), FL_E_VERSION);
     fl_buf_deinit(&buf);
 }
