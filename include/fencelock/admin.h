@@ -94,6 +94,10 @@ struct fl_history {
  * the holder at that time. `max` is at most 1,000; 0: 100. Free with fl_history_free(). */
 FL_API int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
                       struct fl_history **ret, struct fl_error_info *error);
+/* `result` is a struct fl_history. */
+FL_API int fl_history_async(struct fl_client *client, const char *name, uint64_t ago_ms,
+                            uint32_t max, fl_done_callback done, void *ctx,
+                            struct fl_error_info *error);
 FL_API void fl_history_free(struct fl_history *history);
 
 /* Ends a session and releases its locks. Its client is notified with `by` and `reason`. */
@@ -187,6 +191,7 @@ enum fl_watch_kind {
     FL_WATCH_GRANTED = 2,   /* the lock was granted */
     FL_WATCH_ENDED = 3,     /* the hold ended: see `cause` */
     FL_WATCH_CAUGHT_UP = 4, /* all present holds were reported */
+    FL_WATCH_RESTARTED = 5, /* fl_watch_async() missed events: the present holds follow again */
 };
 struct fl_watch_event {
     int kind; /* enum fl_watch_kind */
@@ -203,6 +208,13 @@ struct fl_watch_event {
 FL_API int fl_watch(struct fl_client *client, const char *name, bool is_prefix,
                     bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
                     struct fl_error_info *error);
+/* The same on the callback thread, until fl_cancel() or an error. `done` runs last. */
+FL_API int fl_watch_async(struct fl_client *client, const char *name, bool is_prefix,
+                          void (*on_event)(void *ctx, const struct fl_watch_event *event),
+                          fl_done_callback done, void *ctx, struct fl_error_info *error);
+/* Backpressure for callbacks that queue events: the watches and observers that were started with
+ * `ctx` stop or resume reading from the server. Events that were already read still arrive. */
+FL_API void fl_watch_pause(struct fl_client *client, const void *ctx, bool is_paused);
 
 #ifdef __cplusplus
 }

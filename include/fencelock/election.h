@@ -22,11 +22,12 @@ struct fl_election;
 struct fl_election_options {
     /* This process became the leader. `token` is higher than every earlier leader's. */
     void (*on_elected)(void *ctx, struct fl_election *election, uint64_t token);
-    /* This process lost the leadership, and is a candidate again. Runs before the lease can end, as
-     * long as the process runs. Does not run after fl_election_resign(). */
+    /* This process lost the leadership, and is a candidate again unless the client was closed. Runs
+     * before the lease can end, as long as the process runs. Does not run after
+     * fl_election_resign(). */
     void (*on_deposed)(void *ctx, struct fl_election *election, enum fl_lost_cause cause);
     /* An attempt to become the leader failed, for example because no endpoint answers. The library
-     * retries after a pause. */
+     * retries after a pause. NULL: each new error is written to standard error. */
     __extension__ union {
         void (*on_error)(void *ctx, struct fl_election *election,
                          const struct fl_error_info *error);
@@ -38,8 +39,8 @@ struct fl_election_options {
     uint64_t reserved[8];
 };
 
-/* Makes this process a candidate until fl_election_free(). Others see the client's name. The client
- * must outlive the election. *ret_election is set before the first callback runs.
+/* Makes this process a candidate until fl_election_free(). Others see the client's name. Closing
+ * the client ends the election. *ret_election is set before the first callback runs.
  *   FL_E_INVALID  the name or an option
  *   FL_E_NOMEM, FL_E_FORKED */
 FL_API FL_MUST_CHECK int fl_election_new(struct fl_client *client, const char *name,
@@ -49,6 +50,10 @@ FL_API FL_MUST_CHECK int fl_election_new(struct fl_client *client, const char *n
 /* Resigns or stops being a candidate, and waits until no callback of this election runs. Do not
  * call it from such a callback. NULL is allowed. */
 FL_API void fl_election_free(struct fl_election *election);
+/* Resigns or stops being a candidate, without waiting. Also from a callback, and on a closed
+ * client, but only once and before fl_client_free(). `done` is the election's last callback, and
+ * runs after the release. In or after `done`, call fl_election_free(), which then does not wait. */
+FL_API int fl_election_close_async(struct fl_election *election, fl_done_callback done, void *ctx);
 
 /* Returns true if this process is the leader and its lease lasts for at least another `need_ms`.
  * Does no I/O. */
@@ -60,6 +65,7 @@ FL_API void fl_election_progress(struct fl_election *election);
 /* Passes the leadership to the next candidate, and joins the end of the queue. Returns as
  * fl_release() does; 0 if this process is not the leader. */
 FL_API int fl_election_resign(struct fl_election *election, struct fl_error_info *error);
+FL_API int fl_election_resign_async(struct fl_election *election, fl_done_callback done, void *ctx);
 
 /* Calls `on_leader` with the current leader and after each change, on the calling thread. Returns 0
  * when `on_leader` returns false, or an error when there is no connection for timeout_ms
@@ -68,6 +74,11 @@ FL_API int fl_election_resign(struct fl_election *election, struct fl_error_info
 FL_API int fl_election_observe(struct fl_client *client, const char *name,
                                bool (*on_leader)(void *ctx, const char *leader, uint64_t token),
                                void *ctx, struct fl_error_info *error);
+/* The same on the callback thread, until fl_cancel() or an error. `done` runs last. */
+FL_API int fl_election_observe_async(struct fl_client *client, const char *name,
+                                     void (*on_leader)(void *ctx, const char *leader,
+                                                       uint64_t token),
+                                     fl_done_callback done, void *ctx, struct fl_error_info *error);
 
 #ifdef __cplusplus
 }

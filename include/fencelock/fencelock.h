@@ -85,7 +85,7 @@ enum fl_error {
     FL_E_NOSPACE = -8,       /* the cluster grants no new locks: disk or memory is full, or the
                               * nodes' states differ */
     FL_E_NOT_FOUND = -10,    /* no such session, lock or node */
-    FL_E_CLOSED = -14,       /* the client is being freed, or the request was cancelled */
+    FL_E_CLOSED = -14,       /* the client is closed, or the request was cancelled */
     FL_E_TIMEOUT = -15,      /* not granted within wait_ms: see fl_error_info.holder */
     FL_E_UNREACHABLE = -16,  /* no endpoint answered in time */
     FL_E_DENIED = -17,       /* permission denied */
@@ -162,23 +162,37 @@ enum fl_lost_cause {
     FL_LOST_STRICT_ONLY = 8,     /* fast tier: the name is now reserved for the strict tier */
     FL_LOST_CREDENTIAL = 9,      /* the lease ended because the credential is no longer valid */
     FL_LOST_CLOSED = 10,         /* fl_close_session() was called with this session's ID */
+    FL_LOST_CLIENT_CLOSED = 11,  /* this program closed the client while it held the lock */
+    FL_LOST_FORKED = 12,         /* the lock belongs to the parent process; no callback runs */
 };
 FL_API const char *fl_lost_cause_text(enum fl_lost_cause cause);
+/* The constant without FL_LOST_, in lower case: "force_release". Empty for other values. */
+FL_API const char *fl_lost_cause_name(enum fl_lost_cause cause);
 
 /* Reports that a lock was lost. Runs exactly once for each lost lock, and never for a released one.
  * Runs before the lease can end, as long as this process runs; if the process was stopped,
  * fl_lock_valid() returns false first. Callbacks run on the client's callback thread, so a slow one
- * does not delay heartbeats. A callback may call every function except fl_client_free(). `by` and
- * `reason` may be empty, and are valid during the call only. */
+ * does not delay heartbeats. A callback may call every function except fl_client_free() of an
+ * open client. `by` and `reason` may be empty, and are valid during the call only. */
 typedef void (*fl_lost_callback)(void *ctx, struct fl_lock *lock, enum fl_lost_cause cause,
                                  const char *by, const char *reason);
 
-/* Paths of PEM files. The client reads them again at each reconnect, so replace them in place. */
+enum fl_client_state {
+    FL_CLIENT_IDLE = 0,         /* no session: the next strict lock opens one */
+    FL_CLIENT_CONNECTED = 1,    /* the session has a connection */
+    FL_CLIENT_DISCONNECTED = 2, /* reconnecting: locks are lost if their lease ends first */
+    FL_CLIENT_CLOSED = 3,
+    FL_CLIENT_FORKED = 4, /* the client belongs to the parent process */
+};
+
+/* Paths of PEM files. The client reads them again at each reconnect, so replace them in place. Each
+ * field that is NULL has its own default: FENCELOCK_CA, FENCELOCK_CERT, FENCELOCK_KEY and
+ * FENCELOCK_SERVER_NAME in the environment. */
 struct fl_client_tls {
-    const char *ca;          /* the CA of the servers' certificates; NULL or "system": the CAs that
+    const char *ca;          /* the CA of the servers' certificates; none or "system": the CAs that
                               * this machine trusts */
     const char *cert, *key;  /* the client's own certificate and key, or NULL */
-    const char *server_name; /* the name in the servers' certificates; NULL: the endpoint's host */
+    const char *server_name; /* the name in the servers' certificates; none: the endpoint's host */
     uint64_t reserved[4];
 };
 
@@ -206,7 +220,7 @@ struct fl_client_options {
                                * default 5,000 */
     bool dispatch;            /* run callbacks in fl_client_dispatch() instead of a thread */
     fl_lost_callback on_lost; /* for all locks of this client */
-    void *ctx;                /* for on_lost */
+    void *ctx;                /* for on_lost and on_state */
     /* NULL: FENCELOCK_CA, FENCELOCK_CERT, FENCELOCK_KEY and FENCELOCK_SERVER_NAME in the
      * environment. Without CA and certificate there, connections do not use TLS. */
     const struct fl_client_tls *tls;
@@ -216,7 +230,9 @@ struct fl_client_options {
      * FENCELOCK_CREDENTIAL_FILE in the environment. */
     const char *credential, *credential_file;
     bool release_on_disconnect; /* no effect, except for one warning on standard error */
-    uint64_t reserved[3];
+    /* Reports changes of fl_client_state(), with its `error`. Very short states can be skipped. */
+    void (*on_state)(void *ctx, enum fl_client_state state, const struct fl_error_info *error);
+    uint64_t reserved[2];
 };
 
 /* Creates a client and starts its thread. Sends nothing yet. `endpoints` is HOST:PORT,HOST:PORT,...
@@ -227,10 +243,19 @@ struct fl_client_options {
 FL_API FL_MUST_CHECK int fl_client_new(const char *endpoints,
                                        const struct fl_client_options *options,
                                        struct fl_client **ret_client, struct fl_error_info *error);
-/* Closes the session, which releases all its locks, and frees the client. Waits for the servers for
- * at most timeout_ms. Free the locks as well, before or after. No other thread may be in a call on
- * the client. NULL is allowed. */
+/* Closes the client, while other threads may still use it. Held locks become invalid, and their
+ * lost callbacks run with FL_LOST_CLIENT_CLOSED. Then the session closes, which releases the locks.
+ * Elections end; waits, queries, watches and later calls fail with FL_E_CLOSED. Waits for the
+ * callbacks, and for the servers for at most timeout_ms. Safe to repeat. The caller must still call
+ * fl_client_free(). */
+FL_API void fl_client_close(struct fl_client *client);
+/* Closes the client as fl_client_close() does, and frees it. Locks that the calling thread
+ * requested count as released: their lost callbacks do not run. Free the locks as well, before or
+ * after. No other thread may be in a call on the client. NULL is allowed. */
 FL_API void fl_client_free(struct fl_client *client);
+/* Does no I/O. `error` says why the client is disconnected, closed or forked. With several
+ * clusters: FL_CLIENT_DISCONNECTED if one session is. */
+FL_API enum fl_client_state fl_client_state(struct fl_client *client, struct fl_error_info *error);
 /* Returns why the session has no connection, e.g. FL_E_CREDENTIAL or FL_E_UNREACHABLE. Without a
  * connection there are no heartbeats, and the locks are lost when the lease ends. 0: connected, or
  * no connection is needed. With several clusters: the error of one session that has no
@@ -257,25 +282,35 @@ enum fl_lock_tier {
     FL_FAST = 1,
 };
 
+/* For wait_ms: no limit. Once a day, the request joins the end of the queue again. */
+#define FL_WAIT_FOREVER UINT32_MAX
+
 struct fl_acquire_options {
     enum fl_lock_mode mode;   /* default: FL_EXCLUSIVE */
     uint32_t limit;           /* FL_COUNTED: permits, 1 to 1,000,000; the first holder sets it */
-    uint32_t wait_ms;         /* 0: do not wait; at most one day */
+    uint32_t wait_ms;         /* 0: do not wait; at most one day, or FL_WAIT_FOREVER */
     uint32_t max_hold_ms;     /* 0: no limit. Otherwise the lock is released and lost when neither
                                * fl_lock_progress() nor fl_release() is called for this time.
                                * Heartbeats show that the process is alive, not that it works. */
     fl_lost_callback on_lost; /* for this lock, instead of the client's callback */
-    void *ctx;                /* for on_lost */
+    void *ctx;                /* for on_lost, on_waiter and on_wait_error */
     enum fl_lock_tier tier;   /* default: FL_STRICT */
     uint32_t min_hold_ms; /* nobody else can acquire the name for this time after the grant, even
                            * if the lock is released or lost; at most 600,000; FL_STRICT only */
-    uint64_t reserved[7];
+    /* Another request waits for this lock. A hint to finish early: it runs at most once, only for
+     * strict locks, and can be missed during a reconnect. */
+    void (*on_waiter)(void *ctx, struct fl_lock *lock);
+    /* The wait continues although the cluster cannot answer. Runs after about timeout_ms, and again
+     * when the error code changes. */
+    void (*on_wait_error)(void *ctx, const struct fl_error_info *error);
+    uint64_t reserved[5];
 };
 
 /* Acquires a lock. Waits in the name's FIFO queue for up to wait_ms. `options` may be NULL:
  * exclusive, without waiting. The caller frees *ret_lock with fl_lock_free().
+ * A wait outlasts an outage: if the session expires, the request joins the queue in a new one.
  *   FL_E_HELD, FL_E_TIMEOUT  not granted: error->holder names the holder
- *   FL_E_SESSION_GONE        the session ended during the wait
+ *   FL_E_SESSION_GONE        the session was ended or closed during the wait
  *   FL_E_LOST                granted, but lost before this call returned: the process was stopped
  *   FL_E_UNREACHABLE, FL_E_NO_LEADER  no answer within wait_ms + timeout_ms. If the lock was
  *                            granted, the library releases it in the background.
@@ -307,6 +342,8 @@ FL_API uint64_t fl_lock_token(const struct fl_lock *lock);
  * its data or the clocks agree. A store may check it only if the store never sees strict tokens for
  * the same resource: the tiers count separately. */
 FL_API struct fl_fast_token fl_lock_fast_token(const struct fl_lock *lock);
+/* Why the lock was lost; 0: it is held, or was released. Does no I/O. */
+FL_API enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock);
 /* Valid until fl_lock_free(). */
 FL_API const char *fl_lock_name(const struct fl_lock *lock);
 /* Reports that the work under the lock makes progress: max_hold_ms starts again. */
@@ -326,6 +363,10 @@ typedef void (*fl_acquired_callback)(void *ctx, int code, struct fl_lock *lock,
                                      const struct fl_error_info *error);
 typedef void (*fl_released_callback)(void *ctx, struct fl_lock *lock, int code,
                                      const struct fl_error_info *error);
+/* The end of another asynchronous call. The callback owns `result`, which is NULL after a failure
+ * and for calls without a result. If the call returns 0, its callback runs exactly once. */
+typedef void (*fl_done_callback)(void *ctx, int code, void *result,
+                                 const struct fl_error_info *error);
 /* Starts an acquire and returns. If this returns 0, `done` runs exactly once. */
 FL_API int fl_acquire_async(struct fl_client *client, const char *name,
                             const struct fl_acquire_options *options, fl_acquired_callback done,
@@ -333,8 +374,15 @@ FL_API int fl_acquire_async(struct fl_client *client, const char *name,
 /* Cancels the acquires of this client that were started with `ctx`. Their callbacks still run: with
  * FL_E_CLOSED, or with the lock if it was granted first. */
 FL_API void fl_acquire_cancel(struct fl_client *client, const void *ctx);
-/* Free the lock in or after `done`, not before. */
+/* The same for all acquires, queries, watches and observers that were started with `ctx`. It does
+ * not wait for the network or for callbacks. */
+FL_API void fl_cancel(struct fl_client *client, const void *ctx);
+/* Free the lock in or after `done`, not before. `done` does not run if this fails: on a closed
+ * client with FL_E_LOST if the lock was lost, else with FL_E_CLOSED. */
 FL_API int fl_release_async(struct fl_lock *lock, fl_released_callback done, void *ctx);
+/* Starts fl_client_close(). `done` runs after the callbacks of all other calls. In or after `done`,
+ * fl_client_free() does not wait for the network. Safe to repeat. FL_E_NOMEM, FL_E_FORKED. */
+FL_API int fl_client_close_async(struct fl_client *client, fl_done_callback done, void *ctx);
 /* For event loops, with fl_client_options.dispatch: poll the descriptor for POLLIN, then call
  * fl_client_dispatch(), which runs the pending callbacks on the calling thread. The descriptor is a
  * pipe, so that an event loop that cannot poll can read it instead. The client owns the descriptor.
@@ -395,6 +443,10 @@ FL_API int fl_describe(struct fl_client *client, const char *name, bool stale_ok
 /* The same for the fast tier, as the gateway sees it. */
 FL_API int fl_describe_fast(struct fl_client *client, const char *name, struct fl_description **ret,
                             struct fl_error_info *error);
+/* `result` is a struct fl_description. */
+FL_API int fl_describe_async(struct fl_client *client, const char *name, enum fl_lock_tier tier,
+                             uint32_t waiters_max, fl_done_callback done, void *ctx,
+                             struct fl_error_info *error);
 FL_API void fl_description_free(struct fl_description *description);
 
 struct fl_list_item {
@@ -423,6 +475,10 @@ FL_API int fl_list_names(struct fl_client *client, const char *prefix, const cha
 FL_API int fl_list_fast_names(struct fl_client *client, const char *prefix, const char *page,
                               uint32_t page_size, struct fl_listing **ret,
                               struct fl_error_info *error);
+/* `result` is a struct fl_listing. */
+FL_API int fl_list_names_async(struct fl_client *client, const char *prefix, enum fl_lock_tier tier,
+                               const char *page, uint32_t page_size, fl_done_callback done,
+                               void *ctx, struct fl_error_info *error);
 FL_API void fl_listing_free(struct fl_listing *listing);
 
 #ifdef __cplusplus

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "admin.pb-c.h"
-#include "client/client.h"
+#include "client/call.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
 #include "lock.pb-c.h"
@@ -25,6 +25,8 @@ int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret
     Fencelock__V1__GetFeaturesResponse *response;
     int r;
 
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
     *ret = false;
     if (feature == NULL)
         return fl_error_set_invalid(error, "feature", "is missing");
@@ -145,6 +147,8 @@ int fl_cluster_status(struct fl_client *client, bool all_nodes, struct fl_cluste
     Fencelock__V1__StatusResponse *response;
     int r;
 
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
     *ret = NULL;
     request.all_nodes = all_nodes;
     response = fl_call__unary(client, PATH "Status", true, &request.base,
@@ -183,6 +187,8 @@ int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_s
     struct sessions_box *box;
     int r;
 
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
     *ret = NULL;
     request.page_size = page_size;
     request.page_token = text_or_empty(page);
@@ -233,26 +239,14 @@ struct history_box {
     struct fl_past_hold holds[];
 };
 
-int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
-               struct fl_history **ret, struct fl_error_info *error)
+/* Takes ownership of the response. NULL: out of memory. */
+static struct fl_history *history_from(Fencelock__V1__HistoryResponse *response)
 {
-    Fencelock__V1__HistoryRequest request = FENCELOCK__V1__HISTORY_REQUEST__INIT;
-    Fencelock__V1__HistoryResponse *response;
-    struct history_box *box;
-    int r;
+    struct history_box *box = calloc(1, sizeof *box + response->n_holds * sizeof box->holds[0]);
 
-    *ret = NULL;
-    request.name = text_or_empty(name);
-    request.ago_ms = ago_ms;
-    request.max = max;
-    response = fl_call__unary(client, "/fencelock.v1.LockService/History", true, &request.base,
-                              &fencelock__v1__history_response__descriptor, &r, error);
-    if (response == NULL)
-        return r;
-    box = calloc(1, sizeof *box + response->n_holds * sizeof box->holds[0]);
     if (box == NULL) {
         fl_unpacked_free(response);
-        return fl_error_set_nomem(error);
+        return NULL;
     }
     box->response = response;
     for (size_t i = 0; i < response->n_holds; i++) {
@@ -273,8 +267,54 @@ int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint
                                        .more = response->more,
                                        .complete_for_ms = response->complete_for_ms,
                                        .losses_complete_for_ms = response->losses_complete_for_ms};
-    *ret = &box->history;
-    return FL_OK;
+    return &box->history;
+}
+
+static void on_history(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    fl_query__finish(call, error == NULL ? history_from(response) : NULL, error);
+}
+
+struct history_query {
+    struct fl_query query;
+    Fencelock__V1__HistoryRequest request;
+    char name[];
+};
+
+static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t max)
+{
+    struct history_query *q = calloc(1, sizeof *q + strlen(text_or_empty(name)) + 1);
+
+    if (q == NULL)
+        return NULL;
+    q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
+    q->query.call = (struct fl_call){.path = "/fencelock.v1.LockService/History",
+                                     .request = &q->request.base,
+                                     .type = &fencelock__v1__history_response__descriptor,
+                                     .is_repeatable = true,
+                                     .done = on_history};
+    fencelock__v1__history_request__init(&q->request);
+    q->request.name = strcpy(q->name, text_or_empty(name));
+    q->request.ago_ms = ago_ms;
+    q->request.max = max;
+    return &q->query.job;
+}
+
+int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
+               struct fl_history **ret, struct fl_error_info *error)
+{
+    int r;
+
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
+    *ret = fl_job__run(client, new_history(name, ago_ms, max), &r, error);
+    return r;
+}
+
+int fl_history_async(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
+                     fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    return fl_job__start(client, new_history(name, ago_ms, max), done, ctx, error);
 }
 
 void fl_history_free(struct fl_history *history)
@@ -312,7 +352,7 @@ static int order_session(struct fl_client *client, const char *path, bool is_rep
 
     /* A client that has not read a table yet can do so only at the cluster that does not answer. */
     if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->configured->instance != 0))
-        (void)fl_home__list(client, NULL, "", &clusters, &no_answer);
+        (void)fl_home__list(client, &clusters, &no_answer);
     for (size_t i = 0; i < clusters.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
         if (clusters.clusters[i] == client->configured)
             continue;
@@ -421,6 +461,8 @@ int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
     struct placement_box *box;
     int r;
 
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
     *ret = NULL;
     response = fl_call__unary(client, "/fencelock.v1.LockService/GetPlacement", true, &request.base,
                               &fencelock__v1__get_placement_response__descriptor, &r, error);
@@ -479,6 +521,8 @@ int fl_list_placed_names(struct fl_client *client, const char *const *prefixes, 
     struct placed_names_box *box;
     int r;
 
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
     *ret = NULL;
     request.prefixes = (char **)(uintptr_t)prefixes;
     request.n_prefixes = n_prefixes;
@@ -562,7 +606,11 @@ int fl_backup(struct fl_client *client, int (*write)(void *ctx, const void *data
     Fencelock__V1__ReadBackupRequest next = FENCELOCK__V1__READ_BACKUP_REQUEST__INIT;
     int r;
 
+    if (info == NULL)
+        return fl_error_set_null(error, "info");
     *info = (struct fl_backup_info){0};
+    if (write == NULL)
+        return fl_error_set_null(error, "write");
     r = begin_backup(client, &next, info, error);
     if (r == FL_OK)
         do

@@ -1,4 +1,5 @@
-/* Unary calls, with retries. */
+#include "client/call.h"
+
 #include <protobuf-c/protobuf-c.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,41 +14,29 @@
 #define RETRY_MS_MIN 50
 #define RETRY_MS_MAX 250
 
-struct unary {
-    struct fl_op op;
-    struct fl_client *client;
-    struct fl_cluster *cluster;
-    struct fl_home_wait wait;
-    const char *path;
-    const ProtobufCMessage *request; /* borrowed from the waiting caller */
-    bool is_repeatable;
-    uint64_t deadline_ms;
-    struct fl_timer retry;
-    uint8_t *response; /* owned until the caller takes it */
-    size_t response_len;
-    bool is_out_of_memory; /* out of memory for the response */
-};
-
-static void end(struct unary *unary, const struct fl_error_info *error)
+static void end(struct fl_call *unary, const struct fl_error_info *error)
 {
-    fl_client__finish(unary->client, &unary->op, error);
+    void *response = unary->response;
+
+    unary->response = NULL;
+    if (error != NULL)
+        fl_unpacked_free(response);
+    unary->done(unary, error == NULL ? response : NULL, error);
 }
 
 static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
 {
-    struct unary *unary = ctx;
+    struct fl_call *unary = ctx;
+    int code;
 
     (void)call;
-    free(unary->response);
-    unary->response = malloc(len > 0 ? len : 1);
-    unary->response_len = len;
-    if (unary->response == NULL)
-        unary->is_out_of_memory = true;
-    else if (len > 0)
-        memcpy(unary->response, data, len);
+    unary->has_response = true;
+    fl_unpacked_free(unary->response);
+    if (unary->type != NULL)
+        unary->response = fl_unpack(unary->type, data, len, &code, &unary->response_error);
 }
 
-static bool may_retry(struct unary *unary, const struct fl_error_info *error, bool was_sent)
+static bool may_retry(struct fl_call *unary, const struct fl_error_info *error, bool was_sent)
 {
     if (error->code == FL_E_CREDENTIAL) /* the file may have a new credential */
         return fl_credential_renew(&unary->client->credential);
@@ -61,15 +50,17 @@ static bool may_retry(struct unary *unary, const struct fl_error_info *error, bo
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
-    struct unary *unary = ctx;
+    struct fl_call *unary = ctx;
     struct fl_client *client = unary->client;
     struct fl_error_info error;
 
-    (void)call;
+    if (call != unary->rpc)
+        return; /* cancelled */
+    unary->rpc = NULL;
     fl_wire_error(status, &error);
-    if (unary->is_out_of_memory)
-        fl_error_set_nomem(&error);
-    else if (error.code == 0 && unary->response == NULL)
+    if (unary->response_error.code != 0)
+        error = unary->response_error;
+    else if (error.code == 0 && !unary->has_response)
         fl_error_set(&error, FL_E_PROTOCOL, NULL,
                      "the server sent an empty response: is this address a Fencelock node?");
     if (error.code == 0) {
@@ -79,7 +70,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     if (fl_home__is_wrong(&error) && fl_client_now_ms() < unary->deadline_ms &&
         fl_home__wait(unary->cluster, &unary->wait) == FL_OK)
         return;
-    if (may_retry(unary, &error, was_sent) && !client->is_stopping &&
+    if (may_retry(unary, &error, was_sent) &&
         fl_timer_set(client->loop, &unary->retry,
                      fl_client_now_ms() +
                          fl_random_between(&client->random, RETRY_MS_MIN, RETRY_MS_MAX)) == FL_OK)
@@ -156,9 +147,9 @@ int fl_call__ask(struct fl_cluster *cluster, const char *path, unsigned deadline
     return FL_E_NOMEM;
 }
 
-/* ---- Calls of the application's threads ---- */
+/* ---- Calls with retries ---- */
 
-static void attempt(struct unary *unary)
+static void attempt(struct fl_call *unary)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
@@ -166,8 +157,10 @@ static void attempt(struct unary *unary)
     unsigned left_ms = now_ms < unary->deadline_ms ? (unsigned)(unary->deadline_ms - now_ms) : 1;
     struct fl_error_info error;
 
-    if (fl_call__begin(unary->cluster, unary->path, left_ms, false, unary->request, &handler,
-                       unary) != NULL)
+    unary->has_response = false;
+    unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, false, unary->request,
+                                &handler, unary);
+    if (unary->rpc != NULL)
         return;
     fl_error_set_nomem(&error);
     end(unary, &error);
@@ -176,12 +169,12 @@ static void attempt(struct unary *unary)
 static void retry(struct fl_timer *timer, uint64_t now_ms)
 {
     (void)now_ms;
-    attempt(FL_CONTAINER_OF(timer, struct unary, retry));
+    attempt(FL_CONTAINER_OF(timer, struct fl_call, retry));
 }
 
 static void attempt_at_home(struct fl_home_wait *wait)
 {
-    struct unary *unary = FL_CONTAINER_OF(wait, struct unary, wait);
+    struct fl_call *unary = FL_CONTAINER_OF(wait, struct fl_call, wait);
 
     unary->cluster = fl_home__of(unary->client, wait->name);
     attempt(unary);
@@ -196,14 +189,54 @@ static const char *name_in(const ProtobufCMessage *request)
     return field != NULL ? *(const char *const *)((const char *)request + field->offset) : NULL;
 }
 
-static void start(struct fl_op *op, struct fl_client *client)
+void fl_call__start(struct fl_client *client, struct fl_call *call)
 {
-    struct unary *unary = FL_CONTAINER_OF(op, struct unary, op);
+    call->client = client;
+    call->wait = (struct fl_home_wait){.name = name_in(call->request), .done = attempt_at_home};
+    fl_list_init(&call->wait.link);
+    call->retry = FL_TIMER_INIT(retry);
+    call->deadline_ms = fl_client_now_ms() + client->timeout_ms;
+    if (call->cluster == NULL)
+        call->cluster = fl_home__of(client, call->wait.name);
+    attempt(call);
+}
 
-    unary->deadline_ms = fl_client_now_ms() + client->timeout_ms;
-    if (unary->cluster == NULL)
-        unary->cluster = fl_home__of(client, unary->wait.name);
-    attempt(unary);
+void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)
+{
+    struct fl_rpc_client_call *rpc = call->rpc;
+
+    call->rpc = NULL;
+    if (rpc != NULL)
+        fl_rpc_client_call_cancel(rpc);
+    fl_timer_clear(call->client->loop, &call->retry);
+    fl_list_remove(&call->wait.link);
+    end(call, error);
+}
+
+/* ---- Calls of the application's threads ---- */
+
+void fl_query__start(struct fl_op *op, struct fl_client *client)
+{
+    fl_call__start(client, &FL_CONTAINER_OF(op, struct fl_query, job.op)->call);
+}
+
+void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
+{
+    (void)client;
+    fl_call__cancel(&FL_CONTAINER_OF(op, struct fl_query, job.op)->call, error);
+}
+
+void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error)
+{
+    struct fl_job *job = &FL_CONTAINER_OF(call, struct fl_query, call)->job;
+    struct fl_error_info no_memory;
+
+    if (result == NULL && error == NULL && call->type != NULL) {
+        fl_error_set_nomem(&no_memory);
+        error = &no_memory;
+    }
+    job->result = result;
+    fl_client__finish(call->client, &job->op, error);
 }
 
 void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeatable,
@@ -218,22 +251,17 @@ void *fl_call__unary_at(struct fl_client *client, struct fl_cluster *cluster, co
                         const ProtobufCMessageDescriptor *type, int *ret_code,
                         struct fl_error_info *error)
 {
-    struct unary unary = {.op = {.start = start, .error = error},
-                          .client = client,
-                          .cluster = cluster,
-                          .wait = {.name = name_in(request), .done = attempt_at_home},
-                          .path = path,
-                          .request = request,
-                          .is_repeatable = is_repeatable,
-                          .retry = FL_TIMER_INIT(retry)};
-    void *response = NULL;
+    struct fl_query query = {
+        .job.op = {.start = fl_query__start, .cancel = fl_query__cancel, .error = error},
+        .call = {.cluster = cluster,
+                 .path = path,
+                 .request = request,
+                 .type = type,
+                 .is_repeatable = is_repeatable,
+                 .done = fl_query__finish}};
 
     *ret_code = fl_client__check(client, error);
-    if (*ret_code < 0)
-        return NULL;
-    *ret_code = fl_client__run(client, &unary.op);
-    if (*ret_code == FL_OK && type != NULL)
-        response = fl_unpack(type, unary.response, unary.response_len, ret_code, error);
-    free(unary.response);
-    return response;
+    if (*ret_code == FL_OK)
+        *ret_code = fl_client__run(client, &query.job.op);
+    return query.job.result;
 }

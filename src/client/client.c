@@ -72,23 +72,26 @@ void fl_client__unref(struct fl_client *client)
 
 /* ---- Operations ---- */
 
-int fl_client__post(struct fl_client *client, struct fl_op *op)
+void fl_client__post_and_unlock(struct fl_client *client, struct fl_op *op)
 {
     FL_NOT_CANCELLED;
-    bool is_taken;
 
-    pthread_mutex_lock(&client->mutex);
-    is_taken = !client->is_stopped;
-    if (is_taken) {
-        fl_list_append(&client->inbox, &op->link);
-        pthread_mutex_lock(&client->wake_mutex);
-    }
-    pthread_mutex_unlock(&client->mutex);
-    if (!is_taken)
-        return FL_E_CLOSED;
+    fl_list_append(&client->inbox, &op->link);
+    pthread_mutex_lock(&client->wake_mutex);
     /* Release `mutex` first, since the loop locks it as soon as it wakes. */
+    pthread_mutex_unlock(&client->mutex);
     fl_wake_send(&client->wake);
     pthread_mutex_unlock(&client->wake_mutex);
+}
+
+int fl_client__post(struct fl_client *client, struct fl_op *op)
+{
+    pthread_mutex_lock(&client->mutex);
+    if (client->is_stopped) {
+        pthread_mutex_unlock(&client->mutex);
+        return FL_E_CLOSED;
+    }
+    fl_client__post_and_unlock(client, op);
     return FL_OK;
 }
 
@@ -110,8 +113,7 @@ int fl_client__run(struct fl_client *client, struct fl_op *op)
     op->finished = wake_waiter;
     r = fl_client__post(client, op);
     if (r < 0)
-        return fl_error_set(op->error, r, "CLOSED",
-                            "cancelled, because the program is closing this client");
+        return fl_error_set_closed(op->error);
     pthread_mutex_lock(&client->mutex);
     while (!op->is_done)
         pthread_cond_wait(&done, &client->mutex);
@@ -123,6 +125,7 @@ int fl_client__run(struct fl_client *client, struct fl_op *op)
 void fl_client__finish(struct fl_client *client, struct fl_op *op,
                        const struct fl_error_info *error)
 {
+    fl_list_remove(&op->link);
     op->code = error != NULL ? error->code : FL_OK;
     if (op->error != NULL)
         *op->error = error != NULL ? *error : (struct fl_error_info){0};
@@ -142,113 +145,10 @@ static void take_inbox(struct fl_wake *wake)
         struct fl_op *op = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_op, link);
 
         fl_list_remove(&op->link);
+        if (op->cancel != NULL)
+            fl_list_append(&client->running, &op->link);
         op->start(op, client);
     }
-}
-
-/* ---- The application's callbacks, on their own thread: a slow one delays no heartbeat (C37) ----
- */
-
-/* NULL: the queue is empty, or with `waits`, the client is being freed. */
-static struct fl_callback *next_callback(struct fl_client *client, bool waits)
-{
-    struct fl_list *link;
-
-    pthread_mutex_lock(&client->mutex);
-    while (waits && fl_list_is_empty(&client->callbacks) && !client->is_callback_stop)
-        pthread_cond_wait(&client->callbacks_changed, &client->mutex);
-    link = fl_list_first(&client->callbacks);
-    if (link != NULL)
-        fl_list_remove(link);
-    pthread_mutex_unlock(&client->mutex);
-    return link != NULL ? FL_CONTAINER_OF(link, struct fl_callback, link) : NULL;
-}
-
-static void *run_callbacks(void *arg)
-{
-    struct fl_callback *callback;
-
-    while ((callback = next_callback(arg, true)) != NULL)
-        callback->run(callback);
-    return NULL;
-}
-
-int fl_client__need_callbacks(struct fl_client *client)
-{
-    int r = FL_OK;
-
-    if (client->dispatch_pipe[0] >= 0)
-        return FL_OK;
-    pthread_mutex_lock(&client->mutex);
-    if (!client->has_callback_thread) {
-        r = fl_thread_start(&client->callback_thread, run_callbacks, client);
-        client->has_callback_thread = r == 0;
-    }
-    pthread_mutex_unlock(&client->mutex);
-    return r;
-}
-
-/* One signal is enough for all queued callbacks. */
-static void signal_callbacks(struct fl_client *client)
-{
-    if (client->dispatch_pipe[0] >= 0)
-        (void)!write(client->dispatch_pipe[1], "", 1); /* fails only when it is readable anyway */
-    else
-        pthread_cond_signal(&client->callbacks_changed);
-}
-
-static void signal_callbacks_of_turn(struct fl_turn_hook *turn)
-{
-    signal_callbacks(FL_CONTAINER_OF(turn, struct fl_client, callback_hook));
-}
-
-void fl_client__call_back(struct fl_client *client, struct fl_callback *callback)
-{
-    pthread_mutex_lock(&client->mutex);
-    fl_list_append(&client->callbacks, &callback->link);
-    pthread_mutex_unlock(&client->mutex);
-    /* One signal for all callbacks of a loop iteration. */
-    if (pthread_equal(pthread_self(), client->thread))
-        fl_turn_hook_mark(client->loop, &client->callback_hook);
-    else
-        signal_callbacks(client);
-}
-
-int fl_client_fd(const struct fl_client *client)
-{
-    return client != NULL ? client->dispatch_pipe[0] : -1;
-}
-
-void fl_client_dispatch(struct fl_client *client)
-{
-    FL_NOT_CANCELLED;
-    struct fl_callback *callback;
-    char signals[256];
-
-    if (!fl_client__is_usable(client) || client->dispatch_pipe[0] < 0)
-        return;
-    while (read(client->dispatch_pipe[0], signals, sizeof signals) == sizeof signals)
-        ; /* before reading the queue */
-    while ((callback = next_callback(client, false)) != NULL)
-        callback->run(callback);
-}
-
-/* Runs the queued callbacks, then ends the thread or closes the descriptor. */
-static void stop_callbacks(struct fl_client *client)
-{
-    if (client->dispatch_pipe[0] >= 0) {
-        fl_client_dispatch(client);
-        close(client->dispatch_pipe[0]);
-        close(client->dispatch_pipe[1]);
-    }
-    if (!client->has_callback_thread)
-        return;
-    pthread_mutex_lock(&client->mutex);
-    client->is_callback_stop = true;
-    pthread_cond_signal(&client->callbacks_changed);
-    pthread_mutex_unlock(&client->mutex);
-    pthread_join(client->callback_thread, NULL);
-    client->has_callback_thread = false;
 }
 
 /* ---- TLS, from the options or the environment ---- */
@@ -260,33 +160,33 @@ const char *fl_client__setting(const char *option, const char *variable)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-static const char *environment(const char *prefix, const char *name)
+static const char *or_environment(const char *option, const char *prefix, const char *name)
 {
     char variable[64];
 
     snprintf(variable, sizeof variable, "%s_%s", prefix, name);
-    return fl_client__setting(NULL, variable);
+    return option != NULL ? option : fl_client__setting(NULL, variable);
 }
 
 int fl_client__load_tls(const char *prefix, const struct fl_client_tls *given,
                         struct fl_tls **ret_tls, char **ret_server_name,
                         struct fl_error_info *error)
 {
-    const struct fl_client_tls named = {.ca = environment(prefix, "CA"),
-                                        .cert = environment(prefix, "CERT"),
-                                        .key = environment(prefix, "KEY"),
-                                        .server_name = environment(prefix, "SERVER_NAME")};
-    const struct fl_client_tls *tls = given != NULL ? given : &named;
-    struct fl_tls_files files = {.cert = tls->cert, .key = tls->key, .ca = tls->ca};
+    static const struct fl_client_tls none;
+    const struct fl_client_tls *tls = given != NULL ? given : &none;
+    const char *server_name = or_environment(tls->server_name, prefix, "SERVER_NAME");
+    struct fl_tls_files files = {.cert = or_environment(tls->cert, prefix, "CERT"),
+                                 .key = or_environment(tls->key, prefix, "KEY"),
+                                 .ca = or_environment(tls->ca, prefix, "CA")};
     char fault[FL_TLS_WHY_BYTES];
     int r;
 
-    if (given == NULL && named.ca == NULL && named.cert == NULL)
+    if (given == NULL && files.ca == NULL && files.cert == NULL)
         return FL_OK;
     if (files.ca != NULL && strcmp(files.ca, SYSTEM_CA) == 0)
         files.ca = NULL;
-    if (tls->server_name != NULL) {
-        *ret_server_name = strdup(tls->server_name);
+    if (server_name != NULL) {
+        *ret_server_name = strdup(server_name);
         if (*ret_server_name == NULL)
             return fl_error_set_nomem(error);
     }
@@ -306,7 +206,13 @@ static void *run_loop(void *arg)
     struct fl_client *client = arg;
 
     fl_loop_run(client->loop);
+    fl_client__loop_ended(client);
     return NULL;
+}
+
+static void signal_callbacks_of_turn(struct fl_turn_hook *turn)
+{
+    fl_client__signal_callbacks(FL_CONTAINER_OF(turn, struct fl_client, callback_hook));
 }
 
 static void disconnect(struct fl_client *client)
@@ -338,19 +244,20 @@ static int start(struct fl_client *client, const char *endpoints, struct fl_erro
     fl_random_init(&client->random, seed);
     client->loop = fl_loop_new();
     if (client->loop == NULL) {
-        stop_callbacks(client);
+        fl_client__stop_callbacks(client);
         return fl_error_set_nomem(error);
     }
     fl_wake_open(client->loop, &client->wake, take_inbox);
     client->callback_hook = FL_TURN_HOOK_INIT(signal_callbacks_of_turn);
     r = fl_cluster__new(client, endpoints, &client->configured, error);
     client->latest = client->configured;
-    if (r == 0 && client->on_lost != NULL && fl_client__need_callbacks(client) < 0)
+    if (r == 0 && (client->on_lost != NULL || client->on_state != NULL) &&
+        fl_client__need_callbacks(client) < 0)
         r = fl_error_set_nomem(error);
     if (r == 0 && fl_thread_start(&client->thread, run_loop, client) < 0)
         r = fl_error_set_nomem(error);
     if (r < 0) {
-        stop_callbacks(client);
+        fl_client__stop_callbacks(client);
         disconnect(client);
         fl_loop_free(client->loop);
     }
@@ -401,6 +308,7 @@ static struct fl_client *allocate(const struct fl_client_options *options)
     client->dispatch_pipe[0] = client->dispatch_pipe[1] = -1;
     client->timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_MS_DEFAULT;
     client->on_lost = options->on_lost;
+    client->on_state = options->on_state;
     client->on_lost_ctx = options->ctx;
     client->name = own_name(options->name);
     client->wire =
@@ -411,7 +319,9 @@ static struct fl_client *allocate(const struct fl_client_options *options)
     fl_list_init(&client->inbox);
     fl_list_init(&client->clusters);
     fl_list_init(&client->callbacks);
-    fl_list_init(&client->async_acquires);
+    fl_list_init(&client->after_close);
+    fl_list_init(&client->running);
+    fl_list_init(&client->granted);
     pthread_mutex_init(&client->mutex, NULL);
     pthread_mutex_init(&client->wake_mutex, NULL);
     pthread_cond_init(&client->callbacks_changed, NULL);
@@ -429,6 +339,8 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
     struct fl_client *client;
     int r;
 
+    if (ret_client == NULL)
+        return fl_error_set_null(error, "ret_client");
     *ret_client = NULL;
     if (error != NULL)
         *error = (struct fl_error_info){0};
@@ -457,65 +369,4 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
     }
     *ret_client = client;
     return FL_OK;
-}
-
-static void stop(struct fl_op *op, struct fl_client *client)
-{
-    (void)op;
-    client->is_stopping = true;
-    FL_LIST_EACH(link, &client->clusters)
-    fl_cluster__close(FL_CONTAINER_OF(link, struct fl_cluster, link));
-}
-
-void fl_client_free(struct fl_client *client)
-{
-    FL_NOT_CANCELLED;
-    struct fl_op op = {.start = stop};
-
-    if (!fl_client__is_usable(client))
-        return; /* after a fork, thread and sockets belong to the parent */
-    pthread_mutex_lock(&client->mutex);
-    fl_list_append(&client->inbox, &op.link);
-    client->is_stopped = true;
-    pthread_mutex_unlock(&client->mutex);
-    fl_wake_send(&client->wake);
-    pthread_join(client->thread, NULL);
-    pthread_mutex_lock(&client->wake_mutex); /* until the last caller has woken the loop */
-    pthread_mutex_unlock(&client->wake_mutex);
-    fl_loop_free(client->loop);
-    stop_callbacks(client);
-    fl_client__unref(client);
-}
-
-int fl_client_connection_error(struct fl_client *client, struct fl_error_info *error)
-{
-    int code = fl_client__check(client, error);
-
-    if (code < 0)
-        return code;
-    pthread_mutex_lock(&client->mutex);
-    FL_LIST_EACH(link, &client->clusters)
-    {
-        const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
-
-        if (cluster->connection_error.code == 0)
-            continue;
-        code = cluster->connection_error.code;
-        if (error != NULL)
-            *error = cluster->connection_error;
-        break;
-    }
-    pthread_mutex_unlock(&client->mutex);
-    return code;
-}
-
-const char *fl_client_session_id(struct fl_client *client, char *out)
-{
-    out[0] = '\0';
-    if (fl_client__check(client, NULL) < 0)
-        return out;
-    pthread_mutex_lock(&client->mutex);
-    memcpy(out, client->latest->session_id, FL_CLIENT_SESSION_ID_SIZE);
-    pthread_mutex_unlock(&client->mutex);
-    return out;
 }

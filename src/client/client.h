@@ -17,6 +17,7 @@
 #include "client/direct.h"
 #include "client/home.h"
 #include "client/session.h"
+#include "client/wait.h"
 #include "client/wire.h"
 #include "net/loop.h"
 #include "rpc/channel.h"
@@ -26,10 +27,14 @@ struct fl_cluster;
 /* An operation for the loop thread. It is on the stack of a caller that waits for it, or frees
  * itself in `finished`. */
 struct fl_op {
-    struct fl_list link; /* in fl_client.inbox or fl_lock.release_ops */
+    struct fl_list link; /* in fl_client.inbox, fl_client.running or fl_lock.release_ops */
     void (*start)(struct fl_op *op, struct fl_client *client); /* on the loop thread */
     /* On the loop thread, last: may free the operation. */
     void (*finished)(struct fl_op *op, struct fl_client *client);
+    /* On the loop thread: finishes the operation now, with this error. NULL: it ends by itself. */
+    void (*cancel)(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error);
+    const void *key; /* for fl_cancel() */
+    bool has_key;
     struct fl_lock *lock;
     struct fl_error_info *error; /* or NULL */
     int code;
@@ -44,7 +49,7 @@ struct fl_callback {
 };
 
 struct fl_client {
-    atomic_uint refs;    /* of the owner, and one of each lock */
+    atomic_uint refs;    /* of the owner, the callback thread, each lock and each election */
     unsigned generation; /* of the process that owns it */
 
     /* Fixed by fl_client_new(). */
@@ -52,7 +57,8 @@ struct fl_client {
     struct fl_wire_options wire;
     uint32_t timeout_ms;
     fl_lost_callback on_lost;
-    void *on_lost_ctx;
+    void (*on_state)(void *ctx, enum fl_client_state state, const struct fl_error_info *error);
+    void *on_lost_ctx;  /* also for on_state */
     struct fl_tls *tls; /* NULL: no TLS */
     char *server_name;  /* NULL: the endpoint's host */
     struct fl_direct_options redis;
@@ -72,6 +78,19 @@ struct fl_client {
      * cannot watch an eventfd. */
     int dispatch_pipe[2];
 
+    /* close.c, under the mutex. */
+    struct fl_op close_op;
+    struct fl_callback close_callback;
+    pthread_t closing_thread;
+    bool is_closed_by_free;
+    bool is_closed;             /* the loop has ended */
+    struct fl_list after_close; /* of fl_callback.link */
+
+    /* state.c */
+    struct fl_callback state_callback;
+    atomic_bool is_state_queued;
+    enum fl_client_state reported_state;
+
     /* Only for the loop thread. */
     pthread_t thread;
     struct fl_loop *loop;
@@ -80,7 +99,8 @@ struct fl_client {
     struct fl_credential_source credential;
     struct fl_list clusters; /* of fl_cluster.link; the loop thread adds them under the mutex */
     struct fl_client_placement placement;
-    struct fl_list async_acquires;
+    struct fl_list running; /* of fl_op.link: those that have `cancel` */
+    struct fl_list granted; /* of fl_lock.link */
     struct fl_random random;
     bool is_stopping;
 };
@@ -101,9 +121,15 @@ struct fl_lock {
                             * lock since: only then is a loss reported */
     fl_lost_callback on_lost;
     void *on_lost_ctx;
+    void (*on_waiter)(void *ctx, struct fl_lock *lock);
+    void *ctx; /* of the options */
+    atomic_uint waiter_conditions;
+    pthread_t requester;
 
     /* Only for the loop thread. */
+    struct fl_list link; /* in fl_client.granted */
     struct fl_op *acquire_op;
+    struct fl_long_wait long_wait;
     struct fl_home_wait wait; /* outside the session; `link` may be in a list of fl_direct */
     uint64_t follow_until_ms; /* a cluster refused the name: no more attempts after this time */
     struct fl_timer hold_timer;
@@ -111,8 +137,8 @@ struct fl_lock {
     int end_code;               /* after the end: 0 released, else the error */
 
     struct fl_op free_op;
-    struct fl_callback lost_callback;
-    enum fl_lost_cause lost_cause;
+    struct fl_callback lost_callback, waiter_callback;
+    _Atomic enum fl_lost_cause lost_cause;
     char *lost_by, *lost_reason; /* NULL: none, or out of memory */
     char name[];
 };
@@ -125,30 +151,46 @@ void fl_client__unref(struct fl_client *client);
 
 /* The option, else the environment variable; NULL: neither is set, or empty. */
 const char *fl_client__setting(const char *option, const char *variable);
-/* Reads the certificates of `given`, or if NULL, of the environment variables PREFIX_CA and so on.
+/* Reads the certificates of `given`. The defaults are the variables PREFIX_CA and so on.
  * The caller owns both results, which are NULL without TLS. */
 int fl_client__load_tls(const char *prefix, const struct fl_client_tls *given,
                         struct fl_tls **ret_tls, char **ret_server_name,
                         struct fl_error_info *error);
 
-/* Sends an operation to the loop thread. FL_E_CLOSED after fl_client_free(). */
+/* Sends an operation to the loop thread. FL_E_CLOSED once the client is closing. */
 int fl_client__post(struct fl_client *client, struct fl_op *op);
+/* The same for a caller that has locked the mutex, also while the client is closing. */
+void fl_client__post_and_unlock(struct fl_client *client, struct fl_op *op);
 /* Posts the operation, waits for its end and returns its code. */
 int fl_client__run(struct fl_client *client, struct fl_op *op);
 /* Ends an operation. `error` NULL: success. */
 void fl_client__finish(struct fl_client *client, struct fl_op *op,
                        const struct fl_error_info *error);
+/* On the loop thread: all running operations fail, because the client is closed. */
+void fl_client__cancel_all(struct fl_client *client);
 
 /* Starts the callback thread if there is none. FL_E_NOMEM. */
 int fl_client__need_callbacks(struct fl_client *client);
 void fl_client__call_back(struct fl_client *client, struct fl_callback *callback);
+/* One signal is enough for all queued callbacks. */
+void fl_client__signal_callbacks(struct fl_client *client);
+/* Waits for a flag that the mutex protects. Runs callbacks meanwhile, if no other thread does. */
+void fl_client__await(struct fl_client *client, const bool *flag);
+void fl_client__set_flag(struct fl_client *client, bool *flag);
+/* Runs the queued callbacks, then ends the thread or closes the descriptor. */
+void fl_client__stop_callbacks(struct fl_client *client);
 
+/* fl_client_state() may have a new result. */
+void fl_client__state_changed(struct fl_client *client);
+
+/* The last step of the loop thread. */
+void fl_client__loop_ended(struct fl_client *client);
 /* Ends the loop if all clusters are closed. */
 bool fl_client__end_if_closed(struct fl_client *client);
 
 /* Effects of the session on a lock (lock.c). */
 void fl_lock__effect(const struct fl_session_effect *effect);
-/* Effects of both tiers. fl_lock__ended() is called last, once for each lock. */
+/* Effects of both tiers. fl_lock__ended() is called last, once for each request. */
 void fl_lock__granted(struct fl_lock *lock);
 void fl_lock__refused(struct fl_lock *lock, const struct fl_error_info *error);
 /* error->code: 0; FL_E_UNREACHABLE, and the release is retried; or why the lock was lost. */
@@ -158,9 +200,13 @@ void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *b
 void fl_lock__ended(struct fl_lock *lock);
 /* Acquires the lock on the session stream. */
 void fl_lock__acquire_in_session(struct fl_lock *lock);
-void fl_lock__cancel(struct fl_lock *lock);
-/* Cancels all locks that wait for this cluster, but not in its session. */
-void fl_lock__cancel_outside_session(struct fl_cluster *cluster);
+/* Sends a new request for the lock to its home. */
+void fl_lock__request(struct fl_lock *lock);
+/* The acquire fails with this error. A late grant is released. */
+void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error);
+/* The client is closing: its held locks are lost. Those that the thread `releaser` requested, if
+ * not NULL, count as released. True: a lost callback may be queued. */
+bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser);
 
 void fl_lock__unref(struct fl_lock *lock);
 

@@ -102,6 +102,8 @@ static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
     pthread_mutex_lock(&cluster->client->mutex);
     memcpy(cluster->session_id, cluster->session.id, sizeof cluster->session_id);
     pthread_mutex_unlock(&cluster->client->mutex);
+    cluster->had_session = true;
+    fl_client__state_changed(cluster->client);
 }
 
 static void handle_effect(void *ctx, const struct fl_session_effect *effect)
@@ -163,6 +165,7 @@ static void update_connection_error(struct fl_cluster *cluster)
     pthread_mutex_lock(&cluster->client->mutex);
     cluster->connection_error = *error;
     pthread_mutex_unlock(&cluster->client->mutex);
+    fl_client__state_changed(cluster->client);
 }
 
 /* Called after each step: handles a broken stream, sets the timer for the next tick, ends the
@@ -337,7 +340,6 @@ void fl_cluster__close(struct fl_cluster *cluster)
     struct fl_client *client = cluster->client;
 
     fl_timer_set(client->loop, &cluster->stop_timer, fl_client_now_ms() + client->timeout_ms);
-    fl_lock__cancel_outside_session(cluster);
     fl_direct__stop(cluster, defer);
     fl_cluster__step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_CLOSE});
 }

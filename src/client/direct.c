@@ -288,18 +288,6 @@ void fl_direct__forget(struct fl_lock *lock)
     fl_fast_forget(lock->cluster->direct.fast, &lock->fast);
 }
 
-static void cancel_in(struct fl_list *waits)
-{
-    while (!fl_list_is_empty(waits))
-        fl_lock__cancel(FL_CONTAINER_OF(fl_list_first(waits), struct fl_lock, wait.link));
-}
-
-void fl_direct__cancel_all(struct fl_direct *direct)
-{
-    cancel_in(&direct->undecided);
-    cancel_in(&direct->waits);
-}
-
 /* ---- Statistics ---- */
 
 struct stats_op {
@@ -333,6 +321,8 @@ void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_st
 {
     struct stats_op asked = {.op = {.start = read_stats}, .stats = ret_stats};
 
+    if (ret_stats == NULL)
+        return;
     *ret_stats = (struct fl_fast_stats){0};
     if (fl_client__is_usable(client))
         fl_client__run(client, &asked.op);

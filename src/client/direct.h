@@ -46,7 +46,6 @@ void fl_direct__acquire(struct fl_lock *lock);
 void fl_direct__release(struct fl_lock *lock);
 /* The lock no longer waits for a grant. */
 void fl_direct__forget(struct fl_lock *lock);
-void fl_direct__cancel_all(struct fl_direct *direct);
 /* Releases all locks, then calls `stopped`. If direct.fast is NULL, there is nothing to stop, and
  * it does not call `stopped`. */
 void fl_direct__stop(struct fl_cluster *cluster, void (*stopped)(struct fl_cluster *cluster));

@@ -1,6 +1,6 @@
-/* Leader election: waits for the same lock again and again. Only the callback
- * thread changes the state; the mutex is for callers that read it. */
-#include <poll.h>
+/* Leader election: waits for the same lock again and again. A round is one request and the
+ * leadership that follows it, or a pause after an error. Each round starts the next one. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,11 +9,10 @@
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/error_info.h"
+#include "client/job.h"
 
-#include <fencelock/admin.h>
 #include <fencelock/election.h>
 
-#define WAIT_MS_MAX 86400000u /* then the client joins the end of the queue again */
 /* After an error; the client has already retried for timeout_ms. */
 #define RETRY_MS_MIN 200
 #define RETRY_MS_MAX 1000
@@ -22,50 +21,52 @@ struct fl_election {
     struct fl_client *client;
     struct fl_election_options options;
     pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    struct fl_lock *lock; /* NULL: this client is not the leader */
-    bool is_ending;
-    bool is_idle; /* no request and no pause is running */
-    struct fl_op pause_op, cancel_op;
+    struct fl_lock *lock;  /* NULL: this client is not the leader. Who takes it ends the round. */
+    atomic_bool is_ending; /* set under the mutex */
+    atomic_uint users;     /* the application until it ends the election, and the rounds */
+    bool is_ended;         /* under the client's mutex: no callback follows */
+    int logged_code;
+    struct fl_op pause_op;
     struct fl_timer pause;
-    struct fl_callback pause_callback;
+    struct fl_callback pause_callback, end_callback;
+    fl_done_callback resigned, closed;
+    void *resigned_ctx, *closed_ctx;
     char name[];
 };
 
-struct barrier {
-    struct fl_callback callback;
-    struct fl_election *election;
-    bool is_passed;
-};
+static void next_round(struct fl_election *e);
 
-static void request_lock(struct fl_election *e);
-
-static void set_idle(struct fl_election *e)
+static void run_end(struct fl_callback *callback)
 {
-    pthread_mutex_lock(&e->mutex);
-    e->is_idle = true;
-    pthread_cond_broadcast(&e->changed);
-    pthread_mutex_unlock(&e->mutex);
+    struct fl_election *e = FL_CONTAINER_OF(callback, struct fl_election, end_callback);
+    fl_done_callback closed = e->closed;
+    void *ctx = e->closed_ctx;
+
+    fl_client__set_flag(e->client, &e->is_ended); /* another thread may free the election now */
+    if (closed != NULL)
+        closed(ctx, FL_OK, NULL, &(struct fl_error_info){0});
 }
 
-static bool is_ending(struct fl_election *e)
+static void remove_user(struct fl_election *e)
 {
-    bool is;
-
-    pthread_mutex_lock(&e->mutex);
-    is = e->is_ending;
-    pthread_mutex_unlock(&e->mutex);
-    return is;
+    if (atomic_fetch_sub(&e->users, 1) == 1)
+        fl_client__call_back(e->client, &e->end_callback);
 }
 
-/* ---- Pauses, on the loop thread ---- */
+/* ---- Pauses, on the loop thread. They allocate nothing: memory may have run out. ---- */
+
+static void end_pause(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
+{
+    fl_timer_clear(client->loop, &FL_CONTAINER_OF(op, struct fl_election, pause_op)->pause);
+    fl_client__finish(client, op, error);
+}
 
 static void pause_over(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_election *e = FL_CONTAINER_OF(timer, struct fl_election, pause);
 
     (void)now_ms;
-    fl_client__call_back(e->client, &e->pause_callback);
+    end_pause(&e->pause_op, e->client, NULL);
 }
 
 static void begin_pause(struct fl_op *op, struct fl_client *client)
@@ -73,38 +74,35 @@ static void begin_pause(struct fl_op *op, struct fl_client *client)
     struct fl_election *e = FL_CONTAINER_OF(op, struct fl_election, pause_op);
     uint64_t ms = fl_random_between(&client->random, RETRY_MS_MIN, RETRY_MS_MAX);
 
-    if (is_ending(e) || fl_timer_set(client->loop, &e->pause, fl_client_now_ms() + ms) < 0)
-        fl_client__call_back(client, &e->pause_callback);
+    if (e->is_ending || fl_timer_set(client->loop, &e->pause, fl_client_now_ms() + ms) < 0)
+        end_pause(op, client, NULL);
+}
+
+static void queue_pause_callback(struct fl_op *op, struct fl_client *client)
+{
+    fl_client__call_back(client,
+                         &FL_CONTAINER_OF(op, struct fl_election, pause_op)->pause_callback);
 }
 
 static void on_pause_ended(struct fl_callback *callback)
 {
-    request_lock(FL_CONTAINER_OF(callback, struct fl_election, pause_callback));
+    next_round(FL_CONTAINER_OF(callback, struct fl_election, pause_callback));
 }
 
 static void pause_and_request(struct fl_election *e)
 {
-    e->pause_op = (struct fl_op){.start = begin_pause};
-    e->pause_callback.run = on_pause_ended;
+    e->pause_op = (struct fl_op){.start = begin_pause,
+                                 .cancel = end_pause,
+                                 .finished = queue_pause_callback,
+                                 .key = e,
+                                 .has_key = true};
     if (fl_client__post(e->client, &e->pause_op) < 0)
-        set_idle(e);
-}
-
-/* fl_election_free() does not wait for the end of a pause. */
-static void cancel_pause(struct fl_op *op, struct fl_client *client)
-{
-    struct fl_election *e = FL_CONTAINER_OF(op, struct fl_election, cancel_op);
-
-    if (fl_heap_contains(&e->pause.node)) {
-        fl_timer_clear(client->loop, &e->pause);
-        fl_client__call_back(client, &e->pause_callback);
-    }
-    fl_client__finish(client, op, NULL);
+        remove_user(e);
 }
 
 /* ---- On the callback thread ---- */
 
-/* Removes the leader lock from the election. The caller frees it. */
+/* Removes the leader lock from the election. The caller frees it, and calls next_round(). */
 static struct fl_lock *take_leader_lock(struct fl_election *e, const struct fl_lock *lock)
 {
     struct fl_lock *taken = NULL;
@@ -129,18 +127,22 @@ static void on_lost(void *ctx, struct fl_lock *lock, enum fl_lost_cause cause, c
     fl_lock_free(lock);
     if (e->options.on_deposed != NULL)
         e->options.on_deposed(e->options.ctx, e, cause);
-    request_lock(e);
+    next_round(e);
 }
 
-static void on_refused(struct fl_election *e, int code, const struct fl_error_info *error)
+static void report_error(void *ctx, const struct fl_error_info *error)
 {
-    if (code == FL_E_TIMEOUT || is_ending(e)) {
-        request_lock(e);
+    struct fl_election *e = ctx;
+
+    if (e->is_ending || fl_client_state(e->client, NULL) == FL_CLIENT_CLOSED)
         return;
-    }
-    if (e->options.on_error != NULL)
+    if (e->options.on_error != NULL) {
         e->options.on_error(e->options.ctx, e, error);
-    pause_and_request(e);
+    } else if (error->code != e->logged_code) {
+        e->logged_code = error->code;
+        fprintf(stderr, "fencelock: cannot become the leader of %s, retrying: %s\n", e->name,
+                error->message);
+    }
 }
 
 static void on_elected(struct fl_election *e, struct fl_lock *lock)
@@ -148,16 +150,18 @@ static void on_elected(struct fl_election *e, struct fl_lock *lock)
     uint64_t token = fl_lock_token(lock);
     bool leads;
 
+    e->logged_code = FL_OK;
     pthread_mutex_lock(&e->mutex);
     leads = !e->is_ending;
     if (leads)
         e->lock = lock;
     pthread_mutex_unlock(&e->mutex);
-    set_idle(e); /* before the callback, which may resign and call request_lock() */
-    if (!leads)
+    if (!leads) {
         fl_lock_free(lock);
-    else if (e->options.on_elected != NULL)
+        remove_user(e);
+    } else if (e->options.on_elected != NULL) {
         e->options.on_elected(e->options.ctx, e, token);
+    }
 }
 
 static void on_acquired(void *ctx, int code, struct fl_lock *lock,
@@ -165,49 +169,109 @@ static void on_acquired(void *ctx, int code, struct fl_lock *lock,
 {
     struct fl_election *e = ctx;
 
-    if (code == 0)
+    if (code == 0) {
         on_elected(e, lock);
-    else
-        on_refused(e, code, error);
+        return;
+    }
+    report_error(e, error);
+    pause_and_request(e);
 }
 
-/* The mutex keeps the callback from calling set_idle() before is_idle is false. */
+/* Under the mutex, so that end_election() cancels every request that it does not prevent. */
 static int send_request(struct fl_election *e, struct fl_error_info *error)
 {
-    const struct fl_acquire_options options = {.wait_ms = WAIT_MS_MAX,
+    const struct fl_acquire_options options = {.wait_ms = FL_WAIT_FOREVER,
                                                .max_hold_ms = e->options.max_hold_ms,
                                                .on_lost = on_lost,
+                                               .on_wait_error = report_error,
                                                .ctx = e};
-    int r;
+    int r = FL_E_CLOSED;
 
     pthread_mutex_lock(&e->mutex);
-    r = fl_acquire_async(e->client, e->name, &options, on_acquired, e, error);
-    e->is_idle = r < 0;
+    if (!e->is_ending)
+        r = fl_acquire_async(e->client, e->name, &options, on_acquired, e, error);
     pthread_mutex_unlock(&e->mutex);
     return r;
 }
 
-static void request_lock(struct fl_election *e)
+static void next_round(struct fl_election *e)
 {
-    int r;
+    int r = send_request(e, NULL);
 
-    if (is_ending(e)) {
-        set_idle(e);
-        return;
-    }
-    r = send_request(e, NULL);
     if (r == FL_E_NOMEM)
         pause_and_request(e);
     else if (r < 0)
-        set_idle(e); /* the client is being freed */
+        remove_user(e); /* the election or the client is closed */
+}
+
+static void on_released(void *ctx, struct fl_lock *lock, int code,
+                        const struct fl_error_info *error)
+{
+    struct fl_election *e = ctx;
+    fl_done_callback resigned = e->resigned;
+    void *resigned_ctx = e->resigned_ctx;
+
+    fl_lock_free(lock);
+    next_round(e);
+    if (resigned != NULL)
+        resigned(resigned_ctx, code, NULL, error);
 }
 
 /* ---- Callers ---- */
 
+static int check_election(const struct fl_election *e, struct fl_error_info *error)
+{
+    if (e == NULL)
+        return fl_error_set_invalid(error, "election", "is NULL: check fl_election_new()");
+    return fl_client__check(e->client, error);
+}
+
+/* Ends the round of `lock`, also on failure. `done` may be NULL. */
+static int release_leader_lock(struct fl_election *e, struct fl_lock *lock, fl_done_callback done,
+                               void *ctx)
+{
+    int r;
+
+    e->resigned = done;
+    e->resigned_ctx = ctx;
+    r = fl_release_async(lock, on_released, e);
+    if (r < 0) {
+        fl_lock_free(lock);
+        next_round(e);
+    }
+    return r;
+}
+
+/* Without `done`, nobody waits for the release. FL_E_CLOSED: it was called before. */
+static int end_election(struct fl_election *e, fl_done_callback done, void *ctx)
+{
+    struct fl_lock *lock;
+    bool was_ending;
+
+    pthread_mutex_lock(&e->mutex);
+    was_ending = atomic_exchange(&e->is_ending, true);
+    pthread_mutex_unlock(&e->mutex);
+    if (was_ending)
+        return FL_E_CLOSED;
+    e->closed = done;
+    e->closed_ctx = ctx;
+    lock = take_leader_lock(e, NULL);
+    if (lock == NULL) {
+        fl_cancel(e->client, e);
+    } else if (done != NULL) {
+        (void)release_leader_lock(e, lock, NULL, NULL);
+    } else {
+        fl_lock_free(lock);
+        next_round(e);
+    }
+    remove_user(e);
+    return FL_OK;
+}
+
 static void destroy(struct fl_election *e)
 {
     pthread_mutex_destroy(&e->mutex);
-    pthread_cond_destroy(&e->changed);
+    fl_client__unref(e->client);
     free(e);
 }
 
@@ -216,26 +280,35 @@ int fl_election_new(struct fl_client *client, const char *name,
                     struct fl_error_info *error)
 {
     static const struct fl_election_options defaults;
-    size_t size = strlen(name) + 1;
     struct fl_election *e;
     int r;
 
+    if (ret_election == NULL)
+        return fl_error_set_null(error, "ret_election");
     *ret_election = NULL;
+    if (name == NULL)
+        return fl_error_set_null(error, "name");
+    r = fl_client__check(client, error);
+    if (r < 0)
+        return r;
     if (options == NULL)
         options = &defaults;
     for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
         if (options->reserved[i] != 0)
             return fl_error_set_invalid(error, "reserved",
                                         "must be zero: initialize the options with {0}");
-    e = calloc(1, sizeof *e + size);
+    e = calloc(1, sizeof *e + strlen(name) + 1);
     if (e == NULL)
         return fl_error_set_nomem(error);
-    memcpy(e->name, name, size);
+    strcpy(e->name, name);
     e->client = client;
+    fl_client__ref(client);
     e->options = *options;
     e->pause = FL_TIMER_INIT(pause_over);
+    e->pause_callback.run = on_pause_ended;
+    e->end_callback.run = run_end;
+    atomic_init(&e->users, 2);
     pthread_mutex_init(&e->mutex, NULL);
-    pthread_cond_init(&e->changed, NULL);
     *ret_election = e; /* before the first callback */
     r = send_request(e, error);
     if (r < 0) {
@@ -245,63 +318,22 @@ int fl_election_new(struct fl_client *client, const char *name,
     return r;
 }
 
-/* Waits until a callback sets `*is_done`. */
-static void wait_for_callbacks(struct fl_election *e, const bool *is_done)
-{
-    int fd = fl_client_fd(e->client);
-
-    pthread_mutex_lock(&e->mutex);
-    while (!*is_done && fd < 0)
-        pthread_cond_wait(&e->changed, &e->mutex);
-    while (!*is_done) { /* this thread must run the callbacks */
-        struct pollfd ready = {.fd = fd, .events = POLLIN};
-
-        pthread_mutex_unlock(&e->mutex);
-        (void)poll(&ready, 1, -1);
-        fl_client_dispatch(e->client);
-        pthread_mutex_lock(&e->mutex);
-    }
-    pthread_mutex_unlock(&e->mutex);
-}
-
-static void run_barrier(struct fl_callback *callback)
-{
-    struct barrier *barrier = FL_CONTAINER_OF(callback, struct barrier, callback);
-
-    pthread_mutex_lock(&barrier->election->mutex);
-    barrier->is_passed = true;
-    pthread_cond_broadcast(&barrier->election->changed);
-    pthread_mutex_unlock(&barrier->election->mutex);
-}
-
-/* Waits for running callbacks. Later ones see is_ending. */
-static void pass_barrier(struct fl_election *e)
-{
-    struct barrier barrier = {.callback.run = run_barrier, .election = e};
-
-    fl_client__call_back(e->client, &barrier.callback);
-    wait_for_callbacks(e, &barrier.is_passed);
-}
-
 void fl_election_free(struct fl_election *e)
 {
     FL_NOT_CANCELLED;
-    struct fl_lock *lock;
 
-    if (e == NULL || !fl_client__is_usable(e->client))
+    if (check_election(e, NULL) < 0)
         return;
-    pthread_mutex_lock(&e->mutex);
-    e->is_ending = true;
-    lock = e->lock;
-    e->lock = NULL;
-    pthread_mutex_unlock(&e->mutex);
-    fl_lock_free(lock);
-    pass_barrier(e);
-    fl_acquire_cancel(e->client, e);
-    e->cancel_op = (struct fl_op){.start = cancel_pause};
-    fl_client__run(e->client, &e->cancel_op);
-    wait_for_callbacks(e, &e->is_idle);
+    (void)end_election(e, NULL, NULL);
+    fl_client__await(e->client, &e->is_ended);
     destroy(e);
+}
+
+int fl_election_close_async(struct fl_election *e, fl_done_callback done, void *ctx)
+{
+    int r = done != NULL ? check_election(e, NULL) : FL_E_INVALID;
+
+    return r < 0 ? r : end_election(e, done, ctx);
 }
 
 bool fl_election_is_leader(struct fl_election *e, uint32_t need_ms)
@@ -340,61 +372,31 @@ void fl_election_progress(struct fl_election *e)
 
 int fl_election_resign(struct fl_election *e, struct fl_error_info *error)
 {
-    struct fl_lock *lock;
-    int r;
+    int r = check_election(e, error);
+    struct fl_lock *lock = r == FL_OK ? take_leader_lock(e, NULL) : NULL;
 
-    if (e == NULL)
-        return fl_error_set_invalid(error, "election", "is NULL: check fl_election_new()");
-    r = fl_client__check(e->client, error);
-    if (r < 0)
-        return r;
-    lock = take_leader_lock(e, NULL);
     if (lock == NULL)
-        return FL_OK;
+        return r;
     r = fl_release(lock, error);
     fl_lock_free(lock);
-    request_lock(e);
+    next_round(e);
     return r;
 }
 
-/* ---- Observing ---- */
-
-struct observer {
-    bool (*on_leader)(void *ctx, const char *leader, uint64_t token);
-    void *ctx;
-    uint64_t token; /* of the last reported leader; 0: none */
-    bool has_reported;
-};
-
-static bool tell(struct observer *o, const char *leader, uint64_t token)
+int fl_election_resign_async(struct fl_election *e, fl_done_callback done, void *ctx)
 {
-    if (o->has_reported && o->token == token)
-        return true;
-    o->has_reported = true;
-    o->token = token;
-    return o->on_leader(o->ctx, leader, token);
-}
+    int r = done != NULL ? check_election(e, NULL) : FL_E_INVALID;
+    struct fl_callback *success;
+    struct fl_lock *lock;
 
-static bool on_event(void *ctx, const struct fl_watch_event *event)
-{
-    struct observer *o = ctx;
-
-    switch (event->kind) {
-    case FL_WATCH_PRESENT:
-    case FL_WATCH_GRANTED:
-        return tell(o, event->client, event->token);
-    case FL_WATCH_ENDED: /* ignore the end of an earlier leader */
-        return o->token != event->token || tell(o, NULL, 0);
-    default: /* FL_WATCH_CAUGHT_UP */
-        return o->has_reported || tell(o, NULL, 0);
-    }
-}
-
-int fl_election_observe(struct fl_client *client, const char *name,
-                        bool (*on_leader)(void *ctx, const char *leader, uint64_t token), void *ctx,
-                        struct fl_error_info *error)
-{
-    struct observer observer = {.on_leader = on_leader, .ctx = ctx};
-
-    return fl_watch(client, name, false, on_event, &observer, error);
+    if (r < 0)
+        return r;
+    lock = take_leader_lock(e, NULL);
+    if (lock != NULL)
+        return release_leader_lock(e, lock, done, ctx);
+    success = fl_job__new_success(done, ctx);
+    if (success == NULL)
+        return FL_E_NOMEM;
+    fl_client__call_back(e->client, success);
+    return FL_OK;
 }

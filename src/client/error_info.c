@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 int fl_error_set(struct fl_error_info *error, int code, const char *reason, const char *format, ...)
 {
     char text[1024]; /* fl_error_copy_text() truncates at a whole character */
@@ -40,6 +42,16 @@ int fl_error_set_nomem(struct fl_error_info *error)
     return fl_error_set(error, FL_E_NOMEM, "OUT_OF_MEMORY", "out of memory");
 }
 
+int fl_error_set_null(struct fl_error_info *error, const char *field)
+{
+    return fl_error_set_invalid(error, field, "must not be NULL");
+}
+
+int fl_error_set_closed(struct fl_error_info *error)
+{
+    return fl_error_set(error, FL_E_CLOSED, "CLOSED", "the client is closed");
+}
+
 void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                        const struct fl_holder *holder)
 {
@@ -47,7 +59,10 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
     uint64_t token = holder->token != 0 ? holder->token : holder->fast_token.value;
 
     if (token == 0)
-        fl_error_set(error, code, reason, "%s is not free: other clients are waiting", name);
+        fl_error_set(error, code, reason,
+                     "%s is not free: the minimum hold or lock delay of its last holder has not "
+                     "ended, or other clients are waiting",
+                     name);
     else
         fl_error_set(error, code, reason,
                      "%s has been held by %s for %" PRIu64 " ms (token %" PRIu64 ")", name,
@@ -75,22 +90,34 @@ const char *fl_strerror(int code)
     return fl_error_text(code);
 }
 
+static const struct {
+    const char *name, *text;
+} causes[] = {
+    {"", "unknown cause"},
+    [FL_LOST_LEASE] = {"lease", "the lease expired: no heartbeat was acknowledged in time"},
+    [FL_LOST_EXPIRED] = {"expired", "the session expired"},
+    [FL_LOST_SESSION_END] = {"session_end", "the session was ended by an operator"},
+    [FL_LOST_FORCE_RELEASE] = {"force_release", "the lock was taken by an operator"},
+    [FL_LOST_SESSION_UNKNOWN] = {"session_unknown",
+                                 "the lock was lost while the client was disconnected"},
+    [FL_LOST_NO_PROGRESS] = {"no_progress", "no progress was reported for max_hold_ms"},
+    [FL_LOST_SECOND_HOLDER] = {"second_holder", "Redis granted the lock to another client before "
+                                                "this lease ended: both held it for a time"},
+    [FL_LOST_STRICT_ONLY] = {"strict_only", "fast locks are no longer allowed for this name"},
+    [FL_LOST_CREDENTIAL] = {"credential",
+                            "the lease expired: the credential is no longer accepted"},
+    [FL_LOST_CLOSED] = {"closed", "the session was closed"},
+    [FL_LOST_CLIENT_CLOSED] = {"client_closed", "the client was closed while it held the lock"},
+    [FL_LOST_FORKED] = {"forked",
+                        "the lock was acquired before fork(), and belongs to the parent process"},
+};
+
 const char *fl_lost_cause_text(enum fl_lost_cause cause)
 {
-    static const char *const texts[] = {
-        [FL_LOST_LEASE] = "the lease expired: no heartbeat was acknowledged in time",
-        [FL_LOST_EXPIRED] = "the session expired",
-        [FL_LOST_SESSION_END] = "the session was ended by an operator",
-        [FL_LOST_FORCE_RELEASE] = "the lock was taken by an operator",
-        [FL_LOST_SESSION_UNKNOWN] = "the lock was lost while the client was disconnected",
-        [FL_LOST_NO_PROGRESS] = "no progress was reported for max_hold_ms",
-        [FL_LOST_SECOND_HOLDER] =
-            "Redis granted the lock to another client before this lease ended: both held it for a "
-            "time",
-        [FL_LOST_STRICT_ONLY] = "fast locks are no longer allowed for this name",
-        [FL_LOST_CREDENTIAL] = "the lease expired: the credential is no longer accepted",
-        [FL_LOST_CLOSED] = "the session was closed",
-    };
+    return causes[(size_t)cause < FL_ARRAY_LEN(causes) ? cause : 0].text;
+}
 
-    return cause >= FL_LOST_LEASE && cause <= FL_LOST_CLOSED ? texts[cause] : "unknown cause";
+const char *fl_lost_cause_name(enum fl_lost_cause cause)
+{
+    return causes[(size_t)cause < FL_ARRAY_LEN(causes) ? cause : 0].name;
 }

@@ -14,6 +14,9 @@ int fl_error_set_invalid(struct fl_error_info *error, const char *field, const c
 /* Adds the field to an error that has a message. Returns FL_E_INVALID. */
 int fl_error_set_field(struct fl_error_info *error, const char *field);
 int fl_error_set_nomem(struct fl_error_info *error);
+/* FL_E_INVALID for an argument that is NULL. */
+int fl_error_set_null(struct fl_error_info *error, const char *field);
+int fl_error_set_closed(struct fl_error_info *error);
 /* FL_E_HELD or FL_E_TIMEOUT. A holder without a token is unknown. */
 void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                        const struct fl_holder *holder);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/client.h"
+#include "client/call.h"
 #include "client/clock.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
@@ -226,49 +226,70 @@ void fl_home__init(struct fl_home_queue *queue)
     queue->pause = FL_TIMER_INIT(on_pause_over);
 }
 
+/* ---- The homes of a prefix ---- */
+
+void fl_home__read(struct fl_cluster *cluster, struct fl_call *call)
+{
+    static const Fencelock__V1__GetPlacementRequest request =
+        FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+
+    *call = (struct fl_call){.cluster = cluster,
+                             .path = PLACEMENT_PATH,
+                             .request = &request.base,
+                             .type = &fencelock__v1__get_placement_response__descriptor,
+                             .is_repeatable = true,
+                             .done = call->done};
+    fl_call__start(cluster->client, call);
+}
+
+int fl_home__list_after(struct fl_cluster *cluster, void *response, const char *prefix,
+                        struct fl_home_list *ret, struct fl_error_info *error)
+{
+    const Fencelock__V1__GetPlacementResponse *answer = response;
+    int r = answer != NULL ? fl_home__learn(cluster, answer->cluster_id, answer->table) : FL_OK;
+
+    fl_unpacked_free(response);
+    if (r < 0)
+        fl_error_set(error, r, NULL, "cannot use the placement table: %s", fl_error_text(r));
+    list_homes(cluster->client, prefix, ret);
+    return r;
+}
+
 /* ---- The application's threads ---- */
 
 struct listing {
-    struct fl_op op;
-    struct fl_cluster *cluster;
-    const Fencelock__V1__GetPlacementResponse *response; /* NULL: not read again */
-    const char *prefix;
+    struct fl_query query;
     struct fl_home_list *homes;
 };
 
-static void end_listing(struct fl_op *op, struct fl_client *client)
+static void end_listing(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
-    const struct listing *listing = FL_CONTAINER_OF(op, struct listing, op);
-    const Fencelock__V1__GetPlacementResponse *response = listing->response;
-    struct fl_error_info error = {0};
-    int r = FL_OK;
+    struct listing *listing = FL_CONTAINER_OF(call, struct listing, query.call);
+    struct fl_error_info unusable;
 
-    if (response != NULL)
-        r = fl_home__learn(listing->cluster, response->cluster_id, response->table);
-    if (r < 0)
-        fl_error_set(&error, r, NULL, "cannot use the placement table: %s", fl_error_text(r));
-    list_homes(client, listing->prefix, listing->homes);
-    fl_client__finish(client, op, r < 0 ? &error : NULL);
+    if (error == NULL &&
+        fl_home__list_after(call->cluster, response, "", listing->homes, &unusable) < 0)
+        error = &unusable;
+    fl_client__finish(call->cluster->client, &listing->query.job.op, error);
 }
 
-int fl_home__list(struct fl_client *client, struct fl_cluster *cluster, const char *prefix,
-                  struct fl_home_list *ret, struct fl_error_info *error)
+static void start_listing(struct fl_op *op, struct fl_client *client)
 {
-    const Fencelock__V1__GetPlacementRequest request = FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
-    struct listing listing = {.op = {.start = end_listing, .error = error},
-                              .cluster = cluster != NULL ? cluster : client->configured,
-                              .prefix = prefix,
-                              .homes = ret};
-    void *response = NULL;
-    int r = FL_OK;
+    struct fl_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
+
+    if (client->configured->instance == 0)
+        fl_home__read(client->configured, call);
+    else
+        end_listing(call, NULL, NULL);
+}
+
+int fl_home__list(struct fl_client *client, struct fl_home_list *ret, struct fl_error_info *error)
+{
+    struct listing listing = {
+        .query.job.op = {.start = start_listing, .cancel = fl_query__cancel, .error = error},
+        .query.call = {.cluster = client->configured, .done = end_listing},
+        .homes = ret};
 
     ret->n = 0;
-    if (cluster != NULL || client->configured->instance == 0)
-        listing.response = response =
-            fl_call__unary_at(client, listing.cluster, PLACEMENT_PATH, true, &request.base,
-                              &fencelock__v1__get_placement_response__descriptor, &r, error);
-    if (r == FL_OK)
-        r = fl_client__run(client, &listing.op);
-    fl_unpacked_free(response);
-    return r;
+    return fl_client__run(client, &listing.query.job.op);
 }

@@ -8,6 +8,7 @@
 #include "net/loop.h"
 #include "placement/placement.h"
 
+struct fl_call;
 struct fl_client;
 struct fl_cluster;
 struct fl_error_info;
@@ -47,10 +48,15 @@ struct fl_cluster *fl_home__of(const struct fl_client *client, const char *name)
  * the client keeps the table that it has. */
 int fl_home__learn(struct fl_cluster *cluster, const char *id, const char *table);
 
-/* For the application's threads: all clusters that may grant names with this prefix. First reads
- * the table of `cluster`. NULL: only if the client has not read any table yet. */
-int fl_home__list(struct fl_client *client, struct fl_cluster *cluster, const char *prefix,
-                  struct fl_home_list *ret, struct fl_error_info *error);
+/* Reads the table of `cluster` with `call`, whose `done` the caller has set. */
+void fl_home__read(struct fl_cluster *cluster, struct fl_call *call);
+/* All clusters that may grant names with this prefix. First learns from `response` of
+ * fl_home__read(), unless it is NULL, and frees it. */
+int fl_home__list_after(struct fl_cluster *cluster, void *response, const char *prefix,
+                        struct fl_home_list *ret, struct fl_error_info *error);
+
+/* For the application's threads: all clusters. First reads a table, if the client has none yet. */
+int fl_home__list(struct fl_client *client, struct fl_home_list *ret, struct fl_error_info *error);
 
 /* Reads the table of the configured cluster, at most once a minute: another cluster may have new
  * endpoints, or may have lost its names. */

@@ -29,9 +29,13 @@ static char *put(char *at, const char *end, const char *text)
 
 int fl_idempotency_key(const char *name, const char *work_item, char *out, size_t size)
 {
-    const char *end = out + size;
-    char *at = put(out, end, name);
+    const char *end;
+    char *at;
 
+    if (out == NULL)
+        return FL_E_INVALID;
+    end = out + size;
+    at = name != NULL && work_item != NULL ? put(out, end, name) : NULL;
     if (at != NULL && end - at > 1) {
         *at = '#';
         at = put(at + 1, end, work_item);

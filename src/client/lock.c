@@ -8,9 +8,9 @@
 #include "client/clock.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
+#include "client/job.h"
 
 #define NAME_BYTES_MAX  512
-#define WAIT_MS_MAX     86400000u
 #define MIN_HOLD_MS_MAX 600000u
 #define LIMIT_MAX       1000000u
 
@@ -33,6 +33,7 @@ static void answer_acquire(struct fl_lock *lock, const struct fl_error_info *err
     struct fl_op *op = lock->acquire_op;
 
     lock->acquire_op = NULL;
+    fl_wait__end(lock);
     if (op != NULL)
         fl_client__finish(lock->client, op, error);
 }
@@ -43,7 +44,8 @@ void fl_lock__refused(struct fl_lock *lock, const struct fl_error_info *error)
 
     if (!lock->is_direct)
         fl_cluster__add_connect_error(lock->cluster, &fuller);
-    answer_acquire(lock, &fuller);
+    if (lock->acquire_op != NULL && !fl_wait__continues(lock, &fuller))
+        answer_acquire(lock, &fuller);
 }
 
 static void answer_releases(struct fl_lock *lock, const struct fl_error_info *error)
@@ -51,7 +53,6 @@ static void answer_releases(struct fl_lock *lock, const struct fl_error_info *er
     while (!fl_list_is_empty(&lock->release_ops)) {
         struct fl_op *op = FL_CONTAINER_OF(fl_list_first(&lock->release_ops), struct fl_op, link);
 
-        fl_list_remove(&op->link);
         fl_client__finish(lock->client, op, error->code != 0 ? error : NULL);
     }
 }
@@ -80,9 +81,9 @@ void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *b
 {
     if (lock->end_code == FL_E_LOST)
         return; /* already reported; the session ended during the release */
-    atomic_store(&lock->is_over, true);
     lock->end_code = FL_E_LOST;
-    lock->lost_cause = cause;
+    lock->lost_cause = cause; /* first, for a thread that sees the lock invalid */
+    atomic_store(&lock->is_over, true);
     if (lock->on_lost == NULL || !atomic_load(&lock->has_owner))
         return;
     lock->lost_by = strdup(by);
@@ -92,10 +93,38 @@ void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *b
     fl_client__call_back(lock->client, &lock->lost_callback);
 }
 
+static void run_waiter(struct fl_callback *callback)
+{
+    struct fl_lock *lock = FL_CONTAINER_OF(callback, struct fl_lock, waiter_callback);
+
+    if (fl_lock_valid(lock, 0))
+        lock->on_waiter(lock->ctx, lock);
+    fl_lock__unref(lock);
+}
+
+/* on_waiter runs when both are true. Two threads report them, in any order. */
+enum waiter_condition { HAS_WAITER = 1, IS_DELIVERED = 2 };
+
+static void note_waiter_condition(struct fl_lock *lock, enum waiter_condition condition)
+{
+    unsigned other = condition == HAS_WAITER ? IS_DELIVERED : HAS_WAITER;
+
+    if (lock->on_waiter == NULL || atomic_fetch_or(&lock->waiter_conditions, condition) != other)
+        return;
+    lock->waiter_callback.run = run_waiter;
+    atomic_fetch_add(&lock->refs, 1);
+    fl_client__call_back(lock->client, &lock->waiter_callback);
+}
+
 void fl_lock__ended(struct fl_lock *lock)
 {
     struct fl_error_info error;
 
+    if (lock->acquire_op != NULL) {
+        fl_wait__pause(lock);
+        return;
+    }
+    fl_list_remove(&lock->link);
     fl_timer_clear(lock->client->loop, &lock->hold_timer);
     atomic_store(&lock->is_over, true);
     set_end_error(lock, &error);
@@ -116,6 +145,7 @@ static void start_hold_timer(struct fl_lock *lock)
 
 void fl_lock__granted(struct fl_lock *lock)
 {
+    fl_list_append(&lock->client->granted, &lock->link);
     start_hold_timer(lock);
     answer_acquire(lock, NULL);
 }
@@ -136,11 +166,6 @@ void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error)
     answer_releases(lock, error);
 }
 
-static void set_cancelled(struct fl_error_info *error)
-{
-    fl_error_set(error, FL_E_CLOSED, "CANCELLED", "the wait for the lock was cancelled");
-}
-
 /* The cluster does not grant this name. Sends the request to the home, for as long as any acquire
  * waits for an answer. */
 static void follow_home(struct fl_lock *lock, const struct fl_error_info *error)
@@ -150,9 +175,7 @@ static void follow_home(struct fl_lock *lock, const struct fl_error_info *error)
     if (lock->follow_until_ms == 0)
         lock->follow_until_ms = lock->request.wait_until_ms + lock->client->timeout_ms;
     lock->wait.name = lock->name;
-    if (lock->client->is_stopping) {
-        set_cancelled(&other);
-    } else if (fl_client_now_ms() < lock->follow_until_ms) {
+    if (fl_client_now_ms() < lock->follow_until_ms) {
         if (fl_home__wait(lock->cluster, &lock->wait) == FL_OK)
             return;
         fl_error_set_nomem(&other);
@@ -195,6 +218,9 @@ void fl_lock__effect(const struct fl_session_effect *effect)
         break;
     case FL_SESSION_FX_LOST:
         fl_lock__lost(lock, effect->cause, effect->by, effect->reason);
+        break;
+    case FL_SESSION_FX_CONTENDED:
+        note_waiter_condition(lock, HAS_WAITER);
         break;
     default:                                      /* FL_SESSION_FX_DONE */
         if (!fl_list_is_linked(&lock->wait.link)) /* else it waits for its home */
@@ -267,33 +293,53 @@ static void acquire_at_home(struct fl_home_wait *wait)
         fl_lock__acquire_in_session(lock);
 }
 
-void fl_lock__cancel(struct fl_lock *lock)
+void fl_lock__request(struct fl_lock *lock)
 {
-    struct fl_error_info error;
-
-    if (!fl_list_is_linked(&lock->wait.link)) {
-        step_request(lock, FL_SESSION_EV_CANCEL);
-        return;
-    }
-    fl_list_remove(&lock->wait.link);
-    set_cancelled(&error);
-    fl_lock__refused(lock, &error);
-    if (lock->is_direct)
-        fl_direct__forget(lock);
-    else
-        fl_lock__ended(lock);
+    lock->is_direct = false;
+    lock->follow_until_ms = 0;
+    acquire_at_home(&lock->wait);
 }
 
-void fl_lock__cancel_outside_session(struct fl_cluster *cluster)
+void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error)
 {
-    fl_direct__cancel_all(&cluster->direct);
-    FL_LIST_EACH(link, &cluster->home_queue.waits)
-    {
-        struct fl_home_wait *wait = FL_CONTAINER_OF(link, struct fl_home_wait, link);
+    bool is_outside_session = fl_list_is_linked(&lock->wait.link);
 
-        if (wait->done == acquire_at_home)
-            fl_lock__cancel(FL_CONTAINER_OF(wait, struct fl_lock, wait));
+    answer_acquire(lock, error);
+    fl_list_remove(&lock->wait.link);
+    if (lock->long_wait.is_paused || (is_outside_session && !lock->is_direct))
+        fl_lock__ended(lock);
+    else if (is_outside_session)
+        fl_direct__forget(lock);
+    else if (!lock->is_direct) /* else Redis has refused, and the request ends by itself */
+        step_request(lock, FL_SESSION_EV_CANCEL);
+}
+
+static void cancel_acquire(struct fl_op *op, struct fl_client *client,
+                           const struct fl_error_info *error)
+{
+    (void)client;
+    fl_lock__cancel(op->lock, error);
+}
+
+bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)
+{
+    bool has_callback = false;
+
+    FL_LIST_EACH(link, &client->granted)
+    {
+        struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
+
+        if (!is_held(lock))
+            continue;
+        if (releaser != NULL && pthread_equal(*releaser, lock->requester)) {
+            atomic_store(&lock->has_owner, false);
+            atomic_store(&lock->is_over, true);
+        } else {
+            fl_lock__lost(lock, FL_LOST_CLIENT_CLOSED, "", "");
+            has_callback |= lock->on_lost != NULL;
+        }
     }
+    return has_callback;
 }
 
 static void start_acquire(struct fl_op *op, struct fl_client *client)
@@ -301,14 +347,16 @@ static void start_acquire(struct fl_op *op, struct fl_client *client)
     struct fl_lock *lock = op->lock;
     struct fl_error_info error;
 
-    if (lock->max_hold_ms != 0 && fl_timer_set(client->loop, &lock->hold_timer, UINT64_MAX) < 0) {
+    if (fl_wait__begin(lock) < 0 ||
+        (lock->max_hold_ms != 0 && fl_timer_set(client->loop, &lock->hold_timer, UINT64_MAX) < 0)) {
+        fl_wait__end(lock);
         fl_error_set_nomem(&error);
         fl_client__finish(client, op, &error);
         return;
     }
     lock->acquire_op = op;
     atomic_fetch_add(&lock->refs, 1); /* of the session, until FL_SESSION_FX_DONE */
-    acquire_at_home(&lock->wait);     /* last, since it may free the lock */
+    fl_lock__request(lock);           /* last, since it may free the lock */
 }
 
 static void start_release(struct fl_op *op, struct fl_client *client)
@@ -331,18 +379,6 @@ static void start_free(struct fl_op *op, struct fl_client *client)
     if (is_held(op->lock))
         send_release(op->lock);
     fl_lock__unref(op->lock);
-}
-
-static void start_cancel_waits(struct fl_op *op, struct fl_client *client)
-{
-    FL_LIST_EACH(link, &client->clusters)
-    {
-        struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
-
-        fl_cluster__step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_CANCEL});
-        fl_lock__cancel_outside_session(cluster);
-    }
-    fl_client__finish(client, op, NULL);
 }
 
 /* ---- Callers ---- */
@@ -374,8 +410,8 @@ static int check_options(const struct fl_acquire_options *options, struct fl_err
         return fl_error_set_invalid(error, "tier", "must be strict or fast");
     if (options->tier == FL_FAST && options->mode > FL_EXCLUSIVE)
         return fl_error_set_invalid(error, "mode", "must be exclusive on the fast tier");
-    if (options->wait_ms > WAIT_MS_MAX)
-        return fl_error_set_invalid(error, "wait_ms", "must be at most a day");
+    if (options->wait_ms > FL_REQUEST_WAIT_MS_MAX && options->wait_ms != FL_WAIT_FOREVER)
+        return fl_error_set_invalid(error, "wait_ms", "must be at most a day, or without a limit");
     if (options->min_hold_ms > MIN_HOLD_MS_MAX)
         return fl_error_set_invalid(error, "min_hold_ms", "must be at most 600,000");
     if (options->min_hold_ms != 0 && options->tier == FL_FAST)
@@ -410,7 +446,12 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
     lock->hold_timer = FL_TIMER_INIT(check_progress);
     lock->on_lost = options->on_lost != NULL ? options->on_lost : client->on_lost;
     lock->on_lost_ctx = options->on_lost != NULL ? options->ctx : client->on_lost_ctx;
+    lock->on_waiter = options->on_waiter;
+    lock->long_wait.on_error = options->on_wait_error;
+    lock->ctx = options->ctx;
+    lock->requester = pthread_self();
     atomic_init(&lock->refs, 1);
+    fl_list_init(&lock->link);
     fl_list_init(&lock->release_ops);
     fl_list_init(&lock->wait.link);
     lock->wait.done = acquire_at_home;
@@ -420,8 +461,8 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
 
 /* Checks the arguments and creates the lock. */
 static int prepare(struct fl_client *client, const char *name,
-                   const struct fl_acquire_options *options, bool needs_callbacks,
-                   struct fl_lock **ret_lock, struct fl_error_info *error)
+                   const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                   struct fl_error_info *error)
 {
     static const struct fl_acquire_options defaults;
     int r = fl_client__check(client, error);
@@ -434,7 +475,9 @@ static int prepare(struct fl_client *client, const char *name,
         r = check_options(options, error);
     if (r < 0)
         return r;
-    if ((needs_callbacks || options->on_lost != NULL) && fl_client__need_callbacks(client) < 0)
+    if ((options->on_lost != NULL || options->on_waiter != NULL ||
+         options->on_wait_error != NULL) &&
+        fl_client__need_callbacks(client) < 0)
         return fl_error_set_nomem(error);
     *ret_lock = new_lock(client, name, options);
     return *ret_lock != NULL ? FL_OK : fl_error_set_nomem(error);
@@ -447,11 +490,16 @@ static int deliver_grant(struct fl_lock *lock, struct fl_error_info *error)
     int r;
 
     atomic_store(&lock->has_owner, true); /* first: a later loss is reported, or seen here */
-    if (fl_lock_valid(lock, 0))
+    if (fl_lock_valid(lock, 0)) {
+        note_waiter_condition(lock, IS_DELIVERED);
         return FL_OK;
-    r = fl_error_set(error, FL_E_LOST, "LOST",
-                     "the lock on %s was lost before the grant was reported: acquire it again",
-                     lock->name);
+    }
+    if (lock->lost_cause == FL_LOST_CLIENT_CLOSED)
+        r = fl_error_set_closed(error);
+    else
+        r = fl_error_set(error, FL_E_LOST, "LOST",
+                         "the lock on %s was lost before the grant was reported: acquire it again",
+                         lock->name);
     fl_lock_free(lock);
     return r;
 }
@@ -459,10 +507,13 @@ static int deliver_grant(struct fl_lock *lock, struct fl_error_info *error)
 int fl_acquire(struct fl_client *client, const char *name, const struct fl_acquire_options *options,
                struct fl_lock **ret_lock, struct fl_error_info *error)
 {
-    struct fl_op op = {.start = start_acquire, .error = error};
-    int r = prepare(client, name, options, false, &op.lock, error);
+    struct fl_op op = {.start = start_acquire, .cancel = cancel_acquire, .error = error};
+    int r;
 
+    if (ret_lock == NULL)
+        return fl_error_set_null(error, "ret_lock");
     *ret_lock = NULL;
+    r = prepare(client, name, options, &op.lock, error);
     if (r < 0)
         return r;
     r = fl_client__run(client, &op);
@@ -476,6 +527,15 @@ int fl_acquire(struct fl_client *client, const char *name, const struct fl_acqui
     return r;
 }
 
+/* That the lock was lost matters more to the caller than that its client is closed. */
+static int prefer_loss(const struct fl_lock *lock, int code, struct fl_error_info *error)
+{
+    if (code != FL_E_CLOSED || lock->lost_cause == 0)
+        return code;
+    set_end_error(lock, error);
+    return FL_E_LOST;
+}
+
 int fl_release(struct fl_lock *lock, struct fl_error_info *error)
 {
     struct fl_op op = {.start = start_release, .lock = lock, .error = error};
@@ -487,7 +547,7 @@ int fl_release(struct fl_lock *lock, struct fl_error_info *error)
     if (r < 0)
         return r;
     atomic_store(&lock->has_owner, false);
-    return fl_client__run(lock->client, &op);
+    return prefer_loss(lock, fl_client__run(lock->client, &op), error);
 }
 
 void fl_lock_free(struct fl_lock *lock)
@@ -533,6 +593,19 @@ struct fl_fast_token fl_lock_fast_token(const struct fl_lock *lock)
     return (struct fl_fast_token){lock->is_direct ? lock->fast.token : lock->request.token};
 }
 
+enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock)
+{
+    bool has_expired;
+
+    if (lock == NULL)
+        return 0;
+    if (!fl_client__is_usable(lock->client))
+        return FL_LOST_FORKED;
+    /* After a pause of the process, this thread can run before the loop thread. */
+    has_expired = !fl_lock_valid(lock, 0) && atomic_load(&lock->has_owner);
+    return lock->lost_cause == 0 && has_expired ? FL_LOST_LEASE : lock->lost_cause;
+}
+
 void fl_lock_progress(struct fl_lock *lock)
 {
     if (lock != NULL)
@@ -544,155 +617,73 @@ const char *fl_lock_name(const struct fl_lock *lock)
     return lock != NULL ? lock->name : "";
 }
 
-void fl_client_cancel_waits(struct fl_client *client)
-{
-    struct fl_op op = {.start = start_cancel_waits};
-
-    if (fl_client__is_usable(client))
-        fl_client__run(client, &op);
-}
-
 /* ---- Asynchronous calls ---- */
 
 struct async {
-    struct fl_op op;
-    struct fl_list in_client; /* of an acquire: fl_client.async_acquires */
-    struct fl_callback callback;
-    struct fl_error_info error;
+    struct fl_job job;
     fl_acquired_callback acquired;
     fl_released_callback released;
     void *ctx;
 };
 
-static void finish_async(struct fl_op *op, struct fl_client *client)
+static void run_acquired(void *ctx, int code, void *result, const struct fl_error_info *error)
 {
-    struct async *async = FL_CONTAINER_OF(op, struct async, op);
+    struct async *async = ctx;
+    struct fl_lock *lock = async->job.op.lock;
 
-    if (fl_list_is_linked(&async->in_client))
-        fl_list_remove(&async->in_client);
-    fl_client__call_back(client, &async->callback);
-}
-
-static void start_async_acquire(struct fl_op *op, struct fl_client *client)
-{
-    fl_list_append(&client->async_acquires, &FL_CONTAINER_OF(op, struct async, op)->in_client);
-    start_acquire(op, client);
-}
-
-static void run_acquired(struct fl_callback *callback)
-{
-    struct async *async = FL_CONTAINER_OF(callback, struct async, callback);
-    struct fl_lock *lock = async->op.lock;
-    int code = async->op.code;
-
+    (void)result, (void)error;
     if (code == 0)
-        code = deliver_grant(lock, &async->error);
+        code = deliver_grant(lock, &async->job.error);
     else
         fl_lock__unref(lock);
-    async->acquired(async->ctx, code, code == 0 ? lock : NULL, &async->error);
-    free(async);
+    async->acquired(async->ctx, code, code == 0 ? lock : NULL, &async->job.error);
 }
 
-static void run_released(struct fl_callback *callback)
+static void run_released(void *ctx, int code, void *result, const struct fl_error_info *error)
 {
-    struct async *async = FL_CONTAINER_OF(callback, struct async, callback);
+    const struct async *async = ctx;
 
-    async->released(async->ctx, async->op.lock, async->op.code, &async->error);
-    free(async);
-}
-
-static struct async *new_async(struct fl_lock *lock,
-                               void (*start)(struct fl_op *, struct fl_client *),
-                               void (*run)(struct fl_callback *), void *ctx)
-{
-    struct async *async = calloc(1, sizeof *async);
-
-    if (async == NULL)
-        return NULL;
-    async->op = (struct fl_op){
-        .start = start, .finished = finish_async, .lock = lock, .error = &async->error};
-    fl_list_init(&async->in_client);
-    async->callback.run = run;
-    async->ctx = ctx;
-    return async;
+    (void)result;
+    async->released(async->ctx, async->job.op.lock, code, error);
 }
 
 int fl_acquire_async(struct fl_client *client, const char *name,
                      const struct fl_acquire_options *options, fl_acquired_callback done, void *ctx,
                      struct fl_error_info *error)
 {
-    struct fl_lock *lock;
+    struct fl_op op = {
+        .start = start_acquire, .cancel = cancel_acquire, .key = ctx, .has_key = true};
     struct async *async;
-    int r = prepare(client, name, options, true, &lock, error);
+    int r = done != NULL ? prepare(client, name, options, &op.lock, error)
+                         : fl_error_set_null(error, "done");
 
     if (r < 0)
         return r;
-    async = new_async(lock, start_async_acquire, run_acquired, ctx);
-    if (async == NULL) {
-        fl_lock__unref(lock);
-        return fl_error_set_nomem(error);
-    }
-    async->acquired = done;
-    r = fl_client__post(client, &async->op);
-    if (r < 0) {
-        fl_lock__unref(lock);
-        free(async);
-        fl_error_set(error, r, "CLOSED", "cancelled, because the program is closing this client");
-    }
+    async = malloc(sizeof *async);
+    if (async != NULL)
+        *async = (struct async){.job.op = op, .acquired = done, .ctx = ctx};
+    r = fl_job__start(client, (struct fl_job *)async, run_acquired, async, error);
+    if (r < 0)
+        fl_lock__unref(op.lock);
     return r;
-}
-
-struct cancel_op {
-    struct fl_op op;
-    const void *ctx;
-};
-
-static void start_cancel(struct fl_op *op, struct fl_client *client)
-{
-    const void *ctx = FL_CONTAINER_OF(op, struct cancel_op, op)->ctx;
-    struct fl_list matching;
-
-    fl_list_init(&matching);
-    FL_LIST_EACH(link, &client->async_acquires)
-    {
-        if (FL_CONTAINER_OF(link, struct async, in_client)->ctx == ctx)
-            fl_list_move(&matching, link);
-    }
-    while (!fl_list_is_empty(&matching)) { /* a cancel can also end others, whose time is over */
-        struct async *async = FL_CONTAINER_OF(fl_list_first(&matching), struct async, in_client);
-
-        fl_list_move(&client->async_acquires, &async->in_client);
-        fl_lock__cancel(async->op.lock);
-    }
-    fl_client__finish(client, op, NULL);
-}
-
-void fl_acquire_cancel(struct fl_client *client, const void *ctx)
-{
-    struct cancel_op cancel = {.op = {.start = start_cancel}, .ctx = ctx};
-
-    if (fl_client__is_usable(client))
-        fl_client__run(client, &cancel.op);
 }
 
 int fl_release_async(struct fl_lock *lock, fl_released_callback done, void *ctx)
 {
     struct async *async;
-    int r;
 
-    if (lock == NULL)
+    if (lock == NULL || done == NULL)
         return FL_E_INVALID;
     if (!fl_client__is_usable(lock->client))
         return FL_E_FORKED;
     if (fl_client__need_callbacks(lock->client) < 0)
         return FL_E_NOMEM;
-    async = new_async(lock, start_release, run_released, ctx);
+    async = malloc(sizeof *async);
     if (async == NULL)
         return FL_E_NOMEM;
-    async->released = done;
+    *async = (struct async){
+        .job.op = {.start = start_release, .lock = lock}, .released = done, .ctx = ctx};
     atomic_store(&lock->has_owner, false);
-    r = fl_client__post(lock->client, &async->op);
-    if (r < 0)
-        free(async);
-    return r;
+    return prefer_loss(lock, fl_job__start(lock->client, &async->job, run_released, async, NULL),
+                       NULL);
 }

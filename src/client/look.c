@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client.h"
+#include "base/alloc.h"
+#include "client/call.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
 #include "lock.pb-c.h"
@@ -53,54 +54,93 @@ static bool add_page(struct fl_description *d, const Fencelock__V1__DescribeResp
     return true;
 }
 
-/* Reads pages until it has all holders, and `waiters_max` waiters. */
-static int ask(struct fl_client *client, Fencelock__V1__DescribeRequest *request,
-               uint32_t waiters_max, struct fl_description **ret, struct fl_error_info *error)
-{
-    Fencelock__V1__DescribeResponse *page = NULL, *last;
-    struct fl_description *d = calloc(1, sizeof *d);
-    int r = d != NULL ? FL_OK : fl_error_set_nomem(error);
-    bool has_more = r == FL_OK;
+struct describe_query {
+    struct fl_query query;
+    Fencelock__V1__DescribeRequest request;
+    uint32_t waiters_max;
+    struct fl_description *description;
+    Fencelock__V1__DescribeResponse *page; /* `request` uses its page token */
+    char name[];
+};
 
-    while (has_more) {
-        last = page;
-        page = fl_call__unary(client, PATH "Describe", true, &request->base,
-                              &fencelock__v1__describe_response__descriptor, &r, error);
-        fl_unpacked_free(last); /* `request` used its page token */
-        if (page != NULL && !add_page(d, page, waiters_max))
-            r = fl_error_set_nomem(error);
-        has_more = r == FL_OK && page->next_page_token[0] != '\0' &&
-                   (page->n_waiters == 0 || d->n_waiters < waiters_max);
-        request->page_token = has_more ? page->next_page_token : NULL;
-        request->page_size = LATER_PAGE_SIZE;
+/* Reads pages until it has all holders, and `waiters_max` waiters. */
+static void on_described(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    struct describe_query *q = FL_CONTAINER_OF(call, struct describe_query, query.call);
+
+    fl_unpacked_free(q->page);
+    q->page = response;
+    if (q->description == NULL)
+        q->description = calloc(1, sizeof *q->description);
+    if (error != NULL || q->description == NULL ||
+        !add_page(q->description, q->page, q->waiters_max)) {
+        fl_description_free(q->description);
+        q->description = NULL;
+    } else if (q->page->next_page_token[0] != '\0' &&
+               (q->page->n_waiters == 0 || q->description->n_waiters < q->waiters_max)) {
+        q->request.page_token = q->page->next_page_token;
+        q->request.page_size = LATER_PAGE_SIZE;
+        fl_call__start(call->client, call);
+        return;
     }
-    fl_unpacked_free(page);
-    if (r < 0) {
-        fl_description_free(d);
-        d = NULL;
-    }
-    *ret = d;
-    return r;
+    fl_unpacked_free(q->page);
+    fl_query__finish(call, q->description, error);
+}
+
+static Fencelock__V1__Tier tier_of_query(enum fl_lock_tier tier)
+{
+    return tier == FL_FAST ? FENCELOCK__V1__TIER__FAST : FENCELOCK__V1__TIER__TIER_UNSPECIFIED;
+}
+
+static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, bool stale_ok,
+                                   uint32_t waiters_max)
+{
+    const char *text = name != NULL ? name : "";
+    struct describe_query *q = calloc(1, sizeof *q + strlen(text) + 1);
+
+    if (q == NULL)
+        return NULL;
+    q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
+    q->query.call = (struct fl_call){.path = PATH "Describe",
+                                     .request = &q->request.base,
+                                     .type = &fencelock__v1__describe_response__descriptor,
+                                     .is_repeatable = true,
+                                     .done = on_described};
+    fencelock__v1__describe_request__init(&q->request);
+    q->request.name = strcpy(q->name, text);
+    q->request.tier = tier_of_query(tier);
+    q->request.stale_ok = stale_ok;
+    q->waiters_max = waiters_max;
+    return &q->query.job;
 }
 
 int fl_describe(struct fl_client *client, const char *name, bool stale_ok, uint32_t waiters_max,
                 struct fl_description **ret, struct fl_error_info *error)
 {
-    Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
+    int r;
 
-    request.name = (char *)name;
-    request.stale_ok = stale_ok;
-    return ask(client, &request, waiters_max, ret, error);
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
+    *ret = fl_job__run(client, new_describe(name, FL_STRICT, stale_ok, waiters_max), &r, error);
+    return r;
 }
 
 int fl_describe_fast(struct fl_client *client, const char *name, struct fl_description **ret,
                      struct fl_error_info *error)
 {
-    Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
+    int r;
 
-    request.name = (char *)name;
-    request.tier = FENCELOCK__V1__TIER__FAST;
-    return ask(client, &request, FAST_WAITERS_MAX, ret, error);
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
+    *ret = fl_job__run(client, new_describe(name, FL_FAST, false, FAST_WAITERS_MAX), &r, error);
+    return r;
+}
+
+int fl_describe_async(struct fl_client *client, const char *name, enum fl_lock_tier tier,
+                      uint32_t waiters_max, fl_done_callback done, void *ctx,
+                      struct fl_error_info *error)
+{
+    return fl_job__start(client, new_describe(name, tier, false, waiters_max), done, ctx, error);
 }
 
 void fl_description_free(struct fl_description *description)
@@ -122,7 +162,8 @@ struct page {
 };
 #define PAGE_ID_SIZE 17
 
-static int read_page(struct fl_client *client, const char *prefix, const char *text,
+/* `table` is the response of fl_home__read(), or NULL. */
+static int read_page(struct fl_client *client, void *table, const char *prefix, const char *text,
                      struct page *ret_page, struct fl_error_info *error)
 {
     struct fl_home_list homes;
@@ -130,7 +171,7 @@ static int read_page(struct fl_client *client, const char *prefix, const char *t
     const char *slash = strchr(text, '/');
     uint64_t id = strtoull(text, NULL, 16);
     size_t i = 0;
-    int r = fl_home__list(client, is_first ? client->configured : NULL, prefix, &homes, error);
+    int r = fl_home__list_after(client->configured, table, prefix, &homes, error);
 
     if (r < 0)
         return r;
@@ -201,42 +242,101 @@ static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
     return &box->listing;
 }
 
-static int list(struct fl_client *client, Fencelock__V1__Tier tier, const char *prefix,
-                const char *page_text, uint32_t page_size, struct fl_listing **ret,
+struct list_query {
+    struct fl_query query;
+    Fencelock__V1__ListRequest request;
+    struct page page;
+    const char *page_text;
+    char texts[];
+};
+
+static void on_listed(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    const struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
+
+    fl_query__finish(call, error == NULL ? listing_from(response, &q->page) : NULL, error);
+}
+
+static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error)
+{
+    struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
+    struct fl_client *client = call->client;
+    struct fl_error_info invalid;
+
+    if (error != NULL ||
+        read_page(client, table, q->request.prefix, q->page_text, &q->page, &invalid) < 0) {
+        fl_query__finish(call, NULL, error != NULL ? error : &invalid);
+        return;
+    }
+    q->request.page_token = (char *)q->page.token;
+    *call = (struct fl_call){.cluster = q->page.cluster,
+                             .path = PATH "List",
+                             .request = &q->request.base,
+                             .type = &fencelock__v1__list_response__descriptor,
+                             .is_repeatable = true,
+                             .done = on_listed};
+    fl_call__start(client, call);
+}
+
+static void start_list(struct fl_op *op, struct fl_client *client)
+{
+    struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
+
+    q->query.call = (struct fl_call){.client = client, .done = request_page};
+    if (q->page_text[0] == '\0' || client->configured->instance == 0)
+        fl_home__read(client->configured, &q->query.call);
+    else
+        request_page(&q->query.call, NULL, NULL);
+}
+
+static struct fl_job *new_list(enum fl_lock_tier tier, const char *prefix, const char *page,
+                               uint32_t page_size)
+{
+    struct list_query *q;
+
+    prefix = prefix != NULL ? prefix : "";
+    page = page != NULL ? page : "";
+    q = calloc(1, sizeof *q + strlen(prefix) + strlen(page) + 2);
+    if (q == NULL)
+        return NULL;
+    q->query.job.op = (struct fl_op){.start = start_list, .cancel = fl_query__cancel};
+    fencelock__v1__list_request__init(&q->request);
+    q->request.prefix = strcpy(q->texts, prefix);
+    q->request.page_size = page_size;
+    q->request.tier = tier_of_query(tier);
+    q->page_text = strcpy(q->texts + strlen(prefix) + 1, page);
+    return &q->query.job;
+}
+
+static int list(struct fl_client *client, enum fl_lock_tier tier, const char *prefix,
+                const char *page, uint32_t page_size, struct fl_listing **ret,
                 struct fl_error_info *error)
 {
-    Fencelock__V1__ListRequest request = FENCELOCK__V1__LIST_REQUEST__INIT;
-    Fencelock__V1__ListResponse *response;
-    struct page page = {0};
-    int r = fl_client__check(client, error);
+    int r;
 
-    *ret = NULL;
-    request.prefix = (char *)(prefix != NULL ? prefix : "");
-    if (r == FL_OK)
-        r = read_page(client, request.prefix, page_text != NULL ? page_text : "", &page, error);
-    if (r < 0)
-        return r;
-    request.page_token = (char *)page.token;
-    request.page_size = page_size;
-    request.tier = tier;
-    response = fl_call__unary_at(client, page.cluster, PATH "List", true, &request.base,
-                                 &fencelock__v1__list_response__descriptor, &r, error);
-    if (response == NULL)
-        return r;
-    *ret = listing_from(response, &page);
-    return *ret != NULL ? FL_OK : fl_error_set_nomem(error);
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
+    *ret = fl_job__run(client, new_list(tier, prefix, page, page_size), &r, error);
+    return r;
 }
 
 int fl_list_names(struct fl_client *client, const char *prefix, const char *page,
                   uint32_t page_size, struct fl_listing **ret, struct fl_error_info *error)
 {
-    return list(client, FENCELOCK__V1__TIER__TIER_UNSPECIFIED, prefix, page, page_size, ret, error);
+    return list(client, FL_STRICT, prefix, page, page_size, ret, error);
 }
 
 int fl_list_fast_names(struct fl_client *client, const char *prefix, const char *page,
                        uint32_t page_size, struct fl_listing **ret, struct fl_error_info *error)
 {
-    return list(client, FENCELOCK__V1__TIER__FAST, prefix, page, page_size, ret, error);
+    return list(client, FL_FAST, prefix, page, page_size, ret, error);
+}
+
+int fl_list_names_async(struct fl_client *client, const char *prefix, enum fl_lock_tier tier,
+                        const char *page, uint32_t page_size, fl_done_callback done, void *ctx,
+                        struct fl_error_info *error)
+{
+    return fl_job__start(client, new_list(tier, prefix, page, page_size), done, ctx, error);
 }
 
 void fl_listing_free(struct fl_listing *listing)

@@ -284,6 +284,17 @@ static void released(struct fl_session *s, uint64_t request_id)
     answer_and_finish(s, FL_SESSION_FX_RELEASED, request, &error);
 }
 
+static void contended(struct fl_session *s, uint64_t token)
+{
+    /* The newest first: most notices follow a grant. */
+    for (struct fl_list *link = s->held.prev; link != &s->held; link = link->prev) {
+        if (request_of(link)->token == token && request_of(link)->tier == FL_STRICT) {
+            emit_request_effect(s, FL_SESSION_FX_CONTENDED, request_of(link), NULL);
+            return;
+        }
+    }
+}
+
 static void report_lost(struct fl_session *s, struct fl_client_request *request,
                         const struct fl_session_effect *loss)
 {
@@ -583,6 +594,7 @@ static void end_session(struct fl_session *s, const struct fl_session_event *eve
     drop_stream(s, false, "the session ended");
     s->stream = FL_STREAM_DOWN;
     s->state = FL_SESSION_NONE;
+    s->end_cause = cause;
     s->id[0] = '\0';
     s->is_heartbeat_out = false;
     s->failures = 0;
@@ -841,6 +853,9 @@ static void deliver(struct fl_session *s, const struct fl_session_event *event)
         break;
     case FL_SESSION_EV_RELEASED:
         released(s, event->request_id);
+        break;
+    case FL_SESSION_EV_CONTENDED:
+        contended(s, event->token);
         break;
     case FL_SESSION_EV_LOST:
         lost(s, event);

@@ -78,6 +78,7 @@ enum fl_session_event_type {
     FL_SESSION_EV_ENDED,    /* the server ended the session: cause, by, reason */
     FL_SESSION_EV_ERROR,    /* request_id, error */
     FL_SESSION_EV_DOWN,     /* the stream failed: error */
+    FL_SESSION_EV_CONTENDED, /* token */
 };
 
 /* A lock or a wait of a resumed session, as reported by the server. */
@@ -125,6 +126,7 @@ enum fl_session_effect_type {
     FL_SESSION_FX_UNRELEASED, /* request, error: no answer in time; the release is retried */
     FL_SESSION_FX_LOST,       /* request, cause, by, reason */
     FL_SESSION_FX_DONE,       /* request: the session no longer uses it. Last, once for each */
+    FL_SESSION_FX_CONTENDED,  /* request: it is held, and another request waits */
 };
 
 struct fl_session_effect {
@@ -157,6 +159,7 @@ struct fl_session {
     char id[FL_CLIENT_SESSION_ID_SIZE];
     uint32_t ttl_ms;
     uint64_t believe_until_ms;
+    enum fl_lost_cause end_cause; /* of the last session */
 
     uint64_t open_sent_ms;  /* when the opening or resuming message was sent */
     uint64_t heartbeat_seq; /* the last one sent */

@@ -1,25 +1,25 @@
-/* Watch: the loop thread queues events, and the caller's thread passes them to the callback. After
+/* Watch: the loop thread queues events, for the caller's thread or the callback thread. After
  * a disconnect, the next call continues after the last event, if the first listing was complete. */
+#include "client/watch.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/client.h"
+#include "client/call.h"
 #include "client/clock.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
 #include "lock.pb-c.h"
-
-#include <fencelock/admin.h>
 
 /* The client stops reading from the server while this many events wait for the caller. */
 #define EVENTS_AHEAD 1000
 #define RETRY_MS     200
 
 struct item {
-    struct fl_list link;
-    Fencelock__V1__WatchResponse *response; /* NULL: the watch on a prefix was interrupted */
-    struct fl_cluster *cluster;             /* there */
+    struct fl_callback callback; /* queued in the client, or in watch.items */
+    struct watch *watch;
+    Fencelock__V1__WatchResponse *response; /* NULL: FL_WATCH_RESTARTED */
 };
 
 /* The watch of one cluster. */
@@ -33,35 +33,49 @@ struct source {
     struct fl_timer retry;
     uint64_t disconnected_since_ms; /* 0: connected */
     bool has_caught_up;             /* the listing of current holders is complete */
+    bool has_events;                /* since the last FL_WATCH_RESTARTED */
 };
 
 struct watch {
-    struct fl_op start, resume, stop;
+    struct fl_job job;
     struct fl_client *client;
-    const char *name;
-    bool is_prefix;
-    struct fl_home_list homes; /* of a prefix */
-    struct fl_list sources;    /* owned */
-    bool is_stopped;           /* start no more calls; only for the loop thread */
+    bool is_prefix, reports_restarts;
+    /* NULL: the caller's thread takes the items. */
+    void (*on_event)(void *ctx, const struct fl_watch_event *event);
+
+    /* Only for the loop thread. */
+    struct fl_list sources; /* owned */
+    struct fl_call table;   /* for the homes of a prefix */
+    bool is_reading_table;
+    struct fl_cluster *next_table; /* read after `table`; NULL: none */
+    bool is_paused;                /* by fl_watch_pause() */
+    bool is_stopped;               /* start no more calls */
+    struct fl_error_info error;
+    struct fl_turn_hook stop_hook;
 
     /* Under the client's mutex. */
     struct fl_list items;
     size_t n_items;
-    bool is_paused, is_over;
-    struct fl_error_info error;
-    pthread_cond_t changed;
+    bool is_backlogged, is_over;
+    pthread_cond_t *changed;
+
+    char name[];
 };
+
+static void run_item(struct fl_callback *callback);
+static void attempt(struct source *source);
+static void read_table(struct watch *watch, struct fl_cluster *cluster);
 
 /* ---- The loop thread ---- */
 
+/* Cancels the calls later, when none of their callbacks runs. */
 static void end(struct watch *watch, const struct fl_error_info *error)
 {
     watch->is_stopped = true;
-    pthread_mutex_lock(&watch->client->mutex);
-    watch->is_over = true;
     watch->error = *error;
-    pthread_cond_signal(&watch->changed);
-    pthread_mutex_unlock(&watch->client->mutex);
+    if (error->code == FL_OK)
+        fl_error_set(&watch->error, FL_E_CLOSED, NULL, "the server ended the watch");
+    fl_turn_hook_mark(watch->client->loop, &watch->stop_hook);
 }
 
 static void end_nomem(struct watch *watch)
@@ -93,16 +107,19 @@ static bool append(struct source *source, Fencelock__V1__WatchResponse *response
 
     if (item == NULL)
         return false;
-    item->response = response;
-    item->cluster = source->cluster;
+    *item = (struct item){.callback.run = run_item, .watch = watch, .response = response};
+    source->has_events = true;
     pthread_mutex_lock(&watch->client->mutex);
-    fl_list_append(&watch->items, &item->link);
-    if (++watch->n_items >= EVENTS_AHEAD) {
-        watch->is_paused = true;
+    watch->is_backlogged |= ++watch->n_items >= EVENTS_AHEAD;
+    if (watch->is_backlogged || watch->is_paused)
         each_call(watch, fl_rpc_client_call_pause);
+    if (watch->on_event == NULL) {
+        fl_list_append(&watch->items, &item->callback.link);
+        pthread_cond_signal(watch->changed);
     }
-    pthread_cond_signal(&watch->changed);
     pthread_mutex_unlock(&watch->client->mutex);
+    if (watch->on_event != NULL)
+        fl_client__call_back(watch->client, &item->callback);
     return true;
 }
 
@@ -149,13 +166,31 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
     }
 }
 
-/* The next call starts with the current holders. A prefix may have got another home. */
+/* The next call starts with the current holders. */
 static void restart(struct source *source)
 {
     source->request.has_from_index_case = FENCELOCK__V1__WATCH_REQUEST__HAS_FROM_INDEX__NOT_SET;
     source->has_caught_up = false;
-    if (source->watch->is_prefix && !append(source, NULL))
+}
+
+/* The application forgets all holds, so the other clusters must list theirs again, too. */
+static void report_restart(struct source *source)
+{
+    if (!append(source, NULL))
         end_nomem(source->watch);
+    FL_LIST_EACH(link, &source->watch->sources)
+    {
+        struct source *other = source_of(link);
+        struct fl_rpc_client_call *call = other->call;
+
+        restart(other);
+        other->has_events = false;
+        other->call = NULL;
+        if (call != NULL) {
+            fl_rpc_client_call_cancel(call);
+            attempt(other);
+        }
+    }
 }
 
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
@@ -168,14 +203,21 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     struct fl_error_info error;
     bool is_temporary, is_wrong_home;
 
-    (void)call, (void)was_sent;
+    (void)was_sent;
+    if (call != source->call)
+        return; /* replaced */
     source->call = NULL;
     if (watch->is_stopped)
         return;
     fl_wire_error(status, &error);
     is_wrong_home = !watch->is_prefix && fl_home__is_wrong(&error);
-    if (is_wrong_home || strcmp(error.reason, "WATCH_INTERRUPTED") == 0)
+    if (is_wrong_home || strcmp(error.reason, "WATCH_INTERRUPTED") == 0) {
         restart(source);
+        if (watch->is_prefix)
+            read_table(watch, source->cluster); /* the prefix may have got another home */
+    }
+    if (watch->reports_restarts && source->has_events && !source->has_caught_up)
+        report_restart(source);
     if (source->disconnected_since_ms == 0)
         source->disconnected_since_ms = now_ms;
     is_temporary = error.code == 0 || error.code == FL_E_UNREACHABLE ||
@@ -227,7 +269,7 @@ static void add_source(struct watch *watch, struct fl_cluster *cluster)
                               .retry = FL_TIMER_INIT(retry),
                               .disconnected_since_ms = fl_client_now_ms()};
     fl_list_init(&source->wait.link);
-    source->request.name = (char *)watch->name;
+    source->request.name = watch->name;
     source->request.is_prefix = watch->is_prefix;
     fl_list_append(&watch->sources, &source->link);
     attempt(source);
@@ -244,30 +286,52 @@ static bool has_source(const struct watch *watch, const struct fl_cluster *clust
 }
 
 /* Watches the homes that are not watched yet. */
+static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    struct watch *watch = FL_CONTAINER_OF(call, struct watch, table);
+    struct fl_error_info unusable;
+    struct fl_home_list homes;
+
+    watch->is_reading_table = false;
+    if (error != NULL ||
+        fl_home__list_after(call->cluster, response, watch->name, &homes, &unusable) < 0) {
+        end(watch, error != NULL ? error : &unusable);
+        return;
+    }
+    for (size_t i = 0; i < homes.n; i++)
+        if (!has_source(watch, homes.clusters[i]))
+            add_source(watch, homes.clusters[i]);
+    if (watch->next_table != NULL)
+        read_table(watch, watch->next_table);
+}
+
+static void read_table(struct watch *watch, struct fl_cluster *cluster)
+{
+    watch->next_table = watch->is_reading_table ? cluster : NULL;
+    if (watch->is_reading_table)
+        return;
+    watch->is_reading_table = true;
+    watch->table.done = on_table;
+    fl_home__read(cluster, &watch->table);
+}
+
 static void start(struct fl_op *op, struct fl_client *client)
 {
-    struct watch *watch = FL_CONTAINER_OF(op, struct watch, start);
+    struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
 
-    if (!watch->is_prefix)
+    if (watch->is_prefix)
+        read_table(watch, client->configured);
+    else
         add_source(watch, fl_home__of(client, watch->name));
-    for (size_t i = 0; i < watch->homes.n; i++)
-        if (!has_source(watch, watch->homes.clusters[i]))
-            add_source(watch, watch->homes.clusters[i]);
-    fl_client__finish(client, op, NULL);
 }
 
-/* The caller has processed most events. */
-static void resume(struct fl_op *op, struct fl_client *client)
+static void stop(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
 {
-    each_call(FL_CONTAINER_OF(op, struct watch, resume), fl_rpc_client_call_resume);
-    fl_client__finish(client, op, NULL);
-}
-
-static void stop(struct fl_op *op, struct fl_client *client)
-{
-    struct watch *watch = FL_CONTAINER_OF(op, struct watch, stop);
+    struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
 
     watch->is_stopped = true;
+    if (watch->is_reading_table)
+        fl_call__cancel(&watch->table, error);
     each_call(watch, fl_rpc_client_call_cancel);
     FL_LIST_EACH(link, &watch->sources)
     {
@@ -275,35 +339,82 @@ static void stop(struct fl_op *op, struct fl_client *client)
         fl_list_remove(&source_of(link)->wait.link);
         free(source_of(link));
     }
+    fl_turn_hook_clear(&watch->stop_hook);
+    fl_client__finish(client, op, error);
+}
+
+static void stop_after_error(struct fl_turn_hook *hook)
+{
+    struct watch *watch = FL_CONTAINER_OF(hook, struct watch, stop_hook);
+
+    stop(&watch->job.op, watch->client, &watch->error);
+}
+
+/* Changes the flow control of the watches with a key. */
+struct flow_op {
+    struct fl_op op;
+    const void *key;
+    const bool *is_paused; /* NULL: only the backlog has changed */
+};
+
+static void start_flow(struct fl_op *op, struct fl_client *client)
+{
+    const struct flow_op *flow = FL_CONTAINER_OF(op, struct flow_op, op);
+
+    FL_LIST_EACH(link, &client->running)
+    {
+        struct fl_op *running = FL_CONTAINER_OF(link, struct fl_op, link);
+        struct watch *watch;
+
+        if (running->cancel != stop || running->key != flow->key)
+            continue;
+        watch = FL_CONTAINER_OF(running, struct watch, job.op);
+        if (flow->is_paused != NULL)
+            watch->is_paused = *flow->is_paused;
+        if (!watch->is_paused) /* with a backlog, the next event pauses the calls again */
+            each_call(watch, fl_rpc_client_call_resume);
+    }
     fl_client__finish(client, op, NULL);
 }
 
-/* ---- The caller ---- */
+/* ---- The application's threads ---- */
 
-/* NULL: the watch has ended. */
-static struct item *next_item(struct watch *watch)
+static void update_flow(struct fl_client *client, const void *key, const bool *is_paused)
 {
-    struct fl_list *link;
-    bool continues;
+    struct flow_op flow = {.op.start = start_flow, .key = key, .is_paused = is_paused};
+
+    fl_client__run(client, &flow.op);
+}
+
+void fl_watch_pause(struct fl_client *client, const void *ctx, bool is_paused)
+{
+    if (fl_client__is_usable(client))
+        update_flow(client, ctx, &is_paused);
+}
+
+/* Removes the item from the backlog. The event is valid until free_item(). */
+static struct fl_watch_event take_event(const struct item *item)
+{
+    const Fencelock__V1__WatchResponse *response = item->response;
+    struct watch *watch = item->watch;
+    bool resumes;
 
     pthread_mutex_lock(&watch->client->mutex);
-    continues = watch->is_paused && watch->n_items < EVENTS_AHEAD / 2;
-    watch->is_paused &= !continues;
+    resumes = --watch->n_items < EVENTS_AHEAD / 2 && watch->is_backlogged;
+    watch->is_backlogged &= !resumes;
     pthread_mutex_unlock(&watch->client->mutex);
-    if (continues) {
-        watch->resume = (struct fl_op){.start = resume};
-        fl_client__run(watch->client, &watch->resume);
-    }
-    pthread_mutex_lock(&watch->client->mutex);
-    while (fl_list_is_empty(&watch->items) && !watch->is_over)
-        pthread_cond_wait(&watch->changed, &watch->client->mutex);
-    link = fl_list_first(&watch->items);
-    if (link != NULL) {
-        fl_list_remove(link);
-        watch->n_items--;
-    }
-    pthread_mutex_unlock(&watch->client->mutex);
-    return link != NULL ? FL_CONTAINER_OF(link, struct item, link) : NULL;
+    if (resumes)
+        update_flow(watch->client, watch->job.op.key, NULL);
+    if (response == NULL)
+        return (struct fl_watch_event){
+            .kind = FL_WATCH_RESTARTED, .name = "", .client = "", .cause = ""};
+    return (struct fl_watch_event){.kind = (int)response->kind,
+                                   .name = response->name,
+                                   .client = response->client,
+                                   .cause = fl_wire_cause_text(response->cause),
+                                   .token = response->token,
+                                   .index = response->index,
+                                   .mode = (int)response->mode};
 }
 
 static void free_item(struct item *item)
@@ -312,70 +423,141 @@ static void free_item(struct item *item)
     free(item);
 }
 
-/* Reads the table of this cluster, for the homes of a prefix. */
-static int watch_homes(struct watch *watch, struct fl_cluster *cluster, struct fl_error_info *error)
+static void run_item(struct fl_callback *callback)
 {
-    int r = FL_OK;
+    struct item *item = FL_CONTAINER_OF(callback, struct item, callback);
+    struct fl_watch_event event = take_event(item);
 
-    if (watch->is_prefix)
-        r = fl_home__list(watch->client, cluster, watch->name, &watch->homes, error);
-    watch->start = (struct fl_op){.start = start};
-    return r == FL_OK ? fl_client__run(watch->client, &watch->start) : r;
+    item->watch->on_event(item->watch->job.ctx, &event);
+    free_item(item);
 }
 
-static bool deliver_event(const struct item *item,
-                          bool (*on_event)(void *ctx, const struct fl_watch_event *event),
-                          void *ctx)
+static struct watch *new_watch(struct fl_client *client, const char *name, bool is_prefix,
+                               bool reports_restarts, const void *key)
 {
-    const Fencelock__V1__WatchResponse *response = item->response;
-    struct fl_watch_event event = {.kind = (int)response->kind,
-                                   .name = response->name,
-                                   .client = response->client,
-                                   .cause = fl_wire_cause_text(response->cause),
-                                   .token = response->token,
-                                   .index = response->index,
-                                   .mode = (int)response->mode};
+    const char *text = name != NULL ? name : "";
+    struct watch *watch = calloc(1, sizeof *watch + strlen(text) + 1);
 
-    return on_event(ctx, &event);
+    if (watch == NULL)
+        return NULL;
+    strcpy(watch->name, text);
+    watch->job.op = (struct fl_op){.start = start, .cancel = stop, .key = key, .has_key = true};
+    watch->client = client;
+    watch->is_prefix = is_prefix;
+    watch->reports_restarts = reports_restarts;
+    watch->stop_hook = FL_TURN_HOOK_INIT(stop_after_error);
+    fl_list_init(&watch->sources);
+    fl_list_init(&watch->items);
+    return watch;
+}
+
+int fl_watch__start(struct fl_client *client, const char *name, bool is_prefix,
+                    void (*on_event)(void *ctx, const struct fl_watch_event *event),
+                    fl_done_callback done, void *ctx, const void *key, struct fl_error_info *error)
+{
+    struct watch *watch;
+
+    if (on_event == NULL)
+        return fl_error_set_null(error, "on_event");
+    watch = new_watch(client, name, is_prefix, true, key);
+    if (watch == NULL)
+        return fl_error_set_nomem(error);
+    watch->on_event = on_event;
+    return fl_job__start(client, &watch->job, done, ctx, error);
+}
+
+int fl_watch_async(struct fl_client *client, const char *name, bool is_prefix,
+                   void (*on_event)(void *ctx, const struct fl_watch_event *event),
+                   fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    return fl_watch__start(client, name, is_prefix, on_event, done, ctx, ctx, error);
+}
+
+/* ---- Watches on the caller's thread ---- */
+
+static void wake_caller(struct fl_op *op, struct fl_client *client)
+{
+    struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
+
+    pthread_mutex_lock(&client->mutex);
+    watch->is_over = true;
+    pthread_cond_signal(watch->changed);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+/* NULL: the watch has ended. */
+static struct item *next_item(struct watch *watch)
+{
+    struct fl_list *link;
+
+    pthread_mutex_lock(&watch->client->mutex);
+    while (fl_list_is_empty(&watch->items) && !watch->is_over)
+        pthread_cond_wait(watch->changed, &watch->client->mutex);
+    link = fl_list_first(&watch->items);
+    if (link != NULL)
+        fl_list_remove(link);
+    pthread_mutex_unlock(&watch->client->mutex);
+    return link != NULL ? FL_CONTAINER_OF(link, struct item, callback.link) : NULL;
+}
+
+static int deliver_events(struct watch *watch,
+                          bool (*on_event)(void *ctx, const struct fl_watch_event *event),
+                          void *ctx, struct fl_error_info *error)
+{
+    bool continues = true;
+    struct item *item;
+
+    while ((item = next_item(watch)) != NULL) {
+        struct fl_watch_event event = take_event(item);
+
+        if (continues && !on_event(ctx, &event)) {
+            continues = false;
+            fl_cancel(watch->client, watch->job.op.key);
+        }
+        free_item(item);
+    }
+    if (continues && error != NULL)
+        *error = watch->job.error;
+    return continues ? watch->job.op.code : FL_OK;
+}
+
+static int run_watch(struct fl_client *client, const char *name, bool is_prefix,
+                     bool reports_restarts,
+                     bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
+                     struct fl_error_info *error)
+{
+    FL_NOT_CANCELLED;
+    pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+    struct watch *watch;
+    int r =
+        on_event != NULL ? fl_client__check(client, error) : fl_error_set_null(error, "on_event");
+
+    if (r < 0)
+        return r;
+    watch = new_watch(client, name, is_prefix, reports_restarts, &changed);
+    if (watch == NULL)
+        return fl_error_set_nomem(error);
+    watch->changed = &changed;
+    watch->job.op.finished = wake_caller;
+    watch->job.op.error = &watch->job.error;
+    r = fl_client__post(client, &watch->job.op) == FL_OK
+            ? deliver_events(watch, on_event, ctx, error)
+            : fl_error_set_closed(error);
+    free(watch);
+    pthread_cond_destroy(&changed);
+    return r;
+}
+
+int fl_watch__run(struct fl_client *client, const char *name,
+                  bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
+                  struct fl_error_info *error)
+{
+    return run_watch(client, name, false, true, on_event, ctx, error);
 }
 
 int fl_watch(struct fl_client *client, const char *name, bool is_prefix,
              bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
              struct fl_error_info *error)
 {
-    FL_NOT_CANCELLED;
-    struct watch watch = {.stop = {.start = stop},
-                          .client = client,
-                          .name = name,
-                          .is_prefix = is_prefix,
-                          .changed = PTHREAD_COND_INITIALIZER};
-    struct item *item;
-    bool continues = true;
-    int r = fl_client__check(client, error);
-
-    if (r < 0)
-        return r;
-    fl_list_init(&watch.sources);
-    fl_list_init(&watch.items);
-    r = watch_homes(&watch, client->configured, error);
-    while (r == 0 && continues && (item = next_item(&watch)) != NULL) {
-        if (item->response != NULL)
-            continues = deliver_event(item, on_event, ctx);
-        else
-            r = watch_homes(&watch, item->cluster, error);
-        free_item(item);
-    }
-    if (r == 0 && continues) {
-        r = watch.error.code != 0 ? watch.error.code : FL_E_CLOSED;
-        if (error != NULL)
-            *error = watch.error;
-    }
-    fl_client__run(client, &watch.stop);
-    while (!fl_list_is_empty(&watch.items)) {
-        item = FL_CONTAINER_OF(fl_list_first(&watch.items), struct item, link);
-        fl_list_remove(&item->link);
-        free_item(item);
-    }
-    pthread_cond_destroy(&watch.changed);
-    return r;
+    return run_watch(client, name, is_prefix, false, on_event, ctx, error);
 }

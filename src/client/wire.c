@@ -348,6 +348,11 @@ static int deliver(struct fl_session *session, uint64_t now_ms, const response_t
         event.request_id = response->released->request_id;
         fl_session_step(session, &event);
         break;
+    case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_CONTENDED:
+        event.type = FL_SESSION_EV_CONTENDED;
+        event.token = response->contended->token;
+        fl_session_step(session, &event);
+        break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_LOST:
         deliver_lost(session, now_ms, response->lost);
         break;

@@ -1,0 +1,45 @@
+/* A unary call with retries, on the loop thread. */
+#ifndef FL_CLIENT_CALL_H
+#define FL_CLIENT_CALL_H
+
+#include "client/job.h"
+
+struct fl_call {
+    /* The owner sets these, and the rest to zero. */
+    struct fl_cluster *cluster; /* NULL: the home of the request's name, else the configured one */
+    const char *path;
+    const ProtobufCMessage *request;        /* borrowed until `done` */
+    const ProtobufCMessageDescriptor *type; /* of the response; NULL: it is not needed */
+    bool is_repeatable;
+    /* Runs once, and may free or reuse the call. Owns `response`. `error` NULL: success. */
+    void (*done)(struct fl_call *call, void *response, const struct fl_error_info *error);
+
+    struct fl_client *client;
+    struct fl_rpc_client_call *rpc; /* NULL: between two attempts */
+    struct fl_home_wait wait;
+    uint64_t deadline_ms;
+    struct fl_timer retry;
+    bool has_response;
+    void *response;
+    struct fl_error_info response_error;
+};
+
+/* Retries for at most timeout_ms, as fl_call__unary() does. */
+void fl_call__start(struct fl_client *client, struct fl_call *call);
+/* Calls `done` with this error. */
+void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error);
+
+/* A job that consists of calls, one at a time. */
+struct fl_query {
+    struct fl_job job;
+    struct fl_call call;
+};
+
+/* For job.op. */
+void fl_query__start(struct fl_op *op, struct fl_client *client);
+void fl_query__cancel(struct fl_op *op, struct fl_client *client,
+                      const struct fl_error_info *error);
+/* Ends the query of this call. Neither the expected result nor an error: out of memory. */
+void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error);
+
+#endif

@@ -1,0 +1,102 @@
+/* Closes a client in three steps, so that no lock is released before its holder is notified:
+ * the loop thread ends all calls and holds, the lost callbacks run, the sessions close. */
+#include "base/alloc.h"
+#include "client/client.h"
+#include "client/cluster.h"
+#include "client/job.h"
+
+static void close_sessions(struct fl_op *op, struct fl_client *client)
+{
+    (void)op;
+    FL_LIST_EACH(link, &client->clusters)
+    fl_cluster__close(FL_CONTAINER_OF(link, struct fl_cluster, link));
+}
+
+static void on_holders_notified(struct fl_callback *callback)
+{
+    struct fl_client *client = FL_CONTAINER_OF(callback, struct fl_client, close_callback);
+
+    pthread_mutex_lock(&client->mutex);
+    client->close_op = (struct fl_op){.start = close_sessions};
+    fl_client__post_and_unlock(client, &client->close_op);
+}
+
+static void end_calls_and_holds(struct fl_op *op, struct fl_client *client)
+{
+    client->is_stopping = true;
+    fl_client__cancel_all(client);
+    fl_client__state_changed(client);
+    client->close_callback.run = on_holders_notified;
+    if (fl_lock__end_holds(client, client->is_closed_by_free ? &client->closing_thread : NULL))
+        fl_client__call_back(client, &client->close_callback);
+    else
+        close_sessions(op, client);
+}
+
+/* `done` may be NULL. It may free the client before this function returns. */
+static void begin_close(struct fl_client *client, bool is_free, struct fl_callback *done)
+{
+    pthread_mutex_lock(&client->mutex);
+    if (done != NULL)
+        fl_list_append(client->is_closed ? &client->callbacks : &client->after_close, &done->link);
+    if (client->is_stopped) {
+        fl_client__signal_callbacks(client);
+        pthread_mutex_unlock(&client->mutex);
+        return;
+    }
+    client->is_stopped = true;
+    client->is_closed_by_free = is_free;
+    client->closing_thread = pthread_self();
+    client->close_op = (struct fl_op){.start = end_calls_and_holds};
+    fl_client__post_and_unlock(client, &client->close_op);
+}
+
+void fl_client__loop_ended(struct fl_client *client)
+{
+    pthread_mutex_lock(&client->wake_mutex); /* until the last caller has woken the loop */
+    pthread_mutex_unlock(&client->wake_mutex);
+    fl_loop_free(client->loop);
+    pthread_mutex_lock(&client->mutex);
+    client->is_closed = true;
+    fl_list_move_all(&client->callbacks, &client->after_close);
+    fl_client__signal_callbacks(client);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+void fl_client_close(struct fl_client *client)
+{
+    FL_NOT_CANCELLED;
+
+    if (!fl_client__is_usable(client))
+        return;
+    begin_close(client, false, NULL);
+    fl_client__await(client, &client->is_closed);
+}
+
+int fl_client_close_async(struct fl_client *client, fl_done_callback done, void *ctx)
+{
+    struct fl_callback *callback = NULL;
+    int r = done != NULL ? fl_client__check(client, NULL) : FL_E_INVALID;
+
+    if (r < 0)
+        return r;
+    if (fl_client__need_callbacks(client) == FL_OK)
+        callback = fl_job__new_success(done, ctx);
+    if (callback == NULL)
+        return FL_E_NOMEM;
+    begin_close(client, false, callback);
+    return FL_OK;
+}
+
+void fl_client_free(struct fl_client *client)
+{
+    FL_NOT_CANCELLED;
+
+    if (!fl_client__is_usable(client))
+        return; /* after a fork, thread and sockets belong to the parent */
+    begin_close(client, true, NULL);
+    fl_client__await(client, &client->is_closed);
+    pthread_join(client->thread, NULL);
+    fl_client__stop_callbacks(client);
+    fl_client__unref(client);
+}

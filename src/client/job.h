@@ -1,0 +1,28 @@
+/* An operation on the heap, so that one implementation serves the blocking and the asynchronous
+ * form of a call. A job is the first member of its allocation. */
+#ifndef FL_CLIENT_JOB_H
+#define FL_CLIENT_JOB_H
+
+#include "client/client.h"
+
+struct fl_job {
+    struct fl_op op; /* the creator sets `start`, and `cancel` */
+    void *result;    /* set before a successful fl_client__finish() */
+    struct fl_callback callback;
+    struct fl_error_info error;
+    fl_done_callback done;
+    void *ctx;
+};
+
+/* Both functions take ownership of `job`, also on failure. `job` NULL: FL_E_NOMEM. */
+
+/* Waits for the job, and returns its result. */
+void *fl_job__run(struct fl_client *client, struct fl_job *job, int *ret_code,
+                  struct fl_error_info *error);
+/* Starts the job. fl_cancel() finds it by `ctx`, unless the creator has set op.has_key. */
+int fl_job__start(struct fl_client *client, struct fl_job *job, fl_done_callback done, void *ctx,
+                  struct fl_error_info *error);
+/* A callback that only calls `done` with success. NULL: out of memory. */
+struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx);
+
+#endif

@@ -1,0 +1,91 @@
+/* Follows the leader of an election, with a watch. */
+#include <stdlib.h>
+
+#include "client/watch.h"
+
+#include <fencelock/election.h>
+
+struct observer {
+    bool (*on_leader)(void *ctx, const char *leader, uint64_t token);
+    void (*on_leader_async)(void *ctx, const char *leader, uint64_t token);
+    fl_done_callback done;
+    void *ctx;
+    uint64_t token; /* of the last reported leader; 0: none */
+    bool has_reported;
+    bool is_current; /* `token` was seen since the watch started, or restarted */
+};
+
+/* False: stop observing. */
+static bool report_leader(struct observer *o, const char *leader, uint64_t token)
+{
+    o->is_current = true;
+    if (o->has_reported && o->token == token)
+        return true;
+    o->has_reported = true;
+    o->token = token;
+    if (o->on_leader != NULL)
+        return o->on_leader(o->ctx, leader, token);
+    o->on_leader_async(o->ctx, leader, token);
+    return true;
+}
+
+static bool on_event(void *ctx, const struct fl_watch_event *event)
+{
+    struct observer *o = ctx;
+
+    switch (event->kind) {
+    case FL_WATCH_PRESENT:
+    case FL_WATCH_GRANTED:
+        return report_leader(o, event->client, event->token);
+    case FL_WATCH_ENDED: /* ignore the end of an earlier leader */
+        return o->token != event->token || report_leader(o, NULL, 0);
+    case FL_WATCH_RESTARTED:
+        o->is_current = false;
+        return true;
+    default: /* FL_WATCH_CAUGHT_UP */
+        return o->is_current || report_leader(o, NULL, 0);
+    }
+}
+
+int fl_election_observe(struct fl_client *client, const char *name,
+                        bool (*on_leader)(void *ctx, const char *leader, uint64_t token), void *ctx,
+                        struct fl_error_info *error)
+{
+    struct observer observer = {.on_leader = on_leader, .ctx = ctx};
+
+    if (on_leader == NULL)
+        return fl_error_set_null(error, "on_leader");
+    return fl_watch__run(client, name, on_event, &observer, error);
+}
+
+static void on_async_event(void *ctx, const struct fl_watch_event *event)
+{
+    (void)on_event(ctx, event);
+}
+
+static void on_watch_done(void *ctx, int code, void *result, const struct fl_error_info *error)
+{
+    struct observer *o = ctx;
+
+    o->done(o->ctx, code, result, error);
+    free(o);
+}
+
+int fl_election_observe_async(struct fl_client *client, const char *name,
+                              void (*on_leader)(void *ctx, const char *leader, uint64_t token),
+                              fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    struct observer *o;
+    int r;
+
+    if (on_leader == NULL || done == NULL)
+        return fl_error_set_null(error, done == NULL ? "done" : "on_leader");
+    o = malloc(sizeof *o);
+    if (o == NULL)
+        return fl_error_set_nomem(error);
+    *o = (struct observer){.on_leader_async = on_leader, .done = done, .ctx = ctx};
+    r = fl_watch__start(client, name, false, on_async_event, on_watch_done, o, ctx, error);
+    if (r < 0)
+        free(o);
+    return r;
+}

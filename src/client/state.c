@@ -1,0 +1,89 @@
+/* The state of a client's connections, for the application. */
+#include <string.h>
+
+#include "base/alloc.h"
+#include "client/client.h"
+#include "client/cluster.h"
+#include "client/error_info.h"
+
+/* Under the mutex. */
+static enum fl_client_state state_of_clusters(const struct fl_client *client,
+                                              struct fl_error_info *error)
+{
+    enum fl_client_state state = FL_CLIENT_IDLE;
+
+    FL_LIST_EACH(link, &client->clusters)
+    {
+        const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
+
+        if (cluster->connection_error.code != 0) {
+            if (error != NULL)
+                *error = cluster->connection_error;
+            return FL_CLIENT_DISCONNECTED;
+        }
+        if (cluster->session_id[0] != '\0')
+            state = FL_CLIENT_CONNECTED;
+    }
+    return state;
+}
+
+enum fl_client_state fl_client_state(struct fl_client *client, struct fl_error_info *error)
+{
+    enum fl_client_state state = FL_CLIENT_CLOSED;
+    int r = fl_client__check(client, error);
+
+    if (r < 0)
+        return r == FL_E_FORKED ? FL_CLIENT_FORKED : FL_CLIENT_CLOSED;
+    pthread_mutex_lock(&client->mutex);
+    if (client->is_stopped)
+        fl_error_set_closed(error);
+    else
+        state = state_of_clusters(client, error);
+    pthread_mutex_unlock(&client->mutex);
+    return state;
+}
+
+int fl_client_connection_error(struct fl_client *client, struct fl_error_info *error)
+{
+    struct fl_error_info found = {0};
+
+    (void)fl_client_state(client, &found);
+    if (error != NULL)
+        *error = found;
+    return found.code;
+}
+
+const char *fl_client_session_id(struct fl_client *client, char *out)
+{
+    if (out == NULL)
+        return "";
+    out[0] = '\0';
+    if (fl_client__check(client, NULL) < 0)
+        return out;
+    pthread_mutex_lock(&client->mutex);
+    memcpy(out, client->latest->session_id, FL_CLIENT_SESSION_ID_SIZE);
+    pthread_mutex_unlock(&client->mutex);
+    return out;
+}
+
+static void report_state(struct fl_callback *callback)
+{
+    struct fl_client *client = FL_CONTAINER_OF(callback, struct fl_client, state_callback);
+    struct fl_error_info error;
+    enum fl_client_state state;
+
+    atomic_store(&client->is_state_queued, false);
+    state = fl_client_state(client, &error);
+    if (state == client->reported_state)
+        return;
+    client->reported_state = state;
+    client->on_state(client->on_lost_ctx, state, &error);
+}
+
+void fl_client__state_changed(struct fl_client *client)
+{
+    if (client->on_state == NULL || atomic_exchange(&client->is_state_queued, true))
+        return;
+    client->state_callback.run = report_state;
+    fl_client__call_back(client, &client->state_callback);
+}

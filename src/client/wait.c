@@ -1,0 +1,126 @@
+#include "client/wait.h"
+
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "client/client.h"
+#include "client/clock.h"
+#include "client/cluster.h"
+
+#define PAUSE_MS_MIN 20
+#define PAUSE_MS_MAX 200
+
+struct report {
+    struct fl_callback callback;
+    struct fl_lock *lock;
+    struct fl_error_info error;
+};
+
+static void run_report(struct fl_callback *callback)
+{
+    struct report *report = FL_CONTAINER_OF(callback, struct report, callback);
+    struct fl_lock *lock = report->lock;
+
+    if (!atomic_load(&lock->long_wait.is_over))
+        lock->long_wait.on_error(lock->ctx, &report->error);
+    fl_lock__unref(lock);
+    free(report);
+}
+
+static void report_error(struct fl_lock *lock, const struct fl_error_info *error)
+{
+    struct report *report;
+
+    if (lock->long_wait.on_error == NULL || lock->long_wait.reported_code == error->code)
+        return;
+    report = malloc(sizeof *report);
+    if (report == NULL)
+        return; /* the next check reports it */
+    *report = (struct report){.callback.run = run_report, .lock = lock, .error = *error};
+    lock->long_wait.reported_code = error->code;
+    atomic_fetch_add(&lock->refs, 1);
+    fl_client__call_back(lock->client, &report->callback);
+}
+
+static void check_connection(struct fl_lock *lock)
+{
+    struct fl_error_info error = lock->cluster->connection_error;
+
+    fl_cluster__add_connect_error(lock->cluster, &error);
+    if (error.code == FL_OK)
+        lock->long_wait.reported_code = FL_OK;
+    else if (error.code == FL_E_TLS && !lock->cluster->had_session)
+        fl_lock__cancel(lock, &error); /* wrong settings are not an outage */
+    else
+        report_error(lock, &error);
+}
+
+static void limit_request(struct fl_lock *lock, uint64_t now_ms)
+{
+    uint64_t left_ms = lock->long_wait.until_ms > now_ms ? lock->long_wait.until_ms - now_ms : 1;
+
+    lock->request.wait_ms =
+        left_ms < FL_REQUEST_WAIT_MS_MAX ? (uint32_t)left_ms : FL_REQUEST_WAIT_MS_MAX;
+}
+
+/* Only the first call can fail: the timer keeps its place until fl_wait__end(). */
+static int set_timer(struct fl_lock *lock, uint64_t after_ms)
+{
+    return fl_timer_set(lock->client->loop, &lock->long_wait.timer, fl_client_now_ms() + after_ms);
+}
+
+static void on_timer(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_lock *lock = FL_CONTAINER_OF(timer, struct fl_lock, long_wait.timer);
+
+    (void)now_ms;
+    (void)set_timer(lock, lock->client->timeout_ms);
+    if (lock->long_wait.is_paused) {
+        lock->long_wait.is_paused = false;
+        limit_request(lock, fl_client_now_ms());
+        fl_lock__request(lock);
+    } else if (!lock->is_direct) {
+        check_connection(lock);
+    }
+}
+
+int fl_wait__begin(struct fl_lock *lock)
+{
+    uint32_t wait_ms = lock->request.wait_ms;
+    uint64_t now_ms;
+
+    if (wait_ms == 0)
+        return FL_OK;
+    now_ms = fl_client_now_ms();
+    lock->long_wait.timer = FL_TIMER_INIT(on_timer);
+    lock->long_wait.until_ms = wait_ms == FL_WAIT_FOREVER ? UINT64_MAX : now_ms + wait_ms;
+    limit_request(lock, now_ms);
+    return set_timer(lock, lock->client->timeout_ms);
+}
+
+bool fl_wait__continues(struct fl_lock *lock, const struct fl_error_info *error)
+{
+    enum fl_lost_cause cause = lock->cluster->session.end_cause;
+
+    if (error->code == FL_E_SESSION_GONE) /* not if somebody ended the session on purpose */
+        return (cause == FL_LOST_LEASE || cause == FL_LOST_EXPIRED) &&
+               fl_client_now_ms() < lock->long_wait.until_ms;
+    if (lock->long_wait.until_ms != UINT64_MAX)
+        return false;
+    if (error->code != FL_E_UNREACHABLE && error->code != FL_E_NO_LEADER)
+        return error->code == FL_E_TIMEOUT;
+    report_error(lock, error);
+    return true;
+}
+
+void fl_wait__pause(struct fl_lock *lock)
+{
+    lock->long_wait.is_paused = true;
+    (void)set_timer(lock, fl_random_between(&lock->client->random, PAUSE_MS_MIN, PAUSE_MS_MAX));
+}
+
+void fl_wait__end(struct fl_lock *lock)
+{
+    atomic_store(&lock->long_wait.is_over, true);
+    fl_timer_clear(lock->client->loop, &lock->long_wait.timer);
+}

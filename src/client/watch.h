@@ -1,0 +1,18 @@
+/* Watches for other parts of the library. Both report FL_WATCH_RESTARTED. */
+#ifndef FL_CLIENT_WATCH_H
+#define FL_CLIENT_WATCH_H
+
+#include "client/error_info.h"
+
+#include <fencelock/admin.h>
+
+/* As fl_watch() on one name. */
+int fl_watch__run(struct fl_client *client, const char *name,
+                  bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
+                  struct fl_error_info *error);
+/* As fl_watch_async(). fl_cancel() and fl_watch_pause() find the watch by `key`. */
+int fl_watch__start(struct fl_client *client, const char *name, bool is_prefix,
+                    void (*on_event)(void *ctx, const struct fl_watch_event *event),
+                    fl_done_callback done, void *ctx, const void *key, struct fl_error_info *error);
+
+#endif
