@@ -45,6 +45,7 @@ DELIMITER //
 
 -- MariaDB replaces a procedure and keeps its grants. MySQL can only drop it, and its grants with it.
 -- So only MySQL runs the comments that begin with !80000, and only MariaDB those with M!.
+-- DO 0 stands in for an empty statement, which a driver cannot send among others.
 DROP PROCEDURE IF EXISTS fencelock_restore_grants //
 CREATE PROCEDURE fencelock_restore_grants() SQL SECURITY INVOKER
 BEGIN
@@ -78,7 +79,7 @@ BEGIN
         CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
     END IF;
 END //
-/*!80000 CALL fencelock_save_grants() */ //
+/*!80000 CALL fencelock_save_grants() */ /*M! DO 0 */ //
 DROP PROCEDURE fencelock_save_grants //
 
 DROP PROCEDURE IF EXISTS fencelock_upgrade //
@@ -101,18 +102,22 @@ DROP PROCEDURE fencelock_upgrade //
 -- ---- The fence ----
 
 -- The key of a resource's row: its name in UTF-8, whatever the character set of the connection.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_key */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_key */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_key(
     the_resource TEXT CHARACTER SET utf8mb4, OUT the_key VARBINARY(512)) SQL SECURITY DEFINER
 BEGIN
-    DECLARE bytes BLOB;
+    DECLARE bytes BLOB DEFAULT the_resource;
+    DECLARE as_latin1 TEXT CHARACTER SET latin1;
+    DECLARE as_utf8 TEXT CHARACTER SET utf8mb4;
     DECLARE CONTINUE HANDLER FOR SQLWARNING BEGIN END;
 
     -- A client without a locale, as under cron, declares latin1 and sends UTF-8. Keep those bytes.
-    SET bytes = CONVERT(the_resource USING latin1);
-    IF NOT (CAST(CONVERT(bytes USING utf8mb4) AS BINARY) <=> bytes AND
-            HEX(CONVERT(CONVERT(bytes USING latin1) USING utf8mb4)) <=> HEX(the_resource)) THEN
-        SET bytes = the_resource;
+    IF LENGTH(the_resource) > CHAR_LENGTH(the_resource) THEN
+        SET as_latin1 = the_resource;
+        SET as_utf8 = CAST(as_latin1 AS BINARY);
+        IF HEX(as_utf8) = HEX(as_latin1) AND HEX(CONVERT(as_latin1 USING utf8mb4)) = HEX(bytes) THEN
+            SET bytes = as_utf8;
+        END IF;
     END IF;
     IF LENGTH(bytes) > 512 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
@@ -121,7 +126,7 @@ BEGIN
     SET the_key = bytes;
 END //
 
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse(
     token BIGINT, seen BIGINT) SQL SECURITY DEFINER
 BEGIN
@@ -132,7 +137,7 @@ BEGIN
 END //
 
 -- Stores `new_token` for the resource, or fails if a higher token has been seen.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
     the_resource TEXT CHARACTER SET utf8mb4, new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
@@ -159,7 +164,7 @@ END //
 
 -- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
 -- transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
     the_resource TEXT CHARACTER SET utf8mb4, own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
@@ -180,7 +185,7 @@ END //
 
 -- A reader's row lock stops only the claims on its own server. Fails if others can take claims,
 -- unless the session promises that all holders use this one: SET @fencelock_one_server = 1.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_one_server */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_one_server */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_one_server() SQL SECURITY DEFINER
 BEGIN
     IF CONCAT(@@read_only) NOT IN ('0', 'OFF') THEN
@@ -200,7 +205,7 @@ END //
 
 -- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
 -- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
     the_resource TEXT CHARACTER SET utf8mb4, own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
