@@ -10,7 +10,7 @@
  * allowed) and returns
  *   FL_E_STALE      a higher token was seen: acquire the lock again
  *   FL_E_NOT_FOUND  the token was not claimed first: a bug in the caller
- *   FL_E_INVALID    no resource, or a token of 0
+ *   FL_E_INVALID    no resource, a token of 0, or a check outside a transaction
  *   FL_E_CONFLICT   the database is locked (SQLITE_BUSY): retry the transaction
  *   FL_E_INTERNAL   any other error of SQLite; is fence/sqlite.sql loaded? */
 #ifndef FENCELOCK_FENCE_SQLITE_H
@@ -57,20 +57,37 @@ static inline int fl_sqlite__insert(sqlite3 *db, const char *sql, const char *re
     return error->code;
 }
 
-/* Call it once per lock, before the first read of protected data. */
+/* Call it once per lock, before the first read of protected data. Outside a transaction it stores
+ * the token, and warns on stderr. */
 static inline int fl_sqlite_claim(sqlite3 *db, const char *resource, uint64_t token,
                                   struct fl_error_info *error)
 {
-    return fl_sqlite__insert(db, "INSERT INTO fencelock_claim VALUES (?, ?)", resource, token,
-                             error);
+    int r =
+        fl_sqlite__insert(db, "INSERT INTO fencelock_claim VALUES (?, ?)", resource, token, error);
+
+    if (r == 0 && sqlite3_get_autocommit(db))
+        fputs("fencelock: warning: a claim outside a transaction protects no later write: run "
+              "BEGIN IMMEDIATE first, or check in the transaction of each write\n",
+              stderr);
+    return r;
 }
 
 /* For later transactions of the same holder. */
 static inline int fl_sqlite_check(sqlite3 *db, const char *resource, uint64_t token,
                                   struct fl_error_info *error)
 {
-    return fl_sqlite__insert(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token,
-                             error);
+    int r =
+        fl_sqlite__insert(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token, error);
+
+    if (r != 0 || !sqlite3_get_autocommit(db))
+        return r;
+    if (error != NULL) {
+        error->code = FL_E_INVALID;
+        snprintf(error->reason, sizeof error->reason, "NO_TRANSACTION");
+        snprintf(error->message, sizeof error->message,
+                 "a check outside a transaction protects nothing: run BEGIN IMMEDIATE first");
+    }
+    return FL_E_INVALID;
 }
 
 #endif

@@ -7,8 +7,16 @@ import postgres
 
 FENCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "fence")
 
-failed = subprocess.run([sys.argv[1], "sqlite", os.path.join(FENCES, "sqlite.sql")]).returncode
+
+def fails(*arguments):
+    """Of the claims that pass, two are outside a transaction, and one is inside."""
+    done = subprocess.run([sys.argv[1], *arguments], stderr=subprocess.PIPE, text=True)
+    print(done.stderr)
+    return done.returncode != 0 or done.stderr.count("warning: a claim outside a transaction") != 2
+
+
+failed = fails("sqlite", os.path.join(FENCES, "sqlite.sql"))
 with postgres.Postgres() as server:
     server.load(os.path.join(FENCES, "postgresql.sql"))
-    failed |= subprocess.run([sys.argv[1], "postgresql", f"host={server.dir} user=fencelock dbname=postgres"]).returncode
+    failed |= fails("postgresql", f"host={server.dir} user=fencelock dbname=postgres")
 sys.exit(failed)
