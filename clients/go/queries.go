@@ -1,6 +1,8 @@
 package fencelock
 
 // #include "fencelock.h"
+// /* cgo cannot name a member of an anonymous union. */
+// static uint64_t lock_delay_left_ms(const struct fl_description *d) { return d->lock_delay_left_ms; }
 import "C"
 
 import (
@@ -72,7 +74,7 @@ func (c *Client) describe(name string, fast bool) (*Description, error) {
 	}
 	defer C.fl_description_free(found)
 	d := &Description{WaiterCount: int(found.waiter_count), Limit: int(found.limit),
-		LockDelayLeft: duration(found.lock_delay_left_ms)}
+		LockDelayLeft: duration(C.lock_delay_left_ms(found))}
 	for _, h := range unsafe.Slice(found.holders, found.n_holders) {
 		d.Holders = append(d.Holders, newHolder(&h))
 	}
