@@ -66,6 +66,10 @@ type InvalidArgument struct {
 	Field string
 }
 
+func invalidArgument(field, message string) error {
+	return &InvalidArgument{Failure{Code: C.FL_E_INVALID, Reason: "INVALID_ARGUMENT", Message: message}, field}
+}
+
 func newError(info *C.struct_fl_error_info) error {
 	failure := Failure{int(info.code), C.GoString(&info.reason[0]), C.GoString(&info.message[0]),
 		duration(C.uint64_t(info.retry_after_ms))}

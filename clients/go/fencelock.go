@@ -197,6 +197,7 @@ func MinHold(limit time.Duration) LockOption {
 type Lock struct {
 	client   *Client
 	name     string
+	mode     string
 	number   C.uintptr_t
 	handle   *C.struct_fl_lock
 	answered chan error
@@ -214,7 +215,7 @@ var (
 // before the deadline of ctx, and *Unavailable if no server can be reached for longer than Options.Timeout. The lock is held
 // until Release, also after the end of ctx.
 func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	wanted := lockOptions{wait_ms: milliseconds(24 * time.Hour)}
+	wanted := lockOptions{mode: C.FL_EXCLUSIVE, wait_ms: milliseconds(24 * time.Hour)}
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		margin := left / 10 // for the answer
@@ -229,6 +230,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption
 	lock := &Lock{
 		client:   c,
 		name:     name,
+		mode:     modes[C.int(wanted.mode)],
 		number:   C.uintptr_t(atomic.AddUint64(&lastNumber, 1)),
 		answered: make(chan error, 1),
 		lost:     make(chan struct{}),
@@ -319,6 +321,9 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 
 // Name returns the name of the lock.
 func (l *Lock) Name() string { return l.name }
+
+// Mode returns "exclusive", "shared" or "counted".
+func (l *Lock) Mode() string { return l.mode }
 
 // Token returns the fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the
 // fast tier.

@@ -8,6 +8,6 @@ go_package = custom_target('go-package',
     output: 'package',
     input: go_object,
     depend_files: files('README.md', 'callbacks.go', 'cause_go119.go', 'cause_go120.go', 'errors.go', 'fencelock.go', 'go.mod',
-        'queries.go', '../../include/fencelock/fencelock.h', '../../src/client/fencelock.map'),
+        'fence_store.go', 'fenced.go', 'queries.go', '../../include/fencelock/fencelock.h', '../../src/client/fencelock.map'),
     command: [files('build'), '@INPUT@', '@OUTPUT@'])
 packages += go_package
