@@ -1,0 +1,172 @@
+package dev.fencelock;
+
+import dev.fencelock.FenceStore.Claim;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+
+/**
+ * Transactions that PostgreSQL, MySQL or SQLite refuses to a stale holder.
+ *
+ * <pre>{@code Fence.of(lock).run(dataSource, connection -> settle(connection));}</pre>
+ *
+ * This begins a transaction, claims the lock's token (a shared lock: checks it), runs the work, and commits. Every exception
+ * rolls back. A stale token throws {@link LockLost} before the work runs. Only the work's connection is protected.
+ */
+public final class Fence {
+    /** Work without a result. */
+    @FunctionalInterface
+    public interface Work<E extends Exception> {
+        void run(Connection connection) throws SQLException, E;
+    }
+
+    /** Work with a result. */
+    @FunctionalInterface
+    public interface Query<T, E extends Exception> {
+        T call(Connection connection) throws SQLException, E;
+    }
+
+    /** The pools and connections on which this thread is in a fenced transaction. */
+    private static final ThreadLocal<Set<Object>> entered =
+        ThreadLocal.withInitial(() -> Collections.newSetFromMap(new IdentityHashMap<>()));
+
+    private final List<Claim> claims;
+    private final List<Lock> locks;
+
+    private Fence(List<Claim> claims, List<Lock> locks) {
+        this.claims = claims;
+        this.locks = locks;
+    }
+
+    /** The resource is the name of the lock. */
+    public static Fence of(Lock lock) {
+        return of(lock, lock.name());
+    }
+
+    /** {@code resource} is what the lock protects. Each holder of a counted lock needs its own. */
+    public static Fence of(Lock lock, String resource) {
+        if (lock.token() == 0)
+            throw new InvalidArgument("lock", lock.name() + ": 0 is no fencing token; use a strict lock, not a fast one");
+        if (lock.mode() == Mode.COUNTED && lock.name().equals(resource))
+            throw new InvalidArgument("resource", lock.name() + ": holders of a counted lock would refuse each other; pass a "
+                + "resource that only this holder writes");
+        return new Fence(List.of(claimOf(resource, lock.token(), lock.mode() == Mode.SHARED)), List.of(lock));
+    }
+
+    /** For {@link Election#token}, or the token of an exclusive lock that another process sent. 0 throws LockLost. */
+    public static Fence of(String resource, long token) {
+        if (token <= 0)
+            throw new LockLost(resource + ": the token is " + token + ", so this process is not the leader or holder");
+        return new Fence(List.of(claimOf(resource, token, false)), List.of());
+    }
+
+    /** For a transaction under several locks. */
+    public Fence and(Fence other) {
+        // Sorted, so that two transactions cannot deadlock on their fence rows.
+        var both = Stream.concat(claims.stream(), other.claims.stream()).sorted(Comparator.comparing(Claim::resource));
+        return new Fence(both.toList(), Stream.concat(locks.stream(), other.locks.stream()).toList());
+    }
+
+    /** Runs the work in a fenced transaction on a connection of the pool. */
+    public <E extends Exception> void run(DataSource pool, Work<E> work) throws SQLException, E {
+        call(pool, withoutResult(work));
+    }
+
+    /** Runs the work in a fenced transaction. The connection stays open, and keeps its auto-commit mode. */
+    public <E extends Exception> void run(Connection connection, Work<E> work) throws SQLException, E {
+        call(connection, withoutResult(work));
+    }
+
+    /** Like {@link #run(DataSource, Work)}, and returns the result of the work. */
+    public <T, E extends Exception> T call(DataSource pool, Query<T, E> work) throws SQLException, E {
+        enter(pool); // the claim on a second connection would wait for its own caller
+        try (Connection connection = pool.getConnection()) {
+            return call(connection, work);
+        } finally {
+            entered.get().remove(pool);
+        }
+    }
+
+    /** Like {@link #run(Connection, Work)}, and returns the result of the work. */
+    public <T, E extends Exception> T call(Connection connection, Query<T, E> work) throws SQLException, E {
+        enter(connection);
+        try {
+            return transact(connection, work);
+        } finally {
+            entered.get().remove(connection);
+        }
+    }
+
+    /**
+     * Fences a transaction that a framework commits, as with Spring's {@code @Transactional}. Call it before the first read,
+     * and let its exceptions roll the transaction back.
+     */
+    public void join(Connection connection) {
+        locks.forEach(lock -> lock.check(Duration.ZERO));
+        try {
+            if (connection.getAutoCommit())
+                throw new FenceException("NO_TRANSACTION", "a fence outside a transaction protects nothing: begin a "
+                    + "transaction, or use Fence.run()", null);
+            FenceStore store = FenceStore.of(connection);
+            store.requireIdle(connection);
+            for (Claim claim : claims)
+                store.send(connection, claim);
+        } catch (SQLException error) { // frameworks commit after a checked exception
+            throw new FenceException("CLAIM_FAILED", "cannot claim the token: " + error.getMessage(), error);
+        }
+    }
+
+    private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
+        locks.forEach(lock -> lock.check(Duration.ZERO));
+        FenceStore store = FenceStore.of(connection);
+        store.requireIdle(connection);
+        boolean wasAutoCommit = connection.getAutoCommit();
+        connection.setAutoCommit(false);
+        T result;
+        try {
+            for (Claim claim : claims)
+                store.send(connection, claim);
+            result = store.callInSavepoint(connection, work);
+            // A resource's first claim does not wait for readers, so they check again.
+            for (Claim claim : claims)
+                if (claim.isShared())
+                    store.send(connection, claim);
+            connection.commit();
+        } catch (Throwable error) {
+            try {
+                store.rollBack(connection);
+                connection.setAutoCommit(wasAutoCommit); // not after a failed rollback: it would commit
+            } catch (SQLException later) {
+                error.addSuppressed(later);
+            }
+            throw error;
+        }
+        connection.setAutoCommit(wasAutoCommit);
+        return result;
+    }
+
+    private static Claim claimOf(String resource, long token, boolean isShared) {
+        if (resource == null || resource.isEmpty())
+            throw new InvalidArgument("resource", "the resource must not be empty");
+        return new Claim(resource, token, isShared);
+    }
+
+    private static void enter(Object database) {
+        if (!entered.get().add(database))
+            throw FenceException.inTransaction(null);
+    }
+
+    private static <E extends Exception> Query<Void, E> withoutResult(Work<E> work) {
+        return connection -> {
+            work.run(connection);
+            return null;
+        };
+    }
+}

@@ -1,0 +1,84 @@
+"use strict";
+// The objects of pg and mysql2 behind one interface. Known by their methods, so that no driver is a dependency.
+const { MYSQL, POSTGRESQL } = require("./fence-stores");
+/** @import { Claim, Store } from "./fence-stores" */
+
+/**
+ * @typedef {object} Link One connection, for one transaction.
+ * @property {Store} store
+ * @property {{ query(sql: string): Promise<unknown> }} connection
+ * @property {object} identity The same for all wrappers of the connection.
+ * @property {() => Promise<boolean>} isInTransaction
+ * @property {(isolation?: string) => Promise<unknown>} begin
+ * @property {(claim: Claim) => Promise<unknown>} send
+ * @property {(isReusable: boolean) => void} release
+ */
+
+const IN_FAILED_SQL_TRANSACTION = "25P02";
+const SERVER_STATUS_IN_TRANS = 1; // of MySQL's protocol
+
+/** @param {any} database @returns {Promise<Link>} */
+function linkTo(database) {
+  if (database?.execute && (database.getConnection || database.beginTransaction))
+    return mysql2Link(database.promise?.() ?? database);
+  if (database?.connect && (database.escapeIdentifier || "totalCount" in database)) return pgLink(database);
+  throw new TypeError("database must be a pool or connection of pg or mysql2, or a database of better-sqlite3, not "
+    + `${database?.constructor?.name ?? database}`);
+}
+
+/** @param {any} database @returns {Promise<Link>} */
+async function pgLink(database) {
+  const isPool = "totalCount" in database;
+  const connection = isPool ? await database.connect() : database;
+  const ignore = () => {}; // the next query reports a broken connection; without a listener, the process would end
+  connection.on("error", ignore);
+  return {
+    store: POSTGRESQL,
+    identity: connection,
+    connection,
+    async isInTransaction() {
+      try { // the two times are equal only in the first statement of a transaction
+        return (await connection.query("SELECT 1 WHERE transaction_timestamp() <> statement_timestamp()")).rowCount > 0;
+      } catch (error) {
+        if (Object(error).code === IN_FAILED_SQL_TRANSACTION) return true;
+        throw error;
+      }
+    },
+    begin: (isolation) => connection.query(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"),
+    send: ({ resource, token, isShared }) => connection.query(
+      `SELECT fencelock.${isShared ? "check_shared" : "claim"}($1, $2)`, [resource, String(token)]),
+    release(isReusable) {
+      connection.off("error", ignore);
+      if (isPool) connection.release(!isReusable);
+    },
+  };
+}
+
+/** @param {any} database @returns {Promise<Link>} */
+async function mysql2Link(database) {
+  const isPool = "getConnection" in database;
+  const connection = isPool ? await database.getConnection() : database;
+  return {
+    store: MYSQL,
+    identity: connection.connection,
+    connection,
+    async isInTransaction() {
+      const [{ serverStatus }] = await connection.query("DO 0");
+      return (serverStatus & SERVER_STATUS_IN_TRANS) !== 0;
+    },
+    async begin(isolation) {
+      if (isolation) await connection.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
+      await connection.query("START TRANSACTION");
+    },
+    // MySQL compares bytes, which must not depend on the character set or SQL mode of a holder's connection.
+    send: ({ resource, token, isShared }) => connection.query(
+      `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${Buffer.from(resource).toString("hex")}', ${token})`),
+    release(isReusable) {
+      if (!isPool) return;
+      if (isReusable) connection.release();
+      else connection.destroy();
+    },
+  };
+}
+
+module.exports = { linkTo };

@@ -1,0 +1,125 @@
+"use strict";
+// fenced.d.ts documents what this module exports.
+const { AsyncLocalStorage } = require("node:async_hooks");
+const { isAsyncFunction, isGeneratorFunction } = require("node:util").types;
+const { InvalidArgument } = require("./errors");
+const { linkTo } = require("./fence-drivers");
+const { SQLITE, FenceError, inTransaction, claimsOf, staleToken, claimError, savepointError } = require("./fence-stores");
+/** @import { FenceOptions, Grant } from "./fenced" */
+/** @import { Link } from "./fence-drivers" */
+/** @import { Claim } from "./fence-stores" */
+
+/** @typedef {(connection: any) => any} Work */
+/** @typedef {[lock: Grant | readonly Grant[], options: FenceOptions | Work, work?: Work]} Arguments */
+/** @typedef {{ claims: Claim[], isolation?: string, work: Work }} Plan */
+
+const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializable)$/i;
+
+/** The fenced transactions around the running code. @type {AsyncLocalStorage<{ database: unknown, isOpen: boolean }[]>} */
+const enclosing = new AsyncLocalStorage();
+/** The connections that are in a fenced transaction. @type {WeakSet<object>} */
+const busy = new WeakSet();
+
+/** @param {any} database @param {Arguments} rest */
+function fenced(database, ...rest) {
+  return database?.pragma ? transactInSqlite(database, planOf(...rest)) : transactOnServer(database, rest);
+}
+
+/** @type {(...rest: Arguments) => Plan} */
+function planOf(lock, options, work) {
+  if (typeof options === "function") {
+    if (work !== undefined) throw new TypeError("the options must come before the work");
+    return planOf(lock, {}, options);
+  }
+  if (typeof work !== "function" || isGeneratorFunction(work)) throw new TypeError("work must be a function, and no generator");
+  const { resource, isolation, ...others } = options ?? {};
+  const [field] = Object.keys(others); // no warning: with a misspelt resource, the fence would protect something else
+  if (field) throw new InvalidArgument(`unknown option ${field}: the options are { resource, isolation }`, { field });
+  if (isolation !== undefined && !ISOLATION.test(isolation))
+    throw new InvalidArgument(`${isolation} is no isolation level, such as "serializable"`, { field: "isolation" });
+  return { claims: claimsOf(lock, resource), isolation, work };
+}
+
+/** @param {object} database @param {Arguments} rest */
+async function transactOnServer(database, rest) {
+  const plan = planOf(...rest);
+  const outer = (enclosing.getStore() ?? []).filter((each) => each.isOpen); // a timer can outlive their work
+  // A pool would give the inner work another connection, whose claim waits for the outer work without end.
+  if (outer.some((each) => each.database === database)) throw inTransaction();
+  const link = await linkTo(database), own = { database, isOpen: true };
+  try {
+    return await enclosing.run([...outer, own], transactOnLink, link, plan);
+  } finally {
+    own.isOpen = false;
+  }
+}
+
+/** @param {Link} link @param {Plan} plan */
+async function transactOnLink(link, plan) {
+  const wasBusy = busy.has(link.identity);
+  let isReusable = false;
+  busy.add(link.identity);
+  try {
+    if (wasBusy || await link.isInTransaction()) throw inTransaction();
+    try {
+      const result = await beginAndCommit(link, plan);
+      isReusable = true;
+      return result;
+    } catch (error) {
+      isReusable = await link.connection.query("ROLLBACK").then(() => true, () => false); // the first error counts
+      throw error;
+    }
+  } finally {
+    if (!wasBusy) busy.delete(link.identity);
+    link.release(isReusable);
+  }
+}
+
+/** @param {Link} link @param {Plan} plan */
+async function beginAndCommit({ store, connection, begin, send }, { claims, isolation, work }) {
+  /** @param {Claim} claim */
+  const pass = (claim) => send(claim).catch((error) => Promise.reject(claimError(store, claim, error)));
+  await begin(isolation);
+  for (const claim of claims) await pass(claim);
+  await connection.query("SAVEPOINT fencelock");
+  const result = await work(connection);
+  await connection.query("RELEASE SAVEPOINT fencelock").catch((error) => Promise.reject(savepointError(store, error)));
+  // A resource's first claim does not wait for readers, so they check again.
+  for (const claim of claims) if (claim.isShared) await pass(claim);
+  await connection.query("COMMIT");
+  return result;
+}
+
+/** During an `await`, the rest of the program would use the same transaction. @param {any} database @param {Plan} plan */
+function transactInSqlite(database, { claims, work }) {
+  const notSynchronous = "with better-sqlite3 the work must be synchronous: statements after an await are not protected";
+  if (isAsyncFunction(work)) throw new TypeError(notSynchronous);
+  if (database.inTransaction) throw inTransaction();
+  return database.transaction(() => { // the claim comes first, and waits for the write lock as IMMEDIATE would
+    for (const claim of claims) sendToSqlite(database, claim);
+    database.exec("SAVEPOINT fencelock");
+    const result = work(database);
+    if (typeof result?.then === "function") throw new TypeError(notSynchronous);
+    try {
+      database.exec("RELEASE SAVEPOINT fencelock");
+    } catch (error) {
+      throw savepointError(SQLITE, error);
+    }
+    return result;
+  })();
+}
+
+/** A reader keeps the snapshot of its check, and needs no write lock. @param {any} database @param {Claim} claim */
+function sendToSqlite(database, claim) {
+  const values = [claim.resource, claim.token];
+  let higher;
+  try {
+    if (claim.isShared) higher = database.prepare("SELECT 1 FROM fencelock_fence WHERE resource = ? AND token > ?").get(values);
+    else database.prepare("INSERT INTO fencelock_claim VALUES (?, ?)").run(values);
+  } catch (error) {
+    throw claimError(SQLITE, claim, error);
+  }
+  if (higher) throw staleToken(claim);
+}
+
+module.exports = { fenced, FenceError };
