@@ -1,0 +1,222 @@
+/* `fencelock test-node`: a throw-away node for the tests of applications. The test helpers of all
+ * client packages start it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include "base/list.h"
+#include "cli/cli.h"
+
+#define CLIENT_NAME "test-node"
+#define PREFIX      "FENCELOCK_"
+/* Generous, for busy machines and debuggers. */
+#define TIMEOUT_MS 60000
+#define TTL_MS     3600000
+
+struct hold {
+    struct fl_list link;
+    struct fl_lock *lock;
+};
+
+struct test_node {
+    struct fl_client *client;
+    struct fl_list holds;
+    struct fl_error_info error;
+};
+
+static int empty_input = -1;
+
+/* ---- Commands ---- */
+
+static int hold_name(struct test_node *node, const char *name)
+{
+    struct fl_lock *lock;
+    struct hold *hold;
+    int r = fl_acquire(node->client, name, NULL, &lock, &node->error);
+
+    if (r < 0)
+        return r;
+    hold = fl_xalloc(sizeof *hold);
+    hold->lock = lock;
+    fl_list_append(&node->holds, &hold->link);
+    return FL_OK;
+}
+
+/* `name` NULL: all. */
+static int free_name(struct test_node *node, const char *name)
+{
+    int r = FL_E_NOT_FOUND;
+
+    FL_LIST_EACH(link, &node->holds)
+    {
+        struct hold *hold = FL_CONTAINER_OF(link, struct hold, link);
+
+        if (name != NULL && strcmp(fl_lock_name(hold->lock), name) != 0)
+            continue;
+        (void)fl_release(hold->lock, NULL); /* `lose` may have released it */
+        fl_lock_free(hold->lock);
+        fl_list_remove(link);
+        free(hold);
+        r = FL_OK;
+    }
+    if (r < 0 && name != NULL)
+        snprintf(node->error.message, sizeof node->error.message, "the test node does not hold %s", name);
+    return r;
+}
+
+static int lose_name(struct test_node *node, const char *name)
+{
+    struct fl_description *found;
+    int r = fl_describe(node->client, name, false, 0, &found, &node->error);
+
+    if (r == FL_OK && found->n_holders == 0) {
+        snprintf(node->error.message, sizeof node->error.message, "nobody holds %s", name);
+        r = FL_E_NOT_FOUND;
+    }
+    for (size_t i = 0; r == FL_OK && i < found->n_holders; i++) {
+        r = fl_force_release(node->client, name, found->holders[i].token, CLIENT_NAME, "lost for a test", &node->error);
+        if (r == FL_E_STALE || r == FL_E_NOT_FOUND)
+            r = FL_OK; /* its holder has just released it */
+    }
+    fl_description_free(found);
+    return r;
+}
+
+static void answer_command(struct test_node *node, const char *line)
+{
+    static const struct {
+        const char *verb;
+        int (*run)(struct test_node *node, const char *name);
+    } commands[] = {{"hold ", hold_name}, {"free ", free_name}, {"lose ", lose_name}};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(commands); i++) {
+        size_t len = strlen(commands[i].verb);
+
+        if (strncmp(line, commands[i].verb, len) != 0)
+            continue;
+        if (commands[i].run(node, line + len) == FL_OK)
+            puts("ok");
+        else
+            printf("error %s\n", node->error.message);
+        return;
+    }
+    puts("error unknown command: use hold NAME, free NAME or lose NAME");
+}
+
+static int serve_commands(const char *endpoints)
+{
+    const struct fl_client_options options = {.name = CLIENT_NAME, .ttl_ms = TTL_MS, .timeout_ms = TIMEOUT_MS};
+    struct test_node node;
+    char *line = NULL;
+    size_t size = 0;
+
+    if (fl_client_new(endpoints, &options, &node.client, &node.error) < 0)
+        return cli_error("%s", node.error.message);
+    fl_list_init(&node.holds);
+    puts(endpoints);
+    while (fflush(stdout) == 0 && getline(&line, &size, stdin) > 0) {
+        line[strcspn(line, "\r\n")] = '\0';
+        answer_command(&node, line);
+    }
+    free(line);
+    fl_client_free(node.client);
+    (void)free_name(&node, NULL);
+    return 0;
+}
+
+/* ---- The node ---- */
+
+/* The application's variables are for another cluster. */
+static void reset_environment(void)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; environ[i] != NULL; i++)
+        if (strncmp(environ[i], PREFIX, strlen(PREFIX)) != 0)
+            environ[n++] = environ[i];
+    environ[n] = NULL;
+    setenv(PREFIX "DISK_RESERVE", "4194304", 1);
+    setenv(PREFIX "SNAPSHOT_BYTES", "1048576", 1);
+}
+
+/* In the child, which stops the node and deletes its data even if this process is killed. */
+static int run_dev(pid_t parent, int output)
+{
+    char *argv[] = {"dev", "--nodes", "1", "--port", "0", "--json", "--log-level", "warn", NULL};
+    struct cli_common common = CLI_COMMON_INIT(&cli_dev);
+
+    setpgid(0, 0); /* ^C must not stop the node before its client */
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != parent || dup2(output, STDOUT_FILENO) < 0)
+        return CLI_EXIT_FAILED;
+    optind = 0;
+    return cli_dev.run(&common, (int)FL_ARRAY_LEN(argv) - 1, argv);
+}
+
+static void end_input(int number)
+{
+    (void)number;
+    dup2(empty_input, STDIN_FILENO);
+}
+
+static int serve_when_ready(int dev_output)
+{
+    json_t *ready = json_loadfd(dev_output, JSON_DISABLE_EOF_CHECK, NULL);
+    const char *endpoints = json_string_value(json_object_get(ready, "endpoints"));
+    int exit_code = endpoints != NULL ? serve_commands(endpoints) : CLI_EXIT_FAILED;
+
+    json_decref(ready);
+    return exit_code;
+}
+
+static int test_node(struct cli_common *common, int argc, char **argv)
+{
+    const struct cli_option no_options[] = {{0}};
+    pid_t parent = getpid(), dev = -1;
+    int ends[2], exit_code;
+
+    if (!cli_parse(common, argc, argv, no_options) || !cli_check_arguments(common, argc, argv, 0, NULL))
+        return common->exit_code;
+    reset_environment();
+    signal(SIGPIPE, SIG_IGN);
+    empty_input = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    if (empty_input >= 0 && pipe2(ends, O_CLOEXEC) == 0)
+        dev = fork();
+    if (dev < 0)
+        return cli_error("cannot start the node: %s", strerror(errno));
+    if (dev == 0)
+        _exit(run_dev(parent, ends[1]));
+    close(ends[1]);
+    signal(SIGTERM, end_input);
+    signal(SIGINT, end_input);
+    exit_code = serve_when_ready(ends[0]);
+    kill(dev, SIGTERM);
+    waitpid(dev, NULL, 0);
+    return exit_code;
+}
+
+const struct cli_command cli_test_node = {
+    .name = "test-node",
+    .summary = "start a throw-away node for an application's tests",
+    .help = "Usage: fencelock test-node\n"
+            "\n"
+            "Starts one node on a free port, without TLS, and prints its endpoint. At the end\n"
+            "of standard input, it stops the node and deletes its data. Each line of the input\n"
+            "is a command, and the answer is \"ok\" or \"error TEXT\":\n"
+            "\n"
+            "  hold NAME                  the client \"test-node\" acquires the lock\n"
+            "  free NAME                  that client releases it\n"
+            "  lose NAME                  all holders lose the lock\n"
+            "\n"
+            "Options:\n"
+            "  --help                     show this help\n"
+            "\n"
+            "Examples:\n"
+            "  fencelock test-node\n",
+    .run = test_node,
+};
