@@ -69,10 +69,10 @@ class Locks(Case):
             with client.lock("taken") as lock, self.assertRaisesRegex(fencelock.LockLost, "are needed"):
                 lock.check(need=1000)
 
-    def test_a_forgotten_lock_is_released(self):
+    def test_a_forgotten_lock_is_kept(self):
         with self.connect() as client:
             client.lock("forgotten").acquire()
-            wait_for(lambda: not client.describe("forgotten").holders, "the release")
+            self.assertRaises(fencelock.LockTimeout, client.lock("forgotten", wait=0.1).acquire)
 
     def test_an_interrupt_cancels_the_wait(self):
         with self.connect() as client, client.lock("busy"):
@@ -207,7 +207,8 @@ class Asyncio(Case, unittest.IsolatedAsyncioTestCase):
                 task = asyncio.create_task(client.lock("timed").acquire())
                 for _ in range(3):
                     await asyncio.sleep(0)
-                task.cancel()
+                if not task.cancel() and not task.exception():
+                    await task.result().release()
                 await asyncio.gather(task, return_exceptions=True)
                 del task
             await self.describes(client, "timed", lambda timed: not timed.holders)

@@ -1,12 +1,11 @@
 """libfencelock's C interface by ctypes: see fencelock.h, which documents each field and function."""
-import collections
 import ctypes
 import itertools
 import os
-import queue
-import threading
-import traceback
 from ctypes import POINTER, Structure, c_bool, c_char, c_char_p, c_int, c_size_t, c_uint32, c_uint64, c_void_p
+from typing import Any, Dict
+
+WAIT_FOREVER = 2 ** 32 - 1
 
 
 class FastToken(Structure):
@@ -32,13 +31,13 @@ class ClientOptions(Structure):
     _fields_ = [("name", c_char_p), ("ttl_ms", c_uint32), ("lock_delay_ms", c_uint32), ("timeout_ms", c_uint32),
                 ("dispatch", c_bool), ("on_lost", c_void_p), ("ctx", c_void_p), ("tls", POINTER(TlsOptions)),
                 ("redis", c_void_p), ("credential", c_char_p), ("credential_file", c_char_p),
-                ("reserved", c_uint64 * 4)]
+                ("release_on_disconnect", c_bool), ("on_state", c_void_p), ("reserved", c_uint64 * 2)]
 
 
 class AcquireOptions(Structure):
     _fields_ = [("mode", c_int), ("limit", c_uint32), ("wait_ms", c_uint32), ("max_hold_ms", c_uint32),
                 ("on_lost", c_void_p), ("ctx", c_void_p), ("tier", c_int), ("min_hold_ms", c_uint32),
-                ("reserved", c_uint64 * 7)]
+                ("on_waiter", c_void_p), ("on_wait_error", c_void_p), ("reserved", c_uint64 * 5)]
 
 
 class ElectionOptions(Structure):
@@ -66,46 +65,63 @@ class Listing(Structure):
     _fields_ = [("items", POINTER(ListItem)), ("n_items", c_size_t), ("next_page", c_char_p), ("log_index", c_uint64)]
 
 
-ON_ACQUIRED = ctypes.CFUNCTYPE(None, c_void_p, c_int, c_void_p, POINTER(ErrorInfo))
-ON_RELEASED = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_int, POINTER(ErrorInfo))
-ON_LOST = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_int, c_char_p, c_char_p)
-ON_ELECTED = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_uint64)
-ON_DEPOSED = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_int)
-ON_ERROR = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, POINTER(ErrorInfo))
+class PastHold(Structure):
+    _fields_ = [("client", c_char_p), ("identity", c_char_p), ("token", c_uint64), ("mode", c_int),
+                ("held_for_ms", c_uint64), ("ended_ago_ms", c_uint64), ("cause", c_char_p), ("by", c_char_p),
+                ("reason", c_char_p), ("reserved", c_uint64 * 4)]
 
-_HANDLE, _ERROR = c_void_p, POINTER(ErrorInfo)
+
+class History(Structure):
+    _fields_ = [("holds", POINTER(PastHold)), ("n_holds", c_size_t), ("more", c_bool), ("complete_for_ms", c_uint64),
+                ("losses_complete_for_ms", c_uint64)]
+
+
+class WatchEvent(Structure):
+    _fields_ = [("kind", c_int), ("name", c_char_p), ("client", c_char_p), ("cause", c_char_p), ("token", c_uint64),
+                ("index", c_uint64), ("mode", c_int)]
+
+
+_HANDLE, _CALLBACK, _ERROR = c_void_p, c_void_p, POINTER(ErrorInfo)
+_DONE = [_CALLBACK, c_void_p]
 _FUNCTIONS = {
     "fl_strerror": (c_char_p, [c_int]),
     "fl_lost_cause_text": (c_char_p, [c_int]),
+    "fl_lost_cause_name": (c_char_p, [c_int]),
     "fl_client_new": (c_int, [c_char_p, POINTER(ClientOptions), POINTER(c_void_p), _ERROR]),
+    "fl_client_close_async": (c_int, [_HANDLE, *_DONE]),
     "fl_client_free": (None, [_HANDLE]),
-    "fl_client_connection_error": (c_int, [_HANDLE, _ERROR]),
-    "fl_acquire_async": (c_int, [_HANDLE, c_char_p, POINTER(AcquireOptions), ON_ACQUIRED, c_void_p, _ERROR]),
-    "fl_acquire_cancel": (None, [_HANDLE, c_void_p]),
+    "fl_client_state": (c_int, [_HANDLE, _ERROR]),
+    "fl_cancel": (None, [_HANDLE, c_void_p]),
+    "fl_acquire_async": (c_int, [_HANDLE, c_char_p, POINTER(AcquireOptions), *_DONE, _ERROR]),
     "fl_release": (c_int, [_HANDLE, _ERROR]),
-    "fl_release_async": (c_int, [_HANDLE, ON_RELEASED, c_void_p]),
+    "fl_release_async": (c_int, [_HANDLE, *_DONE]),
     "fl_lock_free": (None, [_HANDLE]),
     "fl_lock_remaining_ms": (c_uint64, [_HANDLE]),
+    "fl_lock_lost_cause": (c_int, [_HANDLE]),
     "fl_lock_token": (c_uint64, [_HANDLE]),
     "fl_lock_fast_token": (FastToken, [_HANDLE]),
     "fl_lock_progress": (None, [_HANDLE]),
     "fl_idempotency_key": (c_int, [c_char_p, c_char_p, c_char_p, c_size_t]),
-    "fl_describe": (c_int, [_HANDLE, c_char_p, c_bool, c_uint32, POINTER(POINTER(Description)), _ERROR]),
-    "fl_describe_fast": (c_int, [_HANDLE, c_char_p, POINTER(POINTER(Description)), _ERROR]),
-    "fl_description_free": (None, [POINTER(Description)]),
-    "fl_list_names": (c_int, [_HANDLE, c_char_p, c_char_p, c_uint32, POINTER(POINTER(Listing)), _ERROR]),
-    "fl_list_fast_names": (c_int, [_HANDLE, c_char_p, c_char_p, c_uint32, POINTER(POINTER(Listing)), _ERROR]),
-    "fl_listing_free": (None, [POINTER(Listing)]),
+    "fl_describe_async": (c_int, [_HANDLE, c_char_p, c_int, c_uint32, *_DONE, _ERROR]),
+    "fl_description_free": (None, [_HANDLE]),
+    "fl_list_names_async": (c_int, [_HANDLE, c_char_p, c_int, c_char_p, c_uint32, *_DONE, _ERROR]),
+    "fl_listing_free": (None, [_HANDLE]),
+    "fl_history_async": (c_int, [_HANDLE, c_char_p, c_uint64, c_uint32, *_DONE, _ERROR]),
+    "fl_history_free": (None, [_HANDLE]),
+    "fl_watch_async": (c_int, [_HANDLE, c_char_p, c_bool, _CALLBACK, *_DONE, _ERROR]),
+    "fl_watch_pause": (None, [_HANDLE, c_void_p, c_bool]),
     "fl_election_new": (c_int, [_HANDLE, c_char_p, POINTER(ElectionOptions), POINTER(c_void_p), _ERROR]),
+    "fl_election_close_async": (c_int, [_HANDLE, *_DONE]),
     "fl_election_free": (None, [_HANDLE]),
     "fl_election_is_leader": (c_bool, [_HANDLE, c_uint32]),
     "fl_election_token": (c_uint64, [_HANDLE]),
     "fl_election_progress": (None, [_HANDLE]),
-    "fl_election_resign": (c_int, [_HANDLE, _ERROR]),
+    "fl_election_resign_async": (c_int, [_HANDLE, *_DONE]),
+    "fl_election_observe_async": (c_int, [_HANDLE, c_char_p, _CALLBACK, *_DONE, _ERROR]),
 }
 
 
-def _load():
+def _load() -> ctypes.CDLL:
     """The library of the wheel; else the system's, for distributions that package it separately."""
     bundled = os.path.join(os.path.dirname(__file__), "libfencelock.so")
     library = ctypes.CDLL(bundled if os.path.exists(bundled) else "libfencelock.so.1")
@@ -117,128 +133,41 @@ def _load():
 
 lib = _load()
 
-# C gets a number as `ctx`, never a Python object. The thread that removes the entry handles the event: dict.pop() is
-# atomic, so a callback and a cancelled wait cannot both do it.
-_numbers = itertools.count(1)
-handlers = {}
+# C gets a number as `ctx`, never a Python object. An entry keeps its object alive; without one, events are ignored.
+numbers = itertools.count(1)
+handlers: Dict[int, object] = {}
 
 
-def register(handler):
-    number = next(_numbers)
-    handlers[number] = handler
-    return number
+def _callback(method: str, *types: Any) -> c_void_p:
+    """A function for C that calls a method of the handler, on the library's callback thread."""
+    def call(number: int, *arguments: object) -> None:
+        handler = handlers.get(number)
+        if handler is not None:
+            getattr(handler, method)(*arguments)
+
+    function = ctypes.CFUNCTYPE(None, c_void_p, *types)(call)
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(function))  # C can call it while Python deletes its modules
+    return ctypes.cast(function, c_void_p)
 
 
-@ON_ACQUIRED
-def on_acquired(number, code, lock, error):
-    handler = handlers.pop(number, None)
-    if handler is not None:
-        handler(code, lock, ErrorInfo.from_buffer_copy(error.contents))
-    elif lock:
-        lib.fl_lock_free(lock)  # the wait was cancelled
+on_done = _callback("on_done", c_int, _HANDLE, _ERROR)
+on_released = _callback("on_released", _HANDLE, c_int, _ERROR)
+on_lost = _callback("on_lost", _HANDLE, c_int, c_char_p, c_char_p)
+on_waiter = _callback("on_waiter", _HANDLE)
+on_wait_error = _callback("on_wait_error", _ERROR)
+on_state = _callback("on_state", c_int, _ERROR)
+on_event = _callback("on_event", POINTER(WatchEvent))
+on_leader = _callback("on_leader", c_char_p, c_uint64)
+on_elected = _callback("on_elected", _HANDLE, c_uint64)
+on_deposed = _callback("on_deposed", _HANDLE, c_int)
+on_error = _callback("on_error", _HANDLE, _ERROR)
 
 
-@ON_RELEASED
-def on_released(number, _lock, code, error):
-    handlers.pop(number)(code, ErrorInfo.from_buffer_copy(error.contents))
+class Handle(c_void_p):
+    """A native object. `free` runs with the last reference, so never during a call that has it as an argument."""
 
+    free: Any = None
 
-@ON_LOST
-def on_lost(number, _lock, cause, by, reason):
-    handler = handlers.get(number)
-    if handler is not None:
-        text = lib.fl_lost_cause_text(cause).decode()
-        handler(text + (f" ({by.decode()}: {reason.decode()})" if by or reason else ""))
-
-
-ElectionHandler = collections.namedtuple("ElectionHandler", "elected deposed")
-
-
-@ON_ELECTED
-def on_elected(number, _election, token):
-    if number in handlers:
-        handlers[number].elected(token)
-
-
-@ON_DEPOSED
-def on_deposed(number, _election, cause):
-    if number in handlers:
-        handlers[number].deposed(lib.fl_lost_cause_text(cause).decode())
-
-
-class Handle:
-    """A native object. close() frees it once no other thread uses it."""
-
-    def __init__(self, free):
-        self.value = None
-        self._free, self._calls, self._idle = free, 0, threading.Condition()
-
-    def call(self, function, *args):
-        """Without a value, C gets NULL, and returns an error, false or 0."""
-        with self._idle:
-            value = self.value
-            self._calls += 1
-        try:
-            return function(value, *args)
-        finally:
-            with self._idle:
-                self._calls -= 1
-                self._idle.notify_all()
-
-    def take(self):
-        with self._idle:
-            value, self.value = self.value, None
-            while self._calls:
-                self._idle.wait()
-        return value
-
-    def close(self):
-        self._free(self.take())
-
-
-class Callbacks:
-    """Runs the user's callbacks in order, on a thread of their own: they may take long, and call the library."""
-
-    def __init__(self):
-        self._queue, self._thread = queue.SimpleQueue(), None
-
-    def run(self, function, argument):
-        if function is None:
-            return
-        self._queue.put((function, argument))
-        if self._thread is None:
-            self._thread = threading.Thread(target=self._work, args=(self._queue,), name="fencelock", daemon=True)
-            self._thread.start()
-
-    def stop(self):
-        self._queue.put(None)
-
-    @staticmethod
-    def _work(tasks):
-        while True:
-            task = tasks.get()
-            if task is None:
-                return
-            try:
-                task[0](task[1])
-            except Exception:  # as for a thread: print it, and continue
-                traceback.print_exc()
-
-
-def text(value):
-    """A string or a path for C; None stays None."""
-    if value is None:
-        return None
-    data = os.fsencode(value) if isinstance(value, os.PathLike) else value.encode()
-    if b"\0" in data:
-        raise ValueError(f"{value!r} contains a null character")
-    return data
-
-
-def milliseconds(seconds, name):
-    """Rounds up: a positive time never becomes 0, which means the default or no wait."""
-    value = -int(-float(seconds) * 1000 // 1)
-    if not 0 <= value < 2 ** 32:
-        raise ValueError(f"{name} must be 0 to {2 ** 32 // 1000} seconds, not {seconds}")
-    return value
-
+    def __del__(self) -> None:
+        if self.free is not None:
+            self.free(self)

@@ -11,7 +11,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import Lock, _lost
+from ._errors import LockLost
+from ._lock import Lock
 
 __all__ = ["claim", "check"]
 
@@ -32,7 +33,7 @@ def _call(cursor: Any, statement: str, lock: Lock) -> None:
         cursor.execute(statement, (lock.name, lock.token))
     except Exception as error:
         if _state(error) == "FL001":
-            raise _lost(f"{lock.name}: the database has seen a higher token than {lock.token}") from error
+            raise LockLost(f"{lock.name}: the database has seen a higher token than {lock.token}") from error
         raise
 
 

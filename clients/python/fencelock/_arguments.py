@@ -1,0 +1,81 @@
+"""Converts arguments for C, which checks their ranges. ctypes would wrap numbers and pass None as NULL."""
+from __future__ import annotations
+
+import math
+import operator
+import os
+from datetime import timedelta
+from typing import Any, Iterable, Optional, Union
+
+from . import _native
+from ._errors import InvalidArgument, InvalidType
+
+Path = Union[str, "os.PathLike[str]"]
+Seconds = Union[float, timedelta]
+UINT32_MAX = 2 ** 32 - 1
+
+
+def wrong_type(value: object, field: str, expected: str) -> InvalidType:
+    """Does not show the value, which may be a secret."""
+    return InvalidType(f"{field} must be {expected}, not {type(value).__name__}", field=field)
+
+
+def text(value: Any, field: str) -> bytes:
+    try:
+        data: bytes = os.fsencode(value) if isinstance(value, os.PathLike) else value.encode()
+    except AttributeError:
+        raise wrong_type(value, field, "a string") from None
+    except UnicodeError:
+        raise InvalidArgument(f"{field} is not valid Unicode", field=field) from None
+    if b"\0" in data:
+        raise InvalidArgument(f"{field} contains a null character", field=field)
+    return data
+
+
+def optional_text(value: object, field: str) -> Optional[bytes]:
+    return None if value is None else text(value, field)
+
+
+def endpoint_list(value: object) -> Optional[bytes]:
+    if hasattr(value, "encode") or isinstance(value, bytes) or not isinstance(value, Iterable):
+        return optional_text(value, "endpoints")
+    joined = b",".join(text(endpoint, "endpoints") for endpoint in value)
+    if not joined:
+        raise InvalidArgument("endpoints is empty: pass None for the default", field="endpoints")
+    return joined
+
+
+def count(value: Any, field: str) -> int:
+    try:
+        number = operator.index(value)
+    except TypeError:
+        raise wrong_type(value, field, "an integer") from None
+    if not 0 <= number <= UINT32_MAX:
+        raise InvalidArgument(f"{field} must be 0 to {UINT32_MAX}, not {number}", field=field)
+    return number
+
+
+def flag(value: object, field: str) -> bool:
+    """Refuses a text: "false" from the environment would be true."""
+    if value and isinstance(value, (str, bytes)):
+        raise wrong_type(value, field, "True or False")
+    return bool(value)
+
+
+def seconds(value: Any, field: str) -> float:
+    try:
+        return value.total_seconds() if isinstance(value, timedelta) else float(value)
+    except (TypeError, ValueError, OverflowError):
+        raise wrong_type(value, field, "a number of seconds or a timedelta") from None
+
+
+def milliseconds(value: Seconds, field: str) -> int:
+    """Rounds up: a positive time never becomes 0, which means the default or no wait."""
+    time = seconds(value, field)
+    if not 0 <= time <= UINT32_MAX // 1000:
+        raise InvalidArgument(f"{field} must be 0 to {UINT32_MAX // 1000} seconds, not {value}", field=field)
+    return math.ceil(time * 1000)
+
+
+def wait_milliseconds(value: Optional[Seconds]) -> int:
+    return _native.WAIT_FOREVER if value is None or value in (math.inf, timedelta.max) else milliseconds(value, "wait")

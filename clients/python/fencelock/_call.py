@@ -1,0 +1,57 @@
+"""One asynchronous call of the library."""
+from __future__ import annotations
+
+from ctypes import byref
+from typing import Any, Optional
+
+from . import _native
+from ._errors import error_from
+from ._native import ErrorInfo, Handle, lib
+from ._waiting import Flag
+
+
+class Call:
+    """Keeps `target`, the native object of the call, alive until the answer. `free` frees the result."""
+
+    def __init__(self, target: Handle, free: Any = None):
+        self.number, self.done, self.result = next(_native.numbers), Flag(), Handle()
+        self.result.free = free
+        self.target, self.info = target, ErrorInfo()
+
+    def start(self, function: Any, *arguments: object) -> None:
+        """For functions that end with `done, ctx, error`."""
+        info = ErrorInfo()
+        _native.handlers[self.number] = self
+        if function(self.target, *arguments, _native.on_done, self.number, byref(info)) < 0:
+            self.info = info
+            self.finish()
+
+    def start_plain(self, function: Any, callback: object = _native.on_done) -> None:
+        """For functions that take only `done, ctx`."""
+        _native.handlers[self.number] = self
+        code = function(self.target, callback, self.number)
+        if code < 0:
+            self.info = ErrorInfo(code=code, message=lib.fl_strerror(code))
+            self.finish()
+
+    def cancel(self) -> None:
+        """For calls whose target is the client."""
+        if not self.done.is_set:
+            lib.fl_cancel(self.target, self.number)
+
+    def check(self) -> None:
+        if self.info.code < 0:
+            raise error_from(self.info)
+
+    def finish(self) -> None:
+        _native.handlers.pop(self.number, None)
+        self.done.set()
+
+    def on_done(self, code: int, result: Optional[int], error: Any) -> None:
+        self.result.value = result
+        if code < 0:
+            self.info = ErrorInfo.from_buffer_copy(error.contents)
+        self.finish()
+
+    def on_released(self, _lock: int, code: int, error: Any) -> None:
+        self.on_done(code, None, error)

@@ -1,0 +1,193 @@
+"""The client: checks arguments, and starts locks, elections, queries and watches."""
+from __future__ import annotations
+
+import ctypes
+import weakref
+from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Union
+
+from . import _native, _values
+from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
+from ._connection import Connection
+from ._decorator import F, decorate, name_from_arguments
+from ._election import Election
+from ._errors import ClientClosed, Error, InvalidArgument
+from ._listeners import check_listeners
+from ._lock import Lock
+from ._native import lib
+from ._users import caller
+from ._values import Description, Event, History, Leader, LostCause, NameInfo
+from ._waiting import Steps, run
+from ._watch import Watch
+
+_PAGE_SIZE = 1000
+
+
+class Client:
+    """One session with the cluster.
+
+    endpoints        "HOST:PORT,HOST:PORT", or a list; default: FENCELOCK_ENDPOINTS, else 127.0.0.1:3362
+    name             shown to other clients and operators; default: HOST/PID
+    ttl              locks are lost this long after the last heartbeat, e.g. when the process dies; 1 to 3600
+    lock_delay       after the session expires, nobody can acquire its locks for this time; at most 600
+    timeout          how long a call waits for an answer, in addition to `wait`
+    ca, cert, key, server_name      TLS: paths of PEM files; each has its own default: FENCELOCK_CA, ...
+    credential, credential_file     the bearer token, or a file with it; default: FENCELOCK_CREDENTIAL, ...
+    on_state         called with each new `state`
+
+    Listeners (on_...) run on another thread, and can be coroutine functions.
+    After a fork, the child's first call opens a session of its own. Locks of the parent stay with the parent.
+    """
+
+    def __init__(self, endpoints: Union[str, Iterable[str], None] = None, *, name: Optional[str] = None,
+                 ttl: Seconds = 10, lock_delay: Seconds = 0, timeout: Seconds = 5, ca: Optional[Path] = None,
+                 cert: Optional[Path] = None, key: Optional[Path] = None, server_name: Optional[str] = None,
+                 credential: Optional[str] = None, credential_file: Optional[Path] = None,
+                 on_state: Optional[Callable[[str], object]] = None):
+        check_listeners(on_state=on_state)
+        options = _native.ClientOptions(
+            name=optional_text(name, "name"), ttl_ms=milliseconds(ttl, "ttl"),
+            lock_delay_ms=milliseconds(lock_delay, "lock_delay"), timeout_ms=milliseconds(timeout, "timeout"),
+            credential=optional_text(credential, "credential"),
+            credential_file=optional_text(credential_file, "credential_file"))
+        tls = _native.TlsOptions(ca=optional_text(ca, "ca"), cert=optional_text(cert, "cert"),
+                                 key=optional_text(key, "key"), server_name=optional_text(server_name, "server_name"))
+        if ca or cert or key or server_name:
+            options.tls = ctypes.pointer(tls)
+        self._settings = endpoint_list(endpoints), options, on_state
+        self._closed_by: object = None  # the thread or task
+        self._connection = Connection(*self._settings)
+
+    def close(self) -> None:
+        """Ends elections, waits and watches. Reports the locks that are still held as lost, and releases them."""
+        run(self._close())
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        run(self._close())
+
+    @property
+    def state(self) -> str:
+        """One of "idle" (no session), "connected", "disconnected" (reconnecting) and "closed". Sends nothing."""
+        state = self._connection.state
+        return "closed" if self._is_closed else "idle" if state == "forked" else state
+
+    @property
+    def connection_error(self) -> Optional[Error]:
+        """Why the state is "disconnected"."""
+        return self._connection.error if self.state == "disconnected" else None
+
+    def lock(self, name: str, *, wait: Optional[Seconds] = 0, shared: bool = False, permits: int = 0,
+             fast: bool = False, max_hold: Seconds = 0, min_hold: Seconds = 0,
+             on_lost: Optional[Callable[[LostCause], object]] = None,
+             on_waiter: Optional[Callable[[], object]] = None) -> Lock:
+        """A lock, not acquired yet: use it with `with` or as a decorator, or call acquire().
+
+        wait       how long to wait in the queue; 0: do not wait; at most a day; math.inf or None: no limit
+        shared     other shared holders are allowed
+        permits    a semaphore with this many holders; the first holder sets the number
+        fast       the fast tier, on Redis: for work that is only wasted when two clients do it
+        max_hold   release the lock when progress() is not called for this time
+        min_hold   nobody else can acquire the name for this time after the grant, at most 600
+        on_lost    called with the cause if the lock is lost
+        on_waiter  called once if another request waits for this strict lock: a hint to finish early
+        """
+        check_listeners(on_lost=on_lost, on_waiter=on_waiter)
+        options = _native.AcquireOptions(
+            mode=3 if permits else 2 if flag(shared, "shared") else 1, limit=count(permits, "permits"),
+            tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
+            min_hold_ms=milliseconds(min_hold, "min_hold"))
+        return Lock(self, name, wait, options, on_lost, on_waiter)
+
+    def locked(self, name: str, **options: Any) -> Callable[[F], F]:
+        """A decorator: each call runs under a lock, which current_lock() returns. str.format() puts the call's
+        arguments into the name: "invoice/{invoice.id}". Takes the options of lock()."""
+        if not isinstance(name, str):
+            raise wrong_type(name, "name", "a string")
+        self.lock(name, **options)  # reports invalid options now
+        in_use: weakref.WeakValueDictionary[str, Lock] = weakref.WeakValueDictionary()  # so that recursion is noticed
+
+        def decorator(function: F) -> F:
+            name_for = name_from_arguments(name, function)
+
+            def lock_for(*args: Any, **kwargs: Any) -> Lock:
+                lock = self.lock(name_for(*args, **kwargs), **options)
+                return in_use.setdefault(lock.name, lock)
+
+            return decorate(function, lock_for)
+
+        return decorator
+
+    def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
+                 on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
+                 on_error: Optional[Callable[[Error], object]] = None) -> Election:
+        """Makes this process a candidate until the election is closed. The listeners run in order. They get the token,
+        the cause, and the error of each failed attempt. Without on_error, errors go to the logger "fencelock"."""
+        check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error)
+        return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error)
+
+    def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Description:
+        """All holders of a name, and at most `waiters` waiters."""
+        return run(self._describe(name, waiters, fast))
+
+    def names(self, prefix: str = "", *, fast: bool = False) -> Iterator[NameInfo]:
+        """All names in use that begin with `prefix`."""
+        page: Optional[bytes] = b""
+        while page is not None:
+            names, page = run(self._list(prefix, page, fast))
+            yield from names
+
+    def history(self, name: str, *, ago: Seconds = 0, limit: int = 100) -> History:
+        """Who held a name, and why each hold ended. `ago`: start with the holder at that time."""
+        return run(self._history(name, ago, limit))
+
+    def watch(self, name: str, *, prefix: bool = False) -> Watch[Event]:
+        """The present holds of a name, or of all names with this prefix, and then each change."""
+        return Watch(self._connect(), lib.fl_watch_async, text(name, "name"), flag(prefix, "prefix"), _native.on_event)
+
+    def observe(self, name: str) -> Watch[Optional[Leader]]:
+        """The leader of an election, now and after each change; None: there is no leader."""
+        return Watch(self._connect(), lib.fl_election_observe_async, text(name, "name"), _native.on_leader)
+
+    @property
+    def _is_closed(self) -> bool:
+        return self._closed_by is not None
+
+    def _connect(self) -> Connection:
+        while (inherited := self._connection).is_forked and not self._is_closed:
+            inherited.successors.append(Connection(*self._settings))
+            self._connection = inherited.successors[0]
+            del inherited.successors[1:]
+        if self._is_closed:
+            raise ClientClosed("the client is closed")
+        return self._connection
+
+    def _close(self) -> Steps[None]:
+        self._closed_by = self._closed_by or caller()
+        yield self._connection.start_close()
+
+    def _describe(self, name: str, waiters: int = 100, fast: bool = False) -> Steps[Description]:
+        return self._connect().query(
+            lib.fl_describe_async, text(name, "name"), flag(fast, "fast"), count(waiters, "waiters"),
+            read=_values.description_at, free=lib.fl_description_free)
+
+    def _list(self, prefix: str, page: bytes, fast: bool = False) -> Steps[Tuple[List[NameInfo], Optional[bytes]]]:
+        return self._connect().query(
+            lib.fl_list_names_async, optional_text(prefix, "prefix") or b"", flag(fast, "fast"), page, _PAGE_SIZE,
+            read=_values.listing_at, free=lib.fl_listing_free)
+
+    def _history(self, name: str, ago: Seconds = 0, limit: int = 100) -> Steps[History]:
+        return self._connect().query(
+            lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
+            read=_values.history_at, free=lib.fl_history_free)
+
+
+def idempotency_key(name: str, work_item: str) -> str:
+    """A key for services that cannot check tokens but ignore repeated requests: the same for every client that does
+    this piece of work."""
+    parts = text(name, "name"), text(work_item, "work_item")
+    out = ctypes.create_string_buffer(3 * sum(map(len, parts)) + 2)
+    if lib.fl_idempotency_key(*parts, out, len(out)) < 0:
+        raise InvalidArgument("the name and the work item must not be empty", field="work_item" if name else "name")
+    return bytes(out.value).decode()

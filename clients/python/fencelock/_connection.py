@@ -1,0 +1,91 @@
+"""The native client of one process."""
+from __future__ import annotations
+
+import sys
+from ctypes import byref
+from typing import Any, Callable, List, Optional, Set
+
+from . import _native
+from ._call import Call
+from ._errors import Error, error_from
+from ._listeners import Listener, Listeners
+from ._native import ErrorInfo, Handle, lib
+from ._schedulers import Job
+from ._waiting import Flag, Steps, T
+
+_STATES = ("idle", "connected", "disconnected", "closed", "forked")
+
+
+class Connection:
+    """Held locks, elections and watches refer to it, so it closes by itself only when none is left."""
+
+    def __init__(self, endpoints: Optional[bytes], options: _native.ClientOptions, on_state: Listener):
+        self.handle = Handle()
+        self.successors: List[Connection] = []  # after a fork, the first one replaces this one
+        self.after_close: Set[Job] = set()
+        options, info = _native.ClientOptions.from_buffer_copy(options), ErrorInfo()
+        number = options.ctx = next(_native.numbers)
+        options.on_state = _native.on_state if on_state is not None else None
+        if lib.fl_client_new(endpoints, byref(options), byref(self.handle), byref(info)) < 0:
+            raise error_from(info)
+        if on_state is not None:
+            _native.handlers[number] = _StateHandler(on_state)
+            self.after_close.add(lambda: _native.handlers.pop(number, None))
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        if is_finalizing():
+            self.handle.free = None  # it would wait for the callback thread, which Python no longer runs
+        elif self.handle and self.handle.free is None:
+            self.start_close()
+
+    @property
+    def state(self) -> str:
+        return _STATES[int(lib.fl_client_state(self.handle, None))]
+
+    @property
+    def is_forked(self) -> bool:
+        """The library notices each fork. Python's hooks miss those of C programs such as uWSGI."""
+        return self.state == "forked"
+
+    @property
+    def error(self) -> Optional[Error]:
+        info = ErrorInfo()
+        lib.fl_client_state(self.handle, byref(info))
+        return error_from(info) if info.code < 0 else None
+
+    def query(self, function: Any, *arguments: object, read: Callable[[int], T], free: Any) -> Steps[T]:
+        call = Call(self.handle, free)
+        try:
+            call.start(function, *arguments)
+            yield call.done
+        finally:
+            call.cancel()
+        call.check()
+        assert call.result.value is not None
+        return read(call.result.value)
+
+    def start_close(self) -> Flag:
+        call = _Closing(self.handle, self.after_close)
+        call.start_plain(lib.fl_client_close_async)
+        return call.done
+
+
+class _Closing(Call):
+    def __init__(self, client: Handle, after_close: Set[Job]):
+        super().__init__(client)
+        self._after_close = after_close
+
+    def finish(self) -> None:
+        if self.info.code == 0:
+            self.target.free = lib.fl_client_free
+            for job in self._after_close.copy():
+                job()
+        super().finish()
+
+
+class _StateHandler:
+    def __init__(self, listener: Listener):
+        self._listener, self._listeners = listener, Listeners("the client")
+
+    def on_state(self, state: int, _error: object) -> None:
+        self._listeners.call(self._listener, _STATES[state])

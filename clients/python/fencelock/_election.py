@@ -1,0 +1,135 @@
+"""Leader election."""
+from __future__ import annotations
+
+from ctypes import byref
+from typing import TYPE_CHECKING, Any, List
+
+from . import _native
+from ._arguments import Seconds, milliseconds, text
+from ._call import Call
+from ._connection import Connection
+from ._errors import error_from, forked
+from ._listeners import Listener, Listeners, log
+from ._native import ErrorInfo, Handle, lib
+from ._values import lost_cause
+from ._waiting import Steps, run, run_async
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+
+class Election:
+    """Made by Client.election(). Ends with close(), with `with`, or with the client; not when nothing refers to it."""
+
+    def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
+                 on_error: Listener = None):
+        self.name = name
+        self._candidate = _Candidate(client._connect(), name, on_elected, on_deposed, on_error)
+        self._candidate.join(text(name, "name"), max_hold_ms)
+
+    def is_leader(self, need: Seconds = 0) -> bool:
+        """Whether this process is the leader for at least another `need` seconds. Sends nothing."""
+        return bool(lib.fl_election_is_leader(self._candidate.handle, milliseconds(need, "need")))
+
+    @property
+    def token(self) -> int:
+        """The fencing token of the current leadership; 0: not the leader."""
+        return int(lib.fl_election_token(self._candidate.handle))
+
+    def progress(self) -> None:
+        """Reports progress: max_hold starts again."""
+        lib.fl_election_progress(self._candidate.handle)
+
+    def resign(self) -> None:
+        """Passes the leadership to the next candidate, and joins the end of the queue."""
+        run(self._candidate.resign())
+
+    def close(self) -> None:
+        """Resigns, or stops being a candidate."""
+        run(self._candidate.close())
+
+    async def aresign(self) -> None:
+        await run_async(self._candidate.resign())
+
+    async def aclose(self) -> None:
+        await run_async(self._candidate.close())
+
+    def __enter__(self) -> Election:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Election:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+
+class _Candidate(Call):
+    """The native election, as one call that is done when the election is closed."""
+
+    def __init__(self, connection: Connection, name: str, on_elected: Listener, on_deposed: Listener,
+                 on_error: Listener):
+        super().__init__(Handle())
+        self._connection, self._name, self._listeners = connection, name, Listeners(name)
+        self._on_elected, self._on_deposed, self._on_error = on_elected, on_deposed, on_error
+        self._closers: List[object] = []  # the first one closes
+        self._logged_code = 0
+
+    def join(self, name: bytes, max_hold_ms: int) -> None:
+        options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
+                                          on_error=_native.on_error, ctx=self.number, max_hold_ms=max_hold_ms)
+        info = ErrorInfo()
+        _native.handlers[self.number] = self
+        if lib.fl_election_new(self._connection.handle, name, byref(options), byref(self.target), byref(info)) < 0:
+            self.finish()
+            raise error_from(info)
+        self._connection.after_close.add(self.start_close)
+
+    @property
+    def handle(self) -> Handle:
+        if self._connection.is_forked:
+            raise forked(f"the election {self._name}")
+        return self.target
+
+    def resign(self) -> Steps[None]:
+        call = Call(self.handle)
+        if not self._closers:
+            call.start_plain(lib.fl_election_resign_async)
+            yield call.done
+            call.check()
+
+    def close(self) -> Steps[None]:
+        # Only the first closer waits: a second one can be a signal handler that interrupted it.
+        if self.start_close():
+            yield self.done
+
+    def start_close(self) -> bool:
+        self._closers.append(closer := object())
+        if self._closers[0] is closer:
+            self.start_plain(lib.fl_election_close_async)
+        return self._closers[0] is closer
+
+    # ---- On the library's callback thread ----
+
+    def finish(self) -> None:
+        self.target.free = lib.fl_election_free
+        self._connection.after_close.discard(self.start_close)
+        super().finish()
+
+    def on_elected(self, _election: int, token: int) -> None:
+        self._logged_code = 0
+        self._listeners.call(self._on_elected, token)
+
+    def on_deposed(self, _election: int, cause: int) -> None:
+        self._listeners.call(self._on_deposed, lost_cause(cause))
+
+    def on_error(self, _election: int, info: Any) -> None:
+        error = error_from(info.contents)
+        if self._on_error is not None:
+            self._listeners.call(self._on_error, error)
+        elif error.code != self._logged_code:
+            self._logged_code = error.code
+            self._listeners.call(log.warning, "cannot become the leader of %s, retrying: %s", self._name, error)

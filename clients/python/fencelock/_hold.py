@@ -1,0 +1,123 @@
+"""One request for a lock, from the wait to the release."""
+from __future__ import annotations
+
+import sys
+from ctypes import byref
+from typing import Any, Callable, Dict, Optional
+
+from . import _native
+from ._call import Call
+from ._connection import Connection
+from ._errors import LockLost, error_from
+from ._listeners import Listener, Listeners, log
+from ._native import lib
+from ._schedulers import Job
+from ._values import LostCause, decode, lost_cause
+from ._waiting import Steps
+
+
+class Hold(Call):
+    """`result` is the native lock. The hold stays a handler until it is released or lost: garbage collection ends no
+    lock."""
+
+    def __init__(self, connection: Connection, name: str, on_lost: Listener, on_waiter: Listener):
+        super().__init__(connection.handle, lib.fl_lock_free)
+        self.connection, self.name = connection, name
+        self.has_waiter = False
+        self.is_released_at_exit = False  # a daemon thread can still be writing then
+        self.interrupt: Optional[Job] = None
+        self.lost_listener, self._waiter_listener = on_lost, on_waiter
+        self._losses, self._notices = Listeners(name), Listeners(name)  # a slow on_waiter does not delay on_lost
+        self._cause: Optional[LostCause] = None
+        self._is_abandoned = False
+
+    def acquire(self, name: bytes, options: _native.AcquireOptions) -> Steps[None]:
+        options.ctx, options.on_lost = self.number, _native.on_lost
+        options.on_waiter, options.on_wait_error = _native.on_waiter, _native.on_wait_error
+        self.start(lib.fl_acquire_async, name, byref(options))
+        yield self.done
+        self.check()
+
+    def release(self) -> Steps[None]:
+        cause = self.cause
+        call = self._start_release()
+        if cause is None or cause.name == "no_progress":  # after other losses, no answer frees the name sooner
+            yield call.done
+        if cause is not None or isinstance(error_from(call.info), LockLost):
+            raise self.lost(cause, otherwise="the lock was lost before its release")
+
+    def abandon(self) -> None:
+        """Ends the wait or releases the lock, without waiting. Safe to repeat."""
+        self._is_abandoned = True
+        if not self.result:
+            self.cancel()
+        elif self.number in _native.handlers:
+            self._start_release()
+
+    def _start_release(self) -> Call:
+        call = Call(self.result)
+        call.start_plain(lib.fl_release_async, _native.on_released)
+        _native.handlers.pop(self.number, None)
+        return call
+
+    @property
+    def remaining(self) -> float:
+        return int(lib.fl_lock_remaining_ms(self.result)) / 1000
+
+    @property
+    def cause(self) -> Optional[LostCause]:
+        number = lib.fl_lock_lost_cause(self.result)
+        return self._cause or (lost_cause(number) if number else None)
+
+    def lost(self, cause: Optional[LostCause] = None, otherwise: str = "the lease expired") -> LockLost:
+        cause = cause or self.cause
+        return LockLost(f"{self.name}: {cause or otherwise}", cause=cause)
+
+    def require(self, need: float) -> None:
+        remaining = self.remaining
+        if remaining == 0:
+            raise self.lost()
+        if not remaining > need:
+            raise LockLost(f"{self.name}: the lease lasts for {remaining:.3f} s only, and {need:g} s are needed")
+
+    # ---- On the library's callback thread ----
+
+    def finish(self) -> None:
+        if not self.result:
+            _native.handlers.pop(self.number, None)
+        elif self._is_abandoned:
+            self._start_release()
+        self.done.set()
+
+    def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
+        self._cause = lost_cause(cause, decode(by), decode(reason))
+        _native.handlers.pop(self.number, None)
+        if self.interrupt is not None:
+            self.interrupt()
+        self._losses.call(self.lost_listener, self._cause)
+
+    def on_waiter(self, _lock: int) -> None:
+        self.has_waiter = True
+        self._notices.call(self._waiter_listener)
+
+    def on_wait_error(self, error: Any) -> None:
+        self._notices.call(log.warning, "still waiting for %s: %s", self.name, error_from(error.contents))
+
+
+class _ReleaseAtExit:
+    """Releases the locks that are still held when Python deletes its modules. An atexit function would be too early:
+    other such functions and daemon threads still work then."""
+
+    def __init__(self) -> None:
+        self._handlers: Dict[int, Any] = _native.handlers
+        self._lib = lib
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        for handler in self._handlers.copy().values() if is_finalizing() else ():
+            is_due = getattr(handler, "is_released_at_exit", False) and self._lib.fl_lock_remaining_ms(handler.result)
+            if is_due and self._lib.fl_release(handler.result, None) < 0:
+                return  # each further lock could take the whole timeout
+
+
+# Python always clears sys, whereas the library's callbacks keep our modules' variables alive.
+vars(sys).setdefault("_fencelock_release_at_exit", _ReleaseAtExit())

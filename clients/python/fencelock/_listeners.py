@@ -1,0 +1,69 @@
+"""Calls the application's listeners away from the library's thread: they may take long, and call the package."""
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+from collections import deque
+from typing import Any, Awaitable, Callable, Deque, Dict, Optional, Set, Tuple
+
+from . import _schedulers
+from ._arguments import wrong_type
+from ._waiting import running_loop
+
+Listener = Optional[Callable[..., object]]
+log = logging.getLogger("fencelock")
+_tasks: Set[object] = set()  # a loop refers to its tasks only weakly
+
+
+def check_listeners(**listeners: object) -> None:
+    for field, listener in listeners.items():
+        if listener is not None and not callable(listener):
+            raise wrong_type(listener, field, "a function")
+
+
+class Listeners:
+    """Runs the listeners of one lock or election in order, on a thread that exists only meanwhile. A coroutine becomes
+    a task of the loop in which this object was made."""
+
+    def __init__(self, name: str):
+        self._name, self._scheduler, self._loop = name, _schedulers.current(), running_loop()
+        self._pending: Deque[Tuple[Callable[..., object], Tuple[object, ...]]] = deque()
+        self._idle: Dict[str, bool] = {"turn": True}  # the thread that removes the entry runs the listeners
+
+    def call(self, listener: Listener, *arguments: object) -> None:
+        if listener is not None:
+            self._pending.append((listener, arguments))
+            self._start()
+
+    def _start(self) -> None:
+        if self._pending and self._idle.pop("turn", False):
+            self._scheduler.spawn(self._run_pending)
+
+    def _run_pending(self) -> None:
+        try:
+            while self._pending:
+                self._run(*self._pending.popleft())
+        finally:
+            self._idle["turn"] = True
+            self._start()
+
+    def _run(self, listener: Callable[..., object], arguments: Tuple[object, ...]) -> None:
+        try:
+            result = listener(*arguments)
+            if inspect.iscoroutine(result) and self._loop is not None:
+                asyncio.run_coroutine_threadsafe(self._await(result), self._loop)
+            elif inspect.iscoroutine(result):
+                asyncio.run(result)
+        except Exception:
+            log.exception("a listener of %s failed", self._name)
+
+    async def _await(self, coroutine: Awaitable[Any]) -> None:
+        task = asyncio.current_task()
+        _tasks.add(task)
+        try:
+            await coroutine
+        except Exception:
+            log.exception("a listener of %s failed", self._name)
+        finally:
+            _tasks.discard(task)

@@ -1,0 +1,261 @@
+"""The lock object."""
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+import sys
+import warnings
+from types import FrameType
+from typing import TYPE_CHECKING, Callable, Optional, TypeVar
+
+from . import _native
+from ._arguments import Seconds, seconds, text, wait_milliseconds
+from ._decorator import F, decorate
+from ._errors import LockLost
+from ._hold import Hold
+from ._interruption import Interruption
+from ._listeners import Listener, log
+from ._native import lib
+from ._users import User, Users, thread
+from ._values import MODES, LostCause
+from ._waiting import Steps, run, run_async
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+L = TypeVar("L", bound="Lock")
+
+
+class Lock:
+    """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
+    Threads and tasks can share it: they wait for each other as other clients do, and each sees its own token."""
+
+    def __init__(self, client: Client, name: str, wait: Optional[Seconds], options: _native.AcquireOptions,
+                 on_lost: Listener, on_waiter: Listener = None):
+        self.name = name
+        self._client, self._wait, self._options = client, wait, options
+        self._on_lost, self._on_waiter = on_lost, on_waiter
+        self._users = Users()
+
+    def acquire(self, wait: Optional[Seconds] = None) -> Lock:
+        """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
+        lock itself, which stays held until release(), also if nothing refers to it."""
+        user = User()
+        try:
+            run(self._acquire(user, wait, blocks=True))
+        except BaseException:
+            self._dismiss(user)
+            raise
+        return self
+
+    def release(self) -> None:
+        """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
+        answer, the release is retried in the background."""
+        run(self._release())
+
+    def __enter__(self: L) -> L:
+        user = User()
+        try:
+            user = self._users.adopt(user) or user
+            user.is_statement = "__enter__" not in sys._getframe(1).f_code.co_names
+            run(self._enter(user, _generator_id(sys._getframe(1)), blocks=True))
+        except BaseException:
+            self._dismiss(user)
+            raise
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        user = None
+        try:
+            user = self._users.leaving(_generator_id(sys._getframe(1)))
+            run(self._exit(user, has_failed=kind is not None))
+        except BaseException:  # a signal handler can raise before the release has begun
+            self._dismiss(user or self._users.leaving(_generator_id(sys._getframe(1))))
+            raise
+
+    async def __aenter__(self: L) -> L:
+        user = User()
+        try:
+            user = self._users.adopt(user) or user
+            user.interruption = Interruption(self.name, sys._getframe(1))
+            await run_async(self._enter(user, _generator_id(sys._getframe(1)), blocks=False))
+        except BaseException:
+            self._dismiss(user)
+            raise
+        return self
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        user = self._users.leaving(_generator_id(sys._getframe(1)))
+        was_interrupted = user is not None and user.interruption is not None and user.interruption.end()
+        is_our_cancel = was_interrupted and kind is asyncio.CancelledError
+        await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
+        if is_our_cancel:
+            raise LockLost(f"{self.name}: the lock was lost before its release")
+
+    def __call__(self, function: F) -> F:
+        """As a decorator: each call of the function or coroutine function runs under this lock."""
+        return decorate(function, lambda *_, **__: self)
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        for user in self._users.all if hasattr(self, "_users") and not is_finalizing() else ():
+            if user.hold is not None and user.hold.remaining:
+                _report_dropped(user.hold, has_left=user.is_statement)
+
+    @property
+    def token(self) -> int:
+        """The fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on
+        the fast tier."""
+        return int(lib.fl_lock_token(self._own_hold().result))
+
+    @property
+    def fast_token(self) -> int:
+        """The token of a lock on the fast tier. Strict tokens count separately."""
+        return int(lib.fl_lock_fast_token(self._own_hold().result).value)
+
+    @property
+    def mode(self) -> str:
+        """One of "exclusive", "shared" and "counted"."""
+        return MODES[self._options.mode]
+
+    @property
+    def tier(self) -> str:
+        """Either "strict" or "fast". A cluster without Redis grants strict locks only."""
+        return "fast" if self._options.tier and not (self._hold() and self.token) else "strict"
+
+    @property
+    def remaining(self) -> float:
+        """The rest of the lease if no further heartbeat is acknowledged."""
+        hold = self._hold()
+        return hold.remaining if hold else 0.0
+
+    @property
+    def lost_cause(self) -> Optional[LostCause]:
+        """None while the lock is held, and after its release."""
+        hold = self._hold()
+        return hold.cause if hold else None
+
+    @property
+    def has_waiter(self) -> bool:
+        """Whether another request has waited for this lock: a hint to finish early."""
+        hold = self._hold()
+        return hold is not None and hold.has_waiter
+
+    def is_valid(self, need: Seconds = 0) -> bool:
+        """Whether the lease lasts for at least another `need` seconds. Sends nothing."""
+        return self.remaining > max(seconds(need, "need"), 0)
+
+    def check(self, need: Seconds = 0) -> None:
+        """Raises LockLost unless the lease lasts for at least another `need` seconds. Call it before each step."""
+        self._own_hold().require(seconds(need, "need"))
+
+    def progress(self) -> None:
+        """Reports progress: max_hold starts again."""
+        lib.fl_lock_progress(self._own_hold().result)
+
+    def _hold(self) -> Optional[Hold]:
+        user = self._users.current()
+        return user.hold if user else None
+
+    def _own_hold(self) -> Hold:
+        hold = self._hold()
+        if hold is None:
+            raise LockLost(f"{self.name} is not acquired")
+        if hold.connection.is_forked:
+            raise hold.lost()
+        return hold
+
+    def _refuse_reentry(self, user: User, blocks: bool) -> None:
+        """A blocking wait for another task of the same thread would never end either."""
+        for other in self._users.all.copy():
+            is_same = other.owner is user.owner or blocks and other.thread is user.thread
+            if is_same and other.hold is not None and other.is_forked:
+                raise other.hold.lost()
+            if is_same and (other.hold is not None or user.entries):
+                raise RuntimeError(f"{self.name} is already acquired by this object, in this thread or task: "
+                                   "a lock is not reentrant")
+
+    def _acquire(self, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[None]:
+        """After any exception, the caller must dismiss the user."""
+        self._refuse_reentry(user, blocks)
+        options = _native.AcquireOptions.from_buffer_copy(self._options)
+        options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
+        user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
+        user.hold.is_released_at_exit = not getattr(user.thread, "daemon", False)
+        yield from user.hold.acquire(text(self.name, "name"), options)
+        inside = self._users.of(user.owner)
+        if inside is not None and inside.entries and inside.hold is None:  # release() and acquire() within `with`
+            inside.hold = user.hold
+            _guard_body(inside)
+        else:
+            self._users.all.append(user)
+
+    def _release(self) -> Steps[None]:
+        user = self._users.current()
+        hold = user.hold if user else None
+        if user is None or hold is None:
+            raise RuntimeError(f"{self.name} is not acquired")
+        if user.entries and user.thread is not thread() and not user.generator:
+            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
+        try:
+            user.hold = None
+            if not user.entries:
+                self._users.remove(user)
+            yield from hold.release()
+        except LockLost as lost:
+            if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
+                raise  # else the holder itself has released the lock, with close()
+        finally:
+            hold.abandon()
+
+    def _enter(self, user: User, generator: int, blocks: bool) -> Steps[None]:
+        user.generator = generator
+        if not user.entries:
+            user.entries.append(None)
+            yield from self._acquire(user, None, blocks)
+        _guard_body(user)
+
+    def _exit(self, user: Optional[User], has_failed: bool) -> Steps[None]:
+        if user is None:
+            return
+        self._users.remove(user)
+        try:
+            if user.hold is not None:
+                yield from user.hold.release()
+        except LockLost:
+            if not has_failed:
+                raise
+
+    def _dismiss(self, user: Optional[User]) -> None:
+        if user is None:
+            return
+        if user.hold is not None:
+            user.hold.abandon()
+        if user.interruption is not None:
+            user.interruption.end()
+        self._users.remove(user)
+
+
+def _guard_body(user: User) -> None:
+    assert user.hold is not None
+    if user.interruption is not None:
+        user.hold.interrupt = user.interruption.request
+    user.hold.require(0)  # it may have been lost before, or while the event loop was blocked
+
+
+def _generator_id(frame: FrameType) -> int:
+    return id(frame) if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR) else 0
+
+
+def _report_dropped(hold: Hold, has_left: bool) -> None:
+    if has_left:  # `with` refers to its lock, so a signal handler raised at the first instruction of __exit__()
+        hold.abandon()
+        return
+    hold.lost_listener = hold.lost_listener or functools.partial(_log_loss, hold.name)
+    warnings.warn(f"the lock on {hold.name} was dropped without release(): it stays held until its client is closed",
+                  ResourceWarning, stacklevel=3)
+
+
+def _log_loss(name: str, cause: LostCause) -> None:
+    if cause.name != "client_closed":
+        log.warning("the lock on %s was lost: %s", name, cause)

@@ -1,0 +1,122 @@
+"""What runs the caller: system threads, gevent or eventlet.
+
+The library's callbacks arrive on a system thread, where patched locks and threads do not work. A scheduler carries them
+over to the caller. It is chosen at each call, since servers patch and fork after they have imported the application.
+"""
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import queue
+import sys
+import threading
+from collections import deque
+from importlib import import_module
+from typing import Any, Callable, Deque, Dict, Tuple
+
+Job = Callable[[], object]
+# Written in C: nothing patches it, and a signal handler can interrupt it and use it.
+_SystemQueue = import_module("_queue").SimpleQueue
+
+
+class Scheduler:
+    """System threads. Any thread can use call_soon() and spawn()."""
+
+    def new_queue(self) -> queue.SimpleQueue[None]:
+        """A queue on which the caller can wait. Fill it through call_soon()."""
+        made: queue.SimpleQueue[None] = _SystemQueue()
+        return made
+
+    def call_soon(self, job: Job) -> None:
+        """Runs a job that does not block."""
+        job()
+
+    def spawn(self, job: Job) -> None:
+        """Runs a job that may block."""
+        if _is_patched("gevent.monkey", "is_module_patched", "threading"):
+            sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")(job, ())
+        elif _is_patched("eventlet.patcher", "is_monkey_patched", "thread"):
+            sys.modules["eventlet.patcher"].original("_thread").start_new_thread(job, ())
+        else:
+            threading.Thread(target=job, name="fencelock", daemon=True).start()
+
+
+class _Green(Scheduler):
+    def __init__(self, library: str, hub: Any):
+        self._spawn, self._queue = import_module(library).spawn, import_module(library + ".queue").Queue
+        self._hub = hub
+
+    def new_queue(self) -> Any:
+        return self._queue()
+
+    def spawn(self, job: Job) -> None:
+        self.call_soon(functools.partial(self._spawn, job))
+
+
+class _Gevent(_Green):
+    def call_soon(self, job: Job) -> None:
+        self._hub.loop.run_callback_threadsafe(job)
+
+
+class _Eventlet(_Green):
+    """Another thread can wake eventlet's hub only through a descriptor."""
+
+    def __init__(self, hub: Any):
+        super().__init__("eventlet", hub)
+        self._jobs: Deque[Job] = deque()
+        self._os = import_module("eventlet.patcher").original("os")
+        self._readable, self._writable = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        self._pid = os.getpid()
+        self._listener = hub.add(hub.READ, self._readable, self._run_jobs, lambda *_: None, lambda: None)
+
+    def call_soon(self, job: Job) -> None:
+        self._jobs.append(job)
+        with contextlib.suppress(BlockingIOError):  # a full pipe wakes the hub, too
+            self._os.write(self._writable, b"\0")
+
+    def _run_jobs(self, _descriptor: int) -> None:
+        if self._pid != os.getpid():
+            return  # the bytes are for the parent
+        with contextlib.suppress(BlockingIOError):
+            self._os.read(self._readable, 65536)
+        while self._jobs:
+            self._jobs.popleft()()
+
+
+_THREADS = Scheduler()
+_eventlets: Dict[Tuple[int, object], _Eventlet] = {}
+
+
+def green_thread() -> Any:
+    """The running greenlet; None if it is the one that its system thread began with."""
+    running = getattr(sys.modules.get("greenlet"), "getcurrent", lambda: None)()
+    return running if running is not None and running.parent is not None else None
+
+
+def current() -> Scheduler:
+    """A hub cannot switch, so a signal handler that runs in one waits as a system thread does."""
+    if "greenlet" not in sys.modules:
+        return _THREADS
+    if _runs_in("gevent", _is_patched("gevent.monkey", "is_module_patched", "socket")):
+        hub = import_module("gevent").get_hub()
+        return _THREADS if green_thread() is hub else _Gevent("gevent", hub)
+    if _runs_in("eventlet", _is_patched("eventlet.patcher", "is_monkey_patched", "socket")):
+        hub = import_module("eventlet.hubs").get_hub()
+        if green_thread() is not hub.greenlet:
+            key = os.getpid(), hub
+            return _eventlets.get(key) or _eventlets.setdefault(key, _Eventlet(hub))
+    return _THREADS
+
+
+def _is_patched(patcher: str, question: str, module: str) -> bool:
+    ask = getattr(sys.modules.get(patcher), question, None)
+    return ask is not None and bool(ask(module))
+
+
+def _runs_in(library: str, is_patched: bool) -> bool:
+    """The system threads of a patched program, such as those of its thread pool, have no running hub."""
+    green = green_thread()
+    if green is None:
+        return is_patched and threading.get_native_id() == os.getpid()
+    return is_patched or any(kind.__module__.startswith(library) for kind in type(green).__mro__)

@@ -1,0 +1,90 @@
+"""Waits for the library's answers, on a thread or in a task.
+
+An operation is written once, as a generator that yields the flags it waits for. run() drives it for threads, and
+run_async() for asyncio. An interrupted wait closes the generator, which cleans up as after any exception.
+
+A signal handler can run between any two instructions, and call the package or raise. So the package has no mutex and no
+counter: threads agree through single operations on lists and dictionaries, which are atomic.
+"""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import queue
+from typing import Generator, List, Optional, TypeVar, cast
+
+from . import _schedulers
+from ._schedulers import Job
+
+T = TypeVar("T")
+Steps = Generator["Flag", None, T]
+# Without a timer, gevent takes a wait for a deadlock. A signal that another thread receives ends no wait either.
+_WAKE_SECONDS = 1
+
+
+class Flag:
+    """Is set once, by any thread."""
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self.wakers: List[Job] = []
+
+    def set(self) -> None:
+        self.is_set = True
+        for wake in self.wakers.copy():
+            wake()
+
+    def wait(self) -> None:
+        scheduler = _schedulers.current()
+        woken = scheduler.new_queue()
+        wake = functools.partial(scheduler.call_soon, functools.partial(woken.put_nowait, None))
+        self.wakers.append(wake)
+        try:
+            while not self.is_set:
+                with contextlib.suppress(queue.Empty):
+                    woken.get(timeout=_WAKE_SECONDS)
+        finally:
+            self.wakers.remove(wake)
+
+    async def wait_async(self) -> None:
+        woken = asyncio.Event()
+        wake = functools.partial(call_in_loop, asyncio.get_running_loop(), woken.set)
+        self.wakers.append(wake)
+        try:
+            # Always suspends, so that a pending cancellation arrives before the result.
+            await (asyncio.sleep(0) if self.is_set else woken.wait())
+        finally:
+            self.wakers.remove(wake)
+
+
+def run(steps: Steps[T]) -> T:
+    try:
+        while True:
+            next(steps).wait()
+    except StopIteration as end:
+        return cast(T, end.value)
+    finally:
+        steps.close()
+
+
+async def run_async(steps: Steps[T]) -> T:
+    try:
+        while True:
+            await next(steps).wait_async()
+    except StopIteration as end:
+        return cast(T, end.value)
+    finally:
+        steps.close()
+
+
+def running_loop() -> Optional[asyncio.AbstractEventLoop]:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+def call_in_loop(loop: asyncio.AbstractEventLoop, job: Job) -> None:
+    with contextlib.suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(job)

@@ -1,0 +1,115 @@
+"""Streams of changes: of locks, or of an election's leader."""
+from __future__ import annotations
+
+import sys
+from collections import deque
+from typing import Any, Callable, Deque, Generic, List, Optional
+
+from ._call import Call
+from ._connection import Connection
+from ._errors import forked
+from ._native import lib
+from ._values import Leader, decode, event_from
+from ._waiting import Flag, Steps, T, run, run_async
+
+# With a slow reader, the library stops reading from the server at this many unread items.
+_BACKLOG_MAX = 1000
+
+
+class Watch(Generic[T]):
+    """Made by Client.watch() and Client.observe(), for `for` and `async for`. It resumes after a reconnect, and raises
+    Unavailable after the client's timeout without a connection. It ends with close(), or when nothing refers to it."""
+
+    def __init__(self, connection: Connection, function: Any, *arguments: object):
+        self._stream = _Stream(connection)
+        self._stream.start(function, *arguments)
+
+    def close(self) -> None:
+        """Does not wait. Also ends the loop of another thread or task."""
+        self._stream.close()
+
+    def __iter__(self) -> Watch[T]:
+        return self
+
+    def __next__(self) -> T:
+        items: List[T] = run(self._stream.take())
+        if not items:
+            raise StopIteration
+        return items[0]
+
+    def __aiter__(self) -> Watch[T]:
+        return self
+
+    async def __anext__(self) -> T:
+        items: List[T] = await run_async(self._stream.take())
+        if not items:
+            raise StopAsyncIteration
+        return items[0]
+
+    def __enter__(self) -> Watch[T]:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Watch[T]:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        if hasattr(self, "_stream") and not is_finalizing():
+            self.close()
+
+
+class _Stream(Call):
+    def __init__(self, connection: Connection):
+        super().__init__(connection.handle)
+        self._connection, self._changed = connection, Flag()
+        self._items: Deque[object] = deque()
+        self._is_paused = self._is_closed = False
+
+    def take(self) -> Steps[List[Any]]:
+        """The next item; none at the end."""
+        if self._connection.is_forked:
+            raise forked("the watch")
+        while not self._is_closed:
+            changed, has_ended = self._changed, self.done.is_set  # first, so that no later item is missed
+            try:
+                return [self._items.popleft()]
+            except IndexError:
+                pass
+            if has_ended:
+                if not self._is_closed:
+                    self.check()
+                break
+            if self._is_paused:
+                self._is_paused = False
+                lib.fl_watch_pause(self.target, self.number, False)
+            yield changed
+        return []
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.cancel()
+
+    # ---- On the library's callback thread ----
+
+    def finish(self) -> None:
+        super().finish()
+        self._changed.set()
+
+    def on_event(self, event: Any) -> None:
+        self._add(event_from(event.contents))
+
+    def on_leader(self, client: Optional[bytes], token: int) -> None:
+        self._add(None if client is None else Leader(decode(client), token))
+
+    def _add(self, item: object) -> None:
+        self._items.append(item)
+        if len(self._items) >= _BACKLOG_MAX and not self._is_paused:
+            lib.fl_watch_pause(self.target, self.number, True)
+            self._is_paused = True
+        changed, self._changed = self._changed, Flag()
+        changed.set()
