@@ -27,8 +27,7 @@
 #include "raft/transfer.h"
 #include "raft/transport.h"
 
-#define PATH_BYTES 512
-#define WHY_BYTES  512
+#define WHY_BYTES 512
 /* The connection of a gateway that reads replies too slowly is closed at this limit. The gateway
  * reconnects and repeats its requests. */
 #define LINK_OUTPUT_BYTES_MAX (256u * 1024 * 1024)
@@ -261,7 +260,7 @@ struct taking {
     struct fl_driver *driver;
     pid_t child;
     uv_pipe_t pipe; /* the child writes the path and closes the pipe when it is done */
-    char path[PATH_BYTES];
+    char path[FL_STORE_PATH_MAX];
     size_t path_len;
 };
 
@@ -269,7 +268,7 @@ struct taking {
 __attribute__((noreturn)) static void run_child(const struct fl_member *m, pid_t parent,
                                                 const struct fl_snapshot *snapshot, int out)
 {
-    char path[PATH_BYTES] = {0};
+    char path[FL_STORE_PATH_MAX] = {0};
 
     /* Closes inherited sockets and files: if the node is killed and restarted, its ports and its
      * directory must be free. */

@@ -20,7 +20,6 @@
 #define SNAPSHOT_EVERY_DEFAULT      65536
 #define SNAPSHOT_BYTES_DEFAULT      (UINT64_C(64) << 20)
 #define STATUS_EVERY_MS             200
-#define PATH_BYTES                  512
 #define WHY_BYTES                   512
 /* How long a clean stop waits until another node leads. */
 #define TRANSFER_MAX_MS 2000
@@ -122,14 +121,14 @@ struct fl_member {
     uint64_t snapshot_retry_ms; /* after a failure: do not try before */
     struct fl_snapshot *taking; /* a reference, without content; NULL: none */
     uint64_t taking_since_ms, taking_bytes;
-    char taken_path[PATH_BYTES]; /* the finished file; empty: not finished */
+    char taken_path[FL_STORE_PATH_MAX]; /* the finished file; empty: not finished */
     uint64_t sending_to[FL_MEMBERS_MAX];
     unsigned n_sending;
     struct fl_raft_message *receiving; /* the header; owned; NULL: none */
     bool has_arrived;                  /* received completely, but the sender does not know yet */
     struct fl_snapshot *installing;    /* a reference, without content; NULL: none */
     uint64_t installing_since_ms;
-    char installing_path[PATH_BYTES];
+    char installing_path[FL_STORE_PATH_MAX];
     struct fl_backups backups;
 
     /* Disks. */
@@ -764,7 +763,7 @@ struct fl_snapshot_writer *fl_member_snapshot_begins(struct fl_member *m, uint64
 /* Content of a snapshot that is not installed yet. */
 struct received {
     struct fl_disk *disk;
-    char path[PATH_BYTES];
+    char path[FL_STORE_PATH_MAX];
 };
 
 /* Called when the snapshot is not needed. */

@@ -146,7 +146,7 @@ int fl_restore_write(const struct fl_store_config *config, const char *address,
     struct fl_member_info self;
     struct fl_snapshot *meta;
     struct fl_store *store;
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
     int r = fl_store_open(config, &recovered, &store, &fault);
 
     if (r < 0) {

@@ -23,6 +23,8 @@
 #include "net/handshake.h"
 #include "raft/entry.h"
 
+#define FL_STORE_PATH_MAX 4096
+
 struct fl_store;
 struct fl_disk;
 struct fl_append; /* raft/engine.h */
@@ -66,7 +68,7 @@ void fl_store_recovered_deinit(struct fl_store_recovered *recovered);
 
 /* Content of a stored snapshot. */
 struct fl_store_snapshot {
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 };
 
 struct fl_store_config {
@@ -140,7 +142,7 @@ int fl_snapshot_writer_new(struct fl_store *store, const struct fl_snapshot *met
                            struct fl_snapshot_writer **ret_writer);
 int fl_snapshot_writer_write(struct fl_snapshot_writer *writer, const void *data, size_t len);
 /* Writes the checksum and syncs the file, which still has a temporary name. Always frees the
- * writer. `ret_path` must have 512 bytes. */
+ * writer. `ret_path` must have FL_STORE_PATH_MAX bytes. */
 int fl_snapshot_writer_finish(struct fl_snapshot_writer *writer, char *ret_path);
 void fl_snapshot_writer_abort(struct fl_snapshot_writer *writer); /* also removes the file */
 /* Gives the file its final name, removes all but the last two snapshots, and sets meta's

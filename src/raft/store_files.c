@@ -14,6 +14,16 @@
 #define VOTE_NAME     "vote"
 #define RESERVE_NAME  "reserve"
 
+int fl_store__files_init(struct fl_store_files *files, const char *directory,
+                         struct fl_store_fault *fault)
+{
+    *files = (struct fl_store_files){.disk = fl_disk_real()};
+    if (strlen(directory) >= sizeof files->directory)
+        return fl_store__refuse(fault, FL_E_INVALID, "the path %.100s... is too long", directory);
+    strcpy(files->directory, directory);
+    return 0;
+}
+
 char *fl_store__path(const struct fl_store_files *files, const char *name, char *out)
 {
     int n = snprintf(out, FL_STORE_PATH_MAX, "%s/%s", files->directory, name);
@@ -32,6 +42,13 @@ int fl_store__refuse(struct fl_store_fault *fault, int code, const char *format,
     vsnprintf(fault->text, sizeof fault->text, format, args);
     va_end(args);
     return code;
+}
+
+int fl_store__refuse_later(const struct fl_store_files *files, struct fl_store_fault *fault)
+{
+    return fl_store__refuse(fault, FL_E_VERSION,
+                            "%s was written by a later release: start that release",
+                            files->directory);
 }
 
 int fl_store__refuse_io(const struct fl_store_files *files, struct fl_store_fault *fault, int code,
@@ -158,8 +175,7 @@ int fl_store__identity_check(struct fl_store_files *files, struct fl_store_fault
     if (r == 0)
         r = fl_format_identity_decode(data, &found);
     if (r == FL_E_VERSION)
-        return fl_store__refuse(fault, r, "%s was written by a later release: start that release",
-                                files->directory);
+        return fl_store__refuse_later(files, fault);
     if (r < 0)
         return fl_store__refuse(fault, r, "%s/identity, offset 0: damaged (wrong checksum); %s",
                                 files->directory, FL_STORE_REMEDY);
@@ -231,6 +247,8 @@ static int read_slots(const struct fl_store_files *files, struct fl_vote_file *f
 
         if (r < 0 && r != FL_E_CORRUPT)
             return fl_store__refuse_io(files, fault, r, "reading", VOTE_NAME);
+        if (r == 0 && fl_format_is_later(data, sizeof data, files->seed))
+            return fl_store__refuse_later(files, fault);
         whole[slot] = r == 0 && fl_format_vote_decode(files->seed, slot, data, &votes[slot]);
     }
     if (!whole[0] && !whole[1])

@@ -7,8 +7,6 @@
 #include "raft/disk.h"
 #include "raft/store_format.h"
 
-#define FL_STORE_PATH_MAX 512
-
 /* What to do with a damaged directory; ends an error message. */
 #define FL_STORE_REMEDY                                                                            \
     "move the data directory away, start the node with an empty one, and run `fencelock node "     \
@@ -21,12 +19,18 @@ struct fl_store_files {
     uint32_t seed;
 };
 
+/* For a directory on the real disk, without a store. FL_E_INVALID: the path is too long. */
+int fl_store__files_init(struct fl_store_files *files, const char *directory,
+                         struct fl_store_fault *fault);
+
 /* Writes the path of a file in the directory to `out` (FL_STORE_PATH_MAX bytes), and returns it. */
 char *fl_store__path(const struct fl_store_files *files, const char *name, char *out);
 
 /* Sets the text of `fault` (which may be NULL) and returns `code`. */
 int fl_store__refuse(struct fl_store_fault *fault, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same for a file that a later release wrote: FL_E_VERSION. */
+int fl_store__refuse_later(const struct fl_store_files *files, struct fl_store_fault *fault);
 /* The same for a failed disk operation on `name`. */
 int fl_store__refuse_io(const struct fl_store_files *files, struct fl_store_fault *fault, int code,
                         const char *operation, const char *name);

@@ -69,6 +69,12 @@ uint32_t fl_format_seed(const struct fl_store_identity *identity)
     return fl_crc32c(0, bytes, sizeof bytes);
 }
 
+bool fl_format_is_later(const uint8_t *block, size_t size, uint32_t seed)
+{
+    return fl_format_load_u32(block + AT_VERSION) > FL_STORE_VERSION &&
+           is_sealed(block, size, seed);
+}
+
 void fl_format_identity_encode(const struct fl_store_identity *identity,
                                uint8_t out[FL_IDENTITY_SIZE])
 {

@@ -36,6 +36,8 @@ enum {
 };
 
 uint32_t fl_format_seed(const struct fl_store_identity *identity);
+/* Whether a header or a vote slot has a valid checksum, and the version of a later release. */
+bool fl_format_is_later(const uint8_t *block, size_t size, uint32_t seed);
 
 /* --- identity: FL_E_CORRUPT, FL_E_VERSION --- */
 void fl_format_identity_encode(const struct fl_store_identity *identity,

@@ -583,6 +583,8 @@ static int read_segment(struct recovery *rec, uint64_t number, size_t size_max)
         return refuse_segment(rec, 0, "invalid file size");
     if (r < 0)
         return fl_store__refuse_io(files, rec->fault, r, "reading", image->name);
+    if (fl_format_is_later(image->data, FL_SEGMENT_HEADER_SIZE, 0))
+        return fl_store__refuse_later(files, rec->fault);
     fault = fl_format_segment_decode(&files->identity, image->data, &image->header);
     if (fault == NULL && image->header.number != number)
         fault = "the file holds another part of the log than its name says";

@@ -344,6 +344,8 @@ static int read_header(struct fl_snapshot_reader *reader, struct fl_store_fault 
 
     if (r < 0)
         return r;
+    if (fl_format_is_later(head, sizeof head, 0))
+        return fl_store__refuse_later(reader->files, fault);
     what = fl_format_snapshot_decode(&reader->files->identity, head, &reader->header);
     if (what != NULL)
         return reader_refuse(reader, fault, what);

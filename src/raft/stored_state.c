@@ -40,6 +40,10 @@ int fl_stored_state_load(struct fl_store *store, const char *path, uint64_t inde
     }
     r = fl_machine_load(hash_key, fl_snapshot_reader_read, reader, ret_machine);
     fl_snapshot_reader_free(reader);
+    if (r == FL_E_VERSION) {
+        snprintf(why, WHY_BYTES, "%.400s was written by a later release: start that release", path);
+        return r;
+    }
     if (r < 0) {
         snprintf(why, WHY_BYTES, "%.400s contains no valid lock state (%s)", path,
                  fl_error_text(r));

@@ -6,7 +6,7 @@
 #include "core/machine.h"
 #include "raft/store.h"
 
-/* Writes a durable temporary file and sets `ret_path` (512 bytes), for
+/* Writes a durable temporary file and sets `ret_path` (FL_STORE_PATH_MAX bytes), for
  * fl_snapshot_file_commit(). */
 int fl_stored_state_write(struct fl_store *store, const struct fl_machine *machine,
                           const struct fl_snapshot *snapshot, char *ret_path);

@@ -148,7 +148,7 @@ static int receive_header(struct fl_incoming *in, const uint8_t *data, size_t le
 
 static int receive_end(struct fl_incoming *in)
 {
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
     int r = fl_snapshot_writer_finish(in->writer, path);
 
     in->writer = NULL;

@@ -414,7 +414,7 @@ static bool write_snapshot(struct story *story, uint64_t index, uint64_t term)
     uint8_t bytes[STORY_PAYLOAD_MAX];
     struct fl_snapshot_writer *writer;
     struct story_state *step;
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
     int r = fl_snapshot_writer_new(story->store, meta, &writer);
 
     payload(index, snapshot_size(index), bytes);

@@ -278,7 +278,7 @@ static struct fl_snapshot *snapshot_at(struct world *w, uint64_t index, size_t s
 {
     struct fl_snapshot *meta = fl_snapshot_new(index, 1, 1, "members", 7);
     struct fl_snapshot_writer *writer;
-    char path[512], *data = fl_xcalloc(1, size);
+    char path[FL_STORE_PATH_MAX], *data = fl_xcalloc(1, size);
 
     memset(data, (int)('A' + index % 26), size);
     assert_int_equal(fl_snapshot_writer_new(w->store, meta, &writer), 0);
@@ -377,7 +377,7 @@ TEST_WITH(damage_anywhere_in_a_large_snapshot_is_detected, struct world *w)
 /* The log is kept for the older of two snapshots, so the newest may be lost. */
 TEST_WITH(a_damaged_snapshot_falls_back_to_the_one_before, struct world *w)
 {
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 
     reopen(w);
     fill(w, 1, 60);
@@ -400,7 +400,7 @@ TEST_WITH(a_damaged_snapshot_falls_back_to_the_one_before, struct world *w)
 
 TEST_WITH(the_last_two_snapshots_are_kept, struct world *w)
 {
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 
     reopen(w);
     fill(w, 1, 30);
@@ -445,7 +445,7 @@ TEST_WITH(an_interrupted_install_is_finished_by_the_next_start, struct world *w)
 
 TEST_WITH(compaction_removes_segments_that_no_snapshot_needs, struct world *w)
 {
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 
     reopen(w);
     fill(w, 1, 100);
@@ -551,7 +551,7 @@ TEST_WITH(a_killed_process_keeps_acknowledged_entries, struct world *w)
 TEST_WITH(an_idle_log_gets_a_mark, struct world *w)
 {
     const off_t type_of_second = 128 + 40 + 28; /* head of the segment, first record, type */
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
     unsigned char type = 0;
     int fd;
 

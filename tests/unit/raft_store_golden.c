@@ -96,7 +96,7 @@ static void write_store(struct world *w)
     struct fl_snapshot_writer *writer;
     struct fl_store_recovered found;
     struct fl_store *store = open_store(w, &found);
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 
     fl_store_recovered_deinit(&found);
     fl_store_set_vote(store, 1, 0);
@@ -118,7 +118,7 @@ static void write_store(struct world *w)
 static struct fl_buf read_file(const char *directory, const char *name)
 {
     struct fl_buf buf = FL_BUF_INIT;
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
     FILE *file;
     int c;
 
@@ -199,7 +199,7 @@ static void write_golden_into(const struct world *w)
     assert_int_equal(mkdir(w->directory, 0700), 0);
     for (size_t i = 0; i < FL_ARRAY_LEN(files); i++) {
         struct fl_buf buf = parse_hex(files[i].golden);
-        char path[512];
+        char path[FL_STORE_PATH_MAX];
         FILE *file;
 
         snprintf(path, sizeof path, "%s/%s", w->directory, files[i].name);
@@ -264,7 +264,7 @@ static int write_golden(void)
     write_store(&w);
     for (size_t i = 0; i < FL_ARRAY_LEN(files); i++) {
         struct fl_buf buf = read_file(w.directory, files[i].name);
-        char path[512];
+        char path[FL_STORE_PATH_MAX];
         FILE *file;
 
         snprintf(path, sizeof path, "%s/%s", GOLDEN_DIRECTORY, files[i].golden);

@@ -498,7 +498,7 @@ static void refuse_sender(struct replica *r, const char *why)
 static void receive_piece(struct replica *r, const void *data, size_t len)
 {
     struct fl_snapshot_writer *writer = r->receiving.writer;
-    char path[512];
+    char path[FL_STORE_PATH_MAX];
 
     if (len > 0) {
         if (fl_snapshot_writer_write(writer, data, len) < 0)

@@ -105,8 +105,8 @@ struct replica {
         } transfer;
     } met[REPLICAS_MAX + 1];
 
-    char taken[512];     /* path of the snapshot that is being written; empty: failed */
-    const char *loading; /* path of the snapshot that is being loaded; borrowed */
+    char taken[FL_STORE_PATH_MAX]; /* path of the snapshot that is being written; empty: failed */
+    const char *loading;           /* path of the snapshot that is being loaded; borrowed */
     uint64_t loading_index;
     struct {
         struct conn *conn; /* NULL: none */
