@@ -1,4 +1,4 @@
-/* `fencelock init` and `fencelock restore` run fencelockd, which reads the configuration. */
+/* `fencelock init`, `restore` and `convert` run fencelockd, which reads the configuration. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -57,6 +57,39 @@ const struct cli_command cli_restore = {
             "  fencelock restore backup.flb --node-id 1 --dir /var/lib/fencelock \\\n"
             "      --peer 1=10.0.0.1:3363\n",
     .run = restore,
+};
+
+static int convert(struct cli_common *common, int argc, char **argv)
+{
+    return run_daemon(common, "--convert", argc, argv);
+}
+
+const struct cli_command cli_convert = {
+    .name = "convert",
+    .summary = "create a new cluster from the data of release a5448a7",
+    .help = "Usage: fencelock convert OLD_DIR... [--config FILE] --node-id ID --dir DIR\n"
+            "                         --peer ID=HOST:PORT [OPTIONS]\n"
+            "\n"
+            "Creates the first node of a new cluster in DIR from a stopped cluster of release\n"
+            "a5448a7, and exits. Give the data directories of all old nodes, or at least of a\n"
+            "majority of the voters. Then start fencelockd with DIR, start the other nodes\n"
+            "with empty directories, and add them with \"fencelock node add\".\n"
+            "\n"
+            "Access rules, sessions, holds, waits and lock delays are kept. New fencing tokens\n"
+            "are higher than all earlier ones. Each OLD_DIR keeps its data, and is marked: it\n"
+            "cannot be started or converted again. If it is a copy, copy its file \"identity\"\n"
+            "back to the original afterwards. After an interruption, repeat the command.\n"
+            "\n"
+            "Options:\n"
+            "  --cluster NAME             the name of the old cluster, which the new one keeps\n"
+            "  --min-token TOKEN          new fencing tokens are also higher than TOKEN\n"
+            "\n"
+            "All options of fencelockd are accepted: see \"fencelockd --help\".\n"
+            "\n"
+            "Example:\n"
+            "  fencelock convert old/1 old/2 old/3 --node-id 1 --dir /var/lib/fencelock \\\n"
+            "      --peer 1=10.0.0.1:3363\n",
+    .run = convert,
 };
 
 static int init(struct cli_common *common, int argc, char **argv)

@@ -206,6 +206,24 @@ static bool load_nodes(struct dev *dev, json_t *document)
     return true;
 }
 
+/* False: `document` is not a dev.json of release a5448a7, whose nodes had an "id". */
+static bool explain_conversion(const struct dev *dev, json_t *document)
+{
+    int id, port;
+
+    if (json_unpack(document, "{s:[{s:i, s:i}]!}", "nodes", "id", &id, "peer_port", &port) < 0)
+        return false;
+    fprintf(stderr,
+            "fencelock: %s was written by an earlier release (a5448a7). To keep its locks and "
+            "tokens, run in that directory:\n"
+            "  mkdir -p converted/nodes/1\n"
+            "  fencelock convert nodes/*/data --cluster dev --node-id 1 --dir "
+            "converted/nodes/1/data --peer 1=127.0.0.1:%d\n"
+            "  fencelock dev --nodes 1 --dir converted --port %d\n",
+            dev->dir, port, port - 1);
+    return true;
+}
+
 /* 1: loaded; 0: no file; -1: an error was reported. */
 static int load(struct dev *dev, const struct dev_options *options)
 {
@@ -218,6 +236,10 @@ static int load(struct dev *dev, const struct dev_options *options)
     if (access(path, F_OK) < 0)
         return 0;
     document = json_load_file(path, 0, &error);
+    if (explain_conversion(dev, document)) {
+        json_decref(document);
+        return -1;
+    }
     is_good = document != NULL && load_nodes(dev, document);
     json_decref(document);
     if (!is_good) {

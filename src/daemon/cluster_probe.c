@@ -24,7 +24,7 @@ struct probe {
         struct probe *probe;
         const struct fl_option_peer *option;
         struct fl_framed *connection; /* NULL: closed */
-        bool is_greeted;
+        bool was_open, is_greeted;
     } peers[FL_PEERS_MAX];
 };
 
@@ -43,8 +43,9 @@ static void on_timeout(struct fl_timer *timer, uint64_t now_ms)
 
 static void on_open(struct fl_framed *c, void *ctx)
 {
-    const struct probe_peer *peer = ctx;
+    struct probe_peer *peer = ctx;
 
+    peer->was_open = true;
     peer->probe->ours.to = peer->option->id;
     fl_dialer_greet(c, &peer->probe->ours);
 }
@@ -98,11 +99,11 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
     struct probe_peer *peer = ctx;
 
     (void)c;
-    (void)error;
     peer->connection = NULL;
     if (!peer->is_greeted && peer->probe->found == NULL)
-        snprintf(peer->probe->why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s",
-                 (unsigned long long)peer->option->id, peer->option->address, why);
+        snprintf(peer->probe->why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
+                 (unsigned long long)peer->option->id, peer->option->address, why,
+                 peer->was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
     if (--peer->probe->n_open == 0)
         fl_timer_clear(peer->probe->loop, &peer->probe->timeout);
 }

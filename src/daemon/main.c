@@ -2,18 +2,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "base/process.h"
+#include "convert/convert.h"
 #include "daemon/cluster_probe.h"
+#include "daemon/offline.h"
 #include "daemon/process.h"
 #include "daemon/settings.h"
-#include "raft/backup.h"
-#include "raft/restore.h"
 
 #define WHY_BYTES     512
 #define INIT_EVERY_MS 500
@@ -32,63 +29,6 @@ static void configure_log(const struct fl_options *options)
     fl_log_set_json(options->log_json);
 }
 
-static int check_backup(const char *path, char *why)
-{
-    const struct fl_backup_head *head;
-    struct fl_backup *backup;
-    time_t made_at;
-    char text[32];
-    int r = fl_backup_open(path, &backup, why);
-
-    if (r < 0)
-        return r;
-    head = fl_backup_head(backup);
-    made_at = (time_t)(head->made_at_ms / 1000);
-    strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime(&made_at));
-    printf("%s is valid: made at %s by node %llu, entry %llu, %llu sessions, %llu names, %llu "
-           "holds, token %llu\n",
-           path, text, (unsigned long long)head->node_id, (unsigned long long)head->index,
-           (unsigned long long)head->sessions, (unsigned long long)head->names,
-           (unsigned long long)head->holds, (unsigned long long)head->token);
-    fl_backup_close(backup);
-    return 0;
-}
-
-static int restore(const struct fl_settings *settings, char *why)
-{
-    const struct fl_options *o = &settings->options;
-    struct fl_restore restore = {
-        .backup = o->restore,
-        .directory = o->directory,
-        .cluster = o->cluster,
-        .node_id = o->node_id,
-        .address = fl_options_peer(o, o->node_id),
-        .token_floor = o->min_token,
-        .now_ms = fl_wall_ms(),
-    };
-    const struct fl_option_peer *alive = fl_cluster_probe(settings, false, why);
-    uint64_t token;
-    int r;
-
-    if (alive != NULL) {
-        snprintf(
-            why, WHY_BYTES,
-            "node %llu at %s belongs to cluster \"%s\", which has a leader: both clusters would "
-            "grant the same locks. Stop all its nodes first, or restore with another "
-            "--cluster; nothing was changed",
-            (unsigned long long)alive->id, alive->address, o->cluster);
-        return FL_E_EXISTS;
-    }
-    r = fl_restore_run(&restore, &token, why);
-    if (r < 0)
-        return r;
-    printf("%s now holds node %llu of a new cluster; new tokens are above %llu.\n"
-           "Start this node. Start the other nodes with empty directories, then add each:\n"
-           "  fencelock node add ID=HOST:PORT\n",
-           o->directory, (unsigned long long)o->node_id, (unsigned long long)token);
-    return 0;
-}
-
 /* Waits until the cluster has a leader, and prints what is missing until then. The nodes continue
  * without this process. */
 static int form_cluster(const struct fl_settings *settings)
@@ -105,16 +45,35 @@ static int form_cluster(const struct fl_settings *settings)
     return EXIT_SUCCESS;
 }
 
-static int run_backup_command(const struct fl_settings *settings)
+static int serve(struct fl_settings *settings, const struct fl_option_sources *sources)
 {
-    const char *path = settings->options.check_backup;
-    char why[WHY_BYTES] = {0};
-    int r = path != NULL ? check_backup(path, why) : restore(settings, why);
+    const struct fl_options *options = &settings->options;
+    struct fl_store_fault fault;
 
-    if (r == 0)
-        return EXIT_SUCCESS;
-    fprintf(stderr, "fencelockd: %s\n", why);
-    return EXIT_FAILURE;
+    configure_log(options);
+    if (options->node_id != 0 && fl_convert_check_directory(options->directory, &fault) < 0) {
+        fl_error("daemon", "%s", fault.text);
+        return EXIT_FAILURE;
+    }
+    return fl_process_run(settings, sources);
+}
+
+/* `fencelock convert` runs `fencelockd --convert DIR... OPTION...`. Leaves only the options in
+ * `sources`, and returns the directories, which end with NULL. NULL: another command. */
+static const char *const *take_old_directories(struct fl_option_sources *sources)
+{
+    char **argv = sources->argv, *program = argv[0];
+    int n = 0;
+
+    if (sources->argc < 2 || strcmp(argv[1], "--convert") != 0)
+        return NULL;
+    for (; n + 2 < sources->argc && argv[n + 2][0] != '-'; n++)
+        argv[n] = argv[n + 2];
+    argv[n] = NULL;
+    argv[n + 1] = program;
+    sources->argv += n + 1;
+    sources->argc -= n + 1;
+    return (const char *const *)argv;
 }
 
 static void end_process(int number)
@@ -137,7 +96,8 @@ static void handle_early_signals(void)
 
 int main(int argc, char **argv)
 {
-    const struct fl_option_sources sources = {argc, argv, environ};
+    struct fl_option_sources sources = {argc, argv, environ};
+    const char *const *old_directories = take_old_directories(&sources);
     struct fl_settings *settings;
     const struct fl_options *options;
     char why[WHY_BYTES];
@@ -145,6 +105,11 @@ int main(int argc, char **argv)
 
     fl_open_standard_descriptors();
     handle_early_signals();
+    if (old_directories != NULL && old_directories[0] == NULL) {
+        fprintf(stderr, "fencelockd: give the old directories before the options: see `fencelock "
+                        "convert --help`\n");
+        return EXIT_USAGE;
+    }
     if (fl_settings_load(&sources, &settings, why) < 0) {
         fprintf(stderr, "fencelockd: %s\n", why);
         return EXIT_USAGE;
@@ -157,13 +122,16 @@ int main(int argc, char **argv)
     } else if (options->check_config) {
         fl_settings_warn(settings);
         printf("fencelockd: the configuration is valid\n");
+    } else if (old_directories != NULL) {
+        code = fl_offline_convert(options, old_directories);
     } else if (options->init) {
         code = form_cluster(settings);
-    } else if (options->check_backup != NULL || options->restore != NULL) {
-        code = run_backup_command(settings);
+    } else if (options->check_backup != NULL) {
+        code = fl_offline_check_backup(options);
+    } else if (options->restore != NULL) {
+        code = fl_offline_restore(settings);
     } else {
-        configure_log(options);
-        code = fl_process_run(settings, &sources);
+        code = serve(settings, &sources);
     }
     fl_settings_unref(settings);
     return code;

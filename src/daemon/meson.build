@@ -3,14 +3,15 @@ daemon_lib = static_library('fencelock-daemon', files(
     'certificates.c',
     'cluster_probe.c',
     'notify.c',
+    'offline.c',
     'options.c',
     'process.c',
     'reload.c',
     'settings.c',
 ),
     include_directories: src_inc,
-    dependencies: [raft_dep, gateway_dep, http_dep, inih])
+    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep, inih])
 daemon_dep = declare_dependency(
     link_with: daemon_lib,
     include_directories: src_inc,
-    dependencies: [raft_dep, gateway_dep, http_dep, inih])
+    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep, inih])

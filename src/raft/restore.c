@@ -16,15 +16,13 @@
 #include "raft/restore_state.h"
 
 #define WHY_BYTES 512
-/* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */
-#define INDEX_JUMP (UINT64_C(1) << 32)
 /* No cluster ever reaches this many entries or elections. */
 #define NUMBER_MAX (UINT64_C(1) << 62)
 
 /* --- The directory --- */
 
-static int fill_directory(const struct fl_restore *restore, const char *directory,
-                          const struct fl_machine *machine, uint64_t term, char *why)
+int fl_restore_fill(const struct fl_restore *restore, const char *directory,
+                    const struct fl_machine *machine, uint64_t term, char *why)
 {
     struct fl_store_config config = {
         .directory = directory,
@@ -42,7 +40,7 @@ static int fill_directory(const struct fl_restore *restore, const char *director
 static int make_directory(const struct fl_restore *restore, const struct fl_machine *machine,
                           uint64_t term, char *why)
 {
-    char temporary[400];
+    char temporary[FL_STORE_PATH_MAX];
     int r;
 
     snprintf(temporary, sizeof temporary, "%s.restoring", restore->directory);
@@ -55,26 +53,27 @@ static int make_directory(const struct fl_restore *restore, const struct fl_mach
     }
     if (access(temporary, F_OK) == 0) {
         snprintf(why, WHY_BYTES,
-                 "%s is left over from an interrupted restore: remove it, then try again",
+                 "%.400s is left over from an interrupted restore: remove it, then try again",
                  temporary);
         return FL_E_EXISTS;
     }
-    r = fill_directory(restore, temporary, machine, term, why);
+    r = fl_restore_fill(restore, temporary, machine, term, why);
     if (r < 0)
         return r;
     if (rename(temporary, restore->directory) != 0) {
         r = fl_error_from_errno(errno);
-        snprintf(why, WHY_BYTES, "cannot rename %s to %s: %s", temporary, restore->directory,
-                 strerror(errno));
+        snprintf(why, WHY_BYTES, "cannot rename %.200s to %.200s: %s", temporary,
+                 restore->directory, strerror(errno));
     }
     return r;
 }
 
 /* --- The whole restore --- */
 
-static int load(const char *path, struct fl_backup **ret_backup, struct fl_machine **ret_machine,
-                char *why)
+static int load(const struct fl_restore *restore, struct fl_backup **ret_backup,
+                struct fl_machine **ret_machine, char *why)
 {
+    const char *path = restore->backup;
     const struct fl_backup_head *head;
     uint64_t hash_key[2];
     int r = fl_backup_open(path, ret_backup, why);
@@ -82,10 +81,16 @@ static int load(const char *path, struct fl_backup **ret_backup, struct fl_machi
     if (r < 0)
         return r;
     FL_REQUIRE(getrandom(hash_key, sizeof hash_key, 0) == sizeof hash_key);
-    r = fl_machine_load(hash_key, fl_backup_read, *ret_backup, ret_machine);
+    r = (restore->load != NULL ? restore->load : fl_machine_load)(hash_key, fl_backup_read,
+                                                                  *ret_backup, ret_machine);
     if (r < 0) {
-        snprintf(why, WHY_BYTES, "%.300s contains no valid lock state (%s); nothing was changed",
-                 path, fl_error_text(r));
+        if (r == FL_E_VERSION)
+            snprintf(why, WHY_BYTES,
+                     "%.300s was made by a later release: restore it with that release", path);
+        else
+            snprintf(why, WHY_BYTES,
+                     "%.300s contains no valid lock state (%s); nothing was changed", path,
+                     fl_error_text(r));
         fl_backup_close(*ret_backup);
         return r;
     }
@@ -101,6 +106,16 @@ static int load(const char *path, struct fl_backup **ret_backup, struct fl_machi
     return FL_E_CORRUPT;
 }
 
+int fl_restore_check_floor(uint64_t floor, char *why)
+{
+    if (floor < FL_TOKEN_MAX)
+        return FL_OK;
+    snprintf(why, WHY_BYTES,
+             "the first token would be above the maximum, %llu; nothing was changed",
+             (unsigned long long)FL_TOKEN_MAX);
+    return FL_E_INVALID;
+}
+
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_machine **ret_machine,
                        uint64_t *ret_term, char *why)
 {
@@ -108,7 +123,7 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_machine **ret
     struct fl_machine *machine;
     struct fl_backup_head head;
     uint64_t term, floor;
-    int r = load(restore->backup, &backup, &machine, why);
+    int r = load(restore, &backup, &machine, why);
 
     if (r < 0)
         return r;
@@ -120,14 +135,12 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_machine **ret
         fl_restore_jump(restore->now_ms > head.made_at_ms ? restore->now_ms - head.made_at_ms : 0);
     if (floor < restore->token_floor)
         floor = restore->token_floor;
-    if (floor >= FL_TOKEN_MAX) {
-        snprintf(why, WHY_BYTES,
-                 "the first token would be above the maximum, %llu; nothing was changed",
-                 (unsigned long long)FL_TOKEN_MAX);
+    r = fl_restore_check_floor(floor, why);
+    if (r < 0) {
         fl_machine_free(machine);
-        return FL_E_INVALID;
+        return r;
     }
-    fl_restore_state(machine, head.index + INDEX_JUMP, term, floor);
+    fl_restore_state(machine, head.index + FL_RESTORE_INDEX_JUMP, term, floor);
     *ret_machine = machine;
     *ret_term = term;
     return FL_OK;

@@ -11,7 +11,10 @@
 
 #include <stdint.h>
 
-struct fl_machine;
+#include "core/machine.h"
+
+/* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */
+#define FL_RESTORE_INDEX_JUMP (UINT64_C(1) << 32)
 
 struct fl_restore {
     const char *backup, *directory, *cluster;
@@ -19,6 +22,9 @@ struct fl_restore {
     const char *address;  /* the address of its peer port for other nodes */
     uint64_t token_floor; /* a lower limit for new tokens; 0: none */
     uint64_t now_ms;      /* wall clock */
+    /* Reads the backup's state; NULL: fl_machine_load(). */
+    int (*load)(const uint64_t hash_key[2], fl_machine_source read, void *ctx,
+                struct fl_machine **ret_machine);
 };
 
 /* The directory must be missing or empty. It is created completely or not at all. New tokens are
@@ -30,5 +36,12 @@ int fl_restore_run(const struct fl_restore *restore, uint64_t *ret_token, char *
  * and the term of its entries. */
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_machine **ret_machine,
                        uint64_t *ret_term, char *why);
+
+/* FL_E_INVALID: no token above `floor` is left. */
+int fl_restore_check_floor(uint64_t floor, char *why);
+
+/* Writes the files of the new node, with this state, into `directory`. */
+int fl_restore_fill(const struct fl_restore *restore, const char *directory,
+                    const struct fl_machine *machine, uint64_t term, char *why);
 
 #endif

@@ -438,9 +438,7 @@ static int greet_inbound(struct inbound *inbound, const uint8_t *data, size_t le
 
     if (r < 0) {
         fl_warn("transport", "refused a connection from %s: %s", fl_framed_peer(c),
-                r == FL_E_VERSION
-                    ? "its release uses another protocol version"
-                    : "it does not use the peer protocol (clients must use the gRPC port)");
+                fl_handshake_refusal(data, len));
         return r;
     }
     verdict = fl_handshake_check(&theirs, t->config.cluster_id, t->config.server, 0);

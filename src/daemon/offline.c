@@ -1,0 +1,131 @@
+#include "daemon/offline.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sysexits.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "convert/convert.h"
+#include "daemon/cluster_probe.h"
+#include "raft/backup.h"
+
+static int report(int exit_code, const char *why)
+{
+    fprintf(stderr, "fencelockd: %s\n", why);
+    return exit_code;
+}
+
+static struct fl_restore describe_node(const struct fl_options *o, const char *backup)
+{
+    return (struct fl_restore){
+        .backup = backup,
+        .directory = o->directory,
+        .cluster = o->cluster,
+        .node_id = o->node_id,
+        .address = fl_options_peer(o, o->node_id),
+        .token_floor = o->min_token,
+        .now_ms = fl_wall_ms(),
+    };
+}
+
+static void list_peers(const struct fl_options *o, const char *ret_addresses[FL_PEERS_MAX + 1])
+{
+    for (unsigned i = 0; i < o->n_peers; i++)
+        ret_addresses[i] = o->peers[i].address;
+    ret_addresses[o->n_peers] = NULL;
+}
+
+static void print_next_steps(const struct fl_restore *node, uint64_t token)
+{
+    printf("%s now holds node %" PRIu64 " of a new cluster; new tokens are above %" PRIu64 ".\n"
+           "Start this node. Start the other nodes with empty directories, then add each:\n"
+           "  fencelock node add ID=HOST:PORT\n",
+           node->directory, node->node_id, token);
+}
+
+static void print_valid(const char *path, const struct fl_backup_head *head)
+{
+    time_t made_at = (time_t)(head->made_at_ms / 1000);
+    char text[32];
+
+    strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime(&made_at));
+    printf("%s is valid: made at %s by node %" PRIu64 ", entry %" PRIu64 ", %" PRIu64
+           " sessions, %" PRIu64 " names, %" PRIu64 " holds, token %" PRIu64 "\n",
+           path, text, head->node_id, head->index, head->sessions, head->names, head->holds,
+           head->token);
+}
+
+/* Does all of a restore that depends on the file. */
+int fl_offline_check_backup(const struct fl_options *options)
+{
+    static const char *const no_peers[] = {NULL};
+    struct fl_restore restore = describe_node(options, options->check_backup);
+    struct fl_store_fault fault;
+    struct fl_machine *machine;
+    struct fl_backup *backup;
+    uint64_t term;
+
+    if (fl_convert_adapt_restore(&restore, no_peers, &fault) < 0 ||
+        fl_restore_prepare(&restore, &machine, &term, fault.text) < 0)
+        return report(EXIT_FAILURE, fault.text);
+    fl_machine_free(machine);
+    if (fl_backup_open(restore.backup, &backup, fault.text) < 0)
+        return report(EXIT_FAILURE, fault.text);
+    print_valid(restore.backup, fl_backup_head(backup));
+    fl_backup_close(backup);
+    return EXIT_SUCCESS;
+}
+
+int fl_offline_restore(const struct fl_settings *settings)
+{
+    struct fl_restore restore = describe_node(&settings->options, settings->options.restore);
+    struct fl_store_fault fault;
+    const struct fl_option_peer *alive = fl_cluster_probe(settings, false, fault.text);
+    const char *peers[FL_PEERS_MAX + 1];
+    uint64_t token;
+
+    if (alive != NULL) {
+        snprintf(fault.text, sizeof fault.text,
+                 "node %" PRIu64 " at %s belongs to cluster \"%s\", which has a leader: both "
+                 "clusters would grant the same locks. Stop all its nodes first, or restore with "
+                 "another --cluster; nothing was changed",
+                 alive->id, alive->address, restore.cluster);
+        return report(EXIT_FAILURE, fault.text);
+    }
+    list_peers(&settings->options, peers);
+    if (fl_convert_adapt_restore(&restore, peers, &fault) < 0 ||
+        fl_restore_run(&restore, &token, fault.text) < 0)
+        return report(EXIT_FAILURE, fault.text);
+    print_next_steps(&restore, token);
+    return EXIT_SUCCESS;
+}
+
+int fl_offline_convert(const struct fl_options *options, const char *const *sources)
+{
+    struct fl_restore node = describe_node(options, NULL);
+    const char *peers[FL_PEERS_MAX + 1];
+    struct fl_converted converted;
+    struct fl_store_fault fault;
+
+    if (options->gateway || options->init || options->restore != NULL ||
+        options->check_backup != NULL)
+        return report(EX_USAGE, "--convert cannot be combined with --gateway, --init, --restore or "
+                                "--check-backup");
+    if (node.address == NULL)
+        return report(EX_USAGE, "--peer is missing for this node: give the address at which other "
+                                "nodes reach it");
+    fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
+    list_peers(options, peers);
+    if (fl_convert_cluster(sources, peers, &node, &converted, &fault) < 0)
+        return report(EXIT_FAILURE, fault.text);
+    printf("Converted %" PRIu64 " sessions, %" PRIu64 " holds and %" PRIu64 " waits from %s.\n"
+           "The old directories are marked, so that no node starts with them. If they are copies,\n"
+           "copy the file \"identity\" of each back to its original now.\n",
+           converted.stats.sessions, converted.stats.holds, converted.stats.waits,
+           converted.source);
+    print_next_steps(&node, converted.token);
+    return EXIT_SUCCESS;
+}
