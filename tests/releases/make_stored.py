@@ -1,0 +1,183 @@
+#!/usr/bin/python3
+"""Usage: make_stored.py COMMIT [BUILD_DIRECTORY]
+
+Lets the programs of a release write its stored data (stored.py). Run it once for each release, and commit the result.
+"""
+import glob
+import json
+import os
+import queue
+import signal
+import subprocess
+import sys
+import time
+
+import released
+import stored
+from stored import HOUR_MS, wait_for
+
+RULES = """serial {serial}
+anonymous admin,read,force *
+anonymous acquire snapshot/
+payments acquire snapshot/
+"""
+TAIL_RULES = "anonymous acquire tail/\npayments acquire tail/\n"
+
+
+class Story:
+    """Leaves every kind of state under one prefix."""
+
+    def __init__(self, address, prefix):
+        self.stub, self.payments = stored.Stub(address), stored.Stub(address, stored.SECRET)
+        self.prefix, self.names, self.open_calls = prefix, set(), []
+        self.a, self.b = self.session("a"), self.session("b")
+        self.hold_and_wait()
+        self.end_holds()
+        self.repeat_requests()
+        owned = self.payments.create_session(HOUR_MS, prefix + "owned")
+        assert self.payments.Acquire(session_id=owned, name=self.name("owned")).granted
+
+    def name(self, name):
+        self.names.add(self.prefix + name)
+        return self.prefix + name
+
+    def session(self, client, ttl_ms=HOUR_MS, lock_delay_ms=600000):
+        return self.stub.create_session(ttl_ms, self.prefix + client, lock_delay_ms=lock_delay_ms)
+
+    def acquire(self, session, name, **more):
+        return self.stub.Acquire(session_id=session, name=self.name(name), **more).token
+
+    def release(self, name, token):
+        self.stub.Release(session_id=self.a, name=self.name(name), token=token)
+
+    def wait(self, session, name, wait_ms=HOUR_MS, **more):
+        self.open_calls.append(self.stub.future("Acquire", None, session_id=session, name=self.name(name),
+                                                wait_ms=wait_ms, **more))
+        time.sleep(0.3)  # nothing shows that a repeated request has arrived
+        return self.open_calls[-1]
+
+    def wait_in_stream(self, client, name, **more):
+        """Unlike the wait of a single call, it stays when its gateway is lost."""
+        request, requests = stored.lock_pb2.OpenSessionRequest, queue.Queue()
+        stream = self.stub.channel.stream_stream("/fencelock.v1.LockService/OpenSession", request.SerializeToString)
+        self.open_calls.append(stream(iter(requests.get, None)))
+        requests.put(request(open={"options": {"client": self.prefix + client, "ttl_ms": HOUR_MS}}))
+        next(self.open_calls[-1])
+        requests.put(request(acquire={"name": self.name(name), "request_id": 1, "wait_ms": HOUR_MS, **more}))
+        wait_for(lambda: any(waiter.client == self.prefix + client
+                             for waiter in self.stub.Describe(name=self.name(name)).waiters), "the wait")
+
+    def hold_and_wait(self):
+        self.acquire(self.a, "exclusive", request_id=1)
+        self.wait_in_stream("writer", "exclusive")
+        self.wait_in_stream("reader", "exclusive", mode="SHARED")
+        for session in self.a, self.b:
+            self.acquire(session, "shared", mode="SHARED")
+            self.acquire(session, "counted", mode="COUNTED", limit=2)
+        self.wait_in_stream("third", "counted", mode="COUNTED", limit=2)
+
+    def end_holds(self):
+        self.release("released", self.acquire(self.a, "released", request_id=2))
+        self.stub.ForceRelease(name=self.name("forced"), token=self.acquire(self.a, "forced"), reason="stuck")
+        closed, ended, expired = self.session("closed"), self.session("ended"), self.session("expired", 2000)
+        for session, name in (expired, "delayed"), (closed, "closed"), (ended, "ended"):
+            self.acquire(session, name)
+        self.stub.CloseSession(session_id=closed)
+        self.stub.EndSession(session_id=ended, reason="stuck")
+        wait_for(lambda: self.stub.Describe(name=self.name("delayed")).lock_delay_left_ms, "the lock delay")
+
+    def repeat_requests(self):
+        """Releases differ in these results, and a log must keep the meaning that it had."""
+        tokens = {name: self.acquire(self.a, name) for name in ("shortened", "cancelled-0", "cancelled-1", "refused")}
+        for i in 0, 1:
+            calls = [self.wait(self.b, f"cancelled-{i}", request_id=10 + i) for _ in range(2)]
+            calls[i].cancel()
+        self.acquire(self.b, "refused", request_id=12)
+        self.wait(self.b, "shortened", request_id=13)
+        self.wait(self.b, "shortened", request_id=13, wait_ms=100)
+        for name, token in tokens.items():
+            self.release(name, token)
+        self.acquire(self.b, "refused", request_id=12)
+
+
+def write_rules(bed, text):
+    with open(f"{bed.dir}/rules", "w") as file:
+        file.write(text)
+
+
+def run_cluster(bed, commit, programs):
+    def tool(*args):
+        subprocess.run([f"{programs}/fencelock", *args], env=bed.environment([3]), check=True)
+
+    def snapshots():
+        return [glob.glob(f"{stored.data(bed, i)}/snapshot-*[0-9]") for i in (2, 3)]
+
+    def may_acquire(name):
+        return stored.error_of(lambda: stub.Acquire(session_id=first.a, name=name))[1] is None
+
+    write_rules(bed, RULES.format(serial=1))
+    bed.options += ["--rules", f"{bed.dir}/rules", "--snapshot-every", "150"]
+    bed.programs = {i: f"{programs}/fencelockd" for i in (1, 2, 3, 4)}
+    stored.use_stored_addresses(bed, commit)
+    for i in bed.nodes:
+        bed.start(i, "--bootstrap")
+    stub = bed.lock(3)
+    wait_for(lambda: stored.error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
+    tool("transfer-leader", "--to", "3")
+    first = Story(bed.endpoints([3]), "snapshot/")
+    bed.kill(1)
+    while not all(snapshots()):
+        stored.next_token(stub, "snapshot/next")
+    tool("backup", f"{bed.dir}/backup.flb")
+
+    bed.new_node()
+    stored.use_stored_addresses(bed, commit)
+    bed.start(4, *(["--join"] if commit == stored.CONVERTED else []))
+    tool("node", "replace", "1", f"4={bed.hosts[4]}:{bed.peer_ports[4]}")
+    bed.terminate(2)
+    before = snapshots()
+    write_rules(bed, RULES.format(serial=2) + TAIL_RULES)
+    bed.nodes[3].process.send_signal(signal.SIGHUP)
+    wait_for(lambda: may_acquire("tail/allowed"), "the new rules")
+    second = Story(bed.endpoints([3]), "tail/")
+    facts = {"token": stored.next_token(stub), "state": stored.observe(stub, sorted(first.names | second.names))}
+    stored.kill_together(bed)
+    assert snapshots() == before, "the second story must be only in the log"
+    return facts
+
+
+def run_dev(directory, programs, port):
+    """Returns the last token."""
+    tool = f"{programs}/fencelock"
+    with subprocess.Popen([tool, "dev", "--nodes", "3", "--port", str(port), "--dir", directory, "--json"],
+                          stdout=subprocess.PIPE) as dev:
+        try:
+            return stored.next_token(stored.Stub(json.loads(dev.stdout.readline())["nodes"][0]["grpc"]))
+        finally:
+            dev.terminate()
+
+
+def pack(directory, archive):
+    """Without logs of processes, and without the files that only reserve space."""
+    for segment in glob.glob(f"{directory}/**/log-*", recursive=True):
+        subprocess.run(["fallocate", "--dig-holes", segment], check=True)
+    subprocess.run(["tar", "-cJf", archive, "--sparse", "--sort=name", "--owner=0", "--group=0", "-C", directory,
+                    *(f"--exclude={name}" for name in ("log", "pid", "reserve", "spare.tmp")),
+                    "1", "2", "3", "4", "dev", "backup.flb"], check=True)
+
+
+def main(commit, build=None):
+    programs = os.path.join(build or released.build(commit), "bin")
+    os.makedirs(stored.path(commit, ""), exist_ok=True)
+    with stored.stopped_bed(3) as bed:
+        facts = run_cluster(bed, commit, programs)
+        facts["dev_token"] = run_dev(f"{bed.dir}/dev", programs, 23462 + 30 * released.commits().index(commit))
+        pack(bed.dir, stored.path(commit, "data.tar.xz"))
+    with open(stored.path(commit, "data.json"), "w") as file:
+        print(json.dumps(facts, indent=1, sort_keys=True), file=file)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) not in (2, 3):
+        sys.exit(__doc__)
+    main(*sys.argv[1:])

@@ -1,0 +1,95 @@
+"""The stored data of a release: COMMIT/data.tar.xz, and in COMMIT/data.json what that release said about it.
+
+The archive has `backup.flb`, a directory `dev` of `fencelock dev`, and the directories `N/data` of a killed cluster:
+node 1 was replaced by node 4, node 2 missed the end of the log, and nodes 3 and 4 have all of it. make_stored.py
+writes both files.
+"""
+import contextlib
+import hashlib
+import json
+import os
+import subprocess
+import sys
+
+import released
+
+sys.path.insert(0, os.path.join(released.ROOT, "tests", "cluster"))
+from bed import DAEMON, Bed, Stub, error_of, lock_pb2  # noqa: E402,F401
+from cluster import PATIENCE, TOOL, Cluster, wait_for  # noqa: E402,F401
+
+CONVERTED = "a5448a7"  # the directories of this release need `fencelock convert`
+SECRET = "secret-of-the-payments-team"
+HOUR_MS = 3600000
+
+
+def path(commit, name):
+    return os.path.join(released.HERE, commit, name)
+
+
+def run(*command, **more):
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, **more)
+
+
+def data(bed, node_id):
+    return os.path.join(bed.dir, str(node_id), "data")
+
+
+@contextlib.contextmanager
+def stopped_bed(nodes):
+    """A Bed whose nodes are not started. They know the identity "payments", but have no file of rules."""
+    with contextlib.ExitStack() as stack:
+        bed = stack.push(Bed(nodes))
+        with open(os.path.join(bed.dir, "credentials"), "w") as file:
+            file.write(f"payments sha256:{hashlib.sha256(SECRET.encode()).hexdigest()}\n")
+        bed.options = ["--credentials", file.name]
+        yield bed
+
+
+def use_stored_addresses(bed, commit):
+    """A log names its members' addresses for good. So each release has loopback addresses of its own, with a port
+    below those that the kernel hands out."""
+    for i in bed.nodes:
+        bed.hosts[i] = f"127.{int(commit[:2], 16)}.{int(commit[2:4], 16)}.{i}"
+        bed.peer_ports[i] = 23363
+
+
+def unpack(commit, directory):
+    """Returns the content of data.json."""
+    if not os.path.exists(path(commit, "data.tar.xz")):
+        raise AssertionError(f"release {commit} has no stored data: run tests/releases/make_stored.py {commit}")
+    os.makedirs(directory, exist_ok=True)
+    subprocess.run(["tar", "-xf", path(commit, "data.tar.xz"), "-C", directory], check=True)
+    with open(path(commit, "data.json")) as file:
+        return json.load(file)
+
+
+def as_first_node(bed):
+    """The options with which `fencelock convert` and `restore` write node 1 of the bed."""
+    return ["--cluster", "bed", "--node-id", "1", "--dir", data(bed, 1), "--peer", f"1=127.0.0.1:{bed.peer_ports[1]}"]
+
+
+def observe(stub, names):
+    """The sessions and these locks, without what depends on the time."""
+    def describe(name):
+        lock = stub.Describe(name=name, timeout=PATIENCE)
+        return {"limit": lock.limit, "is_delayed": lock.lock_delay_left_ms > 0,
+                "holders": [f"{h.client} {lock_pb2.Mode.Name(h.mode)} {h.token}" for h in lock.holders],
+                "waiters": [f"{w.client} {lock_pb2.Mode.Name(w.mode)}" for w in lock.waiters]}
+
+    return {"locks": {name: describe(name) for name in names},
+            "sessions": {s.client: {"id": s.session_id, "identity": s.identity, "ttl_ms": s.ttl_ms, "holds": s.holds,
+                                    "waits": s.waits} for s in stub.ListSessions(timeout=PATIENCE).sessions}}
+
+
+def next_token(stub, name="tail/next"):
+    session = stub.create_session(HOUR_MS)
+    token = stub.Acquire(session_id=session, name=name, timeout=PATIENCE).token
+    stub.CloseSession(session_id=session, timeout=PATIENCE)
+    return token
+
+
+def kill_together(bed):
+    """No node sees another one end, which would cancel the waits of its gateway."""
+    for i in bed.alive():
+        bed.stop(i)
+    bed.kill(*bed.alive())

@@ -1,0 +1,93 @@
+"""What the programs of each release stored opens, whole (stored.py)."""
+import errno
+import socket
+import unittest
+
+import released
+import stored
+from stored import DAEMON, TOOL, error_of, run
+
+
+def setUpModule():
+    """The stored addresses are fixed, so runs on one machine take turns."""
+    def take_turn():
+        code = 0
+        try:
+            turn.bind("\0fencelock-stored-addresses")
+        except OSError as error:
+            code = error.errno
+        return code != errno.EADDRINUSE
+
+    turn = socket.socket(socket.AF_UNIX)
+    unittest.addModuleCleanup(turn.close)
+    stored.wait_for(take_turn, "another run of this test to end", 240)
+
+
+class StoredData(unittest.TestCase):
+    maxDiff = None
+
+    def succeed(self, *command):
+        done = run(*command)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def assert_whole(self, stub, facts):
+        locks, sessions = facts["state"]["locks"], facts["state"]["sessions"]
+        self.assertEqual(stored.observe(stub, locks), facts["state"])
+        self.assertGreater(stored.next_token(stub), facts["token"])
+        self.assertEqual(error_of(lambda: stored.next_token(stub, "forbidden"))[0].name, "UNAUTHENTICATED")
+        for part in "snapshot", "tail":
+            session, name = sessions[f"{part}/a"]["id"], f"{part}/exclusive"
+            self.assertTrue(locks[f"{part}/delayed"]["is_delayed"])
+            # Repeated requests find their hold, or are not granted a second time.
+            token = stub.Acquire(session_id=session, name=name, request_id=1).token
+            self.assertEqual(locks[name]["holders"], [f"{part}/a EXCLUSIVE {token}"])
+            error_of(lambda: stub.Acquire(session_id=session, name=f"{part}/released", request_id=2))
+            self.assertFalse(stub.Describe(name=f"{part}/released").held)
+            stub.Release(session_id=session, name=name, token=token)
+            holder, = stub.Describe(name=name).holders
+            self.assertEqual(holder.client, f"{part}/writer")
+            self.assertGreater(holder.token, facts["token"])
+
+    def open_converted(self, commit):
+        with stored.stopped_bed(2) as bed:
+            facts = stored.unpack(commit, f"{bed.dir}/old")
+            self.succeed(TOOL, "convert", *(f"{bed.dir}/old/{i}/data" for i in (1, 2, 3)), *stored.as_first_node(bed))
+            bed.start(1)
+            self.assert_whole(bed.lock(bed.leader()), facts)
+            bed.start(2)
+            bed.tool("node", "add", f"2=127.0.0.1:{bed.peer_ports[2]}", ids=[1])
+            self.assertGreater(stored.next_token(bed.lock(2)), facts["token"] + 2**40)
+
+    def open_directly(self, commit):
+        with stored.stopped_bed(4) as bed:
+            facts = stored.unpack(commit, bed.dir)
+            stored.use_stored_addresses(bed, commit)
+            for i in 2, 3, 4:
+                bed.start(i)
+            self.assert_whole(bed.lock(bed.leader()), facts)
+            with stored.Cluster(3, f"{bed.dir}/dev") as dev:
+                self.assertGreater(stored.next_token(stored.Stub(dev.nodes[1]["grpc"])), facts["dev_token"])
+
+    def test_directories_open(self):
+        for commit in released.commits():
+            with self.subTest(release=commit):
+                (self.open_converted if commit == stored.CONVERTED else self.open_directly)(commit)
+
+    def test_backups_restore(self):
+        for commit in released.commits():
+            with self.subTest(release=commit), stored.stopped_bed(1) as bed:
+                facts = stored.unpack(commit, f"{bed.dir}/old")
+                self.assertIn("is valid", self.succeed(DAEMON, "--check-backup", f"{bed.dir}/old/backup.flb"))
+                self.succeed(TOOL, "restore", f"{bed.dir}/old/backup.flb", *stored.as_first_node(bed))
+                bed.start(1)
+                stub = bed.lock(bed.leader())
+                names = [f"snapshot/{name}" for name in ("exclusive", "shared", "counted", "delayed")]
+                delayed = {"limit": 0, "is_delayed": True, "holders": [], "waiters": []}
+                self.assertEqual(stored.observe(stub, names), {"locks": dict.fromkeys(names, delayed), "sessions": {}})
+                self.assertGreater(stored.next_token(stub, "snapshot/next"), max(facts["token"], 2**40))
+                self.assertEqual(error_of(lambda: stored.next_token(stub, "forbidden"))[0].name, "UNAUTHENTICATED")
+
+
+if __name__ == "__main__":
+    unittest.main()
