@@ -117,12 +117,13 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
                    is_urgent ? 0 : REPEAT_WITHIN_MS);
 }
 
-static ProtobufCMessage *unpack_reply(struct fl_arena *arena, const struct fl_reply *reply)
+static ProtobufCMessage *unpack_reply(struct fl_arena *arena, const struct fl_unary *unary,
+                                      const struct fl_reply *reply)
 {
     const char *field;
 
-    return fl_wire_unpack(arena, fl_calls[reply->request_type].response, reply->body.data,
-                          reply->body.len, &field);
+    return fl_wire_unpack(arena, fl_calls[unary->type].response, reply->body.data, reply->body.len,
+                          &field);
 }
 
 /* A leader of format level 1 does not know the call. */
@@ -165,13 +166,13 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
     case FL_REQ_RELEASE:
         return fl_answer_release(arena, reply);
     case FL_REQ_LIST_WAITS:
-        return add_cycles(arena, unpack_reply(arena, reply));
+        return add_cycles(arena, unpack_reply(arena, unary, reply));
     case FL_REQ_GET_FEATURES:
-        return limit_features(unpack_reply(arena, reply));
+        return limit_features(unpack_reply(arena, unary, reply));
     case FL_REQ_DESCRIBE:
-        return unpack_reply(arena, reply);
+        return unpack_reply(arena, unary, reply);
     case FL_REQ_LIST:
-        return unary->aliases.wants_fast_token ? unpack_reply(arena, reply) : NULL;
+        return unary->aliases.wants_fast_token ? unpack_reply(arena, unary, reply) : NULL;
     default:
         return NULL;
     }
