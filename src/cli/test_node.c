@@ -65,7 +65,8 @@ static int free_name(struct test_node *node, const char *name)
         r = FL_OK;
     }
     if (r < 0 && name != NULL)
-        snprintf(node->error.message, sizeof node->error.message, "the test node does not hold %s", name);
+        snprintf(node->error.message, sizeof node->error.message, "the test node does not hold %s",
+                 name);
     return r;
 }
 
@@ -79,7 +80,8 @@ static int lose_name(struct test_node *node, const char *name)
         r = FL_E_NOT_FOUND;
     }
     for (size_t i = 0; r == FL_OK && i < found->n_holders; i++) {
-        r = fl_force_release(node->client, name, found->holders[i].token, CLIENT_NAME, "lost for a test", &node->error);
+        r = fl_force_release(node->client, name, found->holders[i].token, CLIENT_NAME,
+                             "lost for a test", &node->error);
         if (r == FL_E_STALE || r == FL_E_NOT_FOUND)
             r = FL_OK; /* its holder has just released it */
     }
@@ -110,7 +112,8 @@ static void answer_command(struct test_node *node, const char *line)
 
 static int serve_commands(const char *endpoints)
 {
-    const struct fl_client_options options = {.name = CLIENT_NAME, .ttl_ms = TTL_MS, .timeout_ms = TIMEOUT_MS};
+    const struct fl_client_options options = {
+        .name = CLIENT_NAME, .ttl_ms = TTL_MS, .timeout_ms = TIMEOUT_MS};
     struct test_node node;
     char *line = NULL;
     size_t size = 0;
@@ -180,7 +183,8 @@ static int test_node(struct cli_common *common, int argc, char **argv)
     pid_t parent = getpid(), dev = -1;
     int ends[2], exit_code;
 
-    if (!cli_parse(common, argc, argv, no_options) || !cli_check_arguments(common, argc, argv, 0, NULL))
+    if (!cli_parse(common, argc, argv, no_options) ||
+        !cli_check_arguments(common, argc, argv, 0, NULL))
         return common->exit_code;
     reset_environment();
     signal(SIGPIPE, SIG_IGN);

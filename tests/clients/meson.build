@@ -1,3 +1,4 @@
+layouts_py = files('conformance/layouts.py')
 # The packages as their users install them.
 python_installed = custom_target('python-installed',
     output: 'python-installed',
@@ -33,18 +34,16 @@ test('client_java', find_program('java'),
     env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
     depends: [java_tests, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
-# Each language's worker says the same.
-workers = {
-    'python': [['/usr/bin/python3', files('worker.py')], python_environment, [python_installed]],
-    'go': [[go_installed.full_path() / 'worker'], {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}, [go_installed]],
-    'node': [['node', files('node/worker.js')], node_environment, [node_installed]],
-    'java': [java + ['-Xbatch', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints', 'Worker'],
-        {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}, [java_tests]],
+c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependencies: fencelock_dep)
+tool_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
+# For conformance/README.md: the command, its environment, and what it needs.
+interpreters = {
+    'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
 }
-foreach language, worker : workers
-    test('blocked_' + language, system_python,
-        args: [files('languages.py'), worker[0]],
-        env: worker[1],
-        depends: [worker[2], fencelock_tool, fencelockd],
-        suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 40)
+foreach language, interpreter : interpreters
+    test('conformance_' + language, system_python,
+        args: [files('conformance/scenarios.py'), interpreter[0]],
+        env: interpreter[1],
+        depends: [interpreter[2], fencelock_tool, fencelockd],
+        suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
 endforeach

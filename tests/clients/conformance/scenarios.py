@@ -1,0 +1,416 @@
+"""What every client library promises (README.md). Each option has an effect here that no other option has.
+
+    scenarios.py COMMAND...
+"""
+import os
+import signal
+import time
+
+from runner import MINUTE, main
+
+SCENARIOS = []
+scenario = SCENARIOS.append
+SHORT_TTL = 10_000
+A_WHILE = range(0, 5 * MINUTE)  # anything that a scenario measures
+
+
+# ---- Leases and outages. They come first, because they take longest. ----
+
+@scenario
+def a_blocked_process_keeps_its_lock(s):
+    s.use_own_interpreter()
+    lock = s.acquire(s.client(ttl=SHORT_TTL)).ok()
+    s.interpreter("block", **{"for": 2 * SHORT_TTL}).ok()
+    lock("check", need=0).ok()
+    assert lock.received("lost") == []
+    assert [holder["token"] for holder in s.service.operator("describe", s.name)["holders"]] == [lock.token]
+
+
+@scenario
+def a_stopped_process_knows_of_its_loss_when_it_continues(s):
+    other = s.client()
+    s.use_own_interpreter()
+    lock = s.acquire(s.client(ttl=SHORT_TTL)).ok()
+    s.interpreter.process.send_signal(signal.SIGSTOP)
+    try:
+        assert s.acquire(other, wait=MINUTE).token > lock.token
+        check = lock("check", need=0)
+    finally:
+        s.interpreter.process.send_signal(signal.SIGCONT)
+    check.fails("LockLost", cause="lease")
+    lock.next("lost").has(cause="lease")
+
+
+@scenario
+def waits_and_elections_outlast_an_outage(s):
+    proxy, other = s.proxy(), s.client()
+    client = s.client(endpoints=proxy.endpoint, ttl=SHORT_TTL, timeout=2000, lock_delay=9 * MINUTE)
+    blocker, lock = s.acquire(other).ok(), s.acquire(client, name=f"{s.name}/held", wait=MINUTE).ok()
+    waits = [s.acquire(client, wait=wait, shared=1) for wait in ("forever", 10 * MINUTE)]
+    election = client("elect", name=s.name, listen=1).ok()
+    s.await_waiters(other, 3)
+    proxy.is_cut = True
+    while client.next("state")["state"] != "disconnected":
+        pass
+    election.next("failed").has(type="Unavailable")
+    lock.next("lost").has(cause="lease")
+    s.await_waiters(other, 0)
+    s.wait_for(lambda: client("state").ok().result["state"] == "disconnected", "the state")
+    other("describe", name=f"{s.name}/held").ok(lock_delay_left=range(5 * MINUTE, 9 * MINUTE + 1))
+    proxy.is_cut = False
+    s.await_waiters(other, 3)
+    election("close").ok()
+    blocker("release").ok()
+    assert all(wait.token > blocker.token for wait in waits)
+
+
+@scenario
+def progress_keeps_a_lock_and_a_leadership(s):
+    client = s.client()
+    lock = s.acquire(client, max_hold=8000).ok()
+    election = client("elect", name=f"{s.name}/leader", max_hold=8000).ok()
+    token = election.next("elected").number("token")
+    for _ in range(20):
+        lock("progress").ok()
+        election("progress").ok()
+        time.sleep(0.5)
+    lock("check", need=0).ok()
+    election("leads", need=0).ok(leads=1, token=token)
+    lock.next("lost").has(cause="no_progress")
+    election.next("deposed").has(cause="no_progress")
+    s.acquire(client, wait=MINUTE).ok()
+
+
+@scenario
+def every_call_has_a_deadline(s):
+    proxy = s.proxy()
+    proxy.is_cut = True
+    client = s.client(endpoints=proxy.endpoint, timeout=300)
+    calls = [s.acquire(client, wait=100), client("names", prefix=s.name), client("watch", name=s.name, prefix=1)]
+    calls += [client(verb, name=s.name) for verb in ("describe", "history", "watch", "observe")]
+    for call in calls:
+        call.fails("Unavailable")
+
+
+@scenario
+def silent_calls_delay_no_others_and_end_with_their_client(s):
+    proxy = s.proxy()
+    proxy.is_cut = True
+    silent = s.client(endpoints=proxy.endpoint, timeout=30 * MINUTE)
+    calls = [silent("describe", name=s.name) for _ in range(300)]
+    s.client()("describe", name=s.name).ok()
+    silent("close").ok()
+    for call in calls:
+        call.fails("Error", "closed")
+
+
+# ---- Clients ----
+
+@scenario
+def options_reach_the_session(s):
+    identities = {"by-text": {}, "by-file": {"credential": None, "credential_file": s.service.dir / "by-file"},
+                  "by-cert": {"credential": None, **s.service.certificate}}
+    for identity, options in identities.items():
+        lock = s.acquire(s.client(name=f"host {identity}", ttl=20 * MINUTE, lock_delay=1500, **options), shared=1).ok()
+        session = s.session(f"host {identity}")
+        assert (session["identity"], session["ttl_ms"]) == (identity, 20 * MINUTE), session
+        lock("check", need=10 * MINUTE).ok(remaining=range(10 * MINUTE, 20 * MINUTE))
+        lock("check", need=20 * MINUTE).fails("LockLost")
+
+
+@scenario
+def each_tls_setting_has_its_own_default(s):
+    s.use_own_interpreter(**s.service.trust, FENCELOCK_KEY=os.fspath(s.service.certificate["key"]),
+                          FENCELOCK_ENDPOINTS=s.service.endpoints)
+    cert = s.service.certificate["cert"]
+    s.acquire(s.client(endpoints=None, ca=None, server_name=None, credential=None, cert=cert)).ok()
+
+
+@scenario
+def refusals_say_why(s):
+    s.acquire(s.client(), name="other/1").fails("PermissionDenied", "by-text")
+    s.acquire(s.client(credential="wrong"), wait="forever").fails("PermissionDenied")
+    s.acquire(s.client(server_name="other.test", timeout=500), wait="forever").fails("PermissionDenied", "other.test")
+    s.acquire(s.client(endpoints=s.service.dead_endpoints, timeout=300)).fails("Unavailable")
+
+
+@scenario
+def wrong_arguments_are_named(s):
+    client = s.client()
+    for verb in "acquire", "elect", "describe", "history", "observe":
+        for name in "", "app/" + "x" * 600, "app/\x01":
+            client(verb, name=name).fails("InvalidArgument", field="name")
+    s.acquire(client, fast=1, shared=1).fails("InvalidArgument", field="mode")
+    s.acquire(client, min_hold=11 * MINUTE).fails("InvalidArgument", field="min_hold_ms")
+    s.interpreter("client", endpoints=s.service.endpoints, ttl=5).fails("InvalidArgument", field="ttl_ms")
+    s.interpreter("client", endpoints="127.0.0.1:port").fails("InvalidArgument", field="endpoints")
+
+
+@scenario
+def closing_notifies_holders_and_ends_calls(s):
+    client, other = s.client(), s.client()
+    client("state").ok(state="idle")
+    locks = [s.acquire(client).ok(), s.acquire(client, name=f"{s.name}/fast", fast=1).ok()]
+    client.next("state").has(state="connected")
+    client("state").ok(state="connected")
+    election = client("elect", name=f"{s.name}/leader").ok()
+    election.next("elected")
+    wait, watch = s.acquire(client, wait="forever"), client("watch", name=s.name)
+    watch.next("event")
+    s.await_waiters(other, 1)
+    client("close").ok()
+    for lock in locks:
+        lock("check", need=0).fails("LockLost", cause="client_closed")
+        lock.next("lost").has(cause="client_closed")
+        assert lock("release").answer().get("type") in (None, "LockLost")
+    election.next("deposed").has(cause="client_closed")
+    election("leads", need=0).ok(leads=0)
+    election("close").ok()
+    for call in wait, watch, s.acquire(client), client("describe", name=s.name):
+        call.fails("Error", "closed")
+    client("state").ok(state="closed")
+    s.acquire(other).ok()
+    s.acquire(other, name=f"{s.name}/fast", fast=1).ok()
+
+
+# ---- Locks ----
+
+@scenario
+def one_holder_and_a_timeout_that_names_it(s):
+    first, second = s.client(name="first"), s.client()
+    lock = s.acquire(first).ok(name=s.name, fast_token=0, token=range(1, 2**53))
+    for client, wait in (second, 0), (second, 50), (first, 0):
+        s.acquire(client, wait=wait).fails("LockTimeout", "held by first", holder="first", holder_token=lock.token)
+    lock("release").ok()
+    lock("check", need=0).fails("LockLost")
+    assert s.acquire(second).token > lock.token
+    assert lock.received("lost") == []
+
+
+@scenario
+def readers_share_and_permits_are_counted(s):
+    client = s.client()
+    for mode, options, refused in ("shared", {"shared": 1}, {}), ("counted", {"permits": 2}, {"permits": 2}):
+        name = f"{s.name}/{mode}"
+        tokens = [s.acquire(client, name=name, **options).token for _ in range(2)]
+        s.acquire(s.client(), name=name, **refused).fails("LockTimeout")
+        holders = client("describe", name=name).ok(limit=options.get("permits", 0)).received("holder")
+        assert [holder.has(mode=mode).number("token") for holder in holders] == tokens
+
+
+@scenario
+def a_fast_lock_is_in_redis(s):
+    client = s.client(name="quick")
+    lock = s.acquire(client, fast=1).ok(token=0, fast_token=range(1, 2**63))
+    token = lock.result.number("fast_token")
+    assert s.service.redis("EXISTS", f"fencelock:lock:{s.name}") == 1
+    s.acquire(s.client(), fast=1).fails("LockTimeout", holder="quick", holder_token=token)
+    client("describe", name=s.name, fast=1).ok().next("holder").has(client="quick", token=token)
+    client("names", prefix=s.name, fast=1).ok().next("name").has(name=s.name, token=token)
+    assert client("names", prefix=s.name).ok().received("name") == []
+    successor = s.acquire(client, fast=1, wait="forever")
+    lock("release").ok()
+    successor.ok(fast_token=range(token + 1, 2**63))
+
+
+@scenario
+def a_minimum_hold_outlasts_the_release(s):
+    client = s.client()
+    s.acquire(client, min_hold=9 * MINUTE).ok()("release").ok()
+    s.acquire(client).fails("LockTimeout", "minimum hold", holder_token=0)
+    client("describe", name=s.name).ok(lock_delay_left=range(5 * MINUTE, 9 * MINUTE + 1))
+
+
+@scenario
+def a_loss_has_its_cause(s):
+    client = s.client(name="to be ended")
+    lock = s.acquire(client).ok()
+    s.force_release(lock.token)
+    assert "oncall" in lock.next("lost").has(cause="force_release", reason="stuck")["by"]
+    lock("check", need=0).fails("LockLost", cause="force_release")
+    lock("release").fails("LockLost", cause="force_release")
+    lock, wait = s.acquire(client).ok(), s.acquire(client, wait="forever")
+    s.await_waiters(client, 1)
+    s.service.operator("end-session", s.session("to be ended")["session_id"], "--reason", "retired")
+    lock.next("lost").has(cause="session_end", reason="retired")
+    wait.fails("LockLost")
+
+
+@scenario
+def a_holder_is_notified_of_a_waiter(s):
+    client, other = s.client(), s.client()
+    first = s.acquire(client).ok()
+    s.acquire(other).fails("LockTimeout")
+    assert first.received("waiter") == []
+    second = s.acquire(other, wait=MINUTE)
+    first.next("waiter")
+    third = s.acquire(client, wait=MINUTE)
+    s.await_waiters(client, 2)
+    first("release").ok()
+    second.ok().next("waiter")  # it was granted with a queue
+    second("release").ok()
+    assert third.token > second.token
+
+
+@scenario
+def a_cancelled_call_takes_no_lock(s):
+    client = s.client()
+    s.acquire(client, name=f"{s.name}/session").ok()
+    early = s.acquire(client, cancelled=1, min_hold=9 * MINUTE)
+    assert early.answer().get("type") in ("Cancelled", "Unsupported"), early.result
+    lock, wait = s.acquire(client).ok(), s.acquire(client, wait="forever")
+    s.await_waiters(client, 1)
+    if wait("cancel").answer().get("type") == early.result["type"] == "Unsupported":
+        return  # a thread of Python cannot be cancelled
+    wait.fails("Cancelled")
+    s.await_waiters(client, 0)
+    lock("release").ok()
+    s.acquire(client).ok()
+
+
+@scenario
+def a_dropped_lock_stays_held(s):
+    client = s.client()
+    lock = s.acquire(client).ok()
+    lock("drop").ok()
+    s.acquire(client, wait=500).fails("LockTimeout", holder_token=lock.token)
+
+
+@scenario
+def idempotency_keys_are_the_same_everywhere(s):
+    s.interpreter("key", name="invoice/1#", item="mail é").ok(key="invoice/1%23#mail%20%C3%A9")
+
+
+# ---- Queries ----
+
+@scenario
+def holders_and_waiters_are_described(s):
+    client, waiter = s.client(name="holder", ttl=60 * MINUTE), s.client(name="waiter")
+    lock = s.acquire(client).ok()
+    for _ in range(2):
+        s.acquire(waiter, wait="forever", shared=1)
+    s.await_waiters(client, 2)
+    found = client("describe", name=s.name).ok(lock_delay_left=0)
+    holder = {"client": "holder", "token": lock.token, "mode": "exclusive", "held_for": A_WHILE}
+    found.next("holder").has(**holder, lease_left=range(50 * MINUTE, 61 * MINUTE))
+    found.next("waiter").has(client="waiter", mode="shared", waiting_for=A_WHILE)
+    client("names", prefix=s.name).ok().next("name").has(**holder, name=s.name, holders=1, waiters=2)
+
+
+@scenario
+def names_come_in_pages(s):
+    client, names = s.client(), [f"{s.name}/{i:04}" for i in range(1005)]
+    for start in range(0, len(names), 50):
+        for lock in [s.acquire(client, name=name) for name in names[start:start + 50]]:
+            lock.ok()
+    assert [item["name"] for item in client("names", prefix=s.name).ok().received("name")] == names
+
+
+@scenario
+def history_says_why_holds_ended(s):
+    client = s.client(name="worker")
+    released = s.acquire(client, shared=1).ok()
+    released("release").ok()
+    taken = s.acquire(client).ok()
+    s.force_release(taken.token)
+    current = s.acquire(client).ok()
+    time.sleep(1)
+    third, second, first = client("history", name=s.name).ok(more=0).received("hold")
+    third.has(token=current.token, client="worker", identity="by-text", cause="", ended_ago=0, held_for=A_WHILE[1:])
+    assert "oncall" in second.has(token=taken.token, cause="taken by an operator", reason="stuck")["by"]
+    first.has(token=released.token, mode="shared", cause="released", ended_ago=A_WHILE[1:])
+    assert len(client("history", name=s.name, max=2).ok(more=1).received("hold")) == 2
+    assert client("history", name=s.name, ago=60 * MINUTE).ok().received("hold") == []
+
+
+@scenario
+def a_watch_reports_holds_and_changes(s):
+    client = s.client(name="watched")
+    lock = s.acquire(client).ok()
+    one, many = watches = [client("watch", name=s.name, prefix=flag) for flag in (0, 1)]
+    for watch in watches:
+        watch.next("event").has(kind="present", name=s.name, client="watched", token=lock.token, mode="exclusive")
+        watch.next("event").has(kind="caught_up")
+    below = s.acquire(client, name=f"{s.name}/1", shared=1).ok()
+    many.next("event").has(kind="granted", name=f"{s.name}/1", token=below.token, mode="shared")
+    lock("release").ok()
+    for watch in one, many:
+        watch.next("event").has(kind="ended", token=lock.token, cause="released")
+        watch("cancel").ok()
+        watch.fails("Cancelled")
+
+
+# ---- Elections ----
+
+@scenario
+def leaders_follow_each_other_and_are_observed(s):
+    outsider = s.client()
+    observer = outsider("observe", name=s.name)
+    observer.next("leader").has(client="", token=0)
+
+    def next_leader(election, name):
+        token = election.next("elected").number("token")
+        election("leads", need=0).ok(leads=1, token=token)
+        while not (leader := observer.next("leader")).number("token"):
+            pass
+        leader.has(client=name, token=token)
+        return token
+
+    a = s.client(name="a")("elect", name=s.name).ok()
+    next_leader(a, "a")
+    a("leads", need=10 * MINUTE).ok(leads=0)
+    b = s.client(name="b")("elect", name=s.name).ok()
+    s.await_waiters(outsider, 1)
+    b("leads", need=0).ok(leads=0, token=0)
+    b("resign").ok()
+    a("resign").ok()
+    token = next_leader(b, "b")
+    s.await_waiters(outsider, 1)
+    s.force_release(token)
+    b.next("deposed").has(cause="force_release")
+    next_leader(a, "a")
+    a("close").ok()
+    next_leader(b, "b")
+    b("close").ok()
+    observer.next("leader").has(client="", token=0)
+    observer("cancel").ok()
+    observer.fails("Cancelled")
+    assert a.received("deposed") == []
+
+
+@scenario
+def an_election_reports_its_errors_and_continues(s):
+    secret = s.service.dir / "rotated"
+    secret.write_text("wrong")
+    election = s.client(credential=None, credential_file=secret, ttl=SHORT_TTL)("elect", name=s.name, listen=1).ok()
+    election.next("failed").has(type="PermissionDenied")
+    secret.write_text(s.service.credential)
+    election.next("elected")
+
+
+@scenario
+def an_election_without_a_listener_logs_its_errors(s):
+    s.client(ca=None, server_name=None, timeout=500)("elect", name="app/unheard").ok()
+    s.wait_for(lambda: any("app/unheard" in line and "TLS" in line for line in s.interpreter.log), "the log")
+
+
+# ---- Tests of applications ----
+
+@scenario
+def a_throw_away_node_makes_locks_busy_and_lost(s):
+    node = s.interpreter("node").ok()
+    plain = {"endpoints": node.result["endpoints"], "ca": None, "server_name": None, "credential": None}
+    client = s.client(**plain)
+    node("hold", name=s.name).ok()
+    s.acquire(client).fails("LockTimeout", holder="test-node")
+    node("free", name=s.name).ok()
+    assert "nobody holds" in node("lose", name=s.name).answer()["message"]
+    lock = s.acquire(client).ok()
+    node("lose", name=s.name).ok()
+    lock.next("lost").has(cause="force_release")
+    client("close").ok()
+    node("close").ok()
+    s.acquire(s.client(**plain, timeout=300)).fails("Unavailable")
+
+
+main(SCENARIOS)
