@@ -32,14 +32,53 @@ json_t *fl_json_number(uint64_t value)
 
 /* --- Strings to JSON objects --- */
 
+/* Jansson has no integers above 2^63 - 1, but a random request_id can be one. Copies the text with
+ * such integers as strings. */
+static void quote_large_integers(struct fl_str text, struct fl_buf *out)
+{
+    bool in_string = false;
+    size_t len;
+
+    for (size_t i = 0; i < text.len; i += len) {
+        uint64_t number;
+        bool is_large;
+
+        len = in_string && text.data[i] == '\\' && i + 1 < text.len ? 2 : 1;
+        in_string ^= text.data[i] == '"';
+        while (!in_string && i + len < text.len && isdigit((uint8_t)text.data[i]) &&
+               isdigit((uint8_t)text.data[i + len]))
+            len++;
+        is_large = fl_str_to_number((struct fl_str){text.data + i, len}, UINT64_MAX, &number) &&
+                   number > INT64_MAX;
+        fl_buf_put(out, "\"", is_large);
+        fl_buf_put(out, text.data + i, len);
+        fl_buf_put(out, "\"", is_large);
+    }
+}
+
+static json_t *load_json(struct fl_str text, json_error_t *error)
+{
+    json_t *value = json_loadb(text.data, text.len, JSON_REJECT_DUPLICATES, error);
+    struct fl_buf quoted = FL_BUF_INIT;
+
+    if (value != NULL || json_error_code(error) != json_error_numeric_overflow)
+        return value;
+    quote_large_integers(text, &quoted);
+    value = json_loadb((const char *)quoted.data, quoted.len, JSON_REJECT_DUPLICATES, error);
+    fl_buf_deinit(&quoted);
+    return value;
+}
+
 json_t *fl_json_parse(struct fl_str text, struct fl_outcome *outcome)
 {
     json_error_t error;
     json_t *object;
 
+    if (fl_str_has_prefix(text, FL_STR("\xef\xbb\xbf"))) /* a byte order mark */
+        text = (struct fl_str){text.data + 3, text.len - 3};
     if (text.len == 0)
         return json_object();
-    object = json_loadb(text.data, text.len, JSON_REJECT_DUPLICATES, &error);
+    object = load_json(text, &error);
     if (object != NULL && json_is_object(object))
         return object;
     if (object == NULL)
@@ -90,7 +129,7 @@ static const char *add_pair(json_t *object, struct fl_str pair, struct fl_buf *b
                             size_t key_size)
 {
     struct fl_str value = pair, name = split_at(&value, '=');
-    json_t *string;
+    json_t *string, *earlier;
 
     snprintf(key, key_size, "%.*s", FL_STR_ARGS(name));
     if (!decode(value, buf))
@@ -98,10 +137,13 @@ static const char *add_pair(json_t *object, struct fl_str pair, struct fl_buf *b
     string = json_stringn(buf->len != 0 ? (const char *)buf->data : "", buf->len);
     if (string == NULL)
         return "is not valid UTF-8, or has a zero byte";
-    if (json_object_get(object, key) != NULL) {
-        json_decref(string);
-        return "is given twice";
+    earlier = json_object_get(object, key);
+    if (json_is_array(earlier)) {
+        json_array_append_new(earlier, string);
+        return NULL;
     }
+    if (earlier != NULL)
+        string = json_pack("[O, o]", earlier, string);
     return json_object_set_new(object, key, string) == 0 ? NULL : "is not valid UTF-8";
 }
 
@@ -167,15 +209,37 @@ static const char *unknown_field(const ProtobufCMessageDescriptor *type, char *t
     return text;
 }
 
+/* 30000.0 and 3e4 are integers, unless they may have been rounded. */
+static bool read_real(const json_t *value, uint64_t max, uint64_t *ret_value)
+{
+    double real = json_real_value(value);
+
+    if (!json_is_real(value) || real < 0 || real > (double)EXACT_MAX)
+        return false;
+    *ret_value = (uint64_t)real;
+    return (double)*ret_value == real && *ret_value <= max;
+}
+
 static bool read_uint(const json_t *value, uint64_t max, uint64_t *ret_value)
 {
+    const char *text = json_string_value(value);
+    json_t *unquoted;
+    bool is_read;
+
     if (json_is_integer(value)) {
         if (json_integer_value(value) < 0)
             return false;
         *ret_value = (uint64_t)json_integer_value(value);
         return *ret_value <= max;
     }
-    return fl_str_to_number(fl_str_from(json_string_value(value)), max, ret_value);
+    if (text == NULL)
+        return read_real(value, max, ret_value);
+    if (fl_str_to_number(fl_str_from(text), max, ret_value))
+        return true;
+    unquoted = json_loads(text, JSON_DECODE_ANY, NULL);
+    is_read = read_real(unquoted, max, ret_value);
+    json_decref(unquoted);
+    return is_read;
 }
 
 static bool read_bool(const json_t *value, protobuf_c_boolean *ret_value)
@@ -268,14 +332,37 @@ static const char *read_value(struct parser *parser, const ProtobufCFieldDescrip
     }
 }
 
-static bool read_field(struct parser *parser, const ProtobufCMessageDescriptor *type,
-                       const char *key, const json_t *value, ProtobufCMessage *message)
+/* Items are pointers, as in write_list(). A query has a list of one item as a single value. */
+static const char *read_list(struct parser *parser, const ProtobufCFieldDescriptor *field,
+                             const json_t *list, char *message)
 {
+    size_t n = json_is_array(list) ? json_array_size(list) : 1;
+    void **items = fl_arena_alloc(parser->arena, n * sizeof *items);
+    const char *why = NULL;
+
+    *(size_t *)(void *)(message + field->quantifier_offset) = n;
+    *(void ***)(void *)(message + field->offset) = items;
+    for (size_t i = 0; i < n && why == NULL; i++)
+        why = read_value(parser, field, json_is_array(list) ? json_array_get(list, i) : list,
+                         &items[i]);
+    return why;
+}
+
+static bool read_field(struct parser *parser, const json_t *object, const char *key,
+                       const json_t *value, ProtobufCMessage *message)
+{
+    const ProtobufCMessageDescriptor *type = message->descriptor;
     const ProtobufCFieldDescriptor *field = find_field(type, key);
     const char *why = NULL;
 
-    if (field == NULL || field->label == PROTOBUF_C_LABEL_REPEATED)
+    if (field == NULL)
         why = unknown_field(type, parser->why, sizeof parser->why);
+    else if (strcmp(key, field->name) != 0 && json_object_get(object, field->name) != NULL)
+        why = "is given twice";
+    else if (field->label == PROTOBUF_C_LABEL_REPEATED && !json_is_null(value))
+        why = read_list(parser, field, value, (char *)message);
+    else if (json_is_array(value))
+        why = "is given twice, or as a list: it takes one value";
     else if (!json_is_null(value))
         why = read_value(parser, field, value, (char *)message + field->offset);
     if (why == NULL && !json_is_null(value) && (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0)
@@ -302,7 +389,7 @@ static ProtobufCMessage *read_message(struct parser *parser, const json_t *objec
     parser->depth++;
     json_object_foreach((json_t *)object, key, value)
     {
-        if (!read_field(parser, type, key, value, message))
+        if (!read_field(parser, object, key, value, message))
             return NULL;
     }
     parser->depth--;

@@ -12,7 +12,7 @@
 
 /* Both return an object, owned by the caller, or NULL and set the outcome. */
 json_t *fl_json_parse(struct fl_str text, struct fl_outcome *outcome);
-/* "a=1&b=x%2Fy": all values are strings. */
+/* "a=1&b=x%2Fy": all values are strings, or lists of them if a key is repeated. */
 json_t *fl_json_from_query(struct fl_str query, struct fl_outcome *outcome);
 
 /* Allocated in the arena. NULL: the outcome names the invalid field. */

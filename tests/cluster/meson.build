@@ -228,8 +228,10 @@ test('upgrade', python,
     depends: [fencelock_tool, fencelockd, fencelockd_next],
     suite: 'cluster', protocol: 'exitcode', timeout: 300)
 
-test('completion', python,
-    args: files('completion.py'),
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
-    depends: [fencelock_tool, fencelockd],
-    suite: 'cluster', protocol: 'exitcode', timeout: 120, priority: 5)
+foreach name : ['completion', 'features', 'json_mapping']
+    test(name, python,
+        args: files(name + '.py'),
+        env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+        depends: [fencelock_tool, fencelockd],
+        suite: 'cluster', protocol: 'exitcode', timeout: 120, priority: 5)
+endforeach

@@ -1,0 +1,72 @@
+"""JSON requests in each form that proto3's mapping allows."""
+import json
+import unittest
+import urllib.error
+import urllib.request
+
+from google.protobuf import json_format
+
+from bed import Bed, admin_pb2, lock_pb2
+from cluster import free_ports
+
+
+class Mapping(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.http = f"127.0.0.1:{free_ports(1)[0]}"
+        cls.bed = cls.enterClassContext(Bed(nodes=1, options=["--http-listen", cls.http]))
+
+    def ask(self, path, body=None):
+        request = urllib.request.Request(f"http://{self.http}/v1/{path}", body and body.encode(),
+                                         {"Content-Type": "application/json"})
+        try:
+            answer = urllib.request.urlopen(request, timeout=60)
+        except urllib.error.HTTPError as refusal:
+            answer = refusal
+        with answer:
+            return json.load(answer)
+
+    def test_forms_of_a_number(self):
+        for form in "30000.0", "3e4", "3.0E+4", '"30000"', '"3e4"', '"30000.0"':
+            self.assertEqual(self.ask("LockService/OpenSession", '\ufeff{"ttlMs": %s}' % form)["ttl_ms"], 30000, form)
+        for form in "30000.5", "-3e4", "4294997296.0", '"NaN"', '""', "[30000]", '30000, "ttl_ms": 2000':
+            self.assertEqual(self.ask("LockService/OpenSession", '{"ttlMs": %s}' % form)["error"]["field"], "ttl_ms")
+
+    def test_a_request_id_has_64_bits_and_is_never_rounded(self):
+        name = f'a+"{2**64 - 1}'
+        body = {"session_id": self.bed.lock(1).create_session(ttl_ms=600000), "name": name, "request_id": 2**64 - 1}
+        self.assertEqual(self.ask("LockService/Acquire", json.dumps(body))["request_id"], str(2**64 - 1))
+        self.assertTrue(self.ask(f"LockService/Describe?name={urllib.parse.quote(name)}")["held"])
+        refused = self.ask("LockService/Acquire", json.dumps({**body, "request_id": 1e18}))
+        self.assertEqual(refused["error"]["field"], "request_id")
+
+    def test_lists(self):
+        path = "AdminService/ListPlacedNames"
+        self.assertIn("used", self.ask(path, '{"prefixes": ["a/", "b/"]}'))
+        self.assertIn("used", self.ask(f"{path}?prefixes=a/"))
+        self.assertIn("sorted", self.ask(path, '{"prefixes": ["b/", "a/"]}')["error"]["message"])
+        self.assertIn("sorted", self.ask(f"{path}?prefixes=a/&prefixes=c/&prefixes=b/")["error"]["message"])
+        self.assertIn("must be a string", self.ask(path, '{"prefixes": [null]}')["error"]["message"])
+
+    def test_each_field_is_read_as_protobuf_writes_it(self):
+        """Fields are read in order, so an error about the last one shows that the others passed."""
+        calls = self.ask("")["calls"]
+        self.assertGreater(len(calls), 20)
+        for call in calls:
+            path = call["path"].removeprefix("/v1/")
+            request = getattr(lock_pb2 if path.startswith("Lock") else admin_pb2, f"{path.split('/')[1]}Request")()
+            for field in request.DESCRIPTOR.fields:
+                value = {field.TYPE_STRING: "a", field.TYPE_BYTES: b"a"}.get(field.type, 1)
+                if field.message_type:
+                    getattr(request, field.name).SetInParent()
+                elif field.label == field.LABEL_REPEATED:
+                    getattr(request, field.name).append(value)
+                else:
+                    setattr(request, field.name, value)
+            written = json_format.MessageToDict(request)
+            for body in written, dict.fromkeys(written):
+                self.assertEqual(self.ask(path, json.dumps({**body, "last": 1}))["error"]["field"], "last", path)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
