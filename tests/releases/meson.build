@@ -1,13 +1,25 @@
 # Programs and data of the released commits (docs/versions.md).
 
-foreach name, spec : {
-    'stored_data': ['releases', 300, 5],
-    'conversion': ['releases', 300, 10],
-    'conversion_live': [['releases', 'long'], 1800, 120],
+earlier_names = executable('earlier_names', 'earlier_names.c', dependencies: fencelock_dep)
+all_clients = [fencelock_lib, packages, python_installed, node_installed]
+# By name: suites, seconds, and what it needs beside tool and daemon.
+foreach name, needs : {
+    'golden_files': [['releases'], 1, []],
+    'aliases': [['releases'], 5, earlier_names],
+    'stored_data': [['releases'], 5, []],
+    'conversion': [['releases'], 10, []],
+    'kept_interface': [['releases'], 20, all_clients],
+    'conversion_live': [['releases', 'long'], 120, []],
+    'rolling_upgrade': [['releases', 'long'], 200, earlier_names],
+    'mixed_programs': [['releases', 'long'], 400, all_clients],
 }
-    test(name, find_program('/usr/bin/python3'),
-        args: [files(name + '.py')],
-        env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
-        depends: [fencelock_tool, fencelockd],
-        suite: spec[0], protocol: 'exitcode', timeout: spec[1], priority: spec[2])
+    test(name, system_python,
+        args: files(name + '.py'),
+        env: {
+            'FENCELOCK_BUILD': meson.project_build_root(),
+            'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+            'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fast'.format(meson.project_source_root()),
+        },
+        depends: [fencelock_tool, fencelockd, needs[2]],
+        suite: needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
 endforeach

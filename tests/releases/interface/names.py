@@ -1,0 +1,52 @@
+"""names.py DIRECTORY: the public names and parameters of the Python package that is installed there."""
+import dis
+import importlib
+import inspect
+import pathlib
+import sys
+
+PROTOCOLS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__", "__call__"}
+
+
+def is_ours(thing):
+    return getattr(thing, "__module__", "").startswith("fencelock")
+
+
+def describe_function(name, function):
+    parameters = [p for p in inspect.signature(function).parameters.values() if not p.name.startswith("_")]
+    for position, parameter in enumerate(parameters):
+        if parameter.kind in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
+            print(f"{name}({parameter.name})")
+        if parameter.kind == parameter.POSITIONAL_OR_KEYWORD:
+            print(f"{name}({parameter.name}) at {position}")
+        if parameter.default is not parameter.empty:
+            print(f"{name}({parameter.name}) is optional")
+
+
+def describe_class(name, cls):
+    for base in cls.__mro__[1:-1]:
+        if not base.__name__.startswith("_"):
+            print(f"{name} is a {base.__name__}")
+    for base in filter(is_ours, cls.__mro__):
+        members = {*vars(base), *vars(base).get("__annotations__", ())}
+        if inspect.isfunction(base.__init__):
+            members |= {step.argval for step in dis.get_instructions(base.__init__) if step.opname == "STORE_ATTR"}
+        for member in members:
+            if not member.startswith("_") or member in PROTOCOLS:
+                describe(f"{name}.{member}", getattr(cls, member, None))
+
+
+def describe(name, thing):
+    print(name)
+    if inspect.isclass(thing):
+        describe_class(name, thing)
+    elif inspect.isfunction(thing):
+        describe_function(name, thing)
+
+
+sys.path.insert(0, sys.argv[1])
+for path in ["fencelock", *(f"fencelock.{file.stem}" for file in pathlib.Path(sys.argv[1]).glob("fencelock/[!_]*.py"))]:
+    module = importlib.import_module(path)
+    own = [key for key, value in vars(module).items() if key[0] != "_" and getattr(value, "__module__", "") == path]
+    for key in {*own, *getattr(module, "__all__", ())}:
+        describe(f"{path}.{key}", getattr(module, key))

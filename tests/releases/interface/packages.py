@@ -1,0 +1,23 @@
+"""The public names of the built packages, each listed by a program in its own language."""
+import pathlib
+import sys
+from subprocess import check_output
+
+HERE = pathlib.Path(__file__).resolve().parent
+TARGETS = ["packages", "tests/clients/python-installed", "tests/clients/node/node-installed"]
+
+
+def facts(source, build, _scratch):
+    if not (source / "clients").exists():
+        return
+    listers = {
+        "python": [sys.executable, HERE / "names.py", build / "tests/clients/python-installed"],
+        "node": ["node", HERE / "names.js", build / "tests/clients/node/node-installed"],
+        "go": ["go", "run", HERE / "names.go", build / "clients/go/package"],
+        "java": ["java", "-XX:TieredStopAtLevel=1", "-cp",
+                 f"{build}/clients/java/package/fencelock.jar:/usr/share/java/jna.jar", HERE / "Names.java"],
+    }
+    for language, command in listers.items():
+        names = check_output(command, text=True).splitlines()
+        assert names, f"the {language} package has no public name"
+        yield from (f"{language} {name}" for name in names)

@@ -1,0 +1,36 @@
+"""Today's build has all that each release offered to programs."""
+import os
+import pathlib
+import unittest
+
+import interface
+import released
+
+BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
+KINDS = {"c", "proto", "option", "variable", "metric", "json"}
+LATER_KINDS = {"binary", "python", "node", "go", "java"}
+
+
+def has_option(fact):
+    return fact.startswith("option ") and interface.programs.accepts(BUILD, *fact.split()[1:])
+
+
+class Kept(unittest.TestCase):
+    def test_nothing_is_removed_or_changed(self):
+        today = interface.facts(released.ROOT, BUILD)
+        for commit in released.commits():
+            with self.subTest(commit):
+                promised = set(interface.record_of(commit).read_text().splitlines())
+                is_later = commit in released.commits(since=released.BINARY_SINCE)
+                self.assertEqual({fact.split()[0] for fact in promised}, KINDS | LATER_KINDS if is_later else KINDS)
+                today |= set(filter(has_option, promised - today))
+                if promised - today:
+                    self.fail("\n  ".join([f"release {commit} had, and this tree lacks:", *sorted(promised - today)]))
+
+    def test_a_missing_option_or_command_is_noticed(self):
+        for words in "fencelockd --node-ib", "fencelock ls --hold-session", "fencelock list-all --json":
+            self.assertFalse(has_option(f"option {words}"), words)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,69 @@
+"""The programs of a real release work with today's nodes, and today's programs with its nodes."""
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+import interface
+import released
+
+BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
+# Tests of the release itself: they use its examples and packages as its users do.
+USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
+TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
+           "tests/clients/go-installed", "tests/clients/java-tests", *interface.packages.TARGETS]
+
+
+class Mixed(unittest.TestCase):
+    def releases(self):
+        return [(commit, pathlib.Path(released.build(commit, *TARGETS)).resolve())
+                for commit in released.commits(since=released.BINARY_SINCE)]
+
+    def scratch(self):
+        return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def run_users(self, build, environment, replaced=()):
+        """Runs tests of that build. `replaced`: pairs of a path in their commands, and the path to use instead."""
+        listed = subprocess.check_output(["meson", "introspect", "--tests", build], text=True)
+        for old, new in replaced:
+            self.assertIn(str(old), listed)
+            listed = listed.replace(str(old), str(new))
+        tests = {test["name"]: test for test in json.loads(listed)}
+        for name in USERS:
+            with self.subTest(name):
+                subprocess.run(tests[name]["cmd"], cwd=build, env={**os.environ, **tests[name]["env"], **environment},
+                               check=True)
+
+    def test_the_records_are_those_of_the_real_releases(self):
+        for commit in released.commits():
+            self.assertEqual(set(interface.record_of(commit).read_text().splitlines()), interface.of_release(commit))
+
+    def test_each_tool_with_the_other_node(self):
+        for commit, old in self.releases():
+            fields = {fact for fact in interface.record_of(commit).read_text().splitlines() if fact.startswith("json")}
+            for tool, node in (old, BUILD), (BUILD, old):
+                seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
+                self.assertEqual(fields - seen, set())
+
+    def test_released_examples_and_packages_with_new_nodes(self):
+        for _, old in self.releases():
+            both = self.scratch()  # `fencelock dev` starts the daemon that lies beside it
+            shutil.copy(old / "bin/fencelock", both)
+            shutil.copy(BUILD / "bin/fencelockd", both)
+            self.run_users(old, {"FENCELOCK_BIN": both})
+
+    def test_released_programs_on_new_libraries_with_released_nodes(self):
+        """C and Java programs are not compiled again."""
+        for _, old in self.releases():
+            go = self.scratch() / "go"
+            subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
+            paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
+            self.run_users(old, {"LD_LIBRARY_PATH": BUILD / "src/client"},
+                           [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,137 @@
+"""A cluster of a real release is upgraded node by node, under load."""
+import concurrent.futures
+import contextlib
+import json
+import signal
+import subprocess
+import threading
+import unittest
+
+import released
+from aliases import EARLIER_NAMES
+from bed import DAEMON, Bed, History, Session, error_of, now
+from cluster import TOOL, free_ports, wait_for
+from features import wait_for_rules, write_rules
+
+LEVEL_1 = "4a3fb76"
+
+
+def bed_of(commit):
+    bed = Bed(nodes=3)
+    bed.programs = dict.fromkeys(bed.nodes, f"{released.build(commit)}/bin/fencelockd")
+    return bed
+
+
+def restart(bed, i, program):
+    assert bed.terminate(i) == 0
+    bed.programs[i] = program
+    bed.start(i)
+
+
+def make_leader(bed, i):
+    bed.tool("transfer-leader", "--to", str(i), "--timeout", "60s")
+    wait_for(lambda: bed.leader() == i, f"node {i} to lead")
+
+
+@contextlib.contextmanager
+def contending_clients(bed):
+    history, stopping = History(), threading.Event()
+
+    def work(name):
+        session = Session(bed, ttl_ms=60000)
+        while not stopping.is_set():
+            answer = session.acquire(name, wait_ms=120000)
+            assert answer.granted
+            grant = history.granted(name, answer.token, session)
+            stopping.wait(0.002)
+            grant.until = now()
+            session.release(name, answer.token)
+        session.close()
+
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        workers = [pool.submit(work, f"load/{i % 2}") for i in range(6)]
+        try:
+            yield history
+        finally:
+            stopping.set()
+    for worker in workers:
+        worker.result()
+
+
+class RollingUpgrade(unittest.TestCase):
+    def hold(self, bed, tool, name):
+        """Until its input ends. The exit code says whether the lock was lost."""
+        holder = self.enterContext(subprocess.Popen(
+            [tool, "run", name, "--", "sh", "-c", "echo $FENCELOCK_TOKEN; cat"], env=bed.environment(),
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        return name, int(holder.stdout.readline()), holder
+
+    def test_no_lock_is_lost(self):
+        for commit in released.commits(since=released.BINARY_SINCE):
+            with self.subTest(commit), bed_of(commit) as bed:
+                old = bed.programs[1]
+                holds = [self.hold(bed, old.removesuffix("d"), "old-tool"), self.hold(bed, TOOL, "new-tool")]
+                with contending_clients(bed) as history:
+                    for i, program in (1, DAEMON), (2, DAEMON), (2, old), (2, DAEMON), (3, DAEMON):
+                        restart(bed, i, program)
+                        for leader in 1, 3:
+                            goal = len(history.grants) + 200
+                            wait_for(lambda: len(history.grants) > goal, "grants")
+                            make_leader(bed, leader)
+                print(f"from {commit}: {history.check()} grants without an overlap")
+                bed.converged()
+                for name, token, holder in holds:
+                    self.assertEqual([h.token for h in bed.lock(1).Describe(name=name).holders], [token])
+                    holder.communicate(timeout=60)
+                    self.assertEqual(holder.returncode, 0)
+
+    def test_features_appear_with_the_last_node(self):
+        def supported(*ids):
+            return [subprocess.check_output(EARLIER_NAMES, env=bed.environment([i])).split()[3] == b"1" for i in ids]
+
+        with bed_of(LEVEL_1) as bed:
+            for i in 1, 2:
+                restart(bed, i, DAEMON)
+            bed.converged()
+            self.assertEqual(error_of(bed.lock(3).GetFeatures)[0].name, "UNIMPLEMENTED")
+            for leader in 1, 3:
+                make_leader(bed, leader)
+                self.assertEqual(supported(1, 3), [False, False])
+                self.assertEqual(bed.lock(2).GetFeatures().format_level, 1)
+                self.assertFalse(bed.lock(2).Describe(name="a", waiters_max=1).held)
+            restart(bed, 3, DAEMON)
+            wait_for(lambda: all(supported(1, 2, 3)), "the feature")
+
+    def test_large_rules_wait_for_the_last_node_and_stop_an_older_gateway(self):
+        bed = bed_of(LEVEL_1)
+        old, bed.options = bed.programs[1], write_rules(bed, 1, teams=1)
+        with bed:
+            address = f"127.0.0.1:{free_ports(1)[0]}"
+            peers = [word for i in bed.nodes for word in ("--peer", f"{i}=127.0.0.1:{bed.peer_ports[i]}")]
+            gateway = self.enterContext(subprocess.Popen(
+                [old, "--gateway", "--cluster", "bed", "--listen", address, *peers], stderr=subprocess.DEVNULL))
+            self.addCleanup(gateway.kill)
+            for i in 1, 2:
+                restart(bed, i, DAEMON)
+            bed.converged()
+            write_rules(bed, 2, teams=1500)
+            for i, leader in (1, 3), (2, 1):
+                make_leader(bed, leader)
+                bed.nodes[i].process.send_signal(signal.SIGHUP)
+                wait_for(lambda: "serial 2 is not applied yet" in bed.log(i), "the warning")
+                bed.tool("run", "serial-1/a", "--endpoints", address, "--", "true")
+            restart(bed, 3, DAEMON)
+            wait_for_rules(bed, 2)
+            bed.tool("run", "serial-2/a", "--", "true")
+            self.assertEqual(bed.tool("ls", "--endpoints", address, check=False).returncode, 69)
+
+    def test_the_library_that_adds_both_tokens_gets_one(self):
+        with Bed(nodes=1) as bed:
+            token = bed.lock(1).Acquire(session_id=bed.lock(1).create_session(ttl_ms=600000), name="a").token
+            command = [f"{released.build(LEVEL_1)}/bin/fencelock", "describe", "a", "--tier", "fast", "--json"]
+            holder = json.loads(subprocess.check_output(command, env=bed.environment()))["holders"][0]
+            self.assertEqual(holder["token"] + holder["fast_token"], token)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
