@@ -36,6 +36,13 @@ char *fl_xstrdup(const char *text)
     return fl_xmemdup(text, strlen(text) + 1);
 }
 
+char *fl_xstr(struct fl_str text)
+{
+    char *copy = fl_xcalloc(text.len + 1, 1);
+
+    return text.len != 0 ? memcpy(copy, text.data, text.len) : copy;
+}
+
 void *fl_xmemdup(const void *data, size_t size)
 {
     void *copy = fl_xalloc(size);

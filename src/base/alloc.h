@@ -6,11 +6,14 @@
 
 #include <stddef.h>
 
+#include "base/str.h"
+
 /* Never NULL, also for size 0. Free the result with free(). */
 void *fl_xalloc(size_t size) __attribute__((malloc, returns_nonnull));
 void *fl_xcalloc(size_t count, size_t size) __attribute__((malloc, returns_nonnull));
 void *fl_xrealloc(void *old, size_t size) __attribute__((returns_nonnull));
 char *fl_xstrdup(const char *text) __attribute__((malloc, returns_nonnull));
+char *fl_xstr(struct fl_str text) __attribute__((malloc, returns_nonnull)); /* terminated */
 void *fl_xmemdup(const void *data, size_t size) __attribute__((malloc, returns_nonnull));
 
 /* A capacity of at least `need` elements, half as large again as `old`. Ends the process when `need

@@ -39,6 +39,12 @@ void fl_buf_commit(struct fl_buf *buf, size_t written);
 /* Returns the memory, which the caller frees. The buffer is then empty. */
 uint8_t *fl_buf_take(struct fl_buf *buf, size_t *ret_len);
 
+/* Borrows the content. */
+static inline struct fl_str fl_buf_str(const struct fl_buf *buf)
+{
+    return (struct fl_str){(const char *)buf->data, buf->len};
+}
+
 static inline void fl_buf_put(struct fl_buf *buf, const void *data, size_t len)
 {
     if (len == 0)

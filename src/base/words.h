@@ -1,5 +1,8 @@
-/* Parses configuration files: lines of words, separated by spaces or tabs. A word that contains
- * these is quoted with "...", in which \ escapes the next character. # starts a comment. */
+/* Parses text that is stored in the log: lines of words, separated by spaces or tabs. A word that
+ * contains these is quoted with "...", in which \ escapes the next character. # starts a comment.
+ *
+ * All releases must read such text alike, so these rules never change. Files that people write are
+ * read by base/text.h. */
 #ifndef FL_BASE_WORDS_H
 #define FL_BASE_WORDS_H
 

@@ -1,0 +1,208 @@
+#include "base/conf.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/error.h"
+#include "base/file.h"
+#include "base/value.h"
+
+#define DIGITS         "0123456789"
+#define KEY_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-" DIGITS
+
+struct conf_reader {
+    struct fl_text text;
+    struct fl_conf *conf;
+    fl_conf_kind_of *kind_of;
+
+    /* The last setting. */
+    struct fl_str key;
+    enum fl_conf_kind kind;
+    size_t indent;
+    bool is_empty;
+    bool is_open; /* its list ends in a comma or backslash */
+};
+
+static bool is_list(enum fl_conf_kind kind)
+{
+    return kind == FL_CONF_LIST || kind == FL_CONF_PAIRS;
+}
+
+static void drop_last_entry(struct fl_conf *conf)
+{
+    struct fl_conf_entry *entry = &conf->entries[--conf->n];
+
+    free(entry->key);
+    free(entry->value);
+    free(entry->literal);
+}
+
+/* --- Values --- */
+
+/* Up to a semicolon after a blank. */
+static struct fl_str literal_at(const char *at)
+{
+    size_t len = 0;
+
+    while (at[len] != '\0' && !(fl_is_blank(at[len]) && at[len + 1] == ';'))
+        len++;
+    return fl_value_trim((struct fl_str){at, len});
+}
+
+/* The first # after a blank; NULL: none. */
+static const char *find_hash(const char *literal)
+{
+    for (const char *c = literal; *c != '\0'; c++) {
+        if (fl_is_blank(c[0]) && c[1] == '#')
+            return c + 1;
+    }
+    return NULL;
+}
+
+/* Any text can be a password, so a doubtful one keeps all its characters. */
+static const char *secret_doubt(const char *secret)
+{
+    if (fl_value_quoted_len(secret) != 0)
+        return "has quotes, which count as a part of the password: remove them if they are not";
+    if (find_hash(secret) != NULL)
+        return "has a #, which counts as a part of the password: begin a comment with ; here";
+    return fl_value_lookalike_fault(fl_str_from(secret));
+}
+
+static const char *read_value(struct conf_reader *reader, struct fl_conf_entry *entry)
+{
+    const char *literal = entry->literal, *hash = find_hash(literal);
+    char *value;
+    size_t len;
+
+    reader->is_open = false;
+    if (reader->kind == FL_CONF_SECRET) {
+        fl_text_warn(&reader->text, secret_doubt(literal));
+        return literal;
+    }
+    if (literal[0] == '\0' || (literal[0] == '#' && fl_is_blank(literal[1])))
+        return "";
+    if (reader->kind == FL_CONF_NAME && fl_value_quoted_len(literal) == 0 && hash != NULL &&
+        strchr(FL_BLANKS "#", hash[1]) == NULL) {
+        fl_text_warn(&reader->text,
+                     "has a #, which counts as a part of the name: quote the name, or "
+                     "put a blank after the # of a comment");
+        return literal;
+    }
+    value = fl_text_rest(&reader->text);
+    len = strlen(value);
+    if (is_list(reader->kind) && len > 1) {
+        bool has_backslash = value[len - 1] == '\\' && strchr(", \t", value[len - 2]) != NULL;
+
+        reader->is_open = has_backslash || value[len - 1] == ',';
+        value[len - has_backslash] = '\0';
+    }
+    entry->is_quoted = fl_value_unquote_whole(value);
+    return value;
+}
+
+static void add_entry(struct conf_reader *reader)
+{
+    struct fl_conf *conf = reader->conf;
+    struct fl_conf_entry entry = {.key = fl_xstr(reader->key),
+                                  .literal = fl_xstr(literal_at(reader->text.at)),
+                                  .line = reader->text.line,
+                                  .section = reader->text.section};
+
+    entry.value = fl_xstrdup(read_value(reader, &entry));
+    reader->is_empty = entry.value[0] == '\0';
+    if (conf->n == conf->capacity) {
+        conf->capacity = fl_grow_capacity(conf->capacity, conf->n + 1, sizeof entry);
+        conf->entries = fl_xrealloc(conf->entries, conf->capacity * sizeof entry);
+    }
+    conf->entries[conf->n++] = entry;
+}
+
+/* --- Lines --- */
+
+/* For "word=..." below a list: only the word can tell a setting from an item. */
+static bool is_pair_an_item(struct conf_reader *reader, bool is_key)
+{
+    bool has_pairs = reader->kind == FL_CONF_PAIRS;
+    bool is_item = !is_key || (has_pairs && (reader->is_open || reader->is_empty));
+
+    if (is_key == has_pairs)
+        fl_text_warn(
+            &reader->text,
+            is_item
+                ? "continues the list above: if it is a setting, write KEY = VALUE"
+                : "is read as a setting: to continue the list above, end that line with a comma");
+    return is_item;
+}
+
+/* `word` begins the line, and `sign` is the next character that is not blank. */
+static bool continues_value(struct conf_reader *reader, struct fl_str word, const char *sign)
+{
+    bool is_key = reader->kind_of(word) != FL_CONF_UNKNOWN;
+    bool has_blank_before = sign != word.data + word.len;
+
+    if (!(is_list(reader->kind) || reader->is_empty) ||
+        !(reader->text.indent > reader->indent || reader->is_open))
+        return false;
+    if (strspn(word.data, DIGITS) == word.len || *sign == '\0')
+        return true;
+    if (*sign != '=' && *sign != ':')
+        return !(is_key && has_blank_before);
+    if (has_blank_before || fl_is_blank(sign[1]))
+        return false;
+    if (*sign == ':') /* redis:6379 is an address, and cluster: a prefix */
+        return !is_key || strchr(DIGITS, sign[1]) != NULL || strncmp(sign, "://", 3) == 0;
+    return is_pair_an_item(reader, is_key);
+}
+
+static void read_line(struct conf_reader *reader)
+{
+    struct fl_text *text = &reader->text;
+    struct fl_str word = {text->at, strspn(text->at, KEY_CHARACTERS)};
+    char *sign = text->at + word.len + strspn(text->at + word.len, FL_BLANKS);
+
+    if (continues_value(reader, word, sign)) {
+        if (reader->is_empty)
+            drop_last_entry(reader->conf);
+    } else if (word.len != 0 && (*sign == '=' || *sign == ':')) {
+        reader->key = word;
+        reader->kind = reader->kind_of(word);
+        reader->indent = text->indent;
+        text->at = sign + 1;
+    } else {
+        fl_text_refuse(text, fl_value_lookalike_fault(fl_str_from(text->at)));
+        fl_text_refuse(text, "is not KEY = VALUE");
+        return;
+    }
+    add_entry(reader);
+}
+
+int fl_conf_read(const char *path, fl_conf_kind_of *kind_of, struct fl_warnings *warnings,
+                 struct fl_conf *ret_conf, char *why)
+{
+    struct conf_reader reader = {.conf = ret_conf, .kind_of = kind_of};
+    struct fl_buf content = FL_BUF_INIT;
+    char fault[FL_TEXT_WHY_BYTES];
+    int r = fl_file_read(path, FL_CONF_BYTES_MAX, &content, why);
+
+    *ret_conf = (struct fl_conf){0};
+    if (r == FL_OK) {
+        warnings->path = path;
+        fl_text_init(&reader.text, fl_buf_str(&content), warnings);
+        while (fl_text_next_line(&reader.text))
+            read_line(&reader);
+        r = fl_text_finish(&reader.text, fault);
+        if (r < 0)
+            snprintf(why, FL_CONF_WHY_BYTES, "%s: %s", FL_PATH_SHOWN(path), fault);
+    }
+    fl_buf_deinit(&content);
+    return r < 0 ? FL_E_INVALID : FL_OK;
+}
+
+void fl_conf_deinit(struct fl_conf *conf)
+{
+    while (conf->n != 0)
+        drop_last_entry(conf);
+    free(conf->entries);
+}

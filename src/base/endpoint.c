@@ -1,0 +1,134 @@
+#include "base/endpoint.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/buf.h"
+#include "base/error.h"
+#include "base/value.h"
+
+#define HOST_BYTES_MAX 255
+#define HAS_LOGIN      "has a user name or password: give these in their own settings"
+
+static bool is_redis(enum fl_port port)
+{
+    return port == FL_PORT_REDIS || port == FL_PORT_SENTINEL;
+}
+
+/* NULL: the scheme is not for this port. */
+static const char *skip_scheme(const char *text, enum fl_port port, bool *needs_tls)
+{
+    const char *end = strstr(text, "://");
+    struct fl_str scheme;
+
+    if (end == NULL)
+        return text;
+    scheme = (struct fl_str){text, (size_t)(end - text)};
+    if (fl_value_is(scheme, "dns") && end[3] == '/') /* as gRPC writes it */
+        return end + 4;
+    if (fl_value_is(scheme, is_redis(port) ? "rediss tls" : "https grpcs tls"))
+        *needs_tls = true;
+    else if (!fl_value_is(scheme, is_redis(port) ? "redis tcp" : "http grpc tcp fencelock"))
+        return NULL;
+    return end + 3;
+}
+
+static const char *read_host_and_port(const char *host, enum fl_port port, char *out)
+{
+    bool has_brackets = host[0] == '[' && strchr(host, ']') != NULL;
+    size_t len = has_brackets ? strcspn(host, "]") + 1 : strcspn(host, ":");
+    const char *rest = host + len;
+    uint64_t number;
+
+    if (strpbrk(host, "/?") != NULL)
+        return "has a path: use HOST:PORT";
+    if (strpbrk(host + has_brackets, "[\"';,=#$<\\" FL_BLANKS) != NULL || len > HOST_BYTES_MAX)
+        return "is not HOST:PORT";
+    if (*rest == '\0') {
+        if (strspn(host, "0123456789-") == len)
+            return "has no host: use HOST:PORT";
+        snprintf(out, FL_ENDPOINT_BYTES, "%.255s:%d", host, (int)port);
+        return NULL;
+    }
+    if (strchr(rest + 1, ':') != NULL)
+        return "has several colons: write an IPv6 address as [::1]:PORT";
+    if (*rest != ':' || strlen(rest) > 10 ||
+        !fl_str_to_number(fl_str_from(rest + 1), UINT16_MAX, &number))
+        return "has an invalid port: use HOST:PORT, with a number up to 65535";
+    snprintf(out, FL_ENDPOINT_BYTES, "%s%.265s", len == 0 ? "*" : "", host);
+    return NULL;
+}
+
+const char *fl_endpoint_read(struct fl_str text, enum fl_port port, char out[FL_ENDPOINT_BYTES],
+                             bool *needs_tls)
+{
+    char copy[2 * FL_ENDPOINT_BYTES]; /* what does not fit is refused for its length */
+    const char *host, *fault;
+
+    text = fl_value_path(fl_value_trim(text));
+    fault = fl_value_lookalike_fault(text);
+    if (fault != NULL)
+        return fault;
+    snprintf(copy, sizeof copy, "%.*s", FL_STR_ARGS(text));
+    if (strchr(copy, '@') != NULL)
+        return HAS_LOGIN;
+    host = skip_scheme(copy, port, needs_tls);
+    return host != NULL ? read_host_and_port(host, port, out)
+                        : "has an unknown scheme: use HOST:PORT";
+}
+
+static int append_endpoint(struct fl_buf *list, const char *item, enum fl_port port,
+                           bool *needs_tls, char *why)
+{
+    size_t name_len = strcspn(item, "=?");
+    char endpoint[FL_ENDPOINT_BYTES], shown[100];
+    const char *fault;
+
+    name_len = is_redis(port) && item[name_len] == '=' ? name_len + 1 : 0;
+    fault = fl_endpoint_read(fl_str_from(item + name_len), port, endpoint, needs_tls);
+    /* Connection strings have options in this form: "host,password=x". */
+    if (name_len != 0 && strchr(item, ':') == NULL)
+        fault = "has no port: use NAME=HOST:PORT";
+    if (fault != NULL) {
+        fl_str_escape((struct fl_str){item, strcspn(item, "=?")}, shown, sizeof shown);
+        snprintf(why, FL_ENDPOINT_WHY_BYTES, "invalid endpoint \"%s\": it %s", shown, fault);
+        return FL_E_INVALID;
+    }
+    if ((name_len != 0 && fl_buf_try_put(list, item, name_len) < 0) ||
+        fl_buf_try_put(list, endpoint, strlen(endpoint)) < 0)
+        return FL_E_NOMEM;
+    return fl_buf_try_put(list, ",", 1);
+}
+
+int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool *needs_tls,
+                      char *why)
+{
+    struct fl_buf list = FL_BUF_INIT;
+    char *copy, *rest, *item;
+    int r = FL_OK;
+
+    *ret_list = NULL;
+    /* Before the list is split, because a password may contain commas. */
+    if (strchr(text, '@') != NULL) {
+        snprintf(why, FL_ENDPOINT_WHY_BYTES, "an endpoint " HAS_LOGIN);
+        return FL_E_INVALID;
+    }
+    rest = copy = strdup(text);
+    if (copy == NULL)
+        return FL_E_NOMEM;
+    fl_value_unquote_whole(copy);
+    while (r == FL_OK && (item = fl_value_next_item(&rest, is_redis(port))) != NULL)
+        r = append_endpoint(&list, item, port, needs_tls, why);
+    free(copy);
+    if (r == FL_OK && list.len == 0) {
+        snprintf(why, FL_ENDPOINT_WHY_BYTES, "no endpoints: set HOST:PORT,...");
+        r = FL_E_INVALID;
+    }
+    if (r != FL_OK) {
+        fl_buf_deinit(&list);
+        return r;
+    }
+    list.data[list.len - 1] = '\0';
+    *ret_list = (char *)list.data;
+    return FL_OK;
+}

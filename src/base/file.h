@@ -1,0 +1,20 @@
+/* Reads a file that a user named. Handles out of memory. */
+#ifndef FL_BASE_FILE_H
+#define FL_BASE_FILE_H
+
+#include "base/buf.h"
+
+#define FL_FILE_WHY_BYTES   256
+#define FL_PATH_SHOWN_BYTES 128
+
+/* Fills an empty buffer, which the caller also frees after a failure. A zero byte follows the
+ * content. `path` NULL: standard input. A larger file than `bytes_max` is refused unread. On
+ * failure `why` names the file and the cause. */
+int fl_file_read(const char *path, size_t bytes_max, struct fl_buf *ret_content, char *why);
+
+/* A path for a message. Shortens it, so that the cause still fits. Hides a credential or key that
+ * was given in place of its file. */
+const char *fl_path_shown(const char *path, char out[FL_PATH_SHOWN_BYTES]);
+#define FL_PATH_SHOWN(path) fl_path_shown(path, (char[FL_PATH_SHOWN_BYTES]){0})
+
+#endif
