@@ -9,6 +9,7 @@ net_lib = static_library('fencelock-net', files(
     'loop.c',
     'mailbox.c',
     'peer_tls.c',
+    'pem.c',
     'tls.c',
     'tls_cert.c',
 ),

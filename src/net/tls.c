@@ -1,8 +1,6 @@
 #include "net/tls.h"
 
-#include <errno.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <pthread.h>
@@ -17,7 +15,9 @@
 #include "base/alloc.h"
 #include "base/background_task.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/process.h"
+#include "net/pem.h"
 #include "net/tls_cert.h"
 
 /* Limits the work for certificates from clients. Normal chains have a few kilobytes. */
@@ -175,6 +175,13 @@ static int verify_certificate(int is_good, X509_STORE_CTX *ctx)
         X509_STORE_CTX_set_error(ctx, X509_V_ERR_INVALID_PURPOSE);
         is_good = 0;
     }
+    /* OpenSSL itself checks only host names and IP addresses. */
+    if (is_good && s->name != NULL && fl_tls_name_is_uri(s->name) &&
+        X509_STORE_CTX_get_error_depth(ctx) == 0 &&
+        !fl_tls_cert_matches_name(X509_STORE_CTX_get0_cert(ctx), s->name)) {
+        X509_STORE_CTX_set_error(ctx, X509_V_ERR_HOSTNAME_MISMATCH);
+        is_good = 0;
+    }
     if (!is_good)
         fl_tls_cert_fault(ctx, s->name, s->why, sizeof s->why);
     return is_good;
@@ -249,90 +256,113 @@ static int64_t unix_time(const ASN1_TIME *time)
     return ASN1_TIME_to_tm(time, &broken) == 1 ? (int64_t)timegm(&broken) : 0;
 }
 
-/* Stops OpenSSL from asking on the terminal. */
-static int no_passphrase(char *out, int size, int is_writing, void *ctx)
+static int use_certificate(struct creds *creds, char *const *files, const struct fl_pem *pems,
+                           char *why)
 {
-    (void)out;
-    (void)size;
-    (void)is_writing;
-    (void)ctx;
-    return 0;
-}
+    X509 *cert = sk_X509_value(pems[CERT].certs, 0);
+    bool is_used;
 
-static int load_certificate(struct creds *creds, char *const *files, char *why)
-{
-    const X509 *cert;
-
-    if (files[CERT] == NULL)
-        return FL_OK;
-    if (SSL_CTX_use_certificate_chain_file(creds->ctx, files[CERT]) != 1)
-        return fail_with(why, FL_E_INVALID, "no PEM certificate in %.150s", files[CERT]);
-    if (SSL_CTX_use_PrivateKey_file(creds->ctx, files[KEY], SSL_FILETYPE_PEM) != 1 &&
-        ERR_GET_REASON(ERR_peek_last_error()) != X509_R_KEY_VALUES_MISMATCH)
-        return fail_with(why, FL_E_INVALID, "no PEM private key in %.150s, or it has a passphrase",
-                         files[KEY]);
-    if (SSL_CTX_check_private_key(creds->ctx) != 1)
+    if (cert == NULL)
+        return fail_with(why, FL_E_INVALID, "no PEM certificate in %s", FL_PATH_SHOWN(files[CERT]));
+    if (pems[KEY].key == NULL)
+        return fail_with(why, FL_E_INVALID, "no PEM private key in %s, or it has a passphrase",
+                         FL_PATH_SHOWN(files[KEY]));
+    is_used = SSL_CTX_use_certificate(creds->ctx, cert) == 1;
+    for (int i = 1; is_used && i < sk_X509_num(pems[CERT].certs); i++)
+        is_used = SSL_CTX_add1_chain_cert(creds->ctx, sk_X509_value(pems[CERT].certs, i)) == 1;
+    if (!is_used)
+        return fail_with(why, FL_E_INVALID,
+                         "a certificate in %s has a weak or unsupported key or signature",
+                         FL_PATH_SHOWN(files[CERT]));
+    if (SSL_CTX_use_PrivateKey(creds->ctx, pems[KEY].key) != 1 ||
+        SSL_CTX_check_private_key(creds->ctx) != 1)
         return fail_with(why, FL_E_INVALID,
                          "the private key in %.90s does not match the certificate in %.90s",
                          files[KEY], files[CERT]);
-    cert = SSL_CTX_get0_certificate(creds->ctx);
     creds->dates.cert_from_s = unix_time(X509_get0_notBefore(cert));
     creds->dates.cert_until_s = unix_time(X509_get0_notAfter(cert));
     return FL_OK;
 }
 
-/* Returns the number of certificates, or FL_E_NOMEM. */
-static int add_trusted(struct creds *creds, const STACK_OF(X509_INFO) * items)
+/* False: out of memory. */
+static bool add_trusted(struct creds *creds, const struct fl_pem *pem)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(creds->ctx);
-    int n = 0;
 
-    for (int i = 0; i < sk_X509_INFO_num(items); i++) {
-        const X509_INFO *item = sk_X509_INFO_value(items, i);
+    creds->dates.n_cas = sk_X509_num(pem->certs);
+    creds->dates.n_revocation_lists = sk_X509_CRL_num(pem->crls);
+    for (int i = 0; i < creds->dates.n_cas; i++) {
+        X509 *ca = sk_X509_value(pem->certs, i);
+        int64_t until_s = unix_time(X509_get0_notAfter(ca));
 
-        if (item->x509 != NULL) {
-            int64_t until_s = unix_time(X509_get0_notAfter(item->x509));
-
-            if (X509_STORE_add_cert(store, item->x509) != 1 ||
-                SSL_CTX_add_client_CA(creds->ctx, item->x509) != 1)
-                return FL_E_NOMEM;
-            if (n++ == 0 || until_s < creds->dates.ca_until_s)
-                creds->dates.ca_until_s = until_s;
-        }
-        /* With one revocation list, OpenSSL requires one for each CA that signs certificates. */
-        if (item->crl != NULL && (X509_STORE_add_crl(store, item->crl) != 1 ||
-                                  X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK) != 1))
-            return FL_E_NOMEM;
+        if (X509_STORE_add_cert(store, ca) != 1 || SSL_CTX_add_client_CA(creds->ctx, ca) != 1)
+            return false;
+        if (i == 0 || until_s < creds->dates.ca_until_s)
+            creds->dates.ca_until_s = until_s;
     }
-    return n;
+    /* With one revocation list, OpenSSL requires one for each CA that signs certificates. */
+    for (int i = 0; i < creds->dates.n_revocation_lists; i++) {
+        if (X509_STORE_add_crl(store, sk_X509_CRL_value(pem->crls, i)) != 1 ||
+            X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK) != 1)
+            return false;
+    }
+    return true;
 }
 
-static int load_trusted(struct creds *creds, const char *path, char *why)
+static int use_trusted(struct creds *creds, const char *path, const struct fl_pem *pem, char *why)
 {
-    STACK_OF(X509_INFO) * items;
-    BIO *file;
-    int n;
-
     if (path == NULL) {
         if (SSL_CTX_set_default_verify_paths(creds->ctx) != 1)
             return fail_with(why, FL_E_INVALID, "cannot read the system's CA certificates");
         return FL_OK;
     }
-    file = BIO_new_file(path, "r");
-    items = file != NULL ? PEM_X509_INFO_read_bio(file, NULL, no_passphrase, NULL) : NULL;
-    BIO_free(file);
-    n = items != NULL ? add_trusted(creds, items) : 0;
-    sk_X509_INFO_pop_free(items, X509_INFO_free);
-    if (n < 0)
-        return fail_with(why, n, "%s", fl_error_text(n));
-    if (n == 0)
-        return fail_with(why, FL_E_INVALID, "no PEM CA certificate in %.150s", path);
-    return FL_OK;
+    if (sk_X509_num(pem->certs) == 0)
+        return fail_with(why, FL_E_INVALID, "no PEM CA certificate in %s", FL_PATH_SHOWN(path));
+    return add_trusted(creds, pem) ? FL_OK
+                                   : fail_with(why, FL_E_NOMEM, "%s", fl_error_text(FL_E_NOMEM));
+}
+
+/* Whether `pem` has a revocation list that `trusted` lacks. */
+static bool has_unused_crl(const struct fl_pem *pem, const struct fl_pem *trusted)
+{
+    for (int i = 0; i < sk_X509_CRL_num(pem->crls); i++) {
+        bool is_used = false;
+
+        for (int k = 0; k < sk_X509_CRL_num(trusted->crls) && !is_used; k++)
+            is_used = X509_CRL_match(sk_X509_CRL_value(pem->crls, i),
+                                     sk_X509_CRL_value(trusted->crls, k)) == 0;
+        if (!is_used)
+            return true;
+    }
+    return false;
+}
+
+static int load_files(struct creds *creds, char *const *files, char *why)
+{
+    struct fl_pem pems[N_FILES] = {0};
+    int r = FL_OK;
+
+    for (int i = 0; i < N_FILES && r == FL_OK; i++)
+        r = files[i] != NULL ? fl_pem_read(files[i], &pems[i], why) : FL_OK;
+    if (r < 0 && is_out_of_memory())
+        r = fail_with(why, FL_E_NOMEM, "%s", fl_error_text(FL_E_NOMEM));
+    for (int i = CERT; i <= KEY && r == FL_OK; i++) {
+        if (has_unused_crl(&pems[i], &pems[CA]))
+            r = fail_with(why, FL_E_INVALID,
+                          "the revocation list in %s has no effect: move it to the CA file",
+                          FL_PATH_SHOWN(files[i]));
+    }
+    if (r == FL_OK && files[CERT] != NULL)
+        r = use_certificate(creds, files, pems, why);
+    if (r == FL_OK)
+        r = use_trusted(creds, files[CA], &pems[CA], why);
+    for (int i = 0; i < N_FILES; i++)
+        fl_pem_deinit(&pems[i]);
+    return r;
 }
 
 static bool set_up(SSL_CTX *ctx)
 {
-    SSL_CTX_set_default_passwd_cb(ctx, no_passphrase);
     /* Renegotiation would let a client cause unlimited work. */
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                  SSL_OP_CIPHER_SERVER_PREFERENCE);
@@ -366,20 +396,6 @@ static void take_stamps(char *const *files, struct stamp *ret_stamps)
     }
 }
 
-static int check_readable(char *const *files, char *why)
-{
-    for (int i = 0; i < N_FILES; i++) {
-        FILE *file = files[i] != NULL ? fopen(files[i], "re") : NULL;
-
-        if (files[i] != NULL && file == NULL)
-            return fail_with(why, fl_error_from_errno(errno), "cannot read %.150s: %s", files[i],
-                             strerror(errno));
-        if (file != NULL)
-            fclose(file);
-    }
-    return FL_OK;
-}
-
 static void creds_unref(struct creds *creds)
 {
     if (creds == NULL || atomic_fetch_sub(&creds->refs, 1) > 1)
@@ -403,11 +419,7 @@ static int read_files(char *const *files, struct creds **ret_creds, char *why)
     creds->ctx = SSL_CTX_new(TLS_method());
     creds->bio = new_bio_method();
     if (creds->ctx != NULL && creds->bio != NULL && set_up(creds->ctx))
-        r = check_readable(files, why);
-    if (r == FL_OK)
-        r = load_certificate(creds, files, why);
-    if (r == FL_OK)
-        r = load_trusted(creds, files[CA], why);
+        r = load_files(creds, files, why);
     ERR_clear_error();
     if (r < 0)
         creds_unref(creds);
@@ -629,7 +641,8 @@ static bool set_up_client(struct fl_tls_stream *s)
 {
     SSL_set_connect_state(s->ssl);
     SSL_set_verify(s->ssl, SSL_VERIFY_PEER, verify_certificate);
-    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(s->ssl), s->name) != 1) {
+    if (!fl_tls_name_is_uri(s->name) &&
+        X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(s->ssl), s->name) != 1) {
         ERR_clear_error(); /* not an IP address */
         SSL_set_hostflags(s->ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
         if (SSL_set1_host(s->ssl, s->name) != 1 || SSL_set_tlsext_host_name(s->ssl, s->name) != 1)

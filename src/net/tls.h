@@ -40,6 +40,7 @@ void fl_tls_replace_files(struct fl_tls *tls, struct fl_tls *other);
 struct fl_tls_state {
     int64_t cert_from_s, cert_until_s; /* of our certificate, Unix time; 0: none */
     int64_t ca_until_s;                /* of the first CA to expire; 0: the system's CAs */
+    int n_cas, n_revocation_lists;     /* in the CA file */
     uint64_t refused;                  /* refused connections */
 };
 void fl_tls_state(struct fl_tls *tls, struct fl_tls_state *ret_state);

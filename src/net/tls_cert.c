@@ -96,9 +96,14 @@ static bool is_ip_address(const char *name)
     return inet_pton(AF_INET, name, address) == 1 || inet_pton(AF_INET6, name, address) == 1;
 }
 
+bool fl_tls_name_is_uri(const char *name)
+{
+    return strchr(name, ':') != NULL && !is_ip_address(name);
+}
+
 bool fl_tls_cert_matches_name(X509 *cert, const char *name)
 {
-    if (strstr(name, "://") != NULL)
+    if (fl_tls_name_is_uri(name))
         return bears_uri(cert, name);
     if (is_ip_address(name))
         return X509_check_ip_asc(cert, name, 0) == 1;
