@@ -1,6 +1,6 @@
 #include "gateway/credentials.h"
 
-#include <stdio.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -9,18 +9,16 @@
 #include <openssl/sha.h>
 
 #include "base/alloc.h"
+#include "base/arena.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/map.h"
-#include "base/words.h"
+#include "base/text.h"
+#include "base/value.h"
 #include "core/types.h"
 
-#define WHY_BYTES 256
-
 struct fl_credentials {
-    char *text; /* owned; contains the identities */
-    struct fl_credential *list;
-    size_t n, capacity;
+    struct fl_arena arena; /* the credentials and their identities */
     struct fl_map by_digest;
     struct fl_hash_key hash_key;
 };
@@ -31,7 +29,8 @@ static bool read_digest(struct fl_str text, uint8_t ret_digest[FL_DIGEST_BYTES])
 {
     static const struct fl_str prefix = {"sha256:", 7};
 
-    if (!fl_str_has_prefix(text, prefix) || text.len != prefix.len + 2 * FL_DIGEST_BYTES)
+    if (text.len != prefix.len + 2 * FL_DIGEST_BYTES ||
+        !fl_value_is((struct fl_str){text.data, prefix.len}, prefix.data))
         return false;
     for (size_t i = 0; i < FL_DIGEST_BYTES; i++) {
         int byte = fl_hex_byte(text.data + prefix.len + 2 * i);
@@ -43,44 +42,48 @@ static bool read_digest(struct fl_str text, uint8_t ret_digest[FL_DIGEST_BYTES])
     return true;
 }
 
-/* A date without a time means its first moment, in UTC. */
-static bool read_expiry(struct fl_str text, uint64_t *ret_ms)
+/* A date without a time means its first moment, in UTC. Returns NULL, or the error. */
+static const char *read_expiry(char *rest, uint64_t *ret_ms)
 {
-    char copy[48];
-    struct tm utc = {0};
-    const char *end;
+    char *item = fl_value_next_item(&rest, true);
+    struct tm given = {0}, day;
+    const char *end = NULL;
     time_t at;
 
-    if (text.len >= sizeof copy)
-        return false;
-    memcpy(copy, text.data, text.len);
-    copy[text.len] = '\0';
-    end = strptime(copy, "expires=%Y-%m-%dT%H:%M:%SZ", &utc);
-    if (end == NULL) {
-        utc = (struct tm){0};
-        end = strptime(copy, "expires=%Y-%m-%d", &utc);
+    if (item != NULL && *rest == '\0') {
+        for (char *c = item; *c != '\0'; c++)
+            *c = (char)toupper((unsigned char)*c);
+        end = strptime(item, "EXPIRES=%Y-%m-%d", &given);
     }
-    at = end != NULL && *end == '\0' ? timegm(&utc) : 0;
+    day = given;
+    if (end != NULL && *end == 'T')
+        end = strptime(end, "T%H:%M:%S%z", &given);
+    at = timegm(&day) + given.tm_hour * 3600L + given.tm_min * 60L + given.tm_sec - given.tm_gmtoff;
+    if (end == NULL || *end != '\0' || at <= 0)
+        return "has an invalid date: use expires=2027-01-31 or expires=2027-01-31T12:00:00Z";
+    if (day.tm_mday != given.tm_mday) /* timegm() moved it into the next month */
+        return "has an invalid date: that month has no such day";
     *ret_ms = (uint64_t)at * 1000;
-    return at > 0;
+    return NULL;
 }
 
-static const char *read_credential(const struct fl_word *words, size_t n,
-                                   struct fl_credential *credential)
+static const char *read_credential(struct fl_text *text, struct fl_credential *credential)
 {
-    if (n < 2 || n > 3)
+    struct fl_text_word who, hash;
+
+    if (!fl_text_word(text, &who) || !fl_text_word(text, &hash))
         return "must be IDENTITY sha256:HASH [expires=DATE]";
-    credential->identity = words[0].text;
-    if (words[0].text.len == 0 || words[0].text.len > FL_IDENTITY_MAX ||
-        !fl_str_is_utf8(words[0].text) || fl_str_has_control(words[0].text))
-        return "has an invalid identity: use 1 to 128 bytes of text";
-    if (!read_digest(words[1].text, credential->digest))
+    if (who.has_comma)
+        return "has a comma after the identity: remove the comma, or quote both";
+    credential->identity = who.text;
+    if (who.text.len == 0 || who.text.len > FL_IDENTITY_MAX || !fl_str_is_utf8(who.text) ||
+        fl_str_has_control(who.text))
+        return "has an invalid identity: use 1 to 128 bytes of text in UTF-8";
+    if (!read_digest(hash.text, credential->digest))
         return "has an invalid hash: use sha256: and 64 hex digits, as \"fencelock credential\" "
                "prints them";
     credential->expires_ms = UINT64_MAX;
-    if (n == 3 && !read_expiry(words[2].text, &credential->expires_ms))
-        return "has an invalid date: use expires=2027-01-31 or expires=2027-01-31T12:00:00Z";
-    return NULL;
+    return fl_text_has_word(text) ? read_expiry(fl_text_rest(text), &credential->expires_ms) : NULL;
 }
 
 /* --- The whole file --- */
@@ -95,37 +98,19 @@ static bool has_digest(const void *value, const void *key)
     return CRYPTO_memcmp(((const struct fl_credential *)value)->digest, key, FL_DIGEST_BYTES) == 0;
 }
 
-static const char *add_credential(void *ctx, const struct fl_word *words, size_t n)
+static const char *add_credential(struct fl_credentials *credentials, struct fl_text *text)
 {
-    struct fl_credentials *credentials = ctx;
-    struct fl_credential credential;
-    const char *fault = read_credential(words, n, &credential);
+    struct fl_credential *credential = fl_arena_alloc(&credentials->arena, sizeof *credential);
+    const char *fault = read_credential(text, credential);
 
     if (fault != NULL)
         return fault;
-    if (credentials->n == FL_CREDENTIALS_MAX)
+    if (fl_credentials_count(credentials) == FL_CREDENTIALS_MAX)
         return "exceeds the limit of 100000 credentials";
-    if (credentials->n == credentials->capacity) {
-        credentials->capacity =
-            fl_grow_capacity(credentials->capacity, credentials->n + 1, sizeof *credentials->list);
-        credentials->list =
-            fl_xrealloc(credentials->list, credentials->capacity * sizeof *credentials->list);
-    }
-    credentials->list[credentials->n++] = credential;
-    return NULL;
-}
-
-/* Call this when the list is complete: it must not move afterwards. */
-static const char *index_all(struct fl_credentials *credentials)
-{
-    for (size_t i = 0; i < credentials->n; i++) {
-        struct fl_credential *credential = &credentials->list[i];
-
-        if (fl_credentials_find(credentials, credential->digest) != NULL)
-            return "two lines have the same hash: remove one";
-        fl_map_insert(&credentials->by_digest, hash_of(credentials, credential->digest),
-                      credential);
-    }
+    if (fl_credentials_find(credentials, credential->digest) != NULL)
+        return "has the same hash as an earlier line: remove one";
+    credential->identity.data = fl_arena_text(&credentials->arena, credential->identity);
+    fl_map_insert(&credentials->by_digest, hash_of(credentials, credential->digest), credential);
     return NULL;
 }
 
@@ -133,17 +118,15 @@ int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
                          struct fl_credentials **ret_credentials, char *why)
 {
     struct fl_credentials *credentials = fl_xcalloc(1, sizeof *credentials);
-    const char *fault;
+    struct fl_text reader;
     int r;
 
     credentials->hash_key = (struct fl_hash_key){hash_key[0], hash_key[1]};
-    credentials->text = fl_xmemdup(text.data, text.len);
-    r = fl_words_each_line(credentials->text, text.len, add_credential, credentials, why);
-    fault = r == FL_OK ? index_all(credentials) : NULL;
-    if (fault != NULL) {
-        snprintf(why, WHY_BYTES, "%s", fault);
-        r = FL_E_INVALID;
-    }
+    fl_arena_init(&credentials->arena);
+    fl_text_init(&reader, text, NULL);
+    while (fl_text_next_line(&reader))
+        fl_text_refuse(&reader, add_credential(credentials, &reader));
+    r = fl_text_finish(&reader, why);
     if (r < 0) {
         fl_credentials_free(credentials);
         return r;
@@ -157,9 +140,13 @@ void fl_credentials_free(struct fl_credentials *credentials)
     if (credentials == NULL)
         return;
     fl_map_deinit(&credentials->by_digest);
-    free(credentials->list);
-    free(credentials->text);
+    fl_arena_deinit(&credentials->arena);
     free(credentials);
+}
+
+size_t fl_credentials_count(const struct fl_credentials *credentials)
+{
+    return credentials != NULL ? credentials->by_digest.len : 0;
 }
 
 void fl_credential_digest(struct fl_str secret, uint8_t ret_digest[FL_DIGEST_BYTES])

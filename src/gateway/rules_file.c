@@ -5,60 +5,88 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "base/words.h"
+#include "base/value.h"
 
-#define WHY_BYTES 256
+#define SERIAL_MAX     UINT64_C(999999999999999999)
+#define IDENTITIES_MAX 1000 /* in one line */
+#define NOT_A_RULE     "must be WHO RIGHTS NAMES, such as: payments acquire,read payout/"
+
+/* The word "all", which includes admin only for all names. */
+enum { EVERY_RIGHT = FL_RIGHTS_ALL + 1 };
 
 struct parser {
+    struct fl_text text;
     uint64_t serial;
     struct fl_buf rules;
+
+    /* Of the present line. */
+    struct fl_access_rule identities[IDENTITIES_MAX];
+    size_t n_identities;
+    unsigned rights;
 };
 
-static bool is_word(const struct fl_word *word, const char *text)
+static void read_serial(struct parser *parser)
 {
-    return !word->is_quoted && fl_str_equal(word->text, fl_str_from(text));
+    struct fl_text *text = &parser->text;
+    struct fl_text_word keyword, number;
+
+    if (!fl_text_word(text, &keyword) || !fl_value_is(keyword.text, "serial") ||
+        !fl_text_word(text, &number) ||
+        !fl_str_to_number(number.text, SERIAL_MAX, &parser->serial) || parser->serial == 0 ||
+        fl_text_has_word(text))
+        fl_text_refuse(text, "must be the serial number of the rules, from 1 up: serial 1");
 }
 
-static bool ends_in_star(const struct fl_word *word)
+/* Removes a wildcard. A doubtful word keeps the meaning that allows less. */
+static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool is_quoted)
 {
-    return !word->is_quoted && word->text.len != 0 && word->text.data[word->text.len - 1] == '*';
+    if (!is_quoted)
+        fl_text_refuse(text, fl_value_prefix(&word));
+    if (!is_quoted && memchr(word.data, ',', word.len) != NULL)
+        fl_text_warn(text, "has a comma as a part of a name: for a list, put a blank after the "
+                           "comma; else quote the name");
+    else if (!is_quoted || (word.len != 0 && word.data[word.len - 1] == '*'))
+        fl_text_warn(text, fl_value_prefix_doubt(word));
+    return word;
 }
 
-static const char *read_serial(struct parser *parser, const struct fl_word *words, size_t n)
+static void add_identity(struct parser *parser, const struct fl_text_word *word)
 {
-    static const char fault[] = "must be the serial number of the rules, from 1 up: serial 1";
-    struct fl_str digits;
+    struct fl_text *text = &parser->text;
+    struct fl_access_rule rule = {.who = read_pattern(text, word->text, word->is_quoted)};
 
-    if (n != 2 || !is_word(&words[0], "serial") || words[1].text.len > 18)
-        return fault;
-    digits = words[1].text;
-    for (size_t i = 0; i < digits.len; i++) {
-        if (digits.data[i] < '0' || digits.data[i] > '9')
-            return fault;
-        parser->serial = parser->serial * 10 + (uint64_t)(digits.data[i] - '0');
-    }
-    return parser->serial != 0 ? NULL : fault;
+    rule.is_who_prefix = rule.who.len != word->text.len;
+    if (!word->is_quoted && fl_str_equal(word->text, FL_STR("anonymous")))
+        rule.who.len = 0;
+    else if (fl_value_is(word->text, "anonymous"))
+        fl_text_warn(text, "names an identity: for clients without authentication, write anonymous "
+                           "in lower case and without quotes");
+    else if (word->text.len == 0)
+        fl_text_refuse(text,
+                       "has an empty identity: write anonymous for clients without authentication");
+    if (parser->n_identities == IDENTITIES_MAX)
+        fl_text_refuse(text, "has more than 1,000 identities: split the line");
+    else
+        parser->identities[parser->n_identities++] = rule;
 }
 
-static uint8_t right_of(struct fl_str text, bool is_for_all_names)
+static unsigned right_of(struct fl_str text)
 {
     for (unsigned right = FL_RIGHT_ACQUIRE; right <= FL_RIGHT_ADMIN; right <<= 1)
-        if (fl_str_equal(text, fl_str_from(fl_right_text((enum fl_right)right))))
-            return (uint8_t)right;
-    if (!fl_str_equal(text, FL_STR("all")))
-        return 0;
-    return is_for_all_names ? FL_RIGHTS_ALL : FL_RIGHTS_ALL & ~FL_RIGHT_ADMIN;
+        if (fl_value_is(text, fl_right_text((enum fl_right)right)))
+            return right;
+    return fl_value_is(text, "all") ? EVERY_RIGHT : 0;
 }
 
 /* Parses rights separated by commas; 0: unknown right. */
-static uint8_t read_rights(struct fl_str text, bool is_for_all_names)
+static unsigned read_rights(struct fl_str text)
 {
-    uint8_t rights = 0;
+    unsigned rights = 0;
 
     for (;;) {
         const char *comma = text.len != 0 ? memchr(text.data, ',', text.len) : NULL;
         size_t len = comma != NULL ? (size_t)(comma - text.data) : text.len;
-        uint8_t right = right_of((struct fl_str){text.data, len}, is_for_all_names);
+        unsigned right = right_of(fl_value_trim((struct fl_str){text.data, len}));
 
         if (right == 0)
             return 0;
@@ -69,55 +97,129 @@ static uint8_t read_rights(struct fl_str text, bool is_for_all_names)
     }
 }
 
-static const char *read_rule(void *ctx, const struct fl_word *words, size_t n)
+/* One rule for each identity of the line. */
+static void add_rules(struct parser *parser, struct fl_str prefix)
 {
-    struct parser *parser = ctx;
-    struct fl_access_rule rule;
-    const char *fault;
+    unsigned rights = parser->rights & FL_RIGHTS_ALL;
+    char fault[80];
 
-    if (parser->serial == 0)
-        return read_serial(parser, words, n);
-    if (n != 3)
-        return "must be WHO RIGHTS NAMES, such as: payments acquire,read payout/";
-    rule = (struct fl_access_rule){.who = words[0].text, .prefix = words[2].text};
-    rule.is_who_prefix = ends_in_star(&words[0]);
-    if (is_word(&words[0], "anonymous"))
-        rule.who.len = 0;
-    else if (rule.who.len == 0)
-        return "has an empty identity: write anonymous for clients without authentication";
-    rule.who.len -= rule.is_who_prefix;
-    rule.prefix.len -= ends_in_star(&words[2]); /* names are prefixes, with or without a star */
-    rule.rights = read_rights(words[1].text, rule.prefix.len == 0);
-    if (rule.rights == 0)
-        return "has an unknown right: use acquire, read, watch, force, admin or all";
-    fault = fl_access_rule_fault(&rule);
-    if (fault == NULL)
+    if ((parser->rights & EVERY_RIGHT) != 0)
+        rights |= prefix.len == 0 ? FL_RIGHTS_ALL : FL_RIGHTS_ALL & ~FL_RIGHT_ADMIN;
+    for (size_t i = 0; i < parser->n_identities && parser->rules.len <= FL_RULES_BYTES_MAX; i++) {
+        struct fl_access_rule rule = parser->identities[i];
+
+        rule.prefix = prefix;
+        rule.rights = (uint8_t)rights;
+        fl_text_refuse(&parser->text, fl_access_rule_fault(&rule));
         fl_access_rule_put(&parser->rules, &rule);
-    return fault;
+    }
+    if (parser->rules.len > FL_RULES_BYTES_MAX) {
+        snprintf(fault, sizeof fault, "exceeds the limit: the rules are larger than %u KiB",
+                 (unsigned)(FL_RULES_BYTES_MAX / 1024));
+        fl_text_refuse(&parser->text, fault);
+    }
 }
 
-static int build(const struct parser *parser, struct fl_rules **ret_rules, char *why)
+static bool ends_like_prefix(struct fl_str text)
 {
-    struct fl_str bytes = {(const char *)parser->rules.data, parser->rules.len};
+    return text.len > 1 && strchr("/*:", text.data[text.len - 1]) != NULL;
+}
 
-    if (fl_rules_new(parser->serial, bytes, ret_rules) == FL_OK)
-        return FL_OK;
-    snprintf(why, WHY_BYTES, "%s",
-             bytes.len == 0 ? "no rules, so no client would have access: to give every client full "
-                              "access, add the lines \"* all *\" and \"anonymous all *\""
-                            : "the rules are larger than 256 KiB");
-    return FL_E_INVALID;
+/* "a/,b/" are two prefixes, but "a,b/" is one. */
+static void add_prefixes(struct parser *parser, const struct fl_text_word *word)
+{
+    struct fl_str part = {word->text.data, 0};
+
+    for (size_t i = 0; i < word->text.len; i++) {
+        if (!word->is_quoted && word->text.data[i] == ',' && i + 1 < word->text.len &&
+            ends_like_prefix(part)) {
+            add_rules(parser, read_pattern(&parser->text, part, false));
+            part = (struct fl_str){word->text.data + i + 1, 0};
+        } else {
+            part.len++;
+        }
+    }
+    add_rules(parser, read_pattern(&parser->text, part, word->is_quoted));
+}
+
+/* `word` is the first. Blanks alone separate only evident prefixes: a misspelt right, or half of a
+ * name with a blank, must not give access. */
+static void read_prefixes(struct parser *parser, struct fl_text_word word)
+{
+    struct fl_text *text = &parser->text;
+    bool is_after_blank = false, has_more;
+
+    do {
+        bool is_before_blank;
+
+        has_more = fl_text_has_word(text);
+        is_before_blank = has_more && !word.has_comma;
+        if ((is_after_blank || is_before_blank) && !word.is_quoted && !ends_like_prefix(word.text))
+            fl_text_refuse(text,
+                           NOT_A_RULE "; quote a name with blanks, or put commas between prefixes");
+        if (!has_more && word.has_comma && !word.is_quoted && !ends_like_prefix(word.text) &&
+            word.text.data[word.text.len] == ',')
+            word.text.len++; /* no list: the prefix ends in a comma */
+        add_prefixes(parser, &word);
+        is_after_blank = is_before_blank;
+    } while (has_more && fl_text_word(text, &word));
+}
+
+/* Returns NULL, or the error. */
+static const char *read_rule(struct parser *parser)
+{
+    struct fl_text *text = &parser->text;
+    struct fl_text_word word = {.has_comma = true};
+    bool needs_right = true;
+
+    parser->n_identities = 0;
+    parser->rights = 0;
+    while (word.has_comma && fl_text_word(text, &word))
+        add_identity(parser, &word);
+    if (fl_value_is(word.text, "serial") && strspn(text->at, "0123456789") != 0)
+        return "repeats the serial number: keep only the first line, and raise its number";
+    while (fl_text_word(text, &word)) {
+        unsigned rights = read_rights(word.text);
+
+        if (!needs_right && (rights == 0 || word.is_quoted || !fl_text_has_word(text))) {
+            read_prefixes(parser, word);
+            return NULL;
+        }
+        if (rights == 0)
+            return "has an unknown right: use acquire, read, watch, force, admin or all";
+        if (!needs_right && word.has_comma)
+            return "has a word that may be a right or a prefix: put commas between all rights, or "
+                   "quote the prefix";
+        parser->rights |= rights;
+        needs_right = word.has_comma;
+    }
+    return NOT_A_RULE;
 }
 
 int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why)
 {
-    char *copy = fl_xmemdup(text.data, text.len);
-    struct parser parser = {0};
-    int r = fl_words_each_line(copy, text.len, read_rule, &parser, why);
+    return fl_rules_parse_and_warn(text, NULL, ret_rules, why);
+}
 
-    if (r == FL_OK)
-        r = build(&parser, ret_rules, why);
-    fl_buf_deinit(&parser.rules);
-    free(copy);
+int fl_rules_parse_and_warn(struct fl_str text, struct fl_warnings *warnings,
+                            struct fl_rules **ret_rules, char *why)
+{
+    struct parser *parser = fl_xcalloc(1, sizeof *parser);
+    int r;
+
+    fl_text_init(&parser->text, text, warnings);
+    if (fl_text_next_line(&parser->text))
+        read_serial(parser);
+    while (fl_text_next_line(&parser->text))
+        fl_text_refuse(&parser->text, read_rule(parser));
+    r = fl_text_finish(&parser->text, why);
+    if (r == FL_OK && fl_rules_new(parser->serial, fl_buf_str(&parser->rules), ret_rules) < 0) {
+        snprintf(why, FL_TEXT_WHY_BYTES,
+                 "no rules, so no client would have access: to give every client full "
+                 "access, add the lines \"* all *\" and \"anonymous all *\"");
+        r = FL_E_INVALID;
+    }
+    fl_buf_deinit(&parser->rules);
+    free(parser);
     return r;
 }

@@ -1,4 +1,4 @@
-/* The file of access rules. Each line has an identity, its rights, and a prefix of names:
+/* The file of access rules. Each line has identities, their rights, and prefixes of names:
  *
  *     serial 7
  *     payments   acquire,read,watch   payout/
@@ -12,9 +12,13 @@
 #ifndef FL_GATEWAY_RULES_FILE_H
 #define FL_GATEWAY_RULES_FILE_H
 
+#include "base/text.h"
 #include "core/rules.h"
 
 /* FL_E_INVALID: `why` (256 bytes) has the line and the error. */
 int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why);
+/* The same, and reports doubtful lines. */
+int fl_rules_parse_and_warn(struct fl_str text, struct fl_warnings *warnings,
+                            struct fl_rules **ret_rules, char *why);
 
 #endif
