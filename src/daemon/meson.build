@@ -4,14 +4,17 @@ daemon_lib = static_library('fencelock-daemon', files(
     'cluster_probe.c',
     'notify.c',
     'offline.c',
+    'option_value.c',
     'options.c',
+    'options_check.c',
+    'options_read.c',
     'process.c',
     'reload.c',
     'settings.c',
 ),
     include_directories: src_inc,
-    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep, inih])
+    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep])
 daemon_dep = declare_dependency(
     link_with: daemon_lib,
     include_directories: src_inc,
-    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep, inih])
+    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep])

@@ -1,48 +1,24 @@
 #include "daemon/options.h"
 
-#include <errno.h>
-#include <ini.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
-#include "base/error.h"
+#include "base/endpoint.h"
 #include "base/log.h"
 #include "base/str.h"
-#include "fast/fast.h"
+#include "base/value.h"
+#include "daemon/option_row.h"
 #include "net/address.h"
 #include "net/handshake.h"
 #include "raft/gossip.h"
 
-#define WHY_BYTES  512
-#define ENV_PREFIX "FENCELOCK_"
+/* The system allows 4,095 bytes, which must include the names of our files in a directory. */
+#define PATH_BYTES_MAX 4000
 
-enum trait {
-    FLAG = 1,     /* needs no value on the command line */
-    LIST = 2,     /* may be given several times */
-    ALIAS = 4,    /* another name for the list in the row before */
-    COMMAS = 32,  /* several values, separated by commas */
-    SECRET = 8,   /* never print its value */
-    RELOADS = 16, /* a reload applies a new value; others need a restart */
-};
-
-/* The name, the valid values and the field of an option. */
-struct row {
-    const char *name; /* with dashes; _ in a file, upper case in the environment */
-    /* False: invalid value. */
-    bool (*set)(struct fl_options *options, const struct row *row, const char *value);
-    size_t at;            /* offset in struct fl_options; 0: `set` knows the field */
-    uint64_t min, max;    /* for numbers */
-    unsigned traits;      /* enum trait */
-    const char *argument; /* name of the value in --help; NULL: a flag */
-    const char *preset;   /* the default; NULL: none */
-    const char *form;     /* "must be ..." */
-    const char *help;
-};
-
-/* --- Values --- */
+/* --- Values, in the form of fl_option_value_read() --- */
 
 static void *field_of(struct fl_options *o, const struct row *row)
 {
@@ -79,12 +55,7 @@ static bool set_small_number(struct fl_options *o, const struct row *row, const 
 
 static bool set_flag(struct fl_options *o, const struct row *row, const char *value)
 {
-    bool is_yes =
-        strcmp(value, "yes") == 0 || strcmp(value, "true") == 0 || strcmp(value, "1") == 0;
-
-    *(bool *)field_of(o, row) = is_yes;
-    return is_yes || strcmp(value, "no") == 0 || strcmp(value, "false") == 0 ||
-           strcmp(value, "0") == 0;
+    return fl_value_bool(fl_str_from(value), field_of(o, row));
 }
 
 /* Appends to a comma-separated list. */
@@ -98,10 +69,10 @@ static void join(char **list, const char *value)
     *list = joined;
 }
 
-/* For char * fields; `max` is the maximum length. */
+/* For char * fields. */
 static bool set_path(struct fl_options *o, const struct row *row, const char *value)
 {
-    if (*value == '\0' || strlen(value) > row->max)
+    if (*value == '\0' || strlen(value) > PATH_BYTES_MAX)
         return false;
     replace(field_of(o, row), value);
     return true;
@@ -155,18 +126,6 @@ static bool set_log_format(struct fl_options *o, const struct row *row, const ch
     return o->log_json || strcmp(value, "text") == 0;
 }
 
-/* Sets each of the values between commas. */
-static bool set_each(struct fl_options *o, const struct row *row, const char *value)
-{
-    char *copy = fl_xstrdup(value), *at = copy, *item;
-    bool is_good = true;
-
-    while (is_good && (item = strsep(&at, ", ")) != NULL)
-        is_good = *item == '\0' || row->set(o, row, item);
-    free(copy);
-    return is_good;
-}
-
 /* Returns the text after "ID="; NULL: invalid. */
 static const char *parse_id(const char *text, uint64_t *ret_id)
 {
@@ -202,9 +161,13 @@ static bool add_peer(struct fl_options *o, const struct row *row, const char *va
 
 bool fl_options_parse_peers(struct fl_options *o, const char *text)
 {
-    static const struct row peer = {.set = add_peer};
+    char *copy = fl_xstrdup(text), *rest = copy, *item;
+    bool is_good = true;
 
-    return set_each(o, &peer, text);
+    while (is_good && (item = fl_value_next_item(&rest, false)) != NULL)
+        is_good = add_peer(o, NULL, item);
+    free(copy);
+    return is_good;
 }
 
 const char *fl_options_peer(const struct fl_options *o, uint64_t id)
@@ -330,9 +293,9 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 #define PEERS           "ID=HOST:PORT (node ID and peer address), for at most 16 nodes"
 #define PREFIXES        "1 to 64 bytes of text, for at most 32 prefixes"
 #define HTTP_HOST       "NAME or NAME:PORT"
-#define REDIS           "a list of at most 300 bytes"
+#define REDIS           "a list of servers, each with at most 300 bytes"
 #define STRICT_PREFIXES "1 to 64 bytes of text without a comma"
-#define SHORT_PATH      "a path of at most 250 bytes"
+#define A_PATH          "a path of 1 to 4000 bytes"
 #define PEER_NAME       "ID=NAME, with a node ID and a DNS name, IP address or URI, at most 64"
 #define GATEWAY_NAME    "a DNS name, IP address or URI, at most 64 including --peer-name"
 #define PER_SECOND      "a number up to 1000000000; 0 for no limit"
@@ -343,95 +306,97 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 static const struct row rows[] = {
     {"node-id", set_number, AT(node_id), 1, FL_NODE_ID_MAX, 0, "N", NULL,
      "a number from 1 to 65535", "ID of this node"},
-    {"dir", set_path, AT(directory), 0, 300, 0, "DIR", NULL, "a path of at most 300 bytes",
+    {"dir", set_path, AT(directory), 0, 0, PATH, "DIR", NULL, A_PATH,
      "data directory of this node"},
-    {"cluster", set_text, AT(cluster), 0, 64, 0, "NAME", "fencelock", "1 to 64 bytes of text",
+    {"cluster", set_text, AT(cluster), 0, 64, NAME, "NAME", "fencelock", "1 to 64 bytes of text",
      "name of the cluster, the same on every node"},
-    {"zone", set_zone, AT(zone), 0, 0, 0, "NAME", NULL, "at most 63 bytes of text",
+    {"zone", set_zone, AT(zone), 0, 0, NAME, "NAME", NULL, "at most 63 bytes of text",
      "zone of this machine, e.g. eu-1a; `fencelock status` warns if one zone has too many nodes"},
-    {"listen", set_address, AT(listen), 0, 0, 0, "HOST:PORT", "127.0.0.1:3362", ADDRESS,
-     "address for clients (gRPC)"},
-    {"peer-listen", set_address, AT(peer_listen), 0, 0, 0, "HOST:PORT", "127.0.0.1:3363", ADDRESS,
-     "address for other nodes"},
-    {"http-listen", set_address, AT(http_listen), 0, 0, 0, "HOST:PORT", NULL, ADDRESS,
-     "address for HTTP (JSON API, metrics, dashboard), e.g. 127.0.0.1:3364"},
+    {"listen", set_address, AT(listen), 0, FL_PORT_CLIENT, ENDPOINT, "HOST:PORT", "127.0.0.1:3362",
+     ADDRESS, "address for clients (gRPC)"},
+    {"peer-listen", set_address, AT(peer_listen), 0, FL_PORT_PEER, ENDPOINT, "HOST:PORT",
+     "127.0.0.1:3363", ADDRESS, "address for other nodes"},
+    {"http-listen", set_address, AT(http_listen), 0, FL_PORT_HTTP, ENDPOINT, "HOST:PORT", NULL,
+     ADDRESS, "address for HTTP (JSON API, metrics, dashboard), e.g. 127.0.0.1:3364"},
     {"http-host", add_http_host, AT(http_hosts), 0, 0, LIST | COMMAS | RELOADS, "NAME,...", NULL,
      HTTP_HOST, "host names under which browsers reach the HTTP port, e.g. of a reverse proxy"},
-    {"metrics-prefix", add_metrics_prefix, 0, 0, 0, LIST, "PREFIX", NULL, PREFIXES,
+    {"metrics-prefix", add_metrics_prefix, 0, 0, 0, PREFIX | LIST, "PREFIX", NULL, PREFIXES,
      "separate wait and hold metrics for locks with this name prefix"},
-    {"metrics-prefixes", add_metrics_prefix, 0, 0, 0, ALIAS | COMMAS, "PREFIX,...", NULL, PREFIXES,
-     "the same as several --metrics-prefix"},
-    {"strict-prefix", add_strict_prefix, AT(strict_prefixes), 0, 0, LIST | RELOADS, "PREFIX", NULL,
-     STRICT_PREFIXES, "refuse fast locks with this name prefix; setting it on one node is enough"},
-    {"strict-prefixes", add_strict_prefix, AT(strict_prefixes), 0, 0, ALIAS | COMMAS | RELOADS,
-     "PREFIX,...", NULL, STRICT_PREFIXES, "the same as several --strict-prefix"},
-    {"redis", add_redis, AT(redis), 0, 0, LIST, "HOST:PORT,...", NULL, REDIS,
+    {"metrics-prefixes", add_metrics_prefix, 0, 0, 0, PREFIX | LIST | COMMAS, "PREFIX,...", NULL,
+     PREFIXES, "the same as several --metrics-prefix"},
+    {"strict-prefix", add_strict_prefix, AT(strict_prefixes), 0, 0, PREFIX | LIST | RELOADS,
+     "PREFIX", NULL, STRICT_PREFIXES,
+     "refuse fast locks with this name prefix; setting it on one node is enough"},
+    {"strict-prefixes", add_strict_prefix, AT(strict_prefixes), 0, 0,
+     PREFIX | LIST | COMMAS | RELOADS, "PREFIX,...", NULL, STRICT_PREFIXES,
+     "the same as several --strict-prefix"},
+    {"redis", add_redis, AT(redis), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL, REDIS,
      "Redis primaries of the fast tier, the same on every node; without them all locks are strict"},
-    {"redis-sentinels", add_redis, AT(redis_sentinels), 0, 0, LIST, "HOST:PORT,...", NULL, REDIS,
-     "Redis Sentinels; --redis then lists the names of the primaries"},
-    {"redis-user", set_text, AT(redis_user), 0, 128, 0, "NAME", NULL, "1 to 128 bytes of text",
+    {"redis-sentinels", add_redis, AT(redis_sentinels), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL,
+     REDIS, "Redis Sentinels; --redis then lists the names of the primaries"},
+    {"redis-user", set_text, AT(redis_user), 0, 128, NAME, "NAME", NULL, "1 to 128 bytes of text",
      "user name for Redis"},
     {"redis-password", set_text, AT(redis_password), 0, 512, SECRET, "TEXT", NULL,
      "1 to 512 bytes of text",
      "password for Redis; safer in the configuration file or the environment than here"},
-    {"redis-ca", set_path, AT(redis_ca), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH ", or system",
+    {"redis-ca", set_path, AT(redis_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH ", or system",
      "CA certificates of Redis and Sentinels; turns on TLS for them"},
-    {"redis-cert", set_path, AT(redis_cert), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"redis-cert", set_path, AT(redis_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "client certificate for Redis and Sentinels"},
-    {"redis-key", set_path, AT(redis_key), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"redis-key", set_path, AT(redis_key), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "private key of --redis-cert"},
     {"redis-server-name", set_text, AT(redis_server_name), 0, 250, 0, "NAME", NULL,
      "1 to 250 bytes of text",
      "name in the certificates of Redis and Sentinels, if not their host names"},
-    {"peer", add_peer, 0, 0, 0, LIST, "ID=HOST:PORT", NULL, PEERS,
+    {"peer", add_peer, 0, 0, FL_PORT_PEER, ENDPOINT | PAIRS | LIST, "ID=HOST:PORT", NULL, PEERS,
      "a node of the cluster; give one for every node, including this one"},
-    {"peers", add_peer, 0, 0, 0, ALIAS | COMMAS, "ID=HOST:PORT,...", NULL, PEERS,
-     "the same as several --peer"},
-    {"tls-cert", set_path, AT(tls_cert), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"peers", add_peer, 0, 0, FL_PORT_PEER, ENDPOINT | PAIRS | LIST | COMMAS, "ID=HOST:PORT,...",
+     NULL, PEERS, "the same as several --peer"},
+    {"tls-cert", set_path, AT(tls_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "certificate of this node; turns on TLS on all ports, also between nodes"},
-    {"tls-key", set_path, AT(tls_key), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"tls-key", set_path, AT(tls_key), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "private key of --tls-cert"},
-    {"tls-ca", set_path, AT(tls_ca), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"tls-ca", set_path, AT(tls_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "CA certificates of nodes and clients, and revocation lists"},
-    {"tls-client-ca", set_path, AT(tls_client_ca), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"tls-client-ca", set_path, AT(tls_client_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "CA certificates of clients, if they differ from --tls-ca"},
-    {"tls-client-certs", set_client_certs, 0, 0, 0, 0, "WHICH", "ask", "no, ask or require",
+    {"tls-client-certs", set_client_certs, 0, 0, 0, KEYWORD, "WHICH", "ask", "no, ask or require",
      "request certificates from clients: no, ask (optional) or require"},
-    {"peer-name", add_peer_name, 0, 0, 0, LIST, "ID=NAME", NULL, PEER_NAME,
+    {"peer-name", add_peer_name, 0, 0, 0, PAIRS | LIST, "ID=NAME", NULL, PEER_NAME,
      "name in the certificate of node ID, if it differs from the host in its address"},
-    {"peer-names", add_peer_name, 0, 0, 0, ALIAS | COMMAS, "ID=NAME,...", NULL, PEER_NAME,
+    {"peer-names", add_peer_name, 0, 0, 0, PAIRS | LIST | COMMAS, "ID=NAME,...", NULL, PEER_NAME,
      "the same as several --peer-name"},
     {"gateway-name", add_gateway_name, 0, 0, 0, LIST, "NAME", NULL, GATEWAY_NAME,
      "accept gateways with this name in their certificate (not needed for nodes)"},
-    {"gateway-names", add_gateway_name, 0, 0, 0, ALIAS | COMMAS, "NAME,...", NULL, GATEWAY_NAME,
+    {"gateway-names", add_gateway_name, 0, 0, 0, LIST | COMMAS, "NAME,...", NULL, GATEWAY_NAME,
      "the same as several --gateway-name"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
      "at start, form a new cluster if all peers have empty directories, like `fencelock init`"},
     {"init", set_flag, AT(init), 0, 0, FLAG, NULL, "no", "yes or no",
      "form a new cluster of the peers (start them first, with empty directories); exit when it has "
      "a leader"},
-    {"restore", set_path, AT(restore), 0, 250, 0, "FILE", NULL, SHORT_PATH,
+    {"restore", set_path, AT(restore), 0, 0, PATH, "FILE", NULL, A_PATH,
      "start a new cluster from a backup: create its first node's data directory, and exit"},
     {"min-token", set_number, AT(min_token), 0, INT64_MAX, 0, "T", NULL, "a number",
      "with --restore: start new tokens above T, the highest one in use"},
-    {"check-backup", set_path, AT(check_backup), 0, 250, 0, "FILE", NULL, SHORT_PATH,
+    {"check-backup", set_path, AT(check_backup), 0, 0, PATH, "FILE", NULL, A_PATH,
      "check whether a backup is valid, and exit"},
     {"gateway", set_flag, AT(gateway), 0, 0, FLAG, NULL, "no", "yes or no",
      "run only a gateway: no data, forwards client requests to the nodes"},
-    {"election-timeout", set_small_number, AT(election_timeout_ms), 100, 60000, 0, "MS", "500",
-     "100 to 60000 (milliseconds)",
+    {"election-timeout", set_small_number, AT(election_timeout_ms), 100, 60000, TIME, "TIME", "500",
+     "a time from 100ms to 1m",
      "time without a heartbeat from the leader before an election; must be equal on all nodes"},
-    {"auto-replace", set_small_number, AT(auto_replace_ms), 0, INT32_MAX, 0, "MS", "0",
-     "a number of milliseconds; 0 for never",
+    {"auto-replace", set_small_number, AT(auto_replace_ms), 0, INT32_MAX, TIME, "TIME", "0",
+     "a time up to 24d, such as 10m; 0 for never",
      "replace a node that was unreachable for this long and returns with an empty directory; 0: "
      "never"},
-    {"commit-interval", set_small_number, AT(commit_interval_ms), 0, 100, RELOADS, "MS", "0",
-     "0 to 100 (milliseconds)",
+    {"commit-interval", set_small_number, AT(commit_interval_ms), 0, 100, TIME | RELOADS, "TIME",
+     "0", "a time from 0 to 100ms",
      "minimum time between disk writes under load; higher values save writes but add latency"},
     {"snapshot-every", set_number, AT(snapshot_every), 16, INT64_MAX, 0, "N", "65536",
      "a number from 16 up", "log entries between snapshots"},
-    {"snapshot-bytes", set_number, AT(snapshot_bytes), 65536, INT64_MAX, 0, "BYTES", "67108864",
-     "a number from 65536 up", "log bytes between snapshots; the log stays in memory until then"},
+    {"snapshot-bytes", set_number, AT(snapshot_bytes), 65536, INT64_MAX, SIZE, "SIZE", "67108864",
+     "a size from 64KiB up", "log bytes between snapshots; the log stays in memory until then"},
     {"client-acquires", set_small_number, AT(client_acquires_per_s), 0, 1000000000, RELOADS, "N",
      "0", PER_SECOND, "maximum acquire requests per second from one client; 0: no limit"},
     {"name-acquires", set_small_number, AT(name_acquires_per_s), 0, 1000000000, RELOADS, "N", "0",
@@ -447,58 +412,65 @@ static const struct row rows[] = {
     {"name-waits", set_small_number, AT(quotas.name_waits), 0, UINT32_MAX, RELOADS, "N", "0", QUOTA,
      "maximum waiters per lock; 0: no limit"},
     {"prefix-holds", set_prefix_quota, offsetof(struct fl_quota_prefix, holds), 0, 0,
-     LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
+     PREFIX | PAIRS | LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
      "maximum total of holders and waiters for all locks under a prefix"},
     {"prefix-waits", set_prefix_quota, offsetof(struct fl_quota_prefix, waits), 0, 0,
-     LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
+     PREFIX | PAIRS | LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
      "maximum waiters for all locks under a prefix"},
-    {"credentials", set_path, AT(credentials), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"credentials", set_path, AT(credentials), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "file with bearer tokens of clients, made with `fencelock credential`"},
-    {"rules", set_path, AT(rules), 0, 250, RELOADS, "FILE", NULL, SHORT_PATH,
+    {"rules", set_path, AT(rules), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "file with access rules; if the nodes' files differ, the one with the highest serial applies"},
-    {"audit-log", set_path, AT(audit_log), 0, 250, 0, "FILE", "log", SHORT_PATH ", log or none",
+    {"audit-log", set_path, AT(audit_log), 0, 0, PATH, "FILE", "log", A_PATH ", log or none",
      "file for admin operations and refused requests; log: among the other log lines"},
-    {"log-level", set_log_level, 0, 0, 0, RELOADS, "LEVEL", "info",
+    {"log-level", set_log_level, 0, 0, 0, KEYWORD | RELOADS, "LEVEL", "info",
      "debug, info, warn, error or none", "lowest level that is logged"},
-    {"log-format", set_log_format, 0, 0, 0, RELOADS, "FORMAT", "text", "text or json",
+    {"log-format", set_log_format, 0, 0, 0, KEYWORD | RELOADS, "FORMAT", "text", "text or json",
      "log as text, or as one JSON object per line"},
+    /* Names of earlier releases. */
+    {"join", set_flag, AT(join), 0, 0, FLAG, NULL, "no", "yes or no",
+     "not needed: without --bootstrap, a node with an empty directory waits to be added"},
+    {"peer-questions", set_small_number, AT(client_queries_per_s), 0, 1000000000, RELOADS, "N",
+     NULL, PER_SECOND, "the same as --client-queries"},
 };
 _Static_assert(FL_ARRAY_LEN(rows) <= FL_OPTIONS_MAX, "each row keeps its text");
 
-/* NULL: no such option. */
-static const struct row *find_row(const char *name, size_t len)
+const struct row *fl_option_row_at(size_t i)
+{
+    return i < FL_ARRAY_LEN(rows) ? &rows[i] : NULL;
+}
+
+const struct row *fl_option_row_find(struct fl_str name)
 {
     for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
-        if (strlen(rows[i].name) == len && strncmp(rows[i].name, name, len) == 0)
+        if (fl_value_is(name, rows[i].name))
             return &rows[i];
     }
     return NULL;
 }
 
-/* Both names of a list share one text. */
-static void save_text(struct fl_options *o, const struct row *row, const char *value)
+size_t fl_option_row_index(const struct row *row)
 {
-    char **text = &o->texts[row - rows - ((row->traits & ALIAS) != 0 ? 1 : 0)];
+    size_t i = 0;
 
+    while (rows[i].set != row->set || rows[i].at != row->at)
+        i++;
+    return i;
+}
+
+bool fl_option_row_set(struct fl_options *o, const struct row *row, const char *value)
+{
+    char **text = &o->texts[fl_option_row_index(row)];
+
+    if (!row->set(o, row, value))
+        return false;
     if ((row->traits & FLAG) != 0)
         value = *(bool *)field_of(o, row) ? "yes" : "no";
-    if ((row->traits & (LIST | ALIAS)) == 0)
+    if ((row->traits & LIST) == 0)
         replace(text, value);
     else
         join(text, value);
-}
-
-/* Returns NULL, or the error, which is valid until this thread's next call. */
-static const char *set_row(struct fl_options *o, const struct row *row, const char *value)
-{
-    static _Thread_local char fault[160];
-
-    if ((row->traits & COMMAS) != 0 ? set_each(o, row, value) : row->set(o, row, value)) {
-        save_text(o, row, value);
-        return NULL;
-    }
-    snprintf(fault, sizeof fault, "must be %s", row->form);
-    return fault;
+    return true;
 }
 
 void fl_options_init(struct fl_options *o)
@@ -506,7 +478,7 @@ void fl_options_init(struct fl_options *o)
     memset(o, 0, sizeof *o);
     for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
         if (rows[i].preset != NULL)
-            FL_REQUIRE(set_row(o, &rows[i], rows[i].preset) == NULL);
+            FL_REQUIRE(fl_option_row_set(o, &rows[i], rows[i].preset));
     }
 }
 
@@ -528,7 +500,9 @@ void fl_options_deinit(struct fl_options *o)
             *text = NULL; /* a list has two rows */
         }
         free(o->texts[i]);
+        free(o->origins[i]);
     }
+    fl_warnings_deinit(&o->warnings);
     for (unsigned i = 0; i < o->n_metrics_prefixes; i++)
         free(o->metrics_prefixes[i]);
     for (unsigned i = 0; i < o->n_peers; i++)
@@ -536,237 +510,6 @@ void fl_options_deinit(struct fl_options *o)
     for (unsigned i = 0; i < o->n_peer_names; i++)
         free(o->peer_names[i].name);
     memset(o, 0, sizeof *o);
-}
-
-/* --- Reading: a file, the environment, the command line --- */
-
-struct file_reader {
-    struct fl_options *options;
-    FILE *file;
-    const char *path;
-    unsigned line;
-    char *why; /* the first error; empty: none yet */
-};
-
-/* Like fgets(), but refuses long lines: inih would parse the rest as another line. */
-static char *read_line(char *out, int size, void *ctx)
-{
-    struct file_reader *reader = ctx;
-    size_t len;
-
-    if (reader->why[0] != '\0' || fgets(out, size, reader->file) == NULL)
-        return NULL;
-    reader->line++;
-    len = strlen(out);
-    if (len + 1 < (size_t)size || out[len - 1] == '\n')
-        return out;
-    snprintf(reader->why, WHY_BYTES,
-             "line %u of %s is longer than %d bytes: split a list into several lines", reader->line,
-             reader->path, size - 2);
-    return NULL;
-}
-
-static int on_ini_line(void *ctx, const char *section, const char *key, const char *value)
-{
-    struct file_reader *reader = ctx;
-    const struct row *row;
-    char name[64];
-    const char *fault;
-
-    snprintf(name, sizeof name, "%s", key);
-    for (char *c = name; *c != '\0'; c++)
-        *c = *c == '_' ? '-' : *c;
-    row = find_row(name, strlen(name));
-    fault = row == NULL || section[0] != '\0' ? "is not a known option"
-                                              : set_row(reader->options, row, value);
-    if (fault == NULL)
-        return 1;
-    snprintf(reader->why, WHY_BYTES, "\"%.60s\" in line %u of %s %s", key, reader->line,
-             reader->path, fault);
-    return 0;
-}
-
-static int read_file(struct fl_options *o, const char *path, char *why)
-{
-    struct file_reader reader = {.options = o, .path = path, .why = why};
-    int bad_line;
-
-    why[0] = '\0';
-    reader.file = fopen(path, "re");
-    if (reader.file == NULL) {
-        snprintf(why, WHY_BYTES, "cannot read the configuration file %s: %s", path,
-                 strerror(errno));
-        return FL_E_INVALID;
-    }
-    bad_line = ini_parse_stream(read_line, &reader, on_ini_line, &reader);
-    if (why[0] == '\0' && ferror(reader.file) != 0)
-        snprintf(why, WHY_BYTES, "cannot read the configuration file %s", path);
-    else if (why[0] == '\0' && bad_line != 0)
-        snprintf(why, WHY_BYTES, "line %d of %s is not KEY = VALUE", bad_line, path);
-    fclose(reader.file);
-    return why[0] == '\0' ? FL_OK : FL_E_INVALID;
-}
-
-static int read_environment(struct fl_options *o, char **environment, char *why)
-{
-    for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
-        const struct row *row = &rows[i];
-        char variable[64] = ENV_PREFIX;
-        size_t len = strlen(ENV_PREFIX);
-        const char *fault;
-
-        for (const char *c = row->name; *c != '\0'; c++)
-            variable[len++] = (char)(*c == '-' ? '_' : *c - 'a' + 'A');
-        for (char **e = environment; *e != NULL; e++) {
-            if (strncmp(*e, variable, len) != 0 || (*e)[len] != '=')
-                continue;
-            fault = set_row(o, row, *e + len + 1);
-            if (fault != NULL) {
-                snprintf(why, WHY_BYTES, "the environment variable %s %s", variable, fault);
-                return FL_E_INVALID;
-            }
-        }
-    }
-    return FL_OK;
-}
-
-/* Splits "--name=value" or "--name value"; *i moves on when the value is the next word. */
-static const struct row *match_argument(char **argv, int argc, int *i, const char **ret_value)
-{
-    const char *word = argv[*i], *equals;
-    const struct row *row;
-
-    *ret_value = NULL;
-    if (strncmp(word, "--", 2) != 0)
-        return NULL;
-    word += 2;
-    equals = strchr(word, '=');
-    row = find_row(word, equals != NULL ? (size_t)(equals - word) : strlen(word));
-    if (row == NULL)
-        return NULL;
-    if (equals != NULL)
-        *ret_value = equals + 1;
-    else if ((row->traits & FLAG) != 0)
-        *ret_value = "yes";
-    else if (*i + 1 < argc)
-        *ret_value = argv[++*i];
-    return row;
-}
-
-static int read_arguments(struct fl_options *o, int argc, char **argv, char *why)
-{
-    for (int i = 1; i < argc; i++) {
-        const struct row *row;
-        const char *word = argv[i], *value, *fault;
-
-        if (strcmp(word, "--config") == 0) {
-            i++; /* already read */
-            continue;
-        }
-        if (strcmp(word, "--check-config") == 0) {
-            o->check_config = true;
-            continue;
-        }
-        row = match_argument(argv, argc, &i, &value);
-        if (row == NULL) {
-            snprintf(why, WHY_BYTES, "unknown option \"%.100s\": see --help", word);
-            return FL_E_INVALID;
-        }
-        fault = value == NULL ? "needs a value" : set_row(o, row, value);
-        if (fault != NULL) {
-            snprintf(why, WHY_BYTES, "--%s %s", row->name, fault);
-            return FL_E_INVALID;
-        }
-    }
-    return FL_OK;
-}
-
-static int check_redis(const struct fl_options *o, char *why)
-{
-    const struct fl_fast_config config = {.servers = o->redis, .sentinels = o->redis_sentinels};
-    char fault[256];
-
-    if (o->redis == NULL && o->redis_sentinels == NULL)
-        return FL_OK;
-    if (o->redis == NULL)
-        snprintf(fault, sizeof fault,
-                 "is missing: --redis-sentinels needs the names of the primaries");
-    else if (fl_fast_check(&config, fault) == FL_OK)
-        return FL_OK;
-    snprintf(why, WHY_BYTES, "--redis: %s", fault);
-    return FL_E_INVALID;
-}
-
-/* Consensus refuses two members with the same address. */
-static bool has_shared_address(const struct fl_options *o)
-{
-    for (unsigned i = 0; i < o->n_peers; i++)
-        for (unsigned k = 0; k < i; k++)
-            if (strcmp(o->peers[i].address, o->peers[k].address) == 0)
-                return true;
-    return false;
-}
-
-static int check_combinations(const struct fl_options *o, char *why)
-{
-    const char *fault = NULL;
-
-    if (o->check_backup != NULL)
-        return FL_OK; /* needs no other option */
-    if (o->restore != NULL && (o->bootstrap || o->gateway))
-        fault = "--restore cannot be combined with --bootstrap or --gateway";
-    else if (o->restore != NULL && fl_options_peer(o, o->node_id) == NULL)
-        fault = "--peer is missing for this node: give the address at which other nodes reach it";
-    else if (o->gateway && o->node_id != 0)
-        fault = "--gateway and --node-id cannot be combined: a gateway has no node ID";
-    else if (!o->gateway && !o->init && o->node_id == 0)
-        fault = "--node-id is missing (or --gateway, to run only a gateway)";
-    else if (!o->gateway && !o->init && o->directory == NULL)
-        fault = "--dir is missing: give the node's data directory";
-    else if (o->n_peers == 0)
-        fault = "--peer is missing: give one for every node of the cluster";
-    else if (has_shared_address(o))
-        fault = "--peer gives two nodes the same address: each node needs its own";
-    else if ((o->tls_cert == NULL) != (o->tls_key == NULL) ||
-             (o->tls_cert == NULL) != (o->tls_ca == NULL))
-        fault = "--tls-cert, --tls-key and --tls-ca belong together: one is missing";
-    else if ((o->redis_cert == NULL) != (o->redis_key == NULL))
-        fault = "--redis-cert and --redis-key belong together: one is missing";
-    if (fault == NULL)
-        return check_redis(o, why);
-    snprintf(why, WHY_BYTES, "%s", fault);
-    return FL_E_INVALID;
-}
-
-int fl_options_read(struct fl_options *o, const struct fl_option_sources *sources, char *why)
-{
-    int argc = sources->argc, r = FL_OK;
-    char **argv = sources->argv;
-
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0)
-            o->help = true;
-        if (strcmp(argv[i], "--version") == 0)
-            o->version = true;
-    }
-    if (o->help || o->version)
-        return FL_OK;
-    for (int i = 1; i < argc && r == FL_OK; i++) {
-        if (strcmp(argv[i], "--config") != 0)
-            continue;
-        if (i + 1 == argc) {
-            snprintf(why, WHY_BYTES, "--config needs a path");
-            return FL_E_INVALID;
-        }
-        r = read_file(o, argv[i + 1], why);
-    }
-    if (r == FL_OK)
-        r = read_environment(o, sources->environment, why);
-    if (r == FL_OK)
-        r = read_arguments(o, argc, argv, why);
-    if (r == FL_OK)
-        r = check_combinations(o, why);
-    return r;
 }
 
 /* --- Output --- */
@@ -798,9 +541,24 @@ unsigned fl_options_compare(const struct fl_options *before, const struct fl_opt
     return n;
 }
 
+void fl_options_print(const struct fl_options *o)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
+        const struct row *row = &rows[i];
+
+        if (o->texts[i] == NULL)
+            continue;
+        for (const char *c = row->name; *c != '\0'; c++)
+            putchar(*c == '-' ? '_' : *c);
+        printf(" = %s%s  # %s\n", printable(row, o->texts[i]),
+               (row->traits & TIME) != 0 ? "ms" : "",
+               o->origins[i] != NULL ? o->origins[i] : "default");
+    }
+}
+
 const char *fl_options_usage(void)
 {
-    static char text[8192];
+    static char text[16384];
     int used = snprintf(text, sizeof text,
                         "Usage: fencelockd [--config FILE] [OPTION]...\n"
                         "\n"
@@ -818,12 +576,15 @@ const char *fl_options_usage(void)
                          row->help, has_preset ? " (default " : "", has_preset ? row->preset : "",
                          has_preset ? ")" : "");
     }
-    snprintf(text + used, sizeof text - (size_t)used,
-             "  %-30s  %s\n  %-30s  %s\n"
-             "\n"
-             "FILE is an INI file without sections: node_id = 1. The environment overrides FILE:\n"
-             "FENCELOCK_NODE_ID=1. The command line overrides both. SIGHUP reloads all of them.\n",
-             "--check-config", "check the configuration, and exit", "--version",
-             "print the version, and exit");
+    snprintf(
+        text + used, sizeof text - (size_t)used,
+        "  %-30s  %s\n  %-30s  %s\n"
+        "\n"
+        "TIME is 500ms, 1.5m or 1h30m; a bare number counts milliseconds. SIZE is 2GiB, or bytes.\n"
+        "\n"
+        "FILE has lines such as node_id = 1. The environment overrides FILE:\n"
+        "FENCELOCK_NODE_ID=1. The command line overrides both. SIGHUP reloads all of them.\n",
+        "--check-config", "check the configuration, print each setting with its source, and exit",
+        "--version", "print the version, and exit");
     return text;
 }

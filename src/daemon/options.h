@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/text.h"
 #include "net/peer_tls.h"
 #include "node/quotas.h"
 
@@ -51,10 +52,13 @@ struct fl_options {
     struct fl_quotas quotas;
     int log_level;
     bool log_json;
-    bool bootstrap, init, gateway, check_config;
+    bool has_tls_scheme; /* an address was given as https:// */
+    bool bootstrap, join, init, gateway, check_config;
     bool help, version; /* if set, all other options are ignored */
 
-    char *texts[FL_OPTIONS_MAX]; /* the text given for each row of the table; NULL: none */
+    char *texts[FL_OPTIONS_MAX];   /* the plain value of each row of the table; NULL: none */
+    char *origins[FL_OPTIONS_MAX]; /* where each was set; NULL: the default */
+    struct fl_warnings warnings;
 };
 
 /* The sources of the options, which a reload reads again. */
@@ -83,6 +87,8 @@ struct fl_option_change {
 unsigned fl_options_compare(const struct fl_options *before, const struct fl_options *after,
                             void (*report)(const struct fl_option_change *change));
 
+/* Prints each setting with its source, without secrets. */
+void fl_options_print(const struct fl_options *options);
 const char *fl_options_usage(void);
 
 #endif

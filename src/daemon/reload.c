@@ -78,6 +78,7 @@ static void apply_next(struct fl_reload *reload)
     reload->next = NULL;
     watch_files(reload);
     reload->apply(reload->ctx, reload->now);
+    fl_settings_warn(reload->now);
     fl_info("daemon", "reloaded the settings: %u changed", n_changes);
 }
 

@@ -4,6 +4,8 @@
 #ifndef FL_DAEMON_RELOAD_H
 #define FL_DAEMON_RELOAD_H
 
+#include <limits.h>
+
 #include "daemon/settings.h"
 #include "net/loop.h"
 
@@ -19,8 +21,8 @@ struct fl_reload {
     uv_signal_t signal;
     struct fl_reload_watch {
         uv_fs_poll_t poll;
-        char path[256]; /* empty: none */
-    } watches[2];       /* credentials and rules */
+        char path[PATH_MAX]; /* empty: none */
+    } watches[2];            /* credentials and rules */
     uv_work_t work;
     struct fl_settings *next; /* loaded; NULL: an error, see `why` */
     char why[512];

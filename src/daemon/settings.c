@@ -1,6 +1,5 @@
 #include "daemon/settings.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "gateway/rules_file.h"
 #include "net/address.h"
@@ -19,29 +19,6 @@
 #define FILE_BYTES_MAX (32u * 1024 * 1024)
 
 /* --- Files that options name --- */
-
-static int read_file(const char *path, struct fl_buf *ret_text, char *why)
-{
-    FILE *file = fopen(path, "re");
-    size_t n = 0;
-
-    if (file == NULL) {
-        snprintf(why, WHY_BYTES, "cannot read %s: %s", path, strerror(errno));
-        return FL_E_INVALID;
-    }
-    do {
-        n = fread(fl_buf_reserve(ret_text, 64 * 1024), 1, 64 * 1024, file);
-        fl_buf_commit(ret_text, n);
-    } while (n != 0 && ret_text->len <= FILE_BYTES_MAX);
-    if (ferror(file) || ret_text->len > FILE_BYTES_MAX) {
-        snprintf(why, WHY_BYTES, "cannot read %s: %s", path,
-                 ferror(file) ? strerror(EIO) : "the file is larger than 32 MiB");
-        fclose(file);
-        return FL_E_INVALID;
-    }
-    fclose(file);
-    return FL_OK;
-}
 
 static int parse_credentials(struct fl_settings *settings, struct fl_str text, char *why)
 {
@@ -53,7 +30,8 @@ static int parse_credentials(struct fl_settings *settings, struct fl_str text, c
 
 static int parse_rules(struct fl_settings *settings, struct fl_str text, char *why)
 {
-    return fl_rules_parse(text, &settings->rules, why);
+    settings->options.warnings.path = settings->options.rules;
+    return fl_rules_parse_and_warn(text, &settings->options.warnings, &settings->rules, why);
 }
 
 /* `path` may be NULL: no such file. */
@@ -67,11 +45,11 @@ static int load_file(struct fl_settings *settings, const char *path,
 
     if (path == NULL)
         return FL_OK;
-    r = read_file(path, &text, why);
+    r = fl_file_read(path, FILE_BYTES_MAX, &text, why);
     if (r == FL_OK) {
-        r = parse(settings, (struct fl_str){(const char *)text.data, text.len}, fault);
+        r = parse(settings, fl_buf_str(&text), fault);
         if (r < 0)
-            snprintf(why, WHY_BYTES, "%.200s: %s", path, fault);
+            snprintf(why, WHY_BYTES, "%s: %s", FL_PATH_SHOWN(path), fault);
     }
     fl_buf_deinit(&text);
     return r;
@@ -106,6 +84,12 @@ static int load_certificates(struct fl_settings *settings, char *why)
 
 /* --- All settings --- */
 
+static void log_warnings(const struct fl_warnings *warnings)
+{
+    for (size_t i = 0; i < warnings->n; i++)
+        fl_warn("daemon", "%s", warnings->lines[i]);
+}
+
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why)
 {
@@ -124,6 +108,7 @@ int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings
     if (r == FL_OK)
         r = load_file(settings, settings->options.rules, parse_rules, why);
     if (r < 0) {
+        log_warnings(&settings->options.warnings); /* a misspelt variable may be the cause */
         fl_settings_unref(settings);
         return r;
     }
@@ -136,11 +121,27 @@ static bool is_reachable(const char *address)
     return address != NULL && !fl_address_is_loopback(address);
 }
 
+/* All zero without TLS. */
+static struct fl_tls_state state_of(struct fl_tls *tls)
+{
+    struct fl_tls_state state = {0};
+
+    if (tls != NULL)
+        fl_tls_state(tls, &state);
+    return state;
+}
+
 void fl_settings_warn(const struct fl_settings *settings)
 {
     const struct fl_options *o = &settings->options;
     bool is_served = is_reachable(o->listen) || is_reachable(o->http_listen);
 
+    log_warnings(&o->warnings);
+    if (state_of(settings->tls_peers).n_revocation_lists != 0 &&
+        state_of(settings->tls_clients).n_revocation_lists == 0)
+        fl_warn("daemon",
+                "the revocation lists in %s apply only to nodes: add those for clients to %s",
+                o->tls_ca, o->tls_client_ca);
     /* Another process may have the rules: then the log soon shows their serial. */
     if (o->rules == NULL && is_served)
         fl_warn("daemon", "no access rules: any client on the network has full access; see "
@@ -154,6 +155,30 @@ void fl_settings_warn(const struct fl_settings *settings)
     else if (o->tls_cert == NULL && o->credentials != NULL && is_served)
         fl_warn("daemon", "no TLS: clients send their credentials unencrypted; see \"tls_cert\" in "
                           "docs/security.md");
+}
+
+static void print_trusted(const char *whom, struct fl_tls *tls)
+{
+    struct fl_tls_state state = state_of(tls);
+
+    if (tls == NULL)
+        printf("%s: no TLS\n", whom);
+    else if (state.n_cas == 0)
+        printf("%s: the system's CAs\n", whom);
+    else
+        printf("%s: %d CAs, %d revocation lists\n", whom, state.n_cas, state.n_revocation_lists);
+}
+
+void fl_settings_print(const struct fl_settings *settings)
+{
+    fl_options_print(&settings->options);
+    printf("\naccess: %zu rules (serial %llu), %zu credentials\n", fl_rules_count(settings->rules),
+           (unsigned long long)fl_rules_serial(settings->rules),
+           fl_credentials_count(settings->credentials));
+    print_trusted("clients", settings->tls_clients);
+    print_trusted("nodes", settings->tls_peers);
+    if (settings->options.redis != NULL)
+        print_trusted("Redis", settings->tls_redis);
 }
 
 struct fl_settings *fl_settings_ref(struct fl_settings *settings)

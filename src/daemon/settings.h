@@ -24,8 +24,10 @@ struct fl_settings {
 /* On failure `why` (512 bytes) names the error and its place. Any thread; may block on a disk. */
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why);
-/* Logs warnings about settings that may give access to more clients than intended. */
+/* Logs warnings about doubtful input, and about access that may be wider than intended. */
 void fl_settings_warn(const struct fl_settings *settings);
+/* For --check-config: prints the options, and what was found in their files. */
+void fl_settings_print(const struct fl_settings *settings);
 struct fl_settings *fl_settings_ref(struct fl_settings *settings);
 /* May be NULL. */
 void fl_settings_unref(struct fl_settings *settings);

@@ -55,6 +55,9 @@ static int add(struct fl_fast_shards *shards, struct fl_str item, bool by_sentin
     size_t name_len = equals != NULL ? (size_t)(equals - item.data) : item.len;
     struct fl_address address;
 
+    if (memmem(item.data, item.len, "://", 3) != NULL) /* may contain a password */
+        return fault(why, FL_STR("...://..."),
+                     "is a URL: write HOST:PORT, or with Sentinels the name of a primary");
     if (name_len == 0)
         return fault(why, item, "has no name: write NAME=HOST:PORT");
     shards->n++;

@@ -82,23 +82,18 @@ TEST(a_zone_may_be_empty)
 
 TEST(errors_name_their_place)
 {
-    char long_line[400] = NODE "peers = ";
-
     assert_refused(NODE "\ncolour = red\n", NULL, NULL, "\"colour\" in line 5 of /tmp/fl-options-");
     assert_refused(NODE "log_level = loud\nlisten = nowhere\n", NULL, NULL,
                    "\"log_level\" in line 4");
     assert_refused(NODE "log_level = loud\n", NULL, NULL, "must be debug, info, warn");
     assert_refused(NODE "listen\n", NULL, NULL, "line 4");
-    assert_refused(NODE "[section]\nlisten = *:1\n", NULL, NULL, "\"listen\" in line 5");
+    assert_refused(NODE "[second]\nnode_id = 2\n", NULL, NULL, "\"node_id\" in line 5");
     assert_refused(NODE, "FENCELOCK_SNAPSHOT_EVERY=-1", NULL,
                    "FENCELOCK_SNAPSHOT_EVERY must be a number from 16 up");
     assert_refused(NODE, NULL, "--snapshot-every=x", "--snapshot-every must be");
     assert_refused(NODE, NULL, "--http-host=https://locks.example", "must be NAME or NAME:PORT");
     assert_refused("node_id = 1\ndir = /data\n", NULL, NULL, "--peer is missing");
     assert_refused(NODE "peer = 3=a:1\n", NULL, NULL, "gives two nodes the same address");
-    /* The parser would continue in the middle of the line. */
-    memset(long_line + strlen(long_line), ',', 250);
-    assert_refused(long_line, NULL, NULL, "line 4 of");
 }
 
 static char told[512];

@@ -1,0 +1,161 @@
+/* Brings the value of an option into its plain form: 10m is 600000, and payout/ has no star. */
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/endpoint.h"
+#include "base/error.h"
+#include "base/value.h"
+#include "daemon/option_row.h"
+
+static void warn_about(struct fl_options *o, const struct fl_option_value *value, const char *doubt)
+{
+    if (doubt != NULL)
+        fl_warnings_add(&o->warnings, "%s %s", value->place, doubt);
+}
+
+/* "HOST:PORT" or "ID=HOST:PORT" */
+static const char *put_endpoint(struct fl_options *o, const struct row *row, const char *item,
+                                struct fl_buf *plain)
+{
+    const char *equals = strchr(item, '='), *address = item, *fault;
+    char endpoint[FL_ENDPOINT_BYTES] = "";
+
+    if ((row->traits & PAIRS) != 0) {
+        if (equals == NULL)
+            return NULL; /* the setter refuses the empty value */
+        address = equals + 1;
+    }
+    fault = fl_endpoint_read(fl_str_from(address), (enum fl_port)row->max, endpoint,
+                             &o->has_tls_scheme);
+    if (address == item && fl_str_has_prefix(fl_str_from(endpoint), FL_STR("localhost:")))
+        fl_buf_printf(plain, "127.0.0.1%s", strchr(endpoint, ':')); /* listeners resolve no names */
+    else
+        fl_buf_printf(plain, "%.*s%s", (int)(address - item), item, endpoint);
+    return fault;
+}
+
+/* "PREFIX" or "PREFIX=N" */
+static const char *put_prefix(struct fl_options *o, const struct fl_option_value *value,
+                              const char *item, struct fl_buf *plain)
+{
+    const char *equals = (value->row->traits & PAIRS) != 0 ? strrchr(item, '=') : NULL, *fault;
+    struct fl_str prefix = {item, equals != NULL ? (size_t)(equals - item) : strlen(item)};
+
+    if (fl_str_equal(prefix, FL_STR("*")))
+        return "cannot be * for all names: list their prefixes";
+    fault = fl_value_prefix(&prefix);
+    warn_about(o, value, fl_value_prefix_doubt(prefix));
+    fl_buf_printf(plain, "%.*s%s", FL_STR_ARGS(prefix), equals != NULL ? equals : "");
+    return fault;
+}
+
+/* Returns the fault. Leaves other invalid values to the setter. */
+static const char *put_plain(struct fl_options *o, const struct fl_option_value *value,
+                             const char *item, struct fl_buf *plain)
+{
+    unsigned traits = value->row->traits;
+    struct fl_str text = fl_str_from(item);
+    uint64_t number;
+
+    if ((traits & PATH) == 0 && !fl_str_is_utf8(text))
+        return "is not valid UTF-8";
+    if ((traits & ENDPOINT) != 0)
+        return put_endpoint(o, value->row, item, plain);
+    if ((traits & PREFIX) != 0)
+        return put_prefix(o, value, item, plain);
+    if (((traits & TIME) != 0 && fl_value_time(text, 1, &number)) ||
+        ((traits & SIZE) != 0 && fl_value_size(text, &number))) {
+        fl_buf_printf(plain, "%" PRIu64, number);
+        return NULL;
+    }
+    text = (traits & (PATH | NAME | SECRET)) != 0 ? fl_value_chomp(text) : fl_value_trim(text);
+    if ((traits & PATH) != 0 && fl_value_is(text, "log none system"))
+        traits |= KEYWORD;
+    if ((traits & PATH) != 0)
+        text = fl_value_path(text);
+    for (size_t i = 0; i < text.len; i++)
+        fl_buf_put_u8(plain, (uint8_t)((traits & KEYWORD) != 0 ? tolower((uint8_t)text.data[i])
+                                                               : text.data[i]));
+    return NULL;
+}
+
+/* Whether the list has the item's KEY= with another value. */
+static bool contradicts_list(const char *list, const char *item)
+{
+    const char *equals = strrchr(item, '=');
+
+    while (equals != NULL && list != NULL && *list != '\0') {
+        struct fl_str earlier = {list, strcspn(list, ",")};
+
+        if (fl_str_has_prefix(earlier, (struct fl_str){item, (size_t)(equals - item) + 1}) &&
+            !fl_str_equal(earlier, fl_str_from(item)))
+            return true;
+        list += earlier.len + (list[earlier.len] == ',');
+    }
+    return false;
+}
+
+static int read_item(struct fl_options *o, const struct fl_option_value *value, const char *item,
+                     char *why)
+{
+    const struct row *row = value->row;
+    struct fl_buf plain = FL_BUF_INIT;
+    const char *fault = put_plain(o, value, item, &plain);
+    int r = FL_E_INVALID;
+
+    fl_buf_put_u8(&plain, 0);
+    item = (const char *)plain.data;
+    if (fault == NULL && (row->traits & PAIRS) != 0 &&
+        contradicts_list(o->texts[fl_option_row_index(row)], item)) {
+        if ((row->traits & PREFIX) != 0)
+            warn_about(o, value, "repeats a prefix: the last number counts");
+        else
+            fault = "gives one ID twice, with different values: remove one";
+    }
+    if (fault != NULL)
+        snprintf(why, FL_OPTIONS_WHY_BYTES, "%s %s", value->place, fault);
+    else if (!fl_option_row_set(o, row, item))
+        snprintf(why, FL_OPTIONS_WHY_BYTES, "%s must be %s", value->place, row->form);
+    else
+        r = FL_OK;
+    fl_buf_deinit(&plain);
+    return r;
+}
+
+/* "shared things/" is one prefix, but "a/ b/" are two. */
+static bool has_blank_within_prefix(const char *text)
+{
+    const char *blank = strchr(text, ' ');
+
+    if (fl_value_quoted_len(text) != 0 || strchr(text, ',') != NULL)
+        return false;
+    for (; blank != NULL; blank = strchr(blank + 1, ' ')) {
+        if (blank != text && strchr("/* ", blank[-1]) == NULL)
+            return true;
+    }
+    return false;
+}
+
+int fl_option_value_read(struct fl_options *o, const struct fl_option_value *value, char *why)
+{
+    unsigned traits = value->row->traits;
+    char *rest = value->text, *item;
+    bool is_quoted = value->is_quoted;
+    int r = FL_OK;
+
+    /* The files of `docker --env-file` keep their quotes. */
+    if (!is_quoted && (traits & (PATH | NAME | SECRET)) == 0)
+        is_quoted = fl_value_unquote_whole(rest);
+    if ((traits & LIST) == 0 || (*rest == '\0' && (traits & COMMAS) == 0))
+        return read_item(o, value, rest, why);
+    if ((traits & (PREFIX | PAIRS)) == PREFIX && (is_quoted || (traits & COMMAS) == 0) &&
+        has_blank_within_prefix(rest)) {
+        if (!is_quoted || (traits & COMMAS) != 0)
+            warn_about(o, value, "is one prefix with a blank: put commas between several prefixes");
+        return read_item(o, value, rest, why);
+    }
+    while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL)
+        r = read_item(o, value, item, why);
+    return r;
+}

@@ -1,0 +1,150 @@
+/* What depends on several options. A security option that cannot work stops the start. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/endpoint.h"
+#include "base/error.h"
+#include "daemon/option_row.h"
+#include "fast/fast.h"
+#include "net/address.h"
+#include "node/message.h"
+
+static size_t index_of(const char *name)
+{
+    return fl_option_row_index(fl_option_row_find(fl_str_from(name)));
+}
+
+static int refuse_option(const struct fl_options *o, const char *name, const char *fault, char *why)
+{
+    snprintf(why, FL_OPTIONS_WHY_BYTES, "--%s: %s (%s)", name, fault, o->origins[index_of(name)]);
+    return FL_E_INVALID;
+}
+
+/* With Sentinels, --redis has names instead of addresses. */
+static int check_redis(struct fl_options *o, char *why)
+{
+    bool has_sentinels = o->redis_sentinels != NULL, needs_tls = o->redis_server_name != NULL;
+    const char *name = has_sentinels ? "redis-sentinels" : "redis";
+    char **addresses = has_sentinels ? &o->redis_sentinels : &o->redis;
+    char fault[FL_ENDPOINT_WHY_BYTES] = "out of memory", *plain;
+
+    if (*addresses == NULL)
+        return FL_OK;
+    if (strcmp(*addresses, "gateway") == 0)
+        return refuse_option(o, name, "\"gateway\" is for clients: give HOST:PORT", why);
+    if (fl_endpoints_read(*addresses, has_sentinels ? FL_PORT_SENTINEL : FL_PORT_REDIS, &plain,
+                          &needs_tls, fault) < 0)
+        return refuse_option(o, name, fault, why);
+    free(*addresses);
+    *addresses = plain;
+    free(o->texts[index_of(name)]);
+    o->texts[index_of(name)] = fl_xstrdup(plain);
+    if (needs_tls && o->redis_ca == NULL && o->redis_cert == NULL)
+        return refuse_option(
+            o, name,
+            "rediss:// and --redis-server-name need TLS: set --redis-ca to a file, or to system",
+            why);
+    if (fl_fast_check(
+            &(struct fl_fast_config){.servers = o->redis, .sentinels = o->redis_sentinels}, fault) <
+        0)
+        return refuse_option(o, "redis", fault, why);
+    return FL_OK;
+}
+
+static int check_tls(struct fl_options *o, char *why)
+{
+    static const char no_tls[] =
+        "client certificates need TLS: set --tls-cert, --tls-key and --tls-ca";
+
+    if (o->tls_cert == NULL && o->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT)
+        return refuse_option(o, "tls-client-certs", no_tls, why);
+    if (o->tls_cert == NULL && o->tls_client_ca != NULL)
+        return refuse_option(o, "tls-client-ca", no_tls, why);
+    if (o->tls_cert == NULL && o->n_peer_names != 0)
+        fl_warnings_add(&o->warnings,
+                        "--peer-name and --gateway-name have no effect without --tls-cert");
+    if (o->tls_client_ca != NULL && o->tls_client_certs == FL_TLS_NO_CLIENT_CERT)
+        fl_warnings_add(&o->warnings,
+                        "--tls-client-ca has no effect, because --tls-client-certs is no");
+    return FL_OK;
+}
+
+static int check_listeners(const struct fl_options *o, char *why)
+{
+    static const char *const names[] = {"listen", "http-listen", "peer-listen"};
+    size_t n = FL_ARRAY_LEN(names) - o->gateway; /* a gateway has no peer port */
+
+    for (size_t i = 0; i < n; i++) {
+        const char *text = o->texts[index_of(names[i])];
+        struct sockaddr_storage numeric;
+        struct fl_address address;
+
+        if (text != NULL &&
+            (fl_address_parse(text, &address) < 0 || fl_address_numeric(&address, &numeric) < 0))
+            return refuse_option(o, names[i], "must have an IP address of this machine, or *", why);
+    }
+    return FL_OK;
+}
+
+/* Consensus refuses two members with the same address. */
+static bool has_shared_address(const struct fl_options *o)
+{
+    for (unsigned i = 0; i < o->n_peers; i++)
+        for (unsigned k = 0; k < i; k++)
+            if (strcmp(o->peers[i].address, o->peers[k].address) == 0)
+                return true;
+    return false;
+}
+
+static int check_combinations(const struct fl_options *o, char *why)
+{
+    const char *fault = NULL;
+
+    if (o->restore != NULL && (o->bootstrap || o->gateway))
+        fault = "--restore cannot be combined with --bootstrap or --gateway";
+    else if (o->restore != NULL && fl_options_peer(o, o->node_id) == NULL)
+        fault = "--peer is missing for this node: give the address at which other nodes reach it";
+    else if (o->gateway && o->node_id != 0)
+        fault = "--gateway and --node-id cannot be combined: a gateway has no node ID";
+    else if (!o->gateway && !o->init && o->node_id == 0)
+        fault = "--node-id is missing (or --gateway, to run only a gateway)";
+    else if (!o->gateway && !o->init && o->directory == NULL)
+        fault = "--dir is missing: give the node's data directory";
+    else if (o->n_peers == 0)
+        fault = "--peer is missing: give one for every node of the cluster";
+    else if (has_shared_address(o))
+        fault = "--peer gives two nodes the same address: each node needs its own";
+    else if ((o->tls_cert == NULL) != (o->tls_key == NULL) ||
+             (o->tls_cert == NULL) != (o->tls_ca == NULL))
+        fault = "--tls-cert, --tls-key and --tls-ca belong together: one is missing";
+    else if ((o->redis_cert == NULL) != (o->redis_key == NULL))
+        fault = "--redis-cert and --redis-key belong together: one is missing";
+    else if (o->redis_sentinels != NULL && o->redis == NULL)
+        fault = "--redis is missing: --redis-sentinels needs the names of the primaries";
+    else if (o->has_tls_scheme && o->tls_cert == NULL)
+        fault = "an address with https:// needs TLS: set --tls-cert, --tls-key and --tls-ca";
+    else if (o->join && o->bootstrap)
+        fault = "--join and --bootstrap cannot be combined";
+    if (fault == NULL)
+        return FL_OK;
+    snprintf(why, FL_OPTIONS_WHY_BYTES, "%s", fault);
+    return FL_E_INVALID;
+}
+
+int fl_options_check(struct fl_options *o, char *why)
+{
+    size_t strict_bytes = fl_str_from(o->strict_prefixes).len;
+    char fault[80];
+
+    if (o->check_backup != NULL)
+        return FL_OK;                        /* needs no other option */
+    if (strict_bytes > FL_MESSAGE_STR_MAX) { /* nodes send them to gateways */
+        snprintf(fault, sizeof fault, "all prefixes together have %zu bytes, and the limit is %u",
+                 strict_bytes, (unsigned)FL_MESSAGE_STR_MAX);
+        return refuse_option(o, "strict-prefix", fault, why);
+    }
+    if (check_combinations(o, why) < 0 || check_tls(o, why) < 0 || check_listeners(o, why) < 0)
+        return FL_E_INVALID;
+    return check_redis(o, why);
+}

@@ -1,0 +1,336 @@
+/* Collects the values of options from files, environment and command line. Of each option, only
+ * the values of its last source count. */
+#include <ctype.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/alloc.h"
+#include "base/conf.h"
+#include "base/error.h"
+#include "base/file.h"
+#include "base/value.h"
+#include "daemon/option_row.h"
+#include "net/handshake.h"
+#include "raft/store_format.h"
+
+#define WHY_BYTES   FL_OPTIONS_WHY_BYTES
+#define PLACE_BYTES 256
+#define ENV_PREFIX  "FENCELOCK_"
+
+enum source { FILES, ENVIRONMENT, COMMAND_LINE };
+
+struct given {
+    struct fl_option_value value; /* owns its strings */
+    enum source source;
+    const char *path; /* borrowed; this and the following are of files only */
+    char *literal;    /* owned; see struct fl_conf_entry. NULL: the same as the value */
+    unsigned line, section;
+};
+
+struct collector {
+    struct fl_options *options;
+    struct given *all; /* owned */
+    size_t n, capacity;
+    char *why;
+};
+
+static struct given *add_given(struct collector *c, enum source source, const struct row *row,
+                               const char *text, const char *place)
+{
+    if (c->n == c->capacity) {
+        c->capacity = fl_grow_capacity(c->capacity, c->n + 1, sizeof *c->all);
+        c->all = fl_xrealloc(c->all, c->capacity * sizeof *c->all);
+    }
+    c->all[c->n] = (struct given){{row, fl_xstrdup(text), fl_xstrdup(place)}, source};
+    return &c->all[c->n++];
+}
+
+/* NULL: none. */
+static const struct row *find_similar(struct fl_str typed)
+{
+    const struct row *row = fl_option_row_find(typed);
+
+    for (size_t i = 0; row == NULL && fl_option_row_at(i) != NULL; i++) {
+        if (fl_value_resembles(typed, fl_option_row_at(i)->name))
+            row = fl_option_row_at(i);
+    }
+    return row;
+}
+
+/* --- Files --- */
+
+static enum fl_conf_kind kind_of(struct fl_str key)
+{
+    const struct row *row = fl_option_row_find(key);
+
+    if (row == NULL)
+        return FL_CONF_UNKNOWN;
+    if ((row->traits & LIST) != 0)
+        return (row->traits & PAIRS) != 0 ? FL_CONF_PAIRS : FL_CONF_LIST;
+    if ((row->traits & SECRET) != 0)
+        return FL_CONF_SECRET;
+    return (row->traits & NAME) != 0 ? FL_CONF_NAME : FL_CONF_SINGLE;
+}
+
+static int collect_entry(struct collector *c, const char *path, const struct fl_conf_entry *entry)
+{
+    const struct row *row = fl_option_row_find(fl_str_from(entry->key));
+    char place[PLACE_BYTES];
+    struct given *given;
+
+    snprintf(place, sizeof place, "\"%.30s\" in line %u of %s", entry->key, entry->line,
+             FL_PATH_SHOWN(path));
+    if (row == NULL) {
+        row = find_similar(fl_str_from(entry->key));
+        snprintf(c->why, WHY_BYTES, "%s is not a known option: see --%s", place,
+                 row != NULL ? row->name : "help");
+        return FL_E_INVALID;
+    }
+    given = add_given(c, FILES, row, entry->value, place);
+    given->value.is_quoted = entry->is_quoted;
+    given->path = path;
+    given->literal = strcmp(entry->literal, entry->value) != 0 ? fl_xstrdup(entry->literal) : NULL;
+    given->line = entry->line;
+    given->section = entry->section;
+    return FL_OK;
+}
+
+static int collect_file(struct collector *c, const char *path)
+{
+    struct fl_conf conf;
+    int r = fl_conf_read(path, kind_of, &c->options->warnings, &conf, c->why);
+
+    for (size_t i = 0; i < conf.n && r == FL_OK; i++)
+        r = collect_entry(c, path, &conf.entries[i]);
+    fl_conf_deinit(&conf);
+    return r;
+}
+
+/* --- The environment, which also has the variables of clients and of other programs --- */
+
+static void collect_variable(struct collector *c, struct fl_str variable, const char *text)
+{
+    struct fl_str name = {variable.data + strlen(ENV_PREFIX), variable.len - strlen(ENV_PREFIX)};
+    const struct row *row = find_similar(name);
+    char meant[64] = ENV_PREFIX, place[PLACE_BYTES];
+
+    snprintf(place, sizeof place, "the environment variable %.*s", FL_STR_ARGS(variable));
+    if (fl_value_resembles(name, "config") && !fl_value_is(name, "client-config"))
+        fl_warnings_add(&c->options->warnings, "%s is ignored: use --config FILE", place);
+    if (row == NULL)
+        return;
+    for (size_t i = 0; row->name[i] != '\0'; i++)
+        meant[strlen(ENV_PREFIX) + i] = (char)(row->name[i] == '-' ? '_' : toupper(row->name[i]));
+    if (!fl_str_equal(variable, fl_str_from(meant)))
+        fl_warnings_add(&c->options->warnings, "%s is no option of fencelockd: did you mean %s?",
+                        place, meant);
+    else if (*text != '\0' || (row->traits & COMMAS) == 0) /* templates leave unused lists empty */
+        add_given(c, ENVIRONMENT, row, text, place);
+}
+
+static void collect_environment(struct collector *c, char **environment)
+{
+    for (char **e = environment; *e != NULL; e++) {
+        const char *equals = strchr(*e, '=');
+
+        if (equals != NULL && strncasecmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
+            collect_variable(c, (struct fl_str){*e, (size_t)(equals - *e)}, equals + 1);
+    }
+}
+
+/* --- The command line --- */
+
+/* "--name=value" or "--name value"; *i moves on when the value is the next word. Messages contain
+ * no values, which may be passwords. */
+static int collect_argument(struct collector *c, const struct fl_option_sources *sources, int *i)
+{
+    const char *word = sources->argv[*i], *text = NULL;
+    struct fl_str option = {word, strcspn(word, "= ")};
+    bool is_config = fl_value_is(option, "--config"), flag;
+    const char *next = *i + 1 < sources->argc ? sources->argv[*i + 1] : NULL;
+    const struct row *row = strncmp(word, "--", 2) == 0
+                                ? fl_option_row_find((struct fl_str){word + 2, option.len - 2})
+                                : NULL;
+    char place[100];
+
+    snprintf(place, sizeof place, "%.*s", FL_STR_ARGS(option));
+    if (word[0] != '-' || word[option.len] == ' ') {
+        snprintf(c->why, WHY_BYTES,
+                 "argument %d is not --OPTION or --OPTION=VALUE: check its quotes, or see --help",
+                 *i);
+        return FL_E_INVALID;
+    }
+    if (row == NULL && !is_config) {
+        snprintf(c->why, WHY_BYTES, "unknown option \"%s\": see --help", place);
+        return FL_E_INVALID;
+    }
+    if (word[option.len] == '=')
+        text = word + option.len + 1;
+    else if (!is_config && (row->traits & FLAG) != 0 && !fl_value_bool(fl_str_from(next), &flag))
+        text = "yes";
+    /* After an empty shell variable, the next option must not become the value. */
+    else if (next != NULL &&
+             (strncmp(next, "--", 2) != 0 ||
+              fl_option_row_find((struct fl_str){next + 2, strcspn(next + 2, "=")}) == NULL))
+        text = sources->argv[++*i];
+    if (text == NULL) {
+        snprintf(c->why, WHY_BYTES, "%s needs a %s", place, is_config ? "path" : "value");
+        return FL_E_INVALID;
+    }
+    if (is_config)
+        return collect_file(c, text);
+    add_given(c, COMMAND_LINE, row, text, place);
+    return FL_OK;
+}
+
+/* --- Data that was stored when quotes and # comments were a part of a value --- */
+
+static bool belongs_to_cluster(const char *directory, const char *cluster)
+{
+    char path[PATH_MAX], why[FL_FILE_WHY_BYTES];
+    struct fl_store_identity found, wanted;
+    struct fl_buf content = FL_BUF_INIT;
+    bool is_same;
+
+    snprintf(path, sizeof path, "%s/identity", directory);
+    fl_handshake_cluster_id(cluster, wanted.cluster_id);
+    is_same = fl_file_read(path, FL_IDENTITY_SIZE, &content, why) == FL_OK &&
+              content.len == FL_IDENTITY_SIZE &&
+              fl_format_identity_decode(content.data, &found) == FL_OK &&
+              memcmp(found.cluster_id, wanted.cluster_id, sizeof found.cluster_id) == 0;
+    fl_buf_deinit(&content);
+    return is_same;
+}
+
+static void keep_literal(struct fl_options *o, const struct given *given)
+{
+    if (fl_option_row_set(o, given->value.row, given->literal))
+        fl_warnings_add(&o->warnings,
+                        "%s includes its quotes or comment, because stored data has this name: "
+                        "write '%s' on every node and gateway",
+                        given->value.place, given->literal);
+}
+
+static void keep_stored_names(struct fl_options *o, const struct given *const *last)
+{
+    const struct given *cluster = last[fl_option_row_index(fl_option_row_find(FL_STR("cluster")))];
+
+    for (size_t i = 0; i < FL_OPTIONS_MAX; i++) {
+        if (last[i] != NULL && last[i]->literal != NULL &&
+            (last[i]->value.row->traits & PATH) != 0 && access(last[i]->literal, F_OK) == 0)
+            keep_literal(o, last[i]);
+    }
+    if (cluster != NULL && cluster->literal != NULL && o->directory != NULL &&
+        belongs_to_cluster(o->directory, cluster->literal))
+        keep_literal(o, cluster);
+}
+
+/* --- Applying the values --- */
+
+/* `earlier` is the previous value of the same option. */
+static int check_given(struct collector *c, const struct given *given, const struct given *earlier)
+{
+    unsigned traits = given->value.row->traits;
+    const char *fault = NULL;
+
+    if (given->source != FILES && (traits & (PATH | NAME | SECRET)) == 0 &&
+        fl_value_quoted_len(given->value.text) == 0)
+        fault = fl_value_lookalike_fault(fl_str_from(given->value.text));
+    if (given->source == FILES && earlier != NULL && earlier->path == given->path &&
+        (traits & LIST) == 0) {
+        if (earlier->section != given->section)
+            fault = "is also set in another section: a file describes only one node";
+        else
+            fl_warnings_add(&c->options->warnings, "%s replaces line %u", given->value.place,
+                            earlier->line);
+    }
+    if (fault == NULL)
+        return FL_OK;
+    snprintf(c->why, WHY_BYTES, "%s %s", given->value.place, fault);
+    return FL_E_INVALID;
+}
+
+static void note_origin(char **origin, const struct given *given, const struct given *earlier)
+{
+    bool is_added = earlier != NULL && (given->value.row->traits & LIST) != 0;
+    struct fl_buf text = FL_BUF_INIT;
+
+    if (is_added && given->source != COMMAND_LINE)
+        fl_buf_printf(&text, "%s, ", *origin);
+    if (given->source != FILES)
+        fl_buf_printf(&text, "%s",
+                      given->source == ENVIRONMENT ? given->value.place : "the command line");
+    else if (is_added && earlier->path == given->path)
+        fl_buf_printf(&text, "%u", given->line);
+    else
+        fl_buf_printf(&text, "%s, line %u", FL_PATH_SHOWN(given->path), given->line);
+    free(*origin);
+    *origin = fl_xstr(fl_buf_str(&text));
+    fl_buf_deinit(&text);
+}
+
+static int apply_all(struct collector *c)
+{
+    struct fl_options *o = c->options, overridden = {0};
+    const struct given *winner[FL_OPTIONS_MAX] = {0}, *last[FL_OPTIONS_MAX] = {0};
+    int r = FL_OK;
+
+    for (size_t i = 0; i < c->n; i++) {
+        const struct given **best = &winner[fl_option_row_index(c->all[i].value.row)];
+
+        if (*best == NULL || (*best)->source < c->all[i].source)
+            *best = &c->all[i];
+    }
+    for (size_t i = 0; i < c->n && r == FL_OK; i++) {
+        const struct given *given = &c->all[i];
+        size_t option = fl_option_row_index(given->value.row);
+
+        if (given->source < winner[option]->source) {
+            r = fl_option_value_read(&overridden, &given->value, c->why); /* must be valid, too */
+            fl_options_deinit(&overridden);
+            if ((given->value.row->traits & LIST) != 0)
+                fl_warnings_add(
+                    &o->warnings, "%s replaces the whole list of %s", winner[option]->value.place,
+                    given->source == FILES ? FL_PATH_SHOWN(given->path) : given->value.place);
+            continue;
+        }
+        r = check_given(c, given, last[option]);
+        if (r == FL_OK)
+            r = fl_option_value_read(o, &given->value, c->why);
+        note_origin(&o->origins[option], given, last[option]);
+        last[option] = given;
+    }
+    keep_stored_names(o, last);
+    return r;
+}
+
+int fl_options_read(struct fl_options *o, const struct fl_option_sources *sources, char *why)
+{
+    struct collector c = {.options = o, .why = why};
+    int r = FL_OK;
+
+    for (int i = 1; i < sources->argc; i++) {
+        o->help = o->help || strcmp(sources->argv[i], "--help") == 0;
+        o->version = o->version || strcmp(sources->argv[i], "--version") == 0;
+    }
+    if (o->help || o->version)
+        return FL_OK;
+    collect_environment(&c, sources->environment);
+    for (int i = 1; i < sources->argc && r == FL_OK; i++) {
+        if (strcmp(sources->argv[i], "--check-config") == 0)
+            o->check_config = true;
+        else
+            r = collect_argument(&c, sources, &i);
+    }
+    if (r == FL_OK)
+        r = apply_all(&c);
+    for (size_t i = 0; i < c.n; i++) {
+        free(c.all[i].value.text);
+        free(c.all[i].value.place);
+        free(c.all[i].literal);
+    }
+    free(c.all);
+    return r == FL_OK ? fl_options_check(o, why) : r;
+}
