@@ -184,7 +184,7 @@ char *fl_text_rest(struct fl_text *text)
 
 static bool needs_quotes(struct fl_str word)
 {
-    if (word.len == 0 || strchr(";[,", word.data[0]) != NULL || word.data[word.len - 1] == ',' ||
+    if (word.len == 0 || strchr(";,", word.data[0]) != NULL || word.data[word.len - 1] == ',' ||
         fl_str_has_prefix(word, FL_STR("//")))
         return true;
     for (size_t i = 0; i < word.len; i++) {

@@ -8,6 +8,8 @@
 #include "base/str.h"
 
 #define FL_BLANKS " \t\r\n\v\f"
+/* The system allows 4,095 bytes, which must include the names of our files in a directory. */
+#define FL_PATH_BYTES_MAX 4000
 
 bool fl_is_blank(char c);
 /* Without a byte order mark, and without blanks and line ends on both sides. */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "cli/cli.h"
 #include "cli/keeper.h"
 
@@ -234,11 +236,11 @@ static int start_keeper(struct keeper *k)
 static int acquire(struct cli_common *common, int argc, char **argv)
 {
     struct keeper keeper = {.common = common, .client_options = {.ttl_ms = TTL_MS_DEFAULT}};
-    const struct cli_option options[] = {{"hold-session", cli_text, &keeper.path},
+    const struct cli_option options[] = {{"hold-session", cli_path, &keeper.path},
                                          {"while-pid", cli_u32, &keeper.while_pid, 1, INT32_MAX},
                                          CLI_LOCK_OPTIONS(&keeper.acquire, &keeper.client_options),
                                          {0}};
-    char absolute[4096];
+    char directory[PATH_MAX], absolute[PATH_MAX];
 
     if (!cli_parse(common, argc, argv, options) ||
         !cli_check_arguments(common, argc, argv, 1, "NAME"))
@@ -248,9 +250,10 @@ static int acquire(struct cli_common *common, int argc, char **argv)
                                        "release\" needs later. To hold "
                                        "a lock while a command runs, use \"fencelock run\"");
     if (keeper.path[0] != '/') { /* the keeper changes its directory */
-        if (getcwd(absolute, sizeof absolute - strlen(keeper.path) - 2) == NULL)
-            return cli_usage_error(common, "path too long: %s", keeper.path);
-        strcat(strcat(absolute, "/"), keeper.path);
+        if (getcwd(directory, sizeof directory) == NULL)
+            return cli_error("cannot find the current directory: %s", strerror(errno));
+        if (snprintf(absolute, sizeof absolute, "%s/%s", directory, keeper.path) >= PATH_MAX)
+            return cli_usage_error(common, "path too long: %s", FL_PATH_SHOWN(keeper.path));
         keeper.path = absolute;
     }
     keeper.name = argv[optind];

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "base/value.h"
 #include "cli/certificate.h"
 #include "cli/cli.h"
 
@@ -29,7 +30,7 @@ static void take_host(struct cli_common *common, const struct cli_option *option
     struct certificate *c = &request->certificate;
     char *host;
 
-    while ((host = strsep(&text, ",")) != NULL) {
+    while ((host = fl_value_next_item(&text, false)) != NULL) {
         if (c->n_hosts == sizeof request->hosts / sizeof request->hosts[0]) {
             cli_usage_error(common, "--host: at most 64 hosts");
             return;
@@ -48,6 +49,8 @@ static void take_valid(struct cli_common *common, const struct cli_option *optio
     else
         cli_usage_error(common, "--valid: invalid value \"%s\": must be a time from 1s to 3650d",
                         text);
+    if (common->exit_code == -1 && text[strspn(text, "0123456789.")] == '\0')
+        cli_error("warning: --valid %s means seconds; for days, write %sd", text, text);
 }
 
 /* The name must be a file name and a DNS name. */
@@ -144,7 +147,7 @@ static int cert(struct cli_common *common, int argc, char **argv)
 {
     struct cert_request request = {.common = common, .dir = "certs"};
     struct certificate *c = &request.certificate;
-    const struct cli_option options[] = {{"dir", cli_text, &request.dir},
+    const struct cli_option options[] = {{"dir", cli_path, &request.dir},
                                          {"host", take_host, &request},
                                          {"valid", take_valid, &request.valid_s},
                                          {"renew", cli_flag, &c->is_renewal},
@@ -209,4 +212,5 @@ const struct cli_command cli_cert = {
             "  fencelock cert node-1 --renew\n"
             "  fencelock cert ca --renew\n",
     .run = cert,
+    .is_local = true,
 };

@@ -13,10 +13,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SERIAL_BITS 127
-#define NAMES_BYTES 4096
-/* About a dozen CAs: each has less than 1 kB. */
-#define CA_BYTES_MAX 16384
+#include "base/file.h"
+#include "base/value.h"
+
+#define SERIAL_BITS  127
+#define NAMES_BYTES  4096
+#define CA_BYTES_MAX ((size_t)64 * 1024 * 1024) /* with revocation lists */
 
 __attribute__((format(printf, 2, 3))) static bool fail(char *error, const char *format, ...)
 {
@@ -57,16 +59,27 @@ static X509 *read_cert(const char *path)
     return cert;
 }
 
-static bool read_text(const char *path, char text[CA_BYTES_MAX], char *error)
+/* The lines without their indentation, which OpenSSL does not accept. The caller frees them. NULL:
+ * see `error`. */
+static char *read_text(const char *path, char *error)
 {
-    FILE *file = fopen(path, "re");
-    size_t n = file != NULL ? fread(text, 1, CA_BYTES_MAX - 1, file) : 0;
-    bool is_whole = file != NULL && ferror(file) == 0 && feof(file) != 0;
+    struct fl_buf file = FL_BUF_INIT, text = FL_BUF_INIT;
+    char why[FL_FILE_WHY_BYTES];
 
-    text[n] = '\0';
-    if (file != NULL)
-        fclose(file);
-    return is_whole ? true : fail(error, "cannot read %s, or it is longer than 16 kB", path);
+    if (fl_file_read(path, CA_BYTES_MAX, &file, why) < 0) {
+        fail(error, "%s", why);
+    } else if (fl_value_encoding_fault(fl_buf_str(&file)) != NULL) {
+        fail(error, "%s has binary data: convert it to PEM", FL_PATH_SHOWN(path));
+    } else {
+        for (char *rest = (char *)file.data; rest != NULL && *rest != '\0';) {
+            struct fl_str line = fl_value_trim(fl_str_from(strsep(&rest, "\n")));
+
+            fl_buf_printf(&text, "%.*s\n", FL_STR_ARGS(line));
+        }
+        fl_buf_put_u8(&text, 0);
+    }
+    fl_buf_deinit(&file);
+    return (char *)text.data;
 }
 
 /* Writes a new file: `key`, or `cert` followed by the text `rest`. */
@@ -242,28 +255,59 @@ bool certificate_make_ca(const char *dir, const char *name, int64_t from_s, int6
 bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int64_t until_s,
                           char *error)
 {
-    char cert_path[PATH_MAX], key_path[PATH_MAX], old[CA_BYTES_MAX];
+    char cert_path[PATH_MAX], key_path[PATH_MAX];
+    char *old = read_text(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), error);
     EVP_PKEY *key = NULL;
     X509 *cert = NULL;
     bool is_made;
 
-    if (read_text(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), old, error))
+    if (old != NULL)
         cert = new_ca(name, from_s, until_s, &key, error);
     is_made = cert != NULL && replace(cert_path, 0644, NULL, cert, old, error) &&
               replace(path_of(dir, CERTIFICATE_CA, ".key", key_path), 0600, key, NULL, "", error);
     X509_free(cert);
     EVP_PKEY_free(key);
+    free(old);
     return is_made;
+}
+
+/* Copies the revocation lists that `ca` has signed, and a zero byte. */
+static bool copy_own_crls(BIO *from, X509 *ca, BIO *to)
+{
+    bool is_copied = BIO_reset(from) == 1;
+    X509_CRL *crl;
+
+    while (is_copied && (crl = PEM_read_bio_X509_CRL(from, NULL, NULL, "")) != NULL) {
+        is_copied =
+            X509_CRL_verify(crl, X509_get0_pubkey(ca)) != 1 || PEM_write_bio_X509_CRL(to, crl) == 1;
+        X509_CRL_free(crl);
+    }
+    is_copied = is_copied && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+    ERR_clear_error();
+    return is_copied && BIO_write(to, "", 1) == 1;
 }
 
 bool certificate_drop_old_cas(const char *dir, char *error)
 {
-    char path[PATH_MAX];
-    X509 *cert = read_cert(path_of(dir, CERTIFICATE_CA, ".crt", path));
-    bool is_done = cert != NULL ? replace(path, 0644, NULL, cert, "", error)
-                                : fail(error, "cannot read %s", path);
+    char path[PATH_MAX], *crls = NULL;
+    char *text = read_text(path_of(dir, CERTIFICATE_CA, ".crt", path), error);
+    BIO *all, *kept;
+    X509 *cert;
+    bool is_done;
 
+    if (text == NULL)
+        return false;
+    all = BIO_new_mem_buf(text, -1);
+    kept = BIO_new(BIO_s_mem());
+    cert = all != NULL && kept != NULL ? PEM_read_bio_X509(all, NULL, NULL, "") : NULL;
+    is_done =
+        cert != NULL && copy_own_crls(all, cert, kept) && BIO_get_mem_data(kept, &crls) > 0
+            ? replace(path, 0644, NULL, cert, crls, error)
+            : fail(error, "%s has a damaged certificate or revocation list", FL_PATH_SHOWN(path));
     X509_free(cert);
+    BIO_free(kept);
+    BIO_free(all);
+    free(text);
     return is_done;
 }
 

@@ -13,6 +13,7 @@
 #include <fencelock/admin.h>
 
 #include "base/alloc.h"
+#include "base/text.h"
 
 /* From sysexits.h where possible. `run` returns the exit code of its command. */
 enum cli_exit {
@@ -33,6 +34,7 @@ struct cli_command {
     const char *name, *summary;
     const char *help; /* all of --help */
     int (*run)(struct cli_common *common, int argc, char **argv);
+    bool is_local; /* uses no existing cluster, and so no client.conf */
 };
 extern const struct cli_command cli_run, cli_acquire, cli_release, cli_describe, cli_history,
     cli_ls, cli_sessions, cli_status, cli_watch, cli_force_release, cli_end_session,
@@ -65,15 +67,16 @@ struct cli_option {
     uint64_t min, max; /* of a number */
 };
 
-cli_parse_value cli_flag; /* bool; has no text */
+cli_parse_value cli_flag; /* bool; has a text only as --flag=no */
 cli_parse_value cli_text; /* const char * */
+cli_parse_value cli_path; /* const char *, without final slashes */
 cli_parse_value cli_time; /* uint32_t, in milliseconds */
 cli_parse_value cli_u32;
 cli_parse_value cli_u64;
 cli_parse_value cli_tier; /* enum fl_lock_tier */
 
-/* Parses the options of the command and the common ones. True: the arguments begin at argv[optind].
- * False: common->exit_code is set. */
+/* Parses the options of the command and the common ones, and reads client.conf. True: the arguments
+ * begin at argv[optind]. False: common->exit_code is set. */
 bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cli_option *options);
 /* False: not exactly `n` arguments are left, which is reported. `names` ("NAME") are those that are
  * required; NULL: none. */
@@ -87,6 +90,8 @@ int cli_usage_error(struct cli_common *common, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Prints an error with the name of the command. Returns CLI_EXIT_FAILED. */
 int cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints and frees them. */
+void cli_warn(struct fl_warnings *warnings);
 
 #define CLI_COMMON_HELP                                                                            \
     "  --endpoints HOST:PORT,...  nodes to connect to (default $FENCELOCK_ENDPOINTS)\n"            \
@@ -94,7 +99,7 @@ int cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
     "  --json                     print the result as JSON\n"                                      \
     "  --help                     show this help\n"                                                \
     "\n"                                                                                           \
-    "TIME is a number with a unit: 500ms, 30s, 5m, 1h or 2d.\n"
+    "TIME is a number with a unit: 500ms, 30s, 1.5m, 1h30m or 2d.\n"
 
 /* Options of commands that acquire a lock, for struct fl_acquire_options and fl_client_options. */
 #define CLI_LOCK_OPTIONS(acquire, client)                                                          \
@@ -116,9 +121,11 @@ cli_parse_value cli_shared, cli_limit;
 
 /* ---- Values ---- */
 
-/* "1500ms", "30s", "5m", "1h", "2d", or seconds without a unit. False: invalid, or too long. */
+/* As fl_value_time(), with seconds without a unit. False: invalid, or too long. */
 bool cli_parse_duration(const char *text, uint32_t *ret_ms);
 bool cli_parse_long_duration(const char *text, uint64_t *ret_ms);
+/* Removes the last star of a prefix. False: a usage error was reported. */
+bool cli_parse_prefix(struct cli_common *common, char *text);
 #define CLI_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
 /* "2 d 3 h", "12 s", "340 ms"; `out` has 32 bytes. */
 const char *cli_format_duration(uint64_t ms, char *out);
@@ -126,11 +133,6 @@ const char *cli_mode_text(int mode);
 
 /* ---- Talking to the cluster ---- */
 
-/* Sets environment variables from the first of these files that exists: $FENCELOCK_CLIENT_CONFIG,
- * ~/.config/fencelock/client.conf, /etc/fencelock/client.conf. Ignores the file if
- * FENCELOCK_ENDPOINTS is set: the credentials of one cluster must not be sent to another. False: an
- * error in the file was reported. */
-bool cli_read_settings(void);
 /* Creates common->client. False: common->exit_code is set. `options` may be NULL. */
 bool cli_connect(struct cli_common *common, const struct fl_client_options *options);
 /* When the lease ends, in fl_boot_ms(); 0: it has ended. */

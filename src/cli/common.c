@@ -1,6 +1,5 @@
 #include "cli/cli.h"
 
-#include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -14,6 +13,8 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/str.h"
+#include "base/value.h"
+#include "cli/settings.h"
 
 #define OPTIONS_MAX 32
 
@@ -30,6 +31,13 @@ int cli_error(const char *format, ...)
     fprintf(stderr, "fencelock %s: %s\n", command_name,
             fl_str_escape(fl_str_from(text), shown, sizeof shown));
     return CLI_EXIT_FAILED;
+}
+
+void cli_warn(struct fl_warnings *warnings)
+{
+    for (size_t i = 0; i < warnings->n; i++)
+        cli_error("warning: %s", warnings->lines[i]);
+    fl_warnings_deinit(warnings);
 }
 
 int cli_usage_error(struct cli_common *common, const char *format, ...)
@@ -58,26 +66,20 @@ bool cli_check_arguments(struct cli_common *common, int argc, char **argv, int n
     return n_given == n;
 }
 
+bool cli_parse_prefix(struct cli_common *common, char *text)
+{
+    struct fl_str prefix = fl_str_from(text);
+    const char *fault = fl_value_prefix(&prefix);
+
+    text[prefix.len] = '\0';
+    if (fault != NULL)
+        cli_usage_error(common, "the prefix %s", fault);
+    return fault == NULL;
+}
+
 bool cli_parse_long_duration(const char *text, uint64_t *ret_ms)
 {
-    static const struct {
-        const char *unit;
-        uint32_t ms;
-    } units[] = {{"ms", 1}, {"s", 1000}, {"", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}};
-    unsigned long long number;
-    char *end;
-
-    if (text[0] < '0' || text[0] > '9')
-        return false;
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    for (size_t i = 0; errno == 0 && i < sizeof units / sizeof units[0]; i++) {
-        if (strcmp(end, units[i].unit) == 0 && number <= UINT64_MAX / units[i].ms) {
-            *ret_ms = number * units[i].ms;
-            return true;
-        }
-    }
-    return false;
+    return fl_value_time(fl_str_from(text), 1000, ret_ms);
 }
 
 bool cli_parse_duration(const char *text, uint32_t *ret_ms)
@@ -94,8 +96,9 @@ bool cli_parse_duration(const char *text, uint32_t *ret_ms)
 
 void cli_flag(struct cli_common *common, const struct cli_option *option, char *text)
 {
-    (void)common, (void)text;
-    *(bool *)option->value = true;
+    if (!fl_value_bool(fl_str_from(text != NULL ? text : "yes"), option->value))
+        cli_usage_error(common, "--%s: invalid value \"%s\": must be yes or no", option->name,
+                        text);
 }
 
 void cli_text(struct cli_common *common, const struct cli_option *option, char *text)
@@ -104,19 +107,34 @@ void cli_text(struct cli_common *common, const struct cli_option *option, char *
     *(const char **)option->value = text;
 }
 
+void cli_path(struct cli_common *common, const struct cli_option *option, char *text)
+{
+    size_t len = fl_value_path(fl_str_from(text)).len;
+
+    text[len] = '\0';
+    if (len == 0)
+        cli_usage_error(common, "--%s: the path is empty", option->name);
+    else if (len > FL_PATH_BYTES_MAX)
+        cli_usage_error(common, "--%s: path too long: the limit is %d bytes", option->name,
+                        FL_PATH_BYTES_MAX);
+    cli_text(common, option, text);
+}
+
 void cli_time(struct cli_common *common, const struct cli_option *option, char *text)
 {
     if (!cli_parse_duration(text, option->value))
-        cli_usage_error(common,
-                        "--%s: invalid value \"%s\": must be a time, such as 500ms, 30s, 5m or 1h",
-                        option->name, text);
+        cli_usage_error(
+            common,
+            "--%s: invalid value \"%s\": must be a time up to 49d, such as 500ms, 1.5m or 1h30m",
+            option->name, text);
 }
 
 void cli_u64(struct cli_common *common, const struct cli_option *option, char *text)
 {
     uint64_t *value = option->value;
 
-    if (!fl_str_to_number(fl_str_from(text), option->max, value) || *value < option->min)
+    if (!fl_str_to_number(fl_value_trim(fl_str_from(text)), option->max, value) ||
+        *value < option->min)
         cli_usage_error(
             common, "--%s: invalid value \"%s\": must be a number between %" PRIu64 " and %" PRIu64,
             option->name, text, option->min, option->max);
@@ -133,9 +151,9 @@ void cli_u32(struct cli_common *common, const struct cli_option *option, char *t
 
 void cli_tier(struct cli_common *common, const struct cli_option *option, char *text)
 {
-    bool is_fast = strcmp(text, "fast") == 0;
+    bool is_fast = fl_value_is(fl_str_from(text), "fast");
 
-    if (!is_fast && strcmp(text, "strict") != 0)
+    if (!is_fast && !fl_value_is(fl_str_from(text), "strict"))
         cli_usage_error(common, "--tier: invalid value \"%s\": must be strict or fast", text);
     *(enum fl_lock_tier *)option->value = is_fast ? FL_FAST : FL_STRICT;
 }
@@ -150,8 +168,11 @@ static void set_mode(struct cli_common *common, struct fl_acquire_options *acqui
 
 void cli_shared(struct cli_common *common, const struct cli_option *option, char *text)
 {
-    (void)text;
-    set_mode(common, option->value, FL_SHARED);
+    bool is_shared;
+
+    cli_flag(common, &(struct cli_option){option->name, .value = &is_shared}, text);
+    if (is_shared)
+        set_mode(common, option->value, FL_SHARED);
 }
 
 void cli_limit(struct cli_common *common, const struct cli_option *option, char *text)
@@ -181,9 +202,22 @@ static int add_options(const struct cli_option *from, const struct cli_option **
 
         FL_REQUIRE(n < OPTIONS_MAX);
         rows[n] = from;
-        names[n] = (struct option){from->name, is_alone ? no_argument : required_argument, NULL, 1};
+        names[n] =
+            (struct option){from->name, is_alone ? optional_argument : required_argument, NULL, 1};
     }
     return n;
+}
+
+static void read_settings(struct cli_common *common)
+{
+    struct fl_warnings warnings = {0};
+    char why[FL_CONF_WHY_BYTES];
+
+    if (cli_read_settings(common->endpoints, &warnings, why) < 0) {
+        cli_error("%s", why);
+        common->exit_code = CLI_EXIT_USAGE;
+    }
+    cli_warn(&warnings);
 }
 
 bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cli_option *options)
@@ -205,12 +239,15 @@ bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cl
         if (option == ':')
             cli_usage_error(common, "%s requires a value", argv[optind - 1]);
         else if (option == '?')
-            cli_usage_error(common, "unknown option: %s", argv[optind - 1]);
+            cli_usage_error(common, "unknown option: %.*s", (int)strcspn(argv[optind - 1], "="),
+                            argv[optind - 1]);
         else
             rows[i]->take(common, rows[i], optarg);
     }
     if (common->exit_code == -1 && common->timeout_ms == 0)
         cli_usage_error(common, "--timeout must be greater than 0");
+    if (common->exit_code == -1 && !common->command->is_local)
+        read_settings(common);
     return common->exit_code == -1;
 }
 

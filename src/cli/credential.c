@@ -28,35 +28,21 @@ static void put_hex(char *out, const unsigned char *bytes, size_t n)
         sprintf(out + 2 * i, "%02x", bytes[i]);
 }
 
-/* In quotes, as base/words.h parses it. */
-static void put_word(char *out, const char *word)
-{
-    *out++ = '"';
-    for (; *word != '\0'; word++) {
-        if (*word == '"' || *word == '\\')
-            *out++ = '\\';
-        *out++ = *word;
-    }
-    *out++ = '"';
-    *out = '\0';
-}
-
 static void write_line(const char *identity, const char *secret, uint64_t days,
                        char line[LINE_BYTES])
 {
     unsigned char digest[SHA256_DIGEST_LENGTH];
-    char hex[2 * SHA256_DIGEST_LENGTH + 1], word[2 * 128 + 3];
+    char hex[2 * SHA256_DIGEST_LENGTH + 1];
+    struct fl_buf word = FL_BUF_INIT;
     time_t end = time(NULL) + (time_t)days * 86400;
     size_t used;
     struct tm utc;
 
     SHA256((const unsigned char *)secret, strlen(secret), digest);
     put_hex(hex, digest, sizeof digest);
-    if (strpbrk(identity, " \"\\#") != NULL)
-        put_word(word, identity);
-    else
-        snprintf(word, sizeof word, "%s", identity);
-    used = (size_t)snprintf(line, LINE_BYTES, "%s sha256:%s", word, hex);
+    fl_text_put_word(&word, fl_str_from(identity), false);
+    used = (size_t)snprintf(line, LINE_BYTES, "%.*s sha256:%s", (int)word.len, word.data, hex);
+    fl_buf_deinit(&word);
     if (days != 0)
         strftime(line + used, LINE_BYTES - used, " expires=%Y-%m-%dT%H:%M:%SZ",
                  gmtime_r(&end, &utc));
@@ -119,7 +105,7 @@ static int credential(struct cli_common *common, int argc, char **argv)
     const char *file = NULL;
     uint64_t days = 0;
     const struct cli_option options[] = {
-        {"days", cli_u64, &days, 1, 36500}, {"add", cli_text, &file}, {0}};
+        {"days", cli_u64, &days, 1, 36500}, {"add", cli_path, &file}, {0}};
     struct fl_str identity;
 
     if (!cli_parse(common, argc, argv, options) ||
@@ -158,4 +144,5 @@ const struct cli_command cli_credential = {
         "  fencelock credential payments --days 90\n"
         "  fencelock credential payments --add /etc/fencelock/credentials > payments.secret\n",
     .run = credential,
+    .is_local = true,
 };

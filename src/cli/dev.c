@@ -21,6 +21,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/value.h"
 #include "cli/certificate.h"
 #include "cli/cli.h"
 
@@ -49,21 +50,21 @@ struct dev_node {
     unsigned id;
     char name[24]; /* "1"; with several clusters "c2-1" */
     unsigned grpc_port, peer_port, http_port;
-    pid_t pid;      /* 0: not running */
-    int ready;      /* its standard output, until it reports that it is ready; -1: it is ready */
-    char dir[1100]; /* DIR/nodes/NAME */
+    pid_t pid; /* 0: not running */
+    int ready; /* its standard output, until it reports that it is ready; -1: it is ready */
+    char dir[FL_PATH_BYTES_MAX]; /* DIR/nodes/NAME */
 };
 
 /* Directories and ports of the nodes. Saved in DIR/dev.json, so that a restart with the same
  * directory has the same ports and data. */
 struct dev {
-    char dir[1024];
-    bool is_temporary; /* DIR is deleted on exit */
+    char dir[FL_PATH_BYTES_MAX - 80]; /* nodes get paths within it */
+    bool is_temporary;                /* DIR is deleted on exit */
     unsigned n_clusters, cluster_size, n_nodes;
     struct dev_cluster clusters[CLUSTERS_MAX];
     struct dev_node nodes[CLUSTERS_MAX * CLUSTER_SIZE_MAX]; /* cluster by cluster */
-    bool has_tls;     /* with certificates in `certs`: node-NAME of each node, and DEV_CLIENT */
-    char certs[1100]; /* DIR/certs */
+    bool has_tls; /* with certificates in `certs`: node-NAME of each node, and DEV_CLIENT */
+    char certs[FL_PATH_BYTES_MAX]; /* DIR/certs */
 };
 
 struct dev_options {
@@ -272,8 +273,12 @@ static bool choose_dir(struct dev *dev, const char *dir)
     }
     if (!make_dir(dir))
         return false;
-    if (realpath(dir, path) == NULL || strlen(path) >= sizeof dev->dir)
+    if (realpath(dir, path) == NULL)
         return report_errno(dir);
+    if (strlen(path) >= sizeof dev->dir) {
+        errno = ENAMETOOLONG;
+        return report_errno("--dir");
+    }
     strcpy(dev->dir, path);
     return true;
 }
@@ -845,7 +850,7 @@ static int dev(struct cli_common *common, int argc, char **argv)
     const struct cli_option options[] = {
         {"clusters", cli_u32, &given.n_clusters, 1, CLUSTERS_MAX},
         {"nodes", cli_u32, &given.cluster_size, 1, CLUSTER_SIZE_MAX},
-        {"dir", cli_text, &given.dir},
+        {"dir", cli_path, &given.dir},
         {"port", cli_u32, &given.port, 0, 65000},
         {"tls", cli_flag, &given.with_tls},
         {"log-level", cli_text, &run.log_level},
@@ -890,4 +895,5 @@ const struct cli_command cli_dev = {
             "  fencelock dev --clusters 2\n"
             "  fencelock dev --port 0 --json\n",
     .run = dev,
+    .is_local = true,
 };

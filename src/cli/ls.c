@@ -58,7 +58,8 @@ static int ls(struct cli_common *common, int argc, char **argv)
     struct fl_error_info error;
     json_t *array;
 
-    if (!cli_parse(common, argc, argv, options))
+    if (!cli_parse(common, argc, argv, options) ||
+        (optind < argc && !cli_parse_prefix(common, argv[optind])))
         return common->exit_code;
     if (optind < argc)
         prefix = argv[optind++];

@@ -71,8 +71,6 @@ int main(int argc, char **argv)
         fprintf(stderr, "fencelock: unknown command: %s\nSee: fencelock --help\n", argv[1]);
         return CLI_EXIT_USAGE;
     }
-    if (!cli_read_settings())
-        return CLI_EXIT_USAGE;
     code = common.command->run(&common, argc - 1, argv + 1);
     fl_client_free(common.client);
     return code;

@@ -22,6 +22,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'node.c',
     'orders.c',
     'placement.c',
+    'placement_file.c',
     'release.c',
     'run.c',
     'sessions.c',
@@ -33,8 +34,8 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'watch.c',
 ),
     include_directories: [src_inc, public_inc],
-    dependencies: [placement_dep, base_dep, inih, jansson, openssl])
+    dependencies: [placement_dep, base_dep, jansson, openssl])
 cli_dep = declare_dependency(
     link_with: cli_lib,
     include_directories: [src_inc, public_inc],
-    dependencies: [placement_dep, base_dep, inih, jansson, openssl])
+    dependencies: [placement_dep, base_dep, jansson, openssl])

@@ -9,7 +9,9 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/endpoint.h"
 #include "base/str.h"
+#include "base/value.h"
 #include "cli/cli.h"
 
 #define WAIT_MS_DEFAULT 300000
@@ -20,7 +22,7 @@
 struct node_command {
     struct cli_common *common;
     uint64_t node_id, other_id;
-    char address[256];
+    char address[FL_ENDPOINT_BYTES];
     uint64_t deadline_ms;
     uint32_t wait_ms;
     bool stays_standby;
@@ -33,7 +35,7 @@ struct member_view {
     bool has_leader, is_member, is_voter;
     bool is_reachable; /* with all its directories, if it has two */
     uint64_t leader_id, match_index, last_index;
-    char address[256];
+    char address[FL_ENDPOINT_BYTES];
 };
 
 static void pause_ms(long ms)
@@ -390,17 +392,19 @@ static int run_ls(struct node_command *o)
 
 static bool parse_id(struct fl_str text, uint64_t *ret_id)
 {
-    return fl_str_to_number(text, UINT64_MAX, ret_id) && *ret_id != 0;
+    return fl_str_to_number(fl_value_trim(text), UINT64_MAX, ret_id) && *ret_id != 0;
 }
 
 /* "ID=HOST:PORT" */
 static bool parse_new_node(struct node_command *o, const char *text)
 {
     const char *equals = strchr(text, '=');
+    bool needs_tls = false; /* the nodes' own settings decide that */
 
-    if (equals == NULL || strlen(equals + 1) >= sizeof o->address)
+    if (equals == NULL ||
+        fl_endpoint_read(fl_str_from(equals + 1), FL_PORT_PEER, o->address, &needs_tls) != NULL ||
+        o->address[0] == '*')
         return false;
-    strcpy(o->address, equals + 1);
     return parse_id((struct fl_str){text, (size_t)(equals - text)}, &o->node_id);
 }
 

@@ -7,9 +7,13 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/endpoint.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/str.h"
+#include "base/value.h"
 #include "cli/cli.h"
+#include "cli/placement_file.h"
 #include "placement/driver.h"
 
 static char *text_new(struct fl_str text)
@@ -316,12 +320,10 @@ static void print_result(const struct cli_common *common, json_t *clusters)
     json_decref(clusters);
 }
 
-int cli_apply_placement(const struct cli_common *common, const char *text, bool is_quiet)
+/* Frees `wanted`, which may be NULL. */
+static int apply_table(const struct cli_common *common, struct fl_placement *wanted, bool is_quiet)
 {
-    struct fl_placement *wanted = NULL;
-    char why[256] = "out of memory";
-    int r = text != NULL ? fl_placement_parse(fl_str_from(text), &wanted, why) : FL_OK;
-    int code = r < 0 ? report(common, r, why) : drive(common, &(struct task){.wanted = wanted});
+    int code = drive(common, &(struct task){.wanted = wanted});
 
     /* The coordinator may have the new table when another cluster does not answer. */
     if (!is_quiet && (code == 0 || (code == CLI_EXIT_UNREACHABLE && !common->json)))
@@ -331,24 +333,41 @@ int cli_apply_placement(const struct cli_common *common, const char *text, bool 
     return code;
 }
 
+int cli_apply_placement(const struct cli_common *common, const char *text, bool is_quiet)
+{
+    struct fl_placement *wanted = NULL;
+    char why[256] = "out of memory";
+    int r = text != NULL ? fl_placement_parse(fl_str_from(text), &wanted, why) : FL_OK;
+
+    return r < 0 ? report(common, r, why) : apply_table(common, wanted, is_quiet);
+}
+
+/* Tables have no schemes: the settings of each client decide about TLS. */
+static bool has_tls(void)
+{
+    return fl_str_from(getenv("FENCELOCK_CA")).len != 0 ||
+           fl_str_from(getenv("FENCELOCK_CERT")).len != 0;
+}
+
 static int apply(struct cli_common *common, char **args, int n_args)
 {
-    const char *path = args[0];
-    FILE *from = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    char *text = fl_xcalloc(1, FL_PLACEMENT_BYTES_MAX + 2);
-    int code;
+    const char *path = strcmp(args[0], "-") != 0 ? args[0] : NULL;
+    struct fl_warnings warnings = {.path = path != NULL ? path : "standard input"};
+    char fault[FL_TEXT_WHY_BYTES] = "out of memory", why[FL_PLACEMENT_WHY_BYTES];
+    struct fl_buf content = FL_BUF_INIT;
+    struct fl_placement *wanted = NULL;
+    int r = fl_file_read(path, FL_PLACEMENT_BYTES_MAX, &content, why);
 
     (void)n_args;
-    if (from != NULL)
-        (void)!fread(text, 1, FL_PLACEMENT_BYTES_MAX + 1, from);
-    if (from == NULL || ferror(from) != 0)
-        code = cli_error("cannot read %s: %s", path, strerror(errno));
-    else
-        code = cli_apply_placement(common, text, false);
-    if (from != NULL)
-        fclose(from);
-    free(text);
-    return code;
+    if (r == FL_OK) {
+        r = cli_placement_file_read(fl_buf_str(&content), has_tls(), &warnings, &wanted, fault);
+        snprintf(why, sizeof why, "%s: %s", FL_PATH_SHOWN(warnings.path), fault);
+    }
+    fl_buf_deinit(&content);
+    cli_warn(&warnings);
+    if (r == FL_E_INVALID || r == FL_E_TOO_BIG)
+        return report(common, FL_E_INVALID, why);
+    return r < 0 ? cli_error("%s", why) : apply_table(common, wanted, false);
 }
 
 static int sync_all(struct cli_common *common, char **args, int n_args)
@@ -359,9 +378,18 @@ static int sync_all(struct cli_common *common, char **args, int n_args)
 
 static int replace(struct cli_common *common, char **args, int n_args)
 {
-    int code = drive(common, &(struct task){.lost = args[0], .endpoints = args[1]});
+    char why[FL_ENDPOINT_WHY_BYTES] = "out of memory", *endpoints;
+    bool needs_tls = false;
+    int code, r = fl_endpoints_read(args[1], FL_PORT_CLIENT, &endpoints, &needs_tls, why);
 
     (void)n_args;
+    if (r < 0)
+        return report(common, r, why);
+    code = needs_tls && !has_tls()
+               ? report(common, FL_E_INVALID,
+                        "these endpoints need TLS: set FENCELOCK_CA to a file, or to system")
+               : drive(common, &(struct task){.lost = args[0], .endpoints = endpoints});
+    free(endpoints);
     if (code == 0)
         print_result(common, cli_placement_clusters(common));
     return code;
@@ -390,19 +418,20 @@ static struct fl_placement *read_newest(const struct cli_common *common, int *re
 /* `move PREFIX CLUSTER...` is an `apply` of the table with this line. */
 static int move(struct cli_common *common, char **args, int n_args)
 {
-    struct fl_str prefix = fl_str_from(args[0]);
     struct fl_buf text = FL_BUF_INIT, homes = FL_BUF_INIT;
     struct fl_placement *table;
     int code;
 
-    if (prefix.len != 0 && prefix.data[prefix.len - 1] == '*')
-        prefix.len--;
-    for (int i = 1; i < n_args; i++)
-        fl_buf_printf(&homes, "%s ", args[i]);
+    if (!cli_parse_prefix(common, args[0]))
+        return common->exit_code;
+    for (int i = 1; i < n_args; i++) {
+        for (char *rest = args[i], *home; (home = fl_value_next_item(&rest, false)) != NULL;)
+            fl_buf_printf(&homes, "%s ", home);
+    }
     table = read_newest(common, &code);
     if (table != NULL) {
-        fl_placement_write_changed(table, prefix, (struct fl_str){(char *)homes.data, homes.len},
-                                   &text);
+        fl_placement_write_changed(table, fl_str_from(args[0]),
+                                   (struct fl_str){(char *)homes.data, homes.len}, &text);
         fl_buf_put_u8(&text, 0);
         code = cli_apply_placement(common, (char *)text.data, false);
     } else if (code == 0) {
@@ -420,7 +449,7 @@ static void print_table(const struct cli_common *common, const struct fl_placeme
     struct fl_buf text = FL_BUF_INIT;
 
     if (table != NULL)
-        fl_placement_write(table, &text);
+        cli_placement_file_write(table, &text);
     else
         fputs("There is no placement table: this cluster grants all names.\n", stderr);
     if (common->json)

@@ -1,54 +1,63 @@
-/* The configuration file client.conf, an alternative to environment variables. */
-#include <ini.h>
+#include "cli/settings.h"
+
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
+#include "base/alloc.h"
+#include "base/endpoint.h"
+#include "base/error.h"
+#include "base/file.h"
+#include "base/value.h"
 
 #define SYSTEM_FILE "/etc/fencelock/client.conf"
+#define ENV_PREFIX  "FENCELOCK_"
+/* Tells a tool within `fencelock run` that its variables came from this file, not from the user. */
+#define INHERITED "FENCELOCK_INHERITED_CONFIG"
+
+enum { IS_PATH = 1, ANY_CLUSTER = 2 };
+
+/* The setting in the file, and the environment variable that the library reads. The CA counts for
+ * any cluster: without it, a credential from the environment would be sent unencrypted. */
+static const struct setting {
+    const char *name, *variable;
+    enum fl_conf_kind kind;
+    unsigned traits;
+} settings[] = {
+    {"endpoints", "FENCELOCK_ENDPOINTS", FL_CONF_LIST, ANY_CLUSTER},
+    {"credential_file", "FENCELOCK_CREDENTIAL_FILE", FL_CONF_SINGLE, IS_PATH},
+    {"redis", "FENCELOCK_REDIS", FL_CONF_PAIRS},
+    {"redis_sentinels", "FENCELOCK_REDIS_SENTINELS", FL_CONF_PAIRS},
+    {"redis_user", "FENCELOCK_REDIS_USER", FL_CONF_SINGLE},
+    {"redis_password", "FENCELOCK_REDIS_PASSWORD", FL_CONF_SECRET},
+    {"redis_ca", "FENCELOCK_REDIS_CA", FL_CONF_SINGLE, IS_PATH | ANY_CLUSTER},
+    {"redis_cert", "FENCELOCK_REDIS_CERT", FL_CONF_SINGLE, IS_PATH},
+    {"redis_key", "FENCELOCK_REDIS_KEY", FL_CONF_SINGLE, IS_PATH},
+    {"redis_server_name", "FENCELOCK_REDIS_SERVER_NAME", FL_CONF_SINGLE, ANY_CLUSTER},
+    {"ca", "FENCELOCK_CA", FL_CONF_SINGLE, IS_PATH | ANY_CLUSTER},
+    {"cert", "FENCELOCK_CERT", FL_CONF_SINGLE, IS_PATH},
+    {"key", "FENCELOCK_KEY", FL_CONF_SINGLE, IS_PATH},
+    {"server_name", "FENCELOCK_SERVER_NAME", FL_CONF_SINGLE, ANY_CLUSTER},
+};
+enum { ENDPOINTS = 0, N_SETTINGS = FL_ARRAY_LEN(settings) };
 
 struct reader {
     const char *path;
-    bool is_bad;
+    char *values[N_SETTINGS]; /* owned; NULL: not in the file */
+    struct fl_warnings *warnings;
+    char *why;
 };
 
-/* The setting in the file, and the environment variable that the library reads. */
-static const struct {
-    const char *name, *variable;
-} settings[] = {
-    {"endpoints", "FENCELOCK_ENDPOINTS"},
-    {"credential_file", "FENCELOCK_CREDENTIAL_FILE"},
-    {"redis", "FENCELOCK_REDIS"},
-    {"redis_sentinels", "FENCELOCK_REDIS_SENTINELS"},
-    {"redis_user", "FENCELOCK_REDIS_USER"},
-    {"redis_password", "FENCELOCK_REDIS_PASSWORD"},
-    {"redis_ca", "FENCELOCK_REDIS_CA"},
-    {"redis_cert", "FENCELOCK_REDIS_CERT"},
-    {"redis_key", "FENCELOCK_REDIS_KEY"},
-    {"redis_server_name", "FENCELOCK_REDIS_SERVER_NAME"},
-    {"ca", "FENCELOCK_CA"},
-    {"cert", "FENCELOCK_CERT"},
-    {"key", "FENCELOCK_KEY"},
-    {"server_name", "FENCELOCK_SERVER_NAME"},
-};
-
-static int take_line(void *ctx, const char *section, const char *name, const char *value)
+/* An empty variable counts as not set. */
+static const char *variable_value(const char *name)
 {
-    struct reader *reader = ctx;
+    const char *value = getenv(name);
 
-    for (size_t i = 0; section[0] == '\0' && i < sizeof settings / sizeof settings[0]; i++)
-        if (strcmp(name, settings[i].name) == 0)
-            return setenv(settings[i].variable, value, 0) == 0;
-    fprintf(stderr, "fencelock: %s: unknown setting \"%s%s%s\". Valid settings:", reader->path,
-            section, section[0] != '\0' ? "." : "", name);
-    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++)
-        fprintf(stderr, " %s", settings[i].name);
-    fputc('\n', stderr);
-    reader->is_bad = true;
-    return 1;
+    return value != NULL && value[0] != '\0' ? value : NULL;
 }
+
+/* --- Reading the file --- */
 
 /* The first of: $FENCELOCK_CLIENT_CONFIG, the user's file, the system's file. NULL: none. */
 static const char *find_file(char *out, size_t size)
@@ -62,27 +71,214 @@ static const char *find_file(char *out, size_t size)
         snprintf(out, size, "%s/fencelock/client.conf", config);
     else
         snprintf(out, size, "%s/.config/fencelock/client.conf", home != NULL ? home : "");
-    if (access(out, R_OK) == 0)
+    if (access(out, F_OK) == 0) /* if it is unreadable, the system's file is no substitute */
         return out;
     return access(SYSTEM_FILE, R_OK) == 0 ? SYSTEM_FILE : NULL;
 }
 
-bool cli_read_settings(void)
+/* NULL: unknown. */
+static const struct setting *find_setting(struct fl_str key)
 {
-    char path[4096];
-    struct reader reader = {.path = find_file(path, sizeof path)};
-    const char *set = getenv("FENCELOCK_ENDPOINTS");
-    int r;
+    for (size_t i = 0; i < N_SETTINGS; i++)
+        if (fl_value_is(key, settings[i].name))
+            return &settings[i];
+    return NULL;
+}
 
-    if (reader.path == NULL || (set != NULL && set[0] != '\0'))
-        return true;
-    (void)unsetenv("FENCELOCK_ENDPOINTS"); /* an empty variable counts as not set */
-    r = ini_parse(reader.path, take_line, &reader);
-    if (r == -1)
-        fprintf(stderr, "fencelock: cannot read %s\n", reader.path);
-    else if (r != 0)
-        fprintf(stderr,
-                "fencelock: %s, line %d: must be a setting, such as endpoints = HOST:PORT,...\n",
-                reader.path, r);
-    return r == 0 && !reader.is_bad;
+static enum fl_conf_kind kind_of(struct fl_str key)
+{
+    const struct setting *setting = find_setting(key);
+
+    return setting != NULL ? setting->kind : FL_CONF_UNKNOWN;
+}
+
+static int refuse_entry(const struct reader *reader, const struct fl_conf_entry *entry,
+                        const char *fault)
+{
+    snprintf(reader->why, FL_CONF_WHY_BYTES, "%s: line %u: %s", FL_PATH_SHOWN(reader->path),
+             entry->line, fault);
+    return FL_E_INVALID;
+}
+
+static int refuse_unknown(const struct reader *reader, const struct fl_conf_entry *entry)
+{
+    char fault[320];
+    size_t used = (size_t)snprintf(fault, sizeof fault,
+                                   "unknown setting \"%.30s\". Valid settings:", entry->key);
+
+    for (size_t i = 0; i < N_SETTINGS && used < sizeof fault; i++)
+        used += (size_t)snprintf(fault + used, sizeof fault - used, " %s", settings[i].name);
+    return refuse_entry(reader, entry, fault);
+}
+
+/* The library reads them again, but cannot name the line. */
+static int check_endpoints(const struct reader *reader, const struct fl_conf_entry *entry)
+{
+    char fault[FL_ENDPOINT_WHY_BYTES] = "out of memory", *plain;
+    bool needs_tls = false;
+    int r = fl_endpoints_read(entry->value, FL_PORT_CLIENT, &plain, &needs_tls, fault);
+
+    free(plain);
+    return r < 0 ? refuse_entry(reader, entry, fault) : FL_OK;
+}
+
+static int take_entry(struct reader *reader, const struct fl_conf_entry *entry)
+{
+    const struct setting *setting = find_setting(fl_str_from(entry->key));
+    const char *home = variable_value("HOME"), *text = entry->value;
+    struct fl_buf joined = FL_BUF_INIT;
+    char **value;
+
+    if (setting == NULL)
+        return refuse_unknown(reader, entry);
+    value = &reader->values[setting - settings];
+    if (text[0] == '\0')
+        return FL_OK;
+    if (*value != NULL && setting->kind != FL_CONF_LIST && setting->kind != FL_CONF_PAIRS) {
+        fl_warnings_add(reader->warnings, "%s: line %u is ignored: an earlier line sets %s",
+                        FL_PATH_SHOWN(reader->path), entry->line, setting->name);
+        return FL_OK;
+    }
+    if ((setting->traits & IS_PATH) != 0 && access(entry->literal, F_OK) == 0)
+        text = entry->literal; /* " #" is in the name of the file */
+    if ((setting->traits & IS_PATH) != 0 && home != NULL && strncmp(text, "~/", 2) == 0)
+        fl_buf_printf(&joined, "%s%s", home, text + 1);
+    else if (*value != NULL)
+        fl_buf_printf(&joined, "%s,%s", *value, text);
+    else
+        fl_buf_printf(&joined, "%s", text);
+    free(*value);
+    *value = fl_xstr(fl_buf_str(&joined));
+    fl_buf_deinit(&joined);
+    return setting == &settings[ENDPOINTS] ? check_endpoints(reader, entry) : FL_OK;
+}
+
+static int read_file(struct reader *reader)
+{
+    struct fl_conf conf;
+    int r = fl_conf_read(reader->path, kind_of, reader->warnings, &conf, reader->why);
+
+    for (size_t i = 0; i < conf.n && r == FL_OK; i++) {
+        r = conf.entries[i].section == conf.entries[0].section
+                ? take_entry(reader, &conf.entries[i])
+                : refuse_entry(reader, &conf.entries[i],
+                               "a second section: a file describes one cluster; choose other files "
+                               "with FENCELOCK_CLIENT_CONFIG");
+    }
+    fl_conf_deinit(&conf);
+    return r;
+}
+
+/* --- The environment --- */
+
+static bool has_endpoint(const char *list, const char *endpoint)
+{
+    size_t len = strlen(endpoint);
+
+    for (const char *at = list; (at = strcasestr(at, endpoint)) != NULL; at++) {
+        if ((at == list || at[-1] == ',') && (at[len] == ',' || at[len] == '\0'))
+            return true;
+    }
+    return false;
+}
+
+static bool are_all_listed(const char *endpoints, const char *listed)
+{
+    char why[FL_ENDPOINT_WHY_BYTES], *wanted = NULL, *known = NULL, *endpoint;
+    bool needs_tls = false;
+    bool is_listed =
+        fl_endpoints_read(endpoints, FL_PORT_CLIENT, &wanted, &needs_tls, why) == FL_OK &&
+        fl_endpoints_read(listed, FL_PORT_CLIENT, &known, &needs_tls, why) == FL_OK;
+
+    for (char *rest = wanted; is_listed && (endpoint = strsep(&rest, ",")) != NULL;)
+        is_listed = has_endpoint(known, endpoint);
+    free(wanted);
+    free(known);
+    return is_listed;
+}
+
+/* If the file turns on TLS by https:// or a certificate alone, other endpoints get TLS too. */
+static void name_implied_ca(struct reader *reader)
+{
+    char **ca = &reader->values[find_setting(FL_STR("ca")) - settings];
+    bool needs_tls = reader->values[find_setting(FL_STR("cert")) - settings] != NULL;
+    char why[FL_ENDPOINT_WHY_BYTES], *plain = NULL;
+
+    if (reader->values[ENDPOINTS] != NULL)
+        (void)fl_endpoints_read(reader->values[ENDPOINTS], FL_PORT_CLIENT, &plain, &needs_tls, why);
+    free(plain);
+    if (needs_tls && *ca == NULL)
+        *ca = fl_xstrdup("system");
+}
+
+static void export_values(const struct reader *reader, const char *endpoints, bool is_inherited)
+{
+    const char *own = reader->values[ENDPOINTS], *withheld = NULL;
+    bool is_other = endpoints != NULL && own != NULL && !are_all_listed(endpoints, own);
+
+    for (size_t i = 0; i < N_SETTINGS; i++) {
+        const char *value = reader->values[i], *set = getenv(settings[i].variable);
+
+        if (value == NULL)
+            continue;
+        if (!is_other || (settings[i].traits & ANY_CLUSTER) != 0) {
+            setenv(settings[i].variable, value, 0);
+        } else if (set == NULL || (is_inherited && strcmp(set, value) == 0)) {
+            unsetenv(settings[i].variable);
+            withheld = withheld != NULL ? withheld : settings[i].name;
+        }
+    }
+    if (withheld != NULL)
+        fl_warnings_add(reader->warnings,
+                        "%s of %s is not used, because that file does not list these endpoints",
+                        withheld, FL_PATH_SHOWN(reader->path));
+    setenv(INHERITED, reader->path, 1);
+}
+
+static void warn_if_misspelt(struct fl_str name, struct fl_warnings *warnings)
+{
+    const struct setting *meant = find_setting(name);
+
+    if (fl_value_is(name, "credential client_config"))
+        return;
+    for (size_t i = 0; i < N_SETTINGS && meant == NULL; i++) {
+        if (fl_value_resembles(name, settings[i].name))
+            meant = &settings[i];
+    }
+    if (meant == NULL && fl_value_resembles(name, "credential") &&
+        getenv("FENCELOCK_CREDENTIAL") == NULL)
+        meant = find_setting(FL_STR("credential_file"));
+    if (meant != NULL && getenv(meant->variable) == NULL)
+        fl_warnings_add(warnings,
+                        "the environment variable " ENV_PREFIX
+                        "%.*s is no setting of clients: did you mean %s?",
+                        FL_STR_ARGS(name), meant->variable);
+}
+
+int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why)
+{
+    char path[PATH_MAX];
+    struct reader reader = {.path = find_file(path, sizeof path), .warnings = warnings, .why = why};
+    const char *set = variable_value("FENCELOCK_ENDPOINTS"), *inherited = variable_value(INHERITED);
+    bool is_inherited = inherited != NULL && reader.path != NULL &&
+                        strcmp(inherited, reader.path) == 0 && access(inherited, R_OK) == 0;
+    int r = FL_OK;
+
+    if (set == NULL)
+        unsetenv("FENCELOCK_ENDPOINTS");
+    if (reader.path != NULL && (set == NULL || is_inherited)) {
+        r = read_file(&reader);
+        name_implied_ca(&reader);
+        if (r == FL_OK)
+            export_values(&reader, endpoints != NULL ? endpoints : set, is_inherited);
+    }
+    for (size_t i = 0; i < N_SETTINGS; i++)
+        free(reader.values[i]);
+    for (char **e = environ; *e != NULL; e++) {
+        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
+            warn_if_misspelt(
+                (struct fl_str){*e + strlen(ENV_PREFIX), strcspn(*e, "=") - strlen(ENV_PREFIX)},
+                warnings);
+    }
+    return r;
 }

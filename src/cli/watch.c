@@ -47,7 +47,8 @@ static int watch(struct cli_common *common, int argc, char **argv)
     const struct cli_option options[] = {{"prefix", cli_flag, &is_prefix}, {0}};
     struct fl_error_info error;
 
-    if (!cli_parse_and_connect(common, argc, argv, options, 1, "NAME"))
+    if (!cli_parse_and_connect(common, argc, argv, options, 1, "NAME") ||
+        (is_prefix && !cli_parse_prefix(common, argv[optind])))
         return common->exit_code;
     return fl_watch(common->client, argv[optind], is_prefix, print_event, common, &error) < 0
                ? cli_request_error(common, &error)

@@ -1,60 +1,73 @@
 #include "client/credential.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/background_task.h"
+#include "base/file.h"
+#include "base/value.h"
 #include "client/client.h"
 #include "client/error_info.h"
 
 #define SCHEME           "Bearer "
 #define SECRET_BYTES_MAX 4096
+#define FILE_BYTES_MAX   ((size_t)1024 * 1024)
 
 /* A header value has no spaces or control characters. */
-static bool is_sendable(const char *secret)
+static const char *secret_fault(struct fl_str secret)
 {
-    size_t len = strlen(secret);
+    const char *fault = fl_value_encoding_fault(secret);
 
-    for (size_t i = 0; i < len; i++)
-        if (secret[i] <= ' ' || secret[i] > '~')
-            return false;
-    return len > 0 && len <= SECRET_BYTES_MAX;
+    if (fault == NULL)
+        fault = fl_value_lookalike_fault(secret);
+    for (size_t i = 0; i < secret.len && fault == NULL; i++) {
+        if (fl_is_blank(secret.data[i]))
+            fault = "has a space or line break within the secret: give only the secret itself";
+        else if (secret.data[i] < ' ' || secret.data[i] > '~')
+            fault = "must be one word of printable ASCII characters";
+    }
+    if (secret.len == 0)
+        return "is empty";
+    return secret.len > SECRET_BYTES_MAX ? "is longer than 4096 bytes" : fault;
 }
 
-/* FL_E_INVALID: not a credential. */
-static int make_header(const char *secret, char **ret_header)
+/* FL_E_INVALID: `why` (FL_FILE_WHY_BYTES) has a sentence about `subject`. */
+static int make_header(struct fl_str secret, const char *subject, char **ret_header, char *why)
 {
-    size_t size = sizeof SCHEME + strlen(secret);
-    char *header;
+    size_t size = sizeof SCHEME + secret.len;
+    const char *fault;
 
-    if (!is_sendable(secret))
+    secret = fl_value_trim(secret);
+    fault = secret_fault(secret);
+    if (fault != NULL) {
+        snprintf(why, FL_FILE_WHY_BYTES, "%s %s", subject, fault);
         return FL_E_INVALID;
-    header = malloc(size);
-    if (header == NULL)
+    }
+    *ret_header = malloc(size);
+    if (*ret_header == NULL)
         return FL_E_NOMEM;
-    snprintf(header, size, SCHEME "%s", secret);
-    *ret_header = header;
+    snprintf(*ret_header, size, SCHEME "%.*s", FL_STR_ARGS(secret));
     return FL_OK;
 }
 
-/* The first line of the file. */
-static int read_header(const char *path, char **ret_header)
+/* The first line of the file that is not empty. */
+static int read_header(const char *path, char **ret_header, char *why)
 {
-    char line[SECRET_BYTES_MAX + 2];
-    FILE *file = fopen(path, "re");
-    bool is_read;
+    struct fl_buf content = FL_BUF_INIT;
+    int r = fl_file_read(path, FILE_BYTES_MAX, &content, why);
 
-    if (file == NULL)
-        return errno == ENOMEM ? FL_E_NOMEM : FL_E_INVALID;
-    is_read = fgets(line, sizeof line, file) != NULL;
-    fclose(file);
-    if (!is_read)
-        return FL_E_INVALID;
-    line[strcspn(line, "\r\n")] = '\0';
-    return make_header(line, ret_header);
+    if (r == FL_OK) {
+        struct fl_str text = fl_value_trim(fl_buf_str(&content));
+        const char *end = strpbrk(text.data, "\r\n");
+
+        if (end != NULL)
+            text.len = (size_t)(end - text.data);
+        r = make_header(text, FL_PATH_SHOWN(path), ret_header, why);
+    }
+    fl_buf_deinit(&content);
+    return r;
 }
 
 int fl_credential_init(struct fl_credential_source *source, const struct fl_client_options *options,
@@ -62,28 +75,26 @@ int fl_credential_init(struct fl_credential_source *source, const struct fl_clie
 {
     const char *secret = fl_client__setting(options->credential, "FENCELOCK_CREDENTIAL");
     const char *path = fl_client__setting(options->credential_file, "FENCELOCK_CREDENTIAL_FILE");
+    char why[FL_FILE_WHY_BYTES];
     int r = FL_OK;
 
     *source = (struct fl_credential_source){0};
     if (options->credential_file != NULL && options->credential == NULL)
         secret = NULL; /* options override the environment */
     if (secret != NULL) {
-        r = make_header(secret, &source->header);
+        r = make_header(fl_str_from(secret), "credential", &source->header, why);
     } else if (path != NULL) {
         source->path = strdup(path);
-        r = source->path != NULL ? read_header(path, &source->header) : FL_E_NOMEM;
+        r = source->path != NULL ? read_header(path, &source->header, why) : FL_E_NOMEM;
     }
     if (r == FL_OK)
         return FL_OK;
     fl_credential_deinit(source);
     if (r == FL_E_NOMEM)
         return fl_error_set_nomem(error);
-    if (secret != NULL)
-        return fl_error_set_invalid(error, "credential",
-                                    "must be one word of printable characters");
-    fl_error_set(error, FL_E_INVALID, "INVALID_ARGUMENT",
-                 "credential_file %.200s cannot be read, or contains no credential", path);
-    return fl_error_set_field(error, "credential_file");
+    fl_error_set(error, FL_E_INVALID, "INVALID_ARGUMENT", "%s%s",
+                 secret != NULL ? "" : "credential_file: ", why);
+    return fl_error_set_field(error, secret != NULL ? "credential" : "credential_file");
 }
 
 /* ---- Reading the file again, on a thread, since a file may hang ---- */
@@ -97,8 +108,9 @@ struct fl_credential_read {
 static void read_work(struct fl_background_task *task)
 {
     struct fl_credential_read *reading = FL_CONTAINER_OF(task, struct fl_credential_read, task);
+    char why[FL_FILE_WHY_BYTES];
 
-    (void)read_header(reading->path, &reading->header);
+    (void)read_header(reading->path, &reading->header, why);
 }
 
 static void read_free(struct fl_background_task *task)

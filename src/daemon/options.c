@@ -15,9 +15,6 @@
 #include "net/handshake.h"
 #include "raft/gossip.h"
 
-/* The system allows 4,095 bytes, which must include the names of our files in a directory. */
-#define PATH_BYTES_MAX 4000
-
 /* --- Values, in the form of fl_option_value_read() --- */
 
 static void *field_of(struct fl_options *o, const struct row *row)
@@ -72,7 +69,7 @@ static void join(char **list, const char *value)
 /* For char * fields. */
 static bool set_path(struct fl_options *o, const struct row *row, const char *value)
 {
-    if (*value == '\0' || strlen(value) > PATH_BYTES_MAX)
+    if (*value == '\0' || strlen(value) > FL_PATH_BYTES_MAX)
         return false;
     replace(field_of(o, row), value);
     return true;

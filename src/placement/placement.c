@@ -39,6 +39,7 @@ struct parser {
     size_t n_lines, n_shares;
     struct fl_str coordinator;
     bool ignores_unknown;
+    const char *fault_at; /* in the text, for an error of settle(); NULL: no single line */
 };
 
 static bool is(const struct fl_word *word, const char *text)
@@ -239,7 +240,7 @@ static bool has_default(const struct fl_homes *homes)
 }
 
 /* Sorts the lines into their sets. Returns NULL, or the error. */
-static const char *settle(const struct parser *parser)
+static const char *settle(struct parser *parser)
 {
     struct fl_placement *p = parser->p;
     struct fl_placed_lines *sets[KINDS] = {&p->now.prefixes, &p->next.prefixes, &p->now.names};
@@ -253,8 +254,12 @@ static const char *settle(const struct parser *parser)
     for (size_t i = 0; i < parser->n_lines; i++) {
         struct fl_placed_lines *set = sets[parser->lines[i].kind];
 
-        if (i != 0 && compare_lines(&parser->lines[i - 1], &parser->lines[i]) == 0)
+        if (i != 0 && compare_lines(&parser->lines[i - 1], &parser->lines[i]) == 0) {
+            const char *a = parser->lines[i - 1].text.data, *b = parser->lines[i].text.data;
+
+            parser->fault_at = a > b ? a : b;
             return "a prefix or name has two lines";
+        }
         if (set->n++ == 0)
             set->lines = &parser->lines[i];
     }
@@ -293,6 +298,15 @@ static struct fl_placement *allocate(struct fl_str text, struct parser *parser, 
     return p;
 }
 
+static unsigned line_at(struct fl_str text, size_t offset)
+{
+    unsigned line = 1;
+
+    for (size_t i = 0; i < offset; i++)
+        line += text.data[i] == '\n';
+    return line;
+}
+
 static int parse(struct fl_str text, bool ignores_unknown, struct fl_placement **ret_placement,
                  char *why)
 {
@@ -311,7 +325,11 @@ static int parse(struct fl_str text, bool ignores_unknown, struct fl_placement *
     if (r == FL_OK)
         fault = settle(&parser);
     if (fault != NULL) {
-        snprintf(why, WHY_BYTES, "%s", fault);
+        if (parser.fault_at != NULL)
+            snprintf(why, WHY_BYTES, "%s: the second is line %u", fault,
+                     line_at(text, (size_t)(parser.fault_at - copy)));
+        else
+            snprintf(why, WHY_BYTES, "%s", fault);
         r = FL_E_INVALID;
     }
     if (r < 0)

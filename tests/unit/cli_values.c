@@ -8,7 +8,7 @@
 #include "cli/cli.h"
 #include "fake_channel.h"
 
-static const struct cli_command command = {.name = "test", .help = "help\n"};
+static const struct cli_command command = {.name = "test", .help = "help\n", .is_local = true};
 
 TEST(times_are_read_with_their_units)
 {
@@ -27,9 +27,9 @@ TEST(times_are_read_with_their_units)
         {"", false, 0},
         {"s", false, 0},
         {"-1s", false, 0},
-        {" 1s", false, 0},
-        {"1 s", false, 0},
-        {"1.5s", false, 0},
+        {" 1s", true, 1000},
+        {"1 s", true, 1000},
+        {"1.5s", true, 1500},
         {"50d", false, 0},
         {"4294967296ms", false, 0},
         {"99999999999999999999", false, 0},

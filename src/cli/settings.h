@@ -1,0 +1,15 @@
+/* The file client.conf, an alternative to environment variables. */
+#ifndef FL_CLI_SETTINGS_H
+#define FL_CLI_SETTINGS_H
+
+#include "base/conf.h"
+
+/* Sets the missing environment variables from the first of these files that exists:
+ * $FENCELOCK_CLIENT_CONFIG, ~/.config/fencelock/client.conf, /etc/fencelock/client.conf.
+ *
+ * The secrets of one cluster must not be sent to another. So the file is ignored if the user has
+ * set FENCELOCK_ENDPOINTS, and its secrets are left out if `endpoints` (may be NULL) has an address
+ * that it does not list. FL_E_INVALID: `why` (FL_CONF_WHY_BYTES) has file, line and cause. */
+int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why);
+
+#endif
