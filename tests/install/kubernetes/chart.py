@@ -129,6 +129,11 @@ class Chart(unittest.TestCase):
             self.check_config(node["spec"]["containers"][0])
             self.check_config(job["spec"]["containers"][0])
 
+    def test_http_host_adds_to_the_names_of_the_service(self):
+        text = self.render({"config": {"http_host": "locks.example.com"}})
+        self.assertIn(".svc,locks.example.com\n", text)
+        self.assertNotIn("--http-host", text)
+
     def check_config(self, container):
         environment = {variable["name"]: variable.get("value", "1") for variable in container["env"]}
         environment["FENCELOCK_DIR"] = "/var/lib/fencelock"  # the image sets it

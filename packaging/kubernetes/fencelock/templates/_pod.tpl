@@ -68,7 +68,7 @@ args:
   - --rules=/etc/fencelock/rules
   - --credentials=/etc/fencelock/credentials
   {{- end }}
-  {{- range $option, $value := .Values.config }}
+  {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
   - {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
   {{- end }}
 resources: {{- toYaml .Values.resources | nindent 2 }}

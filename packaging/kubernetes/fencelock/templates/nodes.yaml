@@ -50,8 +50,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            - name: FENCELOCK_HTTP_HOST
+            - name: FENCELOCK_HTTP_HOST # With those of "config": an argument would replace this list.
               value: {{ .Release.Name }},{{ .Release.Name }}.$(NAMESPACE),{{ .Release.Name }}.$(NAMESPACE).svc
+                {{- range pick (.Values.config | default dict) "http_host" "http-host" }},{{ . }}{{ end }}
             # For the tool: kubectl exec fencelock-1 -- fencelock status
             - name: FENCELOCK_ENDPOINTS
               value: localhost:3362
