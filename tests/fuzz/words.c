@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "base/value.h"
 #include "cli/cli.h"
 #include "core/types.h"
 #include "fast/shards.h"
@@ -62,6 +63,7 @@ static void try_values(char *text)
     char *decoded;
 
     (void)cli_parse_duration(text, &ms);
+    (void)fl_value_size(fl_str_from(text), &value);
     (void)cli_parse_long_duration(text, &value);
     (void)fl_str_to_number(fl_str_from(text), UINT64_MAX, &value);
     decoded = fl_xstrdup(text);

@@ -96,6 +96,50 @@ TEST(errors_name_their_place)
     assert_refused(NODE "peer = 3=a:1\n", NULL, NULL, "gives two nodes the same address");
 }
 
+#define TEXT(field) offsetof(struct fl_options, field)
+
+TEST(files_of_the_first_releases_keep_their_meaning)
+{
+    static const struct {
+        const char *file;
+        size_t field;
+        const char *value;
+        size_t n_warnings;
+    } cases[] = {
+        {NODE "redis_password = #a;b#\"c\\ ; comment", TEXT(redis_password), "#a;b#\"c\\", 0},
+        {NODE "redis_password=;a", TEXT(redis_password), ";a", 0},
+        {NODE "redis_password = a # b", TEXT(redis_password), "a # b", 1},
+        {NODE "redis_password = \"a\"", TEXT(redis_password), "\"a\"", 1},
+        {NODE "zone = rack #1", TEXT(zone), "rack #1", 1},
+        {NODE "zone = a\nzone: b", TEXT(zone), "b", 1},
+        {NODE "strict_prefix = #chat/\n  it's;a/\n  cluster:", TEXT(strict_prefixes),
+         "#chat/,it's;a/,cluster:", 0},
+        {NODE "strict_prefix = my things/", TEXT(strict_prefixes), "my things/", 1},
+        {NODE "strict_prefixes = a b\n tenant=1/", TEXT(strict_prefixes), "a,b,tenant=1/", 1},
+        {NODE "redis = a:1\n  redis:2\n\n  c=c:3", TEXT(redis), "a:1,redis:2,c=c:3", 0},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct fl_options options;
+        char why[512] = "";
+
+        assert_int_equal(read_all(&options, cases[i].file, NULL, NULL, why), 0);
+        assert_string_equal(*(char **)((char *)&options + cases[i].field), cases[i].value);
+        assert_int_equal(options.warnings.n, cases[i].n_warnings);
+        fl_options_deinit(&options);
+    }
+}
+
+TEST(a_password_loses_only_its_final_newline)
+{
+    struct fl_options options;
+    char why[512] = "";
+
+    assert_int_equal(read_all(&options, NODE, "FENCELOCK_REDIS_PASSWORD='a' \r\n", NULL, why), 0);
+    assert_string_equal(options.redis_password, "'a' ");
+    fl_options_deinit(&options);
+}
+
 static char told[512];
 
 static void tell(const struct fl_option_change *change)

@@ -49,6 +49,28 @@ TEST(rules_are_lines_of_identity_rights_and_names)
     fl_rules_free(rules);
 }
 
+TEST(a_doubtful_rule_allows_no_more_than_its_text_and_gets_a_warning)
+{
+    static const char text[] = "serial 1\nDoe,Jo read a/\nb read x,y/\nc read \"z/*\"\nAnonymous "
+                               "read *\nd read ;semi/\ne read watch\n";
+    struct fl_warnings warnings = {.path = "rules"};
+    struct fl_rules *rules;
+    char why[256];
+
+    assert_int_equal(fl_rules_parse_and_warn(FL_STR(text), &warnings, &rules, why), 0);
+    assert_int_equal(fl_rules_count(rules), 6);
+    assert_true(may(rules, "Doe,Jo", FL_RIGHT_READ, "a/1"));
+    assert_false(may(rules, "b", FL_RIGHT_READ, "x"));
+    assert_false(may(rules, "c", FL_RIGHT_READ, "z/1"));
+    assert_false(may(rules, "", FL_RIGHT_READ, "x"));
+    assert_true(may(rules, "d", FL_RIGHT_READ, ";semi/1"));
+    assert_true(may(rules, "e", FL_RIGHT_READ, "watchdog"));
+    assert_int_equal(warnings.n, 4);
+    assert_non_null(strstr(warnings.lines[3], "rules: line 5 "));
+    fl_warnings_deinit(&warnings);
+    fl_rules_free(rules);
+}
+
 #define TEN_WORDS "x x x x x x x x x x "
 
 TEST(a_fault_in_the_rules_names_its_line)
@@ -62,6 +84,9 @@ TEST(a_fault_in_the_rules_names_its_line)
         {"serial 1", "no rules, so"},
         {"serial 1\na read", "line 2 must be WHO RIGHTS NAMES"},
         {"serial 1\n\na read my things/", "line 3 must be WHO RIGHTS NAMES"},
+        {"serial 1\na read x/ *", "line 2 must be WHO RIGHTS NAMES"},
+        {"serial 1\na read x/**", "line 2 has **"},
+        {"serial 1\nserial 2", "line 2 repeats the serial"},
         {"serial 1\na write x/", "line 2 has an unknown right"},
         {"serial 1\na read,,watch x/", "line 2 has an unknown right"},
         {"serial 1\na admin x/", "line 2 limits admin to a prefix"},
@@ -117,6 +142,8 @@ TEST(a_fault_in_the_credentials_names_its_line)
         {"payments " HASH "0", "line 1 has an invalid hash"},
         {"payments " HASH " tomorrow", "line 1 has an invalid date"},
         {"payments " HASH " expires=2027-02-31x", "line 1 has an invalid date"},
+        {"payments " HASH " expires=2027-02-29", "line 1 has an invalid date: that month"},
+        {"//payments " HASH, "line 1 begins with //"},
         {"\"a\tb\" " HASH, "line 1 has an invalid identity"},
         {"a " HASH "\nb " HASH, "line 2 has the same hash"},
     };

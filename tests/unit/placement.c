@@ -126,7 +126,8 @@ TEST(invalid_tables_are_refused_with_their_line)
         {"", "there is no coordinator: add a line `coordinator CLUSTER` with the name of a cluster "
              "in this table"},
         {HEAD, "the home of all other names is missing: add a line `prefix * CLUSTER`"},
-        {HEAD "prefix * eu\nprefix us/ us\nprefix us/* eu\n", "a prefix or name has two lines"},
+        {HEAD "prefix * eu\nprefix us/ us\nprefix us/* eu\n",
+         "a prefix or name has two lines: the second is line 7"},
         {HEAD "prefix * mars\n",
          "line 5 names an unknown cluster: its `cluster` line must come before"},
         {HEAD "prefix * eu*0\n", "line 5 has too many slots: all clusters of a prefix have 1 to 64 "
