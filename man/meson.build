@@ -2,7 +2,7 @@
 # pages; tests/install compares this list with the commands of the tool.
 man_pages = ['fencelock.1', 'fencelockd.8']
 foreach command : ['acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'fence', 'force-release', 'history', 'init', 'ls', 'node', 'placement', 'release', 'restore',
-    'run', 'sessions', 'status', 'top', 'transfer-leader', 'watch']
+    'run', 'sessions', 'status', 'test-node', 'top', 'transfer-leader', 'watch']
     man_pages += 'fencelock-' + command + '.1'
 endforeach
 man_dirs = []

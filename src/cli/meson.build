@@ -30,6 +30,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'status.c',
     'supervisor.c',
     'table.c',
+    'test_node.c',
     'top.c',
     'watch.c',
 ),

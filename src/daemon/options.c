@@ -394,6 +394,8 @@ static const struct row rows[] = {
      "a number from 16 up", "log entries between snapshots"},
     {"snapshot-bytes", set_number, AT(snapshot_bytes), 65536, INT64_MAX, SIZE, "SIZE", "67108864",
      "a size from 64KiB up", "log bytes between snapshots; the log stays in memory until then"},
+    {"disk-reserve", set_number, AT(disk_reserve), 4194304, 1073741824, SIZE, "SIZE", "67108864",
+     "a size from 4MiB to 1GiB", "space for releases and expiries on a full disk"},
     {"client-acquires", set_small_number, AT(client_acquires_per_s), 0, 1000000000, RELOADS, "N",
      "0", PER_SECOND, "maximum acquire requests per second from one client; 0: no limit"},
     {"name-acquires", set_small_number, AT(name_acquires_per_s), 0, 1000000000, RELOADS, "N", "0",

@@ -45,7 +45,7 @@ struct fl_options {
     char *redis_ca, *redis_cert, *redis_key; /* TLS if either of the first two is set */
     char *redis_server_name;
     uint32_t election_timeout_ms, auto_replace_ms, commit_interval_ms;
-    uint64_t snapshot_every, snapshot_bytes;
+    uint64_t snapshot_every, snapshot_bytes, disk_reserve;
     char *credentials, *rules; /* files; NULL: none */
     char *audit_log;           /* a file, "log" or "none" */
     uint32_t client_acquires_per_s, name_acquires_per_s, client_queries_per_s; /* 0: no limit */

@@ -535,6 +535,7 @@ static int start_member(struct process *p, char *why)
                 .auto_replace_ms = o->auto_replace_ms,
                 .snapshot_every = o->snapshot_every,
                 .snapshot_bytes = o->snapshot_bytes,
+                .store = {.reserve_bytes = o->disk_reserve, .segment_bytes = o->disk_reserve / 4},
                 .bootstrap = o->bootstrap,
                 .version = FL_VERSION,
                 .meter_prefixes = (const char *const *)o->metrics_prefixes,
