@@ -121,6 +121,7 @@ int main(int argc, char **argv)
         printf("fencelockd %s\n", FL_VERSION);
     } else if (options->check_config) {
         fl_settings_warn(settings);
+        fl_settings_print(settings);
         printf("fencelockd: the configuration is valid\n");
     } else if (old_directories != NULL) {
         code = fl_offline_convert(options, old_directories);

@@ -150,7 +150,7 @@ class Settings(unittest.TestCase):
     def test_a_configuration_can_be_checked_without_a_start(self):
         self.write("node_id = 1", "dir = /nowhere", "peer = 1=127.0.0.1:1")
         done = self.check()
-        self.assertEqual((done.returncode, done.stdout), (0, "fencelockd: the configuration is valid\n"))
+        self.assertEqual((done.returncode, done.stdout.splitlines()[-1]), (0, "fencelockd: the configuration is valid"))
         self.write("node_id = 1", "dir = /nowhere", "peers = 1")
         done = self.check()
         self.assertEqual(done.returncode, 64)
@@ -173,7 +173,8 @@ class Settings(unittest.TestCase):
             self.assertIn(words, done.stdout)
             self.assertEqual(done.stdout.count(" warn "), 1)
         self.write(*usual, f"credentials = {credentials}", f"rules = {rules}")
-        self.assertEqual(self.check().stdout, "fencelockd: the configuration is valid\n")
+        done = self.check()
+        self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 0))
 
 
 if __name__ == "__main__":
