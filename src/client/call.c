@@ -11,9 +11,6 @@
 #include "client/error_info.h"
 #include "rpc/server.h" /* message blocks */
 
-#define RETRY_MS_MIN 50
-#define RETRY_MS_MAX 250
-
 static void end(struct fl_call *unary, const struct fl_error_info *error)
 {
     void *response = unary->response;
@@ -36,28 +33,16 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         unary->response = fl_unpack(unary->type, data, len, &code, &unary->response_error);
 }
 
-static bool may_retry(struct fl_call *unary, const struct fl_error_info *error, bool was_sent)
-{
-    if (error->code == FL_E_CREDENTIAL) /* the file may have a new credential */
-        return fl_credential_renew(&unary->client->credential);
-    if (error->code != FL_E_UNREACHABLE && error->code != FL_E_NO_LEADER)
-        return false;
-    if (was_sent && !unary->is_repeatable)
-        return false;
-    return fl_client_now_ms() + RETRY_MS_MAX < unary->deadline_ms;
-}
-
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
     struct fl_call *unary = ctx;
-    struct fl_client *client = unary->client;
     struct fl_error_info error;
 
     if (call != unary->rpc)
         return; /* cancelled */
     unary->rpc = NULL;
-    fl_wire_error(status, &error);
+    fl_cluster__call_ended(call, status, &error);
     if (unary->response_error.code != 0)
         error = unary->response_error;
     else if (error.code == 0 && !unary->has_response)
@@ -67,13 +52,12 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
         end(unary, NULL);
         return;
     }
-    if (fl_home__is_wrong(&error) && fl_client_now_ms() < unary->deadline_ms &&
-        fl_home__wait(unary->cluster, &unary->wait) == FL_OK)
-        return;
-    if (may_retry(unary, &error, was_sent) &&
-        fl_timer_set(client->loop, &unary->retry,
-                     fl_client_now_ms() +
-                         fl_random_between(&client->random, RETRY_MS_MIN, RETRY_MS_MAX)) == FL_OK)
+    /* The last attempt may have had little time: the one before tells more. */
+    if (status->code == FL_RPC_DEADLINE_EXCEEDED && unary->is_repeatable &&
+        unary->last_error.code == FL_E_UNREACHABLE)
+        error = unary->last_error;
+    unary->last_error = error;
+    if (fl_home__retry(unary->cluster, &unary->route, &error, was_sent))
         return;
     fl_cluster__add_connect_error(unary->cluster, &error);
     end(unary, &error);
@@ -122,10 +106,12 @@ static void on_answered(struct fl_rpc_client_call *call, void *ctx,
                         const struct fl_rpc_status *status, bool was_sent)
 {
     struct question *question = ctx;
-    int code = fl_wire_error(status, NULL);
+    struct fl_error_info error;
 
-    (void)call, (void)was_sent;
-    question->answered(question->cluster, code, code == FL_OK ? question->response : NULL);
+    (void)was_sent;
+    fl_cluster__call_ended(call, status, &error);
+    question->answered(question->cluster, error.code,
+                       error.code == FL_OK ? question->response : NULL);
     fl_unpacked_free(question->response);
     free(question);
 }
@@ -154,7 +140,8 @@ static void attempt(struct fl_call *unary)
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
     uint64_t now_ms = fl_client_now_ms();
-    unsigned left_ms = now_ms < unary->deadline_ms ? (unsigned)(unary->deadline_ms - now_ms) : 1;
+    unsigned left_ms =
+        now_ms < unary->route.give_up_ms ? (unsigned)(unary->route.give_up_ms - now_ms) : 1;
     struct fl_error_info error;
 
     unary->has_response = false;
@@ -166,17 +153,11 @@ static void attempt(struct fl_call *unary)
     end(unary, &error);
 }
 
-static void retry(struct fl_timer *timer, uint64_t now_ms)
+static void attempt_at(struct fl_client_route *route, struct fl_target *target)
 {
-    (void)now_ms;
-    attempt(FL_CONTAINER_OF(timer, struct fl_call, retry));
-}
+    struct fl_call *unary = FL_CONTAINER_OF(route, struct fl_call, route);
 
-static void attempt_at_home(struct fl_home_wait *wait)
-{
-    struct fl_call *unary = FL_CONTAINER_OF(wait, struct fl_call, wait);
-
-    unary->cluster = fl_home__of(unary->client, wait->name);
+    unary->cluster = fl_cluster__of(target);
     attempt(unary);
 }
 
@@ -192,12 +173,15 @@ static const char *name_in(const ProtobufCMessage *request)
 void fl_call__start(struct fl_client *client, struct fl_call *call)
 {
     call->client = client;
-    call->wait = (struct fl_home_wait){.name = name_in(call->request), .done = attempt_at_home};
-    fl_list_init(&call->wait.link);
-    call->retry = FL_TIMER_INIT(retry);
-    call->deadline_ms = fl_client_now_ms() + client->timeout_ms;
+    call->last_error.code = FL_OK;
+    call->route =
+        (struct fl_client_route){.kind = call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE,
+                                 .name = name_in(call->request),
+                                 .give_up_ms = fl_client_now_ms() + client->timeout_ms,
+                                 .send = attempt_at};
+    fl_list_init(&call->route.link);
     if (call->cluster == NULL)
-        call->cluster = fl_home__of(client, call->wait.name);
+        call->cluster = fl_home__of(client, call->route.name);
     attempt(call);
 }
 
@@ -208,8 +192,7 @@ void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)
     call->rpc = NULL;
     if (rpc != NULL)
         fl_rpc_client_call_cancel(rpc);
-    fl_timer_clear(call->client->loop, &call->retry);
-    fl_list_remove(&call->wait.link);
+    fl_list_remove(&call->route.link);
     end(call, error);
 }
 

@@ -16,12 +16,11 @@ struct fl_call {
 
     struct fl_client *client;
     struct fl_rpc_client_call *rpc; /* NULL: between two attempts */
-    struct fl_home_wait wait;
-    uint64_t deadline_ms;
-    struct fl_timer retry;
+    struct fl_client_route route;
     bool has_response;
     void *response;
     struct fl_error_info response_error;
+    struct fl_error_info last_error; /* of the attempt before this one */
 };
 
 /* Retries for at most timeout_ms, as fl_call__unary() does. */

@@ -56,7 +56,7 @@ static void destroy(struct fl_client *client)
     fl_credential_deinit(&client->credential);
     FL_LIST_EACH(link, &client->clusters)
     fl_cluster__free(FL_CONTAINER_OF(link, struct fl_cluster, link));
-    free(client->placement.table);
+    fl_routing_deinit(&client->routing);
     free(client->name);
     free(client->server_name);
     fl_tls_free(client->tls);
@@ -219,6 +219,7 @@ static void disconnect(struct fl_client *client)
 {
     FL_LIST_EACH(link, &client->clusters)
     fl_cluster__disconnect(FL_CONTAINER_OF(link, struct fl_cluster, link));
+    fl_timer_clear(client->loop, &client->routing_timer);
     fl_wake_close(&client->wake, NULL);
 }
 
@@ -249,8 +250,11 @@ static int start(struct fl_client *client, const char *endpoints, struct fl_erro
     }
     fl_wake_open(client->loop, &client->wake, take_inbox);
     client->callback_hook = FL_TURN_HOOK_INIT(signal_callbacks_of_turn);
+    client->routing_timer = FL_TIMER_INIT(NULL);
     r = fl_cluster__new(client, endpoints, &client->configured, error);
     client->latest = client->configured;
+    if (r == 0 && fl_home__init(client) < 0)
+        r = fl_error_set_nomem(error);
     if (r == 0 && (client->on_lost != NULL || client->on_state != NULL) &&
         fl_client__need_callbacks(client) < 0)
         r = fl_error_set_nomem(error);

@@ -98,7 +98,8 @@ struct fl_client {
     struct fl_turn_hook callback_hook;
     struct fl_credential_source credential;
     struct fl_list clusters; /* of fl_cluster.link; the loop thread adds them under the mutex */
-    struct fl_client_placement placement;
+    struct fl_routing routing;
+    struct fl_timer routing_timer;
     struct fl_list running; /* of fl_op.link: those that have `cancel` */
     struct fl_list granted; /* of fl_lock.link */
     struct fl_random random;
@@ -130,8 +131,7 @@ struct fl_lock {
     struct fl_list link; /* in fl_client.granted */
     struct fl_op *acquire_op;
     struct fl_long_wait long_wait;
-    struct fl_home_wait wait; /* outside the session; `link` may be in a list of fl_direct */
-    uint64_t follow_until_ms; /* a cluster refused the name: no more attempts after this time */
+    struct fl_client_route route; /* outside the session; `link` may be in a list of fl_direct */
     struct fl_timer hold_timer;
     struct fl_list release_ops; /* of fl_op.link */
     int end_code;               /* after the end: 0 released, else the error */

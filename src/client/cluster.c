@@ -219,7 +219,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     if (call != cluster->stream)
         return;
     cluster->stream = NULL;
-    fl_wire_error(status, &error);
+    fl_cluster__call_ended(call, status, &error);
     step_down(cluster, &error);
     settle(cluster);
 }
@@ -233,6 +233,19 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
 
 /* ---- Connections ---- */
 
+struct fl_cluster *fl_cluster__of(struct fl_target *target)
+{
+    return FL_CONTAINER_OF(target, struct fl_cluster, target);
+}
+
+void fl_cluster__call_ended(struct fl_rpc_client_call *call, const struct fl_rpc_status *status,
+                            struct fl_error_info *error)
+{
+    fl_wire_error(status, error);
+    if (fl_routing_leaves_endpoint(error))
+        fl_rpc_client_call_leave_endpoint(call);
+}
+
 static void note_connection(void *ctx, int code, const char *endpoint, const char *message)
 {
     struct fl_cluster *cluster = ctx;
@@ -242,7 +255,7 @@ static void note_connection(void *ctx, int code, const char *endpoint, const cha
         return;
     snprintf(cluster->connect_message, sizeof cluster->connect_message, "%.100s: %.255s", endpoint,
              message);
-    fl_home__unreachable(cluster);
+    fl_routing_unreachable(&cluster->client->routing, &cluster->target, fl_client_now_ms());
 }
 
 static const char *authorization(void *ctx)
@@ -315,7 +328,6 @@ int fl_cluster__new(struct fl_client *client, const char *endpoints,
     fl_session_init(&cluster->session, client->wire.ttl_ms, client->timeout_ms, seed, handle_effect,
                     cluster);
     fl_direct__init(&cluster->direct, &client->redis, seed);
-    fl_home__init(&cluster->home_queue);
     r = start_channels(cluster, endpoints, seed, error);
     if (r < 0) {
         fl_cluster__disconnect(cluster);
@@ -359,5 +371,4 @@ void fl_cluster__disconnect(struct fl_cluster *cluster)
     fl_timer_clear(loop, &cluster->tick);
     fl_timer_clear(loop, &cluster->deferred_timer);
     fl_timer_clear(loop, &cluster->stop_timer);
-    fl_timer_clear(loop, &cluster->home_queue.pause);
 }

@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 
 #include "client/direct.h"
-#include "client/home.h"
+#include "client/routing.h"
 #include "client/session.h"
 #include "net/loop.h"
 #include "rpc/channel.h"
@@ -23,7 +23,7 @@ struct fl_cluster {
     _Atomic uint64_t lease_until_ms;
     atomic_uint lease_session;
 
-    _Atomic uint64_t instance; /* its ID in the placement table; 0: not known yet */
+    struct fl_target target;
 
     /* Under the client's mutex. */
     char session_id[FL_CLIENT_SESSION_ID_SIZE];
@@ -33,7 +33,6 @@ struct fl_cluster {
     struct fl_rpc_channel *calls;   /* other calls; connects with the first call */
     struct fl_session session;
     struct fl_direct direct;
-    struct fl_home_queue home_queue;
     struct fl_timer tick, deferred_timer, stop_timer;
     struct fl_rpc_client_call *stream;  /* of the session; NULL: none */
     struct fl_rpc_client_call *dropped; /* cancelled later, when none of its callbacks runs */
@@ -49,6 +48,12 @@ int fl_cluster__new(struct fl_client *client, const char *endpoints,
                     struct fl_cluster **ret_cluster, struct fl_error_info *error);
 /* After fl_cluster__disconnect(), when no lock uses the cluster. */
 void fl_cluster__free(struct fl_cluster *cluster);
+
+struct fl_cluster *fl_cluster__of(struct fl_target *target);
+/* For the on_done of every call and stream: fills `error`, and leaves an endpoint that is to blame.
+ */
+void fl_cluster__call_ended(struct fl_rpc_client_call *call, const struct fl_rpc_status *status,
+                            struct fl_error_info *error);
 
 /* Passes the event to the session and carries out the effects. */
 void fl_cluster__step(struct fl_cluster *cluster, struct fl_session_event *event);

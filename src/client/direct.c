@@ -67,7 +67,7 @@ static void on_acquired(struct fl_fast_hold *hold, const struct fl_fast_why *fro
     struct fl_lock *lock = lock_of(hold);
     struct fl_error_info error;
 
-    fl_list_remove(&lock->wait.link);
+    fl_list_remove(&lock->route.link);
     if (from->code == 0) {
         fl_lock__granted(lock);
         return;
@@ -144,13 +144,13 @@ static void acquire(struct fl_lock *lock)
                                        .wait_ms = lock->request.wait_ms,
                                        .timeout_ms = client->timeout_ms,
                                        .handler = &handler};
-    fl_list_append(&direct->waits, &lock->wait.link);
+    fl_list_append(&direct->waits, &lock->route.link);
     r = connect_to_redis(lock->cluster);
     if (r == 0)
         r = fl_fast_acquire(direct->fast, &lock->fast);
     if (r == 0)
         return;
-    fl_list_remove(&lock->wait.link);
+    fl_list_remove(&lock->route.link);
     if (r == FL_E_CONFLICT)
         fl_error_set(&error, r, reason_of(r), "%s can be locked only on the strict tier",
                      lock->name);
@@ -246,11 +246,11 @@ static void on_fast_tier(struct fl_cluster *cluster, int code, const void *respo
     fl_list_init(&taken);
     fl_list_move_all(&taken, &direct->undecided);
     while (!fl_list_is_empty(&taken)) {
-        struct fl_lock *lock = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_lock, wait.link);
+        struct fl_lock *lock = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_lock, route.link);
 
-        fl_list_remove(&lock->wait.link);
+        fl_list_remove(&lock->route.link);
         if (fl_home__of(client, lock->name) != cluster)
-            lock->wait.done(&lock->wait); /* acquires it at its home */
+            lock->route.send(&lock->route, fl_routing_home(&client->routing, lock->name));
         else
             start(lock);
     }
@@ -268,12 +268,13 @@ void fl_direct__acquire(struct fl_lock *lock)
         start(lock);
         return;
     }
-    fl_list_append(&direct->undecided, &lock->wait.link); /* first: the answer can arrive at once */
+    fl_list_append(&direct->undecided,
+                   &lock->route.link); /* first: the answer can arrive at once */
     /* The other half of the timeout is for the lock. */
     if (!is_requested &&
         fl_call__ask(lock->cluster, FAST_TIER_PATH, lock->client->timeout_ms / 2, &request.base,
                      &fencelock__v1__get_fast_tier_response__descriptor, on_fast_tier) < 0) {
-        fl_list_remove(&lock->wait.link);
+        fl_list_remove(&lock->route.link);
         start(lock);
     }
 }

@@ -166,21 +166,15 @@ void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error)
     answer_releases(lock, error);
 }
 
-/* The cluster does not grant this name. Sends the request to the home, for as long as any acquire
- * waits for an answer. */
-static void follow_home(struct fl_lock *lock, const struct fl_error_info *error)
+/* The request may follow its name to another cluster, for as long as any acquire waits for an
+ * answer. */
+static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
 {
-    struct fl_error_info other = *error;
-
-    if (lock->follow_until_ms == 0)
-        lock->follow_until_ms = lock->request.wait_until_ms + lock->client->timeout_ms;
-    lock->wait.name = lock->name;
-    if (fl_client_now_ms() < lock->follow_until_ms) {
-        if (fl_home__wait(lock->cluster, &lock->wait) == FL_OK)
-            return;
-        fl_error_set_nomem(&other);
-    }
-    fl_lock__refused(lock, &other);
+    if (lock->route.give_up_ms == 0)
+        lock->route.give_up_ms = lock->request.wait_until_ms + lock->client->timeout_ms;
+    if (!fl_routing_is_wrong_home(error) ||
+        !fl_home__retry(lock->cluster, &lock->route, error, true))
+        fl_lock__refused(lock, error);
 }
 
 static void granted_in_session(struct fl_lock *lock)
@@ -205,10 +199,7 @@ void fl_lock__effect(const struct fl_session_effect *effect)
         granted_in_session(lock);
         break;
     case FL_SESSION_FX_REFUSED:
-        if (fl_home__is_wrong(effect->error))
-            follow_home(lock, effect->error);
-        else
-            fl_lock__refused(lock, effect->error);
+        refused_in_session(lock, effect->error);
         break;
     case FL_SESSION_FX_RELEASED:
         fl_lock__released(lock, effect->error);
@@ -222,8 +213,8 @@ void fl_lock__effect(const struct fl_session_effect *effect)
     case FL_SESSION_FX_CONTENDED:
         note_waiter_condition(lock, HAS_WAITER);
         break;
-    default:                                      /* FL_SESSION_FX_DONE */
-        if (!fl_list_is_linked(&lock->wait.link)) /* else it waits for its home */
+    default:                                       /* FL_SESSION_FX_DONE */
+        if (!fl_list_is_linked(&lock->route.link)) /* else it waits for its home */
             fl_lock__ended(lock);
     }
 }
@@ -275,18 +266,18 @@ static void check_progress(struct fl_timer *timer, uint64_t now_ms)
     send_release(lock);
 }
 
-static void acquire_at_home(struct fl_home_wait *wait)
+static void acquire_at(struct fl_client_route *route, struct fl_target *target)
 {
-    struct fl_lock *lock = FL_CONTAINER_OF(wait, struct fl_lock, wait);
+    struct fl_lock *lock = FL_CONTAINER_OF(route, struct fl_lock, route);
     struct fl_client_request *request = &lock->request;
     uint64_t now_ms;
 
-    if (lock->follow_until_ms != 0 && request->wait_ms != 0) {
+    if (route->give_up_ms != 0 && request->wait_ms != 0) {
         now_ms = fl_client_now_ms();
         request->wait_ms =
             request->wait_until_ms > now_ms ? (uint32_t)(request->wait_until_ms - now_ms) : 1;
     }
-    lock->cluster = fl_home__of(lock->client, lock->name);
+    lock->cluster = fl_cluster__of(target);
     if (request->tier == FL_FAST)
         fl_direct__acquire(lock);
     else
@@ -296,16 +287,16 @@ static void acquire_at_home(struct fl_home_wait *wait)
 void fl_lock__request(struct fl_lock *lock)
 {
     lock->is_direct = false;
-    lock->follow_until_ms = 0;
-    acquire_at_home(&lock->wait);
+    lock->route.give_up_ms = 0;
+    acquire_at(&lock->route, fl_routing_home(&lock->client->routing, lock->name));
 }
 
 void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error)
 {
-    bool is_outside_session = fl_list_is_linked(&lock->wait.link);
+    bool is_outside_session = fl_list_is_linked(&lock->route.link);
 
     answer_acquire(lock, error);
-    fl_list_remove(&lock->wait.link);
+    fl_list_remove(&lock->route.link);
     if (lock->long_wait.is_paused || (is_outside_session && !lock->is_direct))
         fl_lock__ended(lock);
     else if (is_outside_session)
@@ -453,8 +444,9 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
     atomic_init(&lock->refs, 1);
     fl_list_init(&lock->link);
     fl_list_init(&lock->release_ops);
-    fl_list_init(&lock->wait.link);
-    lock->wait.done = acquire_at_home;
+    lock->route =
+        (struct fl_client_route){.kind = FL_ROUTE_ACQUIRE, .name = lock->name, .send = acquire_at};
+    fl_list_init(&lock->route.link);
     fl_client__ref(client);
     return lock;
 }

@@ -175,7 +175,7 @@ static int read_page(struct fl_client *client, void *table, const char *prefix, 
 
     if (r < 0)
         return r;
-    while (!is_first && i < homes.n && homes.clusters[i]->instance != id)
+    while (!is_first && i < homes.n && homes.clusters[i]->target.instance != id)
         i++;
     if (i == homes.n || (!is_first && slash == NULL))
         return fl_error_set_invalid(error, "page", "is no longer valid: start with the first page");
@@ -192,7 +192,7 @@ static void write_next_page(const struct page *page, const char *token, char *ou
 
     out[0] = '\0';
     if (cluster != NULL)
-        snprintf(out, size, "%016" PRIx64 "/%s", cluster->instance, token);
+        snprintf(out, size, "%016" PRIx64 "/%s", cluster->target.instance, token);
 }
 
 /* The strings point into the response. */
@@ -283,7 +283,7 @@ static void start_list(struct fl_op *op, struct fl_client *client)
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
 
     q->query.call = (struct fl_call){.client = client, .done = request_page};
-    if (q->page_text[0] == '\0' || client->configured->instance == 0)
+    if (q->page_text[0] == '\0' || client->configured->target.instance == 0)
         fl_home__read(client->configured, &q->query.call);
     else
         request_page(&q->query.call, NULL, NULL);

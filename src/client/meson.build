@@ -1,17 +1,18 @@
-# Session logic without I/O, tested with a simulated clock.
+# Session and routing without I/O, tested with a simulated clock.
 client_pure = files(
+    'routing.c',
     'session.c',
     'error_info.c',
 )
 client_pure_lib = static_library('fencelock-client-pure', client_pure,
     include_directories: [src_inc, public_inc],
-    dependencies: [base_dep],
+    dependencies: [placement_dep, base_dep],
     gnu_symbol_visibility: 'hidden',
     pic: true)
 client_pure_dep = declare_dependency(
     link_with: client_pure_lib,
     include_directories: [src_inc, public_inc],
-    dependencies: [base_dep])
+    dependencies: [placement_dep, base_dep])
 
 client_sources = client_pure + files(
     'admin.c',

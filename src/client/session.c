@@ -12,6 +12,9 @@
  * (C26). */
 #define BACKOFF_FIRST_MS 100
 #define BACKOFF_PART     6
+/* The proxy of a dead node accepts the connection, and fails the stream. After this many failures
+ * that no gateway sent, the client has passed the three nodes that a cluster of seven may lose. */
+#define QUICK_RECONNECTS 3
 /* Limits for long TTLs: a client with a TTL of an hour must not wait for minutes. */
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
@@ -564,8 +567,11 @@ static void send_heartbeat(struct fl_session *s, uint64_t now_ms)
 
 static void on_stream_closed(struct fl_session *s, uint64_t now_ms)
 {
+    bool is_quick = s->failures == 0 ||
+                    (s->failures < QUICK_RECONNECTS && s->last_error.code == FL_E_UNREACHABLE &&
+                     s->last_error.reason[0] == '\0');
     uint64_t backoff_ms =
-        s->failures == 0 ? BACKOFF_FIRST_MS : min_u64(s->ttl_ms / BACKOFF_PART, BACKOFF_MS_MAX);
+        is_quick ? BACKOFF_FIRST_MS : min_u64(s->ttl_ms / BACKOFF_PART, BACKOFF_MS_MAX);
 
     s->stream = FL_STREAM_DOWN;
     s->is_heartbeat_out = false;

@@ -14,7 +14,6 @@
 
 /* The client stops reading from the server while this many events wait for the caller. */
 #define EVENTS_AHEAD 1000
-#define RETRY_MS     200
 
 struct item {
     struct fl_callback callback; /* queued in the client, or in watch.items */
@@ -27,13 +26,13 @@ struct source {
     struct fl_list link; /* in watch.sources */
     struct watch *watch;
     struct fl_cluster *cluster;
-    struct fl_home_wait wait;
+    struct fl_client_route route;
     Fencelock__V1__WatchRequest request;
     struct fl_rpc_client_call *call;
-    struct fl_timer retry;
-    uint64_t disconnected_since_ms; /* 0: connected */
-    bool has_caught_up;             /* the listing of current holders is complete */
-    bool has_events;                /* since the last FL_WATCH_RESTARTED */
+    size_t n_known;     /* events of request.from_index that were received; SIZE_MAX: all */
+    size_t n_to_skip;   /* of those: a resumed call sends them again */
+    bool has_caught_up; /* the listing of current holders is complete */
+    bool has_events;    /* since the last FL_WATCH_RESTARTED */
 };
 
 struct watch {
@@ -133,13 +132,28 @@ static bool have_all_caught_up(const struct watch *watch)
     return true;
 }
 
+/* Notes where the next call continues. False: an earlier call has delivered this event. */
+static bool advance(struct source *source, uint64_t index, bool is_caught_up)
+{
+    if (index != source->request.from_index || is_caught_up)
+        source->n_known = source->n_to_skip = 0;
+    if (source->n_to_skip != 0) {
+        source->n_to_skip--;
+        return false;
+    }
+    source->n_known = is_caught_up ? SIZE_MAX : source->n_known + 1;
+    source->request.has_from_index_case = FENCELOCK__V1__WATCH_REQUEST__HAS_FROM_INDEX_FROM_INDEX;
+    source->request.from_index = index;
+    return true;
+}
+
 static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
 {
     struct source *source = ctx;
     struct watch *watch = source->watch;
     Fencelock__V1__WatchResponse *response;
     struct fl_error_info error;
-    bool is_caught_up;
+    bool is_caught_up, is_repeated;
     int r;
 
     (void)call;
@@ -151,15 +165,12 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         return;
     }
     is_caught_up = response->kind == FENCELOCK__V1__WATCH_RESPONSE__KIND__CAUGHT_UP;
-    source->disconnected_since_ms = 0;
+    source->route.give_up_ms = 0;
     source->has_caught_up |= is_caught_up;
-    if (source->has_caught_up) {
-        source->request.has_from_index_case =
-            FENCELOCK__V1__WATCH_REQUEST__HAS_FROM_INDEX_FROM_INDEX;
-        source->request.from_index = response->index;
-    }
-    if (is_caught_up && !have_all_caught_up(watch)) {
-        fl_unpacked_free(response); /* the last cluster reports this */
+    is_repeated = source->has_caught_up && !advance(source, response->index, is_caught_up);
+    /* Only the last cluster reports that the watch has caught up. */
+    if (is_repeated || (is_caught_up && !have_all_caught_up(watch))) {
+        fl_unpacked_free(response);
     } else if (!append(source, response)) {
         fl_unpacked_free(response);
         end_nomem(watch);
@@ -176,6 +187,8 @@ static void restart(struct source *source)
 /* The application forgets all holds, so the other clusters must list theirs again, too. */
 static void report_restart(struct source *source)
 {
+    if (!source->watch->reports_restarts || !source->has_events)
+        return;
     if (!append(source, NULL))
         end_nomem(source->watch);
     FL_LIST_EACH(link, &source->watch->sources)
@@ -198,35 +211,23 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
 {
     struct source *source = ctx;
     struct watch *watch = source->watch;
-    struct fl_client *client = watch->client;
-    uint64_t now_ms = fl_client_now_ms();
     struct fl_error_info error;
-    bool is_temporary, is_wrong_home;
 
-    (void)was_sent;
     if (call != source->call)
         return; /* replaced */
     source->call = NULL;
     if (watch->is_stopped)
         return;
-    fl_wire_error(status, &error);
-    is_wrong_home = !watch->is_prefix && fl_home__is_wrong(&error);
-    if (is_wrong_home || strcmp(error.reason, "WATCH_INTERRUPTED") == 0) {
+    fl_cluster__call_ended(call, status, &error);
+    if (fl_routing_is_wrong_home(&error) || strcmp(error.reason, "WATCH_INTERRUPTED") == 0) {
         restart(source);
         if (watch->is_prefix)
             read_table(watch, source->cluster); /* the prefix may have got another home */
     }
-    if (watch->reports_restarts && source->has_events && !source->has_caught_up)
+    if (!source->has_caught_up)
         report_restart(source);
-    if (source->disconnected_since_ms == 0)
-        source->disconnected_since_ms = now_ms;
-    is_temporary = error.code == 0 || error.code == FL_E_UNREACHABLE ||
-                   error.code == FL_E_NO_LEADER || is_wrong_home;
-    if (!is_temporary || now_ms >= source->disconnected_since_ms + client->timeout_ms)
+    if (!fl_home__retry(source->cluster, &source->route, &error, was_sent))
         end(watch, &error);
-    else if ((is_wrong_home ? fl_home__wait(source->cluster, &source->wait)
-                            : fl_timer_set(client->loop, &source->retry, now_ms + RETRY_MS)) < 0)
-        end_nomem(watch);
 }
 
 static void attempt(struct source *source)
@@ -234,23 +235,22 @@ static void attempt(struct source *source)
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
 
+    source->n_to_skip = source->n_known;
     source->call = fl_call__begin(source->cluster, "/fencelock.v1.LockService/Watch", 0, false,
                                   &source->request.base, &handler, source);
     if (source->call == NULL)
         end_nomem(source->watch);
 }
 
-static void retry(struct fl_timer *timer, uint64_t now_ms)
+static void attempt_at(struct fl_client_route *route, struct fl_target *target)
 {
-    (void)now_ms;
-    attempt(FL_CONTAINER_OF(timer, struct source, retry));
-}
+    struct source *source = FL_CONTAINER_OF(route, struct source, route);
 
-static void attempt_at_home(struct fl_home_wait *wait)
-{
-    struct source *source = FL_CONTAINER_OF(wait, struct source, wait);
-
-    source->cluster = fl_home__of(source->watch->client, wait->name);
+    if (target != &source->cluster->target) { /* each cluster has its own indexes */
+        source->cluster = fl_cluster__of(target);
+        restart(source);
+        report_restart(source);
+    }
     attempt(source);
 }
 
@@ -262,13 +262,14 @@ static void add_source(struct watch *watch, struct fl_cluster *cluster)
         end_nomem(watch);
         return;
     }
-    *source = (struct source){.watch = watch,
-                              .cluster = cluster,
-                              .wait = {.name = watch->name, .done = attempt_at_home},
-                              .request = FENCELOCK__V1__WATCH_REQUEST__INIT,
-                              .retry = FL_TIMER_INIT(retry),
-                              .disconnected_since_ms = fl_client_now_ms()};
-    fl_list_init(&source->wait.link);
+    *source = (struct source){
+        .watch = watch, .cluster = cluster, .request = FENCELOCK__V1__WATCH_REQUEST__INIT};
+    source->route =
+        (struct fl_client_route){.kind = FL_ROUTE_WATCH,
+                                 .name = watch->is_prefix ? NULL : watch->name,
+                                 .give_up_ms = fl_client_now_ms() + watch->client->timeout_ms,
+                                 .send = attempt_at};
+    fl_list_init(&source->route.link);
     source->request.name = watch->name;
     source->request.is_prefix = watch->is_prefix;
     fl_list_append(&watch->sources, &source->link);
@@ -335,8 +336,7 @@ static void stop(struct fl_op *op, struct fl_client *client, const struct fl_err
     each_call(watch, fl_rpc_client_call_cancel);
     FL_LIST_EACH(link, &watch->sources)
     {
-        fl_timer_clear(client->loop, &source_of(link)->retry);
-        fl_list_remove(&source_of(link)->wait.link);
+        fl_list_remove(&source_of(link)->route.link);
         free(source_of(link));
     }
     fl_turn_hook_clear(&watch->stop_hook);

@@ -10,6 +10,7 @@ foreach name, seconds : {
     'fast_tier': 10,
     'large_answers': 10,
     'several_clusters': 15,
+    'proxy_answers': 15,
     'stock_clients': 5,
     'zones': 20,
 }
@@ -19,6 +20,12 @@ foreach name, seconds : {
         depends: [fencelock_tool, fencelockd],
         suite: 'cluster', protocol: 'exitcode', timeout: 300, priority: seconds)
 endforeach
+
+test('proxies', python,
+    args: [files('proxies.py')],
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [fencelock_tool, fencelockd],
+    suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 900, priority: 120)
 
 test('floods', python,
     args: [files('floods.py')],

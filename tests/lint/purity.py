@@ -58,7 +58,8 @@ def complaints(archive, below, allowed, files=(), borders=()):
 
 
 def archive_of(layer):
-    return os.path.join(BUILD, "src", layer, f"libfencelock-{layer}.a")
+    name = "client-pure" if layer == "client" else layer
+    return os.path.join(BUILD, "src", layer, f"libfencelock-{name}.a")
 
 
 def below_of(rules):
@@ -82,7 +83,7 @@ class Purity(unittest.TestCase):
 
     def test_the_pure_files_of_other_layers_ask_for_nothing(self):
         layers = [name for name in self.rules.sections() if "pure_files" in self.rules[name]]
-        self.assertEqual(layers, ["raft"])
+        self.assertEqual(layers, ["raft", "client"])
         for layer in layers:
             rules = self.rules[layer]
             self.assertLessEqual(set(rules["pure_files"].split()), {source_of(name) for name in objects(archive_of(layer))})

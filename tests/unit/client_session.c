@@ -667,6 +667,16 @@ TEST_WITH(a_stale_release_says_that_it_was_not_ours, struct sim *sim)
     expect(sim, "release L 7\nL released -19\n");
 }
 
+TEST_WITH(proxies_of_dead_nodes_are_passed_quickly, struct sim *sim)
+{
+    holding(sim);
+    for (int i = 0; i < 3; i++) {
+        down(sim, FL_E_UNREACHABLE, NULL);
+        until(sim, sim->now + 100);
+        expect(sim, "resume s_1\n");
+    }
+}
+
 TEST_WITH(a_denied_session_ends_its_waits, struct sim *sim)
 {
     acquire(sim, "L", 60000);

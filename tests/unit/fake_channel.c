@@ -591,6 +591,11 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call)
     (void)call;
 }
 
+void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
+{
+    (void)call;
+}
+
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
 {
     call->ends_with = FL_RPC_CANCELLED;

@@ -1,0 +1,301 @@
+#include "client/routing.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+
+/* After a temporary error. */
+#define RETRY_MS_MIN 50
+#define RETRY_MS_MAX 250
+/* While a cluster and the table disagree. */
+#define PAUSE_MS_MIN 50
+#define PAUSE_MS_MAX 1000
+/* Between reads of the table because a cluster is unreachable. */
+#define RENEW_MS 60000
+
+void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
+                     uint64_t seed, const struct fl_routing_effects *effects, void *ctx)
+{
+    *routing = (struct fl_routing){.effects = effects,
+                                   .ctx = ctx,
+                                   .timeout_ms = timeout_ms,
+                                   .configured = configured,
+                                   .tick_at_ms = UINT64_MAX};
+    fl_random_init(&routing->random, seed);
+    fl_list_init(&routing->waiting);
+    fl_list_init(&routing->targets);
+    fl_list_append(&routing->targets, &configured->link);
+}
+
+void fl_routing_deinit(struct fl_routing *routing)
+{
+    free(routing->table);
+}
+
+/* ---- Homes ---- */
+
+struct fl_target *fl_routing_home(const struct fl_routing *routing, const char *name)
+{
+    return routing->table == NULL || name == NULL
+               ? routing->configured
+               : routing->placed[fl_placement_home(&routing->table->now, fl_str_from(name))];
+}
+
+static int compare_instances(const void *a, const void *b)
+{
+    uint64_t first = (*(struct fl_target *const *)a)->instance;
+    uint64_t second = (*(struct fl_target *const *)b)->instance;
+
+    return (first > second) - (first < second);
+}
+
+size_t fl_routing_homes(const struct fl_routing *routing, const char *prefix,
+                        struct fl_target *ret_homes[FL_PLACEMENT_CLUSTERS_MAX])
+{
+    uint32_t homes;
+    size_t n = 0;
+
+    if (routing->table == NULL) {
+        ret_homes[0] = routing->configured;
+        return 1;
+    }
+    homes = fl_placement_homes_of_prefix(&routing->table->now, fl_str_from(prefix));
+    for (unsigned i = 0; i < routing->table->n_clusters; i++)
+        if ((homes >> i & 1) != 0)
+            ret_homes[n++] = routing->placed[i];
+    qsort((void *)ret_homes, n, sizeof(struct fl_target *), compare_instances);
+    return n;
+}
+
+static struct fl_client_route *route_of(struct fl_list *link)
+{
+    return FL_CONTAINER_OF(link, struct fl_client_route, link);
+}
+
+static struct fl_target *next_target(const struct fl_routing *routing,
+                                     const struct fl_client_route *route)
+{
+    return route->name != NULL ? fl_routing_home(routing, route->name) : route->target;
+}
+
+static void schedule(struct fl_routing *routing, struct fl_client_route *route, uint64_t at_ms)
+{
+    route->send_at_ms = at_ms;
+    if (at_ms >= routing->tick_at_ms)
+        return;
+    routing->tick_at_ms = at_ms;
+    routing->effects->set_timer(routing->ctx, at_ms);
+}
+
+/* Requests that another cluster can serve wait no longer. */
+static void reroute(struct fl_routing *routing)
+{
+    FL_LIST_EACH(link, &routing->waiting)
+    {
+        if (next_target(routing, route_of(link)) != route_of(link)->target)
+            schedule(routing, route_of(link), 0);
+    }
+}
+
+/* ---- The table ---- */
+
+static struct fl_target *find_target(const struct fl_routing *routing, uint64_t instance)
+{
+    FL_LIST_EACH(link, &routing->targets)
+    {
+        struct fl_target *target = FL_CONTAINER_OF(link, struct fl_target, link);
+
+        if (target->instance == instance)
+            return target;
+    }
+    return NULL;
+}
+
+static int use_cluster(struct fl_routing *routing, const struct fl_placed_cluster *placed,
+                       struct fl_target **ret_target)
+{
+    char endpoints[FL_PLACEMENT_ENDPOINTS_MAX + 1];
+    int r;
+
+    snprintf(endpoints, sizeof endpoints, "%.*s", FL_STR_ARGS(placed->endpoints));
+    *ret_target = find_target(routing, placed->instance);
+    if (*ret_target == routing->configured)
+        return FL_OK; /* the application has chosen its endpoints */
+    if (*ret_target != NULL)
+        return routing->effects->set_endpoints(routing->ctx, *ret_target, endpoints);
+    r = routing->effects->add_target(routing->ctx, endpoints, ret_target);
+    if (r < 0)
+        return r;
+    (*ret_target)->instance = placed->instance;
+    fl_list_append(&routing->targets, &(*ret_target)->link);
+    return FL_OK;
+}
+
+/* Keeps the newest table: some clusters may have an older one. */
+static int use_table(struct fl_routing *routing, const char *text)
+{
+    struct fl_target *placed[FL_PLACEMENT_CLUSTERS_MAX] = {0};
+    struct fl_placement *table = NULL;
+    char why[256];
+    int r = fl_placement_parse_copy(fl_str_from(text), &table, why);
+    bool is_newer =
+        r == FL_OK && (routing->table == NULL || table->version > routing->table->version);
+
+    for (unsigned i = 0; is_newer && r == FL_OK && i < table->n_clusters; i++)
+        r = use_cluster(routing, &table->clusters[i], &placed[i]);
+    if (r < 0 || !is_newer) {
+        free(table);
+        return r;
+    }
+    free(routing->table);
+    routing->table = table;
+    memcpy((void *)routing->placed, (void *)placed, sizeof placed);
+    reroute(routing);
+    return FL_OK;
+}
+
+int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint64_t instance,
+                     const char *table)
+{
+    uint64_t old_instance = target->instance;
+    int r = FL_OK;
+
+    if (instance != 0)
+        target->instance = instance;
+    if (table[0] != '\0')
+        r = use_table(routing, table);
+    if (r < 0)
+        target->instance = old_instance;
+    return r == FL_E_INVALID ? FL_E_PROTOCOL : r;
+}
+
+/* One read serves all requests. False: out of memory. */
+static bool read_table(struct fl_routing *routing, struct fl_target *target)
+{
+    if (!target->is_reading)
+        target->is_reading = routing->effects->read_table(routing->ctx, target) == FL_OK;
+    return target->is_reading;
+}
+
+/* Each pause is twice as long as the one before. During a move, the new home needs its table for a
+ * few round trips only. */
+static uint64_t pause_end_ms(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
+{
+    bool continues = target->pause_ms != 0 && now_ms < target->pause_until_ms + PAUSE_MS_MAX;
+
+    if (now_ms < target->pause_until_ms)
+        return target->pause_until_ms;
+    target->pause_ms = continues ? 2 * target->pause_ms : PAUSE_MS_MIN;
+    if (target->pause_ms > PAUSE_MS_MAX)
+        target->pause_ms = PAUSE_MS_MAX;
+    target->pause_until_ms =
+        now_ms + fl_random_between(&routing->random, target->pause_ms / 2, target->pause_ms);
+    return target->pause_until_ms;
+}
+
+void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
+{
+    target->is_reading = false;
+    reroute(routing);
+    FL_LIST_EACH(link, &routing->waiting)
+    {
+        struct fl_client_route *route = route_of(link);
+
+        if (route->target == target && route->send_at_ms == UINT64_MAX)
+            schedule(routing, route, pause_end_ms(routing, target, now_ms));
+    }
+}
+
+void fl_routing_unreachable(struct fl_routing *routing, const struct fl_target *target,
+                            uint64_t now_ms)
+{
+    if (target != routing->configured && now_ms >= routing->renew_at_ms &&
+        read_table(routing, routing->configured))
+        routing->renew_at_ms = now_ms + RENEW_MS;
+}
+
+/* ---- Failures ---- */
+
+static bool has_reason(const struct fl_error_info *error, const char *reason)
+{
+    return strcmp(error->reason, reason) == 0;
+}
+
+bool fl_routing_is_wrong_home(const struct fl_error_info *error)
+{
+    return has_reason(error, "WRONG_HOME");
+}
+
+bool fl_routing_leaves_endpoint(const struct fl_error_info *error)
+{
+    if (error->code == FL_E_NO_LEADER) /* every endpoint would give these two answers */
+        return !has_reason(error, "WATCH_INTERRUPTED") && !has_reason(error, "CHANGE_RUNNING");
+    /* A gateway gives reasons. FL_E_CLOSED: the client itself has cancelled the call. */
+    return has_reason(error, "") && error->code != FL_OK && error->code != FL_E_CLOSED;
+}
+
+static bool may_repeat(const struct fl_client_route *route, const struct fl_route_failure *failure)
+{
+    int code = failure->error->code;
+    bool is_temporary = code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
+    bool has_time = failure->now_ms + RETRY_MS_MAX < route->give_up_ms;
+
+    switch (route->kind) {
+    case FL_ROUTE_CALL:
+        return is_temporary && has_time;
+    case FL_ROUTE_CALL_ONCE:
+        return is_temporary && has_time && !failure->was_sent;
+    case FL_ROUTE_WATCH:
+        return is_temporary || code == FL_OK;
+    default:
+        return false;
+    }
+}
+
+bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
+                      const struct fl_route_failure *failure)
+{
+    uint64_t now_ms = failure->now_ms;
+    uint64_t at_ms = now_ms + fl_random_between(&routing->random, RETRY_MS_MIN, RETRY_MS_MAX);
+
+    if (route->give_up_ms == 0)
+        route->give_up_ms = now_ms + routing->timeout_ms;
+    if (now_ms >= route->give_up_ms)
+        return false;
+    if (route->name != NULL && fl_routing_is_wrong_home(failure->error)) {
+        if (read_table(routing, failure->target))
+            at_ms = UINT64_MAX;
+    } else if (failure->has_new_credential && route->kind != FL_ROUTE_ACQUIRE) {
+        at_ms = now_ms;
+    } else if (!may_repeat(route, failure)) {
+        return false;
+    }
+    route->target = failure->target;
+    fl_list_append(&routing->waiting, &route->link);
+    schedule(routing, route, at_ms);
+    return true;
+}
+
+void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms)
+{
+    struct fl_list due;
+
+    fl_list_init(&due);
+    routing->tick_at_ms = UINT64_MAX;
+    FL_LIST_EACH(link, &routing->waiting)
+    {
+        if (route_of(link)->send_at_ms <= now_ms)
+            fl_list_move(&due, link);
+        else if (route_of(link)->send_at_ms < routing->tick_at_ms)
+            routing->tick_at_ms = route_of(link)->send_at_ms;
+    }
+    routing->effects->set_timer(routing->ctx, routing->tick_at_ms);
+    while (!fl_list_is_empty(&due)) { /* one request may cancel others */
+        struct fl_client_route *route = route_of(fl_list_first(&due));
+
+        fl_list_remove(&route->link);
+        route->send(route, next_target(routing, route));
+    }
+}

@@ -1,0 +1,106 @@
+/* Decides where the client's requests go: to which cluster, when to another endpoint, and what is
+ * sent again. README.md has the rules. No I/O: functions get the time, and effects go through
+ * `fl_routing_effects`. home.c drives it from the event loop; a simulator can do the same.
+ *
+ * Without a placement table, the configured cluster is the home of every name. */
+#ifndef FL_CLIENT_ROUTING_H
+#define FL_CLIENT_ROUTING_H
+
+#include "base/list.h"
+#include "base/random.h"
+#include "client/error_info.h"
+#include "placement/placement.h"
+
+/* A cluster, as a part of the owner's object for it. Starts with all zeros. */
+struct fl_target {
+    struct fl_list link;       /* in fl_routing.targets */
+    _Atomic uint64_t instance; /* its ID in the placement table; 0: not known yet. Any thread */
+    bool is_reading;           /* its table */
+    uint64_t pause_ms, pause_until_ms; /* while it refuses names although it is their home */
+};
+
+enum fl_route_kind {
+    FL_ROUTE_ACQUIRE,   /* only follows its name: the session repeats it within a cluster */
+    FL_ROUTE_CALL,      /* safe to repeat */
+    FL_ROUTE_CALL_ONCE, /* repeated only if no server can have received it */
+    FL_ROUTE_WATCH,     /* also resumed if it ends without an error */
+};
+
+/* A request, as a part of the owner's object for it. */
+struct fl_client_route {
+    /* The owner sets these. */
+    enum fl_route_kind kind;
+    const char *name;    /* NULL: it stays at its cluster */
+    uint64_t give_up_ms; /* 0: the timeout begins with the next failure */
+    /* Sends the request again. Called only by fl_routing_tick(), and may use the routing. */
+    void (*send)(struct fl_client_route *route, struct fl_target *target);
+
+    struct fl_list link;      /* in fl_routing.waiting; to cancel, remove it */
+    struct fl_target *target; /* where it failed */
+    uint64_t send_at_ms;      /* UINT64_MAX: after the table of `target` was read */
+};
+
+struct fl_route_failure {
+    uint64_t now_ms;
+    struct fl_target *target;
+    const struct fl_error_info *error;
+    bool was_sent;           /* a server may have received the request */
+    bool has_new_credential; /* instead of the one that the server has refused */
+};
+
+/* None may call back into the routing. Errors: FL_E_NOMEM; FL_E_INVALID for `endpoints`. */
+struct fl_routing_effects {
+    int (*add_target)(void *ctx, const char *endpoints, struct fl_target **ret_target);
+    int (*set_endpoints)(void *ctx, struct fl_target *target, const char *endpoints);
+    /* Later, call fl_routing_learn() with the answer if there is one, then fl_routing_read_ended().
+     */
+    int (*read_table)(void *ctx, struct fl_target *target);
+    /* Call fl_routing_tick() at this time, instead of the time that was set before. */
+    void (*set_timer)(void *ctx, uint64_t at_ms);
+};
+
+struct fl_routing {
+    const struct fl_routing_effects *effects;
+    void *ctx;
+    uint32_t timeout_ms;
+    struct fl_random random;
+
+    struct fl_target *configured;
+    struct fl_list targets;
+    struct fl_placement *table; /* the newest that a cluster sent; owned; NULL: none */
+    struct fl_target *placed[FL_PLACEMENT_CLUSTERS_MAX]; /* in the order of the table */
+    uint64_t renew_at_ms;                                /* for fl_routing_unreachable() */
+
+    struct fl_list waiting; /* of fl_client_route.link, oldest first */
+    uint64_t tick_at_ms;    /* at most the earliest send_at_ms */
+};
+
+void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
+                     uint64_t seed, const struct fl_routing_effects *effects, void *ctx);
+void fl_routing_deinit(struct fl_routing *routing);
+
+/* `name` NULL: the configured cluster. */
+struct fl_target *fl_routing_home(const struct fl_routing *routing, const char *name);
+/* All clusters that may grant names with this prefix, by ID. Returns their number. */
+size_t fl_routing_homes(const struct fl_routing *routing, const char *prefix,
+                        struct fl_target *ret_homes[FL_PLACEMENT_CLUSTERS_MAX]);
+
+/* The cluster sent its ID (0: none) and its table ("": none). FL_E_NOMEM; FL_E_PROTOCOL: invalid
+ * table. Then the routing keeps the table that it has. */
+int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint64_t instance,
+                     const char *table);
+void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms);
+/* No connection to the cluster could be made: it may have new endpoints, or have lost its names. */
+void fl_routing_unreachable(struct fl_routing *routing, const struct fl_target *target,
+                            uint64_t now_ms);
+
+/* A cluster answered that it does not grant the name. */
+bool fl_routing_is_wrong_home(const struct fl_error_info *error);
+/* Whether calls go to the next endpoint after a call or stream has ended with this error. */
+bool fl_routing_leaves_endpoint(const struct fl_error_info *error);
+/* True: route->send() follows. False: the error is final. */
+bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
+                      const struct fl_route_failure *failure);
+void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,137 @@
+"""The configurations of docs/proxies.md in real proxies, while nodes and proxies fail."""
+import json
+import os
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import time
+import unittest
+
+from bed import Bed
+from cluster import PATIENCE, ROOT, TOOL, free_ports, wait_for
+
+HOLDERS = 12
+TTL_S = 10  # the default
+SYSTEM = dict(os.environ, PATH=os.environ["PATH"] + ":/usr/sbin")
+
+
+def from_page(language):
+    return re.search(f"```{language}\n(.*?)```", pathlib.Path(ROOT, "docs/proxies.md").read_text(), re.S)[1]
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+class Proxy:
+    """A proxy, and clients that know only its addresses."""
+
+    def __init__(self, test, name, ports, config, command, reload_signal):
+        self.test, self.name, self.config, self.reload_signal = test, name, config, reload_signal
+        self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports)
+        self.file = pathlib.Path(test.bed.dir, f"{name}.conf")
+        self.file.write_text(config)
+        self.process = self.start([*command, self.file], env=SYSTEM)
+        wait_for(lambda: all(map(is_listening, ports)), f"{name} to listen")
+        self.holders = [self.tool("run", f"{name}/held/{i}", "--", "cat", stdin=subprocess.PIPE)
+                        for i in range(HOLDERS)]
+        wait_for(lambda: len(test.bed.lock(1).List(prefix=f"{name}/held/").items) == HOLDERS, "the holders")
+        self.waiter = self.tool("run", "--wait", "1h", f"{name}/held/0", "--", "true")
+        self.events = [self.file.with_suffix(f".events{i}") for i in range(6)]
+        for path in self.events:
+            with path.open("w") as out:
+                self.tool("watch", "--prefix", f"{name}/new/", "--json", stdout=out)
+            wait_for(lambda: "caught-up" in path.read_text(), "the watch")
+
+    def start(self, command, **more):
+        process = self.test.enterContext(subprocess.Popen(command, **more))
+        self.test.addCleanup(process.terminate)
+        return process
+
+    def tool(self, *args, **more):
+        return self.start([TOOL, *args], env=dict(os.environ, FENCELOCK_ENDPOINTS=self.endpoints), **more)
+
+    def workers(self):
+        listed = subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True)
+        return set(listed.stdout.split())
+
+    def reload(self, idle_timeout):
+        old = self.workers()
+        self.file.write_text(self.config.replace(" 1h", f" {idle_timeout}"))
+        self.process.send_signal(self.reload_signal)
+        wait_for(lambda: not old & self.workers(), f"the old workers of {self.name} to end")
+
+    def check(self, fault):
+        lost = sum(holder.poll() is not None for holder in self.holders)
+        print(f"{self.name}, {fault}: {lost} of {HOLDERS} holders lost their locks", flush=True)
+        self.test.assertEqual(lost, 0)
+        names = [f"{self.name}/new/{fault}/{i}" for i in range(6)]
+        clients = [self.tool("run", "--timeout", "30s", name, "--", "true") for name in names]
+        clients += [self.tool("describe", "--timeout", "30s", name, stdout=subprocess.DEVNULL) for name in names]
+        self.test.assertEqual({client.wait(PATIENCE) for client in clients}, {0})
+        for path in self.events:
+            wait_for(lambda: all(json.dumps(name) in path.read_text() for name in names), f"all events in {path.name}")
+            grants = [line for line in path.read_text().splitlines() if '"granted"' in line]
+            self.test.assertEqual(len(grants), len(set(grants)), "a resumed watch repeats no event")
+
+
+class Proxies(unittest.TestCase):
+    def setUp(self):
+        self.bed = Bed(nodes=3)
+        self.http_ports = dict(zip(self.bed.nodes, free_ports(3)))
+        self.bed.own_options = {i: ["--http-listen", f"127.0.0.1:{port}"] for i, port in self.http_ports.items()}
+        self.enterContext(self.bed)
+        self.proxies = [self.nginx(), self.haproxy("tcp"), self.haproxy("http")]
+
+    def nginx(self):
+        ports, work = free_ports(3), self.bed.dir
+        servers = [from_page("nginx").replace("listen 4362", f"listen 127.0.0.1:{port}")
+                   .replace("10.0.0.1:3362", self.bed.endpoints([i])) for i, port in enumerate(ports, 1)]
+        paths = [f"{kind}_temp_path {work}/tmp;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")]
+        config = (f"daemon off; pid {work}/nginx.pid; error_log stderr crit; worker_shutdown_timeout 1s; events {{}}"
+                  f"http {{ access_log off; {''.join(paths + servers)} }}")
+        return Proxy(self, "nginx", ports, config, ["nginx", "-e", "stderr", "-c"], signal.SIGHUP)
+
+    def haproxy(self, mode):
+        ports = free_ports(1)
+        bind, server = (" proto h2", " proto h2 check-proto h1") if mode == "http" else ("", "")
+        config = from_page("haproxy").replace(":4362", f"127.0.0.1:{ports[0]}{bind}")
+        config, n = re.subn(
+            r"10\.0\.0\.(\d):3362 port 3364",
+            lambda node: f"{self.bed.endpoints([int(node[1])])} port {self.http_ports[int(node[1])]}{server}", config)
+        self.assertEqual(n, config.count("\n    server "))
+        config = "global\n    maxconn 200\n    hard-stop-after 1s\n" + config.replace("mode tcp", f"mode {mode}")
+        return Proxy(self, f"haproxy-{mode}", ports, config, ["haproxy", "-W", "-q", "-f"], signal.SIGUSR2)
+
+    def check(self, fault):
+        time.sleep(TTL_S + 1)  # each lease from before the fault ends
+        for proxy in self.proxies:
+            proxy.check(fault)
+
+    def test_holders_waiters_and_watches_outlast_each_fault(self):
+        bed = self.bed
+        for state, fail, recover in ("crashed", bed.kill, bed.start), ("frozen", bed.stop, bed.cont):
+            for role in "follower", "leader":
+                node = bed.leader() if role == "leader" else bed.leader() % 3 + 1
+                fail(node)
+                self.check(f"{state} {role}")
+                recover(node)
+                bed.converged()
+                for proxy in self.proxies:  # so that each node has clients again
+                    proxy.reload("1h")
+        self.check("reload")
+        for proxy in self.proxies:
+            proxy.reload("2s")  # shorter than the time between heartbeats
+        self.check("idle timeouts")
+        for proxy in self.proxies:
+            self.assertIsNone(proxy.waiter.poll())
+            for holder in proxy.holders:
+                holder.stdin.close()
+            self.assertEqual({client.wait(PATIENCE) for client in [*proxy.holders, proxy.waiter]}, {0})
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
