@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"sort"
+	"sync/atomic"
 	"time"
 )
 
@@ -53,7 +54,7 @@ func Isolation(level sql.IsolationLevel) FenceOption {
 	return func(o *fenceOptions) { o.transaction.Isolation = level }
 }
 
-// fencedKey marks the context of the work in a transaction of this pool.
+// fencedKey marks the context of the work. Its value says whether the transaction is open: a goroutine can outlive it.
 type fencedKey struct{ db *sql.DB }
 
 // Fenced runs work in a transaction that PostgreSQL, MySQL or SQLite refuses to a stale holder. It begins the transaction,
@@ -67,7 +68,8 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	if work == nil {
 		return invalidArgument("work", "the work is nil")
 	}
-	if ctx.Value(fencedKey{db}) != nil { // the claim on a second connection would wait for its own caller
+	// The claim on a second connection would wait for its own caller.
+	if isOpen, ok := ctx.Value(fencedKey{db}).(*atomic.Bool); ok && isOpen.Load() {
 		return fenceError("IN_TRANSACTION",
 			"a fenced transaction is already open: use its *sql.Tx. For several locks, use AlsoUnder", nil)
 	}
@@ -84,7 +86,10 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 		return err
 	}
 	defer tx.Rollback() // does nothing after the commit
-	return runFenced(context.WithValue(ctx, fencedKey{db}, true), tx, claims, work)
+	var isOpen atomic.Bool
+	isOpen.Store(true)
+	defer isOpen.Store(false)
+	return runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx, claims, work)
 }
 
 func runFenced(ctx context.Context, tx *sql.Tx, claims []fenceClaim, work func(context.Context, *sql.Tx) error) error {
