@@ -2,9 +2,8 @@
 
     with fencelock.Client("10.0.0.1:3362,10.0.0.2:3362") as client:
         with client.lock("invoice/INV-55102", wait=5) as lock:
-            cursor.execute("SELECT fencelock.claim(%s, %s)", (lock.name, lock.token))
-            lock.check(need=0.5)
-            settle("INV-55102")
+            with fencelock.fenced(connection, lock):
+                settle(connection, "INV-55102")
 
 Heartbeats run on a native thread, so a busy interpreter does not lose a lock. Holding a lock is never proof that you
 still hold it: pass `lock.token` to every write, and let the store refuse lower tokens.
@@ -16,6 +15,8 @@ from ._client import Client, idempotency_key
 from ._decorator import current_lock
 from ._election import Election
 from ._errors import ClientClosed, Error, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable
+from ._fence import FenceError, FenceWarning
+from ._fenced import fenced
 from ._lock import Lock
 from ._values import MODES as MODES  # noqa: F401
 from ._values import Description, Event, History, Holder, Leader, LostCause, NameInfo, PastHold, Waiter
@@ -24,7 +25,7 @@ from . import aio, postgresql, testing  # noqa: F401
 
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",
-           "InvalidArgument", "ClientClosed", "current_lock", "idempotency_key"]
+           "InvalidArgument", "ClientClosed", "FenceError", "FenceWarning", "current_lock", "fenced", "idempotency_key"]
 
-for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed):
+for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError):
     _error.__module__ = __name__  # for tracebacks, and for task queues that store errors by name

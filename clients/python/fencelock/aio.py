@@ -2,7 +2,8 @@
 
     async with fencelock.aio.Client("10.0.0.1:3362") as client:
         async with client.lock("invoice/INV-55102", wait=5) as lock:
-            await connection.execute("SELECT fencelock.claim($1, $2)", lock.name, lock.token)
+            async with fencelock.fenced(connection, lock):
+                await settle(connection, "INV-55102")
 
 If the lock is lost, the body of `async with` is cancelled, and LockLost is raised. A blocked event loop does not lose
 the lock. Cancelling a task that waits for a lock cancels the wait. """

@@ -1,4 +1,4 @@
-"""The fence of fence/postgresql.sql for psycopg, Django and SQLAlchemy.
+"""The fence of fence/postgresql.sql in a transaction that you manage yourself. fencelock.fenced() manages it for you.
 
     with transaction.atomic(), connection.cursor() as cursor:  # Django
         fencelock.postgresql.claim(cursor, lock)
@@ -9,35 +9,51 @@ session.connection().connection.cursor().
 """
 from __future__ import annotations
 
+import inspect
+import warnings
 from typing import Any
 
-from ._errors import LockLost
-from ._lock import Lock
+from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant
 
 __all__ = ["claim", "check"]
 
+_PQTRANS_IDLE = 0
 
-def claim(cursor: Any, lock: Lock) -> None:
+
+def claim(cursor: Any, lock: Grant) -> None:
     """Call it once per lock, before the first read of protected data. Raises LockLost if the database has seen a higher
-    token: roll back, and acquire the lock again."""
+    token: roll back, and acquire the lock again. Warns outside a transaction."""
     _call(cursor, "SELECT fencelock.claim(%s, %s)", lock)
+    if _has_committed(cursor):
+        warnings.warn("a claim outside a transaction protects no later write: use `with fencelock.fenced(connection, "
+                      "lock)`, or call check() in the transaction of each write", FenceWarning, stacklevel=2)
 
 
-def check(cursor: Any, lock: Lock) -> None:
-    """For later transactions of the same holder."""
+def check(cursor: Any, lock: Grant) -> None:
+    """For later transactions of the same holder. Raises FenceError outside a transaction."""
     _call(cursor, 'SELECT fencelock."check"(%s, %s)', lock)
+    if _has_committed(cursor):
+        raise FenceError(f"{lock.name}: a check outside a transaction protects nothing: use "
+                         "`with fencelock.fenced(connection, lock)`", reason="NO_TRANSACTION")
 
 
-def _call(cursor: Any, statement: str, lock: Lock) -> None:
+def _call(cursor: Any, statement: str, lock: Grant) -> None:
     try:
-        cursor.execute(statement, (lock.name, lock.token))
+        result = cursor.execute(statement, (lock.name, lock.token))
     except Exception as error:
-        if _state(error) == "FL001":
-            raise LockLost(f"{lock.name}: the database has seen a higher token than {lock.token}") from error
+        if POSTGRESQL.reports(error, POSTGRESQL.stale):
+            raise Claim(lock.name, lock.token).lost() from error
         raise
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise TypeError("an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
 
 
-def _state(error: BaseException) -> Any:
-    """psycopg 2 says pgcode, psycopg 3 sqlstate; Django wraps the driver's error."""
-    driver = error.__cause__ or error
-    return getattr(driver, "sqlstate", None) or getattr(driver, "pgcode", None)
+def _has_committed(cursor: Any) -> bool:
+    """Asked after the statement, because drivers begin a transaction only with its first statement."""
+    connection = getattr(cursor, "connection", cursor)  # a connection of psycopg 3 has execute(), too
+    status = getattr(getattr(connection, "info", None), "transaction_status", None)
+    if status is None:  # not psycopg
+        return getattr(connection, "autocommit", False) is True
+    return bool(status == _PQTRANS_IDLE)

@@ -1,0 +1,192 @@
+"""What a fenced transaction sends to each SQL database, and what the answers mean. Knows no driver."""
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Callable, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
+
+from ._errors import Error, InvalidArgument, LockLost
+
+
+class FenceError(Error):
+    """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED or
+    NO_KIT."""
+
+
+class FenceWarning(RuntimeWarning):
+    """The fence may protect less than the program expects."""
+
+
+def in_transaction() -> FenceError:
+    return FenceError("a transaction is already open, and its reads are older than the claim: commit or roll back "
+                      "first. For several locks, pass a list to one fenced()", reason="IN_TRANSACTION")
+
+
+def transaction_ended() -> FenceError:
+    return FenceError("the fenced transaction ended inside the work, by a commit, a rollback or a database error that "
+                      "was caught: later statements were not protected", reason="TRANSACTION_ENDED")
+
+
+class Grant(Protocol):
+    """A Lock, an Election, or a name and token that another process sent."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def token(self) -> int: ...
+
+
+@dataclass(frozen=True, order=True)
+class Claim:
+    resource: str
+    token: int
+    is_shared: bool = False
+
+    def lost(self) -> LockLost:
+        return LockLost(f"{self.resource}: the database has seen a higher token than {self.token}")
+
+
+def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> List[Claim]:
+    """Sorted, so that two transactions cannot deadlock on their fence rows."""
+    locks = list(lock) if isinstance(lock, (list, tuple)) and not hasattr(lock, "name") else [lock]
+    if not locks:
+        raise InvalidArgument("the list of locks is empty", field="lock")
+    if resource is not None and not (isinstance(resource, str) and resource and len(locks) == 1):
+        raise InvalidArgument("resource must be a string that is not empty, for a single lock", field="resource")
+    return sorted(_claim_of(each, resource) for each in locks)
+
+
+def _claim_of(lock: Any, resource: Optional[str]) -> Claim:
+    name, token = getattr(lock, "name", None), getattr(lock, "token", None)
+    if not isinstance(name, str) or not isinstance(token, int):
+        raise TypeError(f"lock must have a name and an integer token, which this {type(lock).__name__} has not")
+    if hasattr(lock, "check"):
+        lock.check()
+    if token == 0 and hasattr(lock, "is_leader"):
+        raise LockLost(f"{name}: this process is not the leader")
+    if not 0 < token < 2**63:
+        raise InvalidArgument(f"{name}: {token} is no fencing token; use a strict lock, not a fast one", field="lock")
+    mode = getattr(lock, "mode", "exclusive")
+    if mode == "counted" and resource in (None, name):
+        raise InvalidArgument(f"{name}: holders of a counted lock would refuse each other; pass a resource that only "
+                              "this holder writes", field="resource")
+    return Claim(resource or name, token, mode == "shared")
+
+
+@dataclass(frozen=True)
+class Store:
+    """A kit of fence/. The tuples have the beginnings of what `code_of` returns for the driver's error."""
+
+    name: str
+    claim: str
+    check_shared: str
+    code_of: Callable[[BaseException], object]
+    stale: Tuple[str, ...]
+    no_kit: Tuple[str, ...]
+    ended: Tuple[str, ...]
+
+    def statement(self, claim: Claim, placeholder: str) -> Tuple[str, str]:
+        """The SQL, and the value of its one parameter."""
+        sql = (self.check_shared if claim.is_shared else self.claim).format(resource=placeholder, token=claim.token)
+        # MySQL compares bytes, which must not depend on the character set of a holder's connection.
+        return sql, claim.resource.encode().hex() if self is MYSQL else claim.resource
+
+    def reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
+        """Django and SQLAlchemy wrap the driver's error."""
+        if error is None:
+            return False
+        return str(self.code_of(error)).startswith(codes) or self.reports(error.__cause__, codes)
+
+    @contextmanager
+    def claim_errors(self, claim: Claim) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            if self.reports(error, self.stale):
+                raise claim.lost() from error
+            if self.reports(error, self.no_kit):
+                raise FenceError(f"this database has no fence: load the output of `fencelock fence {self.name}`",
+                                 reason="NO_KIT") from error
+            raise
+
+    @contextmanager
+    def savepoint_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            if self.reports(error, self.ended):
+                raise transaction_ended() from error
+            raise
+
+
+POSTGRESQL = Store(
+    "postgresql",
+    claim="SELECT fencelock.claim({resource}, {token:d})",
+    check_shared="SELECT fencelock.check_shared({resource}, {token:d})",
+    code_of=lambda error: getattr(error, "sqlstate", None) or getattr(error, "pgcode", None),
+    stale=("FL001",), no_kit=("3F000", "42883"), ended=("25P01", "25P02", "3B001"))
+MYSQL = Store(
+    "mysql",
+    claim="CALL fencelock_claim(UNHEX({resource}), {token:d})",
+    check_shared="CALL fencelock_check_shared(UNHEX({resource}), {token:d})",
+    code_of=lambda error: error.args and error.args[0],
+    stale=("32001",), no_kit=("1305",), ended=("1305",))
+SQLITE = Store(
+    "sqlite",
+    claim="INSERT INTO fencelock_claim VALUES ({resource}, {token:d})",
+    # A row means stale. The reader then keeps this snapshot, and needs no write lock.
+    check_shared="SELECT 1 FROM fencelock_fence WHERE resource = {resource} AND token > {token:d}",
+    code_of=str,
+    stale=("fencelock: stale token",), no_kit=("no such table",), ended=("no such savepoint",))
+
+
+def store_named(vendor: str) -> Store:
+    store = {"postgresql": POSTGRESQL, "mysql": MYSQL, "mariadb": MYSQL, "sqlite": SQLITE}.get(vendor)
+    if store is None:
+        raise InvalidArgument(f"there is no fence for {vendor}: use PostgreSQL, MySQL or SQLite", field="database")
+    return store
+
+
+@dataclass(frozen=True)
+class Fence:
+    """The claims of one transaction. The savepoint disappears with that transaction, so its release proves that the
+    work ended in the transaction of the claims."""
+
+    claims: List[Claim]
+    savepoint: str
+
+    @property
+    def final_checks(self) -> List[Claim]:
+        """A resource's first claim does not wait for readers, so they check again."""
+        return [claim for claim in self.claims if claim.is_shared]
+
+    @contextmanager
+    def around_work(self, store: Store, execute: Callable[..., Any], placeholder: str) -> Iterator[None]:
+        """`execute(sql, *parameters)` runs in the open transaction, and returns an object with fetchall()."""
+        def send(claim: Claim) -> None:
+            with store.claim_errors(claim):
+                result = execute(*store.statement(claim, placeholder))
+                if store is POSTGRESQL:
+                    result.fetchall()  # in a pipeline, only this waits for the answer
+            if store is SQLITE and claim.is_shared and result.fetchall():
+                raise claim.lost()
+
+        for claim in self.claims:
+            send(claim)
+        execute(f"SAVEPOINT {self.savepoint}")
+        yield
+        with store.savepoint_errors():
+            execute(f"RELEASE SAVEPOINT {self.savepoint}")
+        for claim in self.final_checks:
+            send(claim)
+
+    @contextmanager
+    def on_cursor(self, store: Store, cursor: Any, placeholder: str = "%s") -> Iterator[None]:
+        """around_work() for a DB-API cursor."""
+        def execute(sql: str, *parameters: str) -> Any:
+            cursor.execute(sql, parameters)
+            return cursor
+
+        with self.around_work(store, execute, placeholder):
+            yield

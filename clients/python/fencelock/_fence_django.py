@@ -1,0 +1,47 @@
+"""Fenced transactions in Django."""
+from __future__ import annotations
+
+import re
+import warnings
+from contextlib import ExitStack, contextmanager
+from importlib import import_module
+from typing import Any, Callable, Iterator
+
+from ._fence import MYSQL, Fence, FenceError, FenceWarning, in_transaction, store_named, transaction_ended
+
+_WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
+
+
+@contextmanager
+def django_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
+    """Nests as atomic() does, for ATOMIC_REQUESTS and TestCase: the fence row stays locked until the outer commit."""
+    store = store_named(connection.vendor)
+    connections = import_module("django.db").connections
+    if connection.in_atomic_block:
+        # PostgreSQL and SQLite refuse a claim from an outdated snapshot. MySQL would continue to read the snapshot.
+        if store is MYSQL and connection.isolation_level != "read committed":
+            raise in_transaction()
+    elif not connection.get_autocommit():
+        raise FenceError("Django's autocommit is off, so atomic() would not commit: call set_autocommit(True) first",
+                         reason="IN_TRANSACTION")
+    with import_module("django.db.transaction").atomic(using=connection.alias), ExitStack() as stack:
+        stack.enter_context(connection.execute_wrapper(_mark_as_fenced))
+        for other in connections.all():
+            stack.enter_context(other.execute_wrapper(_warn_of_unfenced_write))
+        with connection.cursor() as cursor, fence.on_cursor(store, cursor):
+            yield connection
+            if connection.needs_rollback:
+                raise transaction_ended()
+
+
+def _mark_as_fenced(execute: Callable[..., Any], *arguments: Any) -> Any:
+    return execute(*arguments)
+
+
+def _warn_of_unfenced_write(execute: Callable[..., Any], sql: Any, parameters: Any, many: bool, context: Any) -> Any:
+    """A router can send a model to another database, which the caller does not see."""
+    connection = context["connection"]
+    if _mark_as_fenced not in connection.execute_wrappers and _WRITE.match(str(sql)):
+        warnings.warn(f"this write to the database {connection.alias!r} is outside the fenced transaction: add "
+                      f"fenced(connections[{connection.alias!r}], lock)", FenceWarning)
+    return execute(sql, parameters, many, context)

@@ -1,0 +1,134 @@
+"""Fenced transactions in SQLAlchemy 1.4 and 2."""
+from __future__ import annotations
+
+import warnings
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from importlib import import_module
+from typing import Any, AsyncIterator, Iterator
+
+from ._fence import (MYSQL, SQLITE, Fence, FenceError, FenceWarning, Store, in_transaction, store_named,
+                     transaction_ended)
+
+_ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
+
+
+@contextmanager
+def engine_transaction(engine: Any, fence: Fence) -> Iterator[Any]:
+    with engine.connect() as connection, connection_transaction(connection, fence):
+        yield connection
+
+
+@contextmanager
+def connection_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
+    if connection.in_transaction():
+        raise in_transaction()
+    with _begin(connection) as transaction, _around_work(connection, transaction, fence):
+        yield connection
+
+
+@contextmanager
+def sessionmaker_transaction(make_session: Any, fence: Fence) -> Iterator[Any]:
+    with make_session() as session, session_transaction(session, fence):
+        yield session
+
+
+@contextmanager
+def scoped_session_transaction(current_session: Any, fence: Fence) -> Iterator[Any]:
+    with session_transaction(current_session(), fence) as session:
+        yield session
+
+
+@contextmanager
+def session_transaction(session: Any, fence: Fence) -> Iterator[Any]:
+    def warn_of_other_bind(_session: Any, _transaction: Any, other: Any) -> None:
+        if other is not connection:
+            warnings.warn(f"the session also uses the database {other.engine.url.database!r}, which is outside the "
+                          "fenced transaction", FenceWarning)
+
+    if session.in_transaction() or session.dirty:
+        raise in_transaction()
+    event = import_module("sqlalchemy.event")
+    with _begin(session) as transaction:
+        connection: Any = session.connection()
+        with _around_work(connection, transaction, fence):
+            session.expire_all()  # the previous holder may have changed objects that were read before the claim
+            event.listen(session, "after_begin", warn_of_other_bind)
+            try:
+                yield session
+                session.flush()
+            finally:
+                event.remove(session, "after_begin", warn_of_other_bind)
+
+
+@asynccontextmanager
+async def async_engine_transaction(engine: Any, fence: Fence) -> AsyncIterator[Any]:
+    async with engine.connect() as connection, async_transaction(connection, fence):
+        yield connection
+
+
+@asynccontextmanager
+async def async_transaction(database: Any, fence: Fence) -> AsyncIterator[Any]:
+    """For an AsyncSession or AsyncConnection, which wraps a synchronous one."""
+    if hasattr(database, "sync_session"):
+        transaction = session_transaction(database.sync_session, fence)
+    else:
+        transaction = connection_transaction(database.sync_connection, fence)
+    await database.run_sync(lambda _: transaction.__enter__())
+    try:
+        yield database
+    except BaseException as error:
+        failure = type(error), error, error.__traceback__
+        await database.run_sync(lambda _: transaction.__exit__(*failure))
+        raise
+    await database.run_sync(lambda _: transaction.__exit__(None, None, None))
+
+
+@contextmanager
+def _begin(database: Any) -> Iterator[Any]:
+    with ExitStack() as stack:
+        transaction = stack.enter_context(database.begin())
+        try:
+            yield transaction
+        except BaseException as error:
+            with suppress(import_module("sqlalchemy.exc").DBAPIError):  # a failed rollback must not hide the error
+                stack.__exit__(type(error), error, error.__traceback__)
+            raise
+
+
+@contextmanager
+def _around_work(connection: Any, transaction: Any, fence: Fence) -> Iterator[None]:
+    def execute(sql: str, resource: str = "") -> Any:
+        return connection.execute(import_module("sqlalchemy").text(sql), {"resource": resource})
+
+    store = store_named(connection.dialect.name)
+    _begin_in_database(connection, store)
+    with fence.around_work(store, execute, ":resource"):
+        yield
+        if not transaction.is_active:
+            raise transaction_ended()
+
+
+def _begin_in_database(connection: Any, store: Store) -> None:
+    """SQLAlchemy's begin() sends nothing: it trusts the driver to begin a transaction."""
+    pooled = connection.connection
+    if store is MYSQL:
+        is_autocommit = connection.exec_driver_sql("SELECT @@autocommit").scalar()
+    else:
+        is_autocommit = getattr(pooled.dbapi_connection, "autocommit", False) is True
+    if is_autocommit:
+        raise FenceError("with the isolation level AUTOCOMMIT, SQLAlchemy has no transactions: use "
+                         "engine.execution_options(isolation_level=...) with another level", reason="NO_TRANSACTION")
+    if store is SQLITE and not pooled.driver_connection.in_transaction:
+        connection.exec_driver_sql("BEGIN")
+    if store is MYSQL:
+        _require_no_snapshot(connection)
+
+
+def _require_no_snapshot(connection: Any) -> None:
+    """After a SELECT without begin(), SQLAlchemy 1.4 knows of no transaction, but MySQL keeps its snapshot."""
+    try:
+        connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {connection.get_isolation_level()}")
+    except Exception as error:
+        if MYSQL.reports(error, (_ER_CANT_CHANGE_TX_CHARACTERISTICS,)):
+            raise in_transaction() from error
+        raise

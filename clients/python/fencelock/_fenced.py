@@ -1,0 +1,114 @@
+"""fenced(): chooses the transaction for a driver's object. Imports no driver."""
+from __future__ import annotations
+
+import warnings
+from contextlib import AsyncExitStack, ExitStack, contextmanager
+from contextvars import ContextVar
+from typing import Any, Callable, Dict, Iterator, Optional, Sequence, Tuple, Union
+
+from . import _fence_drivers as drivers
+from . import _fence_sqlalchemy as alchemy
+from ._fence import Fence, FenceWarning, Grant, claims_of, in_transaction
+from ._fence_django import django_transaction
+
+Begin = Callable[[Any, Fence], Any]
+
+# By the package and name of the object's class, or of a base class.
+_SYNC: Dict[str, Begin] = {
+    "psycopg2.connection": drivers.psycopg2_transaction,
+    "psycopg.Connection": drivers.psycopg_transaction,
+    "pymysql.Connection": drivers.pymysql_transaction,
+    "sqlite3.Connection": drivers.sqlite3_transaction,
+    "django.BaseDatabaseWrapper": django_transaction,
+    "django.ConnectionProxy": django_transaction,
+    "sqlalchemy.Engine": alchemy.engine_transaction,
+    "sqlalchemy.Connection": alchemy.connection_transaction,
+    "sqlalchemy.Session": alchemy.session_transaction,
+    "sqlalchemy.sessionmaker": alchemy.sessionmaker_transaction,
+    "sqlalchemy.scoped_session": alchemy.scoped_session_transaction,
+}
+_ASYNC: Dict[str, Begin] = {
+    "psycopg.AsyncConnection": drivers.psycopg_async_transaction,
+    "sqlalchemy.AsyncEngine": alchemy.async_engine_transaction,
+    "sqlalchemy.AsyncConnection": alchemy.async_transaction,
+    "sqlalchemy.AsyncSession": alchemy.async_transaction,
+}
+
+_enclosing: ContextVar[Tuple[fenced, ...]] = ContextVar("fenced", default=())
+
+
+class fenced:
+    """A transaction that the database refuses to a stale holder, in PostgreSQL, MySQL or SQLite.
+
+        with fencelock.fenced(connection, lock):
+            ...  # read and write here
+
+    It begins the transaction, claims the lock's token (a shared lock: checks it), and commits at the end of the block.
+    Every exception rolls back. A stale token raises LockLost before the block runs.
+
+    database  a connection of psycopg 2 or 3, PyMySQL, sqlite3 or Django; SQLAlchemy's engine, connection, session or
+              sessionmaker. Asynchronous objects need `async with`. `as` gives the connection or session
+    lock      a lock, an election, any object with `name` and `token`, or a list of them
+    resource  what the lock protects; default: its name. Each holder of a counted lock needs its own
+    """
+
+    _is_unused = False
+
+    def __init__(self, database: Any, lock: Union[Grant, Sequence[Grant]], resource: Optional[str] = None):
+        self._database, self._lock, self._resource = database, lock, resource
+        self._kind = _kind_of(database)
+        self._is_unused, self._is_open = True, False
+
+    def __enter__(self) -> Any:
+        with ExitStack() as stack:
+            begin = self._choose(_SYNC, instead="async with")
+            entered = stack.enter_context(begin(self._database, stack.enter_context(self._open())))
+            self._stack = stack.pop_all()
+        return entered
+
+    def __exit__(self, *failure: Any) -> Optional[bool]:
+        return self._stack.__exit__(*failure)
+
+    async def __aenter__(self) -> Any:
+        async with AsyncExitStack() as stack:
+            begin = self._choose(_ASYNC, instead="with")
+            entered = await stack.enter_async_context(begin(self._database, stack.enter_context(self._open())))
+            self._async_stack = stack.pop_all()
+        return entered
+
+    async def __aexit__(self, *failure: Any) -> Optional[bool]:
+        return await self._async_stack.__aexit__(*failure)
+
+    def __del__(self) -> None:
+        if self._is_unused:
+            warnings.warn("fenced() protects nothing without `with`", FenceWarning, stacklevel=2)
+
+    def _choose(self, transactions: Dict[str, Begin], instead: str) -> Begin:
+        self._is_unused = False
+        if self._kind not in transactions:
+            raise TypeError(f"{self._kind} needs `{instead} fenced(...)`")
+        return transactions[self._kind]
+
+    @contextmanager
+    def _open(self) -> Iterator[Fence]:
+        enclosing = tuple(outer for outer in _enclosing.get() if outer._is_open)  # a task can outlive their blocks
+        # A pool would give the inner block another connection, whose claim waits for the outer block without end.
+        is_nested = any(outer._database is self._database for outer in enclosing)
+        if self._is_open or is_nested and _SYNC.get(self._kind) is not django_transaction:
+            raise in_transaction()
+        self._is_open = True
+        _enclosing.set((*enclosing, self))
+        try:
+            yield Fence(claims_of(self._lock, self._resource), savepoint=f"fencelock_{len(enclosing)}")
+        finally:
+            self._is_open = False
+            _enclosing.set(enclosing)
+
+
+def _kind_of(database: object) -> str:
+    kinds = [f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in database.__class__.__mro__]
+    for kind in kinds:
+        if kind in _SYNC or kind in _ASYNC:
+            return kind
+    raise TypeError("database must be a connection of psycopg, PyMySQL, sqlite3 or Django, or an engine, connection or "
+                    f"session of SQLAlchemy, not {kinds[0]}")
