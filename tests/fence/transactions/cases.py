@@ -1,0 +1,244 @@
+"""What a fenced transaction promises (clients/transactions.md), for every language, driver and database."""
+import contextlib
+import itertools
+
+from cluster import wait_for
+from databases import connect_to_postgresql
+
+numbers = itertools.count()
+REFUSED = "error .*"
+ENDED = "fence TRANSACTION_ENDED"
+
+
+class Cases:
+    """play.py adds `player`, `driver`, `database` and `cluster`."""
+
+    def setUp(self):
+        self.database.reset()
+        self.name = f"invoice/{next(numbers)}"
+        self.token = self.lock("a")
+
+    def tearDown(self):
+        """After every outcome the connection is usable."""
+        while self.player.depth:
+            self.player.ask("throw")
+        self.player.ask("grant", "last", "last", 1)
+        self.assertEqual(self.pay("last", 99), "ok")
+        self.assertIn(99, self.database.payments())
+
+    def expect(self, pattern, *command):
+        self.assertRegex(self.player.ask(*command), f"^(?:{pattern})$", command)
+
+    def lock(self, key, mode="exclusive", name=None):
+        return int(self.player.ask("lock", key, name or self.name, mode))
+
+    def enter(self, keys="a"):
+        self.expect("working", "fenced", keys, "")
+
+    def insert(self, amount, pattern="ok"):
+        self.expect(pattern, "sql", f"INSERT INTO payment VALUES ({amount})")
+
+    def pay(self, keys, amount, resource=""):
+        """The outcome of a whole transaction."""
+        answer = self.player.ask("fenced", keys, resource)
+        if answer != "working":
+            return answer
+        self.insert(amount)
+        return self.player.ask("return")
+
+    def assert_payments(self, *amounts):
+        self.assertEqual(self.database.payments(), list(amounts))
+
+    def assert_highest(self, resource, token):
+        with self.assertRaisesRegex(Exception, "stale"):
+            self.database.claim(resource, token - 1)
+        self.database.claim(resource, token)
+
+    def take_away(self):
+        self.cluster.tool("force-release", self.name, "--token", str(self.token), "--by", "ops", "--reason", "test",
+                          check=True)
+
+    @contextlib.contextmanager
+    def connected_to(self, name):
+        self.player.open(self.driver, self.database, name)
+        try:
+            yield
+        finally:
+            self.player.open(self.driver, self.database)
+
+    def test_the_work_is_committed_at_its_end_and_a_holder_can_write_again(self):
+        self.enter()
+        self.insert(1)
+        self.assert_payments()
+        self.expect("ok", "return")
+        self.assertEqual(self.pay("a", 2), "ok")
+        self.assert_payments(1, 2)
+
+    def test_an_error_of_the_work_rolls_back_and_stays_itself(self):
+        self.enter()
+        self.insert(1)
+        self.expect("thrown", "throw")
+        self.assert_payments()
+
+    def test_a_stale_token_is_lock_lost_before_the_work(self):
+        self.database.claim(self.name, self.token + 1)
+        self.expect("lost", "fenced", "a", "")
+
+    def test_a_holder_that_missed_its_loss_cannot_write_after_the_next(self):
+        self.player.ask("grant", "unaware", self.name, self.token)
+        self.take_away()
+        self.lock("b")
+        self.assertEqual([self.pay("b", 2), self.pay("a", 1), self.pay("unaware", 1)], ["ok", "lost", "lost"])
+        self.assert_payments(2)
+
+    def test_the_next_holder_waits_for_a_holder_that_is_paused_in_its_work(self):
+        self.enter()
+        self.take_away()
+        with self.assertRaisesRegex(Exception, "timeout|locked"):
+            self.database.claim(self.name, self.token + 1)
+        self.insert(1)
+        self.expect("ok", "return")
+        self.database.claim(self.name, self.token + 1)
+        self.assert_payments(1)
+
+    def test_a_released_lock_is_lock_lost(self):
+        self.expect("ok", "release", "a")
+        self.expect("lost", "fenced", "a", "")
+
+    def test_a_fast_lock_is_refused(self):
+        self.assertEqual(self.lock("fast", "fast", self.name + "/fast"), 0)
+        self.expect("invalid lock", "fenced", "fast", "")
+
+    def test_readers_refuse_no_reader_and_a_later_writer_refuses_them(self):
+        self.assertEqual(self.pay("a", 1), "ok")
+        self.expect("ok", "release", "a")
+        self.lock("early", "shared")
+        token = self.lock("late", "shared")
+        for reader in "late", "early":
+            self.enter(reader)
+            self.expect("1", "read", "SELECT count(*) FROM payment")
+            self.expect("ok", "return")
+        self.database.claim(self.name, token + 1)
+        self.expect("lost", "fenced", "late", "")
+
+    def test_a_reader_accepts_nothing_from_a_first_writer_that_overtakes_it(self):
+        token = self.lock("reader", "shared", self.name + "/new")
+        self.enter("reader")
+        self.database.claim(self.name + "/new", token + 1)
+        self.database.query("INSERT INTO payment VALUES (1)")
+        seen = self.player.ask("read", "SELECT count(*) FROM payment"), self.player.ask("return")
+        self.assertEqual(seen, ("0", "ok") if self.database.name == "sqlite" else ("1", "lost"))
+
+    def test_counted_holders_need_a_resource_each(self):
+        pool = self.name + "/gpu"
+        self.lock("early", "counted", pool)
+        token = self.lock("late", "counted", pool)
+        self.expect("invalid resource", "fenced", "early", "")
+        self.expect("invalid resource", "fenced", "early", pool)
+        self.assertEqual([self.pay("late", 2, "gpu/2"), self.pay("early", 1, "gpu/1")], ["ok", "ok"])
+        self.assert_highest("gpu/2", token)
+
+    def test_each_of_several_locks_is_claimed(self):
+        token = self.lock("b", name=self.name + "/other")
+        self.assertEqual(self.pay("b,a", 1), "ok")
+        self.assert_highest(self.name + "/other", token)
+        self.database.claim(self.name, self.token + 1)
+        self.expect("lost", "fenced", "b,a", "")
+
+    def test_large_tokens_and_odd_resources_arrive_unchanged(self):
+        resource = "Größe/✓🔒 '\"\\ %s :name ? $1 {0}; --"
+        for token in 2**31 + 1, 2**53 + 1, 2**63 - 1:
+            self.player.ask("grant", "large", resource, token)
+            self.assertEqual(self.pay("large", 1), "ok")
+            self.assert_highest(resource, token)
+
+    def test_a_missing_kit_is_named(self):
+        with self.connected_to("bare"):
+            self.expect("fence NO_KIT", "fenced", "a", "")
+
+    def test_a_commit_in_the_work_is_forbidden_or_reported(self):
+        self.enter()
+        is_committed = self.player.ask("commit") == "ok"
+        self.expect(ENDED if is_committed else "ok", "return")
+
+    def test_a_transaction_that_sql_has_ended_is_reported(self):
+        for statements in ["COMMIT"], ["ROLLBACK"], ["COMMIT", "BEGIN", "INSERT INTO payment VALUES (1)"]:
+            self.enter()
+            for statement in statements:
+                self.expect("ok", "sql", statement)
+            self.expect(ENDED, "return")
+        self.assert_payments()
+
+    def test_after_a_caught_error_success_means_committed(self):
+        self.enter()
+        self.insert(1)
+        self.expect(REFUSED, "sql", "INSERT INTO invoice VALUES ('INV-55102', true)")
+        outcome = self.player.ask("return"), self.database.payments()
+        self.assertEqual(outcome, (ENDED, []) if self.database.name == "postgresql" else ("ok", [1]))
+
+    def test_a_nested_call_neither_hangs_nor_commits(self):
+        self.enter()
+        self.insert(1)
+        self.assertEqual(self.pay("a", 2), "ok" if self.driver == "django" else "fence IN_TRANSACTION")
+        self.assert_payments()
+        self.expect("ok", "return")
+        self.assertIn(1, self.database.payments())
+
+
+class ConnectionCases:
+    """For drivers on which the application can have a transaction open."""
+
+    def test_an_open_transaction_is_refused_and_left_alone(self):
+        self.expect("ok", "begin")
+        self.expect("0", "read", "SELECT count(*) FROM payment")
+        self.expect("fence IN_TRANSACTION", "fenced", "a", "")
+        self.insert(1)
+        self.expect("fence IN_TRANSACTION", "fenced", "a", "")
+        self.assert_payments()
+        self.expect("ok", "commit")
+        self.assert_payments(1)
+
+
+class PostgresqlCases:
+    def test_a_serialization_failure_is_the_drivers_error_and_can_be_repeated(self):
+        other = connect_to_postgresql(self.database.address, "serial")
+        with self.connected_to("serial"), contextlib.closing(other):
+            other.cursor().execute("BEGIN; SELECT fencelock.claim(%s, 1)", (self.name,))
+            self.player.tell("fenced", "a", "")
+            wait_for(lambda: self.database.query("SELECT 1 FROM pg_locks WHERE NOT granted"), "the claim to wait")
+            other.cursor().execute("COMMIT")
+            self.assertRegex(self.player.hear(), "^error .*could not serialize")
+            self.enter()
+            self.expect("ok", "return")
+
+    def test_the_guard_accepts_the_work(self):
+        self.database.query("CREATE TRIGGER fenced BEFORE INSERT ON payment EXECUTE FUNCTION fencelock.guard('ledger')")
+        outcome = self.pay("a", 1, "ledger")
+        self.database.query("DROP TRIGGER fenced ON payment")
+        self.assertEqual((outcome, self.database.payments()), ("ok", [1]))
+
+    def test_a_broken_connection_is_no_success_and_hides_no_error(self):
+        for end, outcome in ("return", REFUSED), ("throw", "thrown"):
+            with self.connected_to("payouts"):
+                self.enter()
+                self.insert(1)
+                process = int(self.player.ask("read", "SELECT pg_backend_pid()"))
+                self.database.query("SELECT pg_terminate_backend(%s, 60000)", process)
+                self.expect(outcome, end)
+        self.assert_payments()
+
+
+class MysqlCases:
+    def test_an_implicit_commit_is_reported(self):
+        self.enter()
+        self.expect("ok", "sql", "DROP TABLE IF EXISTS scratch")
+        self.expect(ENDED, "return")
+
+
+class SqliteCases:
+    def test_a_caught_error_that_rolled_back_is_reported(self):
+        self.enter()
+        self.insert(1)
+        self.expect(REFUSED, "sql", "INSERT OR ROLLBACK INTO invoice VALUES ('INV-55102', true)")
+        self.expect(ENDED, "return")
+        self.assert_payments()

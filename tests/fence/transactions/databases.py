@@ -1,0 +1,80 @@
+"""The real databases of these tests. Each server has `payouts` with the kit, and `bare` without."""
+import contextlib
+import pathlib
+import sqlite3
+import tempfile
+
+import psycopg2
+import pymysql
+from mariadb import MariaDB
+from postgres import Postgres
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+
+
+class Database:
+    """`address` is a port, or the directory of SQLite's files."""
+
+    def __init__(self, name, address, connection, claim_sql):
+        self.name, self.address, self.connection, self.claim_sql = name, str(address), connection, claim_sql
+        self.query("CREATE TABLE payment (amount INTEGER)")
+        self.query("CREATE TABLE invoice (id VARCHAR(20) PRIMARY KEY, paid BOOLEAN)")
+        self.query("INSERT INTO invoice VALUES ('INV-55102', false)")
+
+    def query(self, sql, *values):
+        """The first column."""
+        cursor = self.connection.cursor()
+        cursor.execute(sql, values)
+        return [row[0] for row in cursor.fetchall()] if cursor.description else []
+
+    def claim(self, resource, token):
+        """As another holder would, without a helper. Waits for no transaction."""
+        self.query(self.claim_sql, resource, token)
+
+    def reset(self):
+        self.query("DELETE FROM payment")
+        self.query("UPDATE invoice SET paid = false")
+        self.query("DELETE FROM " + ("fencelock.fence" if self.name == "postgresql" else "fencelock_fence"))
+
+    def payments(self):
+        return self.query("SELECT amount FROM payment ORDER BY amount")
+
+    def is_paid(self):
+        return bool(self.query("SELECT paid FROM invoice")[0])
+
+
+def connect_to_postgresql(port, name="payouts"):
+    connection = psycopg2.connect(host="127.0.0.1", port=port, user="fencelock", dbname=name)
+    connection.autocommit = True
+    return connection
+
+
+@contextlib.contextmanager
+def postgresql():
+    with Postgres(tcp=True) as server:
+        server.load(ROOT / "fence/postgresql.sql")
+        server.sql("CREATE DATABASE bare")
+        server.sql("CREATE DATABASE payouts TEMPLATE postgres")
+        server.sql("CREATE DATABASE serial TEMPLATE postgres")
+        server.sql("ALTER DATABASE serial SET default_transaction_isolation = serializable")
+        yield Database("postgresql", server.port, connect_to_postgresql(server.port),
+                       "SET LOCAL lock_timeout = 20; SELECT fencelock.claim(%s, %s)")
+
+
+@contextlib.contextmanager
+def mysql():
+    with MariaDB() as server:
+        server.load(ROOT / "fence/mysql.sql")
+        server.sql("CREATE DATABASE bare")
+        connection = pymysql.connect(unix_socket=server.socket, user="root", database="payouts", autocommit=True)
+        yield Database("mysql", server.port, connection,
+                       "SET STATEMENT innodb_lock_wait_timeout = 0 FOR CALL fencelock_claim(%s, %s)")
+
+
+@contextlib.contextmanager
+def sqlite():
+    with tempfile.TemporaryDirectory(prefix="fl-sqlite-") as directory:
+        connection = sqlite3.connect(f"{directory}/payouts", isolation_level=None, timeout=0)
+        connection.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;")
+        connection.executescript((ROOT / "fence/sqlite.sql").read_text())
+        yield Database("sqlite", directory, connection, "INSERT INTO fencelock_claim VALUES (?, ?)")

@@ -1,0 +1,175 @@
+// The player for Go: see ../play.py.
+package main
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	fencelock "github.com/fencelock/fencelock/clients/go"
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/lib/pq"
+	_ "github.com/mattn/go-sqlite3"
+)
+
+type grant struct {
+	name  string
+	token uint64
+}
+
+func (g grant) Name() string  { return g.name }
+func (g grant) Token() uint64 { return g.token }
+
+var (
+	input     = bufio.NewScanner(os.Stdin)
+	errThrown = errors.New("of the work")
+	clients   = map[string]*fencelock.Client{}
+	locks     = map[string]fencelock.Grant{}
+	modes     = map[string][]fencelock.LockOption{
+		"shared": {fencelock.Shared()}, "counted": {fencelock.Permits(2)}, "fast": {fencelock.Fast()},
+	}
+	db    *sql.DB
+	store string
+)
+
+func main() { serve(context.Background(), nil) }
+
+func serve(ctx context.Context, tx *sql.Tx) error {
+	for input.Scan() && input.Text() != "return" {
+		if input.Text() == "throw" {
+			return errThrown
+		}
+		fields := strings.Split(input.Text(), "\t")
+		fmt.Println(outcome(play(ctx, tx, fields[0], fields[1:])))
+	}
+	return nil
+}
+
+func outcome(answer string, err error) string {
+	switch failure := err.(type) {
+	case nil:
+		return answer
+	case *fencelock.LockLost:
+		return "lost"
+	case *fencelock.InvalidArgument:
+		return "invalid " + failure.Field
+	case *fencelock.FenceError:
+		return "fence " + failure.Reason
+	}
+	if err == errThrown {
+		return "thrown"
+	}
+	return fmt.Sprintf("error %q", err)
+}
+
+func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (answer string, err error) {
+	answer = "ok"
+	switch command {
+	case "open":
+		store = fields[1]
+		err = open(fields[2], fields[3])
+	case "lock":
+		return acquire(ctx, fields[0], fields[1], fields[2])
+	case "grant":
+		token, _ := strconv.ParseUint(fields[2], 10, 64)
+		locks[fields[0]] = grant{fields[1], token}
+	case "release":
+		err = locks[fields[0]].(*fencelock.Lock).Release()
+	case "fenced":
+		err = fenced(ctx, strings.Split(fields[0], ","), fields[1])
+	case "sql":
+		_, err = tx.Exec(fields[0])
+	case "read":
+		err = tx.QueryRow(fields[0]).Scan(&answer)
+	case "commit":
+		err = tx.Commit()
+	case "example":
+		err = example(ctx, locks[fields[1]].(*fencelock.Lock))
+	case "habits":
+		err = habits(ctx, locks[fields[0]])
+	default:
+		err = errors.New("unknown command " + command)
+	}
+	return answer, err
+}
+
+func open(address, name string) (err error) {
+	if db != nil {
+		db.Close()
+	}
+	source := map[string][2]string{
+		"postgresql": {"postgres", "postgres://fencelock@127.0.0.1:%s/%s?sslmode=disable"},
+		"mysql":      {"mysql", "root@tcp(127.0.0.1:%s)/%s"},
+		"sqlite":     {"sqlite3", "%s/%s"},
+	}[store]
+	if db, err = sql.Open(source[0], fmt.Sprintf(source[1], address, name)); err == nil {
+		db.SetMaxOpenConns(1) // a connection that is not returned stops the next case
+	}
+	return err
+}
+
+func acquire(ctx context.Context, key, name, mode string) (token string, err error) {
+	if clients[key] == nil {
+		if clients[key], err = fencelock.NewClient(fencelock.Options{TTL: 10 * time.Minute, Timeout: time.Minute}); err != nil {
+			return "", err
+		}
+	}
+	if locks[key], err = clients[key].Acquire(ctx, name, modes[mode]...); err != nil {
+		return "", err
+	}
+	return fmt.Sprint(locks[key].Token()), nil
+}
+
+func fenced(ctx context.Context, keys []string, resource string) error {
+	options := []fencelock.FenceOption{fencelock.Resource(resource)}
+	for _, key := range keys[1:] {
+		options = append(options, fencelock.AlsoUnder(locks[key]))
+	}
+	return fencelock.Fenced(ctx, db, locks[keys[0]], func(ctx context.Context, tx *sql.Tx) error {
+		fmt.Println("working")
+		return serve(ctx, tx)
+	}, options...)
+}
+
+func example(ctx context.Context, lock *fencelock.Lock) (err error) {
+	// EXAMPLE 0
+	return err
+}
+
+// habits: a cancelled context and a panic roll back, a nil lock is named, a context can outlive its work, and
+// the isolation level applies.
+func habits(ctx context.Context, lock fencelock.Grant) error {
+	var ofEndedWork context.Context
+	pay := func(ctx context.Context, lock fencelock.Grant, then func()) (result any) {
+		defer func() {
+			if value := recover(); value != nil {
+				result = value
+			}
+		}()
+		return fencelock.Fenced(ctx, db, lock, func(ctx context.Context, tx *sql.Tx) error {
+			ofEndedWork = ctx
+			_, err := tx.Exec("INSERT INTO payment VALUES (1)")
+			then()
+			return err
+		})
+	}
+	cancelled, cancel := context.WithCancel(ctx)
+	got := fmt.Sprintf("%v, %v, %v", pay(cancelled, lock, cancel), pay(ctx, lock, func() { panic("a bug") }),
+		pay(ctx, (*fencelock.Lock)(nil), nil))
+	if got != "context canceled, a bug, the lock is nil" {
+		return errors.New(got)
+	}
+	return fencelock.Fenced(ofEndedWork, db, lock, func(_ context.Context, tx *sql.Tx) error {
+		query := "SELECT id FROM invoice WHERE NOT EXISTS (SELECT 1 FROM payment)"
+		if store == "postgresql" {
+			query += " AND current_setting('transaction_isolation') = 'serializable'"
+		}
+		return tx.QueryRow(query).Scan(&got) // no row is an error
+	}, fencelock.Isolation(sql.LevelSerializable))
+}

@@ -1,0 +1,39 @@
+# The fenced transactions of each package: the same cases through every driver.
+fenced_node = custom_target('fenced-node',
+    output: 'node-drivers',
+    depend_files: files('node/package.json', 'node/package-lock.json'),
+    command: [files('node/install'), '@OUTPUT@'])
+fenced_go = custom_target('fenced-go',
+    output: 'go-player',
+    input: go_package,
+    depend_files: files('go/player.go', 'page.py', '../../../clients/go/README.md'),
+    command: [files('go/build'), '@INPUT@', '@OUTPUT@'])
+fenced_jars = java_package.full_path() / 'fencelock.jar'
+foreach jar : ['jna', 'postgresql', 'mariadb-java-client', 'sqlite-jdbc', 'slf4j-api', 'commons-logging', 'spring3-core',
+    'spring3-beans', 'spring3-jdbc', 'spring3-transaction']
+    fenced_jars += ':/usr/share/java/' + jar + '.jar'
+endforeach
+fenced_java = custom_target('fenced-java',
+    output: 'java-player',
+    depends: java_package,
+    depend_files: files('java/Player.java', 'page.py', '../../../clients/java/README.md'),
+    command: [files('java/build'), fenced_jars, '@OUTPUT@'])
+
+fenced_environment = environment({'FENCELOCK_BIN': meson.project_build_root() / 'bin'})
+fenced_environment.set('PYTHONPATH', python_installed.full_path(), meson.project_source_root() / 'tests/fence',
+    meson.project_source_root() / 'tests/fast', meson.project_source_root() / 'tests/cluster')
+fenced_environment.set('NODE_PATH', node_installed.full_path() / 'node_modules', fenced_node.full_path() / 'node_modules')
+# The command, what it needs, and its suites.
+foreach language, player : {
+    'python': [['/usr/bin/python3', files('python/player.py')], [python_installed], ['fence']],
+    'node': [['node', files('node/player.js')], [node_installed, fenced_node], ['fence', 'long']],
+    'go': [[fenced_go.full_path()], [fenced_go], ['fence', 'long']],
+    'java': [['java', '-XX:TieredStopAtLevel=1', '-cp', fenced_java.full_path() + ':' + fenced_jars, 'Player'], [fenced_java],
+        ['fence', 'long']],
+}
+    test('fenced_' + language, system_python,
+        args: [files('play.py'), language, player[0]],
+        env: fenced_environment,
+        depends: [player[1], fencelock_tool, fencelockd],
+        suite: player[2], timeout: 300, priority: 20)
+endforeach

@@ -1,0 +1,43 @@
+"use strict";
+// What only the drivers of Node.js invite.
+const assert = require("node:assert/strict");
+const { fenced } = require("fencelock");
+
+async function wrongArgumentsAreNamed(database, lock) {
+  for (const [rest, message] of [
+    [[lock], /work must/], [[lock.token, assert.fail], /lock must/], [[[], assert.fail], /empty/],
+    [[{ name: "rounded", token: 2 ** 53 }, assert.fail], /BigInt/], [[lock, { resorce: "a" }, assert.fail], /resorce/],
+    [[lock, assert.fail, { resource: "a" }], /before/], [[lock, { isolation: "x; --" }, assert.fail], /isolation/],
+  ]) await assert.rejects(async () => fenced(database, ...rest), message);
+  await assert.rejects(fenced(Promise.resolve(database), lock, assert.fail), /not Promise/);
+}
+
+function asynchronousWorkIsRefused(database, lock) {
+  const pay = () => database.exec("INSERT INTO payment VALUES (1)");
+  assert.throws(() => fenced(database, lock, async () => pay()), /synchronous/);
+  assert.throws(() => fenced(database, lock, () => Promise.resolve(pay())), /synchronous/);
+  assert.deepEqual(fenced(database, lock, () => database.prepare("SELECT * FROM payment").all()), []);
+}
+
+async function concurrentCallsNeedAPool(database, lock, isPool) {
+  const outcomes = await Promise.allSettled([1, 2].map((result) => fenced(database, lock, () => result)));
+  assert.deepEqual(outcomes.map(({ value, reason }) => value ?? reason.reason), [1, isPool ? 2 : "IN_TRANSACTION"]);
+}
+
+async function theIsolationLevelApplies(database, lock, isPostgres) {
+  const sql = isPostgres ? "SHOW transaction_isolation" : "SHOW ENGINE INNODB STATUS";
+  const status = (isolation) => fenced(database, lock, { isolation }, async (connection) => {
+    await connection.query("SELECT * FROM invoice");
+    return JSON.stringify(await connection.query(sql));
+  });
+  const keepsSnapshot = /repeatable read|Trx read view/;
+  assert.match(await status("repeatable read"), keepsSnapshot);
+  assert.doesNotMatch(await status("read uncommitted"), keepsSnapshot);
+}
+
+module.exports = async (driver, database, lock) => {
+  await wrongArgumentsAreNamed(database, lock);
+  if (driver === "better-sqlite3") return asynchronousWorkIsRefused(database, lock);
+  await concurrentCallsNeedAPool(database, lock, driver.endsWith("pool"));
+  return theIsolationLevelApplies(database, lock, driver.startsWith("pg"));
+};

@@ -1,0 +1,91 @@
+"use strict";
+// The player for Node.js: see ../play.py. It stays synchronous as long as the driver does.
+const fs = require("node:fs");
+const Sqlite = require("better-sqlite3");
+const mysql = require("mysql2");
+const pg = require("pg");
+const { Client, FenceError, InvalidArgument, LockLost, fenced } = require("fencelock");
+const checkHabits = require("./habits");
+
+const MODES = { exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true } };
+const THROWN = new Error("of the work");
+const clients = {}, locks = {};
+let driver, database;
+
+function connect(address, name) {
+  const server = { host: "127.0.0.1", port: Number(address), database: name };
+  const postgres = { ...server, user: "fencelock" }, maria = { ...server, user: "root" };
+  return {
+    "pg": () => new pg.Client(postgres).on("error", () => {}).connect(),
+    "pg-pool": () => new pg.Pool({ ...postgres, max: 1 }), // a connection that is not returned stops the next case
+    "mysql2": () => mysql.createConnection({ ...maria, charset: "latin1" }).promise(),
+    "mysql2-pool": () => mysql.createPool({ ...maria, connectionLimit: 1 }).promise(),
+    "mysql2-callback-pool": () => mysql.createPool(maria),
+    "better-sqlite3": () => new Sqlite(`${address}/${name}`),
+  }[driver]();
+}
+
+const commands = {
+  async open(_, name, _store, ...where) {
+    await (database?.end ? database.end() : database?.close());
+    driver = name;
+    database = await connect(...where);
+  },
+  async lock(_, key, name, mode) {
+    clients[key] ??= new Client(undefined, { ttl: 600000, timeout: 60000 });
+    locks[key] = await clients[key].acquire(name, { wait: 60000, ...MODES[mode] });
+    return String(locks[key].token);
+  },
+  grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
+  release: (_, key) => locks[key].release(),
+  fenced: (_, keys, resource) => fenced(
+    database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined }, (connection) => {
+      fs.writeSync(1, "working\n");
+      return serve(connection);
+    }),
+  sql: (connection, text) => (connection.exec ? connection.exec(text) : connection.query(text)),
+  read(connection, text) {
+    const first = (rows) => String(Object.values(rows[0])[0]);
+    if (connection.exec) return first(connection.prepare(text).all());
+    return connection.query(text).then((result) => first(result.rows ?? result[0]));
+  },
+  begin: (connection) => commands.sql(connection, "BEGIN"),
+  commit: (connection) => commands.sql(connection, "COMMIT"),
+  example(_, _number, key, text) {
+    const code = JSON.parse(text);
+    const run = new Function("fenced", "pool", "database", "lock", `return (async () => { ${code} })()`);
+    return run(fenced, database, database, locks[key]);
+  },
+  habits: (_, key) => checkHabits(driver, database, locks[key]),
+};
+
+function answer(result) {
+  fs.writeSync(1, `${typeof result === "string" ? result : "ok"}\n`);
+}
+
+function answerError(error) {
+  if (error === THROWN) answer("thrown");
+  else if (error instanceof LockLost) answer("lost");
+  else if (error instanceof InvalidArgument) answer(`invalid ${error.field}`);
+  else if (error instanceof FenceError) answer(`fence ${error.reason}`);
+  else answer(`error ${JSON.stringify(error.stack)}`);
+}
+
+function serve(connection) {
+  const line = Buffer.alloc(4096); // the next line comes only after the answer
+  for (;;) {
+    const [command, ...fields] = line.toString("utf8", 0, fs.readSync(0, line)).slice(0, -1).split("\t");
+    if (command === "") process.exit();
+    if (command === "return") return undefined;
+    if (command === "throw") throw THROWN;
+    try {
+      const result = commands[command](connection ?? database, ...fields);
+      if (result instanceof Promise) return result.then(answer, answerError).then(() => serve(connection));
+      answer(result);
+    } catch (error) {
+      answerError(error);
+    }
+  }
+}
+
+serve();

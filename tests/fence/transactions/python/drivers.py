@@ -1,0 +1,122 @@
+"""Python's drivers and frameworks behind one interface. `database` is what fenced() gets, `handle` what it gives."""
+import asyncio
+import inspect
+import sqlite3
+
+import django
+import django.conf
+import django.db.models
+import psycopg
+import psycopg2
+import pymysql
+import sqlalchemy
+import sqlalchemy.ext.asyncio
+import sqlalchemy.orm
+
+pymysql.version_info = (2, 2, 1)  # of the mysqlclient that Django takes it for
+pymysql.install_as_MySQLdb()
+django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"},
+                                          "other": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+django.setup()
+runner = asyncio.Runner()
+USERS = {"postgresql": "fencelock", "mysql": "root", "sqlite": ""}
+
+
+def finish(result):
+    """Awaits the result, if it needs that."""
+    async def wait():
+        return await result
+
+    return runner.run(wait()) if inspect.isawaitable(result) else result
+
+
+class Plain:
+    Invoice = None
+
+    def __init__(self, driver, variant, store, address, name):
+        server = {"host": "127.0.0.1", "user": USERS[store]}
+        is_autocommit = variant == "autocommit"
+        if driver == "sqlite3":
+            options = {"autocommit": variant == "true"} if variant in ("true", "false") else {}
+            self.database = sqlite3.connect(f"{address}/{name}", isolation_level=None if is_autocommit else "",
+                                            **options)
+        elif driver == "pymysql":
+            self.database = pymysql.connect(**server, port=int(address), database=name, autocommit=is_autocommit,
+                                            charset="latin1" if is_autocommit else "utf8mb4")
+        elif driver == "psycopg2":
+            self.database = psycopg2.connect(**server, port=address, dbname=name)
+            self.database.autocommit = is_autocommit
+        else:
+            kind = psycopg.AsyncConnection if variant == "async" else psycopg.Connection
+            self.database = finish(kind.connect(**server, port=address, dbname=name, autocommit=is_autocommit))
+        self.needs_begin = is_autocommit or driver == "sqlite3"
+
+    def execute(self, handle, sql):
+        cursor = handle.cursor()
+        finish(cursor.execute(sql))
+        return cursor
+
+    def begin(self):
+        if self.needs_begin:
+            self.execute(self.database, "BEGIN")
+
+    def commit(self, handle):
+        if getattr(handle, "autocommit", None) is True and isinstance(handle, psycopg2.extensions.connection):
+            self.execute(handle, "COMMIT")  # commit() would send nothing
+        finish(handle.commit())
+
+    def close(self):
+        finish(self.database.close())
+
+
+class Django(Plain):
+    class Invoice(django.db.models.Model):
+        id = django.db.models.CharField(primary_key=True, max_length=20)
+        paid = django.db.models.BooleanField()
+
+        class Meta:
+            app_label, db_table = "payouts", "invoice"
+
+    def __init__(self, _driver, _variant, store, address, name):
+        settings = {"ENGINE": f"django.db.backends.{store}", "NAME": name, "HOST": "127.0.0.1", "PORT": address,
+                    "USER": USERS[store]}
+        if store == "sqlite":
+            settings = {"ENGINE": "django.db.backends.sqlite3", "NAME": f"{address}/{name}"}
+        django.db.connections["default"] = django.db.ConnectionHandler({"default": settings})["default"]
+        self.database = django.db.connection
+
+
+class Alchemy:
+    class Invoice(sqlalchemy.orm.declarative_base()):
+        __tablename__ = "invoice"
+        id = sqlalchemy.Column(sqlalchemy.String, primary_key=True)
+        paid = sqlalchemy.Column(sqlalchemy.Boolean)
+
+    def __init__(self, _driver, variant, store, address, name):
+        location = f"/{address}/{name}" if store == "sqlite" else f"{USERS[store]}@127.0.0.1:{address}/{name}"
+        if variant == "async":
+            self.engine = sqlalchemy.ext.asyncio.create_async_engine(  # 1.4 ignores the database's default level
+                f"postgresql+asyncpg://{location}",
+                isolation_level="SERIALIZABLE" if name == "serial" else "READ COMMITTED")
+            self.database = sqlalchemy.ext.asyncio.AsyncSession(self.engine)
+        else:
+            url = f"{'mysql+pymysql' if store == 'mysql' else store}://{location}"
+            self.engine = sqlalchemy.create_engine(url, future=True)
+            self.database = self.engine if variant == "engine" else sqlalchemy.orm.Session(self.engine)
+
+    def execute(self, handle, sql):
+        return finish(handle.execute(sqlalchemy.text(sql)))
+
+    def begin(self):
+        """The first statement does."""
+
+    def commit(self, handle):
+        finish(handle.commit())
+
+    def close(self):
+        finish(self.engine.dispose())
+
+
+def connect(full_name, *where):
+    driver, _, variant = full_name.partition("-")
+    return {"django": Django, "sqlalchemy": Alchemy}.get(driver, Plain)(driver, variant, *where)

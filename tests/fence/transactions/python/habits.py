@@ -1,0 +1,215 @@
+"""What only Python's drivers and frameworks invite. Each habit names the drivers that it is checked with."""
+import asyncio
+import contextlib
+import re
+import types
+import unittest
+import warnings
+
+import django.db
+import sqlalchemy.orm
+from cluster import wait_for
+from drivers import finish
+
+import fencelock
+from fencelock import FenceError, FenceWarning, LockLost, fenced, postgresql
+
+HABITS = []
+expect = unittest.TestCase()
+
+
+def habit(drivers):
+    return lambda function: HABITS.append((drivers, function))
+
+
+def check(name, driver, lock):
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", FenceWarning)
+        for drivers, function in HABITS:
+            if re.fullmatch(drivers, name):
+                finish(function(driver, driver.database, lock))
+
+
+@contextlib.contextmanager
+def warns(text):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", FenceWarning)
+        yield
+    expect.assertRegex(str([warning.message for warning in caught if warning.category is FenceWarning]), text)
+
+
+def stale_grant(database):
+    with fenced(database, types.SimpleNamespace(name="old", token=2)):
+        return types.SimpleNamespace(name="old", token=1)
+
+
+@habit(".*")
+def a_call_without_with_warns(_, database, lock):
+    with warns("without `with`"):
+        fenced(database, lock)
+
+
+@habit(".*async")
+def an_async_object_needs_async_with(_, database, lock):
+    with expect.assertRaisesRegex(TypeError, "async with"), fenced(database, lock):
+        pass
+
+
+@habit("sqlite3")
+async def wrong_arguments_are_named(_, database, lock):
+    for arguments, text in [((database.cursor(), lock), "sqlite3.Cursor"), ((database, lock.token), "lock must"),
+                            ((database, []), "empty"), ((database, lock, ""), "resource")]:
+        with expect.assertRaisesRegex((TypeError, ValueError), text), fenced(*arguments):
+            pass
+    with expect.assertRaisesRegex(TypeError, "needs `with"):
+        async with fenced(database, lock):
+            pass
+
+
+@habit("sqlite3")
+def an_election_fences_only_while_it_leads(_, database, _lock):
+    with fencelock.Client(ttl=600, timeout=60) as client, client.election("scheduler") as election:
+        wait_for(election.is_leader, "the leadership")
+        with fenced(database, election):
+            claimed = dict(database.execute("SELECT resource, token FROM fencelock_fence"))
+            expect.assertEqual(claimed["scheduler"], election.token)
+    with expect.assertRaises(LockLost), fenced(database, election):
+        pass
+
+
+@habit("(psycopg2|pymysql|sqlite3)-autocommit")
+def writes_after_a_commit_are_undone_and_autocommit_returns(driver, database, lock):
+    with expect.assertRaises(FenceError), fenced(database, lock):
+        database.commit()
+        driver.execute(database, "INSERT INTO payment VALUES (1)")
+    with fenced(database, lock):
+        pass
+    driver.execute(database, "INSERT INTO payment VALUES (2)")
+    database.rollback()
+    expect.assertEqual(list(driver.execute(database, "SELECT amount FROM payment")), [(2,)])
+
+
+@habit("psycopg2?-autocommit|django")
+def outside_a_transaction_a_claim_warns_and_a_check_fails(driver, database, lock):
+    if getattr(database, "vendor", "postgresql") != "postgresql":
+        return
+    with warns("outside a transaction"):
+        postgresql.claim(database.cursor(), lock)
+    with expect.assertRaisesRegex(FenceError, "outside a transaction"):
+        postgresql.check(database.cursor(), lock)
+    driver.execute(database, "BEGIN")
+    postgresql.claim(database.cursor(), lock)
+    postgresql.check(database.cursor(), lock)
+    driver.execute(database, "COMMIT")
+    with expect.assertRaises(LockLost):
+        postgresql.claim(database.cursor(), stale_grant(database))
+
+
+@habit("psycopg-async")
+def claim_refuses_an_async_cursor(_, database, lock):
+    with expect.assertRaisesRegex(TypeError, "async with"):
+        postgresql.claim(database.cursor(), lock)
+
+
+@habit("psycopg-autocommit")
+def a_pipeline_does_not_delay_the_refusal(_, database, _lock):
+    stale = stale_grant(database)
+    with expect.assertRaises(LockLost), database.pipeline(), fenced(database, stale):
+        expect.fail("the work runs")
+
+
+@habit("psycopg-async")
+async def tasks_cannot_share_a_transaction_and_a_cancel_rolls_back(_, database, lock):
+    async def pay():
+        async with fenced(database, lock):
+            await database.execute("INSERT INTO payment VALUES (1)")
+            asyncio.current_task().cancel()
+            await asyncio.sleep(60)
+
+    outcomes = await asyncio.gather(pay(), pay(), return_exceptions=True)
+    expect.assertEqual([type(outcome) for outcome in outcomes], [asyncio.CancelledError, FenceError])
+    async with fenced(database, lock):
+        expect.assertEqual(await (await database.execute("SELECT * FROM payment")).fetchall(), [])
+
+
+@habit("django")
+def it_nests_in_atomic_unless_mysql_keeps_a_snapshot(driver, database, lock):
+    stale, committed = stale_grant(database), []
+    with django.db.transaction.atomic():
+        with expect.assertRaises(LockLost), fenced(database, stale):
+            pass
+        with fenced(django.db.connections["default"], lock):
+            django.db.transaction.on_commit(lambda: committed.append(True))
+        expect.assertFalse(committed)
+    expect.assertTrue(committed)
+    if database.vendor == "mysql":
+        database.close()
+        database.settings_dict["OPTIONS"]["isolation_level"] = "repeatable read"
+        with django.db.transaction.atomic(), expect.assertRaises(FenceError), fenced(database, lock):
+            pass
+        del database.settings_dict["OPTIONS"]["isolation_level"]
+        database.close()
+
+
+@habit("django")
+def a_caught_error_of_a_model_is_reported(driver, database, lock):
+    with expect.assertRaisesRegex(FenceError, "ended"), fenced(database, lock):
+        with contextlib.suppress(django.db.IntegrityError):
+            driver.Invoice.objects.create(id="INV-55102", paid=True)
+
+
+@habit("django")
+def a_write_to_another_database_warns(driver, database, lock):
+    driver.execute(django.db.connections["other"], "CREATE TABLE IF NOT EXISTS invoice (id, paid)")
+    others = driver.Invoice.objects.using("other")
+    with fenced(database, lock):
+        others.count()
+        driver.Invoice.objects.update(paid=True)
+        with warns("'other'"):
+            others.update(paid=True)
+    others.update(paid=True)
+
+
+@habit("sqlalchemy-session")
+def objects_are_read_again_after_the_claim(driver, _, lock):
+    make_session = sqlalchemy.orm.sessionmaker(driver.engine, expire_on_commit=False)
+    session = sqlalchemy.orm.scoped_session(make_session)
+    invoice = session.get(driver.Invoice, "INV-55102")
+    session.commit()
+    with fenced(make_session, lock) as other:
+        other.get(driver.Invoice, "INV-55102").paid = True
+    expect.assertFalse(invoice.paid)
+    with fenced(session, lock):
+        expect.assertTrue(invoice.paid)
+
+
+@habit("sqlalchemy-session")
+def another_bind_warns(driver, _, lock):
+    other = sqlalchemy.create_engine("sqlite://")
+    driver.Invoice.metadata.create_all(other)
+    session = sqlalchemy.orm.Session(driver.engine, binds={driver.Invoice: other})
+    with warns("also uses"), fenced(session, lock):
+        session.add(driver.Invoice(id="new"))
+
+
+@habit("sqlalchemy-engine")
+def autocommit_has_a_transaction_or_is_refused(_, engine, lock):
+    with contextlib.nullcontext() if engine.name == "sqlite" else expect.assertRaisesRegex(FenceError, "AUTOCOMMIT"):
+        with fenced(engine.execution_options(isolation_level="AUTOCOMMIT"), lock) as connection:
+            expect.assertTrue(connection.connection.driver_connection.in_transaction)
+
+
+@habit("sqlalchemy-engine")
+def a_snapshot_that_only_mysql_knows_is_refused(_, engine, lock):
+    if engine.name == "mysql":
+        with engine.connect() as connection:
+            connection.connection.cursor().execute("SELECT * FROM invoice")
+            with expect.assertRaisesRegex(FenceError, "already open"), fenced(connection, lock):
+                pass
+
+
+@habit("sqlalchemy-async")
+async def an_async_engine_gives_a_connection(driver, _, lock):
+    async with fenced(driver.engine, lock) as connection:
+        tokens = await connection.exec_driver_sql("SELECT token FROM fencelock.fence")
+        expect.assertEqual(tokens.scalar(), lock.token)

@@ -1,0 +1,106 @@
+"""The player for Python: see ../play.py."""
+import ast
+import contextlib
+import json
+import sys
+import traceback
+import types
+
+import drivers
+import habits
+from drivers import finish
+
+import fencelock
+
+MODES = {"exclusive": {}, "shared": {"shared": True}, "counted": {"permits": 2}, "fast": {"fast": True}}
+
+
+class Thrown(Exception):
+    pass
+
+
+def outcome_of(call, *arguments):
+    try:
+        result = call(*arguments)
+        return "ok" if result is None else result
+    except Thrown:
+        return "thrown"
+    except fencelock.LockLost:
+        return "lost"
+    except fencelock.InvalidArgument as error:
+        return f"invalid {error.field}"
+    except fencelock.FenceError as error:
+        return f"fence {error.reason}"
+    except Exception:
+        return f"error {traceback.format_exc()!r}"
+
+
+class Player:
+    def __init__(self):
+        self.clients, self.locks, self.driver = {}, {}, None
+
+    def serve(self):
+        for line in sys.stdin:
+            command, *fields = line.rstrip("\n").split("\t")
+            if command == "return":
+                return
+            if command == "throw":
+                raise Thrown()
+            print(outcome_of(getattr(self, command), *fields), flush=True)
+
+    def open(self, name, *where):
+        if self.driver:
+            self.driver.close()
+        self.name, self.driver = name, drivers.connect(name, *where)
+        self.handles = [self.driver.database]
+
+    def lock(self, key, name, mode):
+        if key not in self.clients:
+            self.clients[key] = fencelock.Client(ttl=600, timeout=60)
+        self.locks[key] = self.clients[key].lock(name, wait=60, **MODES[mode]).acquire()
+        return self.locks[key].token
+
+    def grant(self, key, name, token):
+        self.locks[key] = types.SimpleNamespace(name=name, token=int(token))
+
+    def release(self, key):
+        self.locks[key].release()
+
+    def fenced(self, keys, resource):
+        locks = [self.locks[key] for key in keys.split(",")]
+        transaction = fencelock.fenced(self.driver.database, locks if locks[1:] else locks[0], resource or None)
+        with contextlib.ExitStack() as stack:
+            if self.name.endswith("async"):
+                self.handles.append(finish(transaction.__aenter__()))
+                stack.push(lambda *failure: finish(transaction.__aexit__(*failure)))
+            else:
+                self.handles.append(stack.enter_context(transaction))
+            stack.callback(self.handles.pop)
+            print("working", flush=True)
+            self.serve()
+
+    def sql(self, text):
+        self.driver.execute(self.handles[-1], text)
+
+    def read(self, text):
+        return finish(self.driver.execute(self.handles[-1], text).fetchall())[0][0]
+
+    def begin(self):
+        self.driver.begin()
+
+    def commit(self):
+        self.driver.commit(self.handles[-1])
+
+    def example(self, _number, key, text):
+        code = compile(json.loads(text), "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+        finish(eval(code, {"fencelock": fencelock, "lock": self.locks[key], "Invoice": self.driver.Invoice,
+                           "django": drivers.django, "connection": self.driver.database,
+                           "session": self.driver.database}))
+
+    def habits(self, key):
+        habits.check(self.name, self.driver, self.locks[key])
+
+
+if __name__ == "__main__":
+    sys.stdin.reconfigure(encoding="utf-8")
+    Player().serve()
