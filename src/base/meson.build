@@ -22,6 +22,7 @@ base_lib = static_library('fencelock-base', files(
     'text.c',
     'timing.c',
     'top.c',
+    'token_line.c',
     'value.c',
     'wire.c',
     'words.c',

@@ -1,0 +1,45 @@
+#include "base/token_line.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/error.h"
+
+#define YEAR_2020_MS  UINT64_C(1577836800000)
+#define TOKENS_PER_MS 1000
+/* A clock that shows an earlier time was never set. */
+#define YEAR_2025_MS UINT64_C(1735689600000)
+
+uint64_t fl_token_line(uint64_t wall_ms)
+{
+    uint64_t ms = wall_ms > YEAR_2020_MS ? wall_ms - YEAR_2020_MS : 0;
+
+    return ms < UINT64_MAX / TOKENS_PER_MS ? ms * TOKENS_PER_MS : UINT64_MAX;
+}
+
+int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_t *ret_floor,
+                   char *why, size_t why_size)
+{
+    uint64_t line = fl_token_line(wall_ms), floor = line > min_token ? line : min_token;
+
+    if (wall_ms < YEAR_2025_MS && min_token == 0) {
+        snprintf(why, why_size,
+                 "new tokens start at the current time, but the clock of this machine is years "
+                 "behind: set it; nothing was changed");
+    } else if (floor < known) {
+        snprintf(why, why_size,
+                 "tokens may have reached %" PRIu64 ", which is ahead of this machine's clock: "
+                 "check the clock, or give --min-token above that and above every token granted "
+                 "since; nothing was changed",
+                 known);
+    } else if (floor > FL_TOKEN_FLOOR_MAX) {
+        snprintf(why, why_size,
+                 "the first token would be above the maximum, %" PRIu64
+                 ", and leave too few tokens: check %s; nothing was changed",
+                 FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
+    } else {
+        *ret_floor = floor;
+        return FL_OK;
+    }
+    return FL_E_INVALID;
+}
