@@ -9,7 +9,9 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/value.h"
 #include "client/cluster.h"
+#include "client/endpoints.h"
 #include "client/error_info.h"
 
 #define TTL_MS_MIN         1000u
@@ -181,9 +183,9 @@ int fl_client__load_tls(const char *prefix, const struct fl_client_tls *given,
     char fault[FL_TLS_WHY_BYTES];
     int r;
 
-    if (given == NULL && files.ca == NULL && files.cert == NULL)
+    if (given == NULL && files.ca == NULL && files.cert == NULL && files.key == NULL)
         return FL_OK;
-    if (files.ca != NULL && strcmp(files.ca, SYSTEM_CA) == 0)
+    if (files.ca != NULL && fl_value_is(fl_str_from(files.ca), SYSTEM_CA))
         files.ca = NULL;
     if (server_name != NULL) {
         *ret_server_name = strdup(server_name);
@@ -340,7 +342,9 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
 {
     FL_NOT_CANCELLED;
     static const struct fl_client_options defaults;
+    const struct fl_client_tls *tls;
     struct fl_client *client;
+    char *plain_endpoints;
     int r;
 
     if (ret_client == NULL)
@@ -358,7 +362,11 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
     client = allocate(options);
     if (client == NULL)
         return fl_error_set_nomem(error);
-    r = fl_client__load_tls("FENCELOCK", options->tls, &client->tls, &client->server_name, error);
+    tls = options->tls;
+    r = fl_client__read_endpoints(endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT, FL_PORT_CLIENT,
+                                  &plain_endpoints, &tls, error);
+    if (r == FL_OK)
+        r = fl_client__load_tls("FENCELOCK", tls, &client->tls, &client->server_name, error);
     if (r == FL_OK)
         r = fl_direct_options__init(&client->redis, options->redis, error);
     if (r == FL_OK)
@@ -366,7 +374,8 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
     if (r == FL_OK && options->dispatch && pipe2(client->dispatch_pipe, O_CLOEXEC | O_NONBLOCK) < 0)
         r = fl_error_set_nomem(error);
     if (r == FL_OK)
-        r = start(client, endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT, error);
+        r = start(client, plain_endpoints, error);
+    free(plain_endpoints);
     if (r < 0) {
         destroy(client);
         return r;

@@ -7,9 +7,11 @@
 
 #include "base/alloc.h"
 #include "base/hash.h"
+#include "base/value.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/cluster.h"
+#include "client/endpoints.h"
 #include "client/error_info.h"
 #include "lock.pb-c.h"
 
@@ -334,12 +336,14 @@ void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_st
 static int copy(char **to, const char *from)
 {
     *to = from != NULL ? strdup(from) : NULL;
+    if (*to != NULL)
+        (*to)[fl_value_chomp(fl_str_from(from)).len] = '\0';
     return from == NULL || *to != NULL ? FL_OK : FL_E_NOMEM;
 }
 
 static bool uses_gateway(const struct fl_direct_options *options)
 {
-    return strcmp(options->servers, "gateway") == 0;
+    return fl_value_is(fl_value_trim(fl_str_from(options->servers)), "gateway");
 }
 
 static int check(const struct fl_direct_options *options, struct fl_error_info *error)
@@ -356,10 +360,27 @@ static int check(const struct fl_direct_options *options, struct fl_error_info *
     return r < 0 ? fl_error_set_nomem(error) : FL_OK;
 }
 
+/* With Sentinels, `servers` has names instead of addresses. */
+static int read_addresses(struct fl_direct_options *options, const struct fl_client_tls **tls,
+                          struct fl_error_info *error)
+{
+    bool has_sentinels = options->sentinels != NULL;
+    char **addresses = has_sentinels ? &options->sentinels : &options->servers, *typed = *addresses;
+    int r;
+
+    if (typed == NULL || uses_gateway(options))
+        return FL_OK;
+    r = fl_client__read_endpoints(typed, has_sentinels ? FL_PORT_SENTINEL : FL_PORT_REDIS,
+                                  addresses, tls, error);
+    free(typed);
+    return r;
+}
+
 int fl_direct_options__init(struct fl_direct_options *options, const struct fl_redis_options *given,
                             struct fl_error_info *error)
 {
     static const struct fl_redis_options none;
+    const struct fl_client_tls *tls = given != NULL ? given->tls : NULL;
     int r;
 
     if (given == NULL)
@@ -375,8 +396,9 @@ int fl_direct_options__init(struct fl_direct_options *options, const struct fl_r
                  fl_client__setting(given->password, "FENCELOCK_REDIS_PASSWORD"));
     if (r < 0)
         return fl_error_set_nomem(error);
-    r = fl_client__load_tls("FENCELOCK_REDIS", given->tls, &options->tls, &options->tls_name,
-                            error);
+    r = read_addresses(options, &tls, error);
+    if (r == FL_OK)
+        r = fl_client__load_tls("FENCELOCK_REDIS", tls, &options->tls, &options->tls_name, error);
     if (r < 0 || options->servers == NULL || uses_gateway(options))
         return r;
     return check(options, error);

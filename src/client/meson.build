@@ -26,6 +26,7 @@ client_sources = client_pure + files(
     'credential.c',
     'direct.c',
     'election.c',
+    'endpoints.c',
     'home.c',
     'idempotency.c',
     'job.c',

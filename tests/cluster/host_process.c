@@ -396,7 +396,7 @@ static void ignore_the_environment(void)
 {
     struct fl_client *client;
 
-    EXPECT(setenv("FENCELOCK_ENDPOINTS", "not an endpoint", 1) == 0);
+    EXPECT(setenv("FENCELOCK_ENDPOINTS", "host:port", 1) == 0);
     EXPECT(fl_client_new(NULL, NULL, &client, NULL) == FL_E_INVALID && client == NULL);
     is_setuid = true;
     fl_client_free(connect_to(NULL, NULL));

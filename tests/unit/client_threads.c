@@ -191,7 +191,7 @@ TEST(bad_arguments_name_their_field)
     struct fl_error_info error;
     char longer[514];
 
-    assert_int_equal(fl_client_new("nonsense", NULL, &client, &error), FL_E_INVALID);
+    assert_int_equal(fl_client_new("host:port", NULL, &client, &error), FL_E_INVALID);
     assert_string_equal(error.field, "endpoints");
     assert_int_equal(
         fl_client_new("h:1", &(struct fl_client_options){.ttl_ms = 999}, &client, &error),

@@ -112,7 +112,7 @@ test("bad arguments are named", async () => {
   await assert.rejects(client.acquire("a\0b"), /null character/);
   await assert.rejects(client.acquire("a", { wait: -1 }), /wait must be/);
   assert.throws(() => client.election(), /name must be/);
-  assert.throws(() => new Client("no port"), InvalidArgument);
+  assert.throws(() => new Client("host:port"), InvalidArgument);
 });
 
 test("names come in pages", async () => {
