@@ -131,7 +131,7 @@ static bool has_blank_within_prefix(const char *text)
     if (fl_value_quoted_len(text) != 0 || strchr(text, ',') != NULL)
         return false;
     for (; blank != NULL; blank = strchr(blank + 1, ' ')) {
-        if (blank != text && strchr("/* ", blank[-1]) == NULL)
+        if (blank != text && strchr("/* \"'", blank[-1]) == NULL)
             return true;
     }
     return false;

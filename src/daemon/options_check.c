@@ -146,5 +146,7 @@ int fl_options_check(struct fl_options *o, char *why)
     }
     if (check_combinations(o, why) < 0 || check_tls(o, why) < 0 || check_listeners(o, why) < 0)
         return FL_E_INVALID;
+    if (o->check_config && o->node_id != 0 && fl_options_peer(o, o->node_id) == NULL)
+        fl_warnings_add(&o->warnings, "this node cannot start until --peer also has its own ID");
     return check_redis(o, why);
 }

@@ -289,17 +289,15 @@ static void gateway_on_members(void *ctx, struct fl_str members)
 static void add_links(struct gateway_thread *thread)
 {
     const struct fl_options *options = thread->options;
-    struct fl_gateway_link local = {
-        .node_id = options->node_id,
-        .is_local = true,
-        .send = gateway_send_to_node,
-        .ctx = thread,
-    };
 
-    /* A node that joins a cluster may list only the others. */
-    if (!options->gateway && fl_options_peer(options, options->node_id) == NULL)
-        thread->local_link = fl_gateway_add_link(thread->gateway, &local);
     for (unsigned i = 0; i < options->n_peers; i++) {
+        struct fl_gateway_link local = {
+            .node_id = options->node_id,
+            .is_local = true,
+            .send = gateway_send_to_node,
+            .ctx = thread,
+        };
+
         if (options->peers[i].id == options->node_id)
             thread->local_link = fl_gateway_add_link(thread->gateway, &local);
         else
