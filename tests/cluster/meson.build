@@ -12,6 +12,7 @@ foreach name, seconds : {
     'several_clusters': 15,
     'proxy_answers': 15,
     'stock_clients': 5,
+    'typed_input': 20,
     'zones': 20,
 }
     test(name, python,

@@ -24,6 +24,7 @@ fuzz_harnesses = {
     'redis': [[fast_dep], files('wires.c')],
     'rules': [[gateway_dep], []],
     'store': [[raft_dep], files('../crash/mem_disk.c')],
+    'text': [[cli_dep], []],
     'words': [[cli_dep, client_threads_dep, fast_dep, rpc_dep, core_dep], []],
 }
 fuzz_programs = []

@@ -11,7 +11,7 @@ unit_args = [
 
 # Programs of one noun each: names, sources beside NAME.c, dependencies.
 unit_tests = [
-    [['base_buf', 'base_containers', 'base_histogram', 'base_str'], [], [base_dep]],
+    [['base_buf', 'base_containers', 'base_histogram', 'base_str', 'base_value'], [], [base_dep]],
     [['core_format', 'core_handle_set', 'core_machine', 'core_order', 'core_placement', 'core_types'], [], [core_dep]],
     [['placement'], [], [placement_dep]],
     [['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
@@ -37,6 +37,7 @@ unit_tests = [
     [['client_threads'], ['fake_channel.c'], [client_threads_dep, client_wrapped]],
     [['cli_values'], ['fake_channel.c'], [cli_dep, client_threads_dep, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
     [['daemon_options'], [], [daemon_dep, threads]],
+    [['typed_files'], [], [cli_dep, daemon_dep, threads]],
 ]
 # Those that also fail with each of their seeded bugs switched on: a test that cannot fail is none.
 told_tests = [

@@ -1,0 +1,269 @@
+"""What people type is what runs: files, variables and options, given to the real programs."""
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import textwrap
+import unittest
+
+from cluster import BIN, PATIENCE, TOOL, free_ports, wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+DAEMON = os.path.join(BIN, "fencelockd")
+NODE = "node_id = 1\ndir = data\npeer = 1=127.0.0.1:1\n"
+TLS = "tls_ca = certs/ca.crt\ntls_cert = certs/node-1.crt\ntls_key = certs/node-1.key\n"
+
+
+class Programs(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.env = {name: value for name, value in os.environ.items() if not name.startswith("FENCELOCK_")}
+        self.env["FENCELOCK_CLIENT_CONFIG"] = self.write("client.conf", "")
+
+    def write(self, name, content):
+        (self.dir / name).write_bytes(content if isinstance(content, bytes) else content.encode())
+        return str(self.dir / name)
+
+    def call(self, *command, code=0, **variables):
+        env = {**self.env, **{f"FENCELOCK_{name}": value for name, value in variables.items()}}
+        done = subprocess.run(command, cwd=self.dir, env=env, capture_output=True, text=True, timeout=PATIENCE)
+        self.assertEqual(done.returncode, code, (command, done.stderr))
+        return done
+
+    def check(self, text, *options, **more):
+        self.write("conf", text)
+        return self.call(DAEMON, "--config=conf", "--check-config", *options, **more)
+
+    def start(self, text, *options, node=1, peer=None):
+        """Returns the process and its client port."""
+        self.write("conf", text)
+        peer = peer or f"127.0.0.1:{free_ports(1)[0]}"
+        with open(self.dir / f"log{node}", "w") as log:
+            process = subprocess.Popen(
+                [DAEMON, "--config=conf", "--listen=localhost:0", f"--peer-listen={peer}", f"--node-id={node}",
+                 *(options or ["--bootstrap", f"--peer=1={peer}"])],
+                cwd=self.dir, env=self.env, stdout=subprocess.PIPE, stderr=log, text=True)
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        ready = re.search(r"grpc=(\S+)", process.stdout.readline())
+        self.assertTrue(ready, (self.dir / f"log{node}").read_text())
+        return process, ready[1]
+
+    def await_log(self, words, node=1):
+        wait_for(lambda: words in (self.dir / f"log{node}").read_text(), words)
+
+
+class Options(Programs):
+    def test_the_check_prints_settings_sources_and_numbers(self):
+        self.write("rules", "serial 4\na, b read x/ y/\n")
+        self.call(TOOL, "credential", ";a", "--add", "credentials")
+        printed = self.check(NODE + " rules = rules\ncredentials = credentials\nredis_password = hunter2\n",
+                             "--auto-replace", "1h30m", "--peer-questions=5", SNAPSHOT_BYTES="2GiB\n").stdout
+        for line in ("rules = rules  # conf, line 4", "redis_password = (hidden)  # conf, line 6",
+                     "auto_replace = 5400000ms  # the command line", "client_queries = 5  # the command line",
+                     "snapshot_bytes = 2147483648  # the environment variable FENCELOCK_SNAPSHOT_BYTES",
+                     "cluster = fencelock  # default", "access: 4 rules (serial 4), 1 credentials"):
+            self.assertIn(line, printed.splitlines())
+
+    def test_a_later_source_replaces_a_list(self):
+        text = NODE + "strict_prefix = a/\nstrict_prefix = b/\n"
+        self.assertIn("strict_prefix = a/,b/ ", self.check(text, STRICT_PREFIXES="").stdout)
+        self.assertIn("strict_prefix = c/ ", self.check(text, STRICT_PREFIXES="c/").stdout)
+        done = self.check(text, "--strict-prefix=d/", "--strict-prefixes=e/", STRICT_PREFIX="c/")
+        self.assertIn("strict_prefix = d/,e/ ", done.stdout)
+        self.assertIn("--strict-prefix replaces the whole list of conf", done.stderr)
+
+    def test_what_is_ambiguous_or_cannot_work_is_refused(self):
+        for line, cause in (("strict_prefix = a/**", "**"), ("strict_prefix = *", "all names"),
+                            ("peer = 1=b:2", "ID twice"), ("peer_names = 1=a 1=b", "ID twice"),
+                            (" rule = x", "--rules"), (" rules x", "KEY = VALUE"), ('zone = "a', "not closed"),
+                            ("tls_client_certs = Require", "need TLS"), ("tls_client_ca = x", "need TLS"),
+                            ("redis = rediss://a", "need TLS"), ("listen = a.example", "IP address")):
+            said = self.check(NODE + line, code=64).stderr
+            self.assertIn(cause, said)
+            self.assertRegex(said, "line 4 of conf|conf[:,] line 4")
+        for encoding in ("utf-16", "utf-16-be"):
+            self.assertRegex(self.check(NODE.encode(encoding), code=64).stderr, "conf: line 1 .*UTF-16")
+        self.assertIn("--zone needs a value", self.check(NODE, "--zone", "--rules=x", code=64).stderr)
+
+    def test_only_variables_that_are_nearly_options_are_named(self):
+        for name in ("RULE", "RULES_FILE", "RUELS", "rules", "TLSCERT", "DATA_DIR", "CONFIG"):
+            self.assertIn(f"FENCELOCK_{name} ", self.check(NODE, **{name: "x"}).stderr)
+        others = ("ENDPOINTS", "CA", "CERT", "KEY", "TOKEN", "NAME", "PORT", "SERVICE_HOST", "GATEWAY_PORT")
+        self.assertEqual(self.check(NODE, **dict.fromkeys(others, "x")).stderr, "")
+        self.assertIn("did you mean FENCELOCK_ENDPOINTS", self.call(TOOL, "describe", code=64, ENDPOINT="x").stderr)
+
+    def test_no_message_prints_a_secret(self):
+        secret = "fencelock_" + "ab" * 32
+        ls = [TOOL, "ls", "--endpoints", f"127.0.0.1:{free_ports(1)[0]}"]
+        for done in (self.check(NODE, f"--redis-pasword={secret}", code=64),
+                     self.check(NODE, "--redis-password", "two", secret, code=64),
+                     self.check(NODE + f"redis_password {secret}=", code=64),
+                     self.check(NODE + f"redis = redis://:{secret}@a", code=64),
+                     self.check(NODE + f"redis = redis://:{secret}@a\nredis_sentinels = b", code=64),
+                     self.check(NODE, CREDENTIALS=secret, code=64),
+                     self.call(*ls, f"--credential={secret}", code=64),
+                     self.call(*ls, CREDENTIAL_FILE=secret, code=64),
+                     self.call(*ls, CREDENTIAL=f"Bearer {secret}", code=64)):
+            self.assertNotIn("abab", done.stdout + done.stderr)
+
+    def test_rules_for_1500_teams_fit_and_a_larger_file_than_the_limit_is_not_read(self):
+        rules = self.write("rules", "serial 1\n" + "".join(
+            f"spiffe://prod.example.org/ns/team-{i // 3}/sa/service-{i} all team-{i // 3}/\n" for i in range(4500)))
+        self.assertIn("4500 rules", self.check(NODE, RULES=rules).stdout)
+        os.truncate(rules, 33 << 20)
+        self.assertIn("larger than 32 MiB", self.check(NODE, RULES=rules, code=64).stderr)
+
+    def test_data_keeps_a_name_that_includes_quotes_or_a_comment(self):
+        peer = f"127.0.0.1:{free_ports(1)[0]}"
+        self.start("", "--dir=data # ssd", '--cluster="eu"', "--bootstrap", f"--peer=1={peer}", peer=peer)
+        done = self.check('node_id = 1\npeer = 1=a\ndir = data # ssd\ncluster = "eu"\n')
+        self.assertIn('dir = data # ssd  # conf, line 3\ncluster = "eu"  #', done.stdout)
+        self.assertEqual(done.stderr.count("stored data has this name"), 2)
+
+    def test_a_node_joins_with_the_address_of_one_member(self):
+        first, second = (f"127.0.0.1:{port}" for port in free_ports(2))
+        _, endpoint = self.start("dir = one", peer=first)
+        _, joined = self.start("dir = two", "--join", f"--peers=1={first} 2={second}", node=2, peer=second)
+        self.await_log("became leader")
+        self.call(TOOL, "node", "add", f"2=tcp://{second}/", "--standby", "--timeout=1m", ENDPOINTS=endpoint)
+        self.call(TOOL, "run", "x", "--timeout=1m", "--", "true", ENDPOINTS=joined)
+
+    def test_long_paths_work(self):
+        deep = "/".join(["d" * 200] * 15)
+        (self.dir / deep).mkdir(parents=True)
+        self.write(f"{deep}/rules", "serial 1\nanonymous all *\n")
+        _, endpoint = self.start(f"dir = {deep}/data/\nrules = {deep}/rules\n")
+        self.await_log("serial 1")
+        self.write(f"{deep}/rules", "serial 22\nanonymous all *\n")
+        self.await_log("serial 22")
+        self.call(TOOL, "backup", f"{deep}/backup", "--timeout=1m", ENDPOINTS=endpoint)
+        self.call(TOOL, "restore", f"{deep}/backup", f"--dir={deep}/new/", "--node-id=1",
+                  f"--peer=1=127.0.0.1:{free_ports(1)[0]}")
+        self.assertIn("No such file", self.check(NODE, RULES=f"{deep}/none", code=64).stderr)
+        self.assertIn("path too long", self.call(TOOL, "acquire", "x", "--hold-session", "a" * 30000, code=64).stderr)
+
+
+class Certificates(Programs):
+    def setUp(self):
+        super().setUp()
+        self.call(TOOL, "cert", "node-1", "--host", "localhost, 127.0.0.1")
+
+    def revoke(self):
+        self.assertIn("means seconds", self.call(TOOL, "cert", "former", "--valid", "3650").stderr)
+        self.write("index", "")
+        self.write("cnf", "[ca]\ndefault_ca = d\n[d]\ndatabase = index\ndefault_md = default\ndefault_crl_days = 9\n")
+        ca = "openssl ca -config cnf -cert certs/ca.crt -keyfile certs/ca.key".split()
+        self.call(*ca, "-revoke", "certs/former.crt")
+        self.call(*ca, "-gencrl", "-out", "crl")
+        return (self.dir / "certs/ca.crt").read_text(), (self.dir / "crl").read_text()
+
+    def test_a_revocation_list_counts_or_is_refused(self):
+        ca, crl = self.revoke()
+        self.call(*"openssl crl -in crl -outform der -out der".split())
+        lines = crl.splitlines(True)
+        for damaged in (ca.encode() + (self.dir / "der").read_bytes(), ca.encode() + crl.encode("utf-16"),
+                        ca.strip() + crl, ca + crl.replace("\n", " "), ca + crl.replace("X509 CRL", "PKCS7"),
+                        ca + textwrap.indent(crl, "> "), ca + "".join(lines[1:-1]), ca + "".join(lines[:-1])):
+            self.write("certs/ca.crt", damaged)
+            self.assertRegex(self.check(NODE + TLS, code=64).stderr, r"certs/ca.crt: line \d+ ")
+        for form in (self.call(*"openssl crl -in crl -text".split()).stdout, "\ufeff" + crl.replace("\n", "\r\n"),
+                     textwrap.indent(crl, "  ")):
+            self.write("certs/ca.crt", ca + form)
+            self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
+        _, endpoint = self.start(NODE + TLS)
+        self.call(TOOL, "ls", code=69, ENDPOINTS=endpoint, CA="certs/ca.crt",
+                  CERT="certs/former.crt", KEY="certs/former.key")
+        self.await_log("was revoked")
+
+    def test_a_revocation_list_in_the_wrong_file_is_reported(self):
+        ca, crl = self.revoke()
+        done = self.check(NODE + TLS, TLS_CA=self.write("both", ca + crl), TLS_CLIENT_CA="certs/ca.crt")
+        self.assertIn("apply only to nodes", done.stderr)
+        self.write("certs/node-1.crt", (self.dir / "certs/node-1.crt").read_text() + crl)
+        self.assertIn("has no effect", self.check(NODE + TLS, code=64).stderr)
+
+    def test_dropping_the_old_ca_keeps_the_list_of_the_new_one(self):
+        self.call(TOOL, "cert", "ca", "--renew")
+        ca, crl = self.revoke()
+        self.write("certs/ca.crt", ca + textwrap.indent(crl, " "))
+        self.call(TOOL, "cert", "ca", "--drop-old")
+        self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
+
+    def test_peers_are_checked_by_their_uri(self):
+        self.call(*"openssl req -x509 -key certs/node-1.key -out certs/node-1.crt -subj /O=node -CA certs/ca.crt "
+                   "-CAkey certs/ca.key -addext subjectAltName=URI:spiffe://example/node".split())
+        peers = [f"127.0.0.1:{port}" for port in free_ports(3)]
+        text = TLS + "peer_names = 1=spiffe://example/node 2=spiffe://example/node\n"
+        text += f"peers = 1={peers[0]} 2={peers[1]}\n"
+        for node in (1, 2):
+            self.start(text, f"--dir={node}", node=node, peer=peers[node - 1])
+        self.assertIn("has a leader", self.call(TOOL, "init", "--config=conf").stdout)
+        self.start(text, "--dir=3", "--peer-name=1=spiffe://example/other", f"--peers=1={peers[0]} 3={peers[2]}",
+                   node=3, peer=peers[2])
+        self.await_log("is for spiffe://example/node, not for spiffe://example/other", node=3)
+
+    def test_the_examples_pass_also_without_any_one_comment_sign(self):
+        self.write("certs/rules", "serial 1\nops all *\n")
+        self.write("certs/ops.secret", self.call(TOOL, "credential", "ops", "--add", "certs/credentials").stdout)
+        pages = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("clients/*/README.md")]
+        examples = [block for page in pages for block in re.findall(r"```ini\n(.*?)```", page.read_text(), re.S)
+                    if not re.search(r"\[(Service|Unit|uwsgi|mysqld)\]", block)]
+        examples += [path.read_text() for path in ROOT.glob("packaging/**/*.conf") if " = " in path.read_text()]
+        n_options = 0
+        for example in (example.replace("/etc/fencelock", "certs") for example in examples):
+            self.check_example(example)
+            for sign in re.finditer(r"^[#;](?= ?\w+ =)", example, re.M):
+                self.check_example(example[:sign.start()] + example[sign.end():])
+                n_options += 1
+        self.assertGreater(len(examples), 7)
+        self.assertGreater(n_options, 15)
+
+    def check_example(self, text):
+        """An example may be a part of a file: the rest, such as the other two TLS files, comes from a second file."""
+        if "endpoints =" in text:
+            self.write("client.conf", text)
+            self.assertIn("missing argument", self.call(TOOL, "describe", code=64).stderr.splitlines()[0])
+            return
+        keys = re.findall(r"^ *(\w+) =", text, re.M)
+        self.write("rest", "".join(line for line in (NODE + TLS).splitlines(True) if line.split()[0] not in keys))
+        done = self.check(text, "--config=rest")
+        self.assertEqual(done.stdout.count("# conf, line"), len(set(keys)), text)
+        self.assertNotIn("line ", done.stderr)
+
+
+class Clients(Programs):
+    def setUp(self):
+        super().setUp()
+        self.secret = self.call(TOOL, "credential", "ops", "--add", "credentials").stdout
+        self.write("rules", "serial 1\nops all *\n")
+        self.write("secret", f"\ufeff{self.secret.strip()} \r\n")
+        _, self.endpoint = self.start(NODE + "rules = rules\ncredentials = credentials\n")
+        self.await_log("serial 1")
+        self.ls = [TOOL, "ls", "--timeout=1m"]
+        self.run_with_lock = [TOOL, "run", "a/1", "--timeout=1m", "--"]
+
+    def test_the_credential_of_the_file_goes_only_to_its_endpoints(self):
+        unlisted = self.endpoint.replace("127.0.0.1", "localhost")
+        self.write("client.conf", f"endpoints = {self.endpoint}\n credential_file = secret\n")
+        self.call(*self.ls, "--endpoints", f"http://{self.endpoint}")
+        self.assertIn("does not list these", self.call(*self.ls, "--endpoints", unlisted, code=77).stderr)
+        self.call(*self.ls, "--endpoints", f"{self.endpoint},{unlisted}", code=77)
+        self.call(*self.ls, ENDPOINTS=unlisted, code=77)
+        self.call(*self.run_with_lock, *self.ls, "--endpoints", unlisted, code=77)
+        listed = self.call(*self.run_with_lock, *self.ls, "a/*", "--json=true").stdout
+        self.assertIn("a/1", listed)
+        self.write("client.conf", f"[test]\nendpoints = {unlisted}\n[prod]\ncredential_file = secret\n")
+        self.assertIn("line 4: a second section", self.call(*self.ls, code=64).stderr)
+
+    def test_endpoints_and_secrets_come_in_any_form(self):
+        down = f"127.0.0.1:{free_ports(1)[0]}"
+        self.call(*self.ls, ENDPOINTS=f"{down} grpc://{self.endpoint}/\n", CREDENTIAL=self.secret)
+        done = self.call(TOOL, "ls", ENDPOINTS=f"https://{self.endpoint}", CREDENTIAL=self.secret, code=69)
+        self.assertIn("does not use TLS", done.stderr)
+        self.assertIn("certificate and its private key", self.call(*self.ls, ENDPOINTS=down, KEY="x", code=64).stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
