@@ -7,7 +7,7 @@ import tree
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+(["<])([^">]+)[">]', re.MULTILINE)
 # What a layer reaches outside of src/ is a library's or ours by generation; all else in <> is libc's.
-LIBRARIES = {"uv.h", "raft.h", "raft", "nghttp2", "openssl", "protobuf-c", "ini.h", "jansson.h", "llhttp.h", "zlib.h",
+LIBRARIES = {"uv.h", "raft.h", "raft", "nghttp2", "openssl", "protobuf-c", "jansson.h", "llhttp.h", "zlib.h",
              "hiredis", "fencelock", "nmmintrin.h", "immintrin.h", "sqlite3.h", "libpq-fe.h"}
 
 
