@@ -1,28 +1,79 @@
 package fencelock
 
-// #include "fencelock.h"
+// #include "callbacks.h"
 import "C"
 
-import "fmt"
+import "unsafe"
 
-//export fencelockAnswered
-func fencelockAnswered(number C.uintptr_t, handle *C.struct_fl_lock, info *C.struct_fl_error_info) {
-	lock, _ := locks.Load(number)
-	lock.(*Lock).handle = handle
-	lock.(*Lock).answered <- newError(info)
+// callback is cgo's type for a pointer to a function.
+type callback = *[0]byte
+
+//export fencelockDone
+func fencelockDone(key unsafe.Pointer, _ C.int, result unsafe.Pointer, info *C.struct_fl_error_info) {
+	k := callOf(key)
+	k.result, k.err = result, newError(info)
+	close(k.done)
+}
+
+//export fencelockState
+func fencelockState(key unsafe.Pointer, state C.int, _ *C.struct_fl_error_info) {
+	callOf(key).client.noteState(states[state])
+}
+
+//export fencelockAcquired
+func fencelockAcquired(key unsafe.Pointer, code C.int, handle *C.struct_fl_lock, info *C.struct_fl_error_info) {
+	if handle != nil {
+		callOf(key).lock.adopt(handle)
+	}
+	fencelockDone(key, code, nil, info)
+}
+
+//export fencelockReleased
+func fencelockReleased(key unsafe.Pointer, _ *C.struct_fl_lock, code C.int, info *C.struct_fl_error_info) {
+	fencelockDone(key, code, nil, info)
+}
+
+//export fencelockWaitError
+func fencelockWaitError(key unsafe.Pointer, info *C.struct_fl_error_info) {
+	callOf(key).post(newError(info))
 }
 
 //export fencelockLost
-func fencelockLost(number C.uintptr_t, cause C.int, by, reason *C.char) {
-	found, ok := locks.Load(number)
-	if !ok {
-		return // released at this moment
+func fencelockLost(_ unsafe.Pointer, handle *C.struct_fl_lock, cause C.int, by, reason *C.char) {
+	if found, ok := locks.LoadAndDelete(handle); ok {
+		lock := found.(*Lock)
+		lock.lose(newLoss(lock.name, uint32(cause), C.GoString(by), C.GoString(reason)))
 	}
-	lock := found.(*Lock)
-	text := C.GoString(C.fl_lost_cause_text(uint32(cause)))
-	if *by != 0 || *reason != 0 {
-		text += fmt.Sprintf(" (%s: %s)", C.GoString(by), C.GoString(reason))
+}
+
+//export fencelockWaiter
+func fencelockWaiter(_ unsafe.Pointer, handle *C.struct_fl_lock) {
+	if found, ok := locks.Load(handle); ok {
+		close(found.(*Lock).contended)
 	}
-	lock.cause = lockLost("%s: %s", lock.name, text)
-	close(lock.lost)
+}
+
+//export fencelockEvent
+func fencelockEvent(key unsafe.Pointer, event *C.struct_fl_watch_event) {
+	callOf(key).post(newEvent(event))
+}
+
+//export fencelockLeader
+func fencelockLeader(key unsafe.Pointer, client *C.char, token C.uint64_t) {
+	callOf(key).post(Leader{C.GoString(client), uint64(token)})
+}
+
+//export fencelockElected
+func fencelockElected(key unsafe.Pointer, _ *C.struct_fl_election, token C.uint64_t) {
+	callOf(key).post(uint64(token))
+}
+
+//export fencelockDeposed
+func fencelockDeposed(key unsafe.Pointer, _ *C.struct_fl_election, cause C.int) {
+	callOf(key).post(lostCause(uint32(cause)))
+}
+
+//export fencelockElectionError
+func fencelockElectionError(key unsafe.Pointer, _ *C.struct_fl_election, info *C.struct_fl_error_info) {
+	callOf(key).post(newError(info))
 }

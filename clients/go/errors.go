@@ -5,7 +5,9 @@ import "C"
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log"
 	"time"
 )
 
@@ -41,6 +43,38 @@ func (e *LockTimeout) Is(target error) bool { return target == context.DeadlineE
 type LockLost struct {
 	Failure
 	Work error // what the function of WithLock returned
+
+	Cause        LostCause // empty: unknown, released, or the lease is only too short
+	By, ByReason string    // if an operator caused the loss: who, and why
+}
+
+// LostCause says why a lock was lost.
+type LostCause string
+
+// The causes of a loss.
+const (
+	LostLease          LostCause = "lease"           // no heartbeat was acknowledged in time
+	LostExpired        LostCause = "expired"         // the servers received no heartbeat for the TTL
+	LostSessionEnd     LostCause = "session_end"     // an operator ended the session
+	LostForceRelease   LostCause = "force_release"   // an operator released the lock
+	LostSessionUnknown LostCause = "session_unknown" // the lock was lost while the client was disconnected
+	LostNoProgress     LostCause = "no_progress"     // no progress within MaxHold
+	LostSecondHolder   LostCause = "second_holder"   // Redis granted the fast lock to another client, too
+	LostStrictOnly     LostCause = "strict_only"     // the name is now reserved for the strict tier
+	LostCredential     LostCause = "credential"      // the credential is no longer valid
+	LostClosed         LostCause = "closed"          // another program closed the session
+	LostClientClosed   LostCause = "client_closed"   // this program called Client.Close
+)
+
+func lostCause(cause uint32) LostCause { return LostCause(C.GoString(C.fl_lost_cause_name(cause))) }
+
+func newLoss(name string, cause uint32, by, reason string) *LockLost {
+	loss := lockLost("%s: %s", name, C.GoString(C.fl_lost_cause_text(cause)))
+	if by != "" || reason != "" {
+		loss.Message += fmt.Sprintf(" (%s: %s)", by, reason)
+	}
+	loss.Cause, loss.By, loss.ByReason = lostCause(cause), by, reason
+	return loss
 }
 
 func (e *LockLost) Error() string {
@@ -70,6 +104,39 @@ func invalidArgument(field, message string) error {
 	return &InvalidArgument{Failure{Code: C.FL_E_INVALID, Reason: "INVALID_ARGUMENT", Message: message}, field}
 }
 
+func nilArgument(field string) error { return invalidArgument(field, field+" must not be nil") }
+
+func negativeArgument(field string) error {
+	return invalidArgument(field, field+" must not be negative")
+}
+
+// codeOf returns FL_OK for an error of another package.
+func codeOf(err error) int {
+	failure := &Failure{}
+	errors.As(err, &failure)
+	return failure.Code
+}
+
+// errorLogger returns a listener that logs errors, and repeats the same one at most once a minute.
+func errorLogger(name string) func(error) {
+	var lastCode int
+	var lastTime time.Time
+	return func(err error) {
+		if codeOf(err) != lastCode || time.Since(lastTime) >= time.Minute {
+			lastCode, lastTime = codeOf(err), time.Now()
+			log.Printf("fencelock: still waiting for %s after an error: %v", name, err)
+		}
+	}
+}
+
+// errorOfCode is for native functions that return only a code.
+func errorOfCode(code C.int) error {
+	if code == C.FL_E_CLOSED {
+		return &Failure{Code: C.FL_E_CLOSED, Reason: "CLOSED", Message: "the client is closed"}
+	}
+	return &Failure{Code: int(code), Message: C.GoString(C.fl_strerror(code))}
+}
+
 func newError(info *C.struct_fl_error_info) error {
 	failure := Failure{int(info.code), C.GoString(&info.reason[0]), C.GoString(&info.message[0]),
 		duration(C.uint64_t(info.retry_after_ms))}
@@ -83,7 +150,7 @@ func newError(info *C.struct_fl_error_info) error {
 		}
 		return &LockTimeout{failure, &holder}
 	case C.FL_E_LOST, C.FL_E_STALE, C.FL_E_SESSION_GONE:
-		return &LockLost{failure, nil}
+		return &LockLost{Failure: failure}
 	case C.FL_E_UNREACHABLE, C.FL_E_NO_LEADER, C.FL_E_LIMITED, C.FL_E_NOSPACE:
 		return &Unavailable{failure}
 	case C.FL_E_DENIED, C.FL_E_CREDENTIAL, C.FL_E_TLS:

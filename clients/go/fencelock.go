@@ -15,36 +15,7 @@ package fencelock
 /*
 #cgo LDFLAGS: ${SRCDIR}/libfencelock.a
 #include <stdlib.h>
-#include "fencelock.h"
-
-// In callbacks.go. `number` is that of a Lock: C never gets a pointer to it.
-void fencelockAnswered(uintptr_t number, struct fl_lock *lock, struct fl_error_info *error);
-void fencelockLost(uintptr_t number, int cause, char *by, char *reason);
-
-static void on_answer(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *error)
-{
-	(void)code;
-	fencelockAnswered((uintptr_t)ctx, lock, (struct fl_error_info *)error);
-}
-
-static void on_lost(void *ctx, struct fl_lock *lock, enum fl_lost_cause cause, const char *by, const char *reason)
-{
-	(void)lock;
-	fencelockLost((uintptr_t)ctx, cause, (char *)by, (char *)reason);
-}
-
-static void acquire(struct fl_client *client, const char *name, struct fl_acquire_options options, uintptr_t number,
-                    struct fl_error_info *error)
-{
-	options.on_lost = on_lost;
-	options.ctx = (void *)number;
-	fl_acquire_async(client, name, &options, on_answer, options.ctx, error);
-}
-
-static void cancel(struct fl_client *client, uintptr_t number)
-{
-	fl_acquire_cancel(client, (void *)number);
-}
+#include "callbacks.h"
 
 static void new_client(const char *endpoints, struct fl_client_options options, struct fl_client_tls tls,
                        struct fl_client **client, struct fl_error_info *error)
@@ -58,10 +29,8 @@ import "C"
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -86,15 +55,19 @@ type Options struct {
 
 // Client has one session with the cluster.
 type Client struct {
-	timeout time.Duration
-	closing sync.RWMutex // held for reading during each call that uses `handle`
-	handle  *C.struct_fl_client
+	mutex        sync.Mutex // held during each use of `handle`; none waits for the network
+	handle       *C.struct_fl_client
+	life         *call // ends when the client is closed
+	closing      sync.Once
+	elections    sync.Map // the keys are those that are open
+	stateChanged atomic.Pointer[chan struct{}]
+	wasConnected atomic.Bool
 }
 
 // NewClient checks the options and starts the client's threads. The first lock opens the connection.
 func NewClient(options Options) (*Client, error) {
-	if options.Timeout <= 0 {
-		options.Timeout = 5 * time.Second
+	if options.TTL < 0 {
+		return nil, negativeArgument("TTL")
 	}
 	var texts []*C.char
 	text := func(value string) *C.char {
@@ -109,7 +82,9 @@ func NewClient(options Options) (*Client, error) {
 			free(t)
 		}
 	}()
-	client := &Client{timeout: options.Timeout}
+	client := &Client{}
+	client.life = client.newCall(nil)
+	client.noteState(Idle)
 	var info C.struct_fl_error_info
 	C.new_client(text(options.Endpoints), C.struct_fl_client_options{
 		name:            text(options.Name),
@@ -118,54 +93,99 @@ func NewClient(options Options) (*Client, error) {
 		timeout_ms:      milliseconds(options.Timeout),
 		credential:      text(options.Credential),
 		credential_file: text(options.CredentialFile),
+		on_state:        callback(C.fencelockState),
+		ctx:             client.life.key,
 	}, C.struct_fl_client_tls{
 		ca: text(options.CA), cert: text(options.Cert), key: text(options.Key), server_name: text(options.ServerName),
 	}, &client.handle, &info)
 	if err := newError(&info); err != nil {
+		client.life.free()
 		return nil, err
 	}
 	return client, nil
 }
 
-// Close releases all locks of this client, and ends its waits.
+// Close reports the held locks as lost, which cancels their work, and then releases them. It ends all waits, watches and
+// elections, and waits for the cluster for at most Options.Timeout.
 func (c *Client) Close() {
-	c.closing.Lock()
-	defer c.closing.Unlock()
-	C.fl_client_free(c.handle)
-	c.handle = nil
-	locks.Range(func(number, lock any) bool {
-		if lock.(*Lock).client == c {
-			locks.Delete(number)
+	if c == nil || c.life == nil {
+		return
+	}
+	c.closing.Do(func() {
+		if C.fl_client_close_async(c.handle, onDone, c.life.key) == C.FL_OK {
+			<-c.life.done
+		} else {
+			C.fl_client_close(c.handle) // out of memory
 		}
-		return true
+		c.mutex.Lock()
+		handle := c.handle
+		c.handle = nil
+		c.mutex.Unlock()
+		c.elections.Range(func(election, _ any) bool {
+			election.(*Election).Close()
+			return true
+		})
+		C.fl_client_free(handle)
+		c.life.free()
 	})
 }
 
-func (c *Client) call(function func(info *C.struct_fl_error_info)) error {
-	c.closing.RLock()
-	defer c.closing.RUnlock()
-	if c.handle == nil {
-		return &Failure{Code: C.FL_E_CLOSED, Message: "the client is closed"}
+// withHandle does nothing after Close.
+func (c *Client) withHandle(use func()) {
+	if c == nil {
+		return
 	}
-	var info C.struct_fl_error_info
-	function(&info)
-	return newError(&info)
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.handle != nil {
+		use()
+	}
 }
 
 // ---- Locks ----
 
-type lockOptions = C.struct_fl_acquire_options
+// Forever is a wait without a limit.
+const Forever time.Duration = math.MaxInt64
 
-// LockOption is what Wait, Shared, Permits, Fast, MaxHold and MinHold return.
+// The native library takes no longer limit. Go's own timer ends such a wait.
+const nativeWaitMax = 24 * time.Hour
+
+type nativeLockOptions = C.struct_fl_acquire_options
+
+type lockOptions struct {
+	nativeLockOptions
+	wait    time.Duration
+	hasWait bool
+	onError func(error)
+	invalid error
+}
+
+// LockOption is what Wait, OnError, Shared, Permits, Fast, MaxHold and MinHold return.
 type LockOption func(*lockOptions)
+
+func newLockOptions(name string, options []LockOption) (lockOptions, error) {
+	o := lockOptions{wait: Forever, nativeLockOptions: nativeLockOptions{mode: C.FL_EXCLUSIVE,
+		on_lost: callback(C.fencelockLost), on_waiter: callback(C.fencelockWaiter), on_wait_error: callback(C.fencelockWaitError)}}
+	for _, option := range options {
+		if option == nil {
+			return o, nilArgument("options")
+		}
+		option(&o)
+	}
+	if o.onError == nil {
+		o.onError = errorLogger(name)
+	}
+	return o, o.invalid
+}
 
 // Wait limits the wait for the lock; 0: do not wait. The limit of the context applies as well.
 func Wait(limit time.Duration) LockOption {
-	return func(o *lockOptions) {
-		if ms := milliseconds(limit); ms < o.wait_ms {
-			o.wait_ms = ms
-		}
-	}
+	return func(o *lockOptions) { o.wait, o.hasWait = shorter(o.wait, limit), true }
+}
+
+// OnError receives the errors after which a wait or Lead continues, instead of the log.
+func OnError(listener func(error)) LockOption {
+	return func(o *lockOptions) { o.onError = listener }
 }
 
 // Shared allows other shared holders.
@@ -185,7 +205,11 @@ func Fast() LockOption {
 
 // MaxHold releases the lock when Lock.Progress is not called for this time.
 func MaxHold(limit time.Duration) LockOption {
-	return func(o *lockOptions) { o.max_hold_ms = milliseconds(limit) }
+	return func(o *lockOptions) {
+		if o.max_hold_ms = milliseconds(limit); limit < 0 {
+			o.invalid = negativeArgument("MaxHold")
+		}
+	}
 }
 
 // MinHold lets nobody else acquire the name for this time after the grant, at most 10 minutes.
@@ -193,199 +217,78 @@ func MinHold(limit time.Duration) LockOption {
 	return func(o *lockOptions) { o.min_hold_ms = milliseconds(limit) }
 }
 
-// Lock is a lock that Client.Acquire granted.
-type Lock struct {
-	client   *Client
-	name     string
-	mode     string
-	number   C.uintptr_t
-	handle   *C.struct_fl_lock
-	answered chan error
-	lost     chan struct{}
-	cause    *LockLost // set before `lost` is closed
-}
-
-// Locks that are held or waited for, by number. It also keeps held locks from the garbage collector, which releases them.
-var (
-	locks      sync.Map
-	lastNumber uint64
-)
-
-// Acquire waits for the lock until ctx ends, at most a day. It returns a *LockTimeout, which names the holder, shortly
-// before the deadline of ctx, and *Unavailable if no server can be reached for longer than Options.Timeout. The lock is held
-// until Release, also after the end of ctx.
+// Acquire waits for the lock until ctx ends. It returns a *LockTimeout, which names the holder, shortly before the deadline
+// of ctx. The lock is held until Release, also after the end of ctx.
+//
+// The wait outlasts an outage. But a client that has never reached its cluster may have a wrong address: without the option
+// Wait, it returns *Unavailable after about Options.Timeout.
 func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	wanted := lockOptions{mode: C.FL_EXCLUSIVE, wait_ms: milliseconds(24 * time.Hour)}
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		margin := left / 10 // for the answer
-		if margin > 100*time.Millisecond {
-			margin = 100 * time.Millisecond
-		}
-		Wait(left - margin)(&wanted)
-	}
-	for _, option := range options {
-		option(&wanted)
-	}
-	lock := &Lock{
-		client:   c,
-		name:     name,
-		mode:     modes[C.int(wanted.mode)],
-		number:   C.uintptr_t(atomic.AddUint64(&lastNumber, 1)),
-		answered: make(chan error, 1),
-		lost:     make(chan struct{}),
-	}
-	locks.Store(lock.number, lock)
-	text := newText(name)
-	defer free(text)
-	err := c.call(func(info *C.struct_fl_error_info) { C.acquire(c.handle, text, wanted, lock.number, info) })
-	if err == nil {
-		err = c.await(ctx, lock)
-	}
+	wanted, err := newLockOptions(name, options)
 	if err != nil {
-		locks.Delete(lock.number)
-		C.fl_lock_free(lock.handle) // not NULL if it was granted while the wait was cancelled
 		return nil, err
 	}
-	runtime.SetFinalizer(lock, func(l *Lock) { C.fl_lock_free(l.handle) })
-	return lock, nil
+	return c.acquire(ctx, name, wanted)
 }
 
-func (c *Client) await(ctx context.Context, lock *Lock) error {
-	checks := time.NewTicker(c.timeout)
-	defer checks.Stop()
-	var err, last error
-	for err == nil {
-		select {
-		case err = <-lock.answered:
-			return err
-		case <-ctx.Done():
-			err = ctx.Err()
-		case <-checks.C:
-			current := c.call(func(info *C.struct_fl_error_info) { C.fl_client_connection_error(c.handle, info) })
-			if last != nil { // once may be a change of the leader, which keeps the place in the queue
-				err = current
-			}
-			last = current
-		}
+func (c *Client) acquire(ctx context.Context, name string, wanted lockOptions) (*Lock, error) {
+	if err := checkContext(ctx); err != nil {
+		return nil, err
 	}
-	c.closing.RLock()
-	C.cancel(c.handle, lock.number)
-	c.closing.RUnlock()
-	<-lock.answered
-	return err
+	wait := wanted.wait
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		wait = shorter(wait, left-shorter(left/10, 100*time.Millisecond)) // a margin for the answer
+	}
+	if wait <= nativeWaitMax {
+		return c.request(ctx, name, wanted, milliseconds(wait))
+	}
+	limited, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	lock, err := c.request(limited, name, wanted, C.FL_WAIT_FOREVER)
+	if err == context.DeadlineExceeded {
+		return c.request(ctx, name, wanted, 0) // for a *LockTimeout that names the holder
+	}
+	return lock, err
+}
+
+func (c *Client) request(ctx context.Context, name string, wanted lockOptions, waitMs C.uint32_t) (*Lock, error) {
+	text := newText(name)
+	defer free(text)
+	k := c.newCall(func(event any) error {
+		if !wanted.hasWait && !c.wasConnected.Load() {
+			return event.(error)
+		}
+		wanted.onError(event.(error))
+		return nil
+	})
+	k.lock = &Lock{client: c, name: name, mode: modes[C.int(wanted.mode)], contended: make(chan struct{}),
+		lost: make(chan struct{})}
+	if _, err := k.run(ctx, func(key unsafe.Pointer, info *errorInfo) C.int {
+		native := wanted.nativeLockOptions
+		native.wait_ms, native.ctx = waitMs, key
+		return C.fl_acquire_async(c.handle, text, &native, callback(C.fencelockAcquired), key, info)
+	}); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil { // granted while the wait was cancelled
+		_ = k.lock.ReleaseContext(ctx)
+		return nil, err
+	}
+	return k.lock, nil
 }
 
 // WithLock calls work while it holds the lock. The context of work is cancelled when the lock is lost, with the *LockLost as
 // its cause (context.Cause, Go 1.20). WithLock then returns a *LockLost, else what work returns. See Acquire for the wait.
 func (c *Client) WithLock(ctx context.Context, name string, work func(context.Context, *Lock) error,
-	options ...LockOption) (err error) {
+	options ...LockOption) error {
+	if work == nil {
+		return nilArgument("work")
+	}
 	lock, err := c.Acquire(ctx, name, options...)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if lost, ok := lock.Release().(*LockLost); ok {
-			err = &LockLost{lost.Failure, err}
-		}
-	}()
-	ctx, cancel := withCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		select {
-		case <-lock.lost:
-			cancel(lock.cause)
-		case <-ctx.Done():
-		}
-	}()
-	return work(ctx, lock)
-}
-
-// Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
-// tries again after a *LockLost or *Unavailable, and returns when ctx ends or with any other result of work.
-func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
-	options ...LockOption) error {
-	for {
-		err := c.WithLock(ctx, name, work, options...)
-		var lost *LockLost
-		var unavailable *Unavailable
-		if ctx.Err() != nil || !errors.As(err, &lost) && !errors.As(err, &unavailable) {
-			return err
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
-	}
-}
-
-// Name returns the name of the lock.
-func (l *Lock) Name() string { return l.name }
-
-// Mode returns "exclusive", "shared" or "counted".
-func (l *Lock) Mode() string { return l.mode }
-
-// Token returns the fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the
-// fast tier.
-func (l *Lock) Token() uint64 {
-	defer runtime.KeepAlive(l)
-	return uint64(C.fl_lock_token(l.handle))
-}
-
-// FastToken returns the token of a lock on the fast tier. Strict tokens count separately.
-func (l *Lock) FastToken() uint64 {
-	defer runtime.KeepAlive(l)
-	return uint64(C.fl_lock_fast_token(l.handle).value)
-}
-
-// Remaining returns the rest of the lease if no further heartbeat is acknowledged.
-func (l *Lock) Remaining() time.Duration {
-	defer runtime.KeepAlive(l)
-	return duration(C.fl_lock_remaining_ms(l.handle))
-}
-
-// Check returns a *LockLost unless the lease lasts for longer than need. It sends nothing: call it before each step.
-func (l *Lock) Check(need time.Duration) error {
-	remaining := l.Remaining()
-	if remaining > need {
-		return nil
-	}
-	select {
-	case <-l.lost:
-		return l.cause
-	default:
-	}
-	if remaining > 0 {
-		return lockLost("%s: the lease lasts for %v only, and %v are needed", l.name, remaining, need)
-	}
-	return lockLost("%s is no longer held", l.name)
-}
-
-// Lost returns a channel that is closed when the lock is lost. Check then returns the cause.
-func (l *Lock) Lost() <-chan struct{} { return l.lost }
-
-// Progress reports progress: the time of MaxHold starts again.
-func (l *Lock) Progress() {
-	defer runtime.KeepAlive(l)
-	C.fl_lock_progress(l.handle)
-}
-
-// Release returns a *LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
-// answer, the release is retried in the background.
-func (l *Lock) Release() error {
-	defer runtime.KeepAlive(l)
-	var info C.struct_fl_error_info
-	C.fl_release(l.handle, &info)
-	locks.Delete(l.number)
-	select {
-	case <-l.lost:
-		return l.cause
-	default:
-	}
-	if lost, ok := newError(&info).(*LockLost); ok {
-		return lost
-	}
-	return nil
+	return lock.run(ctx, work)
 }
 
 // IdempotencyKey returns a key for services that cannot check tokens but ignore repeated requests: the same for every client
@@ -412,6 +315,13 @@ func free(text *C.char) { C.free(unsafe.Pointer(text)) }
 func milliseconds(d time.Duration) C.uint32_t {
 	ms := math.Ceil(float64(d) / float64(time.Millisecond))
 	return C.uint32_t(math.Min(math.Max(ms, 0), math.MaxUint32))
+}
+
+func shorter(a, b time.Duration) time.Duration {
+	if a < b {
+		return a
+	}
+	return b
 }
 
 func duration(ms C.uint64_t) time.Duration { return time.Duration(ms) * time.Millisecond }

@@ -14,10 +14,15 @@ test('client_python', system_python,
 go_installed = custom_target('go-installed',
     output: 'go-installed',
     input: go_package,
-    depend_files: files('go/client_test.go', 'go/cause_test.go', 'go/worker.go'),
+    depend_files: files('go/client_test.go', 'go/cause_test.go', 'go/interpreter.go'),
     command: [files('go/build'), '@INPUT@', '@OUTPUT@'])
 test('client_go', find_program('env'),
     args: go_installed.full_path() / 'tests',
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [go_installed, fencelock_tool, fencelockd],
+    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+test('page_go', system_python,
+    args: [files('go/page.py'), go_installed.full_path()],
     env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
     depends: [go_installed, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
@@ -38,6 +43,7 @@ c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependenc
 tool_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
+    'go': [[go_installed.full_path() / 'interpreter'], tool_environment, [go_installed]],
     'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
 }
 foreach language, interpreter : interpreters

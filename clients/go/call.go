@@ -1,0 +1,152 @@
+package fencelock
+
+// #include <stdlib.h>
+// #include "callbacks.h"
+import "C"
+
+import (
+	"context"
+	"sync"
+	"unsafe"
+)
+
+// A watch stops reading from the server while this many events wait for its goroutine.
+const backlogMax = 1000
+
+// call is an asynchronous call of the native library. Its goroutine waits in Go, and so needs no system thread.
+type call struct {
+	client  *Client
+	key     unsafe.Pointer        // the `ctx` of its callbacks; C never gets a pointer to Go's memory
+	onEvent func(event any) error // runs on the goroutine of the call; an error cancels the call
+	lock    *Lock                 // of an acquire
+
+	mutex     sync.Mutex
+	events    []any
+	hasEvents chan struct{}
+
+	done   chan struct{} // closed after `result` and `err` are set
+	result unsafe.Pointer
+	err    error
+}
+
+type errorInfo = C.struct_fl_error_info
+
+// startFunc starts a native call with `key` as its `ctx`, and returns its code.
+type startFunc func(key unsafe.Pointer, info *errorInfo) C.int
+
+var (
+	calls  sync.Map // by key
+	onDone = C.fl_done_callback(C.fencelockDone)
+)
+
+func (c *Client) newCall(onEvent func(event any) error) *call {
+	k := &call{client: c, key: C.malloc(1), onEvent: onEvent, hasEvents: make(chan struct{}, 1), done: make(chan struct{})}
+	calls.Store(k.key, k)
+	return k
+}
+
+func callOf(key unsafe.Pointer) *call {
+	found, _ := calls.Load(key)
+	return found.(*call)
+}
+
+// free is for a call that gets no further callback.
+func (k *call) free() {
+	calls.Delete(k.key)
+	C.free(k.key)
+}
+
+func (k *call) start(start startFunc) error {
+	var info errorInfo
+	code := C.int(C.FL_E_CLOSED)
+	k.client.withHandle(func() { code = start(k.key, &info) })
+	if code == C.FL_OK || info.code != C.FL_OK {
+		return newError(&info)
+	}
+	return errorOfCode(code)
+}
+
+// run starts the call, waits for its end and frees it. A call that succeeds while it is cancelled counts.
+func (k *call) run(ctx context.Context, start startFunc) (unsafe.Pointer, error) {
+	defer k.free()
+	if err := checkContext(ctx); err != nil {
+		return nil, err
+	}
+	if err := k.start(start); err != nil {
+		return nil, err
+	}
+	if err := k.wait(ctx); k.err != nil {
+		return nil, err
+	}
+	return k.result, nil
+}
+
+func (k *call) wait(ctx context.Context) error {
+	defer k.cancel() // also after a panic of onEvent
+	for {
+		select {
+		case <-k.hasEvents:
+			if err := k.deliver(ctx); err != nil {
+				return err
+			}
+		case <-k.done:
+			if err := k.deliver(ctx); err != nil {
+				return err
+			}
+			return k.err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (k *call) cancel() {
+	select {
+	case <-k.done:
+	default:
+		k.client.withHandle(func() { C.fl_cancel(k.client.handle, k.key) })
+		<-k.done
+	}
+}
+
+// post is for the native callback thread, which never runs the application's code.
+func (k *call) post(event any) {
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	if k.events = append(k.events, event); len(k.events) == backlogMax {
+		k.setPaused(true)
+	}
+	select {
+	case k.hasEvents <- struct{}{}:
+	default:
+	}
+}
+
+func (k *call) deliver(ctx context.Context) error {
+	k.mutex.Lock()
+	events := k.events
+	if k.events = nil; len(events) >= backlogMax {
+		k.setPaused(false)
+	}
+	k.mutex.Unlock()
+	for _, event := range events {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := k.onEvent(event); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *call) setPaused(paused bool) {
+	k.client.withHandle(func() { C.fl_watch_pause(k.client.handle, k.key, C.bool(paused)) })
+}
+
+func checkContext(ctx context.Context) error {
+	if ctx == nil {
+		return nilArgument("ctx")
+	}
+	return ctx.Err()
+}

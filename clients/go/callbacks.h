@@ -1,0 +1,21 @@
+/* The functions that callbacks.go exports. cgo knows no `const`. */
+#ifndef FENCELOCK_GO_CALLBACKS_H
+#define FENCELOCK_GO_CALLBACKS_H
+
+#include <fencelock/admin.h>
+#include <fencelock/election.h>
+
+void fencelockDone(void *key, int code, void *result, struct fl_error_info *error);
+void fencelockState(void *key, int state, struct fl_error_info *error);
+void fencelockAcquired(void *key, int code, struct fl_lock *lock, struct fl_error_info *error);
+void fencelockReleased(void *key, struct fl_lock *lock, int code, struct fl_error_info *error);
+void fencelockWaitError(void *key, struct fl_error_info *error);
+void fencelockLost(void *key, struct fl_lock *lock, int cause, char *by, char *reason);
+void fencelockWaiter(void *key, struct fl_lock *lock);
+void fencelockEvent(void *key, struct fl_watch_event *event);
+void fencelockLeader(void *key, char *client, uint64_t token);
+void fencelockElected(void *key, struct fl_election *election, uint64_t token);
+void fencelockDeposed(void *key, struct fl_election *election, int cause);
+void fencelockElectionError(void *key, struct fl_election *election, struct fl_error_info *error);
+
+#endif

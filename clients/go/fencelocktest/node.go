@@ -1,0 +1,107 @@
+// Package fencelocktest starts a throw-away node for the tests of an application. It needs the programs fencelock and
+// fencelockd, in PATH or in the directory FENCELOCK_BIN.
+package fencelocktest
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	fencelock "github.com/fencelock/fencelock/clients/go"
+)
+
+// Node is one node without TLS. It ends with this process at the latest, and leaves no data.
+type Node struct {
+	Endpoints string
+
+	mutex    sync.Mutex
+	process  *exec.Cmd
+	commands io.WriteCloser
+	answers  *bufio.Scanner
+}
+
+// New starts a node that ends with the test.
+func New(t testing.TB) *Node {
+	t.Helper()
+	node, err := Start()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(node.Close)
+	return node
+}
+
+// Start starts a node outside a test, for example in TestMain.
+func Start() (*Node, error) {
+	process := exec.Command(filepath.Join(os.Getenv("FENCELOCK_BIN"), "fencelock"), "test-node")
+	var messages strings.Builder
+	process.Stderr = &messages
+	commands, err := process.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	answers, err := process.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := process.Start(); err != nil {
+		return nil, fmt.Errorf("cannot start a test node: %w: install Fencelock, or set FENCELOCK_BIN to its directory", err)
+	}
+	node := &Node{process: process, commands: commands, answers: bufio.NewScanner(answers)}
+	if !node.answers.Scan() {
+		node.Close()
+		return nil, fmt.Errorf("the test node did not start: %s", messages.String())
+	}
+	node.Endpoints = node.answers.Text()
+	return node, nil
+}
+
+// Client returns a new client of the node, which is closed with the test.
+func (n *Node) Client(t testing.TB) *fencelock.Client {
+	t.Helper()
+	client, err := fencelock.NewClient(fencelock.Options{Endpoints: n.Endpoints})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return client
+}
+
+// Hold makes a lock busy: the client "test-node" acquires it.
+func (n *Node) Hold(name string) error { return n.send("hold", name) }
+
+// Free releases a lock of Hold.
+func (n *Node) Free(name string) error { return n.send("free", name) }
+
+// Lose makes all holders lose a lock.
+func (n *Node) Lose(name string) error { return n.send("lose", name) }
+
+// Close stops the node and deletes its data.
+func (n *Node) Close() {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	_ = n.commands.Close()
+	_ = n.process.Wait()
+}
+
+func (n *Node) send(verb, name string) error {
+	if strings.ContainsAny(name, "\r\n\x00") {
+		return fmt.Errorf("the name %q has a control character", name)
+	}
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if _, err := fmt.Fprintln(n.commands, verb, name); err != nil || !n.answers.Scan() {
+		return errors.New("the test node has stopped")
+	}
+	if answer := n.answers.Text(); answer != "ok" {
+		return errors.New(strings.TrimPrefix(answer, "error "))
+	}
+	return nil
+}

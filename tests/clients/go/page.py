@@ -1,0 +1,59 @@
+"""Runs the examples of the Go package's page, today's and those of the releases.
+
+    page.py MODULE    a directory whose go.mod requires the package
+"""
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "conformance"))
+import pages  # noqa: E402
+
+# What the examples leave to the application. Each of these functions ends its example.
+APPLICATION = """package main
+import ("context"; "errors"; "testing"; "time"
+    fencelock "github.com/fencelock/fencelock/clients/go"
+    "github.com/fencelock/fencelock/clients/go/fencelocktest")
+var reached = errors.New("the application's function ran")
+func schedule(context.Context, uint64) error { return reached }
+func show(...any) error { return reached }
+type transaction struct{}
+func (transaction) ExecContext(context.Context, string, ...any) (any, error) { return nil, reached }
+var tx transaction
+func run(t *testing.T, example func(context.Context, *fencelock.Client, *fencelock.Lock) error) {
+    ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+    defer cancel()
+    client := fencelocktest.New(t).Client(t)
+    err := client.WithLock(ctx, "invoice/1", func(ctx context.Context, lock *fencelock.Lock) error {
+        return example(ctx, client, lock)
+    })
+    if err != reached { t.Fatal(err) }
+}
+"""
+FRAGMENT = """func Test%d(t *testing.T) {
+    run(t, func(ctx context.Context, client *fencelock.Client, lock *fencelock.Lock) error {
+%s
+        return %s
+    })
+}
+"""
+
+with pages.node() as endpoints, tempfile.TemporaryDirectory() as directory:
+    tests, programs = APPLICATION, 0
+    for i, (_, code) in enumerate(pages.examples("go", "go", endpoints)):
+        if code.startswith("package main"):
+            programs += 1
+            Path(directory, f"program{i}.go").write_text(code.replace("func main()", f"func main{i}()"))
+            tests += f"func Test{i}(*testing.T) {{ main{i}() }}\n"
+        elif "fencelock.Fenced(" not in code:  # tests/fence/transactions has its database
+            tests += FRAGMENT % (i, code, "reached" if "t.Fatal" in code else "err")
+    Path(directory, "page_test.go").write_text(tests)
+    shutil.copy(Path(sys.argv[1], "go.mod"), directory)
+    done = subprocess.run(["go", "test", "-v", "-vet=off"], cwd=directory, stdout=subprocess.PIPE, text=True,
+                          env=dict(os.environ, GOPROXY="off", GOTOOLCHAIN="local", GOWORK="off"))
+    print(done.stdout)
+    done.check_returncode()
+    assert done.stdout.count("settle the invoice with token") == programs > 0
