@@ -301,7 +301,7 @@ struct fl_acquire_options {
      * strict locks, and can be missed during a reconnect. */
     void (*on_waiter)(void *ctx, struct fl_lock *lock);
     /* The wait continues although the cluster cannot answer. Runs after about timeout_ms, and again
-     * when the error code changes. */
+     * when the error code changes. NULL: FL_WAIT_FOREVER writes the error to standard error. */
     void (*on_wait_error)(void *ctx, const struct fl_error_info *error);
     uint64_t reserved[5];
 };

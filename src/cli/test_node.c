@@ -223,4 +223,5 @@ const struct cli_command cli_test_node = {
             "Examples:\n"
             "  fencelock test-node\n",
     .run = test_node,
+    .is_local = true,
 };

@@ -202,8 +202,6 @@ void fl_lock__ended(struct fl_lock *lock);
 void fl_lock__acquire_in_session(struct fl_lock *lock);
 /* Sends a new request for the lock to its home. */
 void fl_lock__request(struct fl_lock *lock);
-/* The acquire fails with this error. A late grant is released. */
-void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error);
 /* The client is closing: its held locks are lost. Those that the thread `releaser` requested, if
  * not NULL, count as released. True: a lost callback may be queued. */
 bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser);

@@ -102,7 +102,6 @@ static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
     pthread_mutex_lock(&cluster->client->mutex);
     memcpy(cluster->session_id, cluster->session.id, sizeof cluster->session_id);
     pthread_mutex_unlock(&cluster->client->mutex);
-    cluster->had_session = true;
     fl_client__state_changed(cluster->client);
 }
 

@@ -37,7 +37,6 @@ struct fl_cluster {
     struct fl_rpc_client_call *stream;  /* of the session; NULL: none */
     struct fl_rpc_client_call *dropped; /* cancelled later, when none of its callbacks runs */
     bool leaves_endpoint;
-    bool had_session;
     int broken_code;           /* why the stream cannot be used; 0: it can */
     int connect_error;         /* FL_OK: connected, or not tried yet */
     char connect_message[384]; /* of the last failed connection */

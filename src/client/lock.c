@@ -291,10 +291,14 @@ void fl_lock__request(struct fl_lock *lock)
     acquire_at(&lock->route, fl_routing_home(&lock->client->routing, lock->name));
 }
 
-void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error)
+/* A late grant is released. */
+static void cancel_acquire(struct fl_op *op, struct fl_client *client,
+                           const struct fl_error_info *error)
 {
+    struct fl_lock *lock = op->lock;
     bool is_outside_session = fl_list_is_linked(&lock->route.link);
 
+    (void)client;
     answer_acquire(lock, error);
     fl_list_remove(&lock->route.link);
     if (lock->long_wait.is_paused || (is_outside_session && !lock->is_direct))
@@ -303,13 +307,6 @@ void fl_lock__cancel(struct fl_lock *lock, const struct fl_error_info *error)
         fl_direct__forget(lock);
     else if (!lock->is_direct) /* else Redis has refused, and the request ends by itself */
         step_request(lock, FL_SESSION_EV_CANCEL);
-}
-
-static void cancel_acquire(struct fl_op *op, struct fl_client *client,
-                           const struct fl_error_info *error)
-{
-    (void)client;
-    fl_lock__cancel(op->lock, error);
 }
 
 bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)

@@ -1,5 +1,6 @@
 #include "client/wait.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
@@ -20,20 +21,26 @@ static void run_report(struct fl_callback *callback)
 {
     struct report *report = FL_CONTAINER_OF(callback, struct report, callback);
     struct fl_lock *lock = report->lock;
+    bool is_waiting = !atomic_load(&lock->long_wait.is_over);
 
-    if (!atomic_load(&lock->long_wait.is_over))
+    if (is_waiting && lock->long_wait.on_error != NULL)
         lock->long_wait.on_error(lock->ctx, &report->error);
+    else if (is_waiting)
+        fprintf(stderr, "fencelock: still waiting for %s after an error: %s\n", lock->name,
+                report->error.message);
     fl_lock__unref(lock);
     free(report);
 }
 
 static void report_error(struct fl_lock *lock, const struct fl_error_info *error)
 {
+    /* A wait with a limit returns the error in the end. */
+    bool is_needed = lock->long_wait.on_error != NULL || lock->long_wait.until_ms == UINT64_MAX;
     struct report *report;
 
-    if (lock->long_wait.on_error == NULL || lock->long_wait.reported_code == error->code)
+    if (!is_needed || lock->long_wait.reported_code == error->code)
         return;
-    report = malloc(sizeof *report);
+    report = fl_client__need_callbacks(lock->client) == FL_OK ? malloc(sizeof *report) : NULL;
     if (report == NULL)
         return; /* the next check reports it */
     *report = (struct report){.callback.run = run_report, .lock = lock, .error = *error};
@@ -49,8 +56,6 @@ static void check_connection(struct fl_lock *lock)
     fl_cluster__add_connect_error(lock->cluster, &error);
     if (error.code == FL_OK)
         lock->long_wait.reported_code = FL_OK;
-    else if (error.code == FL_E_TLS && !lock->cluster->had_session)
-        fl_lock__cancel(lock, &error); /* wrong settings are not an outage */
     else
         report_error(lock, &error);
 }

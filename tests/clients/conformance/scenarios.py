@@ -130,7 +130,10 @@ def each_tls_setting_has_its_own_default(s):
 def refusals_say_why(s):
     s.acquire(s.client(), name="other/1").fails("PermissionDenied", "by-text")
     s.acquire(s.client(credential="wrong"), wait="forever").fails("PermissionDenied")
-    s.acquire(s.client(server_name="other.test", timeout=500), wait="forever").fails("PermissionDenied", "other.test")
+    stranger = s.client(server_name="other.test", timeout=500)
+    s.acquire(stranger, name="app/stranger", wait="forever")
+    s.wait_for(lambda: any("app/stranger" in line and "other.test" in line for line in s.interpreter.log), "the log")
+    s.acquire(stranger).fails("PermissionDenied", "other.test")
     s.acquire(s.client(endpoints=s.service.dead_endpoints, timeout=300)).fails("Unavailable")
 
 
