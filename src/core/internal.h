@@ -156,6 +156,7 @@ struct fl_machine {
         int self;                   /* its index in the table; -1: it has no names */
     } placed;
     struct fl_map client_usages;
+    struct fl_predecessors predecessors;
     struct {
         struct prefix_usage list[FL_USAGE_PREFIXES_MAX];
         unsigned n;

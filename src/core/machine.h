@@ -157,6 +157,23 @@ uint64_t fl_machine_index(const struct fl_machine *m);  /* of the last applied e
 uint64_t fl_machine_now_ms(const struct fl_machine *m); /* log time of the last applied batch */
 fl_token fl_machine_token(const struct fl_machine *m);  /* the last token granted, or the floor */
 
+/* --- Where a restored cluster comes from --- */
+
+/* The IDs of the clusters whose state this one continues, newest first. */
+#define FL_PREDECESSORS_MAX 16
+struct fl_predecessors {
+    unsigned n;
+    uint64_t ids[FL_PREDECESSORS_MAX];
+};
+const struct fl_predecessors *fl_machine_predecessors(const struct fl_machine *m);
+bool fl_machine_succeeds(const struct fl_machine *m, uint64_t instance);
+
+/* These two change the state without an entry: only for a restore, before the cluster has a log. */
+/* `instance` 0: take the ID from the placement table, if there is one. */
+void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance);
+/* Forgets all other clusters: the predecessors and the placement table. */
+void fl_machine_detach(struct fl_machine *m);
+
 /* --- Queries. Borrowed pointers are valid until the next apply. --- */
 
 struct fl_session_info {

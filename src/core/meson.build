@@ -9,6 +9,7 @@ core_sources = files(
     'machine.c',
     'name.c',
     'order.c',
+    'origin.c',
     'query.c',
     'rules.c',
     'session.c',

@@ -24,10 +24,11 @@ enum record {
     RECORD_SESSION = 1,
     RECORD_NAME = 2,
     RECORD_CLAIM = 3,
-    RECORD_RULE = 4,      /* comes before all other records */
-    RECORD_RULES = 5,     /* comes after the rules: their serial */
-    RECORD_PLACEMENT = 6, /* comes after the rules: a part of the text */
-    RECORD_PLACED = 7,    /* comes after these parts: the cluster's ID */
+    RECORD_RULE = 4,        /* comes before all other records */
+    RECORD_RULES = 5,       /* comes after the rules: their serial */
+    RECORD_PLACEMENT = 6,   /* comes after the rules: a part of the text */
+    RECORD_PLACED = 7,      /* comes after these parts: the cluster's ID */
+    RECORD_PREDECESSOR = 8, /* from level 2; comes before the sessions */
 };
 enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4 };
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
@@ -220,6 +221,14 @@ static void save_placement(struct saver *s)
     fl_buf_put_varint(&s->buf, s->m->placed.version_min);
 }
 
+static void save_predecessors(struct saver *s)
+{
+    for (unsigned i = 0; i < s->m->predecessors.n; i++) {
+        fl_buf_put_u8(&s->buf, RECORD_PREDECESSOR);
+        fl_buf_put_u64(&s->buf, s->m->predecessors.ids[i]);
+    }
+}
+
 static void save_names(struct saver *s)
 {
     const fl_handle *locks;
@@ -247,6 +256,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     save_header(&s);
     save_rules(&s);
     save_placement(&s);
+    save_predecessors(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
     save_names(&s);
@@ -487,6 +497,18 @@ static int load_placed(struct loader *l, struct fl_reader *r)
                : FL_E_MALFORMED; /* not in canonical form */
 }
 
+static int load_predecessor(struct loader *l, struct fl_reader *r)
+{
+    struct fl_predecessors *known = &l->m->predecessors;
+    uint64_t instance = fl_reader_u64(r);
+
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < 2 || instance == 0 ||
+        known->n == FL_PREDECESSORS_MAX)
+        return FL_E_MALFORMED;
+    known->ids[known->n++] = instance;
+    return FL_OK;
+}
+
 /* A name record ends the previous name, which must have a holder, a waiter or a lock-delay. */
 static bool last_name_is_valid(const struct loader *l)
 {
@@ -623,6 +645,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_PLACED:
         result = load_placed(l, &r);
+        break;
+    case RECORD_PREDECESSOR:
+        result = load_predecessor(l, &r);
         break;
     case RECORD_SESSION:
         result = load_session(l, &r);

@@ -1,0 +1,40 @@
+/* What a restored state knows about the clusters that it comes from. */
+#include "core/internal.h"
+
+#include <string.h>
+
+const struct fl_predecessors *fl_machine_predecessors(const struct fl_machine *m)
+{
+    return &m->predecessors;
+}
+
+bool fl_machine_succeeds(const struct fl_machine *m, uint64_t instance)
+{
+    for (unsigned i = 0; i < m->predecessors.n; i++)
+        if (m->predecessors.ids[i] == instance)
+            return true;
+    return false;
+}
+
+void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance)
+{
+    struct fl_predecessors *known = &m->predecessors;
+
+    if (instance == 0 && m->placed.table != NULL && m->placed.self >= 0)
+        instance = m->placed.instance;
+    if (instance == 0)
+        return;
+    if (known->n < FL_PREDECESSORS_MAX)
+        known->n++;
+    memmove(known->ids + 1, known->ids, (known->n - 1) * sizeof *known->ids);
+    known->ids[0] = instance;
+    if (m->level < 2)
+        m->level = 2; /* level 1 has no record for them */
+}
+
+void fl_machine_detach(struct fl_machine *m)
+{
+    m->predecessors.n = 0;
+    fl_machine__place(m, NULL, 0, 0);
+    m->placed.hash = 0;
+}
