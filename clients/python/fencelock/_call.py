@@ -15,7 +15,7 @@ class Call:
 
     def __init__(self, target: Handle, free: Any = None):
         self.number, self.done, self.result = next(_native.numbers), Flag(), Handle()
-        self.result.free = free
+        self.result.free_with(free)
         self.target, self.info = target, ErrorInfo()
 
     def start(self, function: Any, *arguments: object) -> None:
@@ -48,7 +48,7 @@ class Call:
         self.done.set()
 
     def on_done(self, code: int, result: Optional[int], error: Any) -> None:
-        self.result.value = result
+        self.result.pointer.value = result
         if code < 0:
             self.info = ErrorInfo.from_buffer_copy(error.contents)
         self.finish()

@@ -26,7 +26,7 @@ class Connection:
         options, info = _native.ClientOptions.from_buffer_copy(options), ErrorInfo()
         number = options.ctx = next(_native.numbers)
         options.on_state = _native.on_state if on_state is not None else None
-        if lib.fl_client_new(endpoints, byref(options), byref(self.handle), byref(info)) < 0:
+        if lib.fl_client_new(endpoints, byref(options), byref(self.handle.pointer), byref(info)) < 0:
             raise error_from(info)
         if on_state is not None:
             _native.handlers[number] = _StateHandler(on_state)
@@ -34,8 +34,8 @@ class Connection:
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         if is_finalizing():
-            self.handle.free = None  # it would wait for the callback thread, which Python no longer runs
-        elif self.handle and self.handle.free is None:
+            self.handle.free_with(None)  # it would wait for the callback thread, which Python no longer runs
+        elif self.handle.pointer and self.state != "closed":
             self.start_close()
 
     @property
@@ -61,8 +61,8 @@ class Connection:
         finally:
             call.cancel()
         call.check()
-        assert call.result.value is not None
-        return read(call.result.value)
+        assert call.result.pointer.value is not None
+        return read(call.result.pointer.value)
 
     def start_close(self) -> Flag:
         call = _Closing(self.handle, self.after_close)
@@ -77,7 +77,7 @@ class _Closing(Call):
 
     def finish(self) -> None:
         if self.info.code == 0:
-            self.target.free = lib.fl_client_free
+            self.target.free_with(lib.fl_client_free)
             for job in self._after_close.copy():
                 job()
         super().finish()

@@ -81,9 +81,9 @@ class _Candidate(Call):
     def join(self, name: bytes, max_hold_ms: int) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
                                           on_error=_native.on_error, ctx=self.number, max_hold_ms=max_hold_ms)
-        info = ErrorInfo()
+        made, info = byref(self.target.pointer), ErrorInfo()
         _native.handlers[self.number] = self
-        if lib.fl_election_new(self._connection.handle, name, byref(options), byref(self.target), byref(info)) < 0:
+        if lib.fl_election_new(self._connection.handle, name, byref(options), made, byref(info)) < 0:
             self.finish()
             raise error_from(info)
         self._connection.after_close.add(self.start_close)
@@ -115,7 +115,7 @@ class _Candidate(Call):
     # ---- On the library's callback thread ----
 
     def finish(self) -> None:
-        self.target.free = lib.fl_election_free
+        self.target.free_with(lib.fl_election_free)
         self._connection.after_close.discard(self.start_close)
         super().finish()
 

@@ -43,13 +43,13 @@ class Hold(Call):
         call = self._start_release()
         if cause is None or cause.name == "no_progress":  # after other losses, no answer frees the name sooner
             yield call.done
-        if cause is not None or isinstance(error_from(call.info), LockLost):
+        if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
             raise self.lost(cause, otherwise="the lock was lost before its release")
 
     def abandon(self) -> None:
         """Ends the wait or releases the lock, without waiting. Safe to repeat."""
         self._is_abandoned = True
-        if not self.result:
+        if not self.result.pointer:
             self.cancel()
         elif self.number in _native.handlers:
             self._start_release()
@@ -83,7 +83,7 @@ class Hold(Call):
     # ---- On the library's callback thread ----
 
     def finish(self) -> None:
-        if not self.result:
+        if not self.result.pointer:
             _native.handlers.pop(self.number, None)
         elif self._is_abandoned:
             self._start_release()

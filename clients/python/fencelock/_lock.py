@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 L = TypeVar("L", bound="Lock")
 
 
-class Lock:
+class Lock(_native.Finalized):
     """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
     Threads and tasks can share it: they wait for each other as other clients do, and each sees its own token."""
 
@@ -37,6 +37,7 @@ class Lock:
         self._client, self._wait, self._options = client, wait, options
         self._on_lost, self._on_waiter = on_lost, on_waiter
         self._users = Users()
+        self._finalize = functools.partial(list, map(_report_dropped, self._users.all))
 
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
         """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
@@ -97,11 +98,6 @@ class Lock:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
         return decorate(function, lambda *_, **__: self)
 
-    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-        for user in self._users.all if hasattr(self, "_users") and not is_finalizing() else ():
-            if user.hold is not None and user.hold.remaining:
-                _report_dropped(user.hold, has_left=user.is_statement)
-
     @property
     def token(self) -> int:
         """The fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on
@@ -151,7 +147,10 @@ class Lock:
 
     def progress(self) -> None:
         """Reports progress: max_hold starts again."""
-        lib.fl_lock_progress(self._own_hold().result)
+        hold = self._own_hold()
+        if hold.connection.is_forked:
+            raise hold.lost()
+        lib.fl_lock_progress(hold.result)
 
     def _hold(self) -> Optional[Hold]:
         user = self._users.current()
@@ -161,8 +160,6 @@ class Lock:
         hold = self._hold()
         if hold is None:
             raise LockLost(f"{self.name} is not acquired")
-        if hold.connection.is_forked:
-            raise hold.lost()
         return hold
 
     def _refuse_reentry(self, user: User, blocks: bool) -> None:
@@ -247,13 +244,16 @@ def _generator_id(frame: FrameType) -> int:
     return id(frame) if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR) else 0
 
 
-def _report_dropped(hold: Hold, has_left: bool) -> None:
-    if has_left:  # `with` refers to its lock, so a signal handler raised at the first instruction of __exit__()
+def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+    hold = user.hold
+    if is_finalizing() or hold is None or not hold.remaining:
+        return
+    if user.is_statement:  # `with` refers to its lock, so a signal handler raised at the start of __exit__()
         hold.abandon()
         return
     hold.lost_listener = hold.lost_listener or functools.partial(_log_loss, hold.name)
     warnings.warn(f"the lock on {hold.name} was dropped without release(): it stays held until its client is closed",
-                  ResourceWarning, stacklevel=3)
+                  ResourceWarning, stacklevel=2)
 
 
 def _log_loss(name: str, cause: LostCause) -> None:

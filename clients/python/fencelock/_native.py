@@ -1,6 +1,8 @@
 """libfencelock's C interface by ctypes: see fencelock.h, which documents each field and function."""
 import ctypes
+import functools
 import itertools
+import operator
 import os
 from ctypes import POINTER, Structure, c_bool, c_char, c_char_p, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 from typing import Any, Dict
@@ -163,11 +165,20 @@ on_deposed = _callback("on_deposed", _HANDLE, c_int)
 on_error = _callback("on_error", _HANDLE, _ERROR)
 
 
-class Handle(c_void_p):
-    """A native object. `free` runs with the last reference, so never during a call that has it as an argument."""
+class Finalized:
+    """Calls `_finalize` with the last reference. Python discards what a signal handler raises inside __del__, such as
+    KeyboardInterrupt. If `_finalize` is written in C, no handler runs there."""
 
-    free: Any = None
+    _finalize: Any = object
+    __del__ = property(operator.attrgetter("_finalize"))
 
-    def __del__(self) -> None:
-        if self.free is not None:
-            self.free(self)
+
+class Handle(Finalized):
+    """A native object. It is freed with the last reference, so never during a call that has it as an argument."""
+
+    def __init__(self) -> None:
+        self.pointer = self._as_parameter_ = c_void_p()
+
+    def free_with(self, function: Any) -> None:
+        """None: never free it."""
+        self._finalize = functools.partial(function, self.pointer) if function else object
