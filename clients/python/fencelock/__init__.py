@@ -21,11 +21,12 @@ from ._lock import Lock
 from ._values import MODES as MODES  # noqa: F401
 from ._values import Description, Event, History, Holder, Leader, LostCause, NameInfo, PastHold, Waiter
 from ._watch import Watch
-from . import aio, postgresql, testing  # noqa: F401
+from . import _exit, aio, postgresql, testing  # noqa: F401
 
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",
            "InvalidArgument", "ClientClosed", "FenceError", "FenceWarning", "current_lock", "fenced", "idempotency_key"]
 
+_exit.install()
 for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError):
     _error.__module__ = __name__  # for tracebacks, and for task queues that store errors by name

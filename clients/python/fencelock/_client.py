@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import ctypes
+import sys
 import weakref
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Union
 
@@ -165,7 +166,8 @@ class Client:
 
     def _close(self) -> Steps[None]:
         self._closed_by = self._closed_by or caller()
-        yield self._connection.start_close()
+        if not sys.is_finalizing():  # else callbacks have stopped, and _exit releases the locks
+            yield self._connection.start_close()
 
     def _describe(self, name: str, waiters: int = 100, fast: bool = False) -> Steps[Description]:
         return self._connect().query(

@@ -1,7 +1,9 @@
 """The native client of one process."""
 from __future__ import annotations
 
+import os
 import sys
+import weakref
 from ctypes import byref
 from typing import Any, Callable, List, Optional, Set
 
@@ -14,6 +16,7 @@ from ._schedulers import Job
 from ._waiting import Flag, Steps, T
 
 _STATES = ("idle", "connected", "disconnected", "closed", "forked")
+connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 
 class Connection:
@@ -28,6 +31,7 @@ class Connection:
         options.on_state = _native.on_state if on_state is not None else None
         if lib.fl_client_new(endpoints, byref(options), byref(self.handle.pointer), byref(info)) < 0:
             raise error_from(info)
+        connections.add(self)
         if on_state is not None:
             _native.handlers[number] = _StateHandler(on_state)
             self.after_close.add(lambda: _native.handlers.pop(number, None))
@@ -65,15 +69,15 @@ class Connection:
         return read(call.result.pointer.value)
 
     def start_close(self) -> Flag:
-        call = _Closing(self.handle, self.after_close)
+        call = Closing(self.handle, self.after_close)
         call.start_plain(lib.fl_client_close_async)
         return call.done
 
 
-class _Closing(Call):
+class Closing(Call):
     def __init__(self, client: Handle, after_close: Set[Job]):
         super().__init__(client)
-        self._after_close = after_close
+        self.pid, self._after_close = os.getpid(), after_close
 
     def finish(self) -> None:
         if self.info.code == 0:

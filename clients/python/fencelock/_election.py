@@ -1,6 +1,7 @@
 """Leader election."""
 from __future__ import annotations
 
+import sys
 from ctypes import byref
 from typing import TYPE_CHECKING, Any, List
 
@@ -103,7 +104,7 @@ class _Candidate(Call):
 
     def close(self) -> Steps[None]:
         # Only the first closer waits: a second one can be a signal handler that interrupted it.
-        if self.start_close():
+        if self.start_close() and not sys.is_finalizing():
             yield self.done
 
     def start_close(self) -> bool:

@@ -3,7 +3,7 @@ from __future__ import annotations
 
 import sys
 from ctypes import byref
-from typing import Any, Callable, Dict, Optional
+from typing import Any, Optional
 
 from . import _native
 from ._call import Call
@@ -39,6 +39,9 @@ class Hold(Call):
         self.check()
 
     def release(self) -> Steps[None]:
+        if sys.is_finalizing():  # in a destructor; callbacks have stopped
+            lib.fl_release(self.result, None)
+            return
         cause = self.cause
         call = self._start_release()
         if cause is None or cause.name == "no_progress":  # after other losses, no answer frees the name sooner
@@ -102,22 +105,3 @@ class Hold(Call):
 
     def on_wait_error(self, error: Any) -> None:
         self._notices.call(log.warning, "still waiting for %s: %s", self.name, error_from(error.contents))
-
-
-class _ReleaseAtExit:
-    """Releases the locks that are still held when Python deletes its modules. An atexit function would be too early:
-    other such functions and daemon threads still work then."""
-
-    def __init__(self) -> None:
-        self._handlers: Dict[int, Any] = _native.handlers
-        self._lib = lib
-
-    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-        for handler in self._handlers.copy().values() if is_finalizing() else ():
-            is_due = getattr(handler, "is_released_at_exit", False) and self._lib.fl_lock_remaining_ms(handler.result)
-            if is_due and self._lib.fl_release(handler.result, None) < 0:
-                return  # each further lock could take the whole timeout
-
-
-# Python always clears sys, whereas the library's callbacks keep our modules' variables alive.
-vars(sys).setdefault("_fencelock_release_at_exit", _ReleaseAtExit())

@@ -80,6 +80,7 @@ class Lock(_native.Finalized):
         try:
             user = self._users.adopt(user) or user
             user.interruption = Interruption(self.name, sys._getframe(1))
+            await asyncio.sleep(0)  # a task that is already cancelled sends no request
             await run_async(self._enter(user, _generator_id(sys._getframe(1)), blocks=False))
         except BaseException:
             self._dismiss(user)

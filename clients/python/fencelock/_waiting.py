@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import functools
 import queue
+import sys
 from typing import Generator, List, Optional, TypeVar, cast
 
 from . import _schedulers
@@ -35,8 +36,10 @@ class Flag:
         for wake in self.wakers.copy():
             wake()
 
-    def wait(self) -> None:
-        scheduler = _schedulers.current()
+    def wait(self, scheduler: Optional[_schedulers.Scheduler] = None) -> None:
+        if sys.is_finalizing():
+            raise RuntimeError("cannot wait for Fencelock during interpreter shutdown")
+        scheduler = scheduler or _schedulers.current()
         woken = scheduler.new_queue()
         wake = functools.partial(scheduler.call_soon, functools.partial(woken.put_nowait, None))
         self.wakers.append(wake)
@@ -52,8 +55,9 @@ class Flag:
         wake = functools.partial(call_in_loop, asyncio.get_running_loop(), woken.set)
         self.wakers.append(wake)
         try:
-            # Always suspends, so that a pending cancellation arrives before the result.
-            await (asyncio.sleep(0) if self.is_set else woken.wait())
+            if self.is_set:
+                wake()
+            await woken.wait()
         finally:
             self.wakers.remove(wake)
 

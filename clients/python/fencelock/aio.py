@@ -81,6 +81,7 @@ class Lock(_lock.Lock):
 
     async def _acquire_for(self, user: User, wait: Optional[Seconds]) -> Lock:
         try:
+            await asyncio.sleep(0)  # a task that is already cancelled sends no request
             await run_async(self._acquire(user, wait, blocks=False))
         except BaseException:
             self._dismiss(user)
