@@ -1,0 +1,119 @@
+"""The package in real servers and with green threads."""
+import gc
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from socket import socket
+
+import celery.exceptions
+from rig import HERE, PATIENCE, Case, free_ports, wait_for
+
+import fencelock
+
+
+def is_listening(port):
+    with socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+class Hosts(Case):
+    def setUp(self):
+        super().setUp()
+        self.port = free_ports(1)[0]
+        self.address = f"127.0.0.1:{self.port}"
+
+    def start(self, *command, **env):
+        process = subprocess.Popen(command, cwd=HERE, env=dict(self.env, LOCK_NAME=self.name, **env))
+        self.addCleanup(process.wait, PATIENCE)
+        self.addCleanup(process.terminate)
+        wait_for(lambda: is_listening(self.port), command[0])
+
+    def check_turns(self, start_job):
+        """Two jobs wait at once, and each gets its own token. `start_job` returns a function for the result."""
+        with self.client.lock(self.name):
+            results = []
+            for _ in range(2):
+                results.append(start_job())
+                wait_for(lambda: self.waiters() == len(results), "the job's wait")
+        self.assertLess(*(int(result(timeout=PATIENCE)) for result in results))
+
+    def lose(self):
+        wait_for(lambda: list(self.client.names(self.name + "/working")), "the job's work")
+        self.node.lose(self.name)
+
+    def check_server(self, *command):
+        def get(path):
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            with opener.open(f"http://{self.address}{path}", timeout=PATIENCE) as response:
+                return response.read().decode()
+
+        self.start(*command)
+        with ThreadPoolExecutor(2) as pool:
+            self.check_turns(lambda: pool.submit(get, "/").result)
+            answer = pool.submit(get, "/until-lost")
+            self.lose()
+            self.assertEqual(answer.result(), "force_release")
+
+    def check_gunicorn(self, *options):
+        self.check_server(sys.executable, "-m", "gunicorn", "--preload", "--timeout=0", "--bind", self.address,
+                          *options, "hosted")
+
+    def test_gunicorn_with_processes(self):
+        self.check_gunicorn("--workers=2")
+
+    def test_gunicorn_with_threads(self):
+        self.check_gunicorn("--threads=2")
+
+    def test_gunicorn_with_gevent(self):
+        self.check_gunicorn("--worker-class=gevent")
+
+    def test_gunicorn_with_eventlet(self):
+        self.check_gunicorn("--worker-class=eventlet")
+
+    def test_uwsgi(self):
+        self.check_server("uwsgi_python3", "--master", "--processes=2", "--enable-threads", "--die-on-term",
+                          "--http-socket", self.address, "--wsgi-file=hosted.py")
+
+    def test_celery(self):
+        url, directory = f"redis://{self.address}", self.enterContext(tempfile.TemporaryDirectory())
+        self.start("redis-server", "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--dir", directory)
+        self.start(sys.executable, "-m", "celery", "--app=hosted", "worker", "--concurrency=2", "--without-mingle",
+                   "--without-gossip", CELERY_BROKER_URL=url, CELERY_RESULT_BACKEND=url)
+        self.addCleanup(gc.collect)  # results unsubscribe, which needs Redis
+        with celery.Celery(broker=url, backend=url) as app:
+            self.check_turns(lambda: app.send_task("work", [False]).get)
+            job = app.send_task("work", [True], soft_time_limit=1)
+            self.assertRaises(celery.exceptions.SoftTimeLimitExceeded, job.get, PATIENCE)
+            wait_for(lambda: not list(self.client.names(self.name)), "the release")
+            job = app.send_task("work", [True])
+            self.lose()
+            self.assertRaisesRegex(fencelock.LockLost, "operator", job.get, PATIENCE)
+
+    def check_green_script(self, patch):
+        self.assertEqual(self.output("""
+            import queue
+            lock, tokens, told = client.lock(name, wait=60), set(), queue.Queue()
+            with lock.acquire():
+                threads = [threading.Thread(target=lock(lambda: tokens.add(lock.token))) for _ in range(50)]
+                for thread in threads:
+                    thread.start()
+                while client.describe(name).waiter_count < 50:
+                    time.sleep(0.01)
+                print(len(os.listdir("/proc/self/task")) < 10)
+            for thread in threads:
+                thread.join()
+            print(len(tokens))
+            client.election(name, on_elected=lambda _: told.put(next(client.watch(name))), on_deposed=told.put)
+            print(told.get(timeout=60).kind)
+            signal.signal(signal.SIGALRM, lambda *_: client.close())
+            signal.setitimer(signal.ITIMER_REAL, 0.05)
+            print(told.get(timeout=60).name)
+            """, patch).split(), ["True", "50", "present", "client_closed"])
+
+    def test_gevent(self):
+        self.check_green_script("from gevent import monkey; monkey.patch_all()")
+
+    def test_eventlet(self):
+        self.check_green_script("import eventlet; eventlet.monkey_patch()")

@@ -1,0 +1,185 @@
+"""interpreter.py threads|asyncio: the Python package for ../conformance. Each command has a thread, or a task."""
+import asyncio
+import ctypes
+import dataclasses
+import gc
+import inspect
+import math
+import os
+import sys
+import threading
+
+import fencelock
+
+IS_ASYNC = sys.argv[1] == "asyncio"
+TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for"}
+NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen"}
+ERRORS = (fencelock.LockTimeout, fencelock.LockLost, fencelock.InvalidArgument, fencelock.Unavailable,
+          fencelock.PermissionDenied)
+objects, cancels = {}, {}
+
+
+def decode(key, value):
+    if key in TIMES:
+        return math.inf if value == "forever" else int(value) / 1000
+    return int(value) if key in NUMBERS else value
+
+
+def encode(value):
+    return round(value * 1000) if isinstance(value, float) else int(value) if isinstance(value, bool) else value
+
+
+def fields_of(error):
+    if isinstance(error, (asyncio.CancelledError, NotImplementedError)):
+        return {"type": "Unsupported" if isinstance(error, NotImplementedError) else "Cancelled", "message": ""}
+    fields = {"type": next((kind.__name__ for kind in ERRORS if isinstance(error, kind)), "Error"), "message": error,
+              "field": getattr(error, "field", "")}
+    if getattr(error, "holder", None):
+        fields.update(holder=error.holder.client, holder_token=error.holder.token)
+    if getattr(error, "cause", None):
+        fields.update(cause=error.cause.name)
+    return fields
+
+
+async def result(value):
+    return await value if inspect.isawaitable(value) else value
+
+
+class Command:
+    def __init__(self, line):
+        self.id, self.verb, *pairs = line.rstrip("\n").split("\t")
+        self.options = {key: decode(key, value) for key, value in (pair.split("=", 1) for pair in pairs)}
+        self.of_id = self.options.pop("of", None)
+
+    @property
+    def of(self):
+        return objects[self.of_id]
+
+    def say(self, word, **fields):
+        pairs = (f"{key}={encode(value)}" for key, value in fields.items())
+        os.write(1, ("\t".join([self.id, word, *pairs]) + "\n").encode())
+
+    def say_each(self, word, values):
+        for value in values:
+            self.say(word, **(dataclasses.asdict(value) if value else {}))
+
+    async def run(self):
+        try:
+            self.say("ok", **await result(getattr(self, self.verb)(**self.options)) or {})
+        except (Exception, asyncio.CancelledError) as error:
+            self.say("error", **fields_of(error))
+
+    def client(self, **options):
+        kind = fencelock.aio.Client if IS_ASYNC else fencelock.Client
+        objects[self.id] = kind(**options, on_state=lambda state: self.say("state", state=state))
+
+    def state(self):
+        return {"state": self.of.state}
+
+    def close(self):
+        return self.of.aclose() if IS_ASYNC and hasattr(self.of, "aclose") else self.of.close()
+
+    async def acquire(self, name="", cancelled=False, **options):
+        lock = self.of.lock(name, **options, on_waiter=lambda: self.say("waiter"),
+                            on_lost=lambda cause: self.say("lost", cause=cause.name, by=cause.by, reason=cause.reason))
+        if cancelled:
+            self.cancel(self.id)
+        objects[self.id] = await result(lock.acquire())
+        return {"name": lock.name, "token": lock.token, "fast_token": lock.fast_token}
+
+    def cancel(self, command=None):
+        if (command or self.of_id) not in cancels:
+            raise NotImplementedError
+        cancels[command or self.of_id]()
+
+    def check(self, **options):
+        self.of.check(**options)
+        return {"remaining": self.of.remaining}
+
+    def progress(self):
+        self.of.progress()
+
+    def release(self):
+        return self.of.release()
+
+    def drop(self):
+        del objects[self.of_id]
+        gc.collect()
+
+    async def describe(self, name="", **options):
+        found = await result(self.of.describe(name, **options))
+        self.say_each("holder", found.holders)
+        self.say_each("waiter", found.waiters)
+        return {"waiter_count": found.waiter_count, "limit": found.limit, "lock_delay_left": found.lock_delay_left}
+
+    async def names(self, **options):
+        self.say_each("name", await result(self.of.names(**options)))
+
+    async def history(self, name="", **options):
+        if "max" in options:
+            options["limit"] = options.pop("max")
+        found = await result(self.of.history(name, **options))
+        self.say_each("hold", found.holds)
+        return {"more": found.more}
+
+    async def follow(self, word, watch):
+        with watch:
+            if IS_ASYNC:
+                async for value in watch:
+                    self.say_each(word, [value])
+            else:
+                cancels[self.id] = watch.close
+                self.say_each(word, watch)
+                raise asyncio.CancelledError
+
+    def watch(self, name="", prefix="0"):
+        return self.follow("event", self.of.watch(name, prefix=prefix == "1"))
+
+    def observe(self, name=""):
+        return self.follow("leader", self.of.observe(name))
+
+    def elect(self, name="", listen=False, **options):
+        if listen:
+            options["on_error"] = lambda error: self.say("failed", **fields_of(error))
+        objects[self.id] = self.of.election(name, **options, on_elected=lambda token: self.say("elected", token=token),
+                                            on_deposed=lambda cause: self.say("deposed", cause=cause.name))
+
+    def leads(self, **options):
+        return {"leads": self.of.is_leader(**options), "token": self.of.token}
+
+    def resign(self):
+        return self.of.aresign() if IS_ASYNC else self.of.resign()
+
+    def key(self, name="", item=""):
+        return {"key": fencelock.idempotency_key(name, item)}
+
+    def block(self, **options):
+        ctypes.PyDLL(None).usleep(int(options["for"] * 1e6))  # keeps the interpreter's lock
+
+    def node(self):
+        objects[self.id] = fencelock.testing.Node()
+        return {"endpoints": objects[self.id].endpoints}
+
+    def hold(self, name=""):
+        self.of.hold(name)
+
+    def free(self, name=""):
+        self.of.free(name)
+
+    def lose(self, name=""):
+        self.of.lose(name)
+
+
+async def serve_tasks():
+    reader = asyncio.StreamReader()
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    async for line in reader:
+        command = Command(line.decode())
+        cancels[command.id] = asyncio.create_task(command.run()).cancel
+
+
+if IS_ASYNC:
+    asyncio.run(serve_tasks())
+else:
+    for line in sys.stdin.buffer:  # these commands never suspend, so they need no event loop
+        threading.Thread(target=next, args=(Command(line.decode()).run().__await__(), None), daemon=True).start()

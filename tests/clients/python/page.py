@@ -1,0 +1,37 @@
+"""Runs the examples of the package's page."""
+import pathlib
+import tempfile
+import textwrap
+
+from rig import Case
+
+import pages
+
+HELPERS = """
+import asyncio
+async def settle(invoice, token):
+    print("settled", token)
+def schedule(token):
+    print("scheduled", token)
+    sys.exit()
+"""
+
+
+class Page(Case):
+    def test_each_example_runs(self):
+        examples = pages.examples("python", "python", self.node.endpoints)
+        self.assertGreater(len(examples), 5)
+        for title, code in examples:
+            if "Protect your writes" not in title:  # tests/fence has the databases
+                with self.subTest(title):
+                    self.check(code)
+
+    def check(self, code):
+        if code.startswith("def test_"):
+            with tempfile.TemporaryDirectory() as directory:
+                pathlib.Path(directory, "test_page.py").write_text("import fencelock, pytest\n" + code)
+                self.assertIn("1 passed", self.python("-m", "pytest", cwd=directory))
+            return
+        if code.startswith("async with"):
+            code = f"async def main():\n{textwrap.indent(code, '    ')}\nasyncio.run(main())"
+        self.assertTrue(self.output(HELPERS + code))

@@ -1,0 +1,46 @@
+"""A throw-away node for each class of tests, and programs that use it."""
+import os
+import subprocess
+import sys
+import textwrap
+import unittest
+
+import fencelock
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path += [os.path.join(HERE, "..", "..", "cluster"), os.path.join(HERE, "..", "conformance")]
+from cluster import PATIENCE, free_ports, wait_for  # noqa: E402, F401
+
+PREAMBLE = "import fencelock, os, signal, sys, threading, time\nclient = fencelock.Client(ttl=600, timeout=60)\n"
+
+
+class Case(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.node = fencelock.testing.Node()
+        cls.addClassCleanup(cls.node.close)
+        cls.env = dict(os.environ, FENCELOCK_ENDPOINTS=cls.node.endpoints)
+
+    def setUp(self):
+        self.client, self.name = self.connect(), self.id()
+
+    def connect(self, kind=fencelock.Client):
+        client = kind(self.node.endpoints, ttl=600, timeout=PATIENCE)
+        self.addCleanup(client.close)
+        return client
+
+    def tokens(self):
+        return [holder.token for holder in self.client.describe(self.name).holders]
+
+    def waiters(self):
+        return self.client.describe(self.name).waiter_count
+
+    def python(self, *arguments, **more):
+        done = subprocess.run([sys.executable, *arguments], env=self.env, capture_output=True, text=True,
+                              timeout=3 * PATIENCE, **more)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout.strip()
+
+    def output(self, program, first=""):
+        """What a program prints that has `client` and `name`."""
+        return self.python("-c", f"{first}\n{PREAMBLE}name = {self.name!r}\n{textwrap.dedent(program)}")

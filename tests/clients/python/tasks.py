@@ -1,0 +1,125 @@
+"""What only Python has, with asyncio: shared lock objects, cancellation and generators."""
+import asyncio
+import contextlib
+import os
+import socket
+import unittest
+
+from rig import PATIENCE, Case
+
+import fencelock
+
+
+async def until(condition):
+    async def poll():
+        while not condition():
+            await asyncio.sleep(0.01)
+
+    await asyncio.wait_for(poll(), PATIENCE)
+
+
+class Tasks(Case, unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+        self.aio = self.connect(fencelock.aio.Client)
+        self.lock = self.aio.lock(self.name, wait=PATIENCE)
+
+    async def lose(self):
+        self.node.lose(self.name)
+        await asyncio.sleep(PATIENCE)
+        self.fail("the work was not cancelled")
+
+    async def test_tasks_take_turns(self):
+        for decorator in self.lock, self.client.locked(self.name, wait=PATIENCE):
+            @decorator
+            async def work():
+                holders = (await self.aio.describe(self.name)).holders
+                self.assertEqual([holder.token for holder in holders], [fencelock.current_lock().token])
+                return holders[0].token
+
+            self.assertEqual(len(set(await asyncio.gather(*(work() for _ in range(10))))), 10)
+
+    async def test_a_lock_from_wait_for_belongs_to_the_caller(self):
+        await asyncio.wait_for(self.lock.acquire(), PATIENCE)
+        rival = asyncio.create_task(self.lock(asyncio.sleep)(0))
+        await until(self.waiters)
+        async with self.lock:
+            with self.assertRaisesRegex(RuntimeError, "not reentrant"):
+                await self.lock.__aenter__()
+            self.assertFalse(rival.done())
+        await rival
+
+    async def test_helpers_see_the_token_of_their_task(self):
+        lock = self.aio.lock(self.name, permits=2)
+
+        @lock
+        async def work():
+            self.assertEqual(await asyncio.to_thread(lambda: lock.token), lock.token)
+            return lock.token
+
+        async with lock:
+            self.assertGreater(await asyncio.create_task(work()), lock.token)
+
+    async def test_a_loss_cancels_the_body_also_through_wrappers(self):
+        @contextlib.asynccontextmanager
+        async def wrapped():
+            async with contextlib.AsyncExitStack() as stack:
+                yield await stack.enter_async_context(self.lock)
+
+        for manager in self.lock, wrapped():
+            with self.assertRaisesRegex(fencelock.LockLost, "operator"):
+                async with manager:
+                    await self.lose()
+
+    async def test_a_loss_hides_no_error_of_the_work(self):
+        with self.assertRaises(KeyError):
+            async with self.lock:
+                try:
+                    await self.lose()
+                finally:
+                    raise KeyError
+
+    async def test_closing_the_client_ends_nested_work(self):
+        with self.assertRaises(fencelock.LockLost):
+            async with self.lock, self.aio.lock("inner"):
+                closing = asyncio.create_task(self.aio.aclose())
+                await asyncio.sleep(PATIENCE)
+                self.fail("the work was not cancelled")
+        await closing
+
+    async def test_the_reader_of_a_generator_gets_lock_lost(self):
+        async def rows():
+            async with self.lock:
+                yield
+                await asyncio.sleep(PATIENCE)
+                self.fail("the generator was not cancelled")
+
+        with self.assertRaises(fencelock.LockLost), self.assertLogs("fencelock") as logs:
+            async for _ in rows():
+                self.node.lose(self.name)
+                await until(lambda: logs.output)
+
+    async def test_a_cancellation_at_any_moment_leaves_no_lock(self):
+        for turns in range(100):
+            task = asyncio.create_task(self.lock(asyncio.sleep)(0))
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            task.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await task
+        await until(lambda: not self.tokens() and not self.waiters())
+
+    async def test_a_listener_can_be_a_coroutine(self):
+        tokens = asyncio.Queue()
+        async with self.aio.election(self.name, on_elected=tokens.put) as election:
+            self.assertEqual(await asyncio.wait_for(tokens.get(), PATIENCE), election.token)
+
+    async def test_unanswered_calls_need_no_threads(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            async with fencelock.aio.Client("127.0.0.1:%d" % silent.getsockname()[1], timeout=3600) as client:
+                before = len(os.listdir("/proc/self/task"))
+                calls = [asyncio.create_task(ask("a")) for ask in [client.describe, client.names, client.history] * 40]
+                await asyncio.sleep(0)
+                self.assertLess(len(await asyncio.to_thread(os.listdir, "/proc/self/task")), before + 5)
+            errors = await asyncio.gather(*calls, return_exceptions=True)
+        self.assertEqual({type(error) for error in errors}, {fencelock.ClientClosed})

@@ -1,0 +1,201 @@
+"""What only Python has, with threads: shared lock objects, the decorator, arguments and errors."""
+import contextlib
+import copy
+import gc
+import math
+import pickle
+import queue
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+from rig import PATIENCE, Case, wait_for
+
+import fencelock
+
+
+class SharedObject(Case):
+    def thread(self):
+        """Returns a function that starts calls on one other thread."""
+        pool = ThreadPoolExecutor(1)
+        self.addCleanup(pool.shutdown, wait=False)
+        return pool.submit
+
+    def test_a_second_thread_waits_and_gets_its_own_token(self):
+        lock, other = self.client.lock(self.name, wait=math.inf), self.thread()
+        with lock as entered:
+            self.assertIs(entered, lock)
+            first, second = lock.token, other(lock(lambda: lock.token))
+            wait_for(self.waiters, "the second thread")
+            self.assertFalse(second.done())
+        self.assertGreater(second.result(PATIENCE), first)
+
+    def test_a_refused_thread_neither_enters_nor_releases(self):
+        lock, other = self.client.lock(self.name).acquire(), self.thread()
+        self.assertIsInstance(other(lock.__enter__).exception(), fencelock.LockTimeout)
+        self.assertIsInstance(other(lock.release).exception(), RuntimeError)
+        self.assertFalse(other(lock.is_valid).result())
+        self.assertEqual(self.tokens(), [lock.token])
+        lock.release()
+
+    def test_a_loser_never_sees_the_token_of_its_successor(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        with self.assertRaises(fencelock.LockLost), lock:
+            first = lock.token
+            self.node.lose(self.name)
+            second = other(lambda: lock.acquire().token).result()
+            wait_for(lambda: lock.lost_cause, "the loss")
+            self.assertEqual((lock.token, self.thread()(lambda: lock.token).result()), (first, first))
+        self.assertEqual(self.tokens(), [second])
+        other(lock.release).result()
+
+    def test_each_thread_takes_one_permit(self):
+        lock, other = self.client.lock(self.name, permits=2), self.thread()
+        kept = other(lambda: lock.acquire().token).result()
+        with lock:
+            self.assertIsInstance(self.thread()(lock.acquire).exception(), fencelock.LockTimeout)
+        self.assertEqual(self.tokens(), [kept])
+        other(lock.release).result()
+
+    def test_entering_again_is_an_error_and_keeps_the_lock(self):
+        lock = self.client.lock(self.name, wait=None)
+        with lock.acquire():
+            for again in lock.__enter__, lock.acquire:
+                self.assertRaisesRegex(RuntimeError, "not reentrant", again)
+            self.assertEqual(self.tokens(), [lock.token])
+        self.assertEqual(self.tokens(), [])
+
+    def test_another_thread_can_finish_the_work(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        for _ in range(2):
+            other(lock.acquire().release).result()
+            other(lock.acquire).result().release()
+            with contextlib.ExitStack() as stack:
+                other(stack.enter_context, lock).result()
+        self.assertEqual(self.tokens(), [])
+
+    def test_an_early_release_hides_no_error_and_ends_no_other_hold(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        with self.assertRaises(KeyError), lock:
+            lock.release()
+            token = other(lambda: lock.acquire().token).result()
+            raise KeyError
+        self.assertEqual(self.tokens(), [token])
+        other(lock.release).result()
+
+    def test_a_pause_inside_with(self):
+        with self.client.lock(self.name) as lock:
+            lock.release()
+            self.assertEqual([lock.acquire().token], self.tokens())
+        self.assertEqual(self.tokens(), [])
+
+
+class Lifetime(Case):
+    def test_a_dropped_lock_of_a_dropped_client_is_kept_and_its_loss_logged(self):
+        for take in fencelock.Lock.acquire, lambda lock: contextlib.ExitStack().enter_context(lock):
+            with self.assertWarnsRegex(ResourceWarning, "stays held"):
+                take(fencelock.Client(self.node.endpoints, ttl=600, timeout=PATIENCE).lock(self.name))
+                gc.collect()
+            self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.1).acquire)
+            with self.assertLogs("fencelock") as logs:
+                self.node.lose(self.name)
+                wait_for(lambda: logs.output, "the warning")
+
+    def test_a_dropped_client_closes(self):
+        states = []
+        with fencelock.Client(self.node.endpoints, timeout=PATIENCE, on_state=states.append).lock(self.name):
+            pass
+        wait_for(lambda: "closed" in states, "the end of the session")
+
+    def test_a_holder_can_release_after_its_own_close(self):
+        lock = self.client.lock(self.name).acquire()
+        with self.assertRaises(fencelock.LockLost) as caught, self.client.lock("work"):
+            self.client.close()
+        self.assertEqual(caught.exception.cause.name, "client_closed")
+        lock.release()
+        self.assertRaisesRegex(ValueError, "closed", lock.acquire)
+
+    def test_a_running_listener_learns_of_a_loss_and_closes_the_client(self):
+        causes, has_ended = queue.Queue(), threading.Event()
+
+        def lead(_):
+            with contextlib.suppress(fencelock.LockLost), self.client.lock(self.name, on_lost=causes.put):
+                self.node.lose(self.name)
+                causes.get(timeout=PATIENCE)
+            self.client.close()
+            has_ended.set()
+
+        self.client.election("leader", on_elected=lead)
+        gc.collect()
+        self.assertTrue(has_ended.wait(PATIENCE))
+
+    def test_a_slow_reader_of_a_watch_gets_every_event(self):
+        with self.client.watch("slow/", prefix=True) as watch:
+            self.assertEqual(next(watch).kind, "caught_up")
+            locks = [self.client.lock(f"slow/{i:04}").acquire() for i in range(1100)]
+            names = [lock.name for lock in locks]
+            self.assertEqual([next(watch).name for _ in locks], names)
+        self.assertEqual([found.name for found in self.client.names("slow/")], names)
+        self.client.close()
+
+
+class Decorator(Case):
+    def test_the_name_comes_from_the_arguments(self):
+        @self.client.locked("{kind}/{number.real}")
+        def pay(number, kind="invoice", then=None):
+            return [found.name for found in self.client.names(kind)], then and pay(then), fencelock.current_lock().name
+
+        self.assertEqual(pay(1, then=2), (["invoice/1"], (["invoice/1", "invoice/2"], None, "invoice/2"), "invoice/1"))
+        self.assertRaisesRegex(RuntimeError, "not reentrant", pay, 1, then=1)
+        self.assertRaises(RuntimeError, fencelock.current_lock)
+        self.assertEqual((pay.__name__, list(self.client.names("invoice"))), ("pay", []))
+        self.assertRaisesRegex(fencelock.InvalidArgument, "{nubmer}", self.client.locked("{nubmer}"), pay)
+
+    def test_work_that_would_run_after_the_release_is_refused(self):
+        def rows():
+            yield
+
+        async def later():
+            pass
+
+        locked = self.client.locked(self.name)
+        for attempt in lambda: locked(rows), locked(lambda: rows()), locked(lambda: later()):
+            self.assertRaisesRegex(TypeError, "after the release", attempt)
+
+
+class Values(Case):
+    def test_usual_forms(self):
+        minute = timedelta(minutes=1)
+        with fencelock.Client([self.node.endpoints] * 2, ttl=10 * minute, timeout="60") as client:
+            with client.lock(self.name, wait=minute, max_hold=minute) as lock:
+                self.assertEqual((lock.is_valid(minute), lock.is_valid(10 * minute)), (True, False))
+
+    def test_wrong_arguments_are_named(self):
+        def acquire(name="a", **options):
+            self.client.lock(name, **options).acquire()
+
+        client, names = self.client, [None, 1, b"a", "a\0b", "\ud800"]
+        cases = [(call, "name", names)
+                 for call in (acquire, client.election, client.describe, client.history, client.watch, client.observe)]
+        cases += [(acquire, "wait", [-1, math.nan, "soon", 2 ** 32, 10 ** 400]), (acquire, "shared", ["false"]),
+                  (acquire, "permits", ["4", 1.5, None, -1, 2 ** 32 + 1]), (acquire, "on_lost", [1]),
+                  (fencelock.Client, "endpoints", [3362, [], [None]]), (fencelock.Client, "ttl", [None, math.inf])]
+        for call, field, values in cases:
+            for value in values:
+                with self.subTest(call=call, value=value):
+                    with self.assertRaisesRegex(fencelock.InvalidArgument, field) as caught:
+                        call(**{field: value})
+                    self.assertEqual(caught.exception.field, field)
+        self.assertRaisesRegex(TypeError, "wiat", acquire, wiat=1)
+
+    def test_errors_can_be_made_copied_and_pickled(self):
+        with self.assertRaises(fencelock.LockLost) as lost, self.client.lock(self.name) as lock:
+            with self.assertRaises(fencelock.LockTimeout) as busy:
+                self.client.lock(self.name).acquire()
+            self.node.lose(self.name)
+            wait_for(lambda: lock.lost_cause, "the loss")
+        made = [kind("text") for kind in fencelock.Error.__subclasses__()]
+        for clone in copy.copy, copy.deepcopy, lambda error: pickle.loads(pickle.dumps(error)):
+            for error in [lost.exception, busy.exception, *made]:
+                self.assertEqual((repr(clone(error)), vars(clone(error))), (repr(error), vars(error)))
+            self.assertEqual(clone(lost.exception).cause.name, "force_release")
