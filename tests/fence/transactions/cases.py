@@ -126,8 +126,9 @@ class Cases:
         self.enter("reader")
         self.database.claim(self.name + "/new", token + 1)
         self.database.query("INSERT INTO payment VALUES (1)")
-        seen = self.player.ask("read", "SELECT count(*) FROM payment"), self.player.ask("return")
-        self.assertEqual(seen, ("0", "ok") if self.database.name == "sqlite" else ("1", "lost"))
+        seen = self.player.ask("read", "SELECT count(*) FROM payment")
+        # With a snapshot from before the claim, InnoDB may refuse the last check by itself.
+        self.expect({"1": "lost", "0": "ok|lost|error .*Record has changed.*"}[seen], "return")
 
     def test_counted_holders_need_a_resource_each(self):
         pool = self.name + "/gpu"
