@@ -253,6 +253,9 @@ FL_API void fl_client_close(struct fl_client *client);
  * requested count as released: their lost callbacks do not run. Free the locks as well, before or
  * after. No other thread may be in a call on the client. NULL is allowed. */
 FL_API void fl_client_free(struct fl_client *client);
+/* fl_client_free() for a language runtime that has ended with all its work, such as a terminated
+ * worker thread. No further callback runs, and the memory of unfinished calls is not freed. */
+FL_API void fl_client_abandon(struct fl_client *client);
 /* Does no I/O. `error` says why the client is disconnected, closed or forked. With several
  * clusters: FL_CLIENT_DISCONNECTED if one session is. */
 FL_API enum fl_client_state fl_client_state(struct fl_client *client, struct fl_error_info *error);

@@ -14,6 +14,8 @@ static bool run_next(struct fl_client *client)
         return false;
     fl_list_remove(link);
     callback = FL_CONTAINER_OF(link, struct fl_callback, link);
+    if (client->is_abandoned && callback != &client->close_callback)
+        return true;
     pthread_mutex_unlock(&client->mutex);
     callback->run(callback);
     pthread_mutex_lock(&client->mutex);

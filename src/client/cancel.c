@@ -37,7 +37,7 @@ void fl_client__cancel_all(struct fl_client *client)
 {
     struct fl_error_info error;
 
-    fl_error_set_closed(&error);
+    fl_error_set(&error, FL_E_CLOSED, "CLOSED", "cancelled, because the client is closed");
     cancel_selected(client, &(struct selection){0}, &error);
 }
 

@@ -100,3 +100,10 @@ void fl_client_free(struct fl_client *client)
     fl_client__stop_callbacks(client);
     fl_client__unref(client);
 }
+
+void fl_client_abandon(struct fl_client *client)
+{
+    if (fl_client__is_usable(client))
+        fl_client__set_flag(client, &client->is_abandoned);
+    fl_client_free(client);
+}
