@@ -1,64 +1,66 @@
 "use strict";
-// Each class states its name, because minifiers rename classes.
 /** @import { ErrorDetails } from "./index" */
 
-class FencelockError extends Error {
-  name = "FencelockError";
+/** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] @returns {ErrorDetails} */
+function detailsOf(message, details) {
+  return typeof message === "object" && message !== null ? message : { ...details, message };
+}
 
-  /** @param {string} [message] @param {ErrorDetails} [details] */
-  constructor(message, details = {}) {
-    super(message, details);
-    this.code = details.code ?? -24;
-    this.reason = details.reason ?? "";
-    this.retryAfter = details.retryAfter ?? 0;
+class FencelockError extends Error {
+  static defaults = { code: -24, reason: "" };
+
+  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
+  constructor(message, details) {
+    const given = detailsOf(message, details);
+    super(given.message, given);
+    this.code = given.code ?? new.target.defaults.code;
+    this.reason = given.reason ?? new.target.defaults.reason;
+    this.retryAfter = given.retryAfter ?? 0;
+  }
+
+  toJSON() {
+    return { ...this, name: this.name, message: this.message };
   }
 }
 
 class LockTimeout extends FencelockError {
-  name = "LockTimeout";
+  static defaults = { code: -15, reason: "" };
 
-  /** @param {string} [message] @param {ErrorDetails} [details] */
+  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
   constructor(message, details) {
-    super(message, { code: -15, ...details });
-    this.holder = details?.holder;
+    super(message, details);
+    this.holder = detailsOf(message, details).holder;
   }
 }
 
 class LockLost extends FencelockError {
-  name = "LockLost";
+  static defaults = { code: -20, reason: "LOST" };
 
-  /** @param {string} [message] @param {ErrorDetails} [details] */
+  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
   constructor(message, details) {
-    super(message, { code: -20, reason: "LOST", ...details });
+    super(message, details);
+    this.loss = detailsOf(message, details).loss;
   }
 }
 
 class Unavailable extends FencelockError {
-  name = "Unavailable";
-
-  /** @param {string} [message] @param {ErrorDetails} [details] */
-  constructor(message, details) {
-    super(message, { code: -16, ...details });
-  }
+  static defaults = { code: -16, reason: "" };
 }
 
 class PermissionDenied extends FencelockError {
-  name = "PermissionDenied";
-
-  /** @param {string} [message] @param {ErrorDetails} [details] */
-  constructor(message, details) {
-    super(message, { code: -17, ...details });
-  }
+  static defaults = { code: -17, reason: "" };
 }
 
 class InvalidArgument extends FencelockError {
-  name = "InvalidArgument";
+  static defaults = { code: -2, reason: "" };
 
-  /** @param {string} [message] @param {ErrorDetails} [details] */
+  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
   constructor(message, details) {
-    super(message, { code: -2, ...details });
-    this.field = details?.field ?? "";
+    super(message, details);
+    this.field = detailsOf(message, details).field ?? "";
   }
 }
 
 module.exports = { FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument };
+// Not the names of the classes, which minifiers change.
+for (const [name, type] of Object.entries(module.exports)) type.prototype.name = name;

@@ -12,7 +12,19 @@
  * All times are in milliseconds.
  */
 
+/** Works with `await using`, where the compiler's library declares it. */
+export type Scoped = SymbolConstructor extends { readonly asyncDispose: infer Key extends symbol }
+  ? Record<Key, () => Promise<void>> : {};
+export interface Client extends Scoped {}
+export interface Lock extends Scoped {}
+export interface Election extends Scoped {}
+
+/** "idle": no session yet. "disconnected": reconnecting; locks are lost if their lease ends first. */
+export type State = "idle" | "connected" | "disconnected" | "closed";
+
 export interface ClientOptions {
+  /** "HOST:PORT,HOST:PORT", or a list. Default: FENCELOCK_ENDPOINTS in the environment, else 127.0.0.1:3362. */
+  endpoints?: string | readonly string[];
   /** Shown to other clients and operators. Default: HOST/PID. */
   name?: string;
   /** Locks are lost this long after the last heartbeat, e.g. when the process dies. 1,000 to 3,600,000; default 10,000. */
@@ -21,19 +33,21 @@ export interface ClientOptions {
   lockDelay?: number;
   /** How long a call waits for an answer, in addition to `wait`. Default 5,000. */
   timeout?: number;
-  /** TLS: paths of PEM files. Default: FENCELOCK_CA, FENCELOCK_CERT and FENCELOCK_KEY in the environment. */
+  /** TLS: paths of PEM files. Each has its own default: FENCELOCK_CA, FENCELOCK_CERT, FENCELOCK_KEY. */
   ca?: string;
   cert?: string;
   key?: string;
-  /** The name in the servers' certificates. Default: the host of the endpoint. */
+  /** The name in the servers' certificates. Default: FENCELOCK_SERVER_NAME, else the host of the endpoint. */
   serverName?: string;
   /** The bearer token, or the path of a file with it. Default: FENCELOCK_CREDENTIAL, FENCELOCK_CREDENTIAL_FILE. */
   credential?: string;
   credentialFile?: string;
+  /** The connection's state changed. `error` says why the client is disconnected. */
+  onState?: (state: State, error?: FencelockError) => void;
 }
 
 export interface LockOptions {
-  /** How long to wait in the queue. 0, the default: do not wait. At most a day. */
+  /** How long to wait in the queue. 0, the default: do not wait. At most a day, or Infinity. */
   wait?: number;
   /** Other shared holders are allowed. */
   shared?: boolean;
@@ -47,13 +61,19 @@ export interface LockOptions {
   minHold?: number;
   /** Cancels the wait. */
   signal?: AbortSignal;
+  /** Another request waits for this strict lock. A hint to finish early: called at most once. */
+  onWaiter?: (lock: Lock) => void;
 }
 
 export interface ElectionOptions {
   /** This process became the leader. */
   onElected?: (token: number) => void;
-  /** This process lost the leadership, and is a candidate again. */
+  /** This process lost the leadership, and is a candidate again unless the client was closed. */
   onDeposed?: (cause: string) => void;
+  /** The same, with the cause as a value. */
+  onLoss?: (loss: Loss) => void;
+  /** An attempt to become the leader failed, and is retried. Default: a process warning for each new error. */
+  onError?: (error: FencelockError) => void;
   /** Resign when progress() is not called for this time. */
   maxHold?: number;
 }
@@ -98,15 +118,71 @@ export interface NameInfo {
   heldFor: number;
 }
 
+/** Why a lock was lost. fencelock.h explains the causes. */
+export interface Loss {
+  cause: "lease" | "expired" | "session_end" | "force_release" | "session_unknown" | "no_progress" | "second_holder"
+    | "strict_only" | "credential" | "closed" | "client_closed";
+  /** If an operator ended the hold: who, and why. */
+  by: string;
+  reason: string;
+}
+
+export interface PastHold {
+  client: string;
+  /** Empty without authentication. */
+  identity: string;
+  token: number;
+  mode: Mode;
+  heldFor: number;
+  endedAgo: number;
+  /** Why the hold ended. Empty: the lock is still held. */
+  cause: string;
+  /** If an operator ended the hold: who, and why. */
+  by: string;
+  reason: string;
+}
+
+export interface History {
+  /** Current holds, then past ones, latest end first. */
+  holds: PastHold[];
+  /** There are more than `max`. */
+  more: boolean;
+  /** The history is complete for this time: of all holds, and of lost ones. */
+  completeFor: number;
+  lossesCompleteFor: number;
+}
+
+export interface WatchEvent {
+  /** A watch begins with the "present" holds, then "caught_up". "restarted": it missed events, and begins again. */
+  kind: "present" | "granted" | "ended" | "caught_up" | "restarted";
+  name: string;
+  client: string;
+  token: number;
+  mode: Mode | "";
+  /** Why the hold ended. */
+  cause: string;
+  /** The position in the cluster's log. */
+  index: number;
+}
+
+export interface Leader {
+  client: string;
+  /** 0: there is no leader. */
+  token: number;
+}
+
 /** One session with the cluster. An open client does not keep the process alive. A call that waits does. */
 export class Client {
-  /** `endpoints` is "HOST:PORT,HOST:PORT". Default: FENCELOCK_ENDPOINTS in the environment, else 127.0.0.1:3362. */
-  constructor(endpoints?: string, options?: ClientOptions);
+  constructor(options: ClientOptions);
+  constructor(endpoints?: string | readonly string[], options?: ClientOptions);
+
+  /** Sends nothing. */
+  readonly state: State;
 
   /** Calls `work` with the lock, and releases the lock when `work` ends. Returns what `work` returns. Rejects with
    * LockTimeout if the lock is not granted within `wait`, and with LockLost if the lock was lost during the work. */
   withLock<T>(name: string, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
-  withLock<T>(name: string, work: (lock: Lock) => T | Promise<T>): Promise<T>;
+  withLock<T>(name: string, work: (lock: Lock) => T | Promise<T>, options?: LockOptions): Promise<T>;
 
   /** For locks that a function cannot enclose: call release() yourself. */
   acquire(name: string, options?: LockOptions): Promise<Lock>;
@@ -115,12 +191,21 @@ export class Client {
   election(name: string, options?: ElectionOptions): Election;
 
   /** All holders of a name, and at most `waiters` waiters (default 100). */
-  describe(name: string, options?: { waiters?: number; fast?: boolean }): Promise<Description>;
+  describe(name: string, options?: { waiters?: number; fast?: boolean; signal?: AbortSignal }): Promise<Description>;
 
   /** All names in use that begin with `prefix`. */
-  names(prefix?: string, options?: { fast?: boolean }): AsyncGenerator<NameInfo, void, void>;
+  names(prefix?: string, options?: { fast?: boolean; signal?: AbortSignal }): AsyncGenerator<NameInfo, void, void>;
 
-  /** Cancels the waits of this client and releases its locks. */
+  /** Who held a name, and why each hold ended. `ago`: start at that time. `max`: at most 1,000; default 100. */
+  history(name: string, options?: { ago?: number; max?: number; signal?: AbortSignal }): Promise<History>;
+
+  /** The holds of a name, or of all names with a prefix. Rejects after `timeout` without a connection. */
+  watch(name: string, options?: { prefix?: boolean; signal?: AbortSignal }): AsyncGenerator<WatchEvent, void, void>;
+
+  /** The leader of an election, now and after each change. Rejects as watch() does. */
+  observe(name: string, options?: { signal?: AbortSignal }): AsyncGenerator<Leader, void, void>;
+
+  /** Reports the locks of this client as lost, then releases them. Ends its waits, watches and elections. */
   close(): Promise<void>;
 }
 
@@ -133,6 +218,9 @@ export class Lock {
 
   /** Aborted when the lock is lost, with a LockLost as its reason. A blocked event loop delays this: call check() there. */
   readonly signal: AbortSignal;
+
+  /** Set once the lock is lost. */
+  readonly loss?: Loss;
 
   /** The fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the fast
    * tier. */
@@ -154,13 +242,14 @@ export class Lock {
   progress(): void;
 
   /** Rejects with LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
-   * answer, the release is retried in the background. */
+   * answer, the release is retried in the background. Does nothing after client.close(). */
   release(): Promise<void>;
 }
 
 /** Keeps the process alive until close(). */
 export class Election {
   private constructor();
+  readonly name: string;
 
   /** Whether this process is the leader for at least another `need` milliseconds. Sends nothing. */
   isLeader(need?: number): boolean;
@@ -180,16 +269,21 @@ export class Election {
 
 /** The properties of a new error. */
 export interface ErrorDetails {
+  message?: string;
   cause?: unknown;
   code?: number;
   reason?: string;
   retryAfter?: number;
   holder?: Holder;
   field?: string;
+  loss?: Loss;
 }
 
 export class FencelockError extends Error {
   constructor(message?: string, details?: ErrorDetails);
+  /** Copies an error, or restores it from its JSON. */
+  constructor(details: ErrorDetails);
+  toJSON(): ErrorDetails & { name: string };
   /** FL_E_* of fencelock.h. */
   readonly code: number;
   /** The server's constant, e.g. "SESSION_NOT_FOUND". */
@@ -205,7 +299,10 @@ export class LockTimeout extends FencelockError {
 }
 
 /** The lock is no longer held. Another client may hold it. */
-export class LockLost extends FencelockError {}
+export class LockLost extends FencelockError {
+  /** Missing if the lock was released, or its lease is only too short. */
+  readonly loss?: Loss;
+}
 
 /** The cluster cannot answer at present: unreachable, without a leader, full, or over a limit. Retry later. */
 export class Unavailable extends FencelockError {}

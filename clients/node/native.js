@@ -1,12 +1,10 @@
 "use strict";
 // libfencelock's C interface by koffi: see fencelock.h, which documents each field and function. The types have no names,
 // because koffi refuses a name that another package uses.
-const net = require("node:net");
-const path = require("node:path");
-const { promisify } = require("node:util");
-const { isMainThread } = require("node:worker_threads");
-const koffi = require("koffi");
+const { koffi, library } = require("./load");
+const { withStructures } = require("./marshal");
 
+/** @param {number} count */
 const reserved = (count) => koffi.array("uint64_t", count);
 const FastToken = koffi.struct({ value: "uint64_t" });
 
@@ -22,11 +20,11 @@ const TlsOptions = koffi.struct({ ca: "str", cert: "str", key: "str", server_nam
 const ClientOptions = koffi.struct({
   name: "str", ttl_ms: "uint32_t", lock_delay_ms: "uint32_t", timeout_ms: "uint32_t", dispatch: "bool",
   on_lost: "void *", ctx: "uintptr_t", tls: koffi.pointer(TlsOptions), redis: "void *", credential: "str",
-  credential_file: "str", reserved: reserved(4),
+  credential_file: "str", release_on_disconnect: "bool", on_state: "void *", reserved: reserved(2),
 });
 const AcquireOptions = koffi.struct({
   mode: "int", limit: "uint32_t", wait_ms: "uint32_t", max_hold_ms: "uint32_t", on_lost: "void *", ctx: "uintptr_t",
-  tier: "int", min_hold_ms: "uint32_t", reserved: reserved(7),
+  tier: "int", min_hold_ms: "uint32_t", on_waiter: "void *", on_wait_error: "void *", reserved: reserved(5),
 });
 const ElectionOptions = koffi.struct({
   on_elected: "void *", on_deposed: "void *", on_error: "void *", ctx: "uintptr_t", max_hold_ms: "uint32_t",
@@ -44,159 +42,101 @@ const ListItem = koffi.struct({
   token: "uint64_t", held_for_ms: "uint64_t", fast_token: FastToken, reserved: reserved(4),
 });
 const Listing = koffi.struct({ items: "void *", n_items: "size_t", next_page: "str", log_index: "uint64_t" });
+const PastHold = koffi.struct({
+  client: "str", identity: "str", token: "uint64_t", mode: "int", held_for_ms: "uint64_t", ended_ago_ms: "uint64_t",
+  cause: "str", by: "str", reason: "str", reserved: reserved(4),
+});
+const History = koffi.struct({
+  holds: "void *", n_holds: "size_t", more: "bool", complete_for_ms: "uint64_t", losses_complete_for_ms: "uint64_t",
+});
+const WatchEvent = koffi.struct({
+  kind: "int", name: "str", client: "str", cause: "str", token: "uint64_t", index: "uint64_t", mode: "int",
+});
+const structs = {
+  fl_fast_token: FastToken, fl_holder: Holder, fl_error_info: ErrorInfo, fl_client_tls: TlsOptions,
+  fl_client_options: ClientOptions, fl_acquire_options: AcquireOptions, fl_election_options: ElectionOptions,
+  fl_waiter: Waiter, fl_description: Description, fl_list_item: ListItem, fl_listing: Listing, fl_past_hold: PastHold,
+  fl_history: History, fl_watch_event: WatchEvent,
+};
 
 // Results are written to native memory: koffi crashes if a worker thread is terminated while it fills an object.
 const RESULT = "void *";
 const ERROR = "void *";
+const DONE = ["void *", "uintptr_t"];
+/** @type {Record<string, [string, (string | import("koffi").TypeObject)[]]>} */
 const FUNCTIONS = {
+  fl_strerror: ["str", ["int"]],
   fl_lost_cause_text: ["str", ["int"]],
+  fl_lost_cause_name: ["str", ["int"]],
   fl_client_new: ["int", ["str", koffi.pointer(ClientOptions), RESULT, ERROR]],
+  fl_client_close_async: ["int", ["void *", ...DONE]],
   fl_client_free: ["void", ["void *"]],
+  fl_client_state: ["int", ["void *", ERROR]],
   fl_client_fd: ["int", ["void *"]],
   fl_client_dispatch: ["void", ["void *"]],
-  fl_client_cancel_waits: ["void", ["void *"]],
-  fl_acquire_async: ["int", ["void *", "str", koffi.pointer(AcquireOptions), "void *", "uintptr_t", ERROR]],
-  fl_acquire_cancel: ["void", ["void *", "uintptr_t"]],
-  fl_release_async: ["int", ["void *", "void *", "uintptr_t"]],
+  fl_cancel: ["void", ["void *", "uintptr_t"]],
+  fl_acquire_async: ["int", ["void *", "str", koffi.pointer(AcquireOptions), ...DONE, ERROR]],
+  fl_release_async: ["int", ["void *", ...DONE]],
   fl_lock_free: ["void", ["void *"]],
   fl_lock_remaining_ms: ["uint64_t", ["void *"]],
   fl_lock_token: ["uint64_t", ["void *"]],
-  fl_lock_fast_token: [FastToken, ["void *"]],
+  fl_lock_fast_token: ["uint64_t", ["void *"]], // a structure of one integer is returned as that integer
+  fl_lock_lost_cause: ["int", ["void *"]],
   fl_lock_progress: ["void", ["void *"]],
   fl_idempotency_key: ["int", ["str", "str", "void *", "size_t"]],
-  fl_describe: ["int", ["void *", "str", "bool", "uint32_t", RESULT, ERROR]],
-  fl_describe_fast: ["int", ["void *", "str", RESULT, ERROR]],
+  fl_describe_async: ["int", ["void *", "str", "int", "uint32_t", ...DONE, ERROR]],
   fl_description_free: ["void", ["void *"]],
-  fl_list_names: ["int", ["void *", "str", "str", "uint32_t", RESULT, ERROR]],
-  fl_list_fast_names: ["int", ["void *", "str", "str", "uint32_t", RESULT, ERROR]],
+  fl_list_names_async: ["int", ["void *", "str", "int", "str", "uint32_t", ...DONE, ERROR]],
   fl_listing_free: ["void", ["void *"]],
+  fl_history_async: ["int", ["void *", "str", "uint64_t", "uint32_t", ...DONE, ERROR]],
+  fl_history_free: ["void", ["void *"]],
+  fl_watch_async: ["int", ["void *", "str", "bool", "void *", ...DONE, ERROR]],
+  fl_watch_pause: ["void", ["void *", "uintptr_t", "bool"]],
   fl_election_new: ["int", ["void *", "str", koffi.pointer(ElectionOptions), RESULT, ERROR]],
+  fl_election_close_async: ["int", ["void *", ...DONE]],
   fl_election_free: ["void", ["void *"]],
   fl_election_is_leader: ["bool", ["void *", "uint32_t"]],
   fl_election_token: ["uint64_t", ["void *"]],
   fl_election_progress: ["void", ["void *"]],
-  fl_election_resign: ["int", ["void *", ERROR]],
+  fl_election_resign_async: ["int", ["void *", ...DONE]],
+  fl_election_observe_async: ["int", ["void *", "str", "void *", ...DONE, ERROR]],
 };
-const library = koffi.load(path.join(__dirname, "libfencelock.so"));
-const lib = {};
-for (const [name, [result, parameters]] of Object.entries(FUNCTIONS)) lib[name] = library.func(name, result, parameters);
-const fcntl = koffi.load(null).func("int fcntl(int, int, ...)");
-const F_DUPFD_CLOEXEC = 1030;
+const lib = Object.fromEntries(Object.entries(FUNCTIONS).map(
+  ([name, [result, parameters]]) => [name, withStructures(library.func(name, result, parameters), parameters)]));
 
 /** Room for the last arguments of most functions: `ret_...` and `error`. */
-function allocate() {
-  return { result: koffi.alloc("void *", 1), error: koffi.alloc(ErrorInfo, 1) };
-}
-
-function read(code, { result, error }) {
-  return code < 0 ? koffi.decode(error, ErrorInfo) : { code, result: koffi.decode(result, "void *") };
-}
+const memory = { result: koffi.alloc("void *", 1), error: koffi.alloc(ErrorInfo, 1) };
 
 // C gets a number as `ctx`, and calls the listener with this number.
+/** @typedef {Record<string, (...args: any[]) => void>} Listener a method for each of `callbacks` that it expects */
+/** @type {Map<number, Listener>} */
 const listeners = new Map();
 let lastNumber = 0;
 
+/** @param {Listener} listener */
 function listen(listener) {
   listeners.set(++lastNumber, listener);
   return lastNumber;
 }
 
-function callback(parameters, call) {
-  const type = koffi.proto("void", ["uintptr_t", ...parameters]);
-  return koffi.register((number, ...args) => call(listeners.get(number), ...args), koffi.pointer(type));
-}
-
-const callbacks = {
-  acquired: callback(["int", "void *", "void *"], (listener, code, result, error) =>
-    listener.done(code < 0 ? koffi.decode(error, ErrorInfo) : { code, result })),
-  released: callback(["void *", "int", "void *"], (listener, _lock, code, error) =>
-    listener.done(code < 0 ? koffi.decode(error, ErrorInfo) : { code })),
-  lost: callback(["void *", "int", "str", "str"], (listener, _lock, cause, by, reason) =>
-    listener.lost(lib.fl_lost_cause_text(cause) + (by || reason ? ` (${by}: ${reason})` : ""))),
-  elected: callback(["void *", "uint64_t"], (listener, _election, token) => listener.elected(token)),
-  deposed: callback(["void *", "int"], (listener, _election, cause) => listener.deposed(lib.fl_lost_cause_text(cause))),
+/** The parameters after `ctx`. */
+const CALLBACKS = {
+  done: ["int", RESULT, ERROR],
+  released: ["void *", "int", ERROR],
+  lost: ["void *", "int", "str", "str"],
+  waiter: ["void *"],
+  waitFailed: [ERROR],
+  state: ["int", ERROR],
+  elected: ["void *", "uint64_t"],
+  deposed: ["void *", "int"],
+  failed: ["void *", ERROR],
+  event: ["void *"],
+  leader: ["str", "uint64_t"],
 };
+const callbacks = Object.fromEntries(Object.entries(CALLBACKS).map(([name, parameters]) => {
+  /** @param {number} number @param {unknown[]} args */
+  const call = (number, ...args) => listeners.get(number)?.[name](...args);
+  return [name, koffi.register(call, koffi.pointer(koffi.proto("void", ["uintptr_t", ...parameters])))];
+}));
 
-const sessions = new Set();
-
-/** A native client and its place in the event loop of the thread that created it: all callbacks run in dispatch(). */
-class Session {
-  #pending = new Set();
-  #calls = 0;
-  #closing;
-  elections = new Set();
-
-  constructor(client) {
-    this.client = client;
-    // A copy of the descriptor, because the socket closes it.
-    const fd = fcntl(lib.fl_client_fd(client), F_DUPFD_CLOEXEC, "int", 0);
-    this.wake = new net.Socket({ fd, readable: true, writable: false });
-    this.wake.on("data", () => this.dispatch()).unref();
-    sessions.add(this);
-  }
-
-  get isClosing() {
-    return this.#closing !== undefined;
-  }
-
-  dispatch() {
-    if (this.client !== null) lib.fl_client_dispatch(this.client);
-  }
-
-  /** Keeps the process alive until the promise is settled. */
-  async track(promise) {
-    this.#pending.add(promise);
-    this.wake.ref();
-    try {
-      return await promise;
-    } finally {
-      this.#pending.delete(promise);
-      if (this.#pending.size === 0) this.wake.unref();
-    }
-  }
-
-  /** Calls a function that waits for an answer, on a thread of libuv's pool. `write` returns the arguments. */
-  async call(name, write) {
-    const memory = allocate();
-    this.#calls++;
-    try {
-      return read(await this.track(promisify(lib[name].async)(...write(memory))), memory);
-    } finally {
-      this.#calls--;
-      koffi.free(memory.result);
-      koffi.free(memory.error);
-    }
-  }
-
-  close() {
-    this.#closing ??= this.#close();
-    return this.#closing;
-  }
-
-  async #close() {
-    await Promise.all([...this.elections].map((election) => election.close()));
-    lib.fl_client_cancel_waits(this.client);
-    while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
-    await promisify(lib.fl_client_free.async)(this.#detach());
-  }
-
-  #detach() {
-    const { client } = this;
-    this.client = null;
-    this.wake.destroy();
-    sessions.delete(this);
-    return client;
-  }
-
-  /** For a worker thread that ends without close(): heartbeats would keep its locks for as long as the process runs. */
-  abandon() {
-    if (this.#calls === 0) lib.fl_client_free(this.#detach()); // else another thread still uses the client
-  }
-}
-
-if (!isMainThread) process.on("exit", () => sessions.forEach((session) => session.abandon()));
-
-module.exports = {
-  koffi, lib, memory: allocate(), read, callbacks, listeners, listen, Session,
-  Holder, Waiter, Description, ListItem, Listing,
-};
+module.exports = { koffi, lib, structs, memory, callbacks, listeners, listen };

@@ -1,0 +1,107 @@
+"use strict";
+// Checks of the application's arguments. Only checked values reach native code.
+const { fileURLToPath } = require("node:url");
+const { inspect } = require("node:util");
+const { warn } = require("./notices");
+
+const WAIT_FOREVER = 2 ** 32 - 1;
+/** @type {Set<string>} */
+const warned = new Set();
+
+/** Shows only the type, because the value can be a secret.
+ * @param {unknown} value @param {string} name @param {string} expected */
+function wrongType(value, name, expected) {
+  return new TypeError(`${name} must be ${expected}, not ${value === null ? "null" : typeof value}`);
+}
+
+/** @param {unknown} value @param {string} name */
+function text(value, name) {
+  if (typeof value !== "string") throw wrongType(value, name, "a string");
+  if (value.includes("\0")) throw new TypeError(`${name} must be a string without null characters`);
+  return value;
+}
+
+/** @param {unknown} value @param {string} name */
+function file(value, name) {
+  if (value instanceof URL) return fileURLToPath(value);
+  if (Buffer.isBuffer(value) || text(value, name).includes("-----BEGIN"))
+    throw new TypeError(`${name} must be the path of a file, not its contents`);
+  return String(value);
+}
+
+/** @param {unknown} value @param {string} name */
+function endpoints(value, name) {
+  if (!Array.isArray(value)) return text(value, name);
+  const list = value.map((endpoint) => text(endpoint, `each of ${name}`)).join(",");
+  if (!list) throw new RangeError(`${name} must not be an empty list`);
+  return list;
+}
+
+/** A number, also as text from the environment. @param {unknown} value @param {string} name */
+function time(value, name) {
+  const ms = ["number", "bigint", "string"].includes(typeof value?.valueOf?.()) ? Number(value) : NaN;
+  if (Number.isNaN(ms)) throw new RangeError(`${name} must be a number of milliseconds, not ${inspect(value)}`);
+  return ms;
+}
+
+/** Rounds up: a positive time never becomes 0, which means the default or no wait.
+ * @param {unknown} value @param {string} name */
+function milliseconds(value, name, max = 2 ** 32 - 1) {
+  const ms = time(value, name);
+  if (ms < 0 || ms > max) throw new RangeError(`${name} must be 0 to ${max} ms, not ${ms}`);
+  return Math.ceil(ms);
+}
+
+/** @param {unknown} value @param {string} name */
+function wait(value, name) {
+  return time(value, name) >= Number.MAX_SAFE_INTEGER ? WAIT_FOREVER : milliseconds(value, name, WAIT_FOREVER - 1);
+}
+
+/** @param {unknown} value @param {string} name */
+function count(value, name) {
+  if (typeof value !== "number" && typeof value !== "bigint") throw wrongType(value, name, "a number");
+  if (!Number.isInteger(Number(value)) || value < 0 || value >= 2 ** 32)
+    throw new RangeError(`${name} must be a whole number from 0 to ${2 ** 32 - 1}, not ${value}`);
+  return Number(value);
+}
+
+/** Not every truthy value: `shared: "false"` must not share the lock. @param {unknown} value @param {string} name */
+function flag(value, name) {
+  if (value && ![true, 1, "true", "1"].some((yes) => yes === value)) throw wrongType(value, name, "true or false");
+  return Boolean(value);
+}
+
+/** @param {unknown} value @param {string} name */
+function listener(value, name) {
+  if (typeof value === "function") return value;
+  if (value) throw wrongType(value, name, "a function");
+  return undefined;
+}
+
+/** @param {any} value @param {string} name @returns {AbortSignal} */
+function signal(value, name) {
+  if (!value.throwIfAborted || !value.addEventListener) throw wrongType(value, name, "an AbortSignal");
+  return value;
+}
+
+/**
+ * Checks each option that is neither undefined nor null. Warns once about each unknown option.
+ * @template {Record<string, (value: unknown, name: string) => unknown>} Checks
+ * @param {any} given @param {string} call @param {Checks} checks
+ * @returns {{[Name in keyof Checks]?: ReturnType<Checks[Name]>}}
+ */
+function options(given, call, checks) {
+  const known = Object.keys(checks);
+  given ??= {};
+  if (typeof given !== "object" || Array.isArray(given) || given instanceof AbortSignal)
+    throw new TypeError(`the options of ${call} must be an object with any of: ${known.join(", ")}`);
+  for (const name of Object.keys(given).filter((key) => !known.includes(key))) {
+    const message = `${call} ignores the unknown option "${name}": it knows ${known.join(", ")}`;
+    if (!warned.has(message)) warn(message);
+    warned.add(message);
+  }
+  const present = known.filter((name) => given[name] !== undefined && given[name] !== null);
+  return /** @type {any} */ (Object.fromEntries(present.map((name) => [name, checks[name](given[name], name)])));
+}
+
+module.exports = { text, file, endpoints, time, milliseconds, wait, count, flag, listener, signal, options };

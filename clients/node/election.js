@@ -1,0 +1,93 @@
+"use strict";
+const check = require("./arguments");
+const { asyncDispose } = require("./lock");
+const { lib, callbacks, listeners, listen } = require("./native");
+const { notify, warn } = require("./notices");
+const { construct } = require("./session");
+const { errorAt, lossOf } = require("./values");
+
+const OPTIONS = {
+  onElected: check.listener, onDeposed: check.listener, onLoss: check.listener, onError: check.listener,
+  maxHold: check.milliseconds,
+};
+
+class Election {
+  #session;
+  /** @type {bigint | null} */
+  #handle;
+  #number;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+  /** @type {(value?: unknown) => void} */
+  #end = () => {};
+
+  /** @param {import("./session").Session} session @param {string} name @param {unknown} options */
+  constructor(session, name, options) {
+    const { onElected, onDeposed, onLoss, onError, maxHold = 0 } = check.options(options, "an election", OPTIONS);
+    const { client } = session;
+    let lastCode = 0;
+    this.name = check.text(name, "name");
+    this.#number = listen({
+      elected: (_election, token) => {
+        lastCode = 0;
+        notify(onElected, token);
+      },
+      deposed: (_election, cause) => {
+        notify(onDeposed, lib.fl_lost_cause_text(cause));
+        notify(onLoss, lossOf(cause));
+      },
+      failed: (_election, info) => {
+        const error = errorAt(info);
+        if (onError) notify(onError, error);
+        else if (error.code !== lastCode) warn(`cannot become the leader of ${name}, retrying: ${error.message}`);
+        lastCode = error.code;
+      },
+    });
+    this.#handle = construct(lib.fl_election_new, [client, name, {
+      on_elected: callbacks.elected, on_deposed: callbacks.deposed, on_error: callbacks.failed, ctx: this.#number,
+      max_hold_ms: maxHold,
+    }], this.#number);
+    this.#session = session;
+    session.elections.add(this);
+    session.track(new Promise((resolve) => { this.#end = resolve; }));
+  }
+
+  /** @param {number} [need] @returns {boolean} */
+  isLeader(need) {
+    return lib.fl_election_is_leader(this.#handle, check.milliseconds(need ?? 0, "need"));
+  }
+
+  /** @returns {number} */
+  get token() {
+    return lib.fl_election_token(this.#handle);
+  }
+
+  progress() {
+    lib.fl_election_progress(this.#handle);
+  }
+
+  resign() {
+    return this.#closing ?? this.#session.end(lib.fl_election_resign_async, this.#handle);
+  }
+
+  close() {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  [asyncDispose]() {
+    return this.close();
+  }
+
+  async #close() {
+    const handle = this.#handle;
+    this.#handle = null;
+    listeners.delete(this.#number);
+    await this.#session.end(lib.fl_election_close_async, handle).catch(() => {}); // the library retries the release
+    lib.fl_election_free(handle);
+    this.#session.elections.delete(this);
+    this.#end();
+  }
+}
+
+module.exports = { Election };

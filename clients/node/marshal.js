@@ -1,0 +1,63 @@
+"use strict";
+// Copies structures field by field, and names types by strings. koffi could copy them whole, but it crashes the process
+// if a worker thread is terminated while koffi reads an object, a type object included.
+/** @import { TypeObject } from "koffi" */
+const { koffi, host } = require("./load");
+
+const strcpy = host.func("void *strcpy(void *, const char *)");
+
+/** @param {TypeObject} struct */
+function fieldsOf(struct) {
+  return Object.values(struct.members ?? {}).filter(({ name }) => name !== "reserved");
+}
+
+/** @param {bigint} pointer @param {TypeObject} type @returns {any} */
+function read(pointer, type) {
+  if (type.primitive === "Array") return koffi.decode.string(pointer);
+  if (type.primitive !== "Record") return koffi.decode(pointer, type.name);
+  return Object.fromEntries(fieldsOf(type).map((field) => [field.name, read(pointer + BigInt(field.offset), field.type)]));
+}
+
+/** @param {bigint} pointer @param {TypeObject} type @param {number} length */
+function readArray(pointer, type, length) {
+  return Array.from({ length }, (_, i) => read(pointer + BigInt(i * type.size), type));
+}
+
+/**
+ * Copies a string or a structure to native memory. Missing fields are zero.
+ * @param {any} value @param {TypeObject} type of the pointer @param {bigint[]} blocks gets what the caller must free
+ */
+function write(value, type, blocks) {
+  const struct = /** @type {TypeObject} */ (type.ref);
+  const size = typeof value === "string" ? Buffer.byteLength(value) + 1 : struct.size;
+  const block = koffi.alloc("char", size);
+  blocks.push(block);
+  if (typeof value === "string") return strcpy(block, value);
+  for (const field of fieldsOf(struct).filter(({ name }) => (value[name] ?? null) !== null)) {
+    const given = value[field.name];
+    if (typeof given === "string" || typeof given === "object")
+      koffi.encode(block, field.offset, "void *", write(given, field.type, blocks));
+    else
+      koffi.encode(block, field.offset, field.type.name, given);
+  }
+  return block;
+}
+
+/**
+ * Lets a native function take objects where its parameters point to structures.
+ * @param {(...args: any[]) => any} call @param {(string | TypeObject)[]} parameters @returns {(...args: any[]) => any}
+ */
+function withStructures(call, parameters) {
+  if (parameters.every((type) => typeof type === "string")) return call;
+  return (...args) => {
+    /** @type {bigint[]} */
+    const blocks = [];
+    try {
+      return call(...parameters.map((type, i) => (typeof type === "string" ? args[i] : write(args[i], type, blocks))));
+    } finally {
+      blocks.forEach((block) => koffi.free(block));
+    }
+  };
+}
+
+module.exports = { read, readArray, withStructures };

@@ -1,0 +1,21 @@
+import type { Scoped } from "./index";
+
+/** A throw-away node for an application's tests. It runs `fencelock`, from FENCELOCK_BIN or else PATH. */
+export class TestNode {
+  private constructor();
+  static start(): Promise<TestNode>;
+
+  /** For `new Client()`. */
+  readonly endpoints: string;
+
+  /** Makes a lock busy: another client holds it until free(). */
+  hold(name: string): Promise<void>;
+  free(name: string): Promise<void>;
+
+  /** Takes a lock from its holders. They are notified a moment later. */
+  lose(name: string): Promise<void>;
+
+  /** Stops the node and deletes its data, as the end of this process does. */
+  close(): Promise<void>;
+}
+export interface TestNode extends Scoped {}

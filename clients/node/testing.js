@@ -1,0 +1,73 @@
+"use strict";
+// testing.d.ts documents what this module exports.
+const { spawn } = require("node:child_process");
+const path = require("node:path");
+const readline = require("node:readline");
+const { text } = require("./arguments");
+const { asyncDispose } = require("./lock");
+
+class TestNode {
+  endpoints = "";
+  #process;
+  #lines;
+  #ended;
+  #errors = "";
+
+  constructor() {
+    this.#process = spawn(path.join(process.env.FENCELOCK_BIN ?? "", "fencelock"), ["test-node"]);
+    this.#process.on("error", (error) => {
+      this.#errors += `${error.message}: install Fencelock, or set FENCELOCK_BIN to the directory of its programs`;
+    });
+    this.#process.stderr.on("data", (data) => { this.#errors += data; });
+    this.#process.stdin.on("error", () => {}); // #read() reports why the node ended
+    this.#lines = readline.createInterface(this.#process.stdout)[Symbol.asyncIterator]();
+    this.#ended = new Promise((resolve) => { this.#process.on("close", resolve); });
+  }
+
+  static async start() {
+    const node = new TestNode();
+    node.endpoints = await node.#read();
+    return node;
+  }
+
+  /** @param {string} name */
+  hold(name) {
+    return this.#send("hold", name);
+  }
+
+  /** @param {string} name */
+  free(name) {
+    return this.#send("free", name);
+  }
+
+  /** @param {string} name */
+  lose(name) {
+    return this.#send("lose", name);
+  }
+
+  async close() {
+    this.#process.stdin.end();
+    await this.#ended;
+  }
+
+  [asyncDispose]() {
+    return this.close();
+  }
+
+  /** @param {string} verb @param {string} name */
+  async #send(verb, name) {
+    if (/[\r\n]/.test(text(name, "name"))) throw new TypeError("name must not contain a line break");
+    this.#process.stdin.write(`${verb} ${name}\n`);
+    const answer = await this.#read();
+    if (answer !== "ok") throw new Error(`cannot ${verb} ${name}: ${answer.replace(/^error /, "")}`);
+  }
+
+  async #read() {
+    const line = await this.#lines.next();
+    if (!line.done) return line.value;
+    await this.#ended;
+    throw new Error(`the test node is not running: ${this.#errors.trim() || "it was stopped"}`);
+  }
+}
+
+module.exports = { TestNode };

@@ -1,0 +1,93 @@
+"use strict";
+// Copies libfencelock's results into the values of index.d.ts.
+/** @import * as api from "./index" */
+const { FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable } = require("./errors");
+const { read, readArray } = require("./marshal");
+const { lib, structs } = require("./native");
+
+const MODES = /** @type {api.Mode[]} */ (["", "exclusive", "shared", "counted"]);
+/** @type {api.WatchEvent["kind"][]} */
+const EVENT_KINDS = ["present", "granted", "ended", "caught_up", "restarted"];
+/** @type {Record<number, typeof FencelockError>} */
+const ERRORS = {
+  [-2]: InvalidArgument, [-8]: Unavailable, [-15]: LockTimeout, [-16]: Unavailable, [-17]: PermissionDenied,
+  [-19]: LockLost, [-20]: LockLost, [-21]: LockLost, [-25]: LockTimeout, [-26]: Unavailable, [-27]: Unavailable,
+  [-30]: PermissionDenied, [-31]: PermissionDenied,
+};
+
+/** @param {any} item @returns {number} */
+function tokenOf(item) {
+  return item.token || item.fast_token.value;
+}
+
+/** @param {any} holder @returns {api.Holder} */
+function holderFrom(holder) {
+  return {
+    client: holder.client, token: tokenOf(holder), heldFor: holder.held_for_ms, leaseLeft: holder.lease_left_ms,
+    mode: MODES[holder.mode],
+  };
+}
+
+/** @param {bigint} pointer */
+function errorAt(pointer) {
+  const info = read(pointer, structs.fl_error_info);
+  const holder = tokenOf(info.holder) ? holderFrom(info.holder) : undefined;
+  return new (ERRORS[info.code] ?? FencelockError)({ ...info, retryAfter: info.retry_after_ms, holder });
+}
+
+/** For functions that return only a code. @param {number} code */
+function errorOf(code) {
+  return new (ERRORS[code] ?? FencelockError)(lib.fl_strerror(code), { code });
+}
+
+/** @param {number} cause @returns {api.Loss} */
+function lossOf(cause, by = "", reason = "") {
+  return { cause: lib.fl_lost_cause_name(cause), by, reason };
+}
+
+/** @param {bigint} pointer @returns {api.WatchEvent} */
+function eventAt(pointer) {
+  const { kind, name, client, cause, token, index, mode } = read(pointer, structs.fl_watch_event);
+  return {
+    kind: EVENT_KINDS[kind - 1], name: name ?? "", client: client ?? "", cause: cause ?? "", token, index,
+    mode: MODES[mode],
+  };
+}
+
+/** @param {bigint} pointer @returns {api.Description} */
+function takeDescription(pointer) {
+  const found = read(pointer, structs.fl_description);
+  const holders = readArray(found.holders, structs.fl_holder, found.n_holders).map(holderFrom);
+  const waiters = readArray(found.waiters, structs.fl_waiter, found.n_waiters).map((waiter) => (
+    { client: waiter.client, waitingFor: waiter.waiting_for_ms, mode: MODES[waiter.mode] }));
+  lib.fl_description_free(pointer);
+  return {
+    holders, waiters, waiterCount: found.waiter_count, limit: found.limit, lockDelayLeft: found.lock_delay_left_ms,
+  };
+}
+
+/** @param {bigint} pointer @returns {{names: api.NameInfo[], nextPage: string}} */
+function takeListing(pointer) {
+  const found = read(pointer, structs.fl_listing);
+  const names = readArray(found.items, structs.fl_list_item, found.n_items).map((item) => ({
+    name: item.name, mode: MODES[item.mode], holders: item.holders, waiters: item.waiters, client: item.client,
+    token: tokenOf(item), heldFor: item.held_for_ms,
+  }));
+  lib.fl_listing_free(pointer);
+  return { names, nextPage: found.next_page };
+}
+
+/** @param {bigint} pointer @returns {api.History} */
+function takeHistory(pointer) {
+  const found = read(pointer, structs.fl_history);
+  const holds = readArray(found.holds, structs.fl_past_hold, found.n_holds).map((hold) => ({
+    client: hold.client, identity: hold.identity, token: hold.token, mode: MODES[hold.mode], heldFor: hold.held_for_ms,
+    endedAgo: hold.ended_ago_ms, cause: hold.cause, by: hold.by, reason: hold.reason,
+  }));
+  lib.fl_history_free(pointer);
+  return {
+    holds, more: found.more, completeFor: found.complete_for_ms, lossesCompleteFor: found.losses_complete_for_ms,
+  };
+}
+
+module.exports = { MODES, errorAt, errorOf, lossOf, eventAt, takeDescription, takeListing, takeHistory };

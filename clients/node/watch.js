@@ -1,0 +1,47 @@
+"use strict";
+/** @import { Session } from "./session" */
+const { eventAt } = require("./values");
+
+/** With this many unread events, a watch stops reading from the server. */
+const BACKLOG_MAX = 1000;
+
+/**
+ * The events of a native watch or observer, until the loop ends, the signal is aborted, or the request fails.
+ * @param {Session} session @param {Function} start @param {unknown[]} args @param {AbortSignal} [signal]
+ */
+async function* follow(session, start, args, signal) {
+  /** @type {object[]} */
+  const backlog = [];
+  /** @type {(value?: unknown) => void} */
+  let wake = () => {};
+  let hasEnded = false;
+  /** @param {object} event */
+  const add = (event) => {
+    if (backlog.push(event) === BACKLOG_MAX) request.pause(true);
+    wake();
+  };
+  const end = () => {
+    hasEnded = true;
+    wake();
+  };
+  const request = session.start(start, args, signal, {
+    event: (event) => add(eventAt(event)),
+    leader: (client, token) => add({ client: client ?? "", token }),
+  });
+  request.answer.then(end, end);
+  try {
+    while (backlog.length > 0 || !hasEnded) {
+      if (backlog.length === 0) await session.track(new Promise((resolve) => { wake = resolve; }));
+      if (backlog.length >= BACKLOG_MAX) request.pause(false);
+      for (const event of backlog.splice(0)) {
+        signal?.throwIfAborted();
+        yield event;
+      }
+    }
+    await request.answer;
+  } finally {
+    request.cancel();
+  }
+}
+
+module.exports = { follow };
