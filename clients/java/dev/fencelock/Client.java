@@ -1,8 +1,11 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.text;
 import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.NUMBERS;
 import static dev.fencelock.FencelockLibrary.copy;
-import static dev.fencelock.FencelockLibrary.text;
+import static dev.fencelock.FencelockLibrary.onDaemonThread;
 
 import com.sun.jna.Pointer;
 import com.sun.jna.Structure;
@@ -10,15 +13,22 @@ import com.sun.jna.ptr.PointerByReference;
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 import dev.fencelock.FencelockLibrary.ListItem;
 import dev.fencelock.FencelockLibrary.Listing;
+import dev.fencelock.FencelockLibrary.NativeClientOptions;
 import dev.fencelock.FencelockLibrary.NativeDescription;
+import dev.fencelock.FencelockLibrary.NativeHistory;
+import dev.fencelock.FencelockLibrary.OnState;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import java.util.function.ToIntBiFunction;
 import java.util.stream.Stream;
 
 /**
@@ -36,35 +46,74 @@ import java.util.stream.Stream;
 public final class Client implements AutoCloseable {
     private record Page(List<NameInfo> names, String next) {}
 
+    /** Starts an asynchronous native call. */
+    interface Request {
+        int run(Pointer client, long number, ErrorInfo error);
+    }
+
+    /** A wait without a limit. */
+    public static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+    private static final Map<Long, Client> clients = new ConcurrentHashMap<>();
+    private static final OnState STATE = onDaemonThread((number, state, error) ->
+        Optional.ofNullable(clients.get(number)).ifPresent(client -> client.changed(ClientState.values()[state], error)));
+
+    final Listeners listeners = new Listeners();
+    private final long number = NUMBERS.incrementAndGet();
     private final Handle handle;
-    /** Not the native callback thread: a listener may acquire a lock, and the answer comes on the callback thread. */
-    private final ExecutorService listenerThread = Executors.newSingleThreadExecutor(task -> {
-        var thread = new Thread(task, "fencelock-listeners");
-        thread.setDaemon(true);
-        return thread;
-    });
+    private final Duration timeout;
+    private final BiConsumer<ClientState, FencelockException> onState;
+    private final Call end = new Call();
+    private volatile Thread closer;
 
     /** Connects to "HOST:PORT,HOST:PORT". */
     public Client(String endpoints) {
         this(new ClientOptions().endpoints(endpoints));
     }
 
-    public Client(ClientOptions options) {
-        var client = new PointerByReference();
-        var error = new ErrorInfo();
-        if (C.fl_client_new(options.endpoints, options.options, client, error) < 0)
-            throw FencelockException.of(error);
-        handle = new Handle(client.getValue(), c -> {
-            Election.closeAll(this);
-            C.fl_client_free(c);
-        });
+    /** Connects to a list of "HOST:PORT". */
+    public Client(List<String> endpoints) {
+        this(new ClientOptions().endpoints(endpoints));
     }
 
-    /** Releases all locks of this client, and resigns from its elections. */
+    public Client(ClientOptions options) {
+        NativeClientOptions request = required(options, "options").toNative();
+        timeout = options.timeout();
+        onState = options.onState;
+        request.on_state = onState != null ? STATE : null;
+        request.ctx = number;
+        var client = new PointerByReference();
+        var error = new ErrorInfo();
+        if (C.fl_client_new(options.endpoints, request, client, error) < 0)
+            throw FencelockException.of(error);
+        handle = new Handle(client.getValue(), C::fl_client_free);
+        clients.put(number, this);
+    }
+
+    /**
+     * Reports the locks of this client as lost, waits for their listeners for at most the client's timeout, and releases
+     * the locks. Ends its waits, watches and elections.
+     */
     @Override
     public void close() {
+        if (closer != null && listeners.isCaller())
+            return; // the first call waits for this listener
+        handle.runAlone(client -> {
+            if (closer != null)
+                return;
+            closer = Thread.currentThread();
+            listeners.beginClose(timeout);
+            end.start((n, error) -> C.fl_client_close_async(client, Call.DONE, n));
+        });
+        end.result();
+        Election.endAll(this);
         handle.close();
-        listenerThread.shutdown();
+        clients.remove(number);
+        listeners.endClose();
+    }
+
+    /** Sends nothing. */
+    public ClientState state() {
+        return handle.use(client -> closer != null ? ClientState.CLOSED : ClientState.values()[C.fl_client_state(client, null)]);
     }
 
     /** Acquires an exclusive lock. */
@@ -75,41 +124,74 @@ public final class Client implements AutoCloseable {
     /**
      * Acquires a lock.
      *
-     * @param wait how long to wait in the queue; zero: do not wait; at most a day
+     * @param wait how long to wait in the queue; zero: do not wait; at most a day, or {@link #FOREVER}
      * @throws LockTimeout          the lock was not granted in time; names the holder
      * @throws InterruptedException {@link Thread#interrupt} ended the wait
      */
     public Lock acquire(String name, Duration wait, LockOptions options) throws InterruptedException {
-        return Lock.acquire(this, name, wait, options);
+        if (Thread.interrupted())
+            throw new InterruptedException();
+        return new LockRequest(this, name, wait, options).await();
+    }
+
+    /** {@link #acquire} without a waiting thread. {@code cancel()} or {@code orTimeout()} of this future ends the wait. */
+    public CompletableFuture<Lock> acquireAsync(String name, Duration wait, LockOptions options) {
+        return new LockRequest(this, name, wait, options).future();
     }
 
     /** Makes this process a candidate until the election is closed. */
     public Election election(String name, ElectionOptions options) {
-        return new Election(this, name, options);
+        return whileOpen(client -> new Election(this, client, name, options));
     }
 
     /** The holders and waiters of a name. */
     public Description describe(String name) {
-        return query(NativeDescription.class, C::fl_description_free, Description::of,
-            (client, found, error) -> C.fl_describe(client, text(name, "name"), (byte) 0, 100, found, error));
+        return describe(name, Tier.STRICT);
     }
 
     /** The same for the fast tier. */
     public Description describeFast(String name) {
-        return query(NativeDescription.class, C::fl_description_free, Description::of,
-            (client, found, error) -> C.fl_describe_fast(client, text(name, "name"), found, error));
+        return describe(name, Tier.FAST);
     }
 
     /** All names in use that begin with {@code prefix}. */
     public Stream<NameInfo> names(String prefix) {
-        return pages(page -> (client, found, error) ->
-            C.fl_list_names(client, text(prefix, "prefix"), page, 1000, found, error));
+        return names(prefix, Tier.STRICT);
     }
 
     /** The same for the fast tier. */
     public Stream<NameInfo> fastNames(String prefix) {
-        return pages(page -> (client, found, error) ->
-            C.fl_list_fast_names(client, text(prefix, "prefix"), page, 1000, found, error));
+        return names(prefix, Tier.FAST);
+    }
+
+    /** Who held a name, and why each hold ended: the latest 100 holds. */
+    public History history(String name) {
+        return history(name, Duration.ZERO, 100);
+    }
+
+    /** Starts with the holder at the time {@code ago}. {@code max} is at most 1,000. */
+    public History history(String name, Duration ago, int max) {
+        if (required(ago, "ago").isNegative())
+            throw new InvalidArgument("ago", "ago must not be negative");
+        if (max < 0)
+            throw new InvalidArgument("max", "max must not be negative");
+        return query(NativeHistory.class, C::fl_history_free, History::of, (client, n, error) ->
+            C.fl_history_async(client, text(name, "name"), TimeUnit.MILLISECONDS.convert(ago), max, Call.DONE, n, error));
+    }
+
+    /** The present holds of a name, then each change. */
+    public Watch<WatchEvent> watch(String name) {
+        return Watch.ofHolds(this, text(name, "name"), false);
+    }
+
+    /** The same for all names that begin with {@code prefix}. */
+    public Watch<WatchEvent> watchPrefix(String prefix) {
+        return Watch.ofHolds(this, text(prefix, "prefix"), true);
+    }
+
+    /** The leader of an election, now and after each change. This process need not be a candidate. */
+    public Watch<Leader> observe(String name) {
+        return Watch.ofLeaders(this, text(name, "name"));
     }
 
     /**
@@ -117,53 +199,62 @@ public final class Client implements AutoCloseable {
      * piece of work.
      */
     public static String idempotencyKey(String name, String workItem) {
-        var key = new byte[3 * 3 * (name.length() + workItem.length()) + 2]; // %XX for each of up to three bytes
-        if (C.fl_idempotency_key(text(name, "name"), text(workItem, "workItem"), key, key.length) < 0)
+        int length = text(name, "name").length() + text(workItem, "workItem").length();
+        var key = new byte[3 * 3 * length + 2]; // %XX for each of up to three bytes
+        if (C.fl_idempotency_key(name, workItem, key, key.length) < 0)
             throw new InvalidArgument("name", "the name and the work item must not be empty");
-        return text(key);
+        return FencelockLibrary.text(key);
     }
 
-    /** Makes a native call, and throws its error. */
-    void call(ToIntBiFunction<Pointer, ErrorInfo> function) {
-        var error = new ErrorInfo();
-        int code = handle.use(client -> {
-            if (client == null)
+    Call start(Call call, Request request) {
+        return call.start((n, error) -> whileOpen(client -> request.run(client, n, error)));
+    }
+
+    void cancel(Call call) {
+        handle.run(client -> C.fl_cancel(client, call.number));
+    }
+
+    void pause(Call watch, boolean isPaused) {
+        handle.run(client -> C.fl_watch_pause(client, watch.number, (byte) (isPaused ? 1 : 0)));
+    }
+
+    /** The thread that closed the client; null: it is open. */
+    Thread closer() {
+        return closer;
+    }
+
+    private <T> T whileOpen(Function<Pointer, T> function) {
+        return handle.use(client -> {
+            if (closer != null)
                 throw new IllegalStateException("the client is closed");
-            return function.applyAsInt(client, error);
-        });
-        if (code < 0)
-            throw FencelockException.of(error);
-    }
-
-    void cancel(long number) {
-        handle.use(client -> {
-            C.fl_acquire_cancel(client, number);
-            return null;
+            return function.apply(client);
         });
     }
 
-    void tell(Runnable listener) {
-        listenerThread.execute(listener);
+    private void changed(ClientState state, Pointer info) {
+        FencelockException error = state == ClientState.DISCONNECTED ? FencelockException.at(info) : null;
+        listeners.tell(() -> onState.accept(state, error));
     }
 
-    private interface Query {
-        int run(Pointer client, PointerByReference found, ErrorInfo error);
-    }
-
-    private <S extends Structure, T> T query(Class<S> type, Consumer<Pointer> free, Function<S, T> convert, Query query) {
-        var found = new PointerByReference();
-        call((client, error) -> query.run(client, found, error));
+    private <S extends Structure, T> T query(Class<S> type, Consumer<Pointer> free, Function<S, T> convert, Request request) {
+        Pointer found = start(new Call(), request).result();
         try {
-            return convert.apply(copy(type, found.getValue(), 1).get(0));
+            return convert.apply(copy(type, found, 1).get(0));
         } finally {
-            free.accept(found.getValue());
+            free.accept(found);
         }
     }
 
-    private Stream<NameInfo> pages(Function<String, Query> query) {
+    private Description describe(String name, Tier tier) {
+        return query(NativeDescription.class, C::fl_description_free, Description::of,
+            (client, n, error) -> C.fl_describe_async(client, text(name, "name"), tier.ordinal(), 100, Call.DONE, n, error));
+    }
+
+    private Stream<NameInfo> names(String prefix, Tier tier) {
         Function<String, Page> read = page -> query(Listing.class, C::fl_listing_free, listing -> new Page(
             copy(ListItem.class, listing.items, listing.n_items).stream().map(NameInfo::of).toList(), listing.next_page),
-            query.apply(page));
+            (client, n, error) ->
+                C.fl_list_names_async(client, text(prefix, "prefix"), tier.ordinal(), page, 1000, Call.DONE, n, error));
         return Stream.iterate(read.apply(""), Objects::nonNull, page -> page.next.isEmpty() ? null : read.apply(page.next))
             .flatMap(page -> page.names.stream());
     }

@@ -1,67 +1,99 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.milliseconds;
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.text;
 import static dev.fencelock.FencelockLibrary.C;
 import static dev.fencelock.FencelockLibrary.NUMBERS;
-import static dev.fencelock.FencelockLibrary.milliseconds;
 import static dev.fencelock.FencelockLibrary.onDaemonThread;
-import static dev.fencelock.FencelockLibrary.text;
 
+import com.sun.jna.Pointer;
 import com.sun.jna.ptr.PointerByReference;
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 import dev.fencelock.FencelockLibrary.NativeElectionOptions;
 import dev.fencelock.FencelockLibrary.OnDeposed;
 import dev.fencelock.FencelockLibrary.OnElected;
+import dev.fencelock.FencelockLibrary.OnElectionError;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** One of several processes is the leader, the others wait. Made by {@link Client#election}. */
 public final class Election implements AutoCloseable {
     private static final Map<Long, Election> elections = new ConcurrentHashMap<>();
-    private static final OnElected onElected = onDaemonThread((number, election, token) -> {
-        Election e = elections.get(number);
-        e.tell(() -> e.options.onElected.accept(token));
-    });
-    private static final OnDeposed onDeposed = onDaemonThread((number, election, cause) -> {
-        Election e = elections.get(number);
-        e.tell(() -> e.options.onDeposed.accept(C.fl_lost_cause_text(cause)));
-    });
+    private static final OnElected onElected = onDaemonThread((number, election, token) ->
+        elections.get(number).elected(token));
+    private static final OnDeposed onDeposed = onDaemonThread((number, election, cause) ->
+        elections.get(number).deposed(Loss.of(cause, "", "")));
+    private static final OnElectionError onError = onDaemonThread((number, election, error) ->
+        elections.get(number).failed(FencelockException.at(error)));
 
     private final Client client;
+    private final String name;
     private final ElectionOptions options;
     private final long number = NUMBERS.incrementAndGet();
-    private Handle handle;
+    private final AtomicBoolean isEnding = new AtomicBoolean();
+    private final Call end = new Call();
+    private final Handle handle;
+    private volatile boolean isClosed;
+    private int lastErrorCode;
 
-    Election(Client client, String name, ElectionOptions options) {
+    Election(Client client, Pointer nativeClient, String name, ElectionOptions options) {
         this.client = client;
-        this.options = options;
+        this.name = text(name, "name");
+        this.options = required(options, "options");
         var request = new NativeElectionOptions();
         request.on_elected = onElected;
         request.on_deposed = onDeposed;
+        request.on_error = onError;
         request.ctx = number;
         request.max_hold_ms = milliseconds(options.maxHold, "maxHold");
-        text(name, "name");
-        client.call((c, error) -> {
-            var election = new PointerByReference();
-            elections.put(number, this);
-            int code = C.fl_election_new(c, name, request, election, error);
-            handle = new Handle(election.getValue(), C::fl_election_free);
-            if (code < 0)
-                elections.remove(number);
-            return code;
+        var election = new PointerByReference();
+        var error = new ErrorInfo();
+        elections.put(number, this);
+        if (C.fl_election_new(nativeClient, name, request, election, error) < 0) {
+            elections.remove(number);
+            throw FencelockException.of(error);
+        }
+        handle = new Handle(election.getValue(), C::fl_election_free);
+    }
+
+    /** The client is closed, and about to be freed. */
+    static void endAll(Client client) {
+        elections.values().stream().filter(election -> election.client == client).forEach(Election::end);
+    }
+
+    private void elected(long token) {
+        lastErrorCode = 0;
+        client.listeners.tell(() -> {
+            if (!isEnding.get())
+                options.onElected.accept(token);
         });
     }
 
-    /** The client is about to be freed. */
-    static void closeAll(Client client) {
-        elections.values().stream().filter(election -> election.client == client).forEach(Election::close);
+    private void deposed(Loss loss) {
+        client.listeners.tellLoss(unlessClosed(() -> options.onDeposed.accept(loss.message())));
+        client.listeners.tellLoss(unlessClosed(() -> options.onLoss.accept(loss)));
     }
 
-    private void tell(Runnable listener) {
-        client.tell(() -> {
-            if (elections.containsKey(number)) // not closed meanwhile
+    private void failed(FencelockException error) {
+        if (options.onError != null)
+            client.listeners.tell(unlessClosed(() -> options.onError.accept(error)));
+        else if (error.code() != lastErrorCode)
+            Listeners.warn("cannot become the leader of " + name + ", retrying: " + error.getMessage());
+        lastErrorCode = error.code();
+    }
+
+    private Runnable unlessClosed(Runnable listener) {
+        return () -> {
+            if (!isClosed)
                 listener.run();
-        });
+        };
+    }
+
+    public String name() {
+        return name;
     }
 
     /** Whether this process is the leader for longer than {@code need}. Sends nothing. */
@@ -76,22 +108,27 @@ public final class Election implements AutoCloseable {
 
     /** Reports progress: the time of {@link ElectionOptions#maxHold} starts again. */
     public void progress() {
-        handle.use(election -> {
-            C.fl_election_progress(election);
-            return null;
-        });
+        handle.run(C::fl_election_progress);
     }
 
     /** Passes the leadership to the next candidate, and joins the end of the queue. */
     public void resign() {
-        var error = new ErrorInfo();
-        if (handle.use(election -> C.fl_election_resign(election, error)) < 0)
-            throw FencelockException.of(error);
+        if (!isEnding.get())
+            handle.use(election -> new Call().start((n, error) -> C.fl_election_resign_async(election, Call.DONE, n))).result();
     }
 
     /** Resigns, and is no candidate any more. */
     @Override
     public void close() {
+        isClosed = true;
+        if (client.closer() == null) // else the client ends it, and may be waiting for the listener that calls this
+            end();
+    }
+
+    private void end() {
+        if (!isEnding.getAndSet(true))
+            handle.run(election -> end.start((n, error) -> C.fl_election_close_async(election, Call.DONE, n)));
+        end.failure(); // the library retries the release
         handle.close();
         elections.remove(number);
     }

@@ -1,5 +1,7 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.required;
+
 import java.time.Duration;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
@@ -8,17 +10,31 @@ import java.util.function.LongConsumer;
 public final class ElectionOptions {
     LongConsumer onElected = token -> { };
     Consumer<String> onDeposed = cause -> { };
+    Consumer<Loss> onLoss = loss -> { };
+    Consumer<FencelockException> onError;
     Duration maxHold = Duration.ZERO;
 
     /** Called with the token when this process becomes the leader. */
     public ElectionOptions onElected(LongConsumer listener) {
-        onElected = listener;
+        onElected = required(listener, "onElected");
         return this;
     }
 
     /** Called with the cause when this process loses the leadership, but not after {@link Election#resign}. */
     public ElectionOptions onDeposed(Consumer<String> listener) {
-        onDeposed = listener;
+        onDeposed = required(listener, "onDeposed");
+        return this;
+    }
+
+    /** The same, with the cause as a value. */
+    public ElectionOptions onLoss(Consumer<Loss> listener) {
+        onLoss = required(listener, "onLoss");
+        return this;
+    }
+
+    /** An attempt to become the leader failed, and is retried. Default: log each new error to "dev.fencelock". */
+    public ElectionOptions onError(Consumer<FencelockException> listener) {
+        onError = required(listener, "onError");
         return this;
     }
 

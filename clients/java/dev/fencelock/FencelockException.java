@@ -1,7 +1,9 @@
 package dev.fencelock;
 
+import static dev.fencelock.FencelockLibrary.copy;
 import static dev.fencelock.FencelockLibrary.text;
 
+import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 import java.time.Duration;
 
@@ -11,18 +13,27 @@ public class FencelockException extends RuntimeException {
     private final String reason;
     private final Duration retryAfter;
 
+    public FencelockException(String message) {
+        this(-24, "", message);
+    }
+
     FencelockException(int code, String reason, String message) {
+        this(code, reason, message, Duration.ZERO);
+    }
+
+    FencelockException(int code, String reason, String message, Duration retryAfter) {
         super(message);
         this.code = code;
         this.reason = reason;
-        this.retryAfter = Duration.ZERO;
+        this.retryAfter = retryAfter;
     }
 
     FencelockException(ErrorInfo error) {
-        super(text(error.message));
-        code = error.code;
-        reason = text(error.reason);
-        retryAfter = Duration.ofMillis(error.retry_after_ms);
+        this(error.code, text(error.reason), text(error.message), Duration.ofMillis(error.retry_after_ms));
+    }
+
+    static FencelockException at(Pointer error) {
+        return of(copy(ErrorInfo.class, error, 1).get(0));
     }
 
     static FencelockException of(ErrorInfo error) {

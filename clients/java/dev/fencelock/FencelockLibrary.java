@@ -11,7 +11,6 @@ import com.sun.jna.ptr.PointerByReference;
 import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicLong;
@@ -42,21 +41,6 @@ interface FencelockLibrary extends Library {
         return callback;
     }
 
-    /** Rounds up: a positive time never becomes 0, which means the default or no wait. */
-    static int milliseconds(Duration time, String field) {
-        long ms = time.plusNanos(999_999).toMillis();
-        if (ms < 0 || ms > 0xFFFF_FFFFL)
-            throw new InvalidArgument(field, field + " must be 0 to 49 days, not " + time);
-        return (int) ms;
-    }
-
-    /** A string without null characters: C would take its first part only. */
-    static String text(String value, String field) {
-        if (value.indexOf('\0') >= 0)
-            throw new InvalidArgument(field, field + " contains a null character");
-        return value;
-    }
-
     static String text(byte[] value) {
         return Native.toString(value, "UTF-8");
     }
@@ -85,32 +69,38 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"name", "ttl_ms", "lock_delay_ms", "timeout_ms", "dispatch", "on_lost", "ctx", "tls", "redis", "credential",
-        "credential_file", "reserved"})
+        "credential_file", "release_on_disconnect", "on_state", "reserved"})
     class NativeClientOptions extends Structure {
         public String name;
         public int ttl_ms, lock_delay_ms, timeout_ms;
         public byte dispatch;
-        public Pointer on_lost, ctx;
+        public Pointer on_lost;
+        public long ctx;
         public TlsOptions tls;
         public Pointer redis;
         public String credential, credential_file;
-        public long[] reserved = new long[4];
+        public byte release_on_disconnect;
+        public OnState on_state;
+        public long[] reserved = new long[2];
     }
 
-    @FieldOrder({"mode", "limit", "wait_ms", "max_hold_ms", "on_lost", "ctx", "tier", "min_hold_ms", "reserved"})
+    @FieldOrder({"mode", "limit", "wait_ms", "max_hold_ms", "on_lost", "ctx", "tier", "min_hold_ms", "on_waiter",
+        "on_wait_error", "reserved"})
     class AcquireOptions extends Structure {
         public int mode, limit, wait_ms, max_hold_ms;
         public OnLost on_lost;
         public long ctx;
         public int tier, min_hold_ms;
-        public long[] reserved = new long[7];
+        public OnWaiter on_waiter;
+        public OnWaitError on_wait_error;
+        public long[] reserved = new long[5];
     }
 
     @FieldOrder({"on_elected", "on_deposed", "on_error", "ctx", "max_hold_ms", "reserved"})
     class NativeElectionOptions extends Structure {
         public OnElected on_elected;
         public OnDeposed on_deposed;
-        public Pointer on_error;
+        public OnElectionError on_error;
         public long ctx;
         public int max_hold_ms;
         public long[] reserved = new long[8];
@@ -154,6 +144,32 @@ interface FencelockLibrary extends Library {
         public long log_index;
     }
 
+    @FieldOrder({"client", "identity", "token", "mode", "held_for_ms", "ended_ago_ms", "cause", "by", "reason", "reserved"})
+    class PastHold extends Structure {
+        public String client, identity;
+        public long token;
+        public int mode;
+        public long held_for_ms, ended_ago_ms;
+        public String cause, by, reason;
+        public long[] reserved = new long[4];
+    }
+
+    @FieldOrder({"holds", "n_holds", "more", "complete_for_ms", "losses_complete_for_ms"})
+    class NativeHistory extends Structure {
+        public Pointer holds;
+        public long n_holds;
+        public byte more;
+        public long complete_for_ms, losses_complete_for_ms;
+    }
+
+    @FieldOrder({"kind", "name", "client", "cause", "token", "index", "mode"})
+    class NativeWatchEvent extends Structure {
+        public int kind;
+        public String name, client, cause;
+        public long token, index;
+        public int mode;
+    }
+
     /** Copies an array that C owns. */
     @SuppressWarnings("unchecked")
     static <T extends Structure> List<T> copy(Class<T> type, Pointer items, long count) {
@@ -164,8 +180,37 @@ interface FencelockLibrary extends Library {
         return List.of((T[]) first.toArray((int) count));
     }
 
-    interface OnAcquired extends Callback {
-        void call(long ctx, int code, Pointer lock, ErrorInfo error);
+    // Structures are pointers here: JNA would write a Structure back to the constant memory of C.
+    interface OnDone extends Callback {
+        void call(long ctx, int code, Pointer result, Pointer error);
+    }
+
+    interface OnReleased extends Callback {
+        void call(long ctx, Pointer lock, int code, Pointer error);
+    }
+
+    interface OnState extends Callback {
+        void call(long ctx, int state, Pointer error);
+    }
+
+    interface OnWaiter extends Callback {
+        void call(long ctx, Pointer lock);
+    }
+
+    interface OnWaitError extends Callback {
+        void call(long ctx, Pointer error);
+    }
+
+    interface OnElectionError extends Callback {
+        void call(long ctx, Pointer election, Pointer error);
+    }
+
+    interface OnEvent extends Callback {
+        void call(long ctx, Pointer event);
+    }
+
+    interface OnLeader extends Callback {
+        void call(long ctx, Pointer client, long token);
     }
 
     interface OnLost extends Callback {
@@ -180,17 +225,23 @@ interface FencelockLibrary extends Library {
         void call(long ctx, Pointer election, int cause);
     }
 
+    String fl_strerror(int code);
+
     String fl_lost_cause_text(int cause);
 
     int fl_client_new(String endpoints, NativeClientOptions options, PointerByReference client, ErrorInfo error);
 
+    int fl_client_state(Pointer client, ErrorInfo error);
+
+    int fl_client_close_async(Pointer client, OnDone done, long ctx);
+
     void fl_client_free(Pointer client);
 
-    int fl_acquire_async(Pointer client, String name, AcquireOptions options, OnAcquired done, long ctx, ErrorInfo error);
+    int fl_acquire_async(Pointer client, String name, AcquireOptions options, OnDone done, long ctx, ErrorInfo error);
 
-    void fl_acquire_cancel(Pointer client, long ctx);
+    void fl_cancel(Pointer client, long ctx);
 
-    int fl_release(Pointer lock, ErrorInfo error);
+    int fl_release_async(Pointer lock, OnReleased done, long ctx);
 
     void fl_lock_free(Pointer lock);
 
@@ -200,23 +251,28 @@ interface FencelockLibrary extends Library {
 
     long fl_lock_fast_token(Pointer lock);
 
+    int fl_lock_lost_cause(Pointer lock);
+
     void fl_lock_progress(Pointer lock);
 
     int fl_idempotency_key(String name, String workItem, byte[] out, long size);
 
-    int fl_describe(Pointer client, String name, byte staleOk, int waitersMax, PointerByReference description,
-                    ErrorInfo error);
-
-    int fl_describe_fast(Pointer client, String name, PointerByReference description, ErrorInfo error);
+    int fl_describe_async(Pointer client, String name, int tier, int waitersMax, OnDone done, long ctx, ErrorInfo error);
 
     void fl_description_free(Pointer description);
 
-    int fl_list_names(Pointer client, String prefix, String page, int pageSize, PointerByReference listing, ErrorInfo error);
-
-    int fl_list_fast_names(Pointer client, String prefix, String page, int pageSize, PointerByReference listing,
-                           ErrorInfo error);
+    int fl_list_names_async(Pointer client, String prefix, int tier, String page, int pageSize, OnDone done, long ctx,
+                            ErrorInfo error);
 
     void fl_listing_free(Pointer listing);
+
+    int fl_history_async(Pointer client, String name, long agoMs, int max, OnDone done, long ctx, ErrorInfo error);
+
+    void fl_history_free(Pointer history);
+
+    int fl_watch_async(Pointer client, String name, byte isPrefix, OnEvent onEvent, OnDone done, long ctx, ErrorInfo error);
+
+    void fl_watch_pause(Pointer client, long ctx, byte isPaused);
 
     int fl_election_new(Pointer client, String name, NativeElectionOptions options, PointerByReference election,
                         ErrorInfo error);
@@ -229,5 +285,9 @@ interface FencelockLibrary extends Library {
 
     void fl_election_progress(Pointer election);
 
-    int fl_election_resign(Pointer election, ErrorInfo error);
+    int fl_election_resign_async(Pointer election, OnDone done, long ctx);
+
+    int fl_election_close_async(Pointer election, OnDone done, long ctx);
+
+    int fl_election_observe_async(Pointer client, String name, OnLeader onLeader, OnDone done, long ctx, ErrorInfo error);
 }

@@ -26,13 +26,28 @@ final class Handle {
         }
     }
 
-    void close() {
+    void run(Consumer<Pointer> call) {
+        use(object -> {
+            call.accept(object);
+            return null;
+        });
+    }
+
+    /** While no other thread uses the object. */
+    void runAlone(Consumer<Pointer> call) {
         guard.writeLock().lock();
         try {
-            free.accept(pointer);
-            pointer = null;
+            call.accept(pointer);
         } finally {
             guard.writeLock().unlock();
         }
+    }
+
+    void close() {
+        guard.writeLock().lock();
+        Pointer object = pointer;
+        pointer = null;
+        guard.writeLock().unlock();
+        free.accept(object); // without the guard: it may wait for a callback that uses this handle
     }
 }

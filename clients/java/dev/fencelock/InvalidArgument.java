@@ -13,7 +13,7 @@ public final class InvalidArgument extends FencelockException {
         field = text(error.field);
     }
 
-    InvalidArgument(String field, String message) {
+    public InvalidArgument(String field, String message) {
         super(-2, "", message);
         this.field = field;
     }

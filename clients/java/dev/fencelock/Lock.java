@@ -1,107 +1,40 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.required;
 import static dev.fencelock.FencelockLibrary.C;
-import static dev.fencelock.FencelockLibrary.NUMBERS;
-import static dev.fencelock.FencelockLibrary.onDaemonThread;
-import static dev.fencelock.FencelockLibrary.text;
 
 import com.sun.jna.Pointer;
-import dev.fencelock.FencelockLibrary.ErrorInfo;
-import dev.fencelock.FencelockLibrary.OnAcquired;
-import dev.fencelock.FencelockLibrary.OnLost;
 import java.time.Duration;
-import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.atomic.AtomicReference;
-import java.util.function.Consumer;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A lock that this process holds, made by {@link Client#acquire}. Holding a lock is never proof that you still hold it:
  * pass the token to every write, and let the store refuse lower tokens.
  */
 public final class Lock implements AutoCloseable {
-    private record Answer(Pointer lock, ErrorInfo error) {}
-
-    private static final Map<Long, CompletableFuture<Answer>> waits = new ConcurrentHashMap<>();
-    private static final Map<Long, Consumer<String>> listeners = new ConcurrentHashMap<>();
-    private static final OnAcquired onAcquired = onDaemonThread((number, code, lock, error) -> {
-        var answer = waits.remove(number);
-        if (answer != null)
-            answer.complete(new Answer(lock, error));
-        else
-            C.fl_lock_free(lock); // its thread was interrupted
-    });
-    private static final OnLost onLost = onDaemonThread((number, lock, cause, by, reason) -> {
-        Consumer<String> listener = listeners.remove(number);
-        String who = by.getString(0, "UTF-8"), why = reason.getString(0, "UTF-8");
-        if (listener != null) // else released at this moment
-            listener.accept(C.fl_lost_cause_text(cause) + (who.isEmpty() ? "" : " (" + who + ": " + why + ")"));
-    });
-
-    private final String name;
-    private final Mode mode;
-    private final long number;
+    private final LockRequest request;
     private final long token;
     private final long fastToken;
-    private final AtomicReference<String> lossCause;
     private final Handle handle;
+    private final AtomicBoolean isClosed = new AtomicBoolean();
 
-    private Lock(String name, Mode mode, long number, AtomicReference<String> lossCause, Pointer lock) {
-        this.name = name;
-        this.mode = mode;
-        this.number = number;
-        this.lossCause = lossCause;
+    Lock(LockRequest request, Pointer lock) {
+        this.request = request;
         token = C.fl_lock_token(lock);
         fastToken = C.fl_lock_fast_token(lock);
         handle = new Handle(lock, C::fl_lock_free);
     }
 
-    static Lock acquire(Client client, String name, Duration wait, LockOptions options) throws InterruptedException {
-        long number = NUMBERS.incrementAndGet();
-        var answer = new CompletableFuture<Answer>();
-        var request = options.toNative(wait);
-        Consumer<String> listener = options.onLost;
-        request.on_lost = onLost;
-        request.ctx = number;
-        var lossCause = new AtomicReference<>("released, or its lease expired");
-        listeners.put(number, cause -> {
-            lossCause.set(cause);
-            client.tell(() -> listener.accept(cause));
-        });
-        waits.put(number, answer);
-        Pointer lock = null;
-        try {
-            client.call((c, error) -> C.fl_acquire_async(c, text(name, "name"), request, onAcquired, number, error));
-            Answer given = answer.get();
-            if (given.lock == null)
-                throw FencelockException.of(given.error);
-            lock = given.lock;
-            return new Lock(name, options.mode, number, lossCause, lock);
-        } catch (InterruptedException e) {
-            if (waits.remove(number) != null)
-                client.cancel(number);
-            else
-                C.fl_lock_free(answer.join().lock); // granted at this moment
-            throw e;
-        } catch (ExecutionException e) {
-            throw new AssertionError(e);
-        } finally {
-            if (lock == null) {
-                waits.remove(number);
-                listeners.remove(number);
-            }
-        }
-    }
-
     /** The name that was locked. */
     public String name() {
-        return name;
+        return request.name;
     }
 
     public Mode mode() {
-        return mode;
+        return request.mode;
     }
 
     /** A cluster without Redis grants a strict lock in place of a fast one. */
@@ -129,26 +62,32 @@ public final class Lock implements AutoCloseable {
 
     /** Whether the lease lasts for longer than {@code need}. Sends nothing. */
     public boolean isValid(Duration need) {
-        return remaining().compareTo(need) > 0;
+        Duration remaining = remaining();
+        return remaining.compareTo(required(need, "need")) > 0 && !remaining.isZero();
     }
 
     /** Throws LockLost unless the lease lasts for longer than {@code need}. Call it before each step. */
     public void check(Duration need) {
-        Duration remaining = remaining();
-        if (remaining.compareTo(need) > 0)
+        if (isValid(need))
             return;
+        Duration remaining = remaining();
         if (!remaining.isZero())
-            throw new LockLost("%s: the lease lasts for %d ms only, and %d ms are needed".formatted(name, remaining.toMillis(),
-                need.toMillis()));
-        throw new LockLost(name + ": " + lossCause.get());
+            throw new LockLost("%s: the lease lasts for %d ms only, and %d ms are needed".formatted(name(), remaining.toMillis(),
+                TimeUnit.MILLISECONDS.convert(need)));
+        throw loss().map(this::lost).orElseGet(() -> new LockLost(name() + ": released, or its lease expired"));
+    }
+
+    /** Why the lock was lost; empty: it is held, or was released. */
+    public Optional<Loss> loss() {
+        int cause = handle.use(C::fl_lock_lost_cause);
+        if (cause != 0) // the callback may not have run yet
+            request.loss.compareAndSet(null, Loss.of(cause, "", ""));
+        return Optional.ofNullable(request.loss.get());
     }
 
     /** Reports progress: the time of {@link LockOptions#maxHold} starts again. */
     public void progress() {
-        handle.use(lock -> {
-            C.fl_lock_progress(lock);
-            return null;
-        });
+        handle.run(C::fl_lock_progress);
     }
 
     /**
@@ -157,11 +96,40 @@ public final class Lock implements AutoCloseable {
      */
     @Override
     public void close() {
-        var error = new ErrorInfo();
-        handle.use(lock -> C.fl_release(lock, error));
-        listeners.remove(number);
+        if (!isClosed.getAndSet(true))
+            finishRelease(startRelease().failure());
+    }
+
+    /** {@link #close} for event loops. */
+    public CompletableFuture<Void> closeAsync() {
+        if (isClosed.getAndSet(true))
+            return CompletableFuture.completedFuture(null);
+        return startRelease().<Void>handleAsync((result, failure) -> {
+            finishRelease(failure);
+            return null;
+        }).copy(); // cancelling the copy does not skip the step above
+    }
+
+    /** Releases the lock in the background, if it is still held. */
+    void free() {
         handle.close();
-        if (FencelockException.of(error) instanceof LockLost lost)
+        request.forget();
+    }
+
+    private Call startRelease() {
+        return handle.use(lock -> new Call().start((number, error) -> C.fl_release_async(lock, Call.RELEASED, number)));
+    }
+
+    private void finishRelease(Throwable failure) {
+        Loss loss = loss().orElse(null);
+        free();
+        if (loss == null && failure instanceof LockLost lost)
             throw lost;
+        if (loss != null && !request.isCleanup(loss))
+            throw lost(loss);
+    }
+
+    private LockLost lost(Loss loss) {
+        return new LockLost(name() + ": " + loss.message(), loss);
     }
 }

@@ -1,9 +1,12 @@
 package dev.fencelock;
 
 import dev.fencelock.FencelockLibrary.ErrorInfo;
+import java.util.Optional;
 
 /** The lock is no longer held, and another client may hold it. The message names the cause. */
 public final class LockLost extends FencelockException {
+    private Loss loss;
+
     LockLost(ErrorInfo error) {
         super(error);
     }
@@ -15,5 +18,15 @@ public final class LockLost extends FencelockException {
     public LockLost(String message, Throwable cause) {
         this(message);
         initCause(cause);
+    }
+
+    public LockLost(String message, Loss loss) {
+        this(message);
+        this.loss = loss;
+    }
+
+    /** Empty if the lock was released, or its lease is only too short. */
+    public Optional<Loss> loss() {
+        return Optional.ofNullable(loss);
     }
 }

@@ -1,6 +1,8 @@
 package dev.fencelock;
 
-import static dev.fencelock.FencelockLibrary.milliseconds;
+import static dev.fencelock.Arguments.milliseconds;
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.waitMilliseconds;
 
 import dev.fencelock.FencelockLibrary.AcquireOptions;
 import java.time.Duration;
@@ -13,7 +15,9 @@ public final class LockOptions {
     private boolean isFast;
     private Duration maxHold = Duration.ZERO;
     private Duration minHold = Duration.ZERO;
-    Consumer<String> onLost = cause -> { };
+    Consumer<String> onLost;
+    Consumer<Loss> onLoss;
+    Consumer<Lock> onWaiter;
 
     /** Other shared holders are allowed. */
     public LockOptions shared() {
@@ -52,11 +56,23 @@ public final class LockOptions {
         return this;
     }
 
+    /** The same, with the cause as a value. */
+    public LockOptions onLoss(Consumer<Loss> listener) {
+        onLoss = required(listener, "onLoss");
+        return this;
+    }
+
+    /** Called at most once when another request waits for this strict lock: a hint to finish early. */
+    public LockOptions onWaiter(Consumer<Lock> listener) {
+        onWaiter = required(listener, "onWaiter");
+        return this;
+    }
+
     AcquireOptions toNative(Duration wait) {
         var options = new AcquireOptions();
         options.mode = mode.ordinal() + 1;
         options.limit = permits;
-        options.wait_ms = milliseconds(wait, "wait");
+        options.wait_ms = waitMilliseconds(wait);
         options.max_hold_ms = milliseconds(maxHold, "maxHold");
         options.tier = isFast ? 1 : 0;
         options.min_hold_ms = milliseconds(minHold, "minHold");

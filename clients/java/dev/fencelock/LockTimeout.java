@@ -5,7 +5,16 @@ import java.util.Optional;
 
 /** The lock was not granted in time. */
 public final class LockTimeout extends FencelockException {
-    private final transient Holder holder;
+    private final Holder holder;
+
+    public LockTimeout(String message) {
+        this(message, null);
+    }
+
+    public LockTimeout(String message, Holder holder) {
+        super(-15, "", message);
+        this.holder = holder;
+    }
 
     LockTimeout(ErrorInfo error) {
         super(error);

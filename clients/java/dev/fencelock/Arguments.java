@@ -1,0 +1,41 @@
+package dev.fencelock;
+
+import java.time.Duration;
+
+/** Checks of the application's arguments, and their forms in C. */
+final class Arguments {
+    private static final int WAIT_FOREVER = 0xFFFF_FFFF;
+    private static final Duration TIME_MAX = Duration.ofMillis(0xFFFF_FFFEL);
+    /** Long.MAX_VALUE of any unit means "no limit". */
+    private static final Duration UNLIMITED = Duration.ofNanos(Long.MAX_VALUE);
+
+    private Arguments() {}
+
+    static <T> T required(T value, String field) {
+        if (value == null)
+            throw new InvalidArgument(field, field + " must not be null");
+        return value;
+    }
+
+    /** A string without null characters: C would take its first part only. */
+    static String text(String value, String field) {
+        if (required(value, field).indexOf('\0') >= 0)
+            throw new InvalidArgument(field, field + " contains a null character");
+        return value;
+    }
+
+    static String optionalText(String value, String field) {
+        return value == null ? null : text(value, field);
+    }
+
+    /** Rounds up: a positive time never becomes 0, which means the default or no wait. */
+    static int milliseconds(Duration time, String field) {
+        if (required(time, field).compareTo(Duration.ofMillis(-1)) <= 0 || time.compareTo(TIME_MAX) > 0)
+            throw new InvalidArgument(field, field + " must be 0 to 49 days, not " + time);
+        return (int) time.plusNanos(999_999).toMillis();
+    }
+
+    static int waitMilliseconds(Duration wait) {
+        return required(wait, "wait").compareTo(UNLIMITED) >= 0 ? WAIT_FOREVER : milliseconds(wait, "wait");
+    }
+}

@@ -1,0 +1,94 @@
+package dev.fencelock;
+
+import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.NUMBERS;
+import static dev.fencelock.FencelockLibrary.onDaemonThread;
+
+import com.sun.jna.Native;
+import com.sun.jna.Pointer;
+import dev.fencelock.FencelockLibrary.ErrorInfo;
+import dev.fencelock.FencelockLibrary.OnDone;
+import dev.fencelock.FencelockLibrary.OnReleased;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
+
+/**
+ * An asynchronous native call. Threads wait for it in Java, so a virtual thread leaves its carrier, and a ForkJoinPool
+ * adds a worker. It completes on the native callback thread, where no code of the application may run.
+ */
+final class Call extends CompletableFuture<Pointer> {
+    interface Start {
+        int run(long number, ErrorInfo error);
+    }
+
+    /** Completes the application's futures, whose stages may block. */
+    private static final Executor ANSWERS = Executors.newCachedThreadPool(Listeners.daemonThreads("fencelock-answers"));
+    private static final Map<Long, Call> running = new ConcurrentHashMap<>();
+    static final OnDone DONE = onDaemonThread((number, code, result, error) -> {
+        if (code < 0)
+            running.remove(number).completeExceptionally(FencelockException.at(error));
+        else
+            running.remove(number).complete(result);
+    });
+    static final OnReleased RELEASED = onDaemonThread((number, lock, code, error) -> DONE.call(number, code, null, error));
+
+    final long number = NUMBERS.incrementAndGet();
+
+    Call start(Start start) {
+        var error = new ErrorInfo();
+        error.setAutoSynch(false);
+        error.clear();
+        running.put(number, this);
+        try {
+            int code = start.run(number, error);
+            if (code < 0)
+                throw refusal(code, error);
+        } catch (RuntimeException e) {
+            running.remove(number);
+            completeExceptionally(e);
+        }
+        return this;
+    }
+
+    /** Some functions return only a code. */
+    private static FencelockException refusal(int code, ErrorInfo error) {
+        error.read();
+        if (error.code == 0) {
+            error.code = code;
+            error.message = Native.toByteArray(C.fl_strerror(code), "UTF-8");
+        }
+        return FencelockException.of(error);
+    }
+
+    /** Waits for the end; null: success. Ignores interrupts, because the client's timeout ends the call. */
+    RuntimeException failure() {
+        try {
+            join();
+            return null;
+        } catch (CompletionException e) {
+            return causeOf(e);
+        }
+    }
+
+    Pointer result() {
+        RuntimeException failure = failure();
+        if (failure != null)
+            throw failure;
+        return join();
+    }
+
+    /** With the stack of the caller, in place of the callback thread's. */
+    static RuntimeException causeOf(Exception wrapper) {
+        return (RuntimeException) wrapper.getCause().fillInStackTrace();
+    }
+
+    /** With the common pool here, its worker would run other tasks while it waits, and those may need the same lock. */
+    @Override
+    public Executor defaultExecutor() {
+        return ANSWERS;
+    }
+}

@@ -1,0 +1,123 @@
+package dev.fencelock;
+
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.text;
+import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.onDaemonThread;
+
+import dev.fencelock.FencelockLibrary.AcquireOptions;
+import dev.fencelock.FencelockLibrary.OnLost;
+import dev.fencelock.FencelockLibrary.OnWaitError;
+import dev.fencelock.FencelockLibrary.OnWaiter;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+
+/** An acquire, and the notices about it and its lock. */
+final class LockRequest {
+    private static final Map<Long, LockRequest> requests = new ConcurrentHashMap<>();
+    private static final OnLost LOST = onDaemonThread((number, lock, cause, by, reason) -> find(number).ifPresent(
+        request -> request.lost(Loss.of(cause, by.getString(0, "UTF-8"), reason.getString(0, "UTF-8")))));
+    private static final OnWaiter WAITER = onDaemonThread((number, lock) -> find(number).ifPresent(LockRequest::awaited));
+    private static final OnWaitError WAIT_FAILED = onDaemonThread((number, error) -> find(number).ifPresent(
+        request -> Listeners.warn("still waiting for " + request.name + ": " + FencelockException.at(error).getMessage())));
+
+    final String name;
+    final Mode mode;
+    final AtomicReference<Loss> loss = new AtomicReference<>();
+    private final Client client;
+    private final Thread requester = Thread.currentThread();
+    private final Consumer<String> onLost;
+    private final Consumer<Loss> onLoss;
+    private final Consumer<Lock> onWaiter;
+    private final Call call = new Call();
+    private final CompletableFuture<Lock> granted = new CompletableFuture<>();
+
+    LockRequest(Client client, String name, Duration wait, LockOptions options) {
+        this.client = client;
+        this.name = text(name, "name");
+        AcquireOptions request = required(options, "options").toNative(wait);
+        mode = options.mode;
+        onLost = options.onLost;
+        onLoss = options.onLoss;
+        onWaiter = options.onWaiter;
+        request.on_lost = LOST;
+        request.on_waiter = onWaiter != null ? WAITER : null;
+        request.on_wait_error = WAIT_FAILED;
+        request.ctx = call.number;
+        requests.put(call.number, this);
+        client.start(call, (c, number, error) -> C.fl_acquire_async(c, name, request, Call.DONE, number, error));
+    }
+
+    /** Empty if the lock was released at this moment. */
+    private static Optional<LockRequest> find(long number) {
+        return Optional.ofNullable(requests.get(number));
+    }
+
+    Lock await() throws InterruptedException {
+        try {
+            var lock = new Lock(this, call.get());
+            granted.complete(lock);
+            return lock;
+        } catch (InterruptedException e) {
+            cancel();
+            call.thenAccept(C::fl_lock_free); // granted at this moment
+            throw e;
+        } catch (ExecutionException e) {
+            forget();
+            throw Call.causeOf(e);
+        }
+    }
+
+    CompletableFuture<Lock> future() {
+        var answer = new CompletableFuture<Lock>();
+        answer.whenComplete((lock, failure) -> {
+            if (lock == null) // also by cancel() and orTimeout()
+                cancel();
+        });
+        call.whenCompleteAsync((pointer, failure) -> {
+            if (failure != null) {
+                answer.completeExceptionally(failure);
+                return;
+            }
+            var lock = new Lock(this, pointer);
+            granted.complete(lock);
+            if (!answer.complete(lock))
+                lock.free();
+        });
+        return answer;
+    }
+
+    void forget() {
+        requests.remove(call.number);
+    }
+
+    /** A thread that cleans up may close its client before its own locks. */
+    boolean isCleanup(Loss loss) {
+        return loss.cause() == Loss.Cause.CLIENT_CLOSED && client.closer() == requester
+            && Thread.currentThread() == requester;
+    }
+
+    private void cancel() {
+        forget();
+        client.cancel(call);
+    }
+
+    private void lost(Loss loss) {
+        this.loss.set(loss);
+        forget();
+        if (onLost != null)
+            client.listeners.tellLoss(() -> onLost.accept(loss.message()));
+        if (onLoss != null)
+            client.listeners.tellLoss(() -> onLoss.accept(loss));
+    }
+
+    private void awaited() {
+        granted.thenAccept(lock -> client.listeners.tell(() -> onWaiter.accept(lock)));
+    }
+}

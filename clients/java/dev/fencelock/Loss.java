@@ -1,0 +1,28 @@
+package dev.fencelock;
+
+import static dev.fencelock.FencelockLibrary.C;
+
+import java.io.Serializable;
+
+/**
+ * Why a lock was lost.
+ *
+ * @param by     the operator who ended the hold, or empty
+ * @param reason the operator's reason, or empty
+ */
+public record Loss(Cause cause, String by, String reason) implements Serializable {
+    /** FL_LOST_* of fencelock.h, which explains them, in the same order. */
+    public enum Cause {
+        LEASE, EXPIRED, SESSION_END, FORCE_RELEASE, SESSION_UNKNOWN, NO_PROGRESS, SECOND_HOLDER, STRICT_ONLY, CREDENTIAL,
+        CLOSED, CLIENT_CLOSED
+    }
+
+    static Loss of(int cause, String by, String reason) {
+        return new Loss(Cause.values()[cause - 1], by, reason);
+    }
+
+    /** In words. */
+    public String message() {
+        return C.fl_lost_cause_text(cause.ordinal() + 1) + (by.isEmpty() ? "" : " (" + by + ": " + reason + ")");
+    }
+}

@@ -1,0 +1,82 @@
+package dev.fencelock;
+
+import static dev.fencelock.Arguments.text;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Path;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** A throw-away node for an application's tests. It runs {@code fencelock}, from FENCELOCK_BIN or else PATH. */
+public final class TestNode implements AutoCloseable {
+    private final ReentrantLock guard = new ReentrantLock();
+    private final Process process;
+    private final String endpoints;
+
+    private TestNode(Process process) throws IOException {
+        this.process = process;
+        endpoints = readLine();
+    }
+
+    /** Returns when the node grants locks. */
+    public static TestNode start() {
+        String tool = Path.of(System.getenv().getOrDefault("FENCELOCK_BIN", ""), "fencelock").toString();
+        try {
+            return new TestNode(new ProcessBuilder(tool, "test-node").start());
+        } catch (IOException e) {
+            throw new UncheckedIOException(
+                "cannot run " + tool + ": install Fencelock, or set FENCELOCK_BIN to the directory of its programs", e);
+        }
+    }
+
+    /** For {@link Client#Client(String)}. */
+    public String endpoints() {
+        return endpoints;
+    }
+
+    /** Makes a lock busy: another client holds it until {@link #free}. */
+    public void hold(String name) {
+        send("hold", name);
+    }
+
+    public void free(String name) {
+        send("free", name);
+    }
+
+    /** Takes a lock from its holders. They are notified a moment later. */
+    public void lose(String name) {
+        send("lose", name);
+    }
+
+    /** Stops the node and deletes its data, as the end of this process does. */
+    @Override
+    public void close() {
+        process.destroy();
+        process.onExit().join();
+    }
+
+    private void send(String verb, String name) {
+        if (text(name, "name").contains("\n") || name.contains("\r"))
+            throw new InvalidArgument("name", "name must not contain a line break");
+        guard.lock();
+        try {
+            process.outputWriter(UTF_8).append(verb + " " + name + "\n").flush();
+            String answer = readLine();
+            if (!answer.equals("ok"))
+                throw new IllegalStateException("cannot " + verb + " " + name + ": " + answer.replaceFirst("^error ", ""));
+        } catch (IOException e) {
+            throw new IllegalStateException("the test node is not running", e);
+        } finally {
+            guard.unlock();
+        }
+    }
+
+    private String readLine() throws IOException {
+        String line = process.inputReader(UTF_8).readLine();
+        if (line == null)
+            throw new IllegalStateException(
+                "the test node is not running: " + new String(process.getErrorStream().readAllBytes(), UTF_8).strip());
+        return line;
+    }
+}

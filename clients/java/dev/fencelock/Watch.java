@@ -1,0 +1,109 @@
+package dev.fencelock;
+
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.copy;
+import static dev.fencelock.FencelockLibrary.onDaemonThread;
+
+import dev.fencelock.FencelockLibrary.NativeWatchEvent;
+import dev.fencelock.FencelockLibrary.OnEvent;
+import dev.fencelock.FencelockLibrary.OnLeader;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** A queue of events from the cluster. Made by {@link Client#watch} and {@link Client#observe}. */
+public final class Watch<T> implements AutoCloseable {
+    /** With this many unread events, a watch stops reading from the server. */
+    private static final int BACKLOG_MAX = 1000;
+    private static final Map<Long, Watch<WatchEvent>> watches = new ConcurrentHashMap<>();
+    private static final Map<Long, Watch<Leader>> observers = new ConcurrentHashMap<>();
+    private static final OnEvent onEvent = onDaemonThread((number, event) ->
+        watches.get(number).add(WatchEvent.of(copy(NativeWatchEvent.class, event, 1).get(0))));
+    private static final OnLeader onLeader = onDaemonThread((number, client, token) ->
+        observers.get(number).add(new Leader(client == null ? "" : client.getString(0, "UTF-8"), token)));
+
+    private final Client client;
+    private final Call call = new Call();
+    private final ReentrantLock guard = new ReentrantLock();
+    private final Condition changed = guard.newCondition();
+    private final Queue<T> backlog = new ArrayDeque<>();
+
+    private Watch(Client client, Map<Long, Watch<T>> running, Client.Request request) {
+        this.client = client;
+        running.put(call.number, this);
+        client.start(call, request).whenComplete((result, error) -> {
+            running.remove(call.number);
+            change(changed::signalAll);
+        });
+        if (call.isDone())
+            call.result(); // throws why it was refused
+    }
+
+    static Watch<WatchEvent> ofHolds(Client client, String name, boolean isPrefix) {
+        return new Watch<>(client, watches, (c, number, error) ->
+            C.fl_watch_async(c, name, (byte) (isPrefix ? 1 : 0), onEvent, Call.DONE, number, error));
+    }
+
+    static Watch<Leader> ofLeaders(Client client, String name) {
+        return new Watch<>(client, observers, (c, number, error) ->
+            C.fl_election_observe_async(c, name, onLeader, Call.DONE, number, error));
+    }
+
+    /**
+     * Waits for the next event.
+     *
+     * @throws Unavailable        there was no connection for the client's timeout
+     * @throws FencelockException the watch or its client is closed
+     */
+    public T take() throws InterruptedException {
+        return poll(Client.FOREVER).orElseThrow();
+    }
+
+    /** The same with a limit; empty: no event in this time. */
+    public Optional<T> poll(Duration wait) throws InterruptedException {
+        long nanos = TimeUnit.NANOSECONDS.convert(required(wait, "wait"));
+        guard.lockInterruptibly();
+        try {
+            while (backlog.isEmpty() && !call.isDone() && nanos > 0)
+                nanos = ManagedWait.await(changed, nanos);
+            if (backlog.isEmpty() && call.isDone())
+                call.result(); // throws why it ended
+            if (backlog.size() == BACKLOG_MAX)
+                client.pause(call, false);
+            return Optional.ofNullable(backlog.poll());
+        } finally {
+            guard.unlock();
+        }
+    }
+
+    /** Does not wait. Events that have arrived can still be taken. */
+    @Override
+    public void close() {
+        client.cancel(call);
+    }
+
+    private void add(T event) {
+        change(() -> {
+            backlog.add(event);
+            if (backlog.size() == BACKLOG_MAX)
+                client.pause(call, true);
+            changed.signal();
+        });
+    }
+
+    private void change(Runnable change) {
+        guard.lock();
+        try {
+            change.run();
+        } finally {
+            guard.unlock();
+        }
+    }
+}
