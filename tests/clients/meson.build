@@ -27,24 +27,15 @@ test('page_go', system_python,
     depends: [go_installed, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
 subdir('node')
-java_jars = ':'.join([java_package.full_path() / 'fencelock.jar', '/usr/share/java/jna.jar', '/usr/share/java/junit4.jar'])
-java_tests = custom_target('java-tests',
-    output: 'java-tests',
-    input: files('ClientTest.java', 'Worker.java'),
-    depends: java_package,
-    command: ['sh', '-ec', 'rm -rf "$0"; javac -d "$0" "$@"', '@OUTPUT@', '-cp', java_jars, '@INPUT@'])
-java = ['java', '-cp', java_tests.full_path() + ':' + java_jars]
-test('client_java', find_program('java'),
-    args: ['-cp', java[2], 'org.junit.runner.JUnitCore', 'ClientTest'],
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
-    depends: [java_tests, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+subdir('java')
 c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependencies: fencelock_dep)
 tool_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
     'go': [[go_installed.full_path() / 'interpreter'], tool_environment, [go_installed]],
     'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
+    'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
+    'java': [java_interpreter, tool_environment, [java_tests]],
 }
 foreach language, interpreter : interpreters
     test('conformance_' + language, system_python,

@@ -12,7 +12,7 @@ const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
 const { Worker } = require("node:worker_threads");
-const { Client, InvalidArgument, LockLost, LockTimeout, idempotencyKey } = require("fencelock");
+const { Client, InvalidArgument, LockLost } = require("fencelock");
 
 const run = promisify(execFile);
 const installed = process.argv[2];
@@ -53,31 +53,9 @@ after(async () => {
   await once(server, "close");
 });
 
-test("one holder, and a timeout that names it", async () => {
-  const other = new Client();
-  const lock = await client.acquire("invoice/1");
-  await assert.rejects(other.acquire("invoice/1", { wait: 50 }), (error) => {
-    assert(error instanceof LockTimeout);
-    assert.match(error.message, /held by first/);
-    assert.deepEqual([error.holder.client, error.holder.token], ["first", lock.token]);
-    return true;
-  });
-  const first = lock.token;
-  await lock.release();
+test("a released lock has no token", async () => {
+  const lock = await client.withLock("invoice/1", (held) => held);
   assert.throws(() => lock.token, LockLost);
-  assert.throws(() => lock.check(), LockLost);
-  assert(await other.withLock("invoice/1", (later) => later.token) > first);
-  await other.close();
-});
-
-test("shared and counted locks", async () => {
-  await client.withLock("report", { shared: true }, () => client.withLock("report", { shared: true }, async () => {
-    assert.deepEqual((await client.describe("report")).holders.map((holder) => holder.mode), ["shared", "shared"]);
-  }));
-  await client.withLock("gpu", { permits: 2 }, () => client.withLock("gpu", { permits: 2 }, async () => {
-    assert.equal((await client.describe("gpu")).limit, 2);
-    await assert.rejects(client.acquire("gpu", { permits: 2 }), LockTimeout);
-  }));
 });
 
 test("the loss of a lock interrupts the work", async () => {
@@ -96,53 +74,12 @@ test("the loss of a lock interrupts the work", async () => {
   await client.withLock("taken", (lock) => assert.throws(() => lock.check(1e6), /are needed/));
 });
 
-test("a signal cancels the wait", async () => {
-  await client.withLock("busy", async () => {
-    const controller = new AbortController();
-    const waiting = client.acquire("busy", { wait: 3600000, signal: controller.signal });
-    await until(isAwaited("busy"));
-    controller.abort();
-    await assert.rejects(waiting, { name: "AbortError" });
-    await until(async () => !await isAwaited("busy")());
-  });
-});
-
 test("bad arguments are named", async () => {
   await assert.rejects(client.acquire(""), (error) => error instanceof InvalidArgument && error.field === "name");
   await assert.rejects(client.acquire("a\0b"), /null character/);
   await assert.rejects(client.acquire("a", { wait: -1 }), /wait must be/);
   assert.throws(() => client.election(), /name must be/);
   assert.throws(() => new Client("host:port"), InvalidArgument);
-});
-
-test("names come in pages", async () => {
-  const expected = Array.from({ length: 1005 }, (_, i) => `many/${String(i).padStart(4, "0")}`);
-  const locks = await Promise.all(expected.map((name) => client.acquire(name)));
-  const names = [];
-  for await (const { name } of client.names("many/")) names.push(name);
-  assert.deepEqual(names, expected);
-  await Promise.all(locks.map((lock) => lock.release()));
-});
-
-test("leaders follow each other", async () => {
-  const other = new Client(), elected = [], deposed = [];
-  const first = client.election("leader", {
-    onElected: (token) => elected.push(token), onDeposed: (cause) => deposed.push(cause),
-  });
-  await until(() => first.isLeader());
-  const second = other.election("leader");
-  await until(isAwaited("leader"));
-  await first.resign();
-  await until(() => second.isLeader());
-  assert(second.token > elected[0]);
-  assert(!first.isLeader());
-  await second.close();
-  await until(() => first.isLeader());
-  await takeAway("leader");
-  await until(() => elected.length === 3);
-  assert.match(deposed[0], /operator/);
-  await other.close();
-  await first.close();
 });
 
 test("a client that closes releases its locks and cancels its waits", async () => {
@@ -204,19 +141,8 @@ test("the locks of a worker thread end with it", async () => {
   await until(isFree("thread"));
 });
 
-test("the README's first lock works as it is", async () => {
-  const readme = fs.readFileSync(path.join(installed, "node_modules", "fencelock", "README.md"), "utf8");
-  const script = /```js\n(.*?)```/s.exec(readme)[1].replace("127.0.0.1:3362", process.env.FENCELOCK_ENDPOINTS);
-  fs.writeFileSync(path.join(installed, "first.mjs"), script);
-  assert.match((await run(process.execPath, ["first.mjs"], { cwd: installed })).stdout, /with token \d+\n/);
-});
-
 test("the types fit", async () => {
   fs.copyFileSync(path.join(__dirname, "types.ts"), path.join(installed, "types.ts"));
   await run(process.execPath, ["node_modules/typescript/bin/tsc", "--strict", "--noEmit", "--skipDefaultLibCheck",
-    "--module", "nodenext", "--lib", "es2022,dom", "types.ts"], { cwd: installed }).catch((error) => assert.fail(error.stdout));
-});
-
-test("idempotency keys", () => {
-  assert.equal(idempotencyKey("invoice/1", "mail 2"), "invoice/1#mail%202");
+    "--module", "nodenext", "--lib", "es2022,dom,esnext.disposable", "types.ts"], { cwd: installed }).catch((error) => assert.fail(error.stdout));
 });

@@ -8,8 +8,16 @@ node_environment = {
     'NODE_PATH': node_installed.full_path() / 'node_modules',
     'FENCELOCK_BIN': meson.project_build_root() / 'bin',
 }
-test('client_node', find_program('node'),
-    args: [files('client.js'), node_installed],
-    env: node_environment,
-    depends: [fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+foreach name, command : {
+    'client_node': ['node', files('client.js'), node_installed],
+    'language_node': ['node', files('language.js')],
+    'hosts_node': ['node', files('hosts.js'), node_installed],
+    'layouts_node': ['/usr/bin/python3', layouts_py, 'node', files('layouts.js')],
+    'page_node': ['/usr/bin/python3', files('page.py'), node_installed],
+}
+    test(name, find_program('env'),
+        args: command,
+        env: node_environment,
+        depends: [node_installed, fencelock_tool, fencelockd],
+        suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+endforeach

@@ -1,5 +1,6 @@
 // Compiled, never run: the types allow what the README shows, and refuse what cannot work.
 import { Client, LockTimeout, type Holder } from "fencelock";
+import { TestNode } from "fencelock/testing";
 
 const client = new Client("127.0.0.1:3362", { ttl: 10000 });
 
@@ -17,4 +18,12 @@ export async function settle(signal: AbortSignal): Promise<Holder | undefined> {
   // @ts-expect-error: a number, not a text
   await client.acquire("invoice/1", { wait: "5s" });
   return undefined;
+}
+
+export async function follow(): Promise<string | undefined> {
+  await using node = await TestNode.start();
+  await using other = new Client({ endpoints: [node.endpoints], onState: (state) => state === "connected" });
+  await using lock = await other.acquire("invoice/1", { wait: Infinity, onWaiter: (held) => held.release() });
+  for await (const { kind } of other.watch("invoice/", { prefix: true })) if (kind === "caught_up") break;
+  return lock.loss?.cause ?? (await other.history("invoice/1")).holds[0].cause;
 }

@@ -1,0 +1,173 @@
+import static java.time.Duration.ZERO;
+import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertThrows;
+import static org.junit.Assert.assertTrue;
+
+import dev.fencelock.*;
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
+import java.io.ObjectInputStream;
+import java.io.ObjectOutputStream;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ForkJoinPool;
+import java.util.stream.IntStream;
+import org.junit.AfterClass;
+import org.junit.Rule;
+import org.junit.Test;
+import org.junit.function.ThrowingRunnable;
+import org.junit.rules.Timeout;
+
+/** The rules of the contract that take a form of their own in Java. */
+public class LanguageTest {
+    static final TestNode node = TestNode.start();
+    static final Client client = connect();
+
+    @Rule
+    public Timeout patience = Timeout.seconds(200);
+
+    /** A test that waits for this timeout fails. */
+    static Client connect() {
+        Duration hour = Duration.ofHours(1);
+        return new Client(new ClientOptions().endpoints(List.of(node.endpoints())).ttl(hour).timeout(hour));
+    }
+
+    @AfterClass
+    public static void stop() {
+        client.close();
+        node.close();
+    }
+
+    static void awaitWaiters(String name, int count) throws InterruptedException {
+        ClientTest.waitFor(() -> client.describe(name).waiterCount() == count);
+    }
+
+    @SuppressWarnings("unchecked")
+    static <T> T copy(T value) throws Exception {
+        var bytes = new ByteArrayOutputStream();
+        new ObjectOutputStream(bytes).writeObject(value);
+        return (T) new ObjectInputStream(new ByteArrayInputStream(bytes.toByteArray())).readObject();
+    }
+
+    @Test
+    public void wrongArgumentsAreNamed() {
+        Map.<String, ThrowingRunnable>of(
+            "name", () -> client.election(null, new ElectionOptions()),
+            "wait", () -> client.acquire("a", null),
+            "options", () -> client.acquire("a", ZERO, null),
+            "maxHold", () -> client.acquire("a", ZERO, new LockOptions().maxHold(Client.FOREVER)),
+            "prefix", () -> client.names(null),
+            "ago", () -> client.history("a", Duration.ofDays(-1), 1),
+            "workItem", () -> Client.idempotencyKey("a", null),
+            "endpoints", () -> new Client(List.of()),
+            "credential", () -> new ClientOptions().endpoints(null).credential("a\0b"),
+            "onError", () -> new ElectionOptions().onError(null)
+        ).forEach((field, call) -> assertEquals(field, assertThrows(InvalidArgument.class, call).field()));
+    }
+
+    @Test
+    public void errorsCanBeConstructedAndSerialized() throws Exception {
+        node.hold("busy");
+        var timeout = assertThrows(LockTimeout.class, () -> client.acquire("busy", ZERO));
+        assertEquals(timeout.holder().get(), copy(timeout).holder().get());
+        assertTrue(List.of(timeout.getStackTrace()).toString().contains("LanguageTest"));
+        var loss = new Loss(Loss.Cause.FORCE_RELEASE, "ops", "test");
+        assertEquals(loss, copy(new LockLost("lost", loss)).loss().get());
+        assertEquals(Duration.ofSeconds(1), copy(new Unavailable("later", Duration.ofSeconds(1))).retryAfter());
+    }
+
+    @Test
+    public void aLossDoesNotHideTheErrorOfTheWork() {
+        var own = assertThrows(ArithmeticException.class, () -> {
+            try (Lock lock = client.acquire("failing", ZERO)) {
+                node.lose("failing");
+                ClientTest.waitFor(() -> lock.loss().isPresent());
+                assertFalse(lock.isValid(Duration.ofSeconds(-1)));
+                throw new ArithmeticException();
+            }
+        });
+        assertEquals(Loss.Cause.FORCE_RELEASE, ((LockLost) own.getSuppressed()[0]).loss().get().cause());
+    }
+
+    @Test
+    public void aFutureCanBeCancelledAndItsStagesMayBlock() throws Exception {
+        node.hold("future");
+        var cancelled = client.acquireAsync("future", Client.FOREVER, new LockOptions());
+        var closed = client.acquireAsync("future", Duration.ofMillis(Long.MAX_VALUE), new LockOptions()).thenAccept(Lock::close);
+        awaitWaiters("future", 2);
+        cancelled.cancel(false);
+        awaitWaiters("future", 1);
+        node.free("future");
+        closed.get();
+        assertEquals(List.of(), client.describe("future").holders());
+    }
+
+    @Test
+    public void waitsLeaveAForkJoinPoolRunning() throws Exception {
+        var pool = new ForkJoinPool(1);
+        node.hold("pool");
+        try (Watch<Leader> watch = client.observe("pool")) {
+            watch.take();
+            var changed = pool.submit(watch::take);
+            var granted = pool.submit(() -> client.acquire("pool", Client.FOREVER));
+            awaitWaiters("pool", 1);
+            pool.execute(() -> node.free("pool"));
+            granted.get().close();
+            changed.get();
+        }
+    }
+
+    @Test
+    public void aWatchThatIsReadLateHasEveryEvent() throws Exception {
+        try (Watch<WatchEvent> watch = client.watchPrefix("late/")) {
+            assertEquals(WatchEvent.Kind.CAUGHT_UP, watch.take().kind());
+            assertTrue(watch.poll(Duration.ofMillis(1)).isEmpty());
+            IntStream.range(0, 600)
+                .mapToObj(i -> client.acquireAsync("late/" + i, ZERO, new LockOptions()).thenCompose(Lock::closeAsync))
+                .toList().forEach(CompletableFuture::join);
+            node.hold("late/last");
+            int count = 0;
+            while (!watch.take().name().equals("late/last"))
+                count++;
+            assertEquals(1200, count);
+        }
+    }
+
+    @Test
+    public void aListenerMayCloseTheClientAlsoWhileItCloses() throws Exception {
+        for (boolean isClosing : List.of(false, true)) {
+            Client other = connect();
+            Election election = other.election("leader", new ElectionOptions());
+            var closed = new CountDownLatch(2);
+            var options = new LockOptions().onLoss(loss -> {
+                election.close();
+                other.close();
+                closed.countDown();
+            });
+            other.acquire("first", ZERO, options);
+            other.acquire("second", ZERO, options);
+            if (isClosing)
+                other.close();
+            else
+                node.lose("first");
+            closed.await();
+            assertEquals(List.of(), client.describe("second").holders());
+        }
+    }
+
+    @Test
+    public void aListenerThatWaitsForALockDoesNotDelayClose() throws Exception {
+        Client other = connect();
+        var loss = new CompletableFuture<Loss>();
+        other.acquire("held", ZERO, new LockOptions().onLoss(loss::complete));
+        other.election("waiting", new ElectionOptions().onElected(token ->
+            assertThrows(FencelockException.class, () -> other.acquire("held", Client.FOREVER))));
+        awaitWaiters("held", 1);
+        other.close();
+        assertEquals(Loss.Cause.CLIENT_CLOSED, loss.getNow(null).cause());
+    }
+}

@@ -1,0 +1,30 @@
+java_jars = java_package.full_path() / 'fencelock.jar'
+foreach jar : ['jna', 'junit4', 'commons-logging', 'spring3-aop', 'spring3-beans', 'spring3-context', 'spring3-core',
+    'spring3-expression']
+    java_jars += ':/usr/share/java/' + jar + '.jar'
+endforeach
+java_tests = custom_target('java-tests',
+    output: 'java-tests',
+    input: files('../ClientTest.java', 'Interpreter.java', 'LanguageTest.java', 'Layouts.java', 'PageExample.java',
+        'Pause.java', 'SpringTest.java'),
+    depends: java_package,
+    command: ['sh', '-ec', 'rm -rf "$0"; javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -d "$0" "$@"', '@OUTPUT@',
+        '-cp', java_jars, '@INPUT@'])
+java_classes = java_tests.full_path() + ':' + java_jars
+java = ['java', '-XX:TieredStopAtLevel=1', '-cp', java_classes]
+# Pause.java needs its loop compiled at once. With -Xbatch, compiling anything else would stall commands.
+java_interpreter = ['java', '-Xbatch', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints', '-XX:CompileCommand=quiet',
+    '-XX:CompileCommand=compileonly,Pause::spin', '-cp', java_classes, 'Interpreter']
+foreach name, command : {
+    'client_java': [java, 'org.junit.runner.JUnitCore', 'ClientTest', 'LanguageTest', 'SpringTest'],
+    'layouts_java': ['/usr/bin/python3', layouts_py, java, 'Layouts'],
+    'page_java': ['/usr/bin/python3', files('page.py'), java_classes],
+    'virtual_threads': ['sh', '-ec', 'jdk=$("$0" openjdk=21); exec "$jdk/java" "$@"', files('../../../scripts/conda-env'),
+        '-cp', java_jars, files('VirtualThreads.java')],
+}
+    test(name, find_program('env'),
+        args: command,
+        env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+        depends: [java_tests, fencelock_tool, fencelockd],
+        suite: name == 'virtual_threads' ? ['clients', 'long'] : 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+endforeach

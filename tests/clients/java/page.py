@@ -1,0 +1,44 @@
+"""Runs the examples of the page for Java. Usage: page.py CLASSPATH, with PageExample.java compiled."""
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "conformance"))
+import pages  # noqa: E402
+
+WRAPPER = """
+import static org.junit.Assert.*;
+import dev.fencelock.*;
+import java.time.Duration;
+import java.util.Optional;
+import org.springframework.context.annotation.*;
+import org.springframework.scheduling.annotation.*;
+public class First extends page.PageExample {
+    public static void main(String[] arguments) throws Exception { %s }
+    %s
+}
+"""
+
+
+def program(code):
+    if code.startswith("import"):
+        return code
+    if code.startswith("@Configuration"):
+        return WRAPPER % ("runJob(Locks.class);", "static " + code)
+    return WRAPPER % (code, "")
+
+
+with pages.node() as endpoints, tempfile.TemporaryDirectory() as directory:
+    # tests/fence/transactions runs the examples that need a database.
+    examples = [one for one in pages.examples("java", "java", endpoints) if one.title != "Protect your writes"]
+    sources = [pathlib.Path(directory, f"example{i}", "First.java") for i in range(len(examples))]
+    for source, example in zip(sources, examples):
+        print(f"{source.parent.name}: {example.title}", flush=True)
+        source.parent.mkdir()
+        source.write_text(f"package {source.parent.name};\n{program(example.code)}")
+    subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", sys.argv[1], *sources], check=True)
+    subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-cp", f"{directory}:{sys.argv[1]}", "page.PageExample",
+                    *(f"{source.parent.name}.First" for source in sources)],
+                   check=True, env={**os.environ, "FENCELOCK_ENDPOINTS": endpoints})

@@ -1,0 +1,91 @@
+// The package in worker threads and in a bundle. Usage: hosts.js DIRECTORY, where the package is installed.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const os = require("node:os");
+const path = require("node:path");
+const { after, before, test } = require("node:test");
+const { Worker } = require("node:worker_threads");
+const { Client } = require("fencelock");
+const { TestNode } = require("fencelock/testing");
+
+const installed = path.resolve(process.argv[2]);
+let node, client;
+
+before(async () => {
+  node = await TestNode.start();
+  process.env.FENCELOCK_ENDPOINTS = node.endpoints;
+  client = new Client({ timeout: 60000 });
+});
+
+after(async () => {
+  await client.close();
+  await node.close();
+});
+
+/** Its locks would outlast the test, unless they are released. */
+function startThread(script, workerData) {
+  return new Worker(`
+    const { parentPort, workerData } = require("node:worker_threads");
+    const client = new (require("fencelock").Client)({ ttl: 3600000, timeout: 60000 });
+    (async () => { ${script} })();`, { eval: true, workerData });
+}
+
+test("worker threads exclude each other", async () => {
+  const counter = new Int32Array(new SharedArrayBuffer(4));
+  const script = `for (let i = 0; i < 20; i++) await client.withLock("counter", { wait: Infinity }, async () => {
+    workerData[0] = await require("node:timers/promises").setTimeout(1, workerData[0] + 1);
+  });`;
+  await Promise.all([1, 2, 3].map(() => once(startThread(script, counter), "exit")));
+  assert.equal(counter[0], 60);
+});
+
+const ACTIVITIES = {
+  "waits": "",
+  "exits": "process.exit();",
+  "closes its client": "client.close();",
+  "starts calls": `for (;;) await client.acquire("", { wait: 1 }).catch(() => {});`,
+  "reads answers": `for (let i = 0; i < 50; i++) (async () => { for (;;) await client.history("counter"); })();
+    await client.describe("counter");`,
+};
+for (const [activity, script] of Object.entries(ACTIVITIES)) {
+  test(`terminate() releases the locks of a thread that ${activity}`, async () => {
+    const thread = startThread(`
+      await client.acquire("thread");
+      client.acquire("thread", { wait: Infinity }).catch(() => {});
+      client.election("thread");
+      await client.watch("thread").next();
+      parentPort.postMessage("holds");
+      ${script}`);
+    await once(thread, "message");
+    await client.describe("thread");
+    await thread.terminate();
+    await client.withLock("thread", { wait: 60000 }, async () => {
+      assert.equal((await client.describe("thread")).waiterCount, 0);
+    });
+  });
+}
+
+/** What the bundled application prints. */
+function runBundle(file, ...flags) {
+  execFileSync("esbuild", ["--bundle", "--minify", "--platform=node", "--log-level=error", `--outfile=${file}`, ...flags], {
+    cwd: installed,
+    input: `import { Client } from "fencelock";
+      const client = new Client({ timeout: 60000 });
+      client.withLock("bundle", () => client.acquire("bundle")).catch((error) => console.log(error.name));`,
+  });
+  return execFileSync(process.execPath, [file], { env: { ...process.env, NODE_PATH: "" }, stdio: "pipe" }).toString();
+}
+
+test("a bundle works with the package inside or outside", () => {
+  assert.equal(runBundle(path.join(installed, "dist/inside.cjs")), "LockTimeout\n");
+  assert.equal(runBundle(path.join(installed, "dist/outside.mjs"), "--format=esm", "--external:fencelock"), "LockTimeout\n");
+});
+
+test("a bundle without the native files says what to do", (t) => {
+  const directory = fs.mkdtempSync(path.join(os.tmpdir(), "fencelock-bundle-"));
+  t.after(() => fs.rmSync(directory, { recursive: true }));
+  assert.throws(() => runBundle(path.join(directory, "alone.cjs")), /^Error: cannot find .* install the package/m);
+});

@@ -1,0 +1,128 @@
+// The rules of the contract that take a form of their own in JavaScript.
+"use strict";
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const fs = require("node:fs/promises");
+const net = require("node:net");
+const { after, before, test } = require("node:test");
+const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises");
+const fencelock = require("fencelock");
+const { TestNode } = require("fencelock/testing");
+
+const { Client, LockLost } = fencelock;
+let node, client;
+
+before(async () => {
+  node = await TestNode.start();
+  client = new Client({ endpoints: [node.endpoints], ttl: 600000, timeout: "60000" });
+});
+
+after(async () => {
+  await client.close();
+  await node.close();
+});
+
+test("every option names a value of the wrong type", async () => {
+  const calls = {
+    "wait shared permits fast maxHold minHold signal onWaiter": (options) => client.acquire("wrong", options),
+    "onElected onDeposed onLoss onError maxHold": (options) => client.election("wrong", options),
+    "waiters fast signal": (options) => client.describe("wrong", options),
+    "fast signal": (options) => client.names("wrong", options).next(),
+    "ago max signal": (options) => client.history("wrong", options),
+    "prefix signal": (options) => client.watch("wrong", options),
+    "endpoints name ttl lockDelay timeout ca cert key serverName credential credentialFile onState":
+      (options) => new Client({ endpoints: node.endpoints, ...options }),
+  };
+  for (const [names, call] of Object.entries(calls)) {
+    for (const name of names.split(" ")) {
+      for (const value of [Symbol("x"), {}, Object.create(null), [1], -1, "a\0b", Buffer.from("x")])
+        await assert.rejects(async () => call({ [name]: value }), new RegExp(`${name} must be`));
+    }
+  }
+  await assert.rejects(client.acquire("wrong", { permits: "4" }), /permits must be a number/);
+  await assert.rejects(client.acquire("wrong", { shared: "false" }), /shared must be true or false/);
+  assert.throws(() => new Client([]), /endpoints must not be an empty list/);
+  assert.equal(await client.withLock("wrong", { permits: null, wait: 5n }, (lock) => lock.mode), "exclusive");
+});
+
+test("misplaced arguments work or are refused", async () => {
+  assert.equal(await client.withLock("misplaced", (lock) => lock.mode, { shared: true }), "shared");
+  await assert.rejects(client.withLock("misplaced", 5000, assert.fail), /must be an object/);
+  await assert.rejects(client.withLock("misplaced", {}), /work must be a function/);
+  await assert.rejects(client.acquire("misplaced", {}, assert.fail), /use withLock/);
+  async function* rows() { yield 1; }
+  for (const work of [rows, () => rows()]) await assert.rejects(client.withLock("misplaced", work), /generator/);
+  assert.deepEqual((await client.describe("misplaced")).holders, []);
+});
+
+test("an unknown option warns once", async () => {
+  const warnings = [];
+  process.on("warning", ({ message }) => warnings.push(message));
+  for (let i = 0; i < 2; i++) await client.withLock("unknown", { timeout: 5 }, () => nextTurn());
+  assert.equal(warnings.filter((message) => /unknown option "timeout".*wait/.test(message)).length, 1);
+});
+
+test("errors can be constructed, copied and serialized", async () => {
+  await node.hold("busy");
+  const errors = await Promise.all([
+    client.acquire("busy"), client.acquire(""), client.withLock("lost", () => node.lose("lost")),
+  ].map((call) => call.then(assert.fail, (error) => error)));
+  assert.deepEqual(errors.map(({ name }) => name), ["LockTimeout", "InvalidArgument", "LockLost"]);
+  for (const error of [...errors, new fencelock.Unavailable("later", { retryAfter: 5 }), new fencelock.LockTimeout()]) {
+    const json = JSON.parse(JSON.stringify(error));
+    assert.deepEqual(new fencelock[json.name](json), error);
+    assert.deepEqual(new error.constructor(error), error);
+    assert.equal(structuredClone(error).message, error.message);
+  }
+});
+
+test("a loss does not hide the error of the work", async () => {
+  for (const own of [new Error("a bug"), AbortSignal.abort().reason]) {
+    await assert.rejects(client.withLock("failing", async (lock) => {
+      await Promise.all([once(lock.signal, "abort"), node.lose("failing")]);
+      assert(!lock.isValid(-1));
+      throw own;
+    }), (error) => error === own);
+  }
+});
+
+test("work fails if its client is closed, also when it ignores the signal", async () => {
+  const other = new Client(node.endpoints, { timeout: 60000 });
+  await assert.rejects(other.withLock("closing", () => other.close()),
+    (error) => error instanceof LockLost && error.loss.cause === "client_closed");
+});
+
+test("queries without an answer leave the thread pool free, and a signal ends them", async () => {
+  const silent = net.createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
+  await once(silent, "listening");
+  const other = new Client(`127.0.0.1:${silent.address().port}`, { timeout: 3600000 });
+  const controllers = Array.from({ length: 100 }, () => new AbortController());
+  const queries = controllers.flatMap(({ signal }) =>
+    [other.describe("a", { signal }), other.history("a", { signal }), other.names("a", { signal }).next()]);
+  await fs.readFile(__filename);
+  controllers.forEach((controller) => controller.abort());
+  await Promise.all(queries.map((query) => assert.rejects(query, { name: "AbortError" })));
+  await other.close();
+  silent.close();
+});
+
+test("a watch that is read late has every event", async () => {
+  const events = client.watch("late/", { prefix: true });
+  assert.equal((await events.next()).value.kind, "caught_up");
+  await Promise.all(Array.from({ length: 600 }, (_, i) => client.withLock(`late/${i}`, () => sleep(0))));
+  await node.hold("late/last");
+  let count = 0;
+  for await (const { name } of events) {
+    if (name === "late/last") break;
+    count++;
+  }
+  assert.equal(count, 1200);
+});
+
+test("a test node says why it cannot start", async () => {
+  const { FENCELOCK_BIN } = process.env;
+  process.env.FENCELOCK_BIN = __dirname;
+  const starting = TestNode.start();
+  process.env.FENCELOCK_BIN = FENCELOCK_BIN;
+  await assert.rejects(starting, /ENOENT.*FENCELOCK_BIN/);
+});

@@ -1,0 +1,31 @@
+"""Runs the examples of the page for Node.js. Usage: page.py DIRECTORY, where the package is installed."""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "conformance"))
+import pages  # noqa: E402
+
+# For examples that are no whole programs. They succeed by reaching a function of the application.
+APPLICATION = """
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { Client } from "fencelock";
+const client = new Client({ timeout: 60000 });
+const lock = await client.acquire(`page/${process.pid}`);
+const server = createServer(() => process.exit(0)).listen(0, "127.0.0.1").unref();
+await once(server, "listening");
+const url = `http://127.0.0.1:${server.address().port}`;
+process.exitCode = 1;
+const schedule = (token) => client.close().then(() => process.exit(token > 0 ? 0 : 1));
+const show = (kind) => kind === "caught_up" && process.exit(0);
+"""
+
+with pages.node() as endpoints:
+    # tests/fence/transactions runs the examples that need a database.
+    examples = [one for one in pages.examples("node", "js", endpoints) if one.title != "Protect your writes"]
+    for example in examples:
+        print(example.title, flush=True)
+        program = example.code if example.code.startswith("import") else APPLICATION + example.code
+        subprocess.run(["node", "--input-type=module", "-e", program], cwd=sys.argv[1], check=True, timeout=120,
+                       env={**os.environ, "FENCELOCK_ENDPOINTS": endpoints})
