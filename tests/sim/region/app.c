@@ -246,6 +246,7 @@ static void on_effect(void *ctx, const struct fl_session_effect *effect)
         app->done_us = now_us(app);
         break;
     case FL_SESSION_FX_UNRELEASED:
+    case FL_SESSION_FX_CONTENDED:
         break;
     case FL_SESSION_FX_DONE:
         if (worker->is_held && !app->session.is_closing)
