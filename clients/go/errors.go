@@ -91,6 +91,13 @@ func (e *LockLost) Unwrap() error { return e.Work }
 // later.
 type Unavailable struct{ Failure }
 
+const deadlineReason = "DEADLINE_EXCEEDED"
+
+// Is makes an outage that lasted until the deadline of a wait a context.DeadlineExceeded, for errors.Is.
+func (e *Unavailable) Is(target error) bool {
+	return target == context.DeadlineExceeded && e.Reason == deadlineReason
+}
+
 // PermissionDenied says that the credential or certificate was refused, or does not allow this.
 type PermissionDenied struct{ Failure }
 

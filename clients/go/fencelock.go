@@ -220,8 +220,8 @@ func MinHold(limit time.Duration) LockOption {
 // Acquire waits for the lock until ctx ends. It returns a *LockTimeout, which names the holder, shortly before the deadline
 // of ctx. The lock is held until Release, also after the end of ctx.
 //
-// The wait outlasts an outage. But a client that has never reached its cluster may have a wrong address: without the option
-// Wait, it returns *Unavailable after about Options.Timeout.
+// The wait outlasts an outage. But a client that has never reached its cluster may have a wrong address: without a
+// deadline or the option Wait, it returns *Unavailable after about Options.Timeout.
 func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
 	wanted, err := newLockOptions(name, options)
 	if err != nil {
@@ -238,6 +238,7 @@ func (c *Client) acquire(ctx context.Context, name string, wanted lockOptions) (
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		wait = shorter(wait, left-shorter(left/10, 100*time.Millisecond)) // a margin for the answer
+		wanted.hasWait = true
 	}
 	if wait <= nativeWaitMax {
 		return c.request(ctx, name, wanted, milliseconds(wait))
@@ -254,7 +255,9 @@ func (c *Client) acquire(ctx context.Context, name string, wanted lockOptions) (
 func (c *Client) request(ctx context.Context, name string, wanted lockOptions, waitMs C.uint32_t) (*Lock, error) {
 	text := newText(name)
 	defer free(text)
+	var outage *Unavailable
 	k := c.newCall(func(event any) error {
+		outage, _ = event.(*Unavailable)
 		if !wanted.hasWait && !c.wasConnected.Load() {
 			return event.(error)
 		}
@@ -267,7 +270,9 @@ func (c *Client) request(ctx context.Context, name string, wanted lockOptions, w
 		native := wanted.nativeLockOptions
 		native.wait_ms, native.ctx = waitMs, key
 		return C.fl_acquire_async(c.handle, text, &native, callback(C.fencelockAcquired), key, info)
-	}); err != nil {
+	}); err == context.DeadlineExceeded && outage != nil && c.State() != Connected {
+		return nil, &Unavailable{Failure{Code: outage.Code, Reason: deadlineReason, Message: outage.Message}}
+	} else if err != nil {
 		return nil, err
 	}
 	if err := ctx.Err(); err != nil { // granted while the wait was cancelled

@@ -1,51 +1,38 @@
+// What only Go has. The conformance suite has the rest.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log"
+	"net"
 	"os"
-	"os/exec"
+	"runtime/pprof"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	fencelock "github.com/fencelock/fencelock/clients/go"
+	"github.com/fencelock/fencelock/clients/go/fencelocktest"
 )
 
-var (
-	tool      = os.Getenv("FENCELOCK_BIN") + "/fencelock"
-	endpoints string
-)
+var node *fencelocktest.Node
 
 // The tests share a cluster, and each has names of its own.
 func TestMain(m *testing.M) {
-	cluster := exec.Command(tool, "dev", "--nodes", "1", "--port", "0", "--json")
-	output, err := cluster.StdoutPipe()
-	if err == nil {
-		err = cluster.Start()
-	}
-	var told struct{ Endpoints string }
-	if err == nil {
-		err = json.NewDecoder(output).Decode(&told)
-	}
-	if err != nil {
+	var err error
+	if node, err = fencelocktest.Start(); err != nil {
 		log.Fatal(err)
 	}
-	endpoints = told.Endpoints
 	code := m.Run()
-	cluster.Process.Signal(syscall.SIGTERM)
-	cluster.Wait()
+	node.Close()
 	os.Exit(code)
 }
 
 func connect(t *testing.T, options fencelock.Options) *fencelock.Client {
 	if options.Endpoints == "" {
-		options.Endpoints = endpoints
+		options.Endpoints = node.Endpoints
 	}
 	if options.Timeout == 0 {
 		options.Timeout = time.Minute
@@ -82,49 +69,8 @@ func waitForWaiter(t *testing.T, client *fencelock.Client, name string) {
 }
 
 func takeAway(t *testing.T, lock *fencelock.Lock) {
-	output, err := exec.Command(tool, "force-release", lock.Name(), "--token", fmt.Sprint(lock.Token()), "--by", "ops",
-		"--reason", "test", "--endpoints", endpoints).CombinedOutput()
-	if err != nil {
-		t.Errorf("%v: %s", err, output)
-	}
-}
-
-func TestOneHolderAndATimeoutThatNamesIt(t *testing.T) {
-	first, second := connect(t, fencelock.Options{Name: "first"}), connect(t, fencelock.Options{})
-	lock := acquire(t, first, "invoice/1")
-	for _, wait := range []time.Duration{0, 50 * time.Millisecond} {
-		_, err := second.Acquire(context.Background(), "invoice/1", fencelock.Wait(wait))
-		var timeout *fencelock.LockTimeout
-		if !errors.As(err, &timeout) || timeout.Holder == nil || timeout.Holder.Client != "first" ||
-			timeout.Holder.Token != lock.Token() || !strings.Contains(err.Error(), "held by first") {
-			t.Fatal(err)
-		}
-	}
-	if err := lock.Release(); err != nil {
-		t.Fatal(err)
-	}
-	if later := acquire(t, second, "invoice/1"); later.Token() <= lock.Token() {
-		t.Fatal(later.Token())
-	}
-	var lost *fencelock.LockLost
-	if err := lock.Check(0); !errors.As(err, &lost) {
-		t.Fatal(err)
-	}
-}
-
-func TestSharedAndCounted(t *testing.T) {
-	client := connect(t, fencelock.Options{})
-	for i := 0; i < 2; i++ {
-		acquire(t, client, "report", fencelock.Shared())
-		acquire(t, client, "gpu", fencelock.Permits(2))
-	}
-	report, err := client.Describe("report")
-	if err != nil || len(report.Holders) != 2 || report.Holders[1].Mode != "shared" {
-		t.Fatal(report, err)
-	}
-	var timeout *fencelock.LockTimeout
-	if _, err := client.Acquire(context.Background(), "gpu", fencelock.Permits(2), fencelock.Wait(0)); !errors.As(err, &timeout) {
-		t.Fatal(err)
+	if err := node.Lose(lock.Name()); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -137,7 +83,7 @@ func TestALossCancelsTheWork(t *testing.T) {
 		}
 		takeAway(t, lock)
 		<-ctx.Done()
-		if err := lock.Check(0); err == nil || !strings.Contains(err.Error(), "(ops: test)") {
+		if err := lock.Check(0); err == nil || !strings.Contains(err.Error(), "(test-node: lost for a test)") {
 			t.Error(err)
 		}
 		return failure
@@ -173,60 +119,131 @@ func TestTheContextEndsTheWait(t *testing.T) {
 	acquire(t, client, "busy") // nobody is left in the queue
 }
 
-func TestCloseEndsTheWait(t *testing.T) {
-	client, other := connect(t, fencelock.Options{}), connect(t, fencelock.Options{})
-	acquire(t, other, "closing")
-	go func() {
-		waitForWaiter(t, other, "closing")
+func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
+	client := connect(t, fencelock.Options{})
+	manual := acquire(t, client, "closing/manual")
+	err := client.Lead(context.Background(), "closing", func(ctx context.Context, _ *fencelock.Lock) error {
 		client.Close()
-	}()
-	var failure *fencelock.Failure
-	if _, err := client.Acquire(context.Background(), "closing"); !errors.As(err, &failure) {
+		return ctx.Err()
+	})
+	var lost *fencelock.LockLost
+	if !errors.As(err, &lost) || lost.Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
 		t.Fatal(err)
 	}
-	if _, err := client.Names(""); !errors.As(err, &failure) || failure.Message != "the client is closed" {
+	if err := manual.Release(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestErrorsSayWhatIsWrong(t *testing.T) {
-	var invalid *fencelock.InvalidArgument
-	for _, name := range []string{"", "a\x00b"} {
-		_, err := connect(t, fencelock.Options{}).Acquire(context.Background(), name)
-		if !errors.As(err, &invalid) || invalid.Field != "name" {
-			t.Fatal(err)
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestWrongArgumentsAreNamed(t *testing.T) {
+	client, ctx := connect(t, fencelock.Options{}), context.Background()
+	for field, err := range map[string]error{
+		"name":    errorOf(client.Acquire(ctx, "a\x00b")),
+		"ctx":     errorOf(client.Acquire(nil, "a")),
+		"options": errorOf(client.Acquire(ctx, "a", nil)),
+		"MaxHold": errorOf(client.Acquire(ctx, "a", fencelock.MaxHold(-time.Second))),
+		"TTL":     errorOf(fencelock.NewClient(fencelock.Options{TTL: -time.Second})),
+		"work":    client.WithLock(ctx, "a", nil),
+		"handle":  client.Watch(ctx, "a", nil),
+		"lock":    (*fencelock.Lock)(nil).Release(),
+	} {
+		if invalid, ok := err.(*fencelock.InvalidArgument); !ok || invalid.Field != field {
+			t.Error(field, err)
 		}
 	}
-	_, err := connect(t, fencelock.Options{}).Acquire(context.Background(), "a", fencelock.Fast(), fencelock.Shared())
-	if !errors.As(err, &invalid) || invalid.Field != "mode" {
+	acquire(t, client, "a week", fencelock.Wait(7*24*time.Hour))
+}
+
+func silentEndpoint(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fencelock.NewClient(fencelock.Options{TTL: time.Millisecond}); !errors.As(err, &invalid) || invalid.Field != "ttl_ms" {
+	t.Cleanup(func() { listener.Close() })
+	return listener.Addr().String()
+}
+
+func TestAClusterThatWasNeverReachedFailsAnAcquireButNotACandidate(t *testing.T) {
+	client := connect(t, fencelock.Options{Endpoints: silentEndpoint(t), TTL: time.Second, Timeout: 100 * time.Millisecond})
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if _, err := client.Acquire(ctx, "a"); !errors.As(err, new(*fencelock.Unavailable)) {
 		t.Fatal(err)
 	}
-	var unavailable *fencelock.Unavailable
-	nobody := connect(t, fencelock.Options{Endpoints: "127.0.0.1:1", Timeout: 100 * time.Millisecond})
-	if _, err := nobody.Acquire(context.Background(), "a"); !errors.As(err, &unavailable) {
+	var reported error
+	limited, stop := context.WithTimeout(ctx, 2*time.Second)
+	defer stop()
+	if _, err := client.Acquire(limited, "a"); !errors.As(err, new(*fencelock.Unavailable)) {
+		t.Fatal(err)
+	} else if deadline, _ := limited.Deadline(); time.Until(deadline) > time.Second {
+		t.Fatal("the wait ended early")
+	}
+	err := client.Lead(ctx, "a", func(context.Context, *fencelock.Lock) error { return nil },
+		fencelock.OnError(func(err error) { reported = err; cancel() }))
+	if err != context.Canceled || !errors.As(reported, new(*fencelock.Unavailable)) {
+		t.Fatal(err, reported)
+	}
+}
+
+func TestAPlainWaitContinuesWhenItsClusterStops(t *testing.T) {
+	own := fencelocktest.New(t)
+	client := connect(t, fencelock.Options{Endpoints: own.Endpoints, Timeout: 100 * time.Millisecond})
+	acquire(t, client, "a", fencelock.Wait(time.Minute))
+	own.Close()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if _, err := client.Acquire(ctx, "a", fencelock.OnError(func(error) { cancel() })); err != context.Canceled {
 		t.Fatal(err)
 	}
 }
 
-func TestNamesComeInPages(t *testing.T) {
-	client := connect(t, fencelock.Options{})
+func TestQueriesNeedNoThreadsAndEndWithTheirContext(t *testing.T) {
+	client := connect(t, fencelock.Options{Endpoints: silentEndpoint(t), Timeout: time.Hour})
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	threads := pprof.Lookup("threadcreate")
+	before := threads.Count()
 	var all sync.WaitGroup
-	for i := 0; i < 1005; i++ {
+	for i := 0; i < 1000; i++ {
 		all.Add(1)
-		go func(name string) {
+		go func() {
 			defer all.Done()
-			if _, err := client.Acquire(context.Background(), name); err != nil {
+			if _, err := client.DescribeContext(ctx, "a"); err != context.DeadlineExceeded {
 				t.Error(err)
 			}
-		}(fmt.Sprintf("many/%04d", i))
+		}()
 	}
 	all.Wait()
-	names, err := client.Names("many/")
-	if err != nil || len(names) != 1005 || names[1004].Name != "many/1004" {
-		t.Fatal(len(names), err)
+	if more := threads.Count() - before; more > 300 {
+		t.Fatal(more, "new threads")
+	}
+}
+
+func TestASlowWatchDelaysNoLockAndMissesNoEvent(t *testing.T) {
+	const grants = 2500
+	client, complete, seen := connect(t, fencelock.Options{}), errors.New("complete"), 0
+	err := client.Watch(context.Background(), "slow", func(event fencelock.Event) error {
+		if event.Kind == fencelock.CaughtUp && seen == 0 {
+			var all sync.WaitGroup
+			for i := 0; i < 50; i++ {
+				all.Add(1)
+				go func() {
+					defer all.Done()
+					for k := 0; k < grants/50; k++ {
+						acquire(t, client, "slow", fencelock.Shared())
+					}
+				}()
+			}
+			all.Wait()
+		} else if seen++; seen == grants {
+			return complete
+		}
+		return nil
+	})
+	if err != complete {
+		t.Fatal(err)
 	}
 }
 
@@ -258,11 +275,5 @@ func TestLeadersFollowEachOther(t *testing.T) {
 		if err := <-ended; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-	}
-}
-
-func TestIdempotencyKeys(t *testing.T) {
-	if key := fencelock.IdempotencyKey("invoice/1", "mail 2"); key != "invoice/1#mail%202" {
-		t.Fatal(key)
 	}
 }
