@@ -213,7 +213,8 @@ static void acquire(struct fl_rpc_client_call *call, const Fencelock__V1__Acquir
             say_acquired(call, request->request_id, name->queue[i].token);
         return;
     }
-    if (name->n > 0 && request->wait_ms == 0) {
+    if (fake.timed_out_waits > 0 || (name->n > 0 && request->wait_ms == 0)) {
+        fake.timed_out_waits -= fake.timed_out_waits > 0;
         say_acquired(call, request->request_id, 0);
         return;
     }

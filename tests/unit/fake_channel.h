@@ -30,6 +30,7 @@ struct fake {
     atomic_bool is_busy;         /* refuses acquires, and the next ones for a minute */
     atomic_bool has_redis;       /* cluster 0 has a Redis that does not answer */
     atomic_int leaderless_calls; /* this many calls about no lock fail at cluster 0 */
+    atomic_int timed_out_waits;  /* this many acquires time out at once */
     atomic_uint watch_ms;        /* so long after a watch began, its connection breaks */
     atomic_bool is_interrupted;  /* it ends with WATCH_INTERRUPTED instead */
     atomic_uint watch_events;    /* grants that a watch is told, as fast as it reads */

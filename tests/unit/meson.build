@@ -33,7 +33,7 @@ unit_tests = [
     [['fast_shards', 'fast_sim', 'fast_tier'], [], [fast_dep]],
     [['fast_replies'], [], [fast_dep, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
     [['client_codes', 'client_routing', 'client_session'], [], [client_pure_dep]],
-    [['client_election', 'client_homes'], ['fake_channel.c'], [client_threads_dep]],
+    [['client_contract', 'client_election', 'client_homes'], ['fake_channel.c'], [client_threads_dep]],
     [['client_threads'], ['fake_channel.c'], [client_threads_dep, client_wrapped]],
     [['cli_values'], ['fake_channel.c'], [cli_dep, client_threads_dep, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
     [['daemon_options'], [], [daemon_dep, threads]],
