@@ -145,6 +145,7 @@ static void reset_environment(void)
     environ[n] = NULL;
     setenv(PREFIX "DISK_RESERVE", "4194304", 1);
     setenv(PREFIX "SNAPSHOT_BYTES", "1048576", 1);
+    setenv(PREFIX "ELECTION_TIMEOUT", "100", 1); /* a node waits this long before it leads */
 }
 
 /* In the child, which stops the node and deletes its data even if this process is killed. */
