@@ -291,6 +291,16 @@ void fl_direct__forget(struct fl_lock *lock)
     fl_fast_forget(lock->cluster->direct.fast, &lock->fast);
 }
 
+void fl_direct__connection_error(const struct fl_lock *lock, struct fl_error_info *error)
+{
+    struct fl_fast_server server;
+
+    *error = (struct fl_error_info){0};
+    if (fl_fast_server(lock->cluster->direct.fast, lock->fast.shard, &server) && server.code != 0)
+        fl_error_set(error, server.code, reason_of(server.code), "Redis %s: %s", server.name,
+                     server.why);
+}
+
 /* ---- Statistics ---- */
 
 struct stats_op {

@@ -46,6 +46,8 @@ void fl_direct__acquire(struct fl_lock *lock);
 void fl_direct__release(struct fl_lock *lock);
 /* The lock no longer waits for a grant. */
 void fl_direct__forget(struct fl_lock *lock);
+/* Why the Redis server of this lock cannot answer; code 0: it can. */
+void fl_direct__connection_error(const struct fl_lock *lock, struct fl_error_info *error);
 /* Releases all locks, then calls `stopped`. If direct.fast is NULL, there is nothing to stop, and
  * it does not call `stopped`. */
 void fl_direct__stop(struct fl_cluster *cluster, void (*stopped)(struct fl_cluster *cluster));

@@ -53,7 +53,10 @@ static void check_connection(struct fl_lock *lock)
 {
     struct fl_error_info error = lock->cluster->connection_error;
 
-    fl_cluster__add_connect_error(lock->cluster, &error);
+    if (lock->is_direct)
+        fl_direct__connection_error(lock, &error);
+    else
+        fl_cluster__add_connect_error(lock->cluster, &error);
     if (error.code == FL_OK)
         lock->long_wait.reported_code = FL_OK;
     else
@@ -84,7 +87,7 @@ static void on_timer(struct fl_timer *timer, uint64_t now_ms)
         lock->long_wait.is_paused = false;
         limit_request(lock, fl_client_now_ms());
         fl_lock__request(lock);
-    } else if (!lock->is_direct) {
+    } else {
         check_connection(lock);
     }
 }

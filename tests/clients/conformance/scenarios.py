@@ -6,7 +6,7 @@ import os
 import signal
 import time
 
-from runner import MINUTE, main
+from runner import MINUTE, Redis, main
 
 SCENARIOS = []
 scenario = SCENARIOS.append
@@ -62,6 +62,17 @@ def waits_and_elections_outlast_an_outage(s):
     election("close").ok()
     blocker("release").ok()
     assert all(wait.token > blocker.token for wait in waits)
+
+
+@scenario
+def a_wait_outlasts_an_outage_of_redis(s):
+    redis = s.enter_context(Redis())
+    redis.kill()
+    s.use_own_interpreter(FENCELOCK_REDIS=redis.address)
+    wait = s.acquire(s.client(timeout=500), fast=1, wait="forever")
+    s.wait_for(lambda: any(redis.address in line for line in s.interpreter.log), "the log")
+    redis.start()
+    wait.ok(fast_token=range(1, 2**63))
 
 
 @scenario
