@@ -6,11 +6,7 @@ python_installed = custom_target('python-installed',
     command: [find_program('/usr/bin/python3'), '-m', 'pip', 'install', '--quiet', '--no-index', '--find-links', '@INPUT@',
         '--upgrade', '--target', '@OUTPUT@', 'fencelock'])
 python_environment = {'PYTHONPATH': python_installed.full_path(), 'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
-test('client_python', system_python,
-    args: files('python_client.py'),
-    env: python_environment,
-    depends: [python_installed, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+subdir('python')
 go_installed = custom_target('go-installed',
     output: 'go-installed',
     input: go_package,
@@ -32,6 +28,8 @@ c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependenc
 tool_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
+    'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
+    'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
     'go': [[go_installed.full_path() / 'interpreter'], tool_environment, [go_installed]],
     'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
