@@ -66,9 +66,9 @@ def mysql():
     with MariaDB() as server:
         server.load(ROOT / "fence/mysql.sql")
         server.sql("CREATE DATABASE bare")
-        connection = pymysql.connect(unix_socket=server.socket, user="root", database="payouts", autocommit=True)
-        yield Database("mysql", server.port, connection,
-                       "SET STATEMENT innodb_lock_wait_timeout = 0 FOR CALL fencelock_claim(%s, %s)")
+        connection = pymysql.connect(unix_socket=server.socket, user="root", database="payouts", autocommit=True,
+                                     init_command="SET innodb_lock_wait_timeout = 0")
+        yield Database("mysql", server.port, connection, "CALL fencelock_claim(%s, %s)")
 
 
 @contextlib.contextmanager
