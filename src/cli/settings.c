@@ -255,6 +255,21 @@ static void warn_if_misspelt(struct fl_str name, struct fl_warnings *warnings)
                         FL_STR_ARGS(name), meant->variable);
 }
 
+static void warn_about_environment(struct fl_warnings *warnings)
+{
+    for (char **e = environ; *e != NULL; e++) {
+        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
+            warn_if_misspelt(
+                (struct fl_str){*e + strlen(ENV_PREFIX), strcspn(*e, "=") - strlen(ENV_PREFIX)},
+                warnings);
+    }
+    if ((variable_value("FENCELOCK_KEY") != NULL ||
+         variable_value("FENCELOCK_SERVER_NAME") != NULL) &&
+        variable_value("FENCELOCK_CA") == NULL && variable_value("FENCELOCK_CERT") == NULL)
+        fl_warnings_add(warnings, "a key or server name alone does not turn on TLS: set "
+                                  "FENCELOCK_CA to a file, or to system");
+}
+
 int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why)
 {
     char path[PATH_MAX];
@@ -274,11 +289,6 @@ int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char 
     }
     for (size_t i = 0; i < N_SETTINGS; i++)
         free(reader.values[i]);
-    for (char **e = environ; *e != NULL; e++) {
-        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
-            warn_if_misspelt(
-                (struct fl_str){*e + strlen(ENV_PREFIX), strcspn(*e, "=") - strlen(ENV_PREFIX)},
-                warnings);
-    }
+    warn_about_environment(warnings);
     return r;
 }

@@ -183,7 +183,7 @@ int fl_client__load_tls(const char *prefix, const struct fl_client_tls *given,
     char fault[FL_TLS_WHY_BYTES];
     int r;
 
-    if (given == NULL && files.ca == NULL && files.cert == NULL && files.key == NULL)
+    if (given == NULL && files.ca == NULL && files.cert == NULL)
         return FL_OK;
     if (files.ca != NULL && fl_value_is(fl_str_from(files.ca), SYSTEM_CA))
         files.ca = NULL;

@@ -241,7 +241,7 @@ class Cert(unittest.TestCase):
 
     def test_wrong_arguments_are_told(self):
         for args, words in ((["x", "--renew"], "no CA in"), (["ca"], 'not "ca"'), (["../x"], "invalid name"),
-                            (["x", "--drop-old"], "only with the CA"), (["x", "--host", "a b"], "neither a host name"),
+                            (["x", "--drop-old"], "only with the CA"), (["x", "--host", "a/b"], "neither a host name"),
                             (["x", "--valid", "0s"], "from 1s to 3650d")):
             self.assertIn(words, self.run_tool(*args).stderr)
 

@@ -262,7 +262,8 @@ class Clients(Programs):
         self.call(*self.ls, ENDPOINTS=f"{down} grpc://{self.endpoint}/\n", CREDENTIAL=self.secret)
         done = self.call(TOOL, "ls", ENDPOINTS=f"https://{self.endpoint}", CREDENTIAL=self.secret, code=69)
         self.assertIn("does not use TLS", done.stderr)
-        self.assertIn("certificate and its private key", self.call(*self.ls, ENDPOINTS=down, KEY="x", code=64).stderr)
+        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret, SERVER_NAME="a")
+        self.assertIn("does not turn on TLS", done.stderr)
 
 
 if __name__ == "__main__":
