@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/value.h"
 
+#define CONTINUES      "continues the list above: if it is a setting, write KEY = VALUE"
 #define DIGITS         "0123456789"
 #define KEY_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-" DIGITS
 
@@ -83,13 +84,8 @@ static const char *read_value(struct conf_reader *reader, struct fl_conf_entry *
     }
     if (literal[0] == '\0' || (literal[0] == '#' && fl_is_blank(literal[1])))
         return "";
-    if (reader->kind == FL_CONF_NAME && fl_value_quoted_len(literal) == 0 && hash != NULL &&
-        strchr(FL_BLANKS "#", hash[1]) == NULL) {
-        fl_text_warn(&reader->text,
-                     "has a #, which counts as a part of the name: quote the name, or "
-                     "put a blank after the # of a comment");
-        return literal;
-    }
+    if (hash != NULL && fl_value_quoted_len(literal) == 0 && strchr(FL_BLANKS "#", hash[1]) == NULL)
+        entry->tight_comment = hash;
     value = fl_text_rest(&reader->text);
     len = strlen(value);
     if (is_list(reader->kind) && len > 1) {
@@ -131,7 +127,7 @@ static bool is_pair_an_item(struct conf_reader *reader, bool is_key)
         fl_text_warn(
             &reader->text,
             is_item
-                ? "continues the list above: if it is a setting, write KEY = VALUE"
+                ? CONTINUES
                 : "is read as a setting: to continue the list above, end that line with a comma");
     return is_item;
 }
@@ -140,20 +136,23 @@ static bool is_pair_an_item(struct conf_reader *reader, bool is_key)
 static bool continues_value(struct conf_reader *reader, struct fl_str word, const char *sign)
 {
     bool is_key = reader->kind_of(word) != FL_CONF_UNKNOWN;
+    bool is_indented = reader->text.indent > reader->indent;
     bool has_blank_before = sign != word.data + word.len;
 
-    if (!(is_list(reader->kind) || reader->is_empty) ||
-        !(reader->text.indent > reader->indent || reader->is_open))
+    if (!(is_list(reader->kind) || reader->is_empty) || !(is_indented || reader->is_open))
         return false;
     if (strspn(word.data, DIGITS) == word.len || *sign == '\0')
         return true;
     if (*sign != '=' && *sign != ':')
         return !(is_key && has_blank_before);
-    if (has_blank_before || fl_is_blank(sign[1]))
+    if (has_blank_before || fl_is_blank(sign[1]) || (is_key && !is_indented))
         return false;
-    if (*sign == ':') /* redis:6379 is an address, and cluster: a prefix */
-        return !is_key || strchr(DIGITS, sign[1]) != NULL || strncmp(sign, "://", 3) == 0;
-    return is_pair_an_item(reader, is_key);
+    if (*sign == '=')
+        return is_pair_an_item(reader, is_key);
+    /* redis:6379 is an address, and zone:eu: a prefix. */
+    if (is_key && strchr(DIGITS, sign[1]) == NULL && strncmp(sign, "://", 3) != 0)
+        fl_text_warn(&reader->text, CONTINUES);
+    return true;
 }
 
 static void read_line(struct conf_reader *reader)

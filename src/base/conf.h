@@ -11,7 +11,6 @@
 enum fl_conf_kind {
     FL_CONF_UNKNOWN, /* no such key */
     FL_CONF_SINGLE,
-    FL_CONF_NAME,   /* free text, in which " #1" is no comment */
     FL_CONF_SECRET, /* quotes and # are a part of it */
     FL_CONF_LIST,   /* may continue in the next lines */
     FL_CONF_PAIRS,  /* a list whose items may be NAME=VALUE, and so look like settings */
@@ -23,6 +22,8 @@ struct fl_conf_entry {
     char *value;   /* without its comment, and without quotes around all of it */
     char *literal; /* with quotes and a # comment, which release 0.1.0 took for the value */
     bool is_quoted;
+    const char *
+        tight_comment; /* in `literal`: "#x" without a blank, which may be no comment; NULL: none */
     unsigned line, section; /* see struct fl_text */
 };
 

@@ -106,8 +106,12 @@ static void cut_line(struct fl_text *text)
 
 bool fl_text_next_line(struct fl_text *text)
 {
+    bool is_first = text->line == 0;
+
     while (!has_failed(text) && text->next < text->end) {
         cut_line(text);
+        if (is_section_header(text->at) && text->indent != 0 && !is_first)
+            fl_text_warn(text, "is read as a section header: quote it if it continues a list");
         if (is_section_header(text->at))
             text->section = text->line;
         else if (strncmp(text->at, "//", 2) == 0)
@@ -191,7 +195,7 @@ static bool needs_quotes(struct fl_str word)
         if (strchr(FL_BLANKS "\"'\\#", word.data[i]) != NULL)
             return true;
     }
-    return fl_value_lookalike_fault(word) != NULL;
+    return fl_value_lookalike_fault(word) != NULL || fl_value_encoding_fault(word) != NULL;
 }
 
 void fl_text_put_word(struct fl_buf *buf, struct fl_str word, bool is_quoted)

@@ -165,7 +165,7 @@ static int report(const struct cli_common *common, int code, const char *message
 
     if (code == FL_E_STALE || code == FL_E_CONFLICT) /* their advice is about locks */
         error.code = FL_E_INVALID;
-    snprintf(error.message, sizeof error.message, "%s", message);
+    snprintf(error.message, sizeof error.message, "%.*s", (int)sizeof error.message - 1, message);
     return cli_request_error(common, &error);
 }
 

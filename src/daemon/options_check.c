@@ -75,6 +75,8 @@ static int check_listeners(const struct fl_options *o, char *why)
     static const char *const names[] = {"listen", "http-listen", "peer-listen"};
     size_t n = FL_ARRAY_LEN(names) - o->gateway; /* a gateway has no peer port */
 
+    if (o->init || o->restore != NULL)
+        return FL_OK;
     for (size_t i = 0; i < n; i++) {
         const char *text = o->texts[index_of(names[i])];
         struct sockaddr_storage numeric;

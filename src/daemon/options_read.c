@@ -69,9 +69,26 @@ static enum fl_conf_kind kind_of(struct fl_str key)
         return FL_CONF_UNKNOWN;
     if ((row->traits & LIST) != 0)
         return (row->traits & PAIRS) != 0 ? FL_CONF_PAIRS : FL_CONF_LIST;
-    if ((row->traits & SECRET) != 0)
-        return FL_CONF_SECRET;
-    return (row->traits & NAME) != 0 ? FL_CONF_NAME : FL_CONF_SINGLE;
+    return (row->traits & SECRET) != 0 ? FL_CONF_SECRET : FL_CONF_SINGLE;
+}
+
+/* Names and prefixes may contain " #": "rack #1", "#a/, #b/". But a remark must not become a part
+ * of a prefix, which would then protect nothing. */
+static const char *text_of(struct collector *c, const struct row *row,
+                           const struct fl_conf_entry *entry, const char *place)
+{
+    const char *tail = entry->tight_comment;
+    bool is_value;
+
+    if (tail == NULL || (row->traits & (NAME | PREFIX)) == 0)
+        return entry->value;
+    is_value = strpbrk(tail, "/=0123456789") != NULL;
+    for (const char *at = tail; *at != '\0'; at++)
+        is_value = is_value && (!fl_is_blank(*at) || at[1] == '#' || strchr(",/", at[-1]) != NULL);
+    fl_warnings_add(&c->options->warnings,
+                    "%s has a # that %s: quote the value, or put a blank after the # of a comment",
+                    place, is_value ? "is a part of the value" : "begins a comment");
+    return is_value ? entry->literal : entry->value;
 }
 
 static int collect_entry(struct collector *c, const char *path, const struct fl_conf_entry *entry)
@@ -88,10 +105,11 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
                  row != NULL ? row->name : "help");
         return FL_E_INVALID;
     }
-    given = add_given(c, FILES, row, entry->value, place);
+    given = add_given(c, FILES, row, text_of(c, row, entry, place), place);
     given->value.is_quoted = entry->is_quoted;
     given->path = path;
-    given->literal = strcmp(entry->literal, entry->value) != 0 ? fl_xstrdup(entry->literal) : NULL;
+    given->literal =
+        strcmp(entry->literal, given->value.text) != 0 ? fl_xstrdup(entry->literal) : NULL;
     given->line = entry->line;
     given->section = entry->section;
     return FL_OK;
