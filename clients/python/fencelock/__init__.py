@@ -21,7 +21,7 @@ from ._lock import Lock
 from ._values import MODES as MODES  # noqa: F401
 from ._values import Description, Event, History, Holder, Leader, LostCause, NameInfo, PastHold, Waiter
 from ._watch import Watch
-from . import _exit, aio, postgresql, testing  # noqa: F401
+from . import _exit, aio, dynamodb, mongodb, postgresql, s3, testing  # noqa: F401
 
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",

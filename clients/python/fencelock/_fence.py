@@ -10,7 +10,7 @@ from ._errors import Error, InvalidArgument, LockLost
 
 class FenceError(Error):
     """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED or
-    NO_KIT."""
+    NO_KIT; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
 
 
 class FenceWarning(RuntimeWarning):

@@ -1,0 +1,54 @@
+"""What the fences share that keep the token in the record itself: an object, a document or an item."""
+from __future__ import annotations
+
+import inspect
+from typing import Any, Mapping, Optional
+
+from ._errors import InvalidArgument
+from ._fence import Claim, FenceError, Grant, claims_of
+
+TOKEN = "fencelock_token"
+
+
+def writer_claim(lock: Grant, resource: Optional[str]) -> Claim:
+    (claim,) = claims_of(lock, resource)
+    if claim.is_shared:
+        raise InvalidArgument(f"{claim.resource}: holders of a shared lock would refuse each other; lock exclusively",
+                              field="lock")
+    return claim
+
+
+def token_of(record: Mapping[str, Any]) -> int:
+    """Other drivers store a double or MongoDB's Decimal128. The stores do not compare text as a number."""
+    token = record.get(TOKEN, 0)
+    if isinstance(token, str):
+        raise FenceError(f"{TOKEN} is the text {token!r}: store it as a number", reason="NOT_FENCED")
+    return int(token.to_decimal() if hasattr(token, "to_decimal") else token)
+
+
+def require_highest(claim: Claim, seen: int) -> None:
+    """`seen` is the record's token; 0: it has none."""
+    if seen > claim.token:
+        raise claim.lost()
+    if seen < claim.token:
+        raise unclaimed(claim)
+
+
+def unclaimed(claim: Claim) -> FenceError:
+    return FenceError(f"{claim.resource}: token {claim.token} was not claimed; claim it before the first read",
+                      reason="NOT_CLAIMED")
+
+
+def completed(result: Any) -> Any:
+    """The result of a driver's call. An asynchronous driver has none yet, and would let any token pass."""
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise TypeError("this fence needs a synchronous driver: call it with one in asyncio.to_thread()")
+    return result
+
+
+def aws_code(error: Exception) -> str:
+    """The code of botocore's ClientError; empty for other errors."""
+    response = getattr(error, "response", None)
+    return str(response.get("Error", {}).get("Code", "")) if isinstance(response, dict) else ""

@@ -1,0 +1,73 @@
+"""The fence for one DynamoDB item, over a boto3 Table. The item keeps its token in the attribute fencelock_token.
+
+    invoice = fencelock.dynamodb.claim(table, lock, {"id": "INV-55102"})
+    fencelock.dynamodb.put(table, lock, {"id": "INV-55102"}, {**invoice, "state": "paid"})
+
+All holders must write in one region: a global table checks a condition against its local copy.
+"""
+from __future__ import annotations
+
+from typing import Any, Callable, Dict, Mapping
+
+from ._errors import InvalidArgument
+from ._fence import Claim, Grant
+from ._records import TOKEN, aws_code, completed, require_highest, token_of, writer_claim
+
+__all__ = ["claim", "put", "update"]
+
+
+def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
+    """Stores the token in the item, which it creates if necessary. Returns the item without the token. Raises LockLost
+    if the item has a higher token."""
+    own = _item_claim(table, lock, key)
+    response = _send(table, own, key, lambda: table.update_item(
+        Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
+        ConditionExpression=f"attribute_not_exists({TOKEN}) OR {TOKEN} <= :token", ReturnValues="ALL_NEW"))
+    return {name: value for name, value in response["Attributes"].items() if name != TOKEN}
+
+
+def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any], **options: Any) -> Any:
+    """Replaces a claimed item, or raises LockLost. Options and result are those of put_item()."""
+    own = _item_claim(table, lock, key)
+    if any(item.get(name, value) != value for name, value in key.items()):
+        raise InvalidArgument(f"the item has another key than {key}", field="item")
+    return _send(table, own, key,
+                 lambda: table.put_item(Item={**item, **key, TOKEN: own.token}, **_with_check(own, options)))
+
+
+def update(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> Any:
+    """Updates a claimed item, or raises LockLost. Options and result are those of update_item()."""
+    own = _item_claim(table, lock, key)
+    if TOKEN in options.get("UpdateExpression", "") or TOKEN in options.get("ExpressionAttributeNames", {}).values():
+        raise InvalidArgument(f"only a claim may change {TOKEN}", field="UpdateExpression")
+    return _send(table, own, key, lambda: table.update_item(Key=key, **_with_check(own, options)))
+
+
+def _item_claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Claim:
+    if not hasattr(table, "batch_writer"):
+        raise TypeError(f'table must be boto3.resource("dynamodb").Table(...), not a {type(table).__name__}')
+    return writer_claim(lock, f"{table.name}{key}")
+
+
+def _with_check(own: Claim, options: Dict[str, Any]) -> Dict[str, Any]:
+    """Adds the token to the caller's condition, which is text or one of boto3's objects."""
+    from boto3.dynamodb.conditions import Attr
+
+    condition = options.get("ConditionExpression")
+    if condition is not None and not isinstance(condition, str):
+        return {**options, "ConditionExpression": Attr(TOKEN).eq(own.token) & condition}
+    check = f"{TOKEN} = :{TOKEN}"
+    if condition:  # "(condition)" would not do: DynamoDB refuses double parentheses
+        check = f"{check} AND ({check} AND {condition})"
+    values = {**options.get("ExpressionAttributeValues", {}), f":{TOKEN}": own.token}
+    return {**options, "ConditionExpression": check, "ExpressionAttributeValues": values}
+
+
+def _send(table: Any, own: Claim, key: Mapping[str, Any], request: Callable[[], Any]) -> Any:
+    """If only the caller's own condition fails, the error stays boto3's."""
+    try:
+        return completed(request())
+    except Exception as error:
+        if aws_code(error) == "ConditionalCheckFailedException":
+            require_highest(own, token_of(table.get_item(Key=key, ConsistentRead=True).get("Item", {})))
+        raise

@@ -1,0 +1,147 @@
+"""The fence for one S3 object, over a boto3 client.
+
+    state = fencelock.s3.claim(s3, lock, "invoices", "INV-55102")
+    fencelock.s3.write(s3, lock, "invoices", "INV-55102", b"paid")
+
+The object's first line is "fencelock_token=417", and the data follow. The token cannot be metadata: the ETag, which
+a conditional write compares, depends on the content alone. Never delete the object while an old holder may write.
+A first claim needs the right s3:ListBucket: without it, AWS reports a missing object as AccessDenied.
+"""
+from __future__ import annotations
+
+import re
+import weakref
+from contextlib import closing
+from dataclasses import dataclass
+from typing import Any, Dict, Union
+from urllib.parse import quote, urlencode
+
+from ._errors import InvalidArgument, Unavailable
+from ._fence import FenceError, Grant
+from ._records import TOKEN, aws_code, completed, require_highest, writer_claim
+
+__all__ = ["claim", "write", "read"]
+
+_FIRST_LINE = re.compile(TOKEN.encode() + rb"=([1-9][0-9]{0,18})\n")
+# Each attempt after the first means that another write came between the GET and the PUT.
+_ATTEMPTS_MAX = 100
+# A PUT resets what it does not repeat.
+_PROPERTIES = ("BucketKeyEnabled", "CacheControl", "ContentDisposition", "ContentEncoding", "ContentLanguage",
+               "ContentType", "Expires", "Metadata", "SSEKMSKeyId", "ServerSideEncryption", "StorageClass")
+_CONDITION = "FencelockCondition"
+_verified_clients: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = False) -> bytes:
+    """Stores the token in the object, and returns the data; a new object has none. Raises LockLost if the object has a
+    higher token. `adopt` allows adding the first line to an object without one: all its readers must expect that."""
+    target = _Object(client, bucket, key)
+    own = writer_claim(lock, str(target))
+    for _ in range(_ATTEMPTS_MAX):
+        version = target.get()
+        if version.token > own.token:
+            raise own.lost()
+        if version.data and not version.token and not adopt:
+            raise FenceError(f"{target} has no token, and a claim adds a line to its content: pass adopt=True if its "
+                             "readers expect that", reason="NOT_FENCED")
+        properties = target.properties(version)
+        if target.put(own.token, version.data, version.condition(), properties):
+            _verify_conditions(target, own.token, version.data, properties)
+            return version.data
+    raise target.contended()
+
+
+def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, str], **options: Any) -> None:
+    """Replaces the data, or raises LockLost. Keeps metadata, tags and encryption, but no ACL. `options` are those of
+    put_object()."""
+    if options.keys() & {"IfMatch", "IfNoneMatch"}:
+        raise InvalidArgument("the fence sets the condition: leave out IfMatch and IfNoneMatch", field="options")
+    target = _Object(client, bucket, key)
+    own = writer_claim(lock, str(target))
+    content = data.encode() if isinstance(data, str) else data
+    for _ in range(_ATTEMPTS_MAX):
+        version = target.get(Range="bytes=0-63")  # enough for the first line
+        require_highest(own, version.token)
+        if target.put(own.token, content, version.condition(), {**target.properties(version), **options}):
+            return
+    raise target.contended()
+
+
+def read(client: Any, bucket: str, key: str) -> bytes:
+    """The data without the token, for readers that hold no lock. Raises what get_object() raises."""
+    return _Version.of(client.get_object(Bucket=bucket, Key=key)).data
+
+
+@dataclass(frozen=True)
+class _Version:
+    token: int
+    data: bytes
+    response: Dict[str, Any]  # empty: there is no object
+
+    @staticmethod
+    def of(response: Any) -> _Version:
+        with closing(completed(response)["Body"]) as body:
+            content = body.read()
+        line = _FIRST_LINE.match(content)
+        return _Version(int(line[1]), content[line.end():], response) if line else _Version(0, content, response)
+
+    def condition(self) -> Dict[str, str]:
+        return {"If-Match": self.response["ETag"]} if self.response else {"If-None-Match": "*"}
+
+
+class _Object:
+    def __init__(self, client: Any, bucket: str, key: str):
+        self.client, self.address = client, {"Bucket": bucket, "Key": key}
+        # Older releases of boto3 have no parameters for the conditions of a PUT.
+        for event, handler in ("before-parameter-build", _take_condition), ("before-call", _send_condition):
+            client.meta.events.register(f"{event}.s3.PutObject", handler, unique_id=f"fencelock-{event}")
+
+    def __str__(self) -> str:
+        return "s3://{Bucket}/{Key}".format(**self.address)
+
+    def get(self, **options: str) -> _Version:
+        try:
+            return _Version.of(self.client.get_object(**self.address, **options))
+        except Exception as error:
+            if aws_code(error) in ("NoSuchKey", "InvalidRange"):  # an empty object has no range
+                return _Version(0, b"", {})
+            raise
+
+    def properties(self, version: _Version) -> Dict[str, Any]:
+        kept = {name: version.response[name] for name in _PROPERTIES if name in version.response}
+        if version.response.get("TagCount"):
+            tags = self.client.get_object_tagging(**self.address)["TagSet"]
+            kept["Tagging"] = urlencode({tag["Key"]: tag["Value"] for tag in tags}, quote_via=quote)
+        return kept
+
+    def put(self, token: int, data: bytes, condition: Dict[str, str], options: Dict[str, Any]) -> bool:
+        """False: the condition does not hold, and nothing was written."""
+        try:
+            self.client.put_object(Body=f"{TOKEN}={token}\n".encode() + data, **self.address, **options,
+                                   **{_CONDITION: condition})
+        except Exception as error:
+            if aws_code(error) in ("PreconditionFailed", "ConditionalRequestConflict", "NoSuchKey"):
+                return False
+            raise
+        return True
+
+    def contended(self) -> Unavailable:
+        return Unavailable(f"{self}: the object changed during each of {_ATTEMPTS_MAX} attempts to write it")
+
+
+def _verify_conditions(target: _Object, token: int, data: bytes, properties: Dict[str, Any]) -> None:
+    """Some stores ignore conditions. Once per client, repeats the claim's PUT with conditions that are false."""
+    if target.client in _verified_clients:
+        return
+    for header, value in ("If-Match", f'"{0:032}"'), ("If-None-Match", "*"):
+        if target.put(token, data, {header: value}, properties):
+            raise FenceError(f"{target} cannot be fenced: the store ignores {header} on a PUT", reason="NO_CONDITIONS")
+    _verified_clients.add(target.client)
+
+
+def _take_condition(params: Dict[str, Any], context: Dict[str, Any], **_: Any) -> None:
+    context[_CONDITION] = params.pop(_CONDITION, {})
+
+
+def _send_condition(params: Dict[str, Any], context: Dict[str, Any], **_: Any) -> None:
+    params["headers"].update(context.get(_CONDITION, {}))
