@@ -39,7 +39,7 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
                 new.close()
 
     def test_an_application_can_claim_but_not_lower_a_token(self):
-        self.server.sql("""CREATE OR REPLACE USER app@localhost; GRANT SELECT, UPDATE ON payouts.ledger TO app@localhost;
+        self.server.sql("""CREATE USER app@localhost; GRANT SELECT, UPDATE ON payouts.ledger TO app@localhost;
             GRANT EXECUTE ON PROCEDURE payouts.fencelock_claim TO app@localhost;
             GRANT EXECUTE ON PROCEDURE payouts.fencelock_check TO app@localhost""")
         self.server.sql(f"{self.call('claim', 2)}; {self.call('check', 2)}", user="app")

@@ -35,7 +35,7 @@ MUTANTS = [
      "check takes tokens that nobody claimed"),
     ("mysql.sql", "IF seen > new_token THEN", "IF FALSE THEN", "claim refuses nothing"),
     ("mysql.sql", "token = GREATEST(token, new_token)", "token = token", "claim raises nothing"),
-    ("mysql.sql", "IF seen > own_token THEN", "IF FALSE THEN", "check refuses nothing"),
+    ("mysql.sql", " FOR UPDATE;\n    IF seen > own_token", ";\n    IF seen > own_token", "check reads without a lock"),
     ("mysql.sql", "VARBINARY(512)", "VARCHAR(512)", "resources that look alike are one"),
     ("mysql.sql", " LOCK IN SHARE MODE;", ";", "a claim does not wait for readers"),
     ("mysql.sql", "SQL SECURITY DEFINER", "SQL SECURITY INVOKER", "an application needs rights on the table"),

@@ -125,6 +125,17 @@ class SqlFence:
         old.close()
         new.close()
 
+    def test_a_check_that_waited_for_a_newer_claim_is_refused(self):
+        self.server.sql(self.call("claim", 1))
+        old, new = self.server.session(), self.server.session()
+        new.run(f"BEGIN; {self.call('claim', 2)};")
+        old.send(f"BEGIN; {self.call('check', 1)};")
+        self.await_one_waiter()
+        new.run("COMMIT;")
+        self.assertIn(self.stale, old.wait())
+        old.close()
+        new.close()
+
     def test_shared_holders_do_not_reject_each_other(self):
         for token in (5, 4, 6):
             self.server.sql(self.call("check_shared", token))

@@ -81,7 +81,8 @@ def _claim(collection: Any, own: Claim, document_id: Any, session: Any = None) -
 
 
 def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], session: Any = None) -> None:
-    collection, by_id = _on_majority(collection), {"_id": {"$eq": document_id}}
+    collection = _on_majority(collection)
+    by_id: Dict[str, Any] = {"_id": {"$eq": document_id}}
     if not completed(collection.update_one({**by_id, TOKEN: own.token}, changes, session=session)).matched_count:
         seen = token_of(collection.find_one(by_id, {TOKEN: True}, session=session) or {})
         raise own.lost() if seen > own.token else unclaimed(own)

@@ -1,0 +1,43 @@
+# One suite (suite.py) for every store, on its real server.
+dynalite = custom_target('dynalite',
+    output: 'dynalite',
+    input: files('dynalite/package.json', 'dynalite/package-lock.json'),
+    command: ['sh', '-ec', '''rm -rf "$0"; mkdir "$0"; cp "$@" "$0"; cd "$0"
+        npm ci --prefer-offline --fetch-retries=5 --ignore-scripts --no-audit --no-fund --loglevel=error''', '@OUTPUT@', '@INPUT@'])
+stores_environment = environment({
+    'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+    'DYNALITE': dynalite.full_path(),
+})
+stores_environment.set('PYTHONPATH', meson.current_source_dir(), meson.project_source_root() / 'tests/fence',
+    meson.project_source_root() / 'tests/releases', python_installed.full_path())
+
+test('stores', system_python,
+    args: ['-m', 'unittest', '-v', 'command', 'store_sqlite', 'store_redis', 'store_postgresql.Kit', 'store_mysql.Kit'],
+    env: stores_environment,
+    depends: fencelock_tool,
+    suite: 'fence', timeout: 600, priority: 20)
+
+foreach name, cases : {
+    'postgresql': ['store_postgresql.SetUps'],
+    'mariadb': ['store_mysql.SetUps'],
+    'galera': ['store_mysql.Galera'],
+    'mysql': ['store_mysql.MySQL', 'store_mysql.MySQLCalls'],
+    'group_replication': ['store_mysql.GroupReplication'],
+    's3': ['store_s3'],
+    'mongodb': ['store_mongodb'],
+    'dynamodb': ['store_dynamodb'],
+}
+    test('stores_' + name, system_python,
+        args: ['-m', 'unittest', '-v', cases],
+        env: stores_environment,
+        depends: [fencelock_tool, python_installed, dynalite],
+        suite: ['fence', 'long'], timeout: 1800, priority: 60)
+endforeach
+
+# Debian's boto3 and PyMongo are years older than those that most users install.
+test('stores_current_drivers', find_program('sh'),
+    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); exec "$bin/python" -m unittest -v "$@"',
+        files('../../../scripts/conda-env'), 'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper'],
+    env: stores_environment,
+    depends: [python_installed, dynalite],
+    suite: ['fence', 'long'], timeout: 1800, priority: 60)

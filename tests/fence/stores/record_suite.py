@@ -1,0 +1,74 @@
+"""The suite for stores that keep the token in the record, with the Python helpers."""
+import os
+import warnings
+
+import boto3
+import botocore.config
+
+import fencelock
+import texts
+from suite import Fence, Suite, invoices, lock
+
+KEY_ID, SECRET = "tester", "not-a-secret"
+
+
+def aws(kind, service, port):
+    """A boto3 "client" or "resource" that knows only this server."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        del os.environ[name]
+    os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull,
+                      AWS_SHARED_CREDENTIALS_FILE=os.devnull)
+    warnings.filterwarnings("ignore", "unclosed", ResourceWarning)  # its connection pool
+    signature = "s3v4" if service == "s3" else "v4"
+    return getattr(boto3, kind)(service, endpoint_url=f"http://127.0.0.1:{port}", region_name="us-east-1",
+                                aws_access_key_id=KEY_ID, aws_secret_access_key=SECRET,
+                                config=botocore.config.Config(proxies={}, signature_version=signature))
+
+
+class RecordSuite(Suite):
+    """A store adds write(name, token) and write_unfenced(name)."""
+
+    def is_stale(self, error):
+        return isinstance(error, fencelock.LockLost)
+
+    def before(self, holder, step):
+        holder.before(step)
+
+    def pay(self, holder):
+        if holder.fence is Fence.FULL:
+            self.before(holder, "claim")
+            self.claim(holder.name, holder.token)
+        self.before(holder, "read")
+        if self.payments(holder.name):
+            return False
+        self.before(holder, "write")
+        if holder.fence is Fence.NO_CLAIM:
+            self.claim(holder.name, holder.token)
+        if holder.fence is Fence.NONE:
+            self.write_unfenced(holder.name)
+        else:
+            self.write(holder.name, holder.token)
+        return True
+
+
+class HelperTests:
+    """What all three helpers promise. A store adds `heading`, and `example_names` with its driver."""
+
+    def test_a_write_needs_its_claim_and_may_be_repeated(self):
+        invoice = next(invoices)
+        for token in (5, 6):
+            self.assertRaisesRegex(fencelock.FenceError, "was not claimed", self.write, invoice, token)
+            for call in (self.claim, self.write, self.write, self.claim):
+                call(invoice, token)
+        self.assertRaises(fencelock.LockLost, self.claim, invoice, 5)
+
+    def test_fast_and_shared_locks_are_refused(self):
+        self.assertRaisesRegex(ValueError, "no fencing token", self.claim, next(invoices), 0)
+        self.assertRaisesRegex(ValueError, "shared lock", self.claim, next(invoices), 1, mode="shared")
+
+    def test_the_example(self):
+        (example,) = texts.examples(self.heading, "python")
+        names = {"fencelock": fencelock, **self.example_names}
+        exec(example, {**names, "lock": lock(417)})
+        self.assertEqual(self.payments("INV-55102"), 1)
+        self.assertRaises(fencelock.LockLost, exec, example, {**names, "lock": lock(416)})

@@ -1,0 +1,147 @@
+"""The suite on MongoDB: one document, and transactions."""
+import json
+import unittest
+from unittest import mock
+
+import bson
+import pymongo
+from pymongo.read_concern import ReadConcern
+
+import fencelock
+import programs
+import texts
+from record_suite import HelperTests, RecordSuite
+from suite import NEW, OLD, Fence, Refused, invoices, lock
+
+PAY = {"$set": {"state": "paid"}}
+
+
+class MongoSuite(RecordSuite):
+    replication = ["--replSet", "payouts"]
+
+    @classmethod
+    def setUpClass(cls):
+        port = programs.free_port()
+        cls.enterClassContext(programs.serving([
+            f"{programs.from_conda('mongodb=8.0')}/mongod", "--bind_ip", "127.0.0.1", "--port", port, "--dbpath", ".",
+            "--nounixsocket", "--setParameter", "diagnosticDataCollectionEnabled=false", *cls.replication], port))
+        if cls.replication:
+            with pymongo.MongoClient("127.0.0.1", port, directConnection=True) as client:
+                client.admin.command("replSetInitiate",
+                                     {"_id": "payouts", "members": [{"_id": 0, "host": f"127.0.0.1:{port}"}]})
+                programs.wait_until(lambda: client.admin.command("hello")["isWritablePrimary"], "a primary")
+        cls.db = cls.enterClassContext(pymongo.MongoClient("127.0.0.1", port, directConnection=True)).payouts
+        cls.example_names = {"db": cls.db}
+
+    def payments(self, name):
+        return self.db.invoices.count_documents({"_id": name, "state": "paid"})
+
+    def write_unfenced(self, name):
+        self.db.invoices.update_one({"_id": name}, PAY, upsert=True)
+
+    def test_tokens_survive_a_dump_and_restore(self):
+        def restore():
+            for name in self.db.list_collection_names():
+                dump = list(self.db[name].find())
+                self.db[name].drop()
+                for document in dump:
+                    self.db[name].insert_one(document)
+
+        self.assert_tokens_survive(restore)
+
+
+class Recipe(MongoSuite, unittest.TestCase):
+    """The commands of docs/fences.md."""
+
+    replication, number_types = [], (int, float)
+
+    def send(self, index, name, token):
+        text = texts.examples("MongoDB", "json")[0].replace("417", str(token)).replace("INV-55102", name)
+        document = self.db.command(json.loads(text)[index], writeConcern={"w": "majority"})["value"]
+        if document is None or document["fencelock_token"] > token:
+            raise Refused
+
+    def claim(self, name, token):
+        self.send(0, name, token)
+
+    def write(self, name, token):
+        self.send(1, name, token)
+
+
+class Helper(MongoSuite, HelperTests, unittest.TestCase):
+    heading = "MongoDB"
+
+    def claim(self, name, token, **more):
+        return fencelock.mongodb.claim(self.db.invoices, lock(token, **more), name)
+
+    def write(self, name, token, changes=PAY):
+        fencelock.mongodb.update(self.db.invoices, lock(token), name, changes)
+
+    def test_it_holds_on_a_connection_that_awaits_no_answers(self):
+        self.db = self.db.with_options(write_concern=pymongo.WriteConcern(w=0))
+        self.assert_paid_once()
+
+    def test_it_reads_the_number_types_of_other_drivers(self):
+        for token in (float(NEW), bson.Int64(NEW), bson.Decimal128(str(NEW))):
+            invoice = next(invoices)
+            self.db.invoices.insert_one({"_id": invoice, "fencelock_token": token})
+            self.assertEqual([self.outcome(invoice, OLD), self.outcome(invoice, NEW)], ["refused", "paid"])
+
+    def test_mistakes_are_named(self):
+        self.assertEqual(self.claim("a", 1), {"_id": "a"})
+        for changes in ({"state": "paid"}, [PAY], {"$unset": {"fencelock_token": 1}}):
+            self.assertRaisesRegex(ValueError, "token", self.write, "a", 1, changes)
+        self.assertRaisesRegex(ValueError, "the value of _id", self.claim, {"_id": "a"}, 1)
+        with mock.patch.object(pymongo.collection.Collection, "update_one", mock.AsyncMock()):
+            self.assertRaisesRegex(TypeError, "synchronous driver", self.write, "a", 1)
+
+
+class Transactions(MongoSuite, unittest.TestCase):
+    level, later_call = "local", "check_resource"
+
+    def is_conflict(self, error):
+        return isinstance(error, pymongo.errors.PyMongoError) and error.has_error_label("TransientTransactionError")
+
+    def claim(self, name, token):
+        with self.db.client.start_session() as session:
+            session.with_transaction(lambda _: fencelock.mongodb.claim_resource(self.db, lock(token, name), session))
+
+    def payments(self, name, session=None):
+        return self.db.payments.count_documents({"invoice": name}, session=session)
+
+    def pay(self, holder):
+        def begin(call):
+            holder.before(call or "begin")
+            session.start_transaction(ReadConcern(self.level))
+            if call:
+                getattr(fencelock.mongodb, call)(self.db, lock(holder.token, holder.name), session)
+
+        def commit():
+            holder.before("commit")
+            session.commit_transaction()
+
+        with self.db.client.start_session() as session:
+            begin("claim_resource" if holder.fence is Fence.FULL else None)
+            holder.before("read")
+            is_open = not self.payments(holder.name, session)
+            commit()
+            if is_open:
+                begin({Fence.FULL: self.later_call, Fence.NO_CLAIM: "claim_resource"}.get(holder.fence))
+                holder.before("write")
+                self.db.payments.insert_one({"invoice": holder.name}, session=session)
+                commit()
+            return is_open
+
+    def test_it_holds_at_each_read_concern(self):
+        for self.level, self.later_call in ("majority", "check_resource"), ("snapshot", "claim_resource"):
+            self.assert_paid_once()
+
+    def test_a_check_and_an_equal_claim_must_change_their_document(self):
+        with mock.patch.object(fencelock.mongodb, "_CHANGE", {"$inc": {"fencelock_checks": 0}}):
+            for self.later_call in ("check_resource", "claim_resource"):
+                self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
+
+    def test_a_call_outside_a_transaction_is_refused(self):
+        with self.db.client.start_session() as session:
+            for call in (fencelock.mongodb.claim_resource, fencelock.mongodb.check_resource):
+                self.assertRaisesRegex(fencelock.FenceError, "no open transaction", call, self.db, lock(1), session)

@@ -1,0 +1,226 @@
+"""The suite on MariaDB and MySQL: one server, and two that both take writes."""
+import decimal
+import itertools
+import subprocess
+import unittest
+
+import pymysql
+from pymysql.constants import CLIENT
+
+import fence_mysql
+import mariadb
+import mysql_servers
+import texts
+from sql_suite import TABLES, SqlSuite
+from suite import NEW, OLD, invoices
+
+KIT = texts.kit("mysql.sql")
+LEVELS = ("READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
+
+
+class MysqlSuite(SqlSuite):
+    call = "CALL fencelock_{}(%s, %s)"
+    number_types = (int, float, str, decimal.Decimal)
+    make_server = mariadb.MariaDB
+
+    @classmethod
+    def setUpClass(cls):
+        cls.servers = [cls.enterClassContext(cls.make_server())] * 2
+
+    def setUp(self, script=KIT + TABLES):
+        self.server = self.servers[0]
+        self.load(f"DROP DATABASE payouts; CREATE DATABASE payouts CHARACTER SET utf8mb4; USE payouts;\n{script}")
+        super().setUp()
+
+    def load(self, script):
+        self.assertEqual(self.server.sql(script, check=False).stderr, "")
+
+    def connect(self, side, user="root", **options):
+        return pymysql.connect(unix_socket=self.servers[side].socket, user=user, database="payouts", autocommit=True,
+                               **options)
+
+    def is_stale(self, error):
+        return error.args[:1] == (32001,)
+
+    def is_conflict(self, error):
+        return isinstance(error, pymysql.Error) and error.args[0] in (1020, 1180, 1213, 3101)
+
+    def has_waiter(self):
+        with self.observer.cursor() as cursor:  # information_schema.innodb_trx is cached
+            cursor.execute("SHOW ENGINE INNODB STATUS")
+            return "LOCK WAIT" in cursor.fetchone()[2].partition("LIST OF TRANSACTIONS")[2]
+
+    def isolate(self, level):
+        for side in self.sides:
+            self.sql(f"SET SESSION TRANSACTION ISOLATION LEVEL {level}", on=side)
+
+    def assert_fails(self, code, *call, on=None):
+        self.assertRaisesRegex(pymysql.Error, rf"^\({code},", self.fence, *call, on=on)
+
+
+class Kit(MysqlSuite, unittest.TestCase):
+    def test_the_examples(self):
+        self.setUp(TABLES)
+        texts.load_as_documented("MariaDB and MySQL", "mysql", self.server.command()[:-1])
+        (example,) = texts.examples("MariaDB and MySQL", "sql")
+        self.assert_example_is_fenced(lambda: self.server.sql(example, check=False).stderr, "fencelock_fence")
+
+    def test_a_driver_loads_the_kit_without_delimiter(self):
+        def migrate():
+            with self.connection(client_flag=CLIENT.MULTI_STATEMENTS).cursor() as cursor:
+                cursor.execute(texts.shell("fencelock fence mysql --no-delimiter").stdout)
+
+        self.setUp(TABLES)
+        migrate()
+        self.assert_tokens_survive(migrate)
+
+    def test_a_resource_is_the_same_in_each_character_set(self):
+        for name, charset in ("reçu", "latin1"), ("счёт", "cp1251"), ("发票", "gbk"), ("🔒", "utf8mb4"):
+            self.claim(name, NEW)
+            self.assert_fails(32001, "claim", name, OLD, on=self.connection(charset=charset))
+            without_locale = self.server.sql(f"SET NAMES latin1; CALL fencelock_claim('{name}', {OLD})", check=False)
+            self.assertIn("32001", without_locale.stderr)
+            self.assertIn(name.encode(), self.sql("SELECT resource FROM fencelock_fence"))
+        self.claim("счёт", NEW)
+        self.assertEqual(self.sql("SHOW WARNINGS"), [])
+
+    def test_a_long_resource_is_not_cut(self):
+        self.sql("SET sql_mode = ''")
+        self.claim("x" * 512, 1)
+        self.assert_fails(32004, "claim", "x" * 513, 1)
+
+    def test_a_reader_blocks_no_other_resource_and_no_reader(self):
+        self.claim("claimed", 5)
+        self.sql("SET innodb_lock_wait_timeout = 1")
+        for level, access, resource in itertools.product(LEVELS, ("ONLY", "WRITE"), ("claimed", "unclaimed")):
+            self.isolate(level)
+            for reader in self.sides:
+                self.sql(f"START TRANSACTION READ {access}", on=reader)
+                self.fence("check_shared", resource, 6, on=reader)
+            self.claim(f"unclaimed {1000 - len(self.sql('SELECT 1 FROM fencelock_fence'))}", 1)  # in the same gap
+            self.claim(next(invoices), 1)
+            for reader in self.sides:
+                self.assert_fails(32001, "check_shared", "claimed", 4, on=reader)
+                self.roll_back(reader)
+
+    def test_a_reader_keeps_its_locks_and_writes_when_a_resource_has_no_row(self):
+        self.claim("claimed", 5)
+        self.sql("BEGIN")
+        self.fence("check_shared", "claimed", 6)
+        self.sql("INSERT INTO payment VALUES ('report', 0)")
+        self.fence("check_shared", "unclaimed", 6)
+        self.assertEqual(self.payments("report"), 1)
+        self.assertEqual(self.sql("SELECT 1 FROM fencelock_fence FOR UPDATE SKIP LOCKED", on=self.sides[0]), [])
+
+    def test_a_shared_check_protects_a_read_only_transaction_and_refuses_a_replica(self):
+        self.claim("a", 5)
+        self.sql("START TRANSACTION READ ONLY", on=self.sides[0])
+        self.fence("check_shared", "a", 6, on=self.sides[0])
+        self.assertEqual(self.sql("SELECT 1 FROM fencelock_fence FOR UPDATE SKIP LOCKED"), [])
+        self.sql("SET GLOBAL read_only = ON")
+        self.addCleanup(self.sql, "SET GLOBAL read_only = OFF")
+        self.assert_fails(32005, "check_shared", "a", 6)
+
+    def test_the_kit_loads_over_each_release(self):
+        self.sql("""CREATE USER "o'app"@localhost""")
+        for earlier in (*texts.released_kits("mysql.sql"), KIT):
+            self.setUp(earlier + TABLES)
+            for right in ("ALL ON payment", *(f"EXECUTE ON PROCEDURE fencelock_{how}"
+                                              for how in ("claim", "check", "check_shared"))):
+                self.sql(f"""GRANT {right} TO "o'app"@localhost""")
+            self.sides = [self.connection(user="o'app")] * 2
+            self.fence("claim", "café", NEW, on=self.connection(charset="latin1"))
+            self.assert_tokens_survive(lambda: self.load("SET sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES';\n" + KIT))
+            self.assert_fails(32001, "check_shared", "café", OLD, on=self.sides[0])
+            self.assertRaisesRegex(pymysql.Error, "denied", self.sql, "DELETE FROM fencelock_fence", on=self.sides[0])
+
+
+class SetUps(MysqlSuite, unittest.TestCase):
+    dump_options = ()
+
+    def test_it_holds_at_each_isolation_level(self):
+        for level in LEVELS:
+            self.isolate(level)
+            self.assert_paid_once_in_each_shape()
+
+    def test_it_holds_between_connections_with_different_settings(self):
+        self.sides[0] = self.connection(charset="latin1", sql_mode="ANSI", client_flag=CLIENT.FOUND_ROWS)
+        self.sql("SET time_zone = '+09:00', sql_safe_updates = 1, unique_checks = 0", on=self.sides[0])
+        self.sql("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", on=self.sides[0])
+        self.assert_paid_once()
+        self.sides.reverse()
+        self.assert_paid_once()
+
+    def test_it_holds_with_partitions_after_a_dump_and_restore(self):
+        self.sql("ALTER TABLE payment PARTITION BY HASH (side) PARTITIONS 2")
+        dump = [self.server.dumper, *self.server.command()[1:4], "--routines", *self.dump_options, "payouts"]
+        self.assert_tokens_survive(lambda: self.setUp(subprocess.check_output(dump, text=True)))
+        self.assert_paid_once()
+        self.fence("check_shared", "a", 1)
+
+
+class MySQL(Kit, SetUps):
+    make_server, dump_options = mysql_servers.MySQL, ["--set-gtid-purged=OFF"]
+
+    def test_a_load_that_would_lose_grants_is_refused(self):
+        self.setUp(TABLES + "CREATE USER owner@localhost; GRANT ALL ON payouts.* TO owner@localhost;")
+        self.server.sql(KIT, user="owner")
+        self.assert_tokens_survive(
+            lambda: self.assertIn("cannot keep grants", self.server.sql(KIT, user="owner", check=False).stderr))
+        self.assert_tokens_survive(lambda: self.server.sql("SET @fencelock_drop_grants = 1;\n" + KIT, user="owner"))
+        self.fence("check_shared", "a", 1)
+
+
+class MySQLCalls(fence_mysql.FenceTest):
+    make_server = mysql_servers.MySQL
+
+
+class Galera(MysqlSuite, unittest.TestCase):
+    make_servers, read_latest = mysql_servers.galera, "SET wsrep_sync_wait = 15"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.servers = cls.enterClassContext(cls.make_servers())
+
+    def setUp(self, *script):
+        super().setUp(*script)
+        self.sql(self.read_latest)
+
+    def load(self, script):
+        super().load(script)
+        self.servers[1].sql(f"{self.read_latest}; SELECT COUNT(*) FROM user", database="mysql")
+
+    def has_waiter(self):
+        return False  # each holder has its own server
+
+    def test_it_holds_at_each_isolation_level(self):
+        for level in LEVELS:
+            self.isolate(level)
+            self.assert_paid_once_in_each_shape()
+
+    def test_a_check_and_an_equal_claim_must_change_their_row(self):
+        self.setUp(KIT.replace("checks + ", "checks + 0 * ") + TABLES)
+        for self.later_call in ("check", "claim"):
+            self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
+
+    def test_the_kit_loads_over_each_release(self):
+        for earlier in texts.released_kits("mysql.sql"):
+            self.setUp(earlier + TABLES)
+            self.assert_tokens_survive(lambda: self.load(KIT))
+        self.assert_paid_once()
+
+    def test_a_shared_check_refuses_unless_all_holders_use_one_server(self):
+        self.claim("a", 5)
+        self.assert_fails(32005, "check_shared", "a", 6)
+        self.sql("SET @fencelock_one_server = 1")
+        self.sql("BEGIN")
+        for resource in ("unclaimed", "a"):
+            self.fence("check_shared", resource, 6)
+        self.sql("INSERT INTO payment VALUES ('report', 0)")
+        self.sql("COMMIT")
+        self.assertEqual(self.payments("report"), 1)
+        self.assert_fails(32001, "check_shared", "a", 4)
+
+
+class GroupReplication(Galera):
+    make_servers, read_latest = mysql_servers.group_replication, "SET group_replication_consistency = 'BEFORE'"

@@ -1,0 +1,101 @@
+"""The suite on SQLite."""
+import os
+import sqlite3
+import subprocess
+import tempfile
+import unittest
+
+import texts
+from sql_suite import TABLES, SqlSuite
+from suite import NEW, OLD, Fence, Refused, Suite
+
+
+class Kit(SqlSuite, unittest.TestCase):
+    placeholder, begin, call = "?", "BEGIN IMMEDIATE", "INSERT INTO fencelock_{} VALUES (?, ?)"
+    number_types = (int, float, str)
+
+    def setUp(self, script=None):
+        self.directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.path = os.path.join(self.directory, "payouts.db")
+        super().setUp()
+        self.observer.executescript(script or texts.kit("sqlite.sql") + TABLES)
+
+    def connect(self, side):
+        connection = sqlite3.connect(self.path, timeout=0, isolation_level=None, check_same_thread=False)
+        connection.execute("PRAGMA synchronous = OFF")
+        return connection
+
+    def roll_back(self, connection):
+        connection.rollback()
+
+    def is_stale(self, error):
+        return "fencelock: stale token" in str(error)
+
+    def is_conflict(self, error):
+        return "database is locked" in str(error)
+
+    def client(self, script):
+        return subprocess.run(["sqlite3", "-bail", self.path], input=script, capture_output=True, text=True)
+
+    def test_it_holds_in_each_journal_and_kind_of_transaction(self):
+        for journal, self.begin in ("DELETE", "BEGIN"), ("WAL", "BEGIN"), ("WAL", "BEGIN IMMEDIATE"):
+            self.sql(f"PRAGMA journal_mode = {journal}")
+            self.assert_paid_once_in_each_shape()
+
+    def test_only_whole_numbers_are_tokens(self):
+        for token in ("", "7x", "7.5", "-7", "0", 7.5, 1e30, "9" * 30, b"7"):
+            self.assertRaisesRegex(sqlite3.IntegrityError, "a token above 0", self.claim, "a", token)
+
+    def test_a_resource_is_the_same_as_text_and_as_bytes(self):
+        self.claim("reçu".encode(), NEW)
+        self.fence("check", "reçu".encode(), NEW)
+        self.assertEqual(self.outcome("reçu", OLD), "refused")
+
+    def test_tokens_survive_a_dump_and_restore(self):
+        self.assert_tokens_survive(lambda: self.setUp(self.client(".dump").stdout))
+
+    def test_the_kit_loads_over_each_release(self):
+        for earlier in texts.released_kits("sqlite.sql"):
+            self.setUp(earlier + TABLES)
+            self.claim("both", 1)
+            self.claim(b"both", NEW)
+            self.assert_tokens_survive(lambda: self.observer.executescript(f"BEGIN; {texts.kit('sqlite.sql')} COMMIT"))
+            self.assertEqual(self.outcome("both", float(OLD)), "refused")
+
+    def test_the_examples(self):
+        self.setUp(TABLES)
+        texts.load_as_documented("SQLite", "sqlite3", ["sqlite3"], cwd=self.directory)
+        (example,) = texts.examples("SQLite", "sql")
+        self.assert_example_is_fenced(lambda: self.client(example).stderr, "fencelock_fence")
+
+
+class TokenColumn(Suite, unittest.TestCase):
+    """The recipe for SQL databases without a kit."""
+
+    def setUp(self):
+        self.db = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
+        self.addCleanup(self.db.close)
+        self.db.execute("CREATE TABLE invoice (id TEXT PRIMARY KEY, token INT, paid INT)")
+
+    def is_stale(self, error):
+        return False
+
+    def claim(self, name, token, amount=0):
+        self.db.execute("INSERT OR IGNORE INTO invoice VALUES (?, 0, 0)", (name,))
+        if not self.db.execute("UPDATE invoice SET token = ?, paid = paid + ? WHERE id = ? AND token <= ?",
+                               (token, amount, name, token)).rowcount:
+            raise Refused
+
+    def payments(self, name):
+        return self.db.execute("SELECT total(paid) FROM invoice WHERE id = ?", (name,)).fetchone()[0]
+
+    def pay(self, holder):
+        if holder.fence is Fence.FULL:
+            holder.before("claim")
+            self.claim(holder.name, holder.token)
+        holder.before("read")
+        if self.payments(holder.name):
+            return False
+        holder.before("write")
+        self.claim(holder.name, 1 if holder.fence is Fence.NONE else holder.token, amount=1)
+        return True
