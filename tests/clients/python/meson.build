@@ -1,8 +1,9 @@
 python_needs = [python_installed, fencelock_tool, fencelockd]
 python_cases = ['-m', 'unittest', '-v', 'threads', 'tasks', 'processes']
+cases_environment = python_environment + {'PYTHONPATH': python_installed.full_path() + ':' + meson.current_source_dir()}
 test('client_python', system_python,
     args: python_cases + ['page'],
-    workdir: meson.current_source_dir(), env: python_environment, depends: python_needs,
+    env: cases_environment, depends: python_needs,
     suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
 test('layouts_python', system_python,
     args: [layouts_py, '/usr/bin/python3', files('layouts.py')],
@@ -10,12 +11,12 @@ test('layouts_python', system_python,
     suite: 'clients', protocol: 'exitcode', timeout: 120)
 test('hosts_python', system_python,
     args: ['-m', 'unittest', '-v', 'hosts'],
-    workdir: meson.current_source_dir(), env: python_environment, depends: python_needs,
+    env: cases_environment, depends: python_needs,
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
 foreach version : ['3.9', '3.14']
     test('client_python_' + version, find_program('sh'),
         args: ['-ec', 'bin=$("$0" python=@0@); "$bin/python3" "$@"'.format(version), files('../../../scripts/conda-env'),
             python_cases],
-        workdir: meson.current_source_dir(), env: python_environment, depends: python_needs,
+        env: cases_environment, depends: python_needs,
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 20)
 endforeach
