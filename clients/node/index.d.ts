@@ -12,6 +12,8 @@
  * All times are in milliseconds.
  */
 
+export * from "./fenced";
+
 /** Works with `await using`, where the compiler's library declares it. */
 export type Scoped = SymbolConstructor extends { readonly asyncDispose: infer Key extends symbol }
   ? Record<Key, () => Promise<void>> : {};

@@ -3,6 +3,7 @@
 const check = require("./arguments");
 const { Election } = require("./election");
 const { FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable } = require("./errors");
+const { FenceError, fenced } = require("./fenced");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
 const { lib, callbacks } = require("./native");
 const { Session } = require("./session");
@@ -101,5 +102,5 @@ function idempotencyKey(name, workItem) {
 
 module.exports = {
   Client, Lock, Election, FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument,
-  idempotencyKey,
+  FenceError, fenced, idempotencyKey,
 };
