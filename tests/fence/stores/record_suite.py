@@ -7,7 +7,7 @@ import botocore.config
 
 import fencelock
 import texts
-from suite import Fence, Suite, invoices, lock
+from suite import Suite, invoices, lock
 
 KEY_ID, SECRET = "tester", "not-a-secret"
 
@@ -26,29 +26,8 @@ def aws(kind, service, port):
 
 
 class RecordSuite(Suite):
-    """A store adds write(name, token) and write_unfenced(name)."""
-
     def is_stale(self, error):
         return isinstance(error, fencelock.LockLost)
-
-    def before(self, holder, step):
-        holder.before(step)
-
-    def pay(self, holder):
-        if holder.fence is Fence.FULL:
-            self.before(holder, "claim")
-            self.claim(holder.name, holder.token)
-        self.before(holder, "read")
-        if self.payments(holder.name):
-            return False
-        self.before(holder, "write")
-        if holder.fence is Fence.NO_CLAIM:
-            self.claim(holder.name, holder.token)
-        if holder.fence is Fence.NONE:
-            self.write_unfenced(holder.name)
-        else:
-            self.write(holder.name, holder.token)
-        return True
 
 
 class HelperTests:

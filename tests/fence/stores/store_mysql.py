@@ -33,7 +33,8 @@ class MysqlSuite(SqlSuite):
         super().setUp()
 
     def load(self, script):
-        self.assertEqual(self.server.sql(script, check=False).stderr, "")
+        done = self.server.sql(script, check=False)
+        self.assertEqual(done.returncode, 0, done.stderr)
 
     def connect(self, side, user="root", **options):
         return pymysql.connect(unix_socket=self.servers[side].socket, user=user, database="payouts", autocommit=True,

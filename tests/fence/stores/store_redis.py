@@ -5,7 +5,7 @@ import redis
 
 import programs
 import texts
-from suite import NEW, OLD, Fence, Suite
+from suite import NEW, OLD, Suite
 
 
 class Kit(Suite, unittest.TestCase):
@@ -30,19 +30,11 @@ class Kit(Suite, unittest.TestCase):
     def payments(self, name):
         return int(self.redis.get(name) or 0)
 
-    def pay(self, holder):
-        if holder.fence is Fence.FULL:
-            holder.before("claim")
-            self.claim(holder.name, holder.token)
-        holder.before("read")
-        if self.payments(holder.name):
-            return False
-        holder.before("write")
-        if holder.fence is Fence.NONE:
-            return self.redis.incr(holder.name)
-        if holder.fence is Fence.NO_CLAIM:
-            self.claim(holder.name, holder.token)
-        return self.redis.fcall("fencelock_write", 2, f"fence:{holder.name}", holder.name, holder.token, "INCR")
+    def write(self, name, token):
+        self.redis.fcall("fencelock_write", 2, f"fence:{name}", name, token, "INCR")
+
+    def write_unfenced(self, name):
+        self.redis.incr(name)
 
     def evict_all(self, policy):
         self.redis.set("cached", "x", ex=3600)

@@ -7,7 +7,7 @@ import unittest
 
 import texts
 from sql_suite import TABLES, SqlSuite
-from suite import NEW, OLD, Fence, Refused, Suite
+from suite import NEW, OLD, Refused, Suite
 
 
 class Kit(SqlSuite, unittest.TestCase):
@@ -77,9 +77,6 @@ class TokenColumn(Suite, unittest.TestCase):
         self.addCleanup(self.db.close)
         self.db.execute("CREATE TABLE invoice (id TEXT PRIMARY KEY, token INT, paid INT)")
 
-    def is_stale(self, error):
-        return False
-
     def claim(self, name, token, amount=0):
         self.db.execute("INSERT OR IGNORE INTO invoice VALUES (?, 0, 0)", (name,))
         if not self.db.execute("UPDATE invoice SET token = ?, paid = paid + ? WHERE id = ? AND token <= ?",
@@ -89,13 +86,8 @@ class TokenColumn(Suite, unittest.TestCase):
     def payments(self, name):
         return self.db.execute("SELECT total(paid) FROM invoice WHERE id = ?", (name,)).fetchone()[0]
 
-    def pay(self, holder):
-        if holder.fence is Fence.FULL:
-            holder.before("claim")
-            self.claim(holder.name, holder.token)
-        holder.before("read")
-        if self.payments(holder.name):
-            return False
-        holder.before("write")
-        self.claim(holder.name, 1 if holder.fence is Fence.NONE else holder.token, amount=1)
-        return True
+    def write(self, name, token):
+        self.claim(name, token, amount=1)
+
+    def write_unfenced(self, name):
+        self.write(name, 1)  # the same token for all

@@ -73,11 +73,31 @@ class Holder(threading.Thread):
 
 
 class Suite:
-    """A store's test case adds:
+    """A store's test case adds claim(name, token) and payments(name). For a store without transactions it adds
+    write(name, token) and write_unfenced(name); else it replaces pay()."""
 
-    pay(holder)       pays the invoice holder.name unless it is paid, with holder.fence; returns whether it did
-    claim(name, token), payments(name), is_stale(error)
-    """
+    def before(self, holder, step):
+        holder.before(step)
+
+    def pay(self, holder):
+        """Pays the invoice holder.name unless it is paid. Returns whether it did."""
+        if holder.fence is Fence.FULL:
+            self.before(holder, "claim")
+            self.claim(holder.name, holder.token)
+        self.before(holder, "read")
+        if self.payments(holder.name):
+            return False
+        self.before(holder, "write")
+        if holder.fence is Fence.NO_CLAIM:
+            self.claim(holder.name, holder.token)
+        if holder.fence is Fence.NONE:
+            self.write_unfenced(holder.name)
+        else:
+            self.write(holder.name, holder.token)
+        return True
+
+    def is_stale(self, error):
+        return False
 
     def is_conflict(self, error):
         return False
