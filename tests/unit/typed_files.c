@@ -266,8 +266,8 @@ static void write_credentials(struct typist *t)
         blank(t);
         if (one_to(t, 2) == 1)
             word(t,
-                 FORM(t, "expires=2030-01-1?", "Expires=2030-01-1?T00:00:00Z",
-                      "expires=2030-01-1?T02:00:00+02:00"),
+                 FORM(t, "expires=203?-01-15", "Expires=203?-01-15T00:00:00Z",
+                      "expires=203?-01-15T02:00:00+02:00"),
                  one_to(t, 9));
         end_line(t);
     }
