@@ -26,6 +26,11 @@ subdir('node')
 subdir('java')
 c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependencies: fencelock_dep)
 tool_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
+test('throw_away_node', system_python,
+    args: files('throw_away_node.py'),
+    env: tool_environment,
+    depends: [fencelock_tool, fencelockd],
+    suite: 'clients', protocol: 'exitcode', timeout: 300)
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
