@@ -160,6 +160,16 @@ static void collect_environment(struct collector *c, char **environment)
 
 /* --- The command line --- */
 
+static bool is_option(const char *word)
+{
+    struct fl_str name;
+
+    if (strncmp(word, "--", 2) != 0)
+        return false;
+    name = (struct fl_str){word + 2, strcspn(word + 2, "=")};
+    return fl_option_row_find(name) != NULL || fl_value_is(name, "config check-config");
+}
+
 /* "--name=value" or "--name value"; *i moves on when the value is the next word. Messages contain
  * no values, which may be passwords. */
 static int collect_argument(struct collector *c, const struct fl_option_sources *sources, int *i)
@@ -189,9 +199,7 @@ static int collect_argument(struct collector *c, const struct fl_option_sources 
     else if (!is_config && (row->traits & FLAG) != 0 && !fl_value_bool(fl_str_from(next), &flag))
         text = "yes";
     /* After an empty shell variable, the next option must not become the value. */
-    else if (next != NULL &&
-             (strncmp(next, "--", 2) != 0 ||
-              fl_option_row_find((struct fl_str){next + 2, strcspn(next + 2, "=")}) == NULL))
+    else if (next != NULL && !is_option(next))
         text = sources->argv[++*i];
     if (text == NULL) {
         snprintf(c->why, WHY_BYTES, "%s needs a %s", place, is_config ? "path" : "value");

@@ -85,7 +85,8 @@ class Options(Programs):
             self.assertRegex(said, "line 4 of conf|conf[:,] line 4")
         for encoding in ("utf-16", "utf-16-be"):
             self.assertRegex(self.check(NODE.encode(encoding), code=64).stderr, "conf: line 1 .*UTF-16")
-        self.assertIn("--zone needs a value", self.check(NODE, "--zone", "--rules=x", code=64).stderr)
+        for option in ("--rules=x", "--config=x"):
+            self.assertIn("--zone needs a value", self.check(NODE, "--zone", option, code=64).stderr)
 
     def test_only_variables_that_are_nearly_options_are_named(self):
         for name in ("RULE", "RULES_FILE", "RUELS", "rules", "TLSCERT", "DATA_DIR", "CONFIG"):
