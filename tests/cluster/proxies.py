@@ -13,7 +13,9 @@ from bed import Bed
 from cluster import PATIENCE, ROOT, TOOL, free_ports, wait_for
 
 HOLDERS = 12
-TTL_S = 10  # the default
+TTL_S = 15
+# By default, `run` stops its command long before the lease ends: too early for a heavily loaded machine.
+RUN = ["run", "--ttl", f"{TTL_S}s", "--grace", "100ms"]
 SYSTEM = dict(os.environ, PATH=os.environ["PATH"] + ":/usr/sbin")
 
 
@@ -33,17 +35,18 @@ class Proxy:
         self.test, self.name, self.config, self.reload_signal = test, name, config, reload_signal
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports)
         self.file = pathlib.Path(test.bed.dir, f"{name}.conf")
+        test.assertNotIn("10.0.0.", config, "an address of the page was not replaced")
         self.file.write_text(config)
         self.process = self.start([*command, self.file], env=SYSTEM)
         wait_for(lambda: all(map(is_listening, ports)), f"{name} to listen")
-        self.holders = [self.tool("run", f"{name}/held/{i}", "--", "cat", stdin=subprocess.PIPE)
+        self.holders = [self.tool(*RUN, f"{name}/held/{i}", "--", "cat", stdin=subprocess.PIPE)
                         for i in range(HOLDERS)]
         wait_for(lambda: len(test.bed.lock(1).List(prefix=f"{name}/held/").items) == HOLDERS, "the holders")
-        self.waiter = self.tool("run", "--wait", "1h", f"{name}/held/0", "--", "true")
+        self.waiter = self.tool(*RUN, "--wait", "1h", f"{name}/held/0", "--", "true")
         self.events = [self.file.with_suffix(f".events{i}") for i in range(6)]
         for path in self.events:
             with path.open("w") as out:
-                self.tool("watch", "--prefix", f"{name}/new/", "--json", stdout=out)
+                self.tool("watch", "--timeout", "30s", "--prefix", f"{name}/new/", "--json", stdout=out)
             wait_for(lambda: "caught-up" in path.read_text(), "the watch")
 
     def start(self, command, **more):
@@ -69,7 +72,7 @@ class Proxy:
         print(f"{self.name}, {fault}: {lost} of {HOLDERS} holders lost their locks", flush=True)
         self.test.assertEqual(lost, 0)
         names = [f"{self.name}/new/{fault}/{i}" for i in range(6)]
-        clients = [self.tool("run", "--timeout", "30s", name, "--", "true") for name in names]
+        clients = [self.tool(*RUN, "--timeout", "30s", name, "--", "true") for name in names]
         clients += [self.tool("describe", "--timeout", "30s", name, stdout=subprocess.DEVNULL) for name in names]
         self.test.assertEqual({client.wait(PATIENCE) for client in clients}, {0})
         for path in self.events:
@@ -84,7 +87,7 @@ class Proxies(unittest.TestCase):
         self.http_ports = dict(zip(self.bed.nodes, free_ports(3)))
         self.bed.own_options = {i: ["--http-listen", f"127.0.0.1:{port}"] for i, port in self.http_ports.items()}
         self.enterContext(self.bed)
-        self.proxies = [self.nginx(), self.haproxy("tcp"), self.haproxy("http")]
+        self.proxies = [self.nginx(), self.haproxy_tcp(), self.haproxy_http()]
 
     def nginx(self):
         ports, work = free_ports(3), self.bed.dir
@@ -95,15 +98,24 @@ class Proxies(unittest.TestCase):
                   f"http {{ access_log off; {''.join(paths + servers)} }}")
         return Proxy(self, "nginx", ports, config, ["nginx", "-e", "stderr", "-c"], signal.SIGHUP)
 
-    def haproxy(self, mode):
+    def haproxy_tcp(self):
         ports = free_ports(1)
-        bind, server = (" proto h2", " proto h2 check-proto h1") if mode == "http" else ("", "")
-        config = from_page("haproxy").replace(":4362", f"127.0.0.1:{ports[0]}{bind}")
-        config, n = re.subn(
-            r"10\.0\.0\.(\d):3362 port 3364",
-            lambda node: f"{self.bed.endpoints([int(node[1])])} port {self.http_ports[int(node[1])]}{server}", config)
-        self.assertEqual(n, config.count("\n    server "))
-        config = "global\n    maxconn 200\n    hard-stop-after 1s\n" + config.replace("mode tcp", f"mode {mode}")
+        config = from_page("haproxy").replace(":4362", f"127.0.0.1:{ports[0]}")
+        for i, port in self.http_ports.items():
+            config = config.replace(f".{i}:3362 check port 3364", f".{i}:3362 check port {port}")
+            config = config.replace(f"10.0.0.{i}:3362", self.bed.endpoints([i]))
+        return self.haproxy("tcp", ports, config)
+
+    def haproxy_http(self):
+        ports = free_ports(3)
+        config = "defaults\n mode http\n" + "".join(re.findall(" timeout .*\n", from_page("haproxy")))
+        for i, port in enumerate(ports, 1):
+            config += f"listen node{i}\n bind 127.0.0.1:{port} proto h2\n"
+            config += f" server node {self.bed.endpoints([i])} proto h2\n"
+        return self.haproxy("http", ports, config)
+
+    def haproxy(self, mode, ports, config):
+        config = "global\n maxconn 200\n hard-stop-after 1s\n" + config
         return Proxy(self, f"haproxy-{mode}", ports, config, ["haproxy", "-W", "-q", "-f"], signal.SIGUSR2)
 
     def check(self, fault):
