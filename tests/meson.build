@@ -59,6 +59,7 @@ cmocka = declare_dependency(
     dependencies: cmocka)
 
 subdir('unit')
+subdir('sim/operator')
 subdir('sim/region')
 subdir('crash')
 subdir('fence')

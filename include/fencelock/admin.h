@@ -17,8 +17,9 @@ struct fl_member_status {
     const char *address, *role; /* "voter", "standby", "spare" */
     bool is_reachable;
     uint64_t match_index;
-    const char *zone; /* empty: none */
-    uint64_t reserved[3];
+    const char *zone;   /* empty: none */
+    uint64_t will_vote; /* 1: a standby that the leader promotes when it has caught up */
+    uint64_t reserved[2];
 };
 /* One field of the node's status, by its name in admin.proto, e.g. "applied_index". */
 struct fl_status_field {
@@ -126,9 +127,14 @@ FL_API int fl_transfer_leader(struct fl_client *client, uint64_t node_id,
 
 /* Adds a standby, which receives the log and does not vote. `address` is HOST:PORT of the node's
  * peer port; the node must run with an empty data directory. A member that lost its data directory
- * is replaced, and votes again without a further call. */
+ * is replaced, and keeps its role. */
 FL_API int fl_add_node(struct fl_client *client, uint64_t node_id, const char *address,
                        struct fl_error_info *error);
+/* States what a node is to become; safe to repeat. Once the status lists the node, the cluster does
+ * the rest. `role` is "voter", "standby", or "same": its present role, or that of `replaces`. The
+ * node `replaces` (0: none) is removed at the end. Needs the feature "wanted_members". */
+FL_API int fl_want_node(struct fl_client *client, uint64_t node_id, const char *address,
+                        const char *role, uint64_t replaces, struct fl_error_info *error);
 /* Makes a standby a voter once it has caught up with the leader. */
 FL_API int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error);
 /* Removes a node for good: its ID cannot be reused. A leader transfers its leadership first. */

@@ -37,12 +37,15 @@ static int restore(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_restore = {
     .name = "restore",
     .summary = "create a new cluster from a backup",
-    .help = "Usage: fencelock restore FILE [--config FILE] --node-id ID --dir DIR\n"
+    .help = "Usage: fencelock restore FILE|OLD_DIR [--config FILE] --node-id ID --dir DIR\n"
             "                         --peer ID=HOST:PORT [OPTIONS]\n"
             "\n"
             "Creates the first node of a new cluster from the backup FILE, and exits. DIR\n"
             "must be empty or missing. Then start fencelockd with DIR, start the other nodes\n"
             "with empty directories, and add them with \"fencelock node add\".\n"
+            "\n"
+            "Without a backup, give OLD_DIR: the data directory of a stopped surviving node.\n"
+            "It is only read. After an interruption, repeat the command.\n"
             "\n"
             "The sessions and locks of the backup are released. New fencing tokens are higher\n"
             "than all earlier ones. Stop all nodes of the old cluster first: they would still\n"
@@ -50,6 +53,8 @@ const struct cli_command cli_restore = {
             "\n"
             "Options:\n"
             "  --min-token TOKEN          new fencing tokens are also higher than TOKEN\n"
+            "  --old-cluster-stopped      what answers at an old address is no old node\n"
+            "  --cluster NAME             another name than the old one makes a test copy\n"
             "\n"
             "All options of fencelockd are accepted: see \"fencelockd --help\".\n"
             "\n"

@@ -25,17 +25,23 @@ struct node_command {
     char address[FL_ENDPOINT_BYTES];
     uint64_t deadline_ms;
     uint32_t wait_ms;
-    bool stays_standby;
-    bool has_line; /* the terminal shows a progress line */
+    bool votes, stays_standby; /* neither: the node keeps its role */
+    bool has_line;             /* the terminal shows a progress line */
     struct fl_error_info error;
 };
 
 /* The state of one member, as the leader reports it. */
 struct member_view {
-    bool has_leader, is_member, is_voter;
-    bool is_reachable; /* with all its directories, if it has two */
-    uint64_t leader_id, match_index, last_index;
+    unsigned directories;        /* 0: not a member; more than one while it is replaced */
+    bool is_voter, is_reachable; /* these and the index are of its newest directory */
+    uint64_t match_index;
+    bool will_vote;
     char address[FL_ENDPOINT_BYTES];
+};
+
+struct cluster_view {
+    struct member_view node, old; /* of node_id and other_id */
+    uint64_t last_index;
 };
 
 static void pause_ms(long ms)
@@ -47,48 +53,85 @@ static void pause_ms(long ms)
 
 /* --- Status --- */
 
-static int read_member(struct node_command *o, uint64_t node_id, struct member_view *view)
+static struct member_view view_member(const struct fl_node_status *leader, uint64_t node_id)
 {
-    struct fl_cluster_status *cluster;
-    const struct fl_node_status *leader;
-    int r = fl_cluster_status(o->common->client, true, &cluster, &o->error);
+    struct member_view view = {0};
 
-    *view = (struct member_view){0};
+    for (size_t i = 0; i < leader->n_members; i++) {
+        const struct fl_member_status *member = &leader->members[i];
+
+        if (member->node_id != node_id)
+            continue;
+        view.directories++;
+        view.is_voter = strcmp(member->role, "voter") == 0;
+        view.will_vote = view.will_vote || view.is_voter || member->will_vote;
+        view.is_reachable = member->is_reachable;
+        view.match_index = node_id == leader->node_id ? leader->last_index : member->match_index;
+        snprintf(view.address, sizeof view.address, "%s", member->address);
+    }
+    return view;
+}
+
+static int fail_for_node(struct node_command *o, int code, uint64_t node_id, const char *what)
+{
+    o->error = (struct fl_error_info){.code = code};
+    snprintf(o->error.message, sizeof o->error.message, "node %" PRIu64 " %s", node_id, what);
+    return code;
+}
+
+/* Another change is running, or a leader is being elected. */
+static bool is_temporary(int code)
+{
+    return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER || code == FL_E_TIMEOUT;
+}
+
+/* Waits for a leader. */
+static int read_view(struct node_command *o, struct cluster_view *view)
+{
+    do {
+        struct fl_cluster_status *cluster = NULL;
+        int r = fl_cluster_status(o->common->client, true, &cluster, &o->error);
+        const struct fl_node_status *leader = r == 0 ? cli_leader(cluster) : NULL;
+
+        if (leader != NULL) {
+            *view = (struct cluster_view){view_member(leader, o->node_id),
+                                          view_member(leader, o->other_id), leader->last_index};
+            fl_cluster_status_free(cluster);
+            return 0;
+        }
+        fl_cluster_status_free(cluster);
+        if (r < 0 && !is_temporary(r))
+            return r;
+        pause_ms(POLL_MS);
+    } while (fl_boot_ms() < o->deadline_ms);
+    return fail_for_node(o, FL_E_TIMEOUT, o->node_id, "was not found: the cluster has no leader");
+}
+
+/* Checks that the node is a member, and takes its address unless one was given. */
+static int find_member(struct node_command *o, struct cluster_view *view)
+{
+    int r = read_view(o, view);
+
     if (r < 0)
         return r;
-    leader = cli_leader(cluster);
-    if (leader != NULL) {
-        view->has_leader = true;
-        view->leader_id = leader->node_id;
-        view->last_index = leader->last_index;
-        for (size_t i = 0; i < leader->n_members; i++) {
-            const struct fl_member_status *member = &leader->members[i];
-
-            bool is_voter = strcmp(member->role, "voter") == 0;
-
-            if (member->node_id != node_id)
-                continue;
-            view->is_voter = is_voter && (view->is_voter || !view->is_member);
-            view->is_reachable = member->is_reachable && (view->is_reachable || !view->is_member);
-            view->is_member = true;
-            view->match_index = is_voter ? view->match_index : member->match_index;
-            snprintf(view->address, sizeof view->address, "%s", member->address);
-        }
-    }
-    fl_cluster_status_free(cluster);
+    if (view->node.directories == 0)
+        return fail_for_node(o, FL_E_NOT_FOUND, o->node_id,
+                             "is not a member: see fencelock node ls");
+    if (o->address[0] == '\0')
+        memcpy(o->address, view->node.address, sizeof o->address);
     return 0;
 }
 
-static void show_progress(struct node_command *o, const struct member_view *view, const char *doing)
+static void show_progress(struct node_command *o, const struct cluster_view *view)
 {
     if (!isatty(STDERR_FILENO) || o->common->json)
         return;
     o->has_line = true;
-    if (view->is_member && !view->is_reachable)
+    if (!view->node.is_reachable)
         fprintf(stderr, "\r\033[Knode %" PRIu64 ": unreachable, waiting", o->node_id);
     else
-        fprintf(stderr, "\r\033[Knode %" PRIu64 ": %s (entry %" PRIu64 " of %" PRIu64 ")",
-                o->node_id, doing, view->match_index, view->last_index);
+        fprintf(stderr, "\r\033[Knode %" PRIu64 ": has entry %" PRIu64 " of %" PRIu64, o->node_id,
+                view->node.match_index, view->last_index);
 }
 
 static void end_progress(struct node_command *o)
@@ -98,144 +141,100 @@ static void end_progress(struct node_command *o)
     o->has_line = false;
 }
 
-/* False: timeout; o->error is set. */
-static bool has_time_left(struct node_command *o, const char *timeout_message)
-{
-    if (fl_boot_ms() < o->deadline_ms)
-        return true;
-    o->error.code = FL_E_TIMEOUT;
-    snprintf(o->error.message, sizeof o->error.message, "node %" PRIu64 " %s", o->node_id,
-             timeout_message);
-    return false;
-}
-
-static bool is_missing(struct node_command *o, uint64_t node_id, const struct member_view *view)
-{
-    if (!view->has_leader || view->is_member)
-        return false;
-    o->error.code = FL_E_NOT_FOUND;
-    snprintf(o->error.message, sizeof o->error.message,
-             "node %" PRIu64 " is not a member: see fencelock node ls", node_id);
-    return true;
-}
-
-/* --- The steps --- */
-
-/* Another change is running, or a leader is being elected. */
-static bool is_temporary(const struct fl_error_info *error)
-{
-    return error->code == FL_E_UNREACHABLE || error->code == FL_E_NO_LEADER;
-}
+/* --- Changes --- */
 
 struct change {
-    int (*request)(struct node_command *o, uint64_t node_id);
-    bool (*is_done)(const struct member_view *view);
-    const char *doing, *timeout_message;
+    int (*request)(struct node_command *o, const struct cluster_view *view);
+    /* The rest of a sentence about the node; NULL: the change is complete. */
+    const char *(*what_is_left)(const struct node_command *o, const struct cluster_view *view);
 };
 
-/* Repeats the request until the change is done. If an answer was lost, the repeated request fails
- * since the change is already done. So an error counts only if the status does not show the change.
- */
-static int apply_change(struct node_command *o, uint64_t node_id, const struct change *change)
+/* Repeats the request until the change is complete. If an answer was lost, a repeated request may
+ * fail because it is already done. So only a second refusal in a row counts. */
+static int apply_change(struct node_command *o, const struct change *change)
 {
-    struct fl_error_info refusal = {0};
-    struct member_view view;
+    bool was_refused = false;
 
-    do {
-        if (read_member(o, node_id, &view) == 0 && view.has_leader) {
-            if (change->is_done(&view))
-                return 0;
-            if (refusal.code != 0) {
-                o->error = refusal;
-                return refusal.code;
-            }
-        }
-        show_progress(o, &view, change->doing);
-        if (change->request(o, node_id) < 0 && !is_temporary(&o->error))
-            refusal = o->error;
-        else
-            pause_ms(POLL_MS);
-    } while (has_time_left(o, change->timeout_message));
-    return FL_E_TIMEOUT;
-}
+    for (;;) {
+        struct cluster_view view;
+        int r = read_view(o, &view);
+        const char *left = r == 0 ? change->what_is_left(o, &view) : NULL;
 
-/* Checks that the node is a member. */
-static int find_member(struct node_command *o, uint64_t node_id)
-{
-    struct member_view view;
-
-    do {
-        int r = read_member(o, node_id, &view);
-
-        if (r < 0 && !is_temporary(&o->error))
+        if (left == NULL)
             return r;
-        if (r == 0 && view.has_leader)
-            return is_missing(o, node_id, &view) ? FL_E_NOT_FOUND : 0;
+        show_progress(o, &view);
+        r = change->request(o, &view);
+        if (r < 0 && !is_temporary(r) && was_refused)
+            return r;
+        was_refused = r < 0 && !is_temporary(r);
+        if (!was_refused && fl_boot_ms() >= o->deadline_ms)
+            return fail_for_node(o, FL_E_TIMEOUT, o->node_id, left);
         pause_ms(POLL_MS);
-    } while (has_time_left(o, "was not found: the cluster has no leader"));
-    return FL_E_TIMEOUT;
+    }
 }
 
-static int request_add(struct node_command *o, uint64_t node_id)
+/* A leader of release 4a3fb76 needs a request for each step. */
+static int request_next_step(struct node_command *o, const struct cluster_view *view)
 {
-    return fl_add_node(o->common->client, node_id, o->address, &o->error);
+    struct fl_client *client = o->common->client;
+    const struct member_view *node = &view->node;
+
+    if (!node->is_reachable || strcmp(node->address, o->address) != 0 ||
+        (o->stays_standby && node->is_voter))
+        return fl_add_node(client, o->node_id, o->address, &o->error);
+    if (node->directories > 1 || node->match_index == 0 ||
+        node->match_index + CATCH_UP_ENTRIES < view->last_index)
+        return 0;
+    if (o->votes && !node->is_voter)
+        return fl_promote_node(client, o->node_id, &o->error);
+    return fl_remove_node(client, o->other_id, &o->error);
 }
 
-static bool is_member(const struct member_view *view)
+static int request_node(struct node_command *o, const struct cluster_view *view)
 {
-    return view->is_member;
+    const char *role = o->stays_standby ? "standby" : o->votes ? "voter" : "same";
+    bool is_supported;
+    int r = fl_cluster_supports(o->common->client, "wanted_members", &is_supported, &o->error);
+
+    if (r < 0)
+        return r;
+    if (!is_supported)
+        return request_next_step(o, view);
+    return fl_want_node(o->common->client, o->node_id, o->address, role, o->other_id, &o->error);
 }
 
-static const struct change addition = {
-    request_add, is_member, "adding",
-    "was not added: no node with an empty directory answers at its address with this ID, or "
-    "another membership change is still running"};
-
-static int await_catch_up(struct node_command *o)
+static const char *left_of_addition(const struct node_command *o, const struct cluster_view *view)
 {
-    struct member_view view;
+    const struct member_view *node = &view->node;
 
-    do {
-        int r = read_member(o, o->node_id, &view);
-
-        if (r == 0 && is_missing(o, o->node_id, &view))
-            return FL_E_NOT_FOUND;
-        if (r == 0 && view.is_reachable && view.match_index != 0 &&
-            view.match_index + CATCH_UP_ENTRIES >= view.last_index)
-            return 0;
-        if (r == 0 && view.has_leader)
-            show_progress(o, &view, "catching up");
-        pause_ms(POLL_MS);
-    } while (has_time_left(o, "is a standby and has not caught up. Check that the nodes can reach "
-                              "each other, then run fencelock node promote"));
-    return FL_E_TIMEOUT;
+    if (!node->is_reachable || strcmp(node->address, o->address) != 0)
+        return "is not reachable, and no node with an empty directory answers at its address with "
+               "this ID, or another membership change is still running";
+    if (o->stays_standby && node->is_voter)
+        return "is a voter";
+    if (node->directories > 1 || (o->votes && !node->is_voter))
+        return "is still catching up: check that the nodes reach each other, and repeat the "
+               "command";
+    return view->old.directories != 0 ? "was added, but the old node is still a member: check that "
+                                        "all other voters run, and repeat the command"
+                                      : NULL;
 }
 
-static int request_promote(struct node_command *o, uint64_t node_id)
+static const struct change addition = {request_node, left_of_addition};
+
+static int request_remove(struct node_command *o, const struct cluster_view *view)
 {
-    return fl_promote_node(o->common->client, node_id, &o->error);
+    (void)view;
+    return fl_remove_node(o->common->client, o->node_id, &o->error);
 }
 
-static bool is_voter(const struct member_view *view)
+static const char *left_of_removal(const struct node_command *o, const struct cluster_view *view)
 {
-    return view->is_voter;
+    (void)o;
+    return view->node.directories != 0 ? "was not removed in time" : NULL;
 }
 
-static const struct change promotion = {request_promote, is_voter, "promoting",
-                                        "was not promoted in time: it is still a standby"};
-
-static int request_remove(struct node_command *o, uint64_t node_id)
-{
-    return fl_remove_node(o->common->client, node_id, &o->error);
-}
-
-static bool is_gone(const struct member_view *view)
-{
-    return !view->is_member;
-}
-
-static const struct change removal = {request_remove, is_gone, "removing",
-                                      "was not removed in time"};
+static const struct change removal = {request_remove, left_of_removal};
 
 /* --- The commands --- */
 
@@ -253,89 +252,64 @@ static int print_result(struct node_command *o, int r, const char *done)
 
 static int run_add(struct node_command *o)
 {
-    int r = apply_change(o, o->node_id, &addition);
-
-    if (r == 0 && !o->stays_standby)
-        r = await_catch_up(o);
-    if (r == 0 && !o->stays_standby)
-        r = apply_change(o, o->node_id, &promotion);
-    return print_result(o, r,
+    o->votes = !o->stays_standby;
+    return print_result(o, apply_change(o, &addition),
                         o->stays_standby ? "was added as a standby, which does not vote"
                                          : "has caught up and is a voter");
 }
 
 static int run_promote(struct node_command *o)
 {
-    int r = await_catch_up(o);
+    struct cluster_view view;
+    int r = find_member(o, &view);
 
-    return print_result(o, r == 0 ? apply_change(o, o->node_id, &promotion) : r, "is a voter");
+    o->votes = true;
+    o->stays_standby = false;
+    return print_result(o, r == 0 ? apply_change(o, &addition) : r, "is a voter");
 }
 
 static int run_remove(struct node_command *o)
 {
-    int r = find_member(o, o->node_id);
+    struct cluster_view view;
+    int r = find_member(o, &view);
 
-    return print_result(o, r == 0 ? apply_change(o, o->node_id, &removal) : r,
-                        "was removed: you can stop it");
-}
-
-/* The cluster has started the replacement, and completes it without more requests. */
-static bool is_replacement_started(const struct member_view *view)
-{
-    return view->is_member && (!view->is_voter || view->is_reachable);
-}
-
-static int await_voter(struct node_command *o)
-{
-    struct member_view view;
-
-    do {
-        if (read_member(o, o->node_id, &view) == 0 && view.is_voter && view.is_reachable)
-            return 0;
-        show_progress(o, &view, "catching up");
-        pause_ms(POLL_MS);
-    } while (has_time_left(o, "is still catching up. It becomes a voter without another command"));
-    return FL_E_TIMEOUT;
+    return print_result(o, r == 0 ? apply_change(o, &removal) : r, "was removed: you can stop it");
 }
 
 /* For a node that lost its data and runs with an empty directory. */
 static int run_replace_same_id(struct node_command *o)
 {
-    static const struct change renewal = {
-        request_add, is_replacement_started, "waiting for it to start with an empty directory",
-        "was not replaced: no node with this ID and an empty directory answers at its address"};
-    struct member_view view;
-    int r = find_member(o, o->node_id);
+    struct cluster_view view;
+    int r = find_member(o, &view);
 
-    if (r == 0)
-        r = read_member(o, o->node_id, &view);
-    if (r == 0 && view.is_voter && view.is_reachable) {
-        r = o->error.code = FL_E_INVALID;
-        snprintf(o->error.message, sizeof o->error.message,
-                 "node %" PRIu64 " has its data and is a voter: nothing to replace", o->node_id);
+    if (r < 0)
+        return print_result(o, r, "");
+    o->votes = view.node.will_vote && !o->stays_standby;
+    if (left_of_addition(o, &view) == NULL) {
+        fprintf(stderr, "fencelock node: node %" PRIu64 " has its data: nothing to replace\n",
+                o->node_id);
+        return print_result(o, 0, o->votes ? "is a voter" : "is a standby");
     }
-    if (r == 0) {
-        strcpy(o->address, view.address);
-        r = apply_change(o, o->node_id, &renewal);
-    }
-    return print_result(o, r == 0 ? await_voter(o) : r, "has caught up and is a voter again");
+    return print_result(o, apply_change(o, &addition),
+                        o->votes ? "has caught up and is a voter again" : "is a standby again");
 }
 
-/* The new node becomes a voter before the old one is removed, so that the number of voters never
- * drops. */
+/* The new node gets the role of the old one before that is removed, so that the number of voters
+ * never drops. */
 static int run_replace(struct node_command *o)
 {
-    int r = find_member(o, o->other_id);
+    struct cluster_view view;
+    int r;
 
-    if (r == 0)
-        r = apply_change(o, o->node_id, &addition);
-    if (r == 0)
-        r = await_catch_up(o);
-    if (r == 0)
-        r = apply_change(o, o->node_id, &promotion);
-    if (r == 0)
-        r = apply_change(o, o->other_id, &removal);
-    return print_result(o, r, "has replaced the old node");
+    if (o->other_id == o->node_id) {
+        o->other_id = 0;
+        return run_replace_same_id(o);
+    }
+    r = read_view(o, &view);
+    if (r == 0 && view.old.directories == 0 && view.node.directories == 0)
+        r = fail_for_node(o, FL_E_NOT_FOUND, o->other_id, "is not a member: see fencelock node ls");
+    o->votes = r == 0 && view.old.will_vote && !o->stays_standby;
+    return print_result(o, r == 0 ? apply_change(o, &addition) : r, "has replaced the old node");
 }
 
 static void print_members(const struct node_command *o, const struct fl_node_status *leader)
@@ -488,7 +462,7 @@ const struct cli_command cli_node = {
             "\n"
             "Before add and replace, start the new node with an empty directory. HOST:PORT is\n"
             "its peer port. \"replace ID\" keeps the address of the node. A cluster needs at\n"
-            "least three voters.\n"
+            "least three voters. replace keeps the role. add and replace can be repeated.\n"
             "\n"
             "Options:\n"
             "  --standby                  add the node as a standby, which does not vote\n"

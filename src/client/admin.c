@@ -61,7 +61,8 @@ static struct fl_member_status member_from(const Fencelock__V1__StatusResponse__
                                      .role = from->role,
                                      .is_reachable = from->reachable,
                                      .match_index = from->match_index,
-                                     .zone = from->zone};
+                                     .zone = from->zone,
+                                     .will_vote = from->will_vote != 0};
 }
 
 static void copy_fields(struct fl_node_status *to, const ProtobufCMessage *from)
@@ -422,10 +423,18 @@ int fl_transfer_leader(struct fl_client *client, uint64_t node_id, struct fl_err
 int fl_add_node(struct fl_client *client, uint64_t node_id, const char *address,
                 struct fl_error_info *error)
 {
+    return fl_want_node(client, node_id, address, NULL, 0, error);
+}
+
+int fl_want_node(struct fl_client *client, uint64_t node_id, const char *address, const char *role,
+                 uint64_t replaces, struct fl_error_info *error)
+{
     Fencelock__V1__AddNodeRequest request = FENCELOCK__V1__ADD_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
     request.address = text_or_empty(address);
+    request.role = text_or_empty(role);
+    request.replaces = replaces;
     return order(client, PATH "AddNode", true, &request.base, error);
 }
 

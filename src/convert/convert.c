@@ -9,24 +9,12 @@
 #include "convert/old_log.h"
 #include "convert/old_state.h"
 #include "convert/probe.h"
-#include "convert/target.h"
 #include "raft/backup.h"
 #include "raft/restore_state.h"
+#include "raft/target.h"
 
 /* The time of commit a5448a7: none of its data is older. */
 #define RELEASED_AT_MS UINT64_C(1797509240000)
-
-/* A directory does not record when it was last used. So all old data counts as equally old, and
- * its counter is rounded up. Then each conversion or restore starts above the earlier ones,
- * whichever copy or backup they used. */
-static uint64_t token_floor(const struct fl_machine *machine, const struct fl_restore *node)
-{
-    uint64_t age_ms = node->now_ms > RELEASED_AT_MS ? node->now_ms - RELEASED_AT_MS : 0;
-    uint64_t floor =
-        (fl_machine_token(machine) | (FL_TOKEN_RESTORE_JUMP - 1)) + fl_restore_jump(age_ms);
-
-    return floor > node->token_floor ? floor : node->token_floor;
-}
 
 static bool is_named(const uint8_t cluster_id[16], const char *name)
 {
@@ -69,12 +57,11 @@ static int commit(const struct fl_old_cluster *cluster, struct fl_target *target
     int r = fl_target_begin(target, fault);
 
     if (r == FL_OK)
-        r = fl_restore_fill(node, node->directory, machine, fl_restore_term(cluster->term),
-                            fault->text);
+        r = fl_restore_fill(node, machine, fl_restore_term(cluster->term), fault->text);
     for (size_t i = 0; i < cluster->n && r == FL_OK; i++) {
         const struct fl_old_directory *old = &cluster->directories[i];
 
-        r = fl_old_files_mark(old->path, &old->files, target->conversion, fault);
+        r = fl_old_files_mark(old->path, &old->files, target->id, fault);
     }
     return r < 0 ? r : fl_target_finish(target, fault);
 }
@@ -91,10 +78,10 @@ static int convert(const struct fl_old_cluster *cluster, struct fl_target *targe
     r = fl_old_directory_load(cluster->newest, hash_key, &machine, fault);
     if (r < 0)
         return r;
-    token = token_floor(machine, node);
-    r = fl_restore_check_floor(token, fault->text);
+    r = fl_restore_floor(node, machine, RELEASED_AT_MS, &token, fault->text);
     if (r == FL_OK) {
         fl_old_log_finish(machine, cluster->newest->last_index + FL_RESTORE_INDEX_JUMP, token);
+        fl_machine_detach(machine); /* old clusters had no IDs */
         *ret_converted = (struct fl_converted){.source = cluster->newest->path, .token = token};
         fl_machine_stats(machine, &ret_converted->stats);
         r = commit(cluster, target, node, machine, fault);
@@ -109,12 +96,12 @@ int fl_convert_cluster(const char *const *sources, const char *const *peers,
 {
     struct fl_old_cluster cluster = {0};
     struct fl_target target;
-    int r = fl_target_init(&target, node->directory, fault);
+    int r = fl_target_init(&target, node->directory, FL_MARKER_CONVERTING, fault);
 
     if (r == FL_OK)
         r = fl_old_cluster_init(&cluster, sources, fault);
     if (r == FL_OK)
-        r = check_sources(&cluster, node, target.conversion, fault);
+        r = check_sources(&cluster, node, target.id, fault);
     if (r == FL_OK)
         r = fl_probe_stopped(cluster.addresses, fault);
     if (r == FL_OK)
@@ -134,14 +121,18 @@ int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peer
     struct fl_machine *machine;
     struct fl_backup *backup;
     uint64_t hash_key[2];
-    int r = fl_backup_open(restore->backup, &backup, fault->text);
+    int r;
 
+    if (fl_old_files_kind(restore->backup) != FL_OLD_NONE)
+        return fl_convert_check_directory(restore->backup, fault);
+    if (fl_restore_reads_directory(restore))
+        return FL_OK;
+    r = fl_backup_open(restore->backup, &backup, fault->text);
     if (r < 0)
         return r;
     draw_hash_key(hash_key);
     if (fl_old_state_load(hash_key, fl_backup_read, backup, &machine) == FL_OK) {
         restore->load = fl_old_state_load;
-        restore->token_floor = token_floor(machine, restore);
         fl_machine_free(machine);
         if (is_named(fl_backup_head(backup)->cluster_id, restore->cluster))
             r = fl_probe_stopped(peers, fault);
@@ -152,7 +143,12 @@ int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peer
 
 int fl_convert_check_directory(const char *directory, struct fl_store_fault *fault)
 {
-    if (fl_target_is_unfinished(directory))
+    if (fl_target_is_unfinished(directory, FL_MARKER_RESTORING))
+        return fl_store__refuse(
+            fault, FL_E_BUSY,
+            "`fencelock restore` has not finished writing %s: run the same command again",
+            directory);
+    if (fl_target_is_unfinished(directory, FL_MARKER_CONVERTING))
         return fl_store__refuse(fault, FL_E_BUSY,
                                 "`fencelock convert` has not finished writing %s: run the same "
                                 "command again",

@@ -2,9 +2,9 @@
  * releases, but have the same version numbers. A running node uses nothing of this folder.
  *
  * C1  The new cluster has every entry that the old one committed (old_cluster.h).
- * C2  The new node starts only after a majority of the old voters is marked (target.h). No release
- *     starts with a marked directory (old_files.h).
- * C3  Marked directories serve only to repeat the interrupted conversion that marked them.
+ * C2  The new node starts only after a majority of the old voters is marked (raft/target.h). No
+ * release starts with a marked directory (old_files.h). C3  Marked directories serve only to repeat
+ * the interrupted conversion that marked them.
  *
  * On failure, `fault` contains the reason and what to do. */
 #ifndef FL_CONVERT_CONVERT_H
@@ -32,7 +32,8 @@ int fl_convert_cluster(const char *const *sources, const char *const *peers,
 int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peers,
                              struct fl_store_fault *fault);
 
-/* Before a node starts: refuses an old directory, and the result of an unfinished conversion. */
+/* Before a node starts: refuses an old directory, and the result of an unfinished conversion or
+ * restore. */
 int fl_convert_check_directory(const char *directory, struct fl_store_fault *fault);
 
 #endif

@@ -6,7 +6,6 @@ convert_lib = static_library('fencelock-convert', files(
     'old_log.c',
     'old_state.c',
     'probe.c',
-    'target.c',
 ),
     dependencies: raft_dep)
 convert_dep = declare_dependency(link_with: convert_lib, dependencies: raft_dep)

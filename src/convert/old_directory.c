@@ -1,30 +1,16 @@
 #include "convert/old_directory.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "base/alloc.h"
 #include "base/error.h"
 #include "convert/old_log.h"
 #include "convert/old_state.h"
+#include "raft/disk_view.h"
 
 /* --- The read-only view --- */
-
-static int open_in_memory(const void *data, size_t size)
-{
-    struct fl_disk *real = fl_disk_real();
-    int file = memfd_create("view", MFD_CLOEXEC), r;
-
-    if (file < 0)
-        return fl_error_from_errno(errno);
-    r = fl_disk_write_all(real, file, data, size, 0);
-    if (r < 0)
-        real->close(real, file);
-    return r < 0 ? r : file;
-}
 
 static int view_open(struct fl_disk *view, const char *path, unsigned flags)
 {
@@ -38,58 +24,13 @@ static int view_open(struct fl_disk *view, const char *path, unsigned flags)
         for (unsigned slot = 0; slot < 2; slot++)
             fl_format_vote_encode(fl_format_seed(&old->files.identity), slot, &old->files.vote,
                                   data + (size_t)slot * FL_VOTE_SLOT_SPACING);
-    } else if ((flags & FL_DISK_CREATE) == 0) {
-        return fl_disk_real()->open(fl_disk_real(), path, FL_DISK_READ);
+    } else {
+        return fl_disk_view_open(view, path, flags);
     }
-    return open_in_memory(data, sizeof data);
-}
-
-static long skip_write(struct fl_disk *view, int file, const void *data, size_t size,
-                       uint64_t offset)
-{
-    (void)view, (void)file, (void)data, (void)offset;
-    return (long)size;
-}
-
-static int skip_resize(struct fl_disk *view, int file, uint64_t size)
-{
-    (void)view, (void)file, (void)size;
-    return FL_OK;
-}
-
-static int skip_rename(struct fl_disk *view, const char *from, const char *to)
-{
-    (void)view, (void)from, (void)to;
-    return FL_OK;
-}
-
-static int skip_unlink(struct fl_disk *view, const char *path)
-{
-    (void)view, (void)path;
-    return FL_OK;
-}
-
-static void view_init(struct fl_disk *view)
-{
-    *view = *fl_disk_real();
-    view->open = view_open;
-    view->write = skip_write;
-    view->allocate = view->truncate = skip_resize;
-    view->rename = skip_rename;
-    view->unlink = skip_unlink;
+    return fl_disk_view_open_bytes(data, sizeof data);
 }
 
 /* --- Opening --- */
-
-/* The store advises an empty directory, which is right only in a running cluster. */
-static void replace_remedy(struct fl_store_fault *fault)
-{
-    const char *remedy = strstr(fault->text, "; move the");
-    size_t len = remedy != NULL ? (size_t)(remedy - fault->text) : strlen(fault->text);
-
-    snprintf(fault->text + len, sizeof fault->text - len,
-             "; convert without this directory if the others are a majority, or restore a backup");
-}
 
 static void find_log_end(struct fl_old_directory *old)
 {
@@ -119,7 +60,8 @@ static int open_store(struct fl_old_directory *old, struct fl_store_fault *fault
                                      .synchronous = true};
     int r;
 
-    view_init(&old->view);
+    fl_disk_view_init(&old->view);
+    old->view.open = view_open;
     r = fl_store_open(&config, &old->found, &old->store, fault);
     if (r == FL_E_BUSY)
         return fl_store__refuse(fault, r, "%s is in use by another process: stop all nodes first",
@@ -142,7 +84,9 @@ int fl_old_directory_init(struct fl_old_directory *old, const char *path,
     if (r == FL_OK)
         r = open_store(old, fault);
     if (r == FL_E_CORRUPT)
-        replace_remedy(fault);
+        fl_disk_view_advise(
+            fault,
+            "convert without this directory if the others are a majority, or restore a backup");
     return r;
 }
 

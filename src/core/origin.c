@@ -16,10 +16,18 @@ bool fl_machine_succeeds(const struct fl_machine *m, uint64_t instance)
     return false;
 }
 
+/* Level 1 has no record for predecessors, and its releases would restore tokens above the line. */
+static void leave_level_1(struct fl_machine *m)
+{
+    if (m->level == 1)
+        m->level = 2;
+}
+
 void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance)
 {
     struct fl_predecessors *known = &m->predecessors;
 
+    leave_level_1(m);
     if (instance == 0 && m->placed.table != NULL && m->placed.self >= 0)
         instance = m->placed.instance;
     if (instance == 0)
@@ -28,12 +36,11 @@ void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance)
         known->n++;
     memmove(known->ids + 1, known->ids, (known->n - 1) * sizeof *known->ids);
     known->ids[0] = instance;
-    if (m->level < 2)
-        m->level = 2; /* level 1 has no record for them */
 }
 
 void fl_machine_detach(struct fl_machine *m)
 {
+    leave_level_1(m);
     m->predecessors.n = 0;
     fl_machine__place(m, NULL, 0, 0);
     m->placed.hash = 0;

@@ -16,16 +16,14 @@
 struct probe {
     struct fl_loop *loop;
     struct fl_handshake ours;
-    char *why;
     struct fl_timer timeout;
     unsigned n_open;
-    const struct fl_option_peer *found;
+    const struct fl_probed *found;
     struct probe_peer {
         struct probe *probe;
-        const struct fl_option_peer *option;
+        struct fl_probed *node;
         struct fl_framed *connection; /* NULL: closed */
-        bool was_open, is_greeted;
-    } peers[FL_PEERS_MAX];
+    } peers[FL_PROBED_MAX];
 };
 
 static void close_all(struct probe *probe)
@@ -45,32 +43,40 @@ static void on_open(struct fl_framed *c, void *ctx)
 {
     struct probe_peer *peer = ctx;
 
-    peer->was_open = true;
-    peer->probe->ours.to = peer->option->id;
+    peer->node->answer.was_open = true;
+    peer->probe->ours.to = peer->node->id;
     fl_dialer_greet(c, &peer->probe->ours);
 }
 
 static int on_greeting(struct probe_peer *peer, const uint8_t *data, size_t len)
 {
     const struct fl_handshake *ours = &peer->probe->ours;
+    struct fl_probe_answer *answer = &peer->node->answer;
     struct fl_handshake theirs;
     int r = fl_handshake_decode(data, len, &theirs);
+    bool agrees;
     uint8_t verdict;
 
     if (r < 0)
         return r;
-    peer->is_greeted = true;
-    verdict = fl_handshake_check(&theirs, ours->cluster_id, 0, peer->option->id);
+    answer->is_greeted = true;
+    verdict = fl_handshake_check(&theirs, ours->cluster_id, 0, peer->node->id);
+    if (verdict != FL_PEER_WRONG_CLUSTER) {
+        answer->instance = theirs.instance;
+        answer->is_claimed = fl_formation_is_claimed(&theirs);
+    }
+    agrees = theirs.instance != 0 || strcmp(theirs.members, ours->members) == 0;
+    answer->may_form = verdict == FL_PEER_WELCOME && agrees;
     if (verdict == FL_PEER_WELCOME)
         verdict = theirs.verdict;
     if (verdict != FL_PEER_WELCOME)
-        snprintf(peer->probe->why, FL_PROBE_WHY_BYTES, "node %llu at %s: %s",
-                 (unsigned long long)peer->option->id, peer->option->address,
+        snprintf(answer->why, FL_PROBE_WHY_BYTES, "node %llu at %s: %s",
+                 (unsigned long long)peer->node->id, peer->node->address,
                  fl_peer_verdict_text(verdict));
-    else if (ours->forms && theirs.instance == 0 && strcmp(theirs.members, ours->members) != 0)
-        snprintf(peer->probe->why, FL_PROBE_WHY_BYTES,
-                 "node %llu at %s was started with other peers: %.300s",
-                 (unsigned long long)peer->option->id, peer->option->address, theirs.members);
+    else if (!agrees)
+        snprintf(answer->why, FL_PROBE_WHY_BYTES,
+                 "node %llu at %.150s was started with other peers: %.300s",
+                 (unsigned long long)peer->node->id, peer->node->address, theirs.members);
     return verdict == FL_PEER_WELCOME ? FL_OK : FL_E_WRONG_PEER;
 }
 
@@ -81,7 +87,7 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
     struct fl_push push;
 
     (void)c;
-    if (!peer->is_greeted)
+    if (!peer->node->answer.is_greeted)
         return on_greeting(peer, data, len);
     if (len == 0 || data[0] != FL_LINK_PUSH || fl_push_decode(data + 1, len - 1, &push) < 0)
         return FL_E_PROTOCOL;
@@ -89,7 +95,7 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
         return FL_OK;
     if (push.leader_id == 0)
         return FL_E_CLOSED;
-    peer->probe->found = peer->option;
+    peer->probe->found = peer->node;
     close_all(peer->probe);
     return FL_OK;
 }
@@ -100,10 +106,11 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
 
     (void)c;
     peer->connection = NULL;
-    if (!peer->is_greeted && peer->probe->found == NULL)
-        snprintf(peer->probe->why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
-                 (unsigned long long)peer->option->id, peer->option->address, why,
-                 peer->was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
+    if (!peer->node->answer.is_greeted && peer->probe->found == NULL)
+        snprintf(
+            peer->node->answer.why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
+            (unsigned long long)peer->node->id, peer->node->address, why,
+            peer->node->answer.was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
     if (--peer->probe->n_open == 0)
         fl_timer_clear(peer->probe->loop, &peer->probe->timeout);
 }
@@ -116,14 +123,14 @@ static const struct fl_framed_handler handler = {
 
 static void dial(struct probe_peer *peer, const struct fl_peer_tls *tls)
 {
-    const struct fl_option_peer *option = peer->option;
+    const struct fl_probed *node = peer->node;
 
     peer->connection =
-        fl_framed_connect(peer->probe->loop, option->address, PROBE_MS, &handler, peer);
+        fl_framed_connect(peer->probe->loop, node->address, PROBE_MS, &handler, peer);
     if (peer->connection == NULL)
         return;
     peer->probe->n_open++;
-    fl_peer_tls_dial(tls, fl_framed_conn(peer->connection), option->id, option->address);
+    fl_peer_tls_dial(tls, fl_framed_conn(peer->connection), node->id, node->address);
 }
 
 static void init_handshake(struct fl_handshake *ours, const struct fl_options *options, bool forms)
@@ -141,19 +148,28 @@ static void init_handshake(struct fl_handshake *ours, const struct fl_options *o
     fl_formation_deinit(&formation);
 }
 
-const struct fl_option_peer *fl_cluster_probe(const struct fl_settings *settings, bool forms,
-                                              char *why)
+unsigned fl_cluster_probe_peers(const struct fl_options *options, struct fl_probed *nodes)
+{
+    for (unsigned i = 0; i < options->n_peers; i++) {
+        nodes[i].id = options->peers[i].id;
+        snprintf(nodes[i].address, sizeof nodes[i].address, "%s", options->peers[i].address);
+    }
+    return options->n_peers;
+}
+
+const struct fl_probed *fl_cluster_probe(const struct fl_settings *settings, bool forms,
+                                         struct fl_probed *nodes, unsigned n)
 {
     const struct fl_options *options = &settings->options;
-    struct probe probe = {.loop = fl_loop_new(), .timeout = FL_TIMER_INIT(on_timeout), .why = why};
+    struct probe probe = {.loop = fl_loop_new(), .timeout = FL_TIMER_INIT(on_timeout)};
     struct fl_certificates certificates;
 
     FL_REQUIRE(probe.loop != NULL);
-    why[0] = '\0';
     init_handshake(&probe.ours, options, forms);
     fl_certificates_init(&certificates, settings);
-    for (unsigned i = 0; i < options->n_peers; i++) {
-        probe.peers[i] = (struct probe_peer){.probe = &probe, .option = &options->peers[i]};
+    for (unsigned i = 0; i < n; i++) {
+        nodes[i].answer = (struct fl_probe_answer){0};
+        probe.peers[i] = (struct probe_peer){.probe = &probe, .node = &nodes[i]};
         dial(&probe.peers[i], fl_certificates_peers(&certificates));
     }
     if (probe.n_open != 0)

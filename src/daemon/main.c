@@ -7,13 +7,12 @@
 #include "base/log.h"
 #include "base/process.h"
 #include "convert/convert.h"
-#include "daemon/cluster_probe.h"
+#include "daemon/init.h"
 #include "daemon/offline.h"
 #include "daemon/process.h"
 #include "daemon/settings.h"
 
-#define WHY_BYTES     512
-#define INIT_EVERY_MS 500
+#define WHY_BYTES 512
 
 /* The same exit code as the command-line tool's (sysexits.h, EX_USAGE). */
 #define EXIT_USAGE 64
@@ -27,22 +26,6 @@ static void configure_log(const struct fl_options *options)
     fl_log_set_name(name);
     fl_log_set_level((enum fl_log_level)options->log_level);
     fl_log_set_json(options->log_json);
-}
-
-/* Waits until the cluster has a leader, and prints what is missing until then. The nodes continue
- * without this process. */
-static int form_cluster(const struct fl_settings *settings)
-{
-    char why[FL_PROBE_WHY_BYTES], printed[FL_PROBE_WHY_BYTES] = {0};
-
-    while (fl_cluster_probe(settings, true, why) == NULL) {
-        if (why[0] != '\0' && strcmp(why, printed) != 0)
-            fprintf(stderr, "fencelock init: waiting: %s\n", why);
-        memcpy(printed, why, sizeof printed);
-        usleep(INIT_EVERY_MS * 1000);
-    }
-    printf("cluster \"%s\" has a leader\n", settings->options.cluster);
-    return EXIT_SUCCESS;
 }
 
 static int serve(struct fl_settings *settings, const struct fl_option_sources *sources)
@@ -126,7 +109,7 @@ int main(int argc, char **argv)
     } else if (old_directories != NULL) {
         code = fl_offline_convert(options, old_directories);
     } else if (options->init) {
-        code = form_cluster(settings);
+        code = fl_init_cluster(settings);
     } else if (options->check_backup != NULL) {
         code = fl_offline_check_backup(options);
     } else if (options->restore != NULL) {

@@ -2,6 +2,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
     'cluster_probe.c',
+    'init.c',
     'notify.c',
     'offline.c',
     'option_value.c',

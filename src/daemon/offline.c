@@ -7,10 +7,13 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/log.h"
+#include "base/token_line.h"
 #include "convert/convert.h"
 #include "daemon/cluster_probe.h"
 #include "raft/backup.h"
+#include "raft/store_files.h"
 
 static int report(int exit_code, const char *why)
 {
@@ -44,6 +47,8 @@ static void print_next_steps(const struct fl_restore *node, uint64_t token)
            "Start this node. Start the other nodes with empty directories, then add each:\n"
            "  fencelock node add ID=HOST:PORT\n",
            node->directory, node->node_id, token);
+    if (token > fl_token_line(node->now_ms))
+        printf("These tokens are ahead of the clock: give --min-token in later restores, too.\n");
 }
 
 static void print_valid(const char *path, const struct fl_backup_head *head)
@@ -64,14 +69,13 @@ int fl_offline_check_backup(const struct fl_options *options)
     static const char *const no_peers[] = {NULL};
     struct fl_restore restore = describe_node(options, options->check_backup);
     struct fl_store_fault fault;
-    struct fl_machine *machine;
+    struct fl_restore_source source;
     struct fl_backup *backup;
-    uint64_t term;
 
     if (fl_convert_adapt_restore(&restore, no_peers, &fault) < 0 ||
-        fl_restore_prepare(&restore, &machine, &term, fault.text) < 0)
+        fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
-    fl_machine_free(machine);
+    fl_machine_free(source.machine);
     if (fl_backup_open(restore.backup, &backup, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
     print_valid(restore.backup, fl_backup_head(backup));
@@ -79,28 +83,80 @@ int fl_offline_check_backup(const struct fl_options *options)
     return EXIT_SUCCESS;
 }
 
+/* A proxy or an unrelated cluster may have an old address: only the operator knows. */
+static int check_answer(const struct fl_options *options, const struct fl_restore_source *source,
+                        const struct fl_probed *node, bool has_leader, struct fl_store_fault *fault)
+{
+    const struct fl_probe_answer *answer = &node->answer;
+    bool is_old = answer->instance != 0 && answer->instance == source->instance;
+
+    if (options->old_cluster_stopped && !is_old)
+        return FL_OK;
+    if (answer->instance != 0)
+        return fl_store__refuse(
+            fault, FL_E_BUSY,
+            "the node at %s belongs to cluster \"%s\", %s: both clusters could grant the same "
+            "locks. Stop all its nodes first, or %s; nothing was changed",
+            node->address, options->cluster, has_leader ? "which has a leader" : "and still runs",
+            is_old ? "give another --cluster for a test"
+                   : "give --old-cluster-stopped if it is unrelated");
+    if (answer->was_open && !answer->is_greeted)
+        return fl_store__refuse(fault, FL_E_BUSY,
+                                "%s accepts connections, but does not answer: it may be an old "
+                                "node that hangs or needs TLS. Stop it, or give "
+                                "--old-cluster-stopped if it is no node; nothing was changed",
+                                node->address);
+    return FL_OK;
+}
+
+/* With a placement table, the new cluster grants nothing before `placement replace`, which asks the
+ * old members itself. */
+static int check_stopped(const struct fl_settings *settings, const struct fl_restore *restore,
+                         const struct fl_restore_source *source, struct fl_store_fault *fault)
+{
+    struct fl_probed nodes[FL_PROBED_MAX];
+    unsigned n = fl_cluster_probe_peers(&settings->options, nodes);
+    const char *at = source->members;
+    int r = FL_OK;
+
+    if (!fl_restore_is_copy(restore, source) && fl_machine_placement(source->machine) == NULL)
+        while (n < FL_PROBED_MAX && fl_handshake_next_member(&at, &nodes[n].id, nodes[n].address))
+            n++;
+    /* One by one: a probe ends at the first leader, which may be that of an unrelated cluster. */
+    for (unsigned i = 0; i < n && r == FL_OK; i++) {
+        bool has_leader = fl_cluster_probe(settings, false, &nodes[i], 1) != NULL;
+
+        r = check_answer(&settings->options, source, &nodes[i], has_leader, fault);
+    }
+    return r;
+}
+
 int fl_offline_restore(const struct fl_settings *settings)
 {
     struct fl_restore restore = describe_node(&settings->options, settings->options.restore);
+    struct fl_restore_source source;
     struct fl_store_fault fault;
-    const struct fl_option_peer *alive = fl_cluster_probe(settings, false, fault.text);
     const char *peers[FL_PEERS_MAX + 1];
-    uint64_t token;
+    int r;
 
-    if (alive != NULL) {
-        snprintf(fault.text, sizeof fault.text,
-                 "node %" PRIu64 " at %s belongs to cluster \"%s\", which has a leader: both "
-                 "clusters would grant the same locks. Stop all its nodes first, or restore with "
-                 "another --cluster; nothing was changed",
-                 alive->id, alive->address, restore.cluster);
-        return report(EXIT_FAILURE, fault.text);
-    }
+    fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
     list_peers(&settings->options, peers);
     if (fl_convert_adapt_restore(&restore, peers, &fault) < 0 ||
-        fl_restore_run(&restore, &token, fault.text) < 0)
+        fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
-    print_next_steps(&restore, token);
-    return EXIT_SUCCESS;
+    r = check_stopped(settings, &restore, &source, &fault);
+    restore.now_ms = fl_wall_ms(); /* the old cluster may have granted until the check */
+    if (r == FL_OK)
+        r = fl_restore_create(&restore, &source, fault.text);
+    if (r == FL_OK)
+        print_next_steps(&restore, fl_machine_token(source.machine));
+    if (r == FL_OK && fl_restore_is_copy(&restore, &source))
+        printf("The old cluster was not named \"%s\", so this is a separate copy. It has no "
+               "placement\n"
+               "table, and grants every name: keep the clients of the old cluster away from it.\n",
+               restore.cluster);
+    fl_machine_free(source.machine);
+    return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
 }
 
 int fl_offline_convert(const struct fl_options *options, const char *const *sources)

@@ -23,6 +23,7 @@ struct fl_options {
     uint64_t node_id;             /* 0: only a gateway */
     char *restore, *check_backup; /* a backup file to process instead of serving */
     uint64_t min_token;
+    bool old_cluster_stopped;
     char *directory, *cluster, *listen, *peer_listen;
     char *zone;        /* empty or NULL: none */
     char *http_listen; /* NULL: no HTTP port */

@@ -9,6 +9,7 @@ static const struct {
     const char *name;
     uint16_t level;
 } features[FL_FEATURE_COUNT] = {
+    [FL_FEATURE_WANTED_MEMBERS] = {"wanted_members", 2},
     [FL_FEATURE_LARGE_RULES] = {"large_rules", 2},
 };
 

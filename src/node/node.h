@@ -40,6 +40,15 @@
 
 struct fl_node;
 
+struct fl_member_order {
+    enum fl_request_type type; /* ADD_NODE, PROMOTE_NODE or REMOVE_NODE */
+    uint64_t node_id;
+    /* ADD_NODE only, as in AddNodeRequest: */
+    const char *address;
+    enum fl_wanted_role { FL_WANT_UNSTATED, FL_WANT_VOTER, FL_WANT_STANDBY, FL_WANT_SAME } role;
+    uint64_t replaces;
+};
+
 /* Effects. Data is borrowed during the call. These functions must not call the node. */
 struct fl_node_ops {
     /* Proposes one entry. Its result comes through fl_node_applied(), with our term and the index
@@ -54,12 +63,10 @@ struct fl_node_ops {
     /* May be NULL. Starts a transfer of leadership to `node_id` (0: the most up-to-date voter); the
      * new role shows the result. 0, or FL_E_NOT_LEADER, FL_E_BUSY, FL_E_NOT_FOUND, FL_E_INVALID. */
     int (*transfer)(void *ctx, uint64_t node_id);
-    /* May be NULL. Starts a change of members: `type` is ADD_NODE (the only one with an address),
-     * PROMOTE_NODE or REMOVE_NODE; the status shows when it is done. 0, or FL_E_NOT_LEADER (also if
-     * the leader is to be removed, and transfers leadership first), FL_E_BUSY, FL_E_EXISTS,
-     * FL_E_NOT_FOUND, FL_E_INVALID. */
-    int (*change_members)(void *ctx, enum fl_request_type type, uint64_t node_id,
-                          struct fl_str address);
+    /* May be NULL. Starts a change of members; the status shows when it is done. 0, or
+     * FL_E_NOT_LEADER (also if the leader is to be removed, and transfers leadership first),
+     * FL_E_BUSY, or a refusal. That may set *ret_fault: the rest of a sentence about the node. */
+    int (*change_members)(void *ctx, const struct fl_member_order *order, const char **ret_fault);
     /* May be NULL. Fills in the status fields that only the driver knows: the log's indexes, the
      * members, the version. Strings and arrays may be allocated in the arena. */
     void (*fill_status)(void *ctx, struct fl_arena *arena,

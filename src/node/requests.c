@@ -427,30 +427,46 @@ static const char *change_fault(enum fl_request_type type, int error)
 }
 
 static void change_members(struct fl_node *node, struct link *link,
-                           const struct fl_request *request, uint64_t node_id, const char *address)
+                           const struct fl_request *request, struct fl_member_order order)
 {
-    int r = node->ops.change_members != NULL
-                ? node->ops.change_members(node->ctx, request->type, node_id, fl_str_from(address))
-                : FL_E_UNSUPPORTED;
+    const char *fault = NULL;
+    int r = FL_E_UNSUPPORTED;
 
-    answer_order(node, link, request, r, FL_REPLY_CHANGING, change_fault(request->type, r));
+    order.type = request->type;
+    if (node->ops.change_members != NULL)
+        r = node->ops.change_members(node->ctx, &order, &fault);
+    answer_order(node, link, request, r, FL_REPLY_CHANGING,
+                 fault != NULL ? fault : change_fault(request->type, r));
 }
 
 FL_SERVE(add_node)
 {
+    static const char *const roles[] = {"", "voter", "standby", "same"};
     const Fencelock__V1__AddNodeRequest *q = FL_MESSAGE(request, AddNodeRequest);
+    struct fl_member_order order = {
+        .node_id = q->node_id, .address = q->address, .replaces = q->replaces};
 
-    change_members(node, link, request, q->node_id, q->address);
+    while (order.role < FL_WANT_SAME && strcmp(q->role, roles[order.role]) != 0)
+        order.role++;
+    if (strcmp(q->role, roles[order.role]) != 0 ||
+        (order.role == FL_WANT_UNSTATED && q->replaces != 0))
+        fl_node__refuse_invalid(node, link, request, "role", "must be voter, standby or same");
+    else
+        change_members(node, link, request, order);
 }
 
 FL_SERVE(promote_node)
 {
-    change_members(node, link, request, FL_MESSAGE(request, PromoteNodeRequest)->node_id, "");
+    uint64_t node_id = FL_MESSAGE(request, PromoteNodeRequest)->node_id;
+
+    change_members(node, link, request, (struct fl_member_order){.node_id = node_id});
 }
 
 FL_SERVE(remove_node)
 {
-    change_members(node, link, request, FL_MESSAGE(request, RemoveNodeRequest)->node_id, "");
+    uint64_t node_id = FL_MESSAGE(request, RemoveNodeRequest)->node_id;
+
+    change_members(node, link, request, (struct fl_member_order){.node_id = node_id});
 }
 
 /* --- Handling a request --- */

@@ -29,12 +29,13 @@ uint64_t fl_backup_file_size(uint64_t state_size)
 
 void fl_backup_head_encode(const struct fl_backup_head *head, uint8_t out[FL_BACKUP_HEAD_SIZE])
 {
-    const uint64_t numbers[] = {head->index,    head->term,  head->made_at_ms, head->token,
-                                head->sessions, head->names, head->holds,      head->size};
+    const uint64_t numbers[] = {head->index, head->term,     head->made_at_ms,
+                                head->token, head->sessions, head->names,
+                                head->holds, head->size,     head->instance};
 
     memset(out, 0, FL_BACKUP_HEAD_SIZE);
     memcpy(out, magic, sizeof magic);
-    fl_format_store_u32(out + AT_VERSION, FL_BACKUP_VERSION);
+    fl_format_store_u32(out + AT_VERSION, head->instance != 0 ? FL_BACKUP_VERSION : 1);
     fl_format_store_u32(out + AT_GROUP, head->group_id);
     memcpy(out + AT_CLUSTER, head->cluster_id, sizeof head->cluster_id);
     fl_format_store_u64(out + AT_NODE, head->node_id);
@@ -76,7 +77,9 @@ struct fl_backup {
     FILE *file;
     char path[300];
     struct fl_backup_head head;
+    char members[FL_HANDSHAKE_MEMBERS_MAX + 1];
     uint32_t seed;
+    uint64_t state_offset;
     uint64_t offset, size; /* offset of the next chunk; bytes of state before it */
     uint32_t used, at;     /* of the current chunk */
     bool is_done;
@@ -104,7 +107,7 @@ static int read_exactly(struct fl_backup *b, void *data, size_t size, char *why)
 static int read_head(struct fl_backup *b, char *why)
 {
     uint8_t data[FL_BACKUP_HEAD_SIZE];
-    uint64_t numbers[8];
+    uint64_t numbers[9];
     int r = read_exactly(b, data, sizeof data, why);
 
     if (r < 0)
@@ -113,7 +116,7 @@ static int read_head(struct fl_backup *b, char *why)
         return damaged(b, why, "not a Fencelock backup");
     if (fl_backup_seed(data) != fl_crc32c(0, data, sizeof data - 4))
         return damaged(b, why, "damaged header (wrong checksum)");
-    if (fl_format_load_u32(data + AT_VERSION) != FL_BACKUP_VERSION) {
+    if (fl_format_load_u32(data + AT_VERSION) > FL_BACKUP_VERSION) {
         snprintf(why, WHY_BYTES, "%s was made by a later release: restore it with that release",
                  b->path);
         return FL_E_VERSION;
@@ -131,6 +134,7 @@ static int read_head(struct fl_backup *b, char *why)
         .names = numbers[5],
         .holds = numbers[6],
         .size = numbers[7],
+        .instance = numbers[8],
     };
     memcpy(b->head.cluster_id, data + AT_CLUSTER, sizeof b->head.cluster_id);
     b->seed = fl_backup_seed(data);
@@ -180,12 +184,24 @@ static int next_chunk(struct fl_backup *b, char *why)
     return 0;
 }
 
-/* Returns to the first chunk. */
+static int read_members(struct fl_backup *b, char *why)
+{
+    int r = next_chunk(b, why);
+
+    if (r < 0)
+        return r;
+    if (b->is_done || b->used >= sizeof b->members)
+        return damaged(b, why, "invalid list of members");
+    memcpy(b->members, b->chunk, b->used);
+    b->size = 0;
+    return 0;
+}
+
 static int rewind_to_state(struct fl_backup *b)
 {
-    if (fseeko(b->file, FL_BACKUP_HEAD_SIZE, SEEK_SET) != 0)
+    if (fseeko(b->file, (off_t)b->state_offset, SEEK_SET) != 0)
         return fl_error_from_errno(errno);
-    b->offset = FL_BACKUP_HEAD_SIZE;
+    b->offset = b->state_offset;
     b->size = 0;
     b->used = b->at = 0;
     b->is_done = false;
@@ -206,6 +222,9 @@ int fl_backup_open(const char *path, struct fl_backup **ret_backup, char *why)
         return r;
     }
     r = read_head(b, why);
+    if (r == 0 && b->head.instance != 0)
+        r = read_members(b, why);
+    b->state_offset = b->offset;
     while (r == 0 && !b->is_done)
         r = next_chunk(b, why);
     if (r == 0)
@@ -229,6 +248,11 @@ void fl_backup_close(struct fl_backup *b)
 const struct fl_backup_head *fl_backup_head(const struct fl_backup *b)
 {
     return &b->head;
+}
+
+const char *fl_backup_members(const struct fl_backup *b)
+{
+    return b->members;
 }
 
 long fl_backup_read(void *ctx, void *data, size_t size)

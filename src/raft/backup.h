@@ -9,7 +9,7 @@
 
 #include "base/buf.h"
 
-#define FL_BACKUP_VERSION     1u
+#define FL_BACKUP_VERSION     2u
 #define FL_BACKUP_HEAD_SIZE   128u
 #define FL_BACKUP_CHUNK_SIZE  (256u * 1024)
 #define FL_BACKUP_CHUNK_EXTRA 8u /* length and checksum before the data */
@@ -19,14 +19,16 @@ struct fl_backup_head {
     uint32_t group_id;
     uint64_t node_id; /* the node that created it */
     uint64_t index, term;
-    uint64_t
-        made_at_ms; /* wall clock: the age of a backup determines the token jump of a restore */
-    uint64_t token; /* the token counter */
+    uint64_t made_at_ms; /* wall clock */
+    uint64_t token;      /* the token counter */
     uint64_t sessions, names, holds;
     uint64_t size; /* bytes of state */
+    /* The cluster's ID. With it, the file has version 2, and its first chunk lists the members.
+     * 0: version 1, which release 4a3fb76 reads. */
+    uint64_t instance;
 };
 
-/* The size of a backup file for a state of `state_size` bytes. */
+/* The size of a backup file for a state of `state_size` bytes, without the chunk of members. */
 uint64_t fl_backup_file_size(uint64_t state_size);
 
 void fl_backup_head_encode(const struct fl_backup_head *head, uint8_t out[FL_BACKUP_HEAD_SIZE]);
@@ -46,6 +48,8 @@ struct fl_backup;
 int fl_backup_open(const char *path, struct fl_backup **ret_backup, char *why);
 void fl_backup_close(struct fl_backup *backup);
 const struct fl_backup_head *fl_backup_head(const struct fl_backup *backup);
+/* "ID=HOST:PORT,..."; empty in version 1. */
+const char *fl_backup_members(const struct fl_backup *backup);
 /* Returns bytes of state, 0 at the end, or a negative code. Can be used as an fl_machine_source. */
 long fl_backup_read(void *backup, void *data, size_t size);
 

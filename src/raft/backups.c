@@ -9,6 +9,7 @@
 #include "node/calls.h"
 #include "node/wire.h"
 #include "raft/backup.h"
+#include "raft/member_list.h"
 
 #define TAKE_MAX_MS 120000
 #define IDLE_MAX_MS 60000
@@ -134,6 +135,16 @@ static void backup_begin(struct fl_backups *b, uint64_t now_ms, uint64_t link,
     b->taking->tag = request->tag;
 }
 
+static void put_members(const struct fl_backups *b, struct fl_backup_taking *taking)
+{
+    struct fl_member_list members = fl_member_list_of(b->engine);
+    char text[FL_HANDSHAKE_MEMBERS_MAX + 1];
+
+    fl_member_list_write(&members, false, text);
+    fl_backup_put_chunk(&taking->piece, taking->seed, taking->piece.len, text,
+                        (uint32_t)strlen(text));
+}
+
 /* The figures are current, so slightly newer than the state: they are for people only. A restore
  * reads the token from the state, not from this header. */
 static void put_head(const struct fl_backups *b, struct fl_backup_taking *taking)
@@ -148,6 +159,7 @@ static void put_head(const struct fl_backups *b, struct fl_backup_taking *taking
         .made_at_ms = b->wall_ms(b->ctx),
         .token = fl_machine_token(machine),
         .size = taking->snapshot->size,
+        .instance = fl_machine_level(machine) > 1 ? fl_store_instance(b->store) : 0,
     };
 
     fl_machine_stats(machine, &stats);
@@ -158,7 +170,9 @@ static void put_head(const struct fl_backups *b, struct fl_backup_taking *taking
     fl_backup_head_encode(&head, bytes);
     taking->seed = fl_backup_seed(bytes);
     fl_buf_put(&taking->piece, bytes, sizeof bytes);
-    taking->offset = sizeof bytes;
+    if (head.instance != 0)
+        put_members(b, taking);
+    taking->offset = taking->piece.len;
 }
 
 static void backup_report_start(const struct fl_backups *b, struct fl_backup_taking *taking)
@@ -167,7 +181,8 @@ static void backup_report_start(const struct fl_backups *b, struct fl_backup_tak
 
     response.backup_id = taking->id;
     response.node_id = b->node_id;
-    response.size = fl_backup_file_size(taking->snapshot->size);
+    response.size =
+        fl_backup_file_size(taking->snapshot->size) + taking->offset - FL_BACKUP_HEAD_SIZE;
     response.index = taking->snapshot->index;
     response.token = fl_machine_token(fl_node_machine(b->node));
     fl_info("member", "starting a backup of the state at entry %llu",

@@ -20,8 +20,6 @@
  * snapshot than the latest, and continue from there. */
 #define INSTALL_TIMEOUTS  4
 #define CATCH_UP_ROUND_MS 5000
-/* A cluster must survive the loss of one voter. */
-#define VOTERS_MIN 3
 /* Parts of the election timeout, for elections after a crash of the leader (rule 19). The first
  * voter waits until the others have noticed the crash, too; each other one also waits while the
  * previous one may still win: for a pre-vote, an fdatasync and a vote. */
@@ -401,7 +399,30 @@ static int submit_configuration(struct fl_engine *e, const struct raft_configura
     return index < 0 ? (int)index : FL_OK;
 }
 
-/* libraft requires distinct addresses: the second server at an address has "#ID ADDRESS". */
+/* libraft's address may begin with a mark: "#SERVER[,standby][,replaces=SERVER] ". It holds the
+ * goal, and lets two servers share an address, which libraft refuses. Release 4a3fb76 takes each
+ * mark for the goal to vote. */
+#define MARK_STANDBY  ",standby"
+#define MARK_REPLACES ",replaces="
+
+static void put_mark(struct fl_buf *out, uint64_t id, struct fl_member_goal goal)
+{
+    fl_buf_printf(out, "#%llx%s", (unsigned long long)id, goal.votes ? "" : MARK_STANDBY);
+    if (goal.replaces != 0)
+        fl_buf_printf(out, MARK_REPLACES "%llx", (unsigned long long)goal.replaces);
+    fl_buf_put_u8(out, ' ');
+}
+
+static struct fl_member_goal goal_of(const struct raft_server *s)
+{
+    bool is_marked = s->address[0] == '#';
+    const char *replaces = is_marked ? strstr(s->address, MARK_REPLACES) : NULL;
+
+    return (struct fl_member_goal){
+        .votes = s->role == RAFT_VOTER || (is_marked && strstr(s->address, MARK_STANDBY) == NULL),
+        .replaces = replaces != NULL ? strtoull(replaces + strlen(MARK_REPLACES), NULL, 16) : 0};
+}
+
 static const char *plain_address(const char *address)
 {
     const char *end = address[0] == '#' ? strchr(address, ' ') : NULL;
@@ -421,7 +442,7 @@ static const struct raft_server *server_at(const struct fl_engine *e, const char
     return NULL;
 }
 
-enum edit { EDIT_ADD, EDIT_PROMOTE, EDIT_REMOVE };
+enum edit { EDIT_ADD, EDIT_MARK, EDIT_PROMOTE, EDIT_REMOVE };
 
 /* The current configuration with one server changed. Keeps the order of the others, because libraft
  * tracks their progress by position. */
@@ -438,7 +459,8 @@ static int submit_edit(struct fl_engine *e, enum edit edit, uint64_t id, const c
 
         if (edit == EDIT_REMOVE && s->id == id)
             continue;
-        if (raft_configuration_add(&next, s->id, s->address, role) != 0)
+        if (raft_configuration_add(
+                &next, s->id, edit == EDIT_MARK && s->id == id ? address : s->address, role) != 0)
             r = FL_E_INVALID;
     }
     if (r == FL_OK && edit == EDIT_ADD &&
@@ -784,7 +806,15 @@ static bool voters_have_last_change(struct fl_engine *e, uint64_t leaving)
 
 int fl_engine_add(struct fl_engine *e, uint64_t now_ms, uint64_t id, const char *address)
 {
-    char marked[FL_HANDSHAKE_ADDRESS_MAX + 20];
+    if (fl_engine__leads(e) && fl_engine__server(e, id) != NULL)
+        return FL_E_EXISTS;
+    return fl_engine_set_goal(e, now_ms, id, address, (struct fl_member_goal){0});
+}
+
+int fl_engine_set_goal(struct fl_engine *e, uint64_t now_ms, uint64_t id, const char *address,
+                       struct fl_member_goal goal)
+{
+    struct fl_buf text = FL_BUF_INIT;
     int r;
 
     e->now_ms = now_ms;
@@ -794,10 +824,12 @@ int fl_engine_add(struct fl_engine *e, uint64_t now_ms, uint64_t id, const char 
     if (id == 0 || address == NULL || strlen(address) > FL_HANDSHAKE_ADDRESS_MAX ||
         e->raft.configuration.n >= FL_RAFT_SERVERS_MAX)
         return FL_E_INVALID;
-    if (fl_engine__server(e, id) != NULL)
-        return FL_E_EXISTS;
-    snprintf(marked, sizeof marked, "#%llx %s", (unsigned long long)id, address);
-    r = submit_edit(e, EDIT_ADD, id, server_at(e, address, 0) != NULL ? marked : address);
+    if (goal.votes || goal.replaces != 0 || server_at(e, address, id) != NULL)
+        put_mark(&text, id, goal);
+    fl_buf_put(&text, address, strlen(address) + 1);
+    r = submit_edit(e, fl_engine__server(e, id) != NULL ? EDIT_MARK : EDIT_ADD, id,
+                    (const char *)text.data);
+    fl_buf_deinit(&text);
     fl_engine__settle(e);
     return r;
 }
@@ -852,7 +884,7 @@ int fl_engine_remove(struct fl_engine *e, uint64_t now_ms, uint64_t id)
     if (fl_engine__server(e, id) == NULL)
         return FL_E_NOT_FOUND;
     if (fl_engine__is_voter(e, id) &&
-        fl_engine__voters(&e->raft.configuration) + has_successor(e, id) <= VOTERS_MIN) {
+        fl_engine__voters(&e->raft.configuration) + has_successor(e, id) <= FL_VOTERS_MIN) {
         FL_RULE_ACTED(e, SINGLE_VOTER);
         return FL_E_INVALID;
     }
@@ -1065,20 +1097,22 @@ uint64_t fl_engine_match_index(const struct fl_engine *e, uint64_t id)
     return match;
 }
 
+struct fl_member_info fl_engine_describe_server(const struct raft_server *s)
+{
+    return (struct fl_member_info){.id = s->id,
+                                   .address = plain_address(s->address),
+                                   .role = s->role == RAFT_VOTER     ? FL_MEMBER_VOTER
+                                           : s->role == RAFT_STANDBY ? FL_MEMBER_STANDBY
+                                                                     : FL_MEMBER_SPARE,
+                                   .goal = goal_of(s)};
+}
+
 unsigned fl_engine_members(const struct fl_engine *e, struct fl_member_info *out, unsigned max)
 {
     const struct raft_configuration *c = &e->raft.configuration;
 
-    for (unsigned i = 0; i < c->n && i < max; i++) {
-        const struct raft_server *s = &c->servers[i];
-
-        out[i] = (struct fl_member_info){.id = s->id,
-                                         .address = plain_address(s->address),
-                                         .is_successor = s->address[0] == '#'};
-        out[i].role = s->role == RAFT_VOTER     ? FL_MEMBER_VOTER
-                      : s->role == RAFT_STANDBY ? FL_MEMBER_STANDBY
-                                                : FL_MEMBER_SPARE;
-    }
+    for (unsigned i = 0; i < c->n && i < max; i++)
+        out[i] = fl_engine_describe_server(&c->servers[i]);
     return c->n;
 }
 

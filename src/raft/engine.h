@@ -16,15 +16,29 @@
 
 struct fl_engine;
 
+/* No removal leaves fewer voters. */
+#define FL_VOTERS_MIN 3
+
 enum fl_engine_role { FL_ROLE_FOLLOWER = 0, FL_ROLE_CANDIDATE = 1, FL_ROLE_LEADER = 2 };
 enum fl_member_role { FL_MEMBER_VOTER = 0, FL_MEMBER_STANDBY = 1, FL_MEMBER_SPARE = 2 };
+
+/* What the leader has still to do for a server. Part of the configuration, so each leader knows it.
+ */
+struct fl_member_goal {
+    bool votes;
+    uint64_t replaces; /* a server of another node, to be removed; 0: none */
+};
 
 struct fl_member_info {
     uint64_t id;
     const char *address; /* borrowed */
     enum fl_member_role role;
-    bool is_successor; /* it replaces a server that had the same address */
+    struct fl_member_goal goal;
 };
+
+/* From libraft's record, whose address it borrows. */
+struct raft_server;
+struct fl_member_info fl_engine_describe_server(const struct raft_server *server);
 
 /* A message between engines (raft/message.h). */
 struct fl_raft_message;
@@ -123,6 +137,9 @@ void fl_engine_confirm(struct fl_engine *engine, uint64_t now_ms, uint64_t round
  * 4, 12); FL_E_EXISTS; FL_E_NOT_FOUND; FL_E_INVALID: fewer than three voters would remain, counting
  * a standby that replaces the removed server. */
 int fl_engine_add(struct fl_engine *engine, uint64_t now_ms, uint64_t id, const char *address);
+/* The same with a goal. For a member, it changes only the goal. */
+int fl_engine_set_goal(struct fl_engine *engine, uint64_t now_ms, uint64_t id, const char *address,
+                       struct fl_member_goal goal);
 /* When this server last sent anything; 0: not since we became leader. */
 uint64_t fl_engine_heard_ms(const struct fl_engine *engine, uint64_t id);
 /* Makes a standby a voter: first lets it catch up, then submits the change. */

@@ -29,8 +29,7 @@ static char *list_of(const struct fl_formation *f)
 void fl_formation_init(struct fl_formation *f, const struct fl_member_peer *peers, unsigned n,
                        uint64_t self, bool forms)
 {
-    f->n = n;
-    f->forms = forms;
+    *f = (struct fl_formation){.n = n, .forms = forms, .has_listened = forms};
     for (unsigned i = 0; i < n; i++)
         f->nodes[i] = (struct fl_formation_node){
             .server = fl_server_matches(self, peers[i].id) ? self : peers[i].id,
@@ -47,20 +46,67 @@ void fl_formation_deinit(struct fl_formation *f)
     *f = (struct fl_formation){0};
 }
 
+static bool maybe_begin(struct fl_formation *f)
+{
+    if (f->forms || !f->is_asked || !f->has_listened || f->claim != 0)
+        return false;
+    f->forms = true;
+    return true;
+}
+
+bool fl_formation_end_listening(struct fl_formation *f)
+{
+    f->has_listened = true;
+    if (f->claim == 0)
+        fl_info("member", "no cluster has greeted this node so far. If its cluster exists, run "
+                          "`fencelock node add` or `replace` there. Only if there never was one, "
+                          "start a new cluster (fencelock init)");
+    return maybe_begin(f);
+}
+
+void fl_formation_claim(struct fl_formation *f, const struct fl_handshake *theirs)
+{
+    if (f->claim != 0 || !theirs->is_member || theirs->change == 0)
+        return;
+    f->claim = theirs->change;
+    f->forms = false;
+    fl_warn(
+        "member",
+        "this node lost its data: node %llu knows it as a member of cluster %016llx. Check that "
+        "the right disk is mounted; if so, run `fencelock node replace %llu` at that cluster",
+        (unsigned long long)fl_server_node(theirs->from), (unsigned long long)theirs->instance,
+        (unsigned long long)fl_server_node(theirs->to));
+}
+
+bool fl_formation_is_claimed(const struct fl_handshake *theirs)
+{
+    return theirs->instance == 0 && theirs->change != 0;
+}
+
 bool fl_formation_meet(struct fl_formation *f, const struct fl_handshake *theirs)
 {
     bool has_our_list = strcmp(theirs->members, f->list) == 0;
-    bool begins = theirs->forms && has_our_list && !f->forms;
     /* A node that has formed the cluster lists its members, maybe in another order. */
     bool agrees = theirs->instance != 0 || has_our_list;
+    bool takes_part = theirs->instance != 0 || (has_our_list && theirs->forms);
+    bool begins;
 
-    f->forms = f->forms || begins;
+    f->is_asked = f->is_asked || (theirs->forms && has_our_list);
+    if (f->is_asked && has_our_list && fl_formation_is_claimed(theirs)) {
+        f->claim = theirs->change; /* or we would ask it again after its next start */
+        f->forms = false;
+    }
+    begins = maybe_begin(f);
     for (unsigned i = 0; i < f->n && f->forms; i++) {
         struct fl_formation_node *node = &f->nodes[i];
 
         if (fl_server_node(node->server) != fl_server_node(theirs->from))
             continue;
-        node->server = agrees ? theirs->from : fl_server_node(theirs->from);
+        /* An answer from the time when it still listened may arrive after its greeting. */
+        if (takes_part)
+            node->server = theirs->from;
+        else if (node->server != theirs->from || !agrees || fl_formation_is_claimed(theirs))
+            node->server = fl_server_node(theirs->from);
         node->instance = theirs->instance;
         if (!agrees && !node->was_warned)
             fl_warn("member",

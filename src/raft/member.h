@@ -21,10 +21,8 @@
 #include "node/meter.h"
 #include "node/node.h"
 #include "raft/engine.h"
+#include "raft/member_list.h"
 #include "raft/store.h"
-
-/* The limit for one cluster. */
-#define FL_MEMBERS_MAX 16
 
 struct fl_member;
 

@@ -20,13 +20,21 @@ member_sources = files(
     'formation.c',
     'gossip.c',
     'member.c',
+    'member_health.c',
+    'member_list.c',
+    'member_peers.c',
+    'member_snapshots.c',
+    'membership.c',
     'stored_state.c',
 )
 driver_sources = files(
+    'disk_view.c',
     'driver.c',
     'memory.c',
     'restore.c',
     'restore_state.c',
+    'survivor.c',
+    'target.c',
     'transfer.c',
     'transport.c',
 )

@@ -1,11 +1,9 @@
 #include "raft/restore.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -13,7 +11,9 @@
 #include "core/machine.h"
 #include "net/handshake.h"
 #include "raft/backup.h"
-#include "raft/restore_state.h"
+#include "raft/disk_view.h"
+#include "raft/survivor.h"
+#include "raft/target.h"
 
 #define WHY_BYTES 512
 /* No cluster ever reaches this many entries or elections. */
@@ -21,11 +21,11 @@
 
 /* --- The directory --- */
 
-int fl_restore_fill(const struct fl_restore *restore, const char *directory,
-                    const struct fl_machine *machine, uint64_t term, char *why)
+int fl_restore_fill(const struct fl_restore *restore, const struct fl_machine *machine,
+                    uint64_t term, char *why)
 {
     struct fl_store_config config = {
-        .directory = directory,
+        .directory = restore->directory,
         .identity = {.node_id = restore->node_id},
         .synchronous = true,
     };
@@ -36,126 +36,90 @@ int fl_restore_fill(const struct fl_restore *restore, const char *directory,
     return fl_restore_write(&config, restore->address, machine, term, why);
 }
 
-/* Writes to a temporary directory and renames it, so that the result is complete or missing. */
-static int make_directory(const struct fl_restore *restore, const struct fl_machine *machine,
-                          uint64_t term, char *why)
+int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
-    char temporary[FL_STORE_PATH_MAX];
-    int r;
+    struct fl_store_fault fault;
+    struct fl_target target;
+    int r = fl_target_init(&target, restore->directory, FL_MARKER_RESTORING, &fault);
 
-    snprintf(temporary, sizeof temporary, "%s.restoring", restore->directory);
-    if (rmdir(restore->directory) != 0 && errno != ENOENT) {
-        snprintf(
-            why, WHY_BYTES,
-            "cannot restore into %s (%s): give a new or an empty directory; nothing was changed",
-            restore->directory, strerror(errno));
-        return FL_E_EXISTS;
-    }
-    if (access(temporary, F_OK) == 0) {
-        snprintf(why, WHY_BYTES,
-                 "%.400s is left over from an interrupted restore: remove it, then try again",
-                 temporary);
-        return FL_E_EXISTS;
-    }
-    r = fl_restore_fill(restore, temporary, machine, term, why);
+    if (r == FL_OK)
+        r = fl_restore_prepare(restore, source, fault.text);
+    if (r == FL_OK)
+        r = fl_target_begin(&target, &fault);
+    if (r == FL_OK)
+        r = fl_restore_fill(restore, source->machine, source->term, fault.text);
+    if (r == FL_OK)
+        r = fl_target_finish(&target, &fault);
+    fl_target_deinit(&target);
     if (r < 0)
-        return r;
-    if (rename(temporary, restore->directory) != 0) {
-        r = fl_error_from_errno(errno);
-        snprintf(why, WHY_BYTES, "cannot rename %.200s to %.200s: %s", temporary,
-                 restore->directory, strerror(errno));
-    }
+        snprintf(why, WHY_BYTES, "%s", fault.text);
     return r;
 }
 
-/* --- The whole restore --- */
+/* --- The source --- */
 
-static int load(const struct fl_restore *restore, struct fl_backup **ret_backup,
-                struct fl_machine **ret_machine, char *why)
+static int read_backup(const struct fl_restore *restore, const uint64_t hash_key[2],
+                       struct fl_restore_source *source, char *why)
 {
     const char *path = restore->backup;
     const struct fl_backup_head *head;
-    uint64_t hash_key[2];
-    int r = fl_backup_open(path, ret_backup, why);
+    struct fl_backup *backup;
+    int r = fl_backup_open(path, &backup, why);
 
     if (r < 0)
         return r;
+    head = fl_backup_head(backup);
+    source->index = head->index;
+    source->term = head->term;
+    source->made_at_ms = head->made_at_ms;
+    source->instance = head->instance;
+    memcpy(source->cluster_id, head->cluster_id, sizeof source->cluster_id);
+    snprintf(source->members, sizeof source->members, "%s", fl_backup_members(backup));
+    r = (restore->load != NULL ? restore->load : fl_machine_load)(hash_key, fl_backup_read, backup,
+                                                                  &source->machine);
+    fl_backup_close(backup);
+    if (r == FL_E_VERSION)
+        snprintf(why, WHY_BYTES, "%.300s was made by a later release: restore it with that release",
+                 path);
+    else if (r < 0)
+        snprintf(why, WHY_BYTES, "%.300s contains no valid lock state (%s); nothing was changed",
+                 path, fl_error_text(r));
+    return r;
+}
+
+bool fl_restore_reads_directory(const struct fl_restore *restore)
+{
+    struct stat status;
+
+    return stat(restore->backup, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+int fl_restore_read(const struct fl_restore *restore, struct fl_restore_source *ret_source,
+                    char *why)
+{
+    uint64_t hash_key[2];
+    int r;
+
+    *ret_source = (struct fl_restore_source){.made_at_ms = restore->now_ms};
     FL_REQUIRE(getrandom(hash_key, sizeof hash_key, 0) == sizeof hash_key);
-    r = (restore->load != NULL ? restore->load : fl_machine_load)(hash_key, fl_backup_read,
-                                                                  *ret_backup, ret_machine);
-    if (r < 0) {
-        if (r == FL_E_VERSION)
-            snprintf(why, WHY_BYTES,
-                     "%.300s was made by a later release: restore it with that release", path);
-        else
-            snprintf(why, WHY_BYTES,
-                     "%.300s contains no valid lock state (%s); nothing was changed", path,
-                     fl_error_text(r));
-        fl_backup_close(*ret_backup);
-        return r;
+    if (fl_restore_reads_directory(restore)) {
+        struct fl_store_fault fault = {{0}};
+        struct fl_disk view;
+
+        fl_disk_view_init(&view);
+        r = fl_survivor_read(&view, restore->backup, hash_key, ret_source, &fault);
+        if (r == FL_E_CORRUPT)
+            fl_disk_view_advise(&fault, "restore another directory, or a backup");
+        snprintf(why, WHY_BYTES, "%s", fault.text);
+    } else {
+        r = read_backup(restore, hash_key, ret_source, why);
     }
-    head = fl_backup_head(*ret_backup);
-    if (fl_machine_index(*ret_machine) <= head->index && head->index <= NUMBER_MAX &&
-        head->term <= NUMBER_MAX)
-        return FL_OK;
+    if (r < 0 || (fl_machine_index(ret_source->machine) <= ret_source->index &&
+                  ret_source->index <= NUMBER_MAX && ret_source->term <= NUMBER_MAX))
+        return r;
     snprintf(why, WHY_BYTES,
              "%.300s is damaged: its header does not match its lock state; nothing was changed",
-             path);
-    fl_machine_free(*ret_machine);
-    fl_backup_close(*ret_backup);
+             restore->backup);
+    fl_machine_free(ret_source->machine);
     return FL_E_CORRUPT;
-}
-
-int fl_restore_check_floor(uint64_t floor, char *why)
-{
-    if (floor < FL_TOKEN_MAX)
-        return FL_OK;
-    snprintf(why, WHY_BYTES,
-             "the first token would be above the maximum, %llu; nothing was changed",
-             (unsigned long long)FL_TOKEN_MAX);
-    return FL_E_INVALID;
-}
-
-int fl_restore_prepare(const struct fl_restore *restore, struct fl_machine **ret_machine,
-                       uint64_t *ret_term, char *why)
-{
-    struct fl_backup *backup;
-    struct fl_machine *machine;
-    struct fl_backup_head head;
-    uint64_t term, floor;
-    int r = load(restore, &backup, &machine, why);
-
-    if (r < 0)
-        return r;
-    head = *fl_backup_head(backup);
-    fl_backup_close(backup);
-    term = fl_restore_term(head.term);
-    floor =
-        fl_machine_token(machine) +
-        fl_restore_jump(restore->now_ms > head.made_at_ms ? restore->now_ms - head.made_at_ms : 0);
-    if (floor < restore->token_floor)
-        floor = restore->token_floor;
-    r = fl_restore_check_floor(floor, why);
-    if (r < 0) {
-        fl_machine_free(machine);
-        return r;
-    }
-    fl_restore_state(machine, head.index + FL_RESTORE_INDEX_JUMP, term, floor);
-    *ret_machine = machine;
-    *ret_term = term;
-    return FL_OK;
-}
-
-int fl_restore_run(const struct fl_restore *restore, uint64_t *ret_token, char *why)
-{
-    struct fl_machine *machine;
-    uint64_t term;
-    int r = fl_restore_prepare(restore, &machine, &term, why);
-
-    if (r < 0)
-        return r;
-    *ret_token = fl_machine_token(machine);
-    r = make_directory(restore, machine, term, why);
-    fl_machine_free(machine);
-    return r;
 }

@@ -2,10 +2,12 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "base/token_line.h"
 #include "core/command.h"
 #include "raft/engine.h"
 #include "raft/formation.h"
@@ -13,15 +15,71 @@
 
 #define WHY_BYTES          512
 #define SESSIONS_PER_BATCH 1000
-/* More tokens than any cluster grants per second. An earlier restore from the same backup may have
- * granted them. */
-#define TOKENS_PER_SECOND (UINT64_C(1) << 20)
+/* Restores of releases up to 4a3fb76 added FL_TOKEN_RESTORE_JUMP, and this for each second of the
+ * backup's age. They read only format level 1. */
+#define EARLIER_JUMP_PER_SECOND (UINT64_C(1) << 20)
+/* A backup from further in the future shows that a clock is wrong. */
+#define CLOCK_SKEW_MS 60000
 /* More elections than can have happened since the backup: one every 30 seconds for a year. */
 #define TERM_JUMP (UINT64_C(1) << 20)
 
-uint64_t fl_restore_jump(uint64_t age_ms)
+bool fl_restore_is_copy(const struct fl_restore *restore, const struct fl_restore_source *source)
 {
-    return FL_TOKEN_RESTORE_JUMP + age_ms / 1000 * TOKENS_PER_SECOND;
+    uint8_t id[sizeof source->cluster_id];
+
+    fl_handshake_cluster_id(restore->cluster, id);
+    return memcmp(id, source->cluster_id, sizeof id) != 0;
+}
+
+int fl_restore_floor(const struct fl_restore *restore, const struct fl_machine *machine,
+                     uint64_t made_at_ms, uint64_t *ret_floor, char *why)
+{
+    uint64_t age_ms = restore->now_ms > made_at_ms ? restore->now_ms - made_at_ms : 0;
+    uint64_t known = fl_machine_token(machine);
+
+    if (fl_machine_level(machine) == 1)
+        known += FL_TOKEN_RESTORE_JUMP + age_ms / 1000 * EARLIER_JUMP_PER_SECOND;
+    else if (made_at_ms > restore->now_ms + CLOCK_SKEW_MS && known < fl_token_line(made_at_ms))
+        known = fl_token_line(made_at_ms);
+    return fl_token_floor(restore->now_ms, known, restore->token_floor, ret_floor, why, WHY_BYTES);
+}
+
+static bool had_address(const struct fl_restore_source *source, const char *address)
+{
+    char listed[FL_HANDSHAKE_ADDRESS_MAX + 1];
+    uint64_t id;
+
+    for (const char *at = source->members; fl_handshake_next_member(&at, &id, listed);)
+        if (strcmp(listed, address) == 0)
+            return true;
+    return false;
+}
+
+int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,
+                       char *why)
+{
+    bool is_copy = fl_restore_is_copy(restore, source);
+    uint64_t floor;
+    int r = fl_restore_floor(restore, source->machine, source->made_at_ms, &floor, why);
+
+    if (r < 0)
+        return r;
+    if (is_copy && fl_machine_placement(source->machine) != NULL &&
+        had_address(source, restore->address)) {
+        snprintf(why, WHY_BYTES,
+                 "the old cluster was not named \"%.100s\", so this would be a copy that grants "
+                 "the names of all clusters, at the address of an old node: give the old "
+                 "--cluster, or another address; nothing was changed",
+                 restore->cluster);
+        return FL_E_INVALID;
+    }
+    if (is_copy)
+        fl_machine_detach(source->machine);
+    else
+        fl_machine_add_predecessor(source->machine, source->instance);
+    source->term = fl_restore_term(source->term);
+    fl_restore_state(source->machine, source->index + FL_RESTORE_INDEX_JUMP, source->term, floor);
+    return FL_OK;
 }
 
 uint64_t fl_restore_term(uint64_t term)

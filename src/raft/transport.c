@@ -374,7 +374,7 @@ static bool is_listed_node(const struct fl_transport *t, const struct fl_conn *c
     uint64_t server;
 
     introduce(t, theirs->role, theirs->from, &ours);
-    while (theirs->forms && ours.instance == 0 && fl_handshake_next_member(&at, &server, address))
+    while (ours.instance == 0 && fl_handshake_next_member(&at, &server, address))
         if (fl_peer_tls_is_node(t->config.tls, c, fl_server_node(server), address))
             return true;
     return false;
@@ -455,6 +455,9 @@ static int greet_inbound(struct inbound *inbound, const uint8_t *data, size_t le
     if (verdict == FL_PEER_WELCOME && theirs.role != FL_SPEAKS_LINK)
         verdict =
             is_duplicate(t, &theirs) ? FL_PEER_DUPLICATE : t->ops->meet(t->ctx, &theirs, NULL);
+    else if (verdict == FL_PEER_LOST_DATA && theirs.role == FL_SPEAKS_RAFT &&
+             certificate_fault(t, fl_framed_conn(c), &theirs) == NULL)
+        (void)t->ops->meet(t->ctx, &theirs, NULL); /* proof that this node has a cluster */
     introduce(t, theirs.role, theirs.from, &ours);
     ours.verdict = verdict;
     fl_dialer_greet(c, &ours);

@@ -11,7 +11,7 @@ import unittest
 import grpc
 
 from bed import Bed, Session, error_of, now
-from cluster import BIN, TOOL, wait_for
+from cluster import BIN, TOOL
 
 DAEMON = os.path.join(BIN, "fencelockd")
 
@@ -168,6 +168,7 @@ class Backups(unittest.TestCase):
             session.crash()
             with open(path, "rb") as file:
                 whole = file.read()
+            bed.kill(*bed.nodes)
             target = Bed(nodes=1)
             broken = os.path.join(bed.dir, "broken")
             cases = [whole[:n] for n in (0, 7, 127, 128, 140, len(whole) // 2, len(whole) - 1)] + [whole + b"\0"]
@@ -195,9 +196,10 @@ class Backups(unittest.TestCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn("has a leader", done.stderr)
             self.assertEqual(os.listdir(target.nodes[1].dir), [])
-            for i in (1, 3):  # what is left cannot grant anything
-                bed.kill(i)
-            wait_for(lambda: restore(target, path, *old).returncode == 0, "a restore beside a dead cluster")
+            bed.kill(1, 3)  # or they are only out of reach
+            self.assertIn("Stop all its nodes", restore(target, path, *old).stderr)
+            bed.kill(2)
+            self.assertEqual(restore(target, path, *old).returncode, 0)
             target.__exit__()
 
     def test_a_file_that_cannot_be_written_is_told(self):

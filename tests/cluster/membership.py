@@ -142,7 +142,7 @@ class Members(unittest.TestCase):
         with Bed(nodes=3) as bed:
             ends = ("--endpoints", bed.endpoints())
             for order, said in ((("remove", "2"), "last three"), (("remove", "9"), "not a member"),
-                                (("promote", "9"), "fencelock node ls"), (("add", "9=nowhere"), "HOST:PORT"),
+                                (("promote", "9"), "fencelock node ls"), (("add", "9=127.0.0.1:x"), "HOST:PORT"),
                                 (("add", "x=1:2"), "needs ID=HOST:PORT"), (("grow",), "missing command")):
                 done = bed.tool("node", *order, "--wait", "3s", *ends, check=False)
                 self.assertNotEqual(done.returncode, 0, order)

@@ -147,6 +147,7 @@ foreach name, seconds : {
     'partitions': 90,
     'membership': 30,
     'backup': 35,
+    'operations': 60,
     'disk': 20,
     'slow_peer': 20,
     'torture': 10,

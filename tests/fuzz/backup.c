@@ -10,15 +10,21 @@
 static void restore(const struct fl_buf *file)
 {
     const struct fl_restore from = {.backup = fuzz_file(file->data, file->len),
+                                    .cluster = "fuzz",
+                                    .address = "n1:1",
                                     .now_ms = UINT64_C(1800000000000)};
-    struct fl_machine *machine;
-    uint64_t term;
+    struct fl_restore_source source;
     char why[512];
 
-    if (fl_restore_prepare(&from, &machine, &term, why) != FL_OK)
+    if (fl_restore_read(&from, &source, why) != FL_OK)
         return;
-    FL_REQUIRE(fl_machine_check(machine, why, sizeof why) == FL_OK);
-    fl_machine_free(states_reload(machine, 7));
+    if (source.term % 2 == 0)
+        fl_handshake_cluster_id(from.cluster, source.cluster_id);
+    if (fl_restore_prepare(&from, &source, why) == FL_OK) {
+        FL_REQUIRE(fl_machine_check(source.machine, why, sizeof why) == FL_OK);
+        source.machine = states_reload(source.machine, 7);
+    }
+    fl_machine_free(source.machine);
 }
 
 /* Numbers of the head, then the state. */

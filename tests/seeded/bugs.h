@@ -106,6 +106,8 @@
     X(MEMBER_TRUSTS_OLD_COPIES, "a directory that was put back from an old copy votes (R4)")       \
     X(MEMBER_FORGETS_DISK_STATES, "after a restart nobody knows an old copy (R4)")                 \
     X(MEMBER_REPLACES_AGAIN, "a node that loses its disk all the time is replaced all the time")   \
+    X(INIT_IGNORES_MEMBERS, "init forms a second cluster beside a living one")                     \
+    X(INIT_DOES_NOT_LISTEN, "init is faster than the greetings of a living cluster")               \
     X(MEMBER_KEEPS_WRONG_STATE, "a node whose state differs from most goes on (R2)")               \
     X(STORE_ACK_BEFORE_SYNC, "an append is told durable before it is (R4)")                        \
     X(STORE_GOES_ON_AFTER_FAILED_WRITE, "what the disk refused is told durable (C59)")             \
@@ -121,6 +123,7 @@
     X(STORE_DAMAGE_TAKEN_FOR_TORN, "acknowledged entries are cut silently (C57)")                  \
     X(STORE_TORN_TAIL_NOT_WIPED, "the rest of a torn write comes back behind a new one (C57)")     \
     X(STORE_CHECKSUM_WITHOUT_POSITION, "a record in the wrong place passes (C57)")                 \
+    X(RESTORE_JUMPS_BY_AGE, "tokens fall if the wrong backup was restored first (L20)")            \
     X(RESTORE_KEEPS_TOKEN, "tokens go on where the backup was (L20, C19)")                         \
     X(RESTORE_KEEPS_TERM, "gateways do not believe the leader of a restored cluster (C72)")        \
     X(RESTORE_KEEPS_SESSIONS, "sessions of a backup live on (L20, C19)")

@@ -56,14 +56,15 @@ static int on_transfer(void *ctx, uint64_t node_id)
     return node_id == 99 ? FL_E_NOT_FOUND : FL_OK;
 }
 
-static int on_change_members(void *ctx, enum fl_request_type type, uint64_t node_id,
-                             struct fl_str address)
+static int on_change_members(void *ctx, const struct fl_member_order *order, const char **ret_fault)
 {
     struct rig *rig = ctx;
 
-    rig->change = type;
-    rig->change_id = node_id;
-    snprintf(rig->change_address, sizeof rig->change_address, "%.*s", FL_STR_ARGS(address));
+    (void)ret_fault;
+    rig->change = order->type;
+    rig->change_id = order->node_id;
+    snprintf(rig->change_address, sizeof rig->change_address, "%s",
+             order->address != NULL ? order->address : "");
     return rig->change_result;
 }
 

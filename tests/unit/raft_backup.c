@@ -13,6 +13,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/error.h"
+#include "base/token_line.h"
 #include "core/command.h"
 #include "core/machine.h"
 #include "net/handshake.h"
@@ -153,6 +154,20 @@ static struct fl_restore restore_of(const struct world *w, uint64_t age_ms)
                                .now_ms = MADE_AT_MS + age_ms};
 }
 
+static int run_restore(const struct fl_restore *restore, uint64_t *ret_token, char *why)
+{
+    struct fl_restore_source source;
+    int r = fl_restore_read(restore, &source, why);
+
+    *ret_token = 0;
+    if (r < 0)
+        return r;
+    r = fl_restore_create(restore, &source, why);
+    *ret_token = fl_machine_token(source.machine);
+    fl_machine_free(source.machine);
+    return r;
+}
+
 static struct fl_buf parse_golden(void)
 {
     struct fl_buf out = FL_BUF_INIT;
@@ -210,7 +225,7 @@ TEST_WITH(damage_is_detected_before_anything_changes, struct world *w)
 
             whole->data[at] ^= (uint8_t)(1u << bit);
             write_file(w, whole->data, whole->len);
-            r = fl_restore_run(&restore, &token, why);
+            r = run_restore(&restore, &token, why);
             if (r != FL_E_CORRUPT)
                 fail_msg("bit %u of byte %zu: %d", bit, at, r);
             whole->data[at] ^= (uint8_t)(1u << bit);
@@ -244,8 +259,8 @@ TEST_WITH(a_restore_raises_tokens_and_ends_sessions, struct world *w)
     char why[512];
 
     write_file(w, w->whole.data, w->whole.len);
-    assert_int_equal(fl_restore_run(&restore, &token, why), FL_OK);
-    assert_int_equal(token, 2 + (UINT64_C(1) << 40) + 3600 * (UINT64_C(1) << 20));
+    assert_int_equal(run_restore(&restore, &token, why), FL_OK);
+    assert_int_equal(token, UINT64_C(222166800000000));
     fl_handshake_cluster_id("another", config.identity.cluster_id);
     assert_int_equal(fl_store_open(&config, &found, &store, &fault), FL_OK);
     assert_int_equal(found.term, fl_restore_term(4));
@@ -270,15 +285,89 @@ TEST_WITH(a_restore_raises_tokens_and_ends_sessions, struct world *w)
     fl_snapshot_reader_free(reader);
     fl_store_recovered_deinit(&found);
     fl_store_close(store);
-    assert_int_equal(fl_restore_run(&restore, &token, why), FL_E_EXISTS);
+    assert_int_equal(run_restore(&restore, &token, why), FL_E_EXISTS);
 }
 
-/* An earlier cluster restored from the same backup also granted tokens. */
-TEST(a_second_restore_of_a_backup_starts_with_higher_tokens)
+TEST(where_the_token_line_proves_nothing_the_operator_must_vouch)
 {
-    assert_true(fl_restore_jump(0) == UINT64_C(1) << 40);
-    assert_true(fl_restore_jump(10000) - fl_restore_jump(9000) >= 1000000);
-    assert_true(fl_restore_jump(UINT64_C(365) * 86400 * 1000) < UINT64_C(1) << 46);
+    const uint64_t line = fl_token_line(MADE_AT_MS);
+    const struct {
+        uint64_t now_ms, known, min_token, floor; /* floor 0: refused */
+    } cases[] = {
+        {MADE_AT_MS, 7, 0, line},
+        {MADE_AT_MS, 7, 9, line},
+        {MADE_AT_MS, line + 5, 0, 0},
+        {MADE_AT_MS, line + 5, line + 4, 0},
+        {MADE_AT_MS, line + 5, line + 9, line + 9},
+        {1000, 0, 0, 0},
+        {UINT64_MAX, 7, 0, 0},
+    };
+    char why[512];
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
+        uint64_t floor = 0;
+        int r = fl_token_floor(cases[i].now_ms, cases[i].known, cases[i].min_token, &floor, why,
+                               sizeof why);
+
+        assert_int_equal(r, cases[i].floor != 0 ? FL_OK : FL_E_INVALID);
+        assert_int_equal(floor, cases[i].floor);
+    }
+}
+
+TEST_WITH(a_restore_allows_for_the_jump_of_an_earlier_release, struct world *w)
+{
+    struct fl_restore restore = restore_of(w, 1000);
+    struct fl_machine *machine = new_machine();
+    uint64_t floor;
+    char why[512];
+
+    fl_restore_state(machine, 10, 5, fl_token_line(MADE_AT_MS));
+    assert_int_equal(fl_restore_floor(&restore, machine, MADE_AT_MS, &floor, why), FL_E_INVALID);
+    assert_non_null(strstr(why, "--min-token"));
+    fl_machine_add_predecessor(machine, 1); /* level 2: no earlier release reads it */
+    assert_int_equal(fl_restore_floor(&restore, machine, MADE_AT_MS, &floor, why), FL_OK);
+    assert_int_equal(fl_restore_floor(&restore, machine, MADE_AT_MS + 3600000, &floor, why),
+                     FL_E_INVALID);
+    fl_machine_free(machine);
+}
+
+/* Each directory is restored from the one before; the last one under another name. */
+TEST_WITH(a_restored_cluster_names_its_predecessors, struct world *w)
+{
+    enum { COPY = 3 };
+    char directories[COPY + 1][96], why[512];
+    uint64_t instances[COPY + 1], token;
+
+    write_file(w, w->whole.data, w->whole.len);
+    for (unsigned i = 0; i <= COPY; i++) {
+        struct fl_restore restore = restore_of(w, i);
+        struct fl_restore_source source;
+
+        snprintf(directories[i], sizeof directories[i], "%s/%u", w->root, i);
+        restore.backup = i == 0 ? w->path : directories[i - 1];
+        restore.directory = directories[i];
+        restore.cluster = i == COPY ? "drill" : "real";
+        assert_int_equal(run_restore(&restore, &token, why), FL_OK);
+        restore.backup = directories[i];
+        assert_int_equal(fl_restore_read(&restore, &source, why), FL_OK);
+        assert_string_equal(source.members, "5=ten:3363");
+        instances[i] = source.instance;
+        for (unsigned k = 0; k < i; k++)
+            assert_int_equal(fl_machine_succeeds(source.machine, instances[k]), i != COPY);
+        fl_machine_free(source.machine);
+    }
+}
+
+TEST(only_the_latest_predecessors_are_kept)
+{
+    struct fl_machine *machine = new_machine();
+
+    for (uint64_t id = 1; id <= FL_PREDECESSORS_MAX + 1; id++)
+        fl_machine_add_predecessor(machine, id);
+    assert_false(fl_machine_succeeds(machine, 1));
+    assert_true(fl_machine_succeeds(machine, 2));
+    assert_int_equal(fl_machine_predecessors(machine)->ids[0], FL_PREDECESSORS_MAX + 1);
+    fl_machine_free(machine);
 }
 
 TEST_WITH(a_restore_never_exceeds_the_maximum_token, struct world *w)
@@ -288,11 +377,11 @@ TEST_WITH(a_restore_never_exceeds_the_maximum_token, struct world *w)
     char why[512];
 
     write_file(w, w->whole.data, w->whole.len);
-    restore.token_floor = FL_TOKEN_MAX;
-    assert_int_equal(fl_restore_run(&restore, &token, why), FL_E_INVALID);
+    restore.token_floor = FL_TOKEN_MAX - 1000000;
+    assert_int_equal(run_restore(&restore, &token, why), FL_E_INVALID);
     assert_int_equal(access(w->directory, F_OK), -1);
     restore.token_floor = UINT64_C(1) << 52;
-    assert_int_equal(fl_restore_run(&restore, &token, why), FL_OK);
+    assert_int_equal(run_restore(&restore, &token, why), FL_OK);
     assert_true(token == UINT64_C(1) << 52);
 }
 

@@ -40,7 +40,7 @@ foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
 endforeach
 # The table of seeded bugs: which seed finds each, or which other test.
-test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], suite: ['bugs', 'long'], timeout: 1200, priority: 160)
+test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: operator_sim, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
 
 # The same seed gives the same history: twice, and in a build without optimization.
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '10', '--twice', '--quiet'], suite: 'sim', timeout: 600)

@@ -1,8 +1,11 @@
 /* All disks are lost, except a backup: a new cluster starts with it. Its tokens must be above all
  * earlier ones (L20), and clients must notice that their sessions ended. */
 #include "base/error.h"
+#include "base/token_line.h"
 #include "raft/restore_state.h"
 #include "region.h"
+
+#define STARTED_AT_MS UINT64_C(1800000000000)
 
 static bool is_voter(const struct replica *leader, unsigned id)
 {
@@ -53,7 +56,7 @@ void region_restore(struct region *g, const struct truth_backup *backup)
     /* Former holders may still rely on their locks, if the operator was quick: the fence must
      * protect. */
     g->checker.clocks_are_off = true;
-    floor = backup->token + fl_restore_jump(gone_us / MS);
+    floor = fl_token_line(STARTED_AT_MS + g->time.now_us / MS);
     replica_restore(&g->replicas[1], backup, index, floor);
     truth_restored(&g->truth, backup, index, floor);
     if (timeline_has_failed(&g->time))

@@ -1,0 +1,177 @@
+/* What a member does about the disks, memory and states that gossip reports. */
+#include "raft/member_state.h"
+
+#include <string.h>
+
+#include "base/error.h"
+#include "base/log.h"
+
+_Static_assert(FL_DISK_STATES_MAX >= FL_MEMBERS_MAX, "the store has a place for each member");
+
+#define GOSSIP_EVERY_MS 500
+/* Members compare their states once in this period of log time. */
+#define COMPARE_EVERY_MS 2000
+/* A disk hangs if a write takes this long. An fdatasync takes milliseconds, or some hundred on a
+ * busy machine. */
+#define HANGS_MS 2000
+/* How often the members' disk status is written to the vote file, besides starts and new terms. */
+#define KEEP_EVERY_MS 60000
+/* The time between two attempts to transfer leadership to a node with a working disk. */
+#define HAND_OVER_EVERY_MS 5000
+
+/* --- Disks and memory. A leader grants locks only while a majority of voters has memory for the
+ * state, and disk space beyond the reserve for releases. If its own disk is full or hangs, it
+ * transfers leadership to a voter with a working disk; until then its grants are stored on the
+ * others' disks. --- */
+
+/* Whether the disk has had pending writes for `ms`, and completed none. */
+static bool disk_is_stalled(const struct fl_member *m, uint64_t ms)
+{
+    return m->n_writing > 0 && m->now_ms >= m->writing_since_ms + ms;
+}
+
+static bool disk_hangs(const struct fl_member *m)
+{
+    return disk_is_stalled(m, HANGS_MS);
+}
+
+static void gossip(struct fl_member *m, const struct fl_member_info *members, unsigned n)
+{
+    m->gossip.ours.disk.term = fl_engine_term(m->engine);
+    m->gossip.ours.disk.committed = fl_engine_durable_commit_index(m->engine);
+    fl_buf_clear(&m->scratch);
+    fl_gossip_encode(&m->gossip, members, n, &m->scratch);
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i].id != m->server)
+            m->ops->send(m->ctx, members[i].id, m->scratch.data, m->scratch.len);
+    }
+}
+
+/* Stores what the members' disks contain. So a directory that was restored from an older copy is
+ * detected even if all nodes have restarted since. */
+static void save_disk_states(struct fl_member *m, const struct fl_member_info *members, unsigned n)
+{
+    const struct fl_disk_state *kept = fl_store_disk_states(m->store);
+    struct fl_disk_state now[FL_DISK_STATES_MAX] = {0};
+    bool is_due = m->now_ms >= m->keep_due_ms;
+
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i].id != m->server)
+            now[i] = fl_gossip_disk_state(&m->gossip, members[i].id);
+        is_due = is_due || now[i].start != kept[i].start || now[i].term != kept[i].term;
+    }
+    /* The event loop waits for this write. With a disk that hangs, the node could no longer
+     * transfer leadership. */
+    if (!is_due || disk_is_stalled(m, STATUS_EVERY_MS) || memcmp(now, kept, sizeof now) == 0)
+        return;
+    m->keep_due_ms = m->now_ms + KEEP_EVERY_MS;
+    fl_store_set_disk_states(m->store, now);
+}
+
+static void transfer_from_bad_disk(struct fl_member *m, uint64_t to, const char *why)
+{
+    if (to == 0 || m->now_ms < m->next_transfer_ms)
+        return;
+    m->next_transfer_ms = m->now_ms + HAND_OVER_EVERY_MS;
+    if (fl_engine_transfer(m->engine, m->now_ms, to) == FL_OK)
+        fl_warn("member", "the disk %s: transferring leadership to node %llu", why,
+                (ull)fl_server_node(to));
+}
+
+static void apply_gossip(struct fl_member *m, const struct fl_member_info *members, unsigned n)
+{
+    struct fl_gossip_view view =
+        fl_gossip_look(&m->gossip, m->now_ms, m->membership.leading_since_ms, members, n);
+    bool is_full = m->gossip.ours.is_full;
+
+    if (view.is_short_of_space != m->is_refusing)
+        fl_warn("member", "%s",
+                view.is_short_of_space
+                    ? "too few reachable voters have free disk space and memory: refusing new "
+                      "locks; releases still work"
+                    : "a majority of voters has disk space and memory again: granting locks");
+    m->is_refusing = view.is_short_of_space;
+    fl_node_set_refusal(m->node,
+                        is_full || (m->is_refusing && !view.lacks_memory) ? FL_REPLY_DISK_FULL
+                        : m->gossip.ours.lacks_memory || m->is_refusing   ? FL_REPLY_MEMORY_FULL
+                        : m->states_differ                                ? FL_REPLY_STATES_DIFFER
+                                                                          : FL_REPLY_ANSWER);
+    if (view.level != m->level)
+        fl_info("member", "all members support format level %u: using it from now on", view.level);
+    m->level = view.level;
+    fl_node_set_level(m->node, m->level);
+    if (!m->is_refusing && (is_full || disk_hangs(m)))
+        transfer_from_bad_disk(m, view.successor, is_full ? "is full" : "hangs");
+}
+
+/* --- Comparing states: the same log must give the same state on each member. A state that differs
+ * from that of the majority comes from faulty memory or a bug. --- */
+
+void fl_member__note_state(struct fl_member *m, uint64_t before_ms)
+{
+    const struct fl_machine *machine = fl_node_machine(m->node);
+
+    if (fl_machine_now_ms(machine) / COMPARE_EVERY_MS != before_ms / COMPARE_EVERY_MS)
+        fl_gossip_note_state(&m->gossip.ours, fl_machine_index(machine),
+                             fl_machine_digest(machine));
+}
+
+static void compare_states(struct fl_member *m, const struct fl_member_info *members, unsigned n)
+{
+    enum fl_gossip_verdict verdict = fl_gossip_compare(&m->gossip, members, n);
+    bool differ = verdict == FL_STATES_DIFFER;
+
+    if (verdict == FL_STATE_WRONG && !m->is_stopping) {
+        m->is_wrong = true;
+        fl_member_stop(m, m->now_ms);
+    }
+    if (differ != m->states_differ)
+        fl_error("member", "%s",
+                 differ ? "the voters have different lock states, and no majority agrees: refusing "
+                          "new locks; releases still work. Start the nodes that are down; if "
+                          "none is, replace a voter (fencelock node replace)"
+                        : "a majority of voters has the same lock state again: granting locks");
+    m->states_differ = differ;
+}
+
+void fl_member__check_health(struct fl_member *m, bool is_news)
+{
+    struct fl_member_list members = fl_member_list_of(m->engine);
+
+    if (m->now_ms >= m->gossip_due_ms || is_news) {
+        m->gossip_due_ms = m->now_ms + GOSSIP_EVERY_MS;
+        gossip(m, members.at, members.n);
+    }
+    save_disk_states(m, members.at, members.n);
+    compare_states(m, members.at, members.n);
+    if (leads(m) && !m->is_stopping)
+        apply_gossip(m, members.at, members.n);
+    else
+        m->is_refusing = false;
+}
+
+/* Updates our own status. True: the other members should know it at once. */
+bool fl_member__update_own_status(struct fl_member *m)
+{
+    struct fl_gossip_news before = m->gossip.ours, *ours = &m->gossip.ours;
+
+    ours->is_full = fl_store_is_full(m->store);
+    ours->hangs = disk_hangs(m);
+    ours->lacks_memory = m->ops->lacks_memory(m->ctx);
+    if (ours->lacks_memory != before.lacks_memory)
+        fl_warn(
+            "member", "%s",
+            ours->lacks_memory
+                ? "this node is short of memory: while it leads, it refuses new sessions and locks"
+                : "this node has enough memory again");
+    return ours->is_full != before.is_full || ours->lacks_memory != before.lacks_memory;
+}
+
+void fl_member__load_disk_states(struct fl_member *m)
+{
+    const struct fl_disk_state *kept = fl_store_disk_states(m->store);
+
+    for (unsigned i = 0; i < FL_DISK_STATES_MAX; i++)
+        if (kept[i].server != 0)
+            fl_gossip_note_disk_state(&m->gossip, &kept[i]);
+}

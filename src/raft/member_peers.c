@@ -1,0 +1,404 @@
+/* A member's peers: whom it dials, and how it answers their greetings. */
+#include "raft/member_state.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "raft/message.h"
+
+/* If a node loses its directory twice within this time, an operator must find the cause. */
+#define AUTO_REPLACE_EVERY_MS 3600000
+
+/* --- Dialling --- */
+
+static bool is_among(const struct fl_member_info *members, unsigned n, uint64_t id)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i].id == id)
+            return true;
+    }
+    return false;
+}
+
+static bool is_dialled(const struct fl_member *m, uint64_t id)
+{
+    for (unsigned i = 0; i < m->n_peers; i++) {
+        if (fl_server_matches(m->peers[i].id, id))
+            return true;
+    }
+    return false;
+}
+
+/* The peer entry for the newest directory of this node; NULL: none. */
+static struct dialled_peer *peer_of_node(struct fl_member *m, uint64_t node)
+{
+    struct dialled_peer *newest = NULL;
+
+    for (unsigned i = 0; i < m->n_peers; i++)
+        if (fl_server_node(m->peers[i].id) == node &&
+            (newest == NULL || m->peers[i].replaced_ms > newest->replaced_ms))
+            newest = &m->peers[i];
+    return newest;
+}
+
+static void dial(struct fl_member *m, uint64_t id, const char *address)
+{
+    if (!is_dialled(m, id)) {
+        bool is_successor = peer_of_node(m, fl_server_node(id)) != NULL;
+
+        if (m->n_peers == FL_ARRAY_LEN(m->peers))
+            return;
+        m->peers[m->n_peers++] =
+            (struct dialled_peer){.id = id, .replaced_ms = is_successor ? m->now_ms : 0};
+    }
+    m->ops->set_peer(m->ctx, id, address);
+}
+
+/* Writes "ID=HOST:PORT,...": node IDs for gateways, server IDs for nodes. */
+static void list_members(const struct fl_member *m, bool for_gateways,
+                         char out[FL_HANDSHAKE_MEMBERS_MAX + 1])
+{
+    struct fl_member_list members = fl_member_list_of(m->engine);
+
+    if (members.n == 0 && m->formation.list != NULL)
+        snprintf(out, FL_HANDSHAKE_MEMBERS_MAX + 1, "%s", m->formation.list);
+    else
+        fl_member_list_write(&members, !for_gateways, out);
+}
+
+static void tell_members(struct fl_member *m)
+{
+    char list[FL_HANDSHAKE_MEMBERS_MAX + 1];
+    uint64_t index = fl_engine_members_index(m->engine);
+
+    if (index == 0 || index == m->members_index)
+        return;
+    m->members_index = index;
+    list_members(m, true, list);
+    fl_node_set_members(m->node, index, fl_str_from(list));
+}
+
+/* Whether we still need a connection to this peer. */
+static bool is_wanted(const struct fl_member *m, struct dialled_peer *peer,
+                      const struct fl_member_info *members, unsigned n)
+{
+    if (is_among(members, n, peer->id)) {
+        peer->change = 0;
+        return true;
+    }
+    return peer->change > fl_engine_members_index(m->engine);
+}
+
+/* Connects to all members, and to nodes that will be added. A node that is joining does not know
+ * the members yet, and keeps its configured peers. */
+void fl_member__follow_membership(struct fl_member *m)
+{
+    struct fl_member_info members[FL_MEMBERS_MAX];
+    unsigned n = fl_engine_members(m->engine, members, FL_MEMBERS_MAX), n_peers = m->n_peers;
+    bool is_member;
+
+    if (n == 0)
+        return;
+    FL_REQUIRE(n <= FL_MEMBERS_MAX);
+    m->n_peers = 0;
+    for (unsigned i = 0; i < n_peers; i++) {
+        if (is_wanted(m, &m->peers[i], members, n))
+            m->peers[m->n_peers++] = m->peers[i];
+        else
+            m->ops->set_peer(m->ctx, m->peers[i].id, NULL);
+    }
+    for (unsigned i = 0; i < n; i++) {
+        if (fl_server_node(members[i].id) != m->node_id) /* skip our own lost directory */
+            dial(m, members[i].id, members[i].address);
+    }
+    is_member = is_among(members, n, m->server);
+    if (m->was_member && !is_member)
+        fl_warn("member", "this node was removed from the cluster: stop it");
+    m->was_member = is_member;
+    tell_members(m);
+}
+
+/* --- Greetings --- */
+
+uint64_t fl_member_instance(const struct fl_member *m)
+{
+    return m->instance;
+}
+
+bool fl_member_knows_members(const struct fl_member *m)
+{
+    return fl_engine_members(m->engine, NULL, 0) != 0;
+}
+
+static bool has_member(const struct fl_member *m, uint64_t server)
+{
+    struct fl_member_info members[FL_MEMBERS_MAX];
+
+    return is_among(members, fl_engine_members(m->engine, members, FL_MEMBERS_MAX), server);
+}
+
+void fl_member_introduce(const struct fl_member *m, struct fl_handshake *ours)
+{
+    ours->instance = m->instance;
+    ours->change = has_member(m, m->server) ? fl_engine_last_change(m->engine) : m->formation.claim;
+    ours->term = fl_engine_term(m->engine);
+    ours->last = fl_engine_last_index(m->engine);
+    ours->starts = *fl_store_starts(m->store);
+    ours->is_member = has_member(m, ours->to);
+    ours->forms = m->formation.forms;
+    ours->level = fl_format_level;
+    list_members(m, false, ours->members);
+}
+
+void fl_member__know_cluster(struct fl_member *m, uint64_t instance)
+{
+    m->instance = instance;
+    fl_node_set_instance(m->node, instance);
+}
+
+static void join_cluster(struct fl_member *m, uint64_t instance)
+{
+    fl_member__know_cluster(m, instance);
+    fl_store_set_instance(m->store, instance);
+    fl_formation_deinit(&m->formation);
+    fl_info("member", "this node belongs to cluster %016llx", (ull)instance);
+}
+
+/* Succeeds when all listed nodes were met. */
+static void maybe_form_cluster(struct fl_member *m)
+{
+    struct fl_member_info members[FL_MEMBERS_MAX];
+    uint64_t instance = fl_formation_result(&m->formation, members);
+
+    if (instance == 0)
+        return;
+    fl_engine_form(m->engine, m->now_ms, members, m->formation.n);
+    join_cluster(m, instance);
+    m->status_due_ms = m->now_ms;
+}
+
+static void dial_listed(struct fl_member *m)
+{
+    for (unsigned i = 0; i < m->formation.n; i++)
+        if (fl_server_node(m->formation.nodes[i].server) != m->node_id &&
+            !is_dialled(m, m->formation.nodes[i].server))
+            dial(m, m->formation.nodes[i].server, m->formation.nodes[i].address);
+}
+
+static void meet_in_formation(struct fl_member *m, const struct fl_handshake *theirs)
+{
+    if (fl_formation_meet(&m->formation, theirs))
+        dial_listed(m);
+    maybe_form_cluster(m);
+}
+
+void fl_member__look_for_cluster(struct fl_member *m, const struct fl_member_config *config)
+{
+    fl_formation_init(&m->formation, config->peers, config->n_peers, m->server, config->bootstrap);
+    m->listens_until_ms = m->now_ms + FL_FORMATION_LISTEN_MS;
+    if (config->bootstrap)
+        dial_listed(m);
+    else
+        fl_info("member", "%s is empty: waiting for a cluster", config->store.directory);
+    maybe_form_cluster(m);
+}
+
+void fl_member__end_listening(struct fl_member *m)
+{
+    if (m->instance != 0 || m->formation.has_listened || m->now_ms < m->listens_until_ms)
+        return;
+    if (fl_formation_end_listening(&m->formation))
+        dial_listed(m);
+    maybe_form_cluster(m);
+}
+
+void fl_member_form(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs)
+{
+    m->now_ms = now_ms;
+    if (m->instance == 0)
+        meet_in_formation(m, theirs);
+}
+
+/* A server ID is never reused. So a server was removed if it was a member at one change, and is not
+ * a member after a later, committed change. */
+static bool was_removed(const struct fl_member *m, const struct fl_handshake *theirs)
+{
+    return theirs->change != 0 && theirs->instance == m->instance &&
+           theirs->change < fl_engine_members_index(m->engine) && !has_member(m, theirs->from);
+}
+
+/* Whether a directory lacks data that it acknowledged. Only the greeting on a connection that
+ * the node itself opened is reliable, because no older message can arrive after it. */
+static bool was_rolled_back(const struct fl_member *m, const struct fl_handshake *theirs)
+{
+    struct fl_disk_state held = fl_gossip_disk_state(&m->gossip, theirs->from);
+    uint64_t match = fl_engine_match_index(m->engine, theirs->from); /* known to the leader */
+
+    return theirs->instance == m->instance &&
+           (theirs->term < held.term || theirs->last < held.committed ||
+            !fl_starts_have(&theirs->starts, held.starts, held.start) ||
+            (theirs->last < match && theirs->last < fl_engine_commit_index(m->engine)));
+}
+
+static bool was_just_replaced(struct fl_member *m, uint64_t node)
+{
+    struct dialled_peer *peer = peer_of_node(m, node);
+
+    if (peer == NULL || peer->replaced_ms == 0 ||
+        m->now_ms >= peer->replaced_ms + AUTO_REPLACE_EVERY_MS)
+        return false;
+    if (!peer->is_lost_again)
+        fl_warn("member",
+                "node %llu came back with an empty data directory twice within an hour: check its "
+                "disk, then run "
+                "`fencelock node replace %llu`",
+                (ull)node, (ull)node);
+    peer->is_lost_again = true;
+    return true;
+}
+
+/* A node answers at an address that we dial. */
+static void meet_newcomer(struct fl_member *m, const struct fl_handshake *theirs,
+                          const char *dialled)
+{
+    bool is_wanted = theirs->instance == 0 && leads(m) &&
+                     fl_membership_may_replace(&m->membership, theirs, dialled) &&
+                     !was_just_replaced(m, fl_server_node(theirs->from));
+
+    if (fl_membership_meet(&m->membership, m->now_ms, theirs, dialled, is_wanted))
+        m->status_due_ms = m->now_ms;
+}
+
+/* Learns the address of a leader or candidate that our configuration does not contain yet: this
+ * node may be joining, or was down when that leader was added. Any member can report it. */
+static void learn_members(struct fl_member *m, const struct fl_handshake *theirs)
+{
+    char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
+    const char *at = theirs->members;
+    uint64_t server;
+
+    if (!theirs->is_member || theirs->change <= fl_engine_members_index(m->engine))
+        return;
+    while (m->n_peers < FL_ARRAY_LEN(m->peers) && fl_handshake_next_member(&at, &server, address)) {
+        if (fl_server_node(server) == 0 || fl_server_node(server) == m->node_id ||
+            is_dialled(m, server))
+            continue;
+        dial(m, server, address);
+        m->peers[m->n_peers - 1].change = theirs->change;
+    }
+}
+
+static void note_start(struct fl_member *m, const struct fl_handshake *theirs)
+{
+    const struct fl_disk_state state = {
+        .server = theirs->from,
+        .starts = theirs->starts.n,
+        .start = fl_starts_last(&theirs->starts),
+        .term = theirs->term,
+    };
+
+    fl_gossip_note_disk_state(&m->gossip, &state);
+    m->status_due_ms = m->now_ms; /* so that save_disk_states() runs at once */
+}
+
+/* Stores nothing about nodes of other clusters. */
+uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs,
+                       const char *dialled)
+{
+    m->now_ms = now_ms;
+    if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
+        if (m->instance == 0)
+            fl_formation_claim(&m->formation, theirs);
+        if (m->formation.is_asked && m->formation.claim != 0)
+            dial_listed(m); /* the others must stop forming, too */
+        return FL_PEER_LOST_DATA;
+    }
+    if (m->instance != 0 && theirs->instance != 0 && theirs->instance != m->instance)
+        return FL_PEER_WRONG_CLUSTER;
+    if (was_removed(m, theirs))
+        return FL_PEER_REMOVED;
+    if (dialled == NULL && was_rolled_back(m, theirs))
+        return FL_PEER_ROLLED_BACK;
+    for (unsigned i = 0; i < m->n_peers && dialled != NULL; i++)
+        if (m->peers[i].id <= FL_NODE_ID_MAX && fl_server_matches(m->peers[i].id, theirs->from))
+            m->peers[i].id = theirs->from;
+    if (m->instance == 0 && theirs->is_member && theirs->to == m->server)
+        join_cluster(m, theirs->instance);
+    else if (m->instance == 0)
+        meet_in_formation(m, theirs);
+    if (dialled != NULL)
+        meet_newcomer(m, theirs, dialled);
+    if (theirs->role == FL_SPEAKS_RAFT)
+        learn_members(m, theirs);
+    fl_gossip_note_level(&m->gossip, now_ms, theirs->from, theirs->level);
+    if (dialled == NULL)
+        note_start(m, theirs);
+    return FL_PEER_WELCOME;
+}
+
+/* Marks the directory, so that it never votes again, even if the nodes that detected the problem
+ * are gone by then. */
+void fl_member__retire(struct fl_member *m, const char *why)
+{
+    char text[WHY_BYTES];
+
+    fl_store_set_instance(m->store, FL_INSTANCE_RETIRED);
+    snprintf(text, sizeof text, "%.250s. " RETIRED_REMEDY, why);
+    m->ops->fail(m->ctx, text);
+}
+
+void fl_member_refused(struct fl_member *m, uint64_t by, uint8_t verdict)
+{
+    char why[WHY_BYTES];
+
+    if (verdict == FL_PEER_ROLLED_BACK) {
+        snprintf(why, sizeof why,
+                 "node %llu has seen newer data of this node, so the directory was restored from "
+                 "an older copy",
+                 (ull)fl_server_node(by));
+        fl_member__retire(m, why);
+    }
+    if (!m->was_refused)
+        fl_error(
+            "member", "node %llu refuses this node: %s", (ull)fl_server_node(by),
+            verdict == FL_PEER_REMOVED
+                ? "this node was removed from the cluster. Stop it; to add it again, start it with "
+                  "an empty directory"
+                : fl_peer_verdict_text(verdict));
+    m->was_refused = true;
+}
+
+void fl_member_peer_lost(struct fl_member *m, uint64_t now_ms, uint64_t peer)
+{
+    m->now_ms = now_ms;
+    /* A candidate votes for itself. */
+    if (now_ms >= m->votes_from_ms)
+        fl_engine_peer_lost(m->engine, now_ms, peer);
+}
+
+int fl_member_receive(struct fl_member *m, uint64_t now_ms, uint64_t from, const uint8_t *data,
+                      size_t len)
+{
+    struct fl_raft_message *message;
+    int r;
+
+    m->now_ms = now_ms;
+    /* The peer was added since its greeting: it must greet again, so that we learn our cluster's
+     * ID. */
+    if (m->instance == 0)
+        return FL_E_WRONG_PEER;
+    if (fl_gossip_is(data, len))
+        return fl_gossip_receive(&m->gossip, now_ms, from, data, len);
+    r = fl_raft_message_decode(data, len, &message);
+    if (r < 0)
+        return r;
+    /* Our directory may be an old copy: first give the others time to say so. */
+    if (message->type != FL_RAFT_VOTE || now_ms >= m->votes_from_ms)
+        fl_engine_receive(m->engine, now_ms, from, message);
+    fl_raft_message_free(message);
+    return FL_OK;
+}

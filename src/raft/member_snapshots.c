@@ -1,0 +1,294 @@
+/* A member's snapshots: when it takes, sends, receives and installs them. */
+#include "raft/member_state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "raft/disk.h"
+#include "raft/message.h"
+
+#define SNAPSHOT_RETRY_MS 10000
+/* Nodes take snapshots at different times: the time depends on the node ID modulo this number. */
+#define STAGGER_STEPS 8
+
+uint64_t fl_member__snapshot_index(const struct fl_member *m)
+{
+    return m->newest != NULL ? m->newest->index : 0;
+}
+
+/* --- Sending --- */
+
+static bool is_sending_to(const struct fl_member *m, uint64_t to)
+{
+    for (unsigned i = 0; i < m->n_sending; i++)
+        if (m->sending_to[i] == to)
+            return true;
+    return false;
+}
+
+void fl_member__send_snapshot(void *ctx, uint64_t to, const struct fl_raft_message *message)
+{
+    struct fl_member *m = ctx;
+    const struct fl_store_snapshot *content = message->snapshot->content;
+    struct fl_snapshot_reader *reader;
+    struct fl_store_fault fault;
+
+    if (m->is_stopping || is_sending_to(m, to) || m->n_sending == FL_MEMBERS_MAX)
+        return;
+    if (fl_snapshot_reader_new_unchecked(m->store, content->path, &reader, &fault) < 0) {
+        fl_error("member", "cannot send a snapshot to node %llu: %s", (ull)fl_server_node(to),
+                 fault.text);
+        return;
+    }
+    fl_buf_clear(&m->scratch);
+    fl_raft_message_encode(&m->scratch, message);
+    if (!m->ops->send_snapshot(m->ctx, to, m->scratch.data, m->scratch.len, reader))
+        return;
+    m->sending_to[m->n_sending++] = to;
+    fl_info("member", "sending node %llu the snapshot up to entry %llu, because its log is too old",
+            (ull)fl_server_node(to), (ull)message->snapshot->index);
+}
+
+/* --- Taking snapshots --- */
+
+void fl_member__note_snapshot(struct fl_member *m, struct fl_snapshot *snapshot,
+                              uint64_t applied_bytes)
+{
+    if (m->newest != NULL && m->newest->index >= snapshot->index)
+        return; /* a newer snapshot was installed meanwhile */
+    m->snapshot_bytes = applied_bytes;
+    fl_snapshot_unref(m->newest);
+    m->newest = fl_snapshot_ref(snapshot);
+}
+
+/* Nodes take snapshots at different times: while one copies and writes its state, a majority is not
+ * slowed down. */
+static uint64_t staggered(const struct fl_member *m, uint64_t every)
+{
+    return every + every / STAGGER_STEPS * (m->node_id % STAGGER_STEPS);
+}
+
+/* The log since the last snapshot stays in memory, and a restart applies it again. So it may grow
+ * to half the size of the snapshot, or to the configured size; less if memory is short. */
+static bool snapshot_is_due(const struct fl_member *m)
+{
+    uint64_t half = m->newest != NULL ? m->newest->size / 2 : 0;
+    uint64_t bytes = half > m->log_bytes ? half : m->log_bytes;
+
+    if (m->gossip.ours.lacks_memory)
+        bytes /= 8;
+
+    return fl_engine_applied_index(m->engine) >=
+               fl_member__snapshot_index(m) + staggered(m, m->snapshot_every) ||
+           m->applied_bytes - m->snapshot_bytes >= staggered(m, bytes) ||
+           fl_backups_want_snapshot(&m->backups, fl_member__snapshot_index(m));
+}
+
+static void end_taking(struct fl_member *m)
+{
+    fl_snapshot_unref(m->taking);
+    m->taking = NULL;
+}
+
+void fl_member__maybe_take_snapshot(struct fl_member *m)
+{
+    int r;
+
+    if (m->taking != NULL || m->is_stopping || m->now_ms < m->snapshot_retry_ms ||
+        !snapshot_is_due(m) || !fl_engine_snapshot_begin(m->engine, &m->taking))
+        return;
+    m->taking_since_ms = m->now_ms;
+    m->taking_bytes = m->applied_bytes;
+    r = m->ops->write_snapshot(m->ctx, m->taking);
+    if (r < 0) {
+        fl_warn("member", "cannot start a snapshot (%s); trying again", fl_error_text(r));
+        m->snapshot_retry_ms = m->now_ms + SNAPSHOT_RETRY_MS;
+        fl_engine_snapshot_abort(m->engine);
+        end_taking(m);
+    }
+}
+
+static void commit_taken(struct fl_member *m)
+{
+    int r = fl_snapshot_file_commit(m->store, m->taken_path, m->taking);
+
+    m->taken_path[0] = '\0';
+    if (r < 0) {
+        fl_error("member", "cannot save the snapshot up to entry %llu: %s; trying again",
+                 (ull)m->taking->index, fl_error_text(r));
+        fl_engine_snapshot_abort(m->engine);
+        return;
+    }
+    fl_member__note_snapshot(m, m->taking, m->taking_bytes);
+    fl_info("member", "took a snapshot up to entry %llu in %llu ms", (ull)m->taking->index,
+            (ull)(m->now_ms - m->taking_since_ms));
+    fl_engine_snapshot_finish(m->engine, m->now_ms, m->taking);
+}
+
+/* On a leader with a slow disk, the snapshot may be ahead of the durable log for a while. */
+void fl_member__maybe_commit_taken(struct fl_member *m)
+{
+    if (m->taken_path[0] == '\0' || fl_engine_stored_index(m->engine) < m->taking->index)
+        return;
+    commit_taken(m);
+    end_taking(m);
+}
+
+void fl_member_snapshot_written(struct fl_member *m, uint64_t now_ms, const char *path)
+{
+    m->now_ms = now_ms;
+    if (path != NULL) {
+        snprintf(m->taken_path, sizeof m->taken_path, "%s", path);
+        return;
+    }
+    fl_warn("member", "cannot write a snapshot (disk full?); keeping the log and trying again");
+    m->snapshot_retry_ms = now_ms + SNAPSHOT_RETRY_MS;
+    fl_engine_snapshot_abort(m->engine);
+    end_taking(m);
+}
+
+void fl_member_snapshot_sent(struct fl_member *m, uint64_t to, bool is_ok, const char *why)
+{
+    if (is_ok)
+        fl_info("member", "sent a snapshot to node %llu", (ull)fl_server_node(to));
+    else
+        fl_warn(
+            "member",
+            "sending a snapshot to node %llu failed: %s; trying again if the node still needs it",
+            (ull)fl_server_node(to), why);
+    for (unsigned i = 0; i < m->n_sending; i++) {
+        if (m->sending_to[i] == to)
+            m->sending_to[i] = m->sending_to[--m->n_sending];
+    }
+}
+
+/* --- Snapshots from another member --- */
+
+bool fl_member_takes_snapshots(const struct fl_member *m)
+{
+    return m->installing == NULL;
+}
+
+static void end_receiving(struct fl_member *m)
+{
+    fl_raft_message_free(m->receiving);
+    m->receiving = NULL;
+}
+
+struct fl_snapshot_writer *fl_member_snapshot_begins(struct fl_member *m, uint64_t from,
+                                                     const void *header, size_t len)
+{
+    struct fl_snapshot_writer *writer;
+    struct fl_raft_message *message;
+
+    if (m->receiving != NULL || fl_raft_message_decode(header, len, &message) < 0)
+        return NULL;
+    if (message->type != FL_RAFT_INSTALL_SNAPSHOT ||
+        fl_snapshot_writer_new(m->store, message->snapshot, &writer) < 0) {
+        fl_raft_message_free(message);
+        return NULL;
+    }
+    m->receiving = message;
+    fl_info("member", "receiving a snapshot from node %llu, up to log entry %llu",
+            (ull)fl_server_node(from), (ull)message->snapshot->index);
+    return writer;
+}
+
+/* Content of a snapshot that is not installed yet. */
+struct received {
+    struct fl_disk *disk;
+    char path[FL_STORE_PATH_MAX];
+};
+
+/* Called when the snapshot is not needed. */
+static void free_received(void *content)
+{
+    struct received *received = content;
+
+    (void)received->disk->unlink(received->disk, received->path);
+    free(received);
+}
+
+void fl_member_snapshot_arrived(struct fl_member *m, uint64_t now_ms, uint64_t from,
+                                const char *path)
+{
+    struct received *received = fl_xcalloc(1, sizeof *received);
+    struct fl_snapshot *snapshot = m->receiving->snapshot;
+
+    m->now_ms = now_ms;
+    received->disk = m->disk;
+    snprintf(received->path, sizeof received->path, "%s", path);
+    snapshot->content = received;
+    snapshot->free_content = free_received;
+    fl_engine_receive(m->engine, now_ms, from, m->receiving);
+    end_receiving(m);
+    m->has_arrived = true;
+}
+
+void fl_member_snapshot_failed(struct fl_member *m, uint64_t from, const char *why)
+{
+    fl_warn("member", "receiving a snapshot from node %llu failed, and will be repeated: %s",
+            (ull)fl_server_node(from), why);
+    end_receiving(m);
+}
+
+/* Installs a snapshot for the engine. It must be loaded successfully first. */
+void fl_member__install(struct fl_member *m, struct fl_snapshot *snapshot)
+{
+    struct received *received = snapshot->content;
+
+    m->installing = fl_snapshot_ref(snapshot);
+    m->installing_since_ms = m->now_ms;
+    memcpy(m->installing_path, received->path, sizeof m->installing_path);
+    free(received);
+    snapshot->content = NULL;
+    m->ops->load_snapshot(m->ctx, m->installing_path, snapshot->index);
+}
+
+/* The node cannot continue without the snapshot. */
+__attribute__((noreturn)) static void refuse_snapshot(struct fl_member *m, const char *why)
+{
+    char text[WHY_BYTES + 100];
+
+    snprintf(text, sizeof text, "cannot install the leader's snapshot: %s; stopping this node",
+             why);
+    m->ops->fail(m->ctx, text);
+}
+
+void fl_member_snapshot_loaded(struct fl_member *m, uint64_t now_ms, struct fl_machine *machine,
+                               const char *why)
+{
+    struct fl_snapshot *snapshot = m->installing;
+    char text[WHY_BYTES];
+    int r;
+
+    m->now_ms = now_ms;
+    if (machine == NULL)
+        refuse_snapshot(m, why);
+    r = fl_snapshot_file_commit(m->store, m->installing_path, snapshot);
+    if (r < 0) {
+        snprintf(text, sizeof text, "cannot save %.400s: %s", m->installing_path, fl_error_text(r));
+        refuse_snapshot(m, text);
+    }
+    fl_store_reset(m->store, snapshot->index + 1);
+    fl_member__note_snapshot(m, snapshot, m->applied_bytes);
+    fl_node_take_machine(m->node, now_ms, machine);
+    fl_info("member", "installed the snapshot up to entry %llu in %llu ms", (ull)snapshot->index,
+            (ull)(now_ms - m->installing_since_ms));
+    m->installing = NULL;
+    fl_engine_installed(m->engine, now_ms);
+    fl_snapshot_unref(snapshot);
+}
+
+/* The leader does not send the snapshot again while it is being installed. */
+void fl_member__confirm_arrived(struct fl_member *m)
+{
+    if (!m->has_arrived || m->installing != NULL)
+        return;
+    m->has_arrived = false;
+    m->ops->confirm_snapshot(m->ctx);
+}

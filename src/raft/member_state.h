@@ -1,0 +1,121 @@
+/* Private to raft/member.c and its parts. */
+#ifndef FL_RAFT_MEMBER_STATE_H
+#define FL_RAFT_MEMBER_STATE_H
+
+#include "base/log.h"
+#include "raft/backups.h"
+#include "raft/formation.h"
+#include "raft/gossip.h"
+#include "raft/membership.h"
+
+#define STATUS_EVERY_MS 200
+#define WHY_BYTES       512
+
+#define RETIRED_REMEDY                                                                             \
+    "Move the directory away, start the node with an empty one, and run `fencelock node replace`"
+
+typedef unsigned long long ull;
+
+struct fl_member {
+    const struct fl_member_ops *ops;
+    void *ctx;
+    uint64_t now_ms; /* the time of the current input */
+    uint64_t server, node_id;
+    char *version;
+    uint64_t snapshot_every, log_bytes;
+
+    struct fl_disk *disk;
+    struct fl_store *store;
+    struct fl_store_recovered recovered; /* until the member starts */
+    struct fl_engine *engine;
+    struct fl_node *node;
+    struct event *events; /* a queue: [events_at, n_events) */
+    size_t events_at, n_events, events_capacity;
+    struct fl_buf scratch;
+
+    uint64_t status_due_ms;
+    struct fl_meter *meter;
+    struct fl_log_limit lost_locks;
+    bool is_ours; /* the current entry is of the term that we lead */
+    struct fl_timing commit_time;
+    uint64_t proposed_index, proposed_us; /* our newest entry that is not applied yet; 0: none */
+
+    /* Members. */
+    uint64_t members_index; /* the latest change that gateways know */
+    struct dialled_peer {
+        uint64_t id;
+        uint64_t change; /* the index of the member change in which the peer learned about us, while
+                            we do not know the peer; 0: it is in our configuration */
+        uint64_t replaced_ms; /* when this directory replaced a lost one; 0: unknown */
+        bool is_lost_again;
+    } peers[2 * FL_MEMBERS_MAX];
+    unsigned n_peers;
+    bool was_member, was_refused;
+    uint64_t instance;             /* our cluster's ID; 0: none yet */
+    struct fl_formation formation; /* until the node has a cluster */
+    uint64_t listens_until_ms;     /* see FL_FORMATION_LISTEN_MS */
+    struct fl_membership membership;
+    uint64_t votes_from_ms;  /* do not vote before */
+    bool has_caught_up;      /* see struct fl_figures */
+    uint64_t catch_up_index; /* has caught up when this is applied; 0: unknown */
+
+    /* Snapshots. At most one is being taken, one sent to each peer, one received, and one
+     * installed. */
+    struct fl_snapshot *newest; /* a reference; NULL: none */
+    uint64_t applied_bytes;     /* of all entries that were applied since the start */
+    uint64_t snapshot_bytes;    /* the value of applied_bytes at the newest snapshot */
+    uint64_t snapshot_retry_ms; /* after a failure: do not try before */
+    struct fl_snapshot *taking; /* a reference, without content; NULL: none */
+    uint64_t taking_since_ms, taking_bytes;
+    char taken_path[FL_STORE_PATH_MAX]; /* the finished file; empty: not finished */
+    uint64_t sending_to[FL_MEMBERS_MAX];
+    unsigned n_sending;
+    struct fl_raft_message *receiving; /* the header; owned; NULL: none */
+    bool has_arrived;                  /* received completely, but the sender does not know yet */
+    struct fl_snapshot *installing;    /* a reference, without content; NULL: none */
+    uint64_t installing_since_ms;
+    char installing_path[FL_STORE_PATH_MAX];
+    struct fl_backups backups;
+
+    /* Disks. */
+    unsigned n_writing;        /* appends that are not durable yet */
+    uint64_t writing_since_ms; /* since the first of them was queued, or the last one completed */
+    struct fl_gossip gossip;
+    uint64_t gossip_due_ms, keep_due_ms, next_transfer_ms;
+    bool is_refusing, states_differ;
+    bool is_wrong;  /* the state is wrong: the node retires when it no longer leads */
+    uint16_t level; /* the format level of all members, as last passed to the node */
+
+    bool is_stopping, has_stopped;
+    uint64_t stop_deadline_ms;
+};
+
+static inline bool leads(const struct fl_member *m)
+{
+    return fl_engine_role(m->engine) == FL_ROLE_LEADER;
+}
+
+/* member_peers.c */
+void fl_member__follow_membership(struct fl_member *m);
+void fl_member__look_for_cluster(struct fl_member *m, const struct fl_member_config *config);
+void fl_member__know_cluster(struct fl_member *m, uint64_t instance);
+void fl_member__end_listening(struct fl_member *m);
+__attribute__((noreturn)) void fl_member__retire(struct fl_member *m, const char *why);
+
+/* member_snapshots.c */
+void fl_member__send_snapshot(void *ctx, uint64_t to, const struct fl_raft_message *message);
+uint64_t fl_member__snapshot_index(const struct fl_member *m);
+void fl_member__note_snapshot(struct fl_member *m, struct fl_snapshot *snapshot,
+                              uint64_t applied_bytes);
+void fl_member__maybe_take_snapshot(struct fl_member *m);
+void fl_member__maybe_commit_taken(struct fl_member *m);
+void fl_member__install(struct fl_member *m, struct fl_snapshot *snapshot);
+void fl_member__confirm_arrived(struct fl_member *m);
+
+/* member_health.c */
+bool fl_member__update_own_status(struct fl_member *m);
+void fl_member__check_health(struct fl_member *m, bool is_news);
+void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
+void fl_member__load_disk_states(struct fl_member *m);
+
+#endif

@@ -1,0 +1,336 @@
+#include "raft/membership.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "base/log.h"
+
+/* How long a newcomer is expected after it was last stated. */
+#define NEWCOMER_MS 10000
+/* A server that lacks at most this many entries has caught up: the rest takes almost no time. */
+#define NEAR_ENTRIES 1000
+
+/* --- What the leader knows --- */
+
+static const struct fl_member_info *newest_of(const struct fl_member_list *list, uint64_t node)
+{
+    for (unsigned i = list->n; i-- > 0;)
+        if (fl_server_node(list->at[i].id) == node)
+            return &list->at[i];
+    return NULL;
+}
+
+static unsigned count_voters_except(const struct fl_member_list *list, uint64_t node)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < list->n; i++)
+        n += list->at[i].role == FL_MEMBER_VOTER && fl_server_node(list->at[i].id) != node;
+    return n;
+}
+
+/* Counts only the time for which we have led. */
+static bool is_silent_for(const struct fl_membership *ms, uint64_t server, uint64_t for_ms)
+{
+    uint64_t heard_ms = fl_engine_heard_ms(ms->engine, server);
+
+    return server != ms->server &&
+           ms->now_ms >= (heard_ms != 0 ? heard_ms : ms->leading_since_ms) + for_ms;
+}
+
+static bool is_answering(const struct fl_membership *ms, uint64_t server)
+{
+    return server == ms->server || (fl_engine_heard_ms(ms->engine, server) != 0 &&
+                                    !is_silent_for(ms, server, ms->election_timeout_ms));
+}
+
+static bool has_caught_up(const struct fl_membership *ms, uint64_t server)
+{
+    uint64_t match = fl_engine_match_index(ms->engine, server);
+
+    return server == ms->server || (is_answering(ms, server) && match != 0 &&
+                                    match + NEAR_ENTRIES >= fl_engine_last_index(ms->engine));
+}
+
+/* --- Newcomers --- */
+
+static struct fl_newcomer *find_newcomer(struct fl_membership *ms, uint64_t node)
+{
+    for (unsigned i = 0; i < FL_MEMBERS_MAX; i++)
+        if (ms->newcomers[i].node == node)
+            return &ms->newcomers[i];
+    return NULL;
+}
+
+static void forget_newcomer(struct fl_membership *ms, struct fl_newcomer *newcomer)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    const struct fl_member_info *member = fl_member_list_find(&list, newcomer->dialled);
+
+    if (newcomer->dialled != 0 && (member == NULL || member->id != newcomer->dialled))
+        ms->ops->set_peer(ms->ctx, newcomer->dialled, NULL);
+    *newcomer = (struct fl_newcomer){0};
+}
+
+static int expect_newcomer(struct fl_membership *ms, uint64_t node, const char *address,
+                           struct fl_member_goal goal, uint64_t silence_ms)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    struct fl_newcomer *newcomer = find_newcomer(ms, node);
+
+    if (newcomer == NULL)
+        newcomer = find_newcomer(ms, 0);
+    if (newcomer == NULL)
+        return FL_E_BUSY;
+    if (strcmp(newcomer->address, address) != 0)
+        forget_newcomer(ms, newcomer);
+    newcomer->node = node;
+    snprintf(newcomer->address, sizeof newcomer->address, "%s", address);
+    newcomer->goal = goal;
+    newcomer->until_ms = ms->now_ms + NEWCOMER_MS;
+    newcomer->silence_ms = silence_ms;
+    if (newcomer->dialled == 0 && newest_of(&list, node) == NULL) {
+        newcomer->dialled = node;
+        ms->ops->set_peer(ms->ctx, node, newcomer->address);
+    }
+    return FL_OK;
+}
+
+/* FL_E_BUSY: not yet. */
+static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newcomer)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    int r;
+
+    if (fl_engine_role(ms->engine) != FL_ROLE_LEADER)
+        return FL_E_NOT_LEADER;
+    if (newcomer->server == 0 || list.n == FL_MEMBERS_MAX)
+        return FL_E_BUSY;
+    for (unsigned i = 0; i < list.n; i++)
+        if (fl_server_node(list.at[i].id) == newcomer->node &&
+            !is_silent_for(ms, list.at[i].id, newcomer->silence_ms))
+            return FL_E_BUSY;
+    r = fl_engine_set_goal(ms->engine, ms->now_ms, newcomer->server, newcomer->address,
+                           newcomer->goal);
+    if (r == FL_OK && newest_of(&list, newcomer->node) != NULL)
+        fl_info("member",
+                "node %" PRIu64
+                " returned with an empty data directory: it rejoins the cluster automatically",
+                newcomer->node);
+    return r;
+}
+
+/* A node whose --peer options name only strangers may belong to another cluster. The first node of
+ * a cluster that has grown names only itself. */
+bool fl_membership_may_replace(const struct fl_membership *ms, const struct fl_handshake *theirs,
+                               const char *dialled)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    uint64_t node = fl_server_node(theirs->from), listed;
+    char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
+    bool names_strangers = false;
+
+    if (ms->auto_replace_ms == 0 || newest_of(&list, node) == NULL ||
+        fl_member_list_find(&list, theirs->from) != NULL)
+        return false;
+    for (const char *at = theirs->members; fl_handshake_next_member(&at, &listed, address);) {
+        const struct fl_member_info *member = newest_of(&list, listed);
+
+        if (listed != node && member != NULL && strcmp(member->address, address) == 0)
+            return true;
+        names_strangers = names_strangers || strcmp(address, dialled) != 0;
+    }
+    return !names_strangers;
+}
+
+bool fl_membership_meet(struct fl_membership *ms, uint64_t now_ms,
+                        const struct fl_handshake *theirs, const char *dialled, bool is_wanted)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    uint64_t server = theirs->from, node = fl_server_node(server);
+    const struct fl_member_info *lost = newest_of(&list, node);
+    struct fl_newcomer *newcomer;
+
+    ms->now_ms = now_ms;
+    if (fl_member_list_find(&list, server) != NULL)
+        return false;
+    if (is_wanted && lost != NULL && find_newcomer(ms, node) == NULL)
+        (void)expect_newcomer(ms, node, dialled, lost->goal, ms->auto_replace_ms);
+    newcomer = find_newcomer(ms, node);
+    if (newcomer == NULL || strcmp(dialled, newcomer->address) != 0)
+        return false;
+    newcomer->server = theirs->instance == 0 ? server : 0;
+    if (newcomer->dialled == node)
+        newcomer->dialled = server; /* the connection has taken this ID */
+    return true;
+}
+
+/* --- Orders --- */
+
+static bool has_majority_without(const struct fl_membership *ms, const struct fl_member_list *list,
+                                 uint64_t node)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < list->n; i++)
+        n += list->at[i].role == FL_MEMBER_VOTER && fl_server_node(list->at[i].id) != node &&
+             !is_silent_for(ms, list->at[i].id, 2 * ms->election_timeout_ms);
+    return 2 * n > count_voters_except(list, node);
+}
+
+/* Removes the node's newest server. A leader first transfers leadership. */
+static int remove_node(struct fl_membership *ms, const struct fl_member_list *list, uint64_t node,
+                       const char **ret_fault)
+{
+    const struct fl_member_info *member = newest_of(list, node);
+    struct fl_newcomer *newcomer = find_newcomer(ms, node);
+    int r;
+
+    if (member == NULL)
+        return FL_E_NOT_FOUND;
+    if (fl_member_list_find(list, node)->role == FL_MEMBER_VOTER &&
+        count_voters_except(list, node) < FL_VOTERS_MIN)
+        return FL_E_INVALID;
+    if (!has_majority_without(ms, list, node)) {
+        *ret_fault = "is needed for a majority: start or remove the unreachable voters first";
+        return FL_E_INVALID;
+    }
+    if (member->id == ms->server) {
+        r = fl_engine_transfer(ms->engine, ms->now_ms, 0);
+        return r == FL_OK || r == FL_E_BUSY ? FL_E_NOT_LEADER : r;
+    }
+    r = fl_engine_remove(ms->engine, ms->now_ms, member->id);
+    if (r == FL_OK && newcomer != NULL)
+        forget_newcomer(ms, newcomer);
+    return r;
+}
+
+static struct fl_member_goal goal_of_order(const struct fl_member_list *list,
+                                           const struct fl_member_order *order)
+{
+    const struct fl_member_info *member = newest_of(list, order->node_id);
+    const struct fl_member_info *old = fl_member_list_find(list, order->replaces);
+    struct fl_member_goal goal = member != NULL ? member->goal : (struct fl_member_goal){0};
+
+    if (old != NULL) {
+        goal.replaces = old->id;
+        goal.votes = goal.votes || old->goal.votes;
+    }
+    if (order->role == FL_WANT_VOTER || order->role == FL_WANT_STANDBY)
+        goal.votes = order->role == FL_WANT_VOTER;
+    return goal;
+}
+
+/* Why the goal cannot be reached; NULL: it can. */
+static const char *goal_fault(const struct fl_member_list *list,
+                              const struct fl_member_order *order, struct fl_member_goal goal)
+{
+    const struct fl_member_info *member = fl_member_list_find(list, order->node_id);
+    const struct fl_member_info *old = fl_member_list_find(list, order->replaces);
+
+    if (order->replaces == order->node_id)
+        return "cannot replace itself at another address: give the new node another ID";
+    if (member != NULL && strcmp(member->address, order->address) != 0)
+        return "is already a member, at another address";
+    if (member != NULL && member->role == FL_MEMBER_VOTER && !goal.votes)
+        return "is a voter: to make it a standby, remove it first";
+    if (order->replaces != 0 && old == NULL && member == NULL)
+        return "cannot replace a node that is not a member";
+    if (old != NULL && old->role == FL_MEMBER_VOTER &&
+        count_voters_except(list, order->node_id) + goal.votes <= FL_VOTERS_MIN)
+        return "cannot replace that node: fewer than three voters would be left";
+    for (unsigned i = 0; i < list->n && member == NULL; i++)
+        if (strcmp(list->at[i].address, order->address) == 0)
+            return "cannot be added: another member has this address";
+    return NULL;
+}
+
+static int want_node(struct fl_membership *ms, const struct fl_member_list *list,
+                     const struct fl_member_order *order, const char **ret_fault)
+{
+    const struct fl_member_info *member = newest_of(list, order->node_id);
+    struct fl_member_goal goal = goal_of_order(list, order);
+
+    *ret_fault = goal_fault(list, order, goal);
+    if (*ret_fault != NULL || order->node_id > FL_NODE_ID_MAX ||
+        strlen(order->address) > FL_HANDSHAKE_ADDRESS_MAX)
+        return FL_E_INVALID;
+    if (member == NULL || (member->id != ms->server && !ms->ops->is_reachable(ms->ctx, member->id)))
+        return list->n == FL_MEMBERS_MAX ? FL_E_INVALID
+                                         : expect_newcomer(ms, order->node_id, order->address, goal,
+                                                           2 * ms->election_timeout_ms);
+    if (order->role == FL_WANT_UNSTATED)
+        return FL_E_EXISTS;
+    if (goal.votes == member->goal.votes && goal.replaces == member->goal.replaces)
+        return FL_OK;
+    return fl_engine_set_goal(ms->engine, ms->now_ms, member->id, order->address, goal);
+}
+
+int fl_membership_order(struct fl_membership *ms, uint64_t now_ms,
+                        const struct fl_member_order *order, const char **ret_fault)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    const struct fl_member_info *member = fl_member_list_find(&list, order->node_id);
+
+    ms->now_ms = now_ms;
+    if (fl_engine_role(ms->engine) != FL_ROLE_LEADER)
+        return FL_E_NOT_LEADER;
+    switch (order->type) {
+    case FL_REQ_ADD_NODE:
+        return want_node(ms, &list, order, ret_fault);
+    case FL_REQ_PROMOTE_NODE:
+        return fl_engine_promote(ms->engine, now_ms, member != NULL ? member->id : 0);
+    case FL_REQ_REMOVE_NODE:
+        return remove_node(ms, &list, order->node_id, ret_fault);
+    default:
+        return FL_E_UNSUPPORTED;
+    }
+}
+
+/* --- Steps. True: one was taken. --- */
+
+static bool drop_directory(struct fl_membership *ms, const struct fl_member_info *old,
+                           const struct fl_member_info *newest)
+{
+    if (is_answering(ms, old->id)) /* it was not lost after all */
+        return fl_engine_remove(ms->engine, ms->now_ms, newest->id) == FL_OK;
+    return (old->role != FL_MEMBER_VOTER || has_caught_up(ms, newest->id)) &&
+           fl_engine_remove(ms->engine, ms->now_ms, old->id) == FL_OK;
+}
+
+static bool approach_goal(struct fl_membership *ms, const struct fl_member_list *list,
+                          const struct fl_member_info *member)
+{
+    uint64_t node = fl_server_node(member->id);
+    const struct fl_member_info *newest = newest_of(list, node);
+    const char *fault;
+
+    if (newest != NULL && member != newest)
+        return drop_directory(ms, member, newest);
+    if (member != fl_member_list_find(list, node) || !has_caught_up(ms, member->id))
+        return false;
+    if (member->goal.votes && member->role != FL_MEMBER_VOTER)
+        return fl_engine_promote(ms->engine, ms->now_ms, member->id) == FL_OK;
+    return fl_member_list_find(list, member->goal.replaces) != NULL &&
+           remove_node(ms, list, fl_server_node(member->goal.replaces), &fault) == FL_OK;
+}
+
+void fl_membership_step(struct fl_membership *ms, uint64_t now_ms)
+{
+    struct fl_member_list list;
+
+    ms->now_ms = now_ms;
+    for (unsigned i = 0; i < FL_MEMBERS_MAX; i++) {
+        struct fl_newcomer *newcomer = &ms->newcomers[i];
+
+        if (newcomer->node != 0 &&
+            (add_newcomer(ms, newcomer) != FL_E_BUSY || now_ms >= newcomer->until_ms))
+            forget_newcomer(ms, newcomer);
+    }
+    list = fl_member_list_of(ms->engine);
+    for (unsigned i = 0; i < list.n && fl_engine_role(ms->engine) == FL_ROLE_LEADER; i++)
+        if (approach_goal(ms, &list, &list.at[i]))
+            return;
+}

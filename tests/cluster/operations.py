@@ -1,0 +1,231 @@
+"""The commands of docs/operations.md as they are written, and the mistakes that lie next to them.
+
+Each machine 10.0.0.N of the page is a directory and two loopback ports."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import tarfile
+import tempfile
+import unittest
+
+from cluster import BIN, PATIENCE, free_ports, wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+def commands(heading):
+    page = (ROOT / "docs/operations.md").read_text().replace("\\\n", "")
+    section = re.search(rf"^#+ {heading}\n(.*?)^#", page, re.M | re.S)[1]
+    return re.findall(r"^ {4,}(\S.*)", section, re.M)
+
+
+START, INIT = commands("Start a cluster")
+START_NEW, ADD = commands("Add a node")
+REPLACE, REMOVE = commands("Replace or remove a node")
+RENEW, = commands("A node that lost its data")
+BACK_UP, CHECK_BACKUP, RESTORE, START_RESTORED = commands("Back up and restore")
+START_ALONE = START_RESTORED.replace("...", "--listen 10.0.0.1:3362 --peer-listen 10.0.0.1:3363")
+KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("Without a backup")
+CONVERT, = commands("Convert a cluster of a5448a7")
+
+
+def for_node(command, written, node):
+    return re.sub(rf"(?<=[ .]){written}(?=[ =:])", str(node), command)
+
+
+class Machines(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="fl-ops-")))
+        self.ports = free_ports(16)
+        self.running = {}
+        self.addCleanup(lambda: self.kill(*self.running))
+
+    def local(self, text, machine):
+        text = re.sub(r"10\.0\.0\.(\d):336([23])",
+                      lambda found: f"127.0.0.1:{self.ports[2 * int(found[1]) + int(found[2]) - 2]}", text)
+        return text.replace("/var/lib/fencelock", f"data{machine}").replace(" /backup/", " ")
+
+    def spawn(self, command, machine, **streams):
+        env = dict(os.environ, PATH=f"{os.path.abspath(BIN)}:{os.environ['PATH']}",
+                   FENCELOCK_ENDPOINTS=self.local(f"10.0.0.{machine}:3362", machine))
+        return subprocess.Popen("exec " + self.local(command, machine), shell=True, cwd=self.root, env=env, text=True,
+                                **streams)
+
+    def type(self, command, machine=1, refusal=None):
+        with self.spawn(command, machine, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            try:
+                out, error = process.communicate(timeout=2 * PATIENCE)
+            finally:
+                process.kill()
+        self.assertEqual(process.returncode != 0, refusal is not None, f"{command}: {error}")
+        self.assertIn(refusal or "", error)
+        return out
+
+    def start(self, command, machine=1):
+        with open(self.root / f"log{machine}", "w") as log:
+            self.running[machine] = self.spawn(command, machine, stdout=log, stderr=log)
+        wait_for(lambda: re.search("^ready", self.log(machine), re.M), f"node {machine} to start")
+
+    def log(self, machine):
+        return (self.root / f"log{machine}").read_text()
+
+    def kill(self, *machines):
+        for machine in machines:
+            self.running[machine].kill()
+            self.running.pop(machine).wait()
+
+    def lose(self, *machines):
+        self.kill(*machines)
+        for machine in machines:
+            shutil.rmtree(self.root / f"data{machine}")
+
+    def start_founder(self, node):
+        own, peers = START.split(" --peer ", 1)
+        self.start(f"{for_node(own, 1, node)} --peer {peers}", node)
+
+    def add(self, node):
+        self.start(for_node(START_NEW, 6, node), node)
+        self.type(for_node(ADD, 6, node))
+
+    def token(self, machine=1):
+        return int(self.type("fencelock run job --wait 60s -- printenv FENCELOCK_TOKEN", machine))
+
+    def await_members(self, voters, standbys=(), machine=1):
+        def listed():
+            with self.spawn("fencelock node ls --json", machine, stdout=subprocess.PIPE) as process:
+                members = json.loads(process.stdout.read() or "{}").get("members", [])
+            return sorted((member["node_id"], member["role"], member["reachable"]) for member in members)
+        wanted = sorted([(i, "voter", True) for i in voters] + [(i, "standby", True) for i in standbys])
+        wait_for(lambda: listed() == wanted, f"the members {wanted}")
+
+    def start_alone(self):
+        self.start(START_ALONE + " --bootstrap")
+        self.token()
+
+
+class Procedures(Machines):
+    def test_the_life_of_a_cluster_with_commands_typed_twice(self):
+        for node in 1, 2, 3:
+            self.start_founder(node)
+        for command in INIT, INIT, *commands("Check the cluster"):
+            self.type(command)
+        self.start(START_NEW, 6)
+        self.start(for_node(START_NEW, 6, 7), 7)
+        for command in ADD, ADD, REPLACE, REPLACE, REMOVE:
+            self.type(command)
+        self.lose(2, 3, 6)
+        self.start_founder(3)
+        wait_for(lambda: "lost its data" in self.log(3), "a member's greeting")
+        for command in RENEW, RENEW, BACK_UP:
+            self.type(command)
+        self.await_members([1, 3, 7])
+        backup, = self.root.glob("*.flb")
+        self.type(CHECK_BACKUP.replace("fencelock-$(date +%F).flb", backup.name))  # midnight may have passed
+        backup.rename(self.root / "backup.flb")
+        tokens = [self.token()]
+
+        self.lose(3, 7)
+        self.type(KEEP_SURVIVOR)
+        self.type(RESTORE_SURVIVOR, refusal="is in use")
+        self.kill(1)
+        self.type("cp -a data1.old before")
+        self.type(RESTORE_SURVIVOR)
+        self.type("diff -r data1.old before")
+        self.start(START_ALONE)
+        tokens.append(self.token())
+
+        self.lose(1)
+        self.type(RESTORE)
+        self.start(START_ALONE)
+        self.add(2)
+        self.add(3)
+        tokens.append(self.token())
+        self.assertEqual(tokens, sorted(set(tokens)))
+
+    def test_a_conversion(self):
+        with tarfile.open(ROOT / "tests/releases/a5448a7/data.tar.xz") as archive:
+            archive.extractall(self.root / "stored")
+        (self.root / "old").mkdir()
+        for number, directory in enumerate(sorted(self.root.glob("stored/[0-9]/data"))[-3:], 1):
+            directory.rename(self.root / f"old/{number}")
+        floor = re.search(r"above (\d+)", self.type(CONVERT + " --cluster bed"))[1]
+        self.start(START_ALONE + " --cluster bed")
+        self.assertGreater(int(floor), 10**14)
+
+
+class Mistakes(Machines):
+    def test_init_on_the_wiped_first_node_of_a_grown_cluster(self):
+        self.start_alone()
+        self.add(2)
+        self.add(3)
+        self.token(machine=2)
+        self.lose(1)
+        self.start(START_ALONE)
+        wait_for(lambda: "node replace 1" in self.log(1), "a member's greeting")
+        self.type("fencelock init --peer 1=10.0.0.1:3363", refusal="node replace 1")
+        for node in 2, 3:
+            self.kill(node)
+            self.start(for_node(START_NEW, 6, node) + " --auto-replace 1s", node)
+        self.await_members([1, 2, 3], machine=2)
+
+    def test_roles_are_kept_and_the_cluster_finishes_an_abandoned_command(self):
+        self.start_alone()
+        self.add(2)
+        self.start(for_node(START_NEW, 6, 7), 7)
+        self.type(REPLACE, refusal="fewer than three voters")
+        self.add(3)
+        self.start(START_NEW, 6)
+        self.type(ADD + " --standby")
+        self.lose(6)
+        self.start(START_NEW, 6)
+        self.assertIn("standby", self.type("fencelock node replace 6"))
+        self.type("fencelock node add 6=10.0.0.7:3363", refusal="at another address")
+        self.type("fencelock node add 3=10.0.0.3:3363 --standby", refusal="is a voter")
+        self.await_members([1, 2, 3], [6])
+        with self.spawn(REPLACE, 1) as command:
+            wait_for(lambda: "following leader" in self.log(7), "node 7 to be added")
+            command.kill()
+        self.await_members([1, 3, 7], [6])
+        self.type("fencelock node promote 6")
+        self.await_members([1, 3, 6, 7])
+
+    def test_a_restore_beside_the_old_cluster_and_an_interrupted_one(self):
+        self.start_alone()
+        self.type("fencelock backup backup.flb")
+        elsewhere = for_node(RESTORE, 1, 2)
+        self.type(elsewhere + " --old-cluster-stopped", 2, refusal="has a leader")
+        self.running[1].send_signal(signal.SIGSTOP)
+        os.waitpid(self.running[1].pid, os.WUNTRACED)
+        self.type(elsewhere, 2, refusal="does not answer")
+        self.assertFalse((self.root / "data2").exists())
+        self.lose(1)
+        self.start_alone()
+        self.type(elsewhere, 2, refusal="if it is unrelated")
+        self.type(elsewhere + " --old-cluster-stopped", 2)
+        self.kill(1)
+        (self.root / "data2/restoring").write_bytes(b"12345678")
+        self.type(for_node(START_ALONE, 1, 2), 2, refusal="has not finished")
+        self.type(elsewhere, 2)
+        self.start(for_node(START_ALONE, 1, 2), 2)
+        self.assertGreater(self.token(machine=2), 10**14)
+
+    def test_a_copy_under_another_name_does_not_lead_to_production(self):
+        self.start_alone()
+        table = "version 0\ncoordinator eu\ncluster eu 10.0.0.1:3362\nprefix * eu\n"
+        (self.root / "table").write_text(self.local(table, 1))
+        self.type("fencelock placement apply table")
+        self.type("fencelock backup backup.flb")
+        self.type(RESTORE + " --cluster drill", 2, refusal="at the address of an old node")
+        self.assertIn("separate copy", self.type(for_node(RESTORE, 1, 2) + " --cluster drill", 2))
+        self.start(for_node(START_ALONE, 1, 2) + " --cluster drill", 2)
+        before = self.token()
+        self.token(machine=2)
+        self.assertEqual(self.token(), before + 1)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
