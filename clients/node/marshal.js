@@ -6,16 +6,12 @@ const { koffi, host } = require("./load");
 
 const strcpy = host.func("void *strcpy(void *, const char *)");
 
-/** @param {TypeObject} struct */
-function fieldsOf(struct) {
-  return Object.values(struct.members ?? {}).filter(({ name }) => name !== "reserved");
-}
-
 /** @param {bigint} pointer @param {TypeObject} type @returns {any} */
 function read(pointer, type) {
   if (type.primitive === "Array") return koffi.decode.string(pointer);
   if (type.primitive !== "Record") return koffi.decode(pointer, type.name);
-  return Object.fromEntries(fieldsOf(type).map((field) => [field.name, read(pointer + BigInt(field.offset), field.type)]));
+  const fields = Object.values(type.members ?? {}).filter(({ name }) => name !== "reserved");
+  return Object.fromEntries(fields.map((field) => [field.name, read(pointer + BigInt(field.offset), field.type)]));
 }
 
 /** @param {bigint} pointer @param {TypeObject} type @param {number} length */
@@ -33,11 +29,11 @@ function write(value, type, blocks) {
   const block = koffi.alloc("char", size);
   blocks.push(block);
   if (typeof value === "string") return strcpy(block, value);
-  for (const field of fieldsOf(struct).filter(({ name }) => (value[name] ?? null) !== null)) {
+  for (const field of Object.values(struct.members ?? {})) {
     const given = value[field.name];
-    if (typeof given === "string" || typeof given === "object")
+    if (typeof given === "string" || (given && typeof given === "object"))
       koffi.encode(block, field.offset, "void *", write(given, field.type, blocks));
-    else
+    else if (given)
       koffi.encode(block, field.offset, field.type.name, given);
   }
   return block;
