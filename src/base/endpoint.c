@@ -100,6 +100,14 @@ static int append_endpoint(struct fl_buf *list, const char *item, enum fl_port p
     return fl_buf_try_put(list, ",", 1);
 }
 
+/* Such as "not set": more likely a remark than hosts that should get our credential. */
+static bool is_phrase(const char *text)
+{
+    struct fl_str words = fl_value_trim(fl_str_from(text));
+
+    return strpbrk(text, "0123456789.,:-_") == NULL && memchr(words.data, ' ', words.len) != NULL;
+}
+
 int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool *needs_tls,
                       char *why)
 {
@@ -111,6 +119,11 @@ int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool
     /* Before the list is split, because a password may contain commas. */
     if (strchr(text, '@') != NULL) {
         snprintf(why, FL_ENDPOINT_WHY_BYTES, "an endpoint " HAS_LOGIN);
+        return FL_E_INVALID;
+    }
+    if (is_phrase(text)) {
+        snprintf(why, FL_ENDPOINT_WHY_BYTES,
+                 "the endpoints are plain words: if they are hosts, add ports or commas");
         return FL_E_INVALID;
     }
     rest = copy = strdup(text);

@@ -327,7 +327,7 @@ class Troubles(unittest.TestCase):
     def test_a_server_other_than_redis_is_reported(self):
         redis = self.redis()
         proxy = self.enterContext(Proxy(redis.address))
-        for servers in ("127.0.0.1", "a=b=c", "x,x"):
+        for servers in ("127.0.0.1:port", "a=b=c", "x,x"):
             a = self.actor(servers)
             self.assertEqual(a.hear("client", "refused")[1], "INVALID_ARGUMENT")
         proxy.is_closed = True
