@@ -77,6 +77,7 @@ def a_wait_outlasts_an_outage_of_redis(s):
 
 @scenario
 def progress_keeps_a_lock_and_a_leadership(s):
+    s.use_own_interpreter()  # hundreds of calls of other scenarios would delay its reports
     client = s.client()
     lock = s.acquire(client, max_hold=8000).ok()
     election = client("elect", name=f"{s.name}/leader", max_hold=8000).ok()
