@@ -169,7 +169,7 @@ class Lock(_native.Finalized):
             is_same = other.owner is user.owner or blocks and other.thread is user.thread
             if is_same and other.hold is not None and other.is_forked:
                 raise other.hold.lost()
-            if is_same and (other.hold is not None or user.entries):
+            if is_same and (other.hold is not None or user.is_inside):
                 raise RuntimeError(f"{self.name} is already acquired by this object, in this thread or task: "
                                    "a lock is not reentrant")
 
@@ -181,10 +181,10 @@ class Lock(_native.Finalized):
         user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
         user.hold.is_released_at_exit = not getattr(user.thread, "daemon", False)
         yield from user.hold.acquire(text(self.name, "name"), options)
-        inside = self._users.of(user.owner)
-        if inside is not None and inside.entries and inside.hold is None:  # release() and acquire() within `with`
-            inside.hold = user.hold
-            _guard_body(inside)
+        paused = self._users.of(user.owner)
+        if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`
+            paused.hold = user.hold
+            _guard_body(paused)
         else:
             self._users.all.append(user)
 
@@ -193,11 +193,11 @@ class Lock(_native.Finalized):
         hold = user.hold if user else None
         if user is None or hold is None:
             raise RuntimeError(f"{self.name} is not acquired")
-        if user.entries and user.thread is not thread() and not user.generator:
+        if user.is_inside and user.thread is not thread() and not user.generator:
             raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
         try:
             user.hold = None
-            if not user.entries:
+            if not user.is_inside:
                 self._users.remove(user)
             yield from hold.release()
         except LockLost as lost:
@@ -208,8 +208,8 @@ class Lock(_native.Finalized):
 
     def _enter(self, user: User, generator: int, blocks: bool) -> Steps[None]:
         user.generator = generator
-        if not user.entries:
-            user.entries.append(None)
+        if not user.is_inside:
+            user.is_inside = True
             yield from self._acquire(user, None, blocks)
         _guard_body(user)
 

@@ -36,7 +36,7 @@ class User:
     def __init__(self) -> None:
         self.owner, self.thread = caller(), thread()
         self.hold: Optional[Hold] = None
-        self.entries: List[object] = []  # the first one is inside `with`
+        self.is_inside = False  # of `with`
         self.is_statement = False  # a real `with`, not a call of __enter__()
         self.generator = 0  # the ID of that statement's frame, if another thread or task can continue it
         self.interruption: Optional[Interruption] = None
@@ -48,12 +48,6 @@ class User:
     def is_forked(self) -> bool:
         hold = self.hold
         return hold is not None and hold.connection.is_forked
-
-    @property
-    def has_ended(self) -> bool:
-        if isinstance(self.owner, asyncio.Task):
-            return self.owner.done()
-        return self.owner not in threading.enumerate() if isinstance(self.owner, threading.Thread) else not self.owner
 
 
 class Users:
@@ -90,19 +84,16 @@ class Users:
         return min(others, key=lambda user: user.is_forked) if others else None
 
     def adopt(self, entering: User) -> Optional[User]:
-        """Hands `with` a hold from acquire(): the caller's own, or that of a thread or task that has ended."""
+        """Hands `with` the hold from the caller's own acquire(). Work may be running under any other hold."""
         for user in self.all.copy():
-            is_own = user.owner in (entering.owner, entering.thread)
-            if not user.entries and (is_own or user.has_ended and not user.is_forked):
-                user.entries.append(entering)
-                if user.entries[0] is entering:
-                    user.owner, user.thread = entering.owner, entering.thread
-                    return user
+            if not user.is_inside and user.owner in (entering.owner, entering.thread):
+                user.owner, user.is_inside = entering.owner, True
+                return user
         return None
 
     def leaving(self, generator: int) -> Optional[User]:
         """Frameworks end a `with` on another thread or task than the one that began it."""
-        me, inside = caller(), [user for user in self.all.copy() if user.entries]
+        me, inside = caller(), [user for user in self.all.copy() if user.is_inside]
         if not inside:  # a context manager that calls acquire() and __exit__()
             return self.current()
         return min(inside, key=lambda user: (user.generator != generator, user.owner is not me))

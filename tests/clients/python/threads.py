@@ -38,6 +38,13 @@ class SharedObject(Case):
         self.assertEqual(self.tokens(), [lock.token])
         lock.release()
 
+    def test_a_hold_still_excludes_after_its_thread_has_ended(self):
+        lock = self.client.lock(self.name)
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(lock.acquire).result()
+        self.assertIsInstance(self.thread()(lock.__enter__).exception(), fencelock.LockTimeout)
+        lock.release()
+
     def test_a_loser_never_sees_the_token_of_its_successor(self):
         lock, other = self.client.lock(self.name), self.thread()
         with self.assertRaises(fencelock.LockLost), lock:
