@@ -81,7 +81,7 @@ class WithoutRedis(unittest.TestCase):
             holder = Stream(bed, next(i for i in bed.nodes if i != leader))
             holder.acquire("cache/1", 1)
             granted = holder.hear("acquired").response
-            self.assertEqual((granted.granted, granted.tier, granted.HasField("fast_token")), (True, STRICT, False))
+            self.assertEqual((granted.granted, granted.tier, granted.fast_token), (True, STRICT, granted.token))
             bed.kill(leader)
             self.assertEqual([hold.token for hold in holder.hear("opened").holds], [granted.token])
             holder.say(release=lock_pb2.ReleaseRequest(name="cache/1", token=granted.token, request_id=2))
@@ -94,7 +94,7 @@ class WithoutRedis(unittest.TestCase):
             session = ask_json(port, "OpenSession", client="curl")["session_id"]
             granted = ask_json(port, "Acquire", session_id=session, name="a", tier="FAST")
             self.assertEqual((granted["granted"], granted["tier"]), (True, "STRICT"))
-            self.assertNotIn("fast_token", granted)
+            self.assertEqual(granted["fast_token"], granted["token"])
             described = ask_json(port, "Describe", name="a", tier="FAST")
             self.assertEqual((described["tier"], described["holders"][0]["token"]), ("STRICT", granted["token"]))
             ask_json(port, "Release", session_id=session, name="a", fast_token=granted["token"])

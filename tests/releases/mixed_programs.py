@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -13,6 +14,8 @@ import released
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
+# These expect a fault: the garbage collector released a lock while its work continued.
+CORRECTED = {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"}
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java-tests", *interface.packages.TARGETS]
 
@@ -32,6 +35,9 @@ class Mixed(unittest.TestCase):
             self.assertIn(str(old), listed)
             listed = listed.replace(str(old), str(new))
         tests = {test["name"]: test for test in json.loads(listed)}
+        python = tests["client_python"]["cmd"]
+        cases = set(re.findall(r"def (test_\w+)", (build / python[-1]).read_text()))
+        python += [f"-k*.{case}" for case in cases - (CORRECTED if replaced else set())]
         for name in USERS:
             with self.subTest(name):
                 subprocess.run(tests[name]["cmd"], cwd=build, env={**os.environ, **tests[name]["env"], **environment},

@@ -1,9 +1,10 @@
 """names.py DIRECTORY: the public names and parameters of the Python package that is installed there."""
-import dis
+import ast
 import importlib
 import inspect
 import pathlib
 import sys
+import textwrap
 
 PROTOCOLS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__", "__call__"}
 
@@ -23,6 +24,13 @@ def describe_function(name, function):
             print(f"{name}({parameter.name}) is optional")
 
 
+def attributes_set_by(method):
+    if method.__code__.co_filename.endswith(".py"):  # that of a dataclass is generated
+        for node in ast.walk(ast.parse(textwrap.dedent(inspect.getsource(method)))):
+            if isinstance(node, ast.Attribute) and type(node.ctx) is ast.Store and ast.unparse(node.value) == "self":
+                yield node.attr
+
+
 def describe_class(name, cls):
     for base in cls.__mro__[1:-1]:
         if not base.__name__.startswith("_"):
@@ -30,7 +38,7 @@ def describe_class(name, cls):
     for base in filter(is_ours, cls.__mro__):
         members = {*vars(base), *vars(base).get("__annotations__", ())}
         if inspect.isfunction(base.__init__):
-            members |= {step.argval for step in dis.get_instructions(base.__init__) if step.opname == "STORE_ATTR"}
+            members |= set(attributes_set_by(base.__init__))
         for member in members:
             if not member.startswith("_") or member in PROTOCOLS:
                 describe(f"{name}.{member}", getattr(cls, member, None))
