@@ -23,6 +23,7 @@ struct probe {
         struct probe *probe;
         struct fl_probed *node;
         struct fl_framed *connection; /* NULL: closed */
+        bool was_open;
     } peers[FL_PROBED_MAX];
 };
 
@@ -43,7 +44,7 @@ static void on_open(struct fl_framed *c, void *ctx)
 {
     struct probe_peer *peer = ctx;
 
-    peer->node->answer.was_open = true;
+    peer->was_open = true;
     peer->probe->ours.to = peer->node->id;
     fl_dialer_greet(c, &peer->probe->ours);
 }
@@ -107,10 +108,10 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
     (void)c;
     peer->connection = NULL;
     if (!peer->node->answer.is_greeted && peer->probe->found == NULL)
-        snprintf(
-            peer->node->answer.why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
-            (unsigned long long)peer->node->id, peer->node->address, why,
-            peer->node->answer.was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
+        snprintf(peer->node->answer.why, FL_PROBE_WHY_BYTES,
+                 "node %llu at %s does not answer: %s%s", (unsigned long long)peer->node->id,
+                 peer->node->address, why,
+                 peer->was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
     if (--peer->probe->n_open == 0)
         fl_timer_clear(peer->probe->loop, &peer->probe->timeout);
 }

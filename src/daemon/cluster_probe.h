@@ -14,7 +14,7 @@ struct fl_probed {
     uint64_t id;
     char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
     struct fl_probe_answer {
-        bool was_open, is_greeted;
+        bool is_greeted;
         uint64_t instance; /* 0: it has no data of a cluster with the configured name */
         bool is_claimed;   /* see raft/formation.h */
         bool may_form; /* it is the expected node: a member, or empty and with our --peer options */

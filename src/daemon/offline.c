@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sysexits.h>
 #include <time.h>
 
@@ -11,6 +12,7 @@
 #include "base/log.h"
 #include "base/token_line.h"
 #include "convert/convert.h"
+#include "convert/probe.h"
 #include "daemon/cluster_probe.h"
 #include "raft/backup.h"
 #include "raft/store_files.h"
@@ -100,13 +102,21 @@ static int check_answer(const struct fl_options *options, const struct fl_restor
             node->address, options->cluster, has_leader ? "which has a leader" : "and still runs",
             is_old ? "give another --cluster for a test"
                    : "give --old-cluster-stopped if it is unrelated");
-    if (answer->was_open && !answer->is_greeted)
+    /* Without TLS, because a handshake that hangs or fails opens no connection. */
+    if (!answer->is_greeted && fl_probe_stopped((const char *[]){node->address, NULL}, fault) < 0)
         return fl_store__refuse(fault, FL_E_BUSY,
                                 "%s accepts connections, but does not answer: it may be an old "
                                 "node that hangs or needs TLS. Stop it, or give "
                                 "--old-cluster-stopped if it is no node; nothing was changed",
                                 node->address);
     return FL_OK;
+}
+
+static bool is_peer(const struct fl_options *options, const struct fl_probed *node)
+{
+    const char *address = fl_options_peer(options, node->id);
+
+    return address != NULL && strcmp(address, node->address) == 0;
 }
 
 /* With a placement table, the new cluster grants nothing before `placement replace`, which asks the
@@ -121,7 +131,7 @@ static int check_stopped(const struct fl_settings *settings, const struct fl_res
 
     if (!fl_restore_is_copy(restore, source) && fl_machine_placement(source->machine) == NULL)
         while (n < FL_PROBED_MAX && fl_handshake_next_member(&at, &nodes[n].id, nodes[n].address))
-            n++;
+            n += !is_peer(&settings->options, &nodes[n]);
     /* One by one: a probe ends at the first leader, which may be that of an unrelated cluster. */
     for (unsigned i = 0; i < n && r == FL_OK; i++) {
         bool has_leader = fl_cluster_probe(settings, false, &nodes[i], 1) != NULL;

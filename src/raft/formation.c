@@ -64,9 +64,13 @@ bool fl_formation_end_listening(struct fl_formation *f)
     return maybe_begin(f);
 }
 
-void fl_formation_claim(struct fl_formation *f, const struct fl_handshake *theirs)
+void fl_formation_claim(struct fl_formation *f, uint64_t now_ms, const struct fl_handshake *theirs)
 {
-    if (f->claim != 0 || !theirs->is_member || theirs->change == 0)
+    if (!theirs->is_member || theirs->change == 0)
+        return;
+    f->claimant = theirs->instance;
+    f->claimed_ms = now_ms;
+    if (f->claim != 0)
         return;
     f->claim = theirs->change;
     f->forms = false;
@@ -76,6 +80,11 @@ void fl_formation_claim(struct fl_formation *f, const struct fl_handshake *their
         "the right disk is mounted; if so, run `fencelock node replace %llu` at that cluster",
         (unsigned long long)fl_server_node(theirs->from), (unsigned long long)theirs->instance,
         (unsigned long long)fl_server_node(theirs->to));
+}
+
+uint64_t fl_formation_claimant(const struct fl_formation *f, uint64_t now_ms)
+{
+    return now_ms < f->claimed_ms + FL_FORMATION_LISTEN_MS ? f->claimant : 0;
 }
 
 bool fl_formation_is_claimed(const struct fl_handshake *theirs)

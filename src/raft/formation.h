@@ -20,7 +20,8 @@ struct fl_formation {
     char *list; /* owned: "ID=HOST:PORT,...", by ID; NULL: this node belongs to a cluster */
     bool forms; /* false: waits for a request, or until a cluster adds it */
     bool is_asked, has_listened;
-    uint64_t claim; /* `change` in the greeting that claimed this node; 0: none */
+    uint64_t claim;                /* `change` in the greeting that claimed this node; 0: none */
+    uint64_t claimant, claimed_ms; /* the cluster and the time of the latest such greeting */
     unsigned n;
     struct fl_formation_node {
         uint64_t server;   /* only a node ID: not met yet */
@@ -41,7 +42,11 @@ bool fl_formation_meet(struct fl_formation *formation, const struct fl_handshake
 /* Call it once, FL_FORMATION_LISTEN_MS after the start. Returns the same as fl_formation_meet(). */
 bool fl_formation_end_listening(struct fl_formation *formation);
 /* Handles a greeting that was meant for an earlier directory of this node. */
-void fl_formation_claim(struct fl_formation *formation, const struct fl_handshake *theirs);
+void fl_formation_claim(struct fl_formation *formation, uint64_t now_ms,
+                        const struct fl_handshake *theirs);
+/* The cluster that keeps claiming this node; 0: none. Its clients use this address, so no other
+ * cluster may add the node. */
+uint64_t fl_formation_claimant(const struct fl_formation *formation, uint64_t now_ms);
 /* Whether the sender of a greeting is a claimed node. */
 bool fl_formation_is_claimed(const struct fl_handshake *theirs);
 /* Returns the ID of the cluster and its members (borrowed addresses); 0: no cluster is to be

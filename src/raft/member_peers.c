@@ -309,15 +309,17 @@ static void note_start(struct fl_member *m, const struct fl_handshake *theirs)
 uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs,
                        const char *dialled)
 {
+    uint64_t ours = m->instance != 0 ? m->instance : fl_formation_claimant(&m->formation, now_ms);
+
     m->now_ms = now_ms;
     if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
         if (m->instance == 0)
-            fl_formation_claim(&m->formation, theirs);
+            fl_formation_claim(&m->formation, now_ms, theirs);
         if (m->formation.is_asked && m->formation.claim != 0)
             dial_listed(m); /* the others must stop forming, too */
         return FL_PEER_LOST_DATA;
     }
-    if (m->instance != 0 && theirs->instance != 0 && theirs->instance != m->instance)
+    if (ours != 0 && theirs->instance != 0 && theirs->instance != ours)
         return FL_PEER_WRONG_CLUSTER;
     if (was_removed(m, theirs))
         return FL_PEER_REMOVED;

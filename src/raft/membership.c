@@ -161,7 +161,8 @@ bool fl_membership_meet(struct fl_membership *ms, uint64_t now_ms,
     newcomer = find_newcomer(ms, node);
     if (newcomer == NULL || strcmp(dialled, newcomer->address) != 0)
         return false;
-    newcomer->server = theirs->instance == 0 ? server : 0;
+    newcomer->server =
+        theirs->instance == 0 && theirs->verdict != FL_PEER_WRONG_CLUSTER ? server : 0;
     if (newcomer->dialled == node)
         newcomer->dialled = server; /* the connection has taken this ID */
     return true;

@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 import unittest
 
+from certs import Certs
 from cluster import BIN, PATIENCE, free_ports, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -78,14 +79,18 @@ class Machines(unittest.TestCase):
             self.running[machine].kill()
             self.running.pop(machine).wait()
 
+    def pause(self, machine):
+        self.running[machine].send_signal(signal.SIGSTOP)
+        os.waitpid(self.running[machine].pid, os.WUNTRACED)
+
     def lose(self, *machines):
         self.kill(*machines)
         for machine in machines:
             shutil.rmtree(self.root / f"data{machine}")
 
-    def start_founder(self, node):
+    def start_founder(self, node, options=""):
         own, peers = START.split(" --peer ", 1)
-        self.start(f"{for_node(own, 1, node)} --peer {peers}", node)
+        self.start(f"{for_node(own, 1, node)} --peer {peers}{options}", node)
 
     def add(self, node):
         self.start(for_node(START_NEW, 6, node), node)
@@ -96,7 +101,8 @@ class Machines(unittest.TestCase):
 
     def await_members(self, voters, standbys=(), machine=1):
         def listed():
-            with self.spawn("fencelock node ls --json", machine, stdout=subprocess.PIPE) as process:
+            with self.spawn("fencelock node ls --json", machine, stdout=subprocess.PIPE,
+                            stderr=subprocess.DEVNULL) as process:
                 members = json.loads(process.stdout.read() or "{}").get("members", [])
             return sorted((member["node_id"], member["role"], member["reachable"]) for member in members)
         wanted = sorted([(i, "voter", True) for i in voters] + [(i, "standby", True) for i in standbys])
@@ -158,7 +164,7 @@ class Procedures(Machines):
 
 
 class Mistakes(Machines):
-    def test_init_on_the_wiped_first_node_of_a_grown_cluster(self):
+    def test_the_wiped_first_node_of_a_grown_cluster_forms_and_joins_no_other(self):
         self.start_alone()
         self.add(2)
         self.add(3)
@@ -167,10 +173,31 @@ class Mistakes(Machines):
         self.start(START_ALONE)
         wait_for(lambda: "node replace 1" in self.log(1), "a member's greeting")
         self.type("fencelock init --peer 1=10.0.0.1:3363", refusal="node replace 1")
+        self.start(for_node(START_ALONE, 1, 5) + " --bootstrap", 5)
+        self.token(machine=5)
+        self.type("fencelock node add 1=10.0.0.1:3363 --wait 1s", 5, refusal="is not reachable")
+        self.await_members([5], machine=5)
         for node in 2, 3:
             self.kill(node)
             self.start(for_node(START_NEW, 6, node) + " --auto-replace 1s", node)
         self.await_members([1, 2, 3], machine=2)
+
+    def test_the_guards_work_with_tls(self):
+        self.start_alone()
+        self.type("fencelock backup backup.flb")
+        self.lose(1)
+        certs, tls = Certs(str(self.root)), {}
+        for node in 1, 2, 3:
+            certs.make(f"node-{node}", hosts=["127.0.0.1"])
+            tls[node] = " " + " ".join(certs.node_options(node, [1, 2, 3]))
+            self.start_founder(node, tls[node])
+        self.type(INIT + tls[1])
+        self.lose(1)
+        self.start(START_ALONE + tls[1])
+        wait_for(lambda: "node replace 1" in self.log(1), "a member's greeting")
+        self.type("fencelock init --peer 1=10.0.0.1:3363" + tls[1], refusal="node replace 1")
+        self.pause(1)
+        self.type(for_node(RESTORE, 1, 4) + tls[1], 4, refusal="does not answer")
 
     def test_roles_are_kept_and_the_cluster_finishes_an_abandoned_command(self):
         self.start_alone()
@@ -198,8 +225,7 @@ class Mistakes(Machines):
         self.type("fencelock backup backup.flb")
         elsewhere = for_node(RESTORE, 1, 2)
         self.type(elsewhere + " --old-cluster-stopped", 2, refusal="has a leader")
-        self.running[1].send_signal(signal.SIGSTOP)
-        os.waitpid(self.running[1].pid, os.WUNTRACED)
+        self.pause(1)
         self.type(elsewhere, 2, refusal="does not answer")
         self.assertFalse((self.root / "data2").exists())
         self.lose(1)

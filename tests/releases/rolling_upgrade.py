@@ -66,6 +66,25 @@ class RollingUpgrade(unittest.TestCase):
             stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         return name, int(holder.stdout.readline()), holder
 
+    def test_members_change_under_a_leader_of_either_release(self):
+        with bed_of(LEVEL_1) as bed:
+            restart(bed, 1, DAEMON)
+            old = 3
+            for leader in 1, 2:
+                make_leader(bed, leader)
+                bed.kill(old)
+                bed.wipe(old)
+                bed.start(old)
+                bed.tool("node", "replace", str(old), ids=[leader])
+                new = bed.new_node()
+                bed.start(new)
+                for _ in range(2):
+                    bed.tool("node", "replace", str(old), f"{new}=127.0.0.1:{bed.peer_ports[new]}", ids=[leader])
+                bed.kill(old)
+                members = json.loads(bed.tool("node", "ls", "--json", ids=[leader]).stdout)["members"]
+                self.assertEqual([(m["node_id"], m["role"]) for m in members], [(i, "voter") for i in (1, 2, new)])
+                old = new
+
     def test_no_lock_is_lost(self):
         for commit in released.commits(since=released.BINARY_SINCE):
             with self.subTest(commit), bed_of(commit) as bed:

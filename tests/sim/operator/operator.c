@@ -208,7 +208,11 @@ static void act(struct shift *shift)
         back_up(shift, host);
         break;
     case RESTORE:
-        restore(shift, host, &shift->backups[draw(site, 0, shift->n_backups - 1)]);
+        back_up(shift, host); /* as a survivor's directory */
+        for (unsigned n = draw(site, 1, 2); n > 0; n--) {
+            restore(shift, host, &shift->backups[draw(site, 0, shift->n_backups - 1)]);
+            site_run(site, SITE_TTL_MS);
+        }
         break;
     case INIT:
         lose_founders_and_init(shift);
@@ -317,7 +321,7 @@ int main(int argc, char **argv)
 {
     uint64_t first, count, failed = 0;
 
-    fl_log_set_level(FL_LOG_ERROR);
+    fl_log_set_level(FL_LOG_NONE);
     if (argc == 2 && fl_bug_find(argv[1]) != FL_BUG_NONE)
         return finds_bug(fl_bug_find(argv[1])) ? EXIT_SUCCESS : EXIT_FAILURE;
     if (argc != 3 || !fl_str_to_number(fl_str_from(argv[1]), INT64_MAX, &first) ||
