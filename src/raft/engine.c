@@ -409,7 +409,7 @@ static void put_mark(struct fl_buf *out, uint64_t id, struct fl_member_goal goal
 {
     fl_buf_printf(out, "#%llx%s", (unsigned long long)id, goal.votes ? "" : MARK_STANDBY);
     if (goal.replaces != 0)
-        fl_buf_printf(out, MARK_REPLACES "%llx", (unsigned long long)goal.replaces);
+        fl_buf_printf(out, MARK_REPLACES "%llu", (unsigned long long)goal.replaces);
     fl_buf_put_u8(out, ' ');
 }
 
@@ -417,10 +417,17 @@ static struct fl_member_goal goal_of(const struct raft_server *s)
 {
     bool is_marked = s->address[0] == '#';
     const char *replaces = is_marked ? strstr(s->address, MARK_REPLACES) : NULL;
+    struct fl_member_goal goal = {.votes = s->role == RAFT_VOTER ||
+                                           (is_marked && strstr(s->address, MARK_STANDBY) == NULL)};
 
-    return (struct fl_member_goal){
-        .votes = s->role == RAFT_VOTER || (is_marked && strstr(s->address, MARK_STANDBY) == NULL),
-        .replaces = replaces != NULL ? strtoull(replaces + strlen(MARK_REPLACES), NULL, 16) : 0};
+    if (replaces != NULL) {
+        const char *digits = replaces + strlen(MARK_REPLACES), *end = strchr(digits, ' ');
+
+        if (end != NULL)
+            (void)fl_str_to_number((struct fl_str){digits, (size_t)(end - digits)}, UINT64_MAX,
+                                   &goal.replaces);
+    }
+    return goal;
 }
 
 static const char *plain_address(const char *address)
