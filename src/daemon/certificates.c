@@ -99,27 +99,66 @@ static struct fl_tls *tls_of(const struct fl_certificates *c, int use)
     return all[use];
 }
 
+static bool expires_soon(int64_t from_s, int64_t until_s)
+{
+    return (int64_t)time(NULL) >= until_s - (until_s - from_s) / WARN_LIFETIME_PART;
+}
+
 static void warn_before_expiry(struct fl_certificates *c, int use, const char *path)
 {
     struct fl_tls_state state;
-    int64_t now_s = (int64_t)time(NULL);
     char text[32];
 
     if (path == NULL)
         return;
     fl_tls_state(tls_of(c, use), &state);
     if (state.cert_until_s == c->warned_of_s[use] ||
-        now_s < state.cert_until_s - (state.cert_until_s - state.cert_from_s) / WARN_LIFETIME_PART)
+        !expires_soon(state.cert_from_s, state.cert_until_s))
         return;
     c->warned_of_s[use] = state.cert_until_s;
     fl_warn("tls", "the certificate %s expires on %s: replace the file; no restart is needed", path,
             format_time(state.cert_until_s, text));
 }
 
+static void warn_before_list_expiry(struct fl_certificates *c, int use, const char *path)
+{
+    struct fl_tls_state state;
+    char text[32];
+
+    if (path == NULL)
+        return;
+    fl_tls_state(tls_of(c, use), &state);
+    if (state.list_until_s == 0 || state.list_until_s == c->warned_of_list_s[use] ||
+        !expires_soon(state.list_from_s, state.list_until_s))
+        return;
+    c->warned_of_list_s[use] = state.list_until_s;
+    fl_warn(
+        "tls",
+        "a revocation list in %s expires on %s: replace it, or certificates of its CA are refused",
+        path, format_time(state.list_until_s, text));
+}
+
+static void warn_if_untrusted(const struct fl_certificates *c)
+{
+    char why[FL_TLS_WHY_BYTES];
+
+    if (tls_of(c, PEERS) != NULL && !fl_tls_trusts_itself(tls_of(c, PEERS), why))
+        fl_warn("tls", "nodes with the same tls_ca will refuse this process: %s", why);
+}
+
 static void warn_before_all_expiries(struct fl_certificates *c)
 {
     warn_before_expiry(c, CLIENTS, c->settings->options.tls_cert); /* also for peers */
     warn_before_expiry(c, REDIS, c->settings->options.redis_cert);
+    warn_before_list_expiry(c, CLIENTS, c->settings->options.tls_client_ca);
+    warn_before_list_expiry(c, PEERS, c->settings->options.tls_ca);
+    warn_before_list_expiry(c, REDIS, c->settings->options.redis_ca);
+}
+
+void fl_certificates_warn(struct fl_certificates *c)
+{
+    warn_if_untrusted(c);
+    warn_before_all_expiries(c);
 }
 
 static void log_results(struct fl_certificates *c)
@@ -138,6 +177,7 @@ static void log_results(struct fl_certificates *c)
         fl_tls_state(c->clients.tls, &state);
         fl_info("tls", "loaded new certificates; ours expires on %s",
                 format_time(state.cert_until_s, text));
+        warn_if_untrusted(c);
     }
     if (c->results[REDIS].code > 0)
         fl_info("tls", "loaded new certificates for connections to Redis servers");
@@ -185,7 +225,7 @@ void fl_certificates_watch(struct fl_certificates *c, struct fl_loop *loop)
     FL_REQUIRE(uv_timer_init(fl_loop_uv(loop), &c->timer) == 0);
     c->timer.data = c->work.data = c;
     FL_REQUIRE(uv_timer_start(&c->timer, on_timer, CHECK_EVERY_MS, CHECK_EVERY_MS) == 0);
-    warn_before_all_expiries(c);
+    fl_certificates_warn(c);
 }
 
 void fl_certificates_stop(struct fl_certificates *c)
@@ -209,4 +249,5 @@ void fl_certificates_apply(struct fl_certificates *c, const struct fl_settings *
     replace_tls(c->clients.tls, settings->tls_clients, "clients");
     replace_tls(c->peers.terms.tls, settings->tls_peers, "peers");
     replace_tls(c->redis, settings->tls_redis, "Redis");
+    warn_if_untrusted(c);
 }

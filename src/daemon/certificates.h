@@ -30,7 +30,8 @@ struct fl_certificates {
         char why[FL_TLS_WHY_BYTES];
     } results[3];
     bool is_loading;
-    int64_t warned_of_s[3]; /* expiry times of certificates with a logged warning */
+    int64_t warned_of_s[3];      /* expiry times of certificates with a logged warning */
+    int64_t warned_of_list_s[3]; /* the same for revocation lists */
 };
 
 /* `settings` must live as long as the process. */
@@ -39,6 +40,8 @@ void fl_certificates_init(struct fl_certificates *certificates, const struct fl_
 const struct fl_tls_terms *fl_certificates_clients(const struct fl_certificates *certificates);
 const struct fl_peer_tls *fl_certificates_peers(const struct fl_certificates *certificates);
 
+/* Logs what makes connections fail, now or soon. */
+void fl_certificates_warn(struct fl_certificates *certificates);
 /* Starts the checks on `loop`; does nothing without TLS. */
 void fl_certificates_watch(struct fl_certificates *certificates, struct fl_loop *loop);
 /* The loop must run on until the handle is closed. */

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/process.h"
 #include "convert/convert.h"
+#include "daemon/certificates.h"
 #include "daemon/init.h"
 #include "daemon/offline.h"
 #include "daemon/process.h"
@@ -103,6 +104,10 @@ int main(int argc, char **argv)
     } else if (options->version) {
         printf("fencelockd %s\n", FL_VERSION);
     } else if (options->check_config) {
+        struct fl_certificates certificates;
+
+        fl_certificates_init(&certificates, settings);
+        fl_certificates_warn(&certificates);
         fl_settings_warn(settings);
         fl_settings_print(settings);
         printf("fencelockd: the configuration is valid\n");

@@ -10,6 +10,7 @@ net_lib = static_library('fencelock-net', files(
     'mailbox.c',
     'peer_tls.c',
     'pem.c',
+    'revocation.c',
     'tls.c',
     'tls_cert.c',
 ),

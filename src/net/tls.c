@@ -18,6 +18,7 @@
 #include "base/file.h"
 #include "base/process.h"
 #include "net/pem.h"
+#include "net/revocation.h"
 #include "net/tls_cert.h"
 
 /* Limits the work for certificates from clients. Normal chains have a few kilobytes. */
@@ -38,7 +39,8 @@ struct stamp {
 struct creds {
     atomic_uint refs;
     SSL_CTX *ctx;
-    BIO_METHOD *bio; /* reads and writes the buffers of a connection */
+    BIO_METHOD *bio;           /* reads and writes the buffers of a connection */
+    STACK_OF(X509_CRL) * crls; /* owned; those of the CA file */
     struct fl_tls_state dates;
 };
 
@@ -164,11 +166,20 @@ static BIO_METHOD *new_bio_method(void)
 
 /* --- Checking the peer --- */
 
+static int verify_not_revoked(int is_good, X509_STORE_CTX *ctx, const struct creds *creds)
+{
+    if (!is_good || !fl_revocation_applies(creds->crls, ctx))
+        return is_good;
+    X509_STORE_CTX_set_error(ctx, X509_V_ERR_CERT_REVOKED);
+    return 0;
+}
+
 static int verify_certificate(int is_good, X509_STORE_CTX *ctx)
 {
     const SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct fl_tls_stream *s = SSL_get_app_data(ssl);
 
+    is_good = verify_not_revoked(is_good, ctx, s->creds);
     if (is_good && s->name == NULL && s->terms->requires_server_cert &&
         X509_STORE_CTX_get_error_depth(ctx) == 0 &&
         X509_check_purpose(X509_STORE_CTX_get0_cert(ctx), X509_PURPOSE_SSL_SERVER, 0) != 1) {
@@ -288,7 +299,12 @@ static int use_certificate(struct creds *creds, char *const *files, const struct
 static bool add_trusted(struct creds *creds, const struct fl_pem *pem)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(creds->ctx);
+    const X509_CRL *expiring = fl_revocation_next_to_expire(pem->crls);
 
+    if (expiring != NULL) {
+        creds->dates.list_from_s = unix_time(X509_CRL_get0_lastUpdate(expiring));
+        creds->dates.list_until_s = unix_time(X509_CRL_get0_nextUpdate(expiring));
+    }
     creds->dates.n_cas = sk_X509_num(pem->certs);
     creds->dates.n_revocation_lists = sk_X509_CRL_num(pem->crls);
     for (int i = 0; i < creds->dates.n_cas; i++) {
@@ -356,6 +372,8 @@ static int load_files(struct creds *creds, char *const *files, char *why)
         r = use_certificate(creds, files, pems, why);
     if (r == FL_OK)
         r = use_trusted(creds, files[CA], &pems[CA], why);
+    creds->crls = pems[CA].crls;
+    pems[CA].crls = NULL;
     for (int i = 0; i < N_FILES; i++)
         fl_pem_deinit(&pems[i]);
     return r;
@@ -401,6 +419,7 @@ static void creds_unref(struct creds *creds)
     if (creds == NULL || atomic_fetch_sub(&creds->refs, 1) > 1)
         return;
     SSL_CTX_free(creds->ctx);
+    sk_X509_CRL_pop_free(creds->crls, X509_CRL_free);
     BIO_meth_free(creds->bio);
     free(creds);
 }
@@ -606,6 +625,35 @@ void fl_tls_state(struct fl_tls *tls, struct fl_tls_state *ret_state)
     *ret_state = creds->dates;
     ret_state->refused = atomic_load(&tls->refused);
     creds_unref(creds);
+}
+
+static int verify_own_certificate(int is_good, X509_STORE_CTX *ctx)
+{
+    return verify_not_revoked(is_good, ctx, X509_STORE_CTX_get_app_data(ctx));
+}
+
+bool fl_tls_trusts_itself(struct fl_tls *tls, char *why)
+{
+    USING_OPENSSL;
+    struct creds *creds = current_creds(tls);
+    X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+    STACK_OF(X509) *chain = NULL;
+    bool is_trusted = false;
+
+    snprintf(why, FL_TLS_WHY_BYTES, "%s", fl_error_text(FL_E_NOMEM));
+    if (ctx != NULL && SSL_CTX_get0_chain_certs(creds->ctx, &chain) == 1 &&
+        X509_STORE_CTX_init(ctx, SSL_CTX_get_cert_store(creds->ctx),
+                            SSL_CTX_get0_certificate(creds->ctx), chain) == 1 &&
+        X509_STORE_CTX_set_app_data(ctx, creds) == 1) {
+        X509_STORE_CTX_set_verify_cb(ctx, verify_own_certificate);
+        is_trusted = X509_verify_cert(ctx) == 1;
+        if (!is_trusted)
+            fl_tls_cert_fault(ctx, NULL, why, FL_TLS_WHY_BYTES);
+    }
+    X509_STORE_CTX_free(ctx);
+    creds_unref(creds);
+    ERR_clear_error();
+    return is_trusted;
 }
 
 bool fl_tls_matches_name(struct fl_tls *tls, const char *name)

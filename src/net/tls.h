@@ -40,10 +40,13 @@ void fl_tls_replace_files(struct fl_tls *tls, struct fl_tls *other);
 struct fl_tls_state {
     int64_t cert_from_s, cert_until_s; /* of our certificate, Unix time; 0: none */
     int64_t ca_until_s;                /* of the first CA to expire; 0: the system's CAs */
+    int64_t list_from_s, list_until_s; /* of the first revocation list to expire; 0: none */
     int n_cas, n_revocation_lists;     /* in the CA file */
     uint64_t refused;                  /* refused connections */
 };
 void fl_tls_state(struct fl_tls *tls, struct fl_tls_state *ret_state);
+/* Whether a peer with the same CA file trusts our certificate. If not, `why` has the reason. */
+bool fl_tls_trusts_itself(struct fl_tls *tls, char *why);
 /* Whether our own certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_tls_matches_name(struct fl_tls *tls, const char *name);
 

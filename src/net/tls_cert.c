@@ -197,6 +197,11 @@ void fl_tls_cert_fault(X509_STORE_CTX *ctx, const char *name, char *out, size_t 
         name_of(X509_get_issuer_name(cert), text, sizeof text);
         snprintf(out, size, "the revocation list of \"%s\" has expired: install a new one", text);
         break;
+    case X509_V_ERR_UNABLE_TO_GET_CRL:
+        name_of(X509_get_issuer_name(cert), text, sizeof text);
+        snprintf(out, size, "the revocation list of \"%s\" is missing: add it to the CA file",
+                 text);
+        break;
     case X509_V_ERR_INVALID_PURPOSE:
         snprintf(out, size, "%s has the wrong extended key usage", whose);
         break;
