@@ -339,20 +339,25 @@ static bool is_within_edits(struct fl_str a, struct fl_str b, size_t n_edits)
            is_within_edits(after(a, 1), after(b, 1), n_edits);
 }
 
+bool fl_value_is_service_link(const char *variable)
+{
+    return strstr(variable, "_PORT=tcp://") != NULL;
+}
+
 bool fl_value_resembles(struct fl_str typed, const char *name)
 {
     /* Other programs have these words before or after the same settings. */
     static const char heads[] = "access auth client data ssl tls";
-    static const char tails[] = "addr address cert file ms name path url";
+    static const char tails[] = "addr address bundle cert file ms name path url";
     struct fl_str wanted = fl_str_from(name);
     size_t n_edits = wanted.len < 7 ? 1 : 2;
 
     for (size_t i = 0; i < typed.len; i++) {
-        struct fl_str head = {typed.data, i}, tail = after(typed, i + 1);
+        bool is_separated = fold(typed.data[i]) == '-'; /* CA_CERT, but also CACERT */
+        struct fl_str head = {typed.data, i}, tail = after(typed, i + is_separated);
 
-        if (fold(typed.data[i]) == '-' &&
-            ((fl_value_is(head, heads) && is_within_edits(tail, wanted, 1)) ||
-             (fl_value_is(tail, tails) && is_within_edits(head, wanted, 1))))
+        if ((fl_value_is(head, heads) && is_within_edits(tail, wanted, is_separated)) ||
+            (fl_value_is(tail, tails) && is_within_edits(head, wanted, is_separated)))
             return true;
     }
     return is_within_edits(typed, wanted, n_edits);

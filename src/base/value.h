@@ -50,6 +50,8 @@ bool fl_value_unquote_whole(char *text);
  * b" is the item "a=b". NULL: no more. */
 char *fl_value_next_item(char **list, bool has_pairs);
 
+/* Whether "NAME=VALUE" is what Kubernetes sets for a service, such as fencelock-redis. */
+bool fl_value_is_service_link(const char *variable);
 /* Whether `typed` is probably a mistake for the name of a setting. */
 bool fl_value_resembles(struct fl_str typed, const char *name);
 

@@ -258,7 +258,7 @@ static void warn_if_misspelt(struct fl_str name, struct fl_warnings *warnings)
 static void warn_about_environment(struct fl_warnings *warnings)
 {
     for (char **e = environ; *e != NULL; e++) {
-        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
+        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0 && !fl_value_is_service_link(*e))
             warn_if_misspelt(
                 (struct fl_str){*e + strlen(ENV_PREFIX), strcspn(*e, "=") - strlen(ENV_PREFIX)},
                 warnings);

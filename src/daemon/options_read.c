@@ -153,7 +153,8 @@ static void collect_environment(struct collector *c, char **environment)
     for (char **e = environment; *e != NULL; e++) {
         const char *equals = strchr(*e, '=');
 
-        if (equals != NULL && strncasecmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0)
+        if (equals != NULL && strncasecmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0 &&
+            !fl_value_is_service_link(*e))
             collect_variable(c, (struct fl_str){*e, (size_t)(equals - *e)}, equals + 1);
     }
 }

@@ -94,6 +94,10 @@ class Options(Programs):
         others = ("ENDPOINTS", "CA", "CERT", "KEY", "TOKEN", "NAME", "PORT", "SERVICE_HOST", "GATEWAY_PORT")
         self.assertEqual(self.check(NODE, **dict.fromkeys(others, "x")).stderr, "")
         self.assertIn("did you mean FENCELOCK_ENDPOINTS", self.call(TOOL, "describe", code=64, ENDPOINT="x").stderr)
+        for name in ("CACERT", "CAFILE", "CAPATH", "CA_BUNDLE"):
+            self.assertIn("did you mean FENCELOCK_CA?", self.call(TOOL, "describe", code=64, **{name: "x"}).stderr)
+        self.assertEqual(self.check(NODE, REDIS_PORT="tcp://127.0.0.1:1").stderr, "")
+        self.assertNotIn("REDIS", self.call(TOOL, "describe", code=64, REDIS_PORT="tcp://127.0.0.1:1").stderr)
 
     def test_no_message_prints_a_secret(self):
         secret = "fencelock_" + "ab" * 32
