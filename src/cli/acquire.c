@@ -36,8 +36,9 @@ struct keeper {
     struct fl_client *client;
     struct fl_lock *lock;
     struct fl_error_info error;
-    bool is_released; /* by fencelock release */
-    char lost[128];   /* why the lock was lost; empty: it is held */
+    unsigned release_requests; /* that were tried */
+    bool is_released;          /* by fencelock release */
+    char lost[128];            /* why the lock was lost; empty: it is held */
 };
 
 /* From the keeper to the command that started it. */
@@ -109,6 +110,21 @@ static bool record_lock(const struct keeper *k, struct keeper_record *ret_record
     return keeper_write(k->file, ret_record);
 }
 
+/* After a failure the lock stays held, so that `fencelock release` can be repeated. */
+static void serve_release_request(struct keeper *k)
+{
+    struct keeper_record record;
+
+    if (k->is_released || k->lost[0] != '\0' || !keeper_read(k->file, &record) ||
+        record.release_requests == k->release_requests)
+        return;
+    k->release_requests = record.release_requests;
+    k->is_released =
+        fl_release_by_token(k->client, record.session, k->name, record.token, NULL) == 0;
+    if (k->is_released)
+        keeper_confirm_release(k->file);
+}
+
 /* Holds the lock until it is released or lost, the file is removed, or the given process ends. */
 static void hold_lock(struct keeper *k)
 {
@@ -119,14 +135,15 @@ static void hold_lock(struct keeper *k)
     struct stat status;
     char event[4096];
 
-    inotify_add_watch(changes, k->path, IN_ATTRIB | IN_DELETE_SELF);
+    inotify_add_watch(changes, k->path, IN_MODIFY | IN_ATTRIB | IN_DELETE_SELF);
     while (!k->is_released && k->lost[0] == '\0' && fstat(k->file, &status) == 0 &&
            status.st_nlink != 0) {
         poll(polled, 3, POLL_MS);
         while (read(changes, event, sizeof event) > 0)
             ;
         fl_client_dispatch(k->client);
-        if (polled[2].revents != 0) {
+        serve_release_request(k);
+        if (!k->is_released && polled[2].revents != 0) {
             /* Its children may still work: let the lease expire. */
             snprintf(k->lost, sizeof k->lost, "process %ld has ended", (long)k->while_pid);
             keeper_write_lost(k->file, k->lost);
@@ -214,7 +231,7 @@ static int start_keeper(struct keeper *k)
     k->process = k->while_pid != 0 ? (int)syscall(SYS_pidfd_open, k->while_pid, 0) : -1;
     if (k->while_pid != 0 && k->process < 0)
         return cli_error("--while-pid: %s", strerror(errno));
-    k->file = open(k->path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     if (k->file < 0 || pipe2(pipe_ends, O_CLOEXEC) < 0)
         return cli_error("%s: %s", k->path, strerror(errno));
     if (!keeper_lock(k->file))

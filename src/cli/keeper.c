@@ -2,9 +2,14 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#define FILE_BYTES   65536
+#define REQUEST      "# release requested\n"
+#define CONFIRMATION "# released\n"
 
 /* In single quotes, as a shell reads it: ' is '\''. */
 static void print_quoted(FILE *to, const char *text)
@@ -59,13 +64,33 @@ bool keeper_write(int file, const struct keeper_record *record)
 
 void keeper_write_lost(int file, const char *why)
 {
-    lseek(file, 0, SEEK_END);
     dprintf(file, "FENCELOCK_LOST='%s'\n", why);
+}
+
+void keeper_request_release(int file)
+{
+    /* keeper_read() must still reach the keeper's answer after many requests. */
+    if (lseek(file, 0, SEEK_END) < FILE_BYTES - 256)
+        dprintf(file, REQUEST);
+}
+
+void keeper_confirm_release(int file)
+{
+    dprintf(file, CONFIRMATION);
+}
+
+bool keeper_stop_earlier(int file, const struct keeper_record *record)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+
+    /* The OFD lock of a later keeper has no PID. */
+    return fcntl(file, F_GETLK, &lock) == 0 && lock.l_type == F_WRLCK && lock.l_pid > 0 &&
+           lock.l_pid == record->pid && kill(lock.l_pid, SIGTERM) == 0;
 }
 
 bool keeper_read(int file, struct keeper_record *ret_record)
 {
-    char text[4096];
+    char text[FILE_BYTES];
     ssize_t n = pread(file, text, sizeof text - 1, 0);
 
     *ret_record = (struct keeper_record){0};
@@ -77,6 +102,10 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         sscanf(line, "FENCELOCK_TOKEN=%" SCNu64, &ret_record->token);
         sscanf(line, "FENCELOCK_FAST_TOKEN=%" SCNu64, &ret_record->fast_token);
         sscanf(line, "FENCELOCK_SESSION=%39[^\n]", ret_record->session);
+        sscanf(line, "FENCELOCK_KEEPER=%ld", &ret_record->pid);
+        ret_record->release_requests += strncmp(line, REQUEST, strlen(REQUEST)) == 0;
+        if (strncmp(line, CONFIRMATION, strlen(CONFIRMATION)) == 0)
+            ret_record->is_released = true;
         if (strncmp(line, "FENCELOCK_NAME=", 15) == 0)
             unquote(line + 15, ret_record->name, sizeof ret_record->name);
         if (strncmp(line, "FENCELOCK_LOST=", 15) == 0)

@@ -12,13 +12,20 @@
 struct keeper_record {
     char name[513], session[40];
     uint64_t token, fast_token; /* 0: none */
-    long pid;                   /* of the keeper; for scripts, never read back */
+    long pid;                   /* of the keeper; valid only in its PID namespace */
     char lost[128];             /* why the lock was lost; empty: it is held */
+    unsigned release_requests;
+    bool is_released; /* by the keeper, on such a request */
 };
 
 bool keeper_write(int file, const struct keeper_record *record);
-/* Adds a line to the file. */
+/* Adds a line to the file, which both sides open with O_APPEND. */
 void keeper_write_lost(int file, const char *why);
+/* Asks the keeper to release a strict lock through its own connection. */
+void keeper_request_release(int file);
+void keeper_confirm_release(int file);
+/* A keeper of release a5448a7 releases only on SIGTERM. False: the file has no such keeper. */
+bool keeper_stop_earlier(int file, const struct keeper_record *record);
 /* False: no lock is recorded in the file. */
 bool keeper_read(int file, struct keeper_record *ret_record);
 /* False: another process has locked the file. */

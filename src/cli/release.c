@@ -20,9 +20,42 @@ static int report_lost(const struct keeper_record *record)
     return CLI_EXIT_LOST;
 }
 
+/* If the keeper ends in time, locks the file and reads it again. */
+static bool wait_for_keeper(int file, uint64_t timeout_ms, struct keeper_record *record)
+{
+    for (uint64_t waited_ms = 0; !keeper_lock(file); waited_ms += 20) {
+        if (waited_ms > timeout_ms)
+            return false;
+        usleep(20000);
+    }
+    keeper_read(file, record);
+    return true;
+}
+
+static int report_keeper_end(const struct cli_common *common, int file,
+                             struct keeper_record *record)
+{
+    if (!wait_for_keeper(file, 3 * (uint64_t)common->timeout_ms, record))
+        return cli_error(
+            "the background process of %s is still running after the stop request: kill it",
+            record->name);
+    return record->lost[0] != '\0' ? report_lost(record) : 0;
+}
+
+/* Scripts give endpoints or a credential only to `acquire`, and the keeper still has them. */
+static bool release_through_keeper(const struct cli_common *common, int file)
+{
+    struct keeper_record record;
+
+    if (common->endpoints != NULL || keeper_lock(file))
+        return false;
+    keeper_request_release(file);
+    return wait_for_keeper(file, common->timeout_ms, &record) && record.is_released;
+}
+
 /* Deletes the file while the keeper has locked it: later, it could belong to another keeper. The
  * keeper ends when its session is closed. */
-static int release_strict(struct cli_common *common, const char *path,
+static int release_strict(struct cli_common *common, const char *path, int file,
                           const struct keeper_record *record)
 {
     struct fl_error_info error;
@@ -31,6 +64,10 @@ static int release_strict(struct cli_common *common, const char *path,
     if (!cli_connect(common, NULL))
         return common->exit_code;
     r = fl_release_by_token(common->client, record->session, record->name, record->token, &error);
+    if (r < 0 && release_through_keeper(common, file)) {
+        unlink(path);
+        return 0;
+    }
     if (r == 0 || is_lost(r)) {
         unlink(path);
         fl_close_session(common->client, record->session, NULL);
@@ -43,28 +80,18 @@ static int release_fast(struct cli_common *common, const char *path, int file,
                         struct keeper_record *record)
 {
     bool is_kept = !keeper_lock(file);
-    uint32_t waited_ms = 0;
 
     unlink(path);
     if (!is_kept)
         return cli_error("the background process that renews %s was killed: the lock expires after "
                          "its TTL. Acquire it again",
                          record->name);
-    while (!keeper_lock(file)) {
-        if (waited_ms > 3 * common->timeout_ms)
-            return cli_error(
-                "the background process of %s is still running after the stop request: kill it",
-                record->name);
-        usleep(20000);
-        waited_ms += 20;
-    }
-    keeper_read(file, record);
-    return record->lost[0] != '\0' ? report_lost(record) : 0;
+    return report_keeper_end(common, file, record);
 }
 
 static int release_file(struct cli_common *common, const char *path)
 {
-    int file = open(path, O_RDWR | O_CLOEXEC);
+    int file = open(path, O_RDWR | O_APPEND | O_CLOEXEC);
     struct keeper_record record;
 
     if (file < 0) {
@@ -75,12 +102,14 @@ static int release_file(struct cli_common *common, const char *path)
         cli_error("%s was not written by \"fencelock acquire\"", path);
         return CLI_EXIT_USAGE;
     }
-    if (record.lost[0] != '\0') {
+    if (record.is_released || record.lost[0] != '\0') {
         unlink(path);
-        return report_lost(&record);
+        return record.is_released ? 0 : report_lost(&record);
     }
+    if (keeper_stop_earlier(file, &record))
+        return report_keeper_end(common, file, &record);
     if (record.token != 0)
-        return release_strict(common, path, &record);
+        return release_strict(common, path, file, &record);
     return release_fast(common, path, file, &record);
 }
 

@@ -83,6 +83,21 @@ class Aliases(unittest.TestCase):
         self.assertIn(f"FENCELOCK_KEEPER={told['keeper']}\n", file.read_text())
         self.assertIn(f"FENCELOCK_FAST_TOKEN={told['fast_token']}\n", file.read_text())
 
+    def test_only_acquire_is_given_the_endpoints(self):
+        file = pathlib.Path(self.bed.dir, "elsewhere")
+
+        def acquire_and_release():
+            other.tool("acquire", "e", "--endpoints", self.bed.endpoints(), "--ttl", "10m", "--hold-session", file)
+            self.assertTrue(self.stub.Describe(name="e").held)
+            done = other.tool("release", file)
+            self.assertEqual((done.returncode, done.stderr), (0, ""))
+            self.assertFalse(self.stub.Describe(name="e").held or file.exists())
+
+        with Bed(nodes=1) as other:
+            acquire_and_release()
+            other.kill(1)
+            acquire_and_release()
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

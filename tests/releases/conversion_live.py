@@ -87,6 +87,13 @@ class LiveConversion(unittest.TestCase):
             with self.assertRaisesRegex(AssertionError, "written by a newer version"):
                 self.old.start(i, "--bootstrap")
 
+    def test_todays_tool_releases_the_lock_of_an_old_keeper(self):
+        tool, file = os.path.join(os.path.dirname(self.old.programs[1]), "fencelock"), f"{self.old.dir}/held"
+        for tier in "strict", "fast":
+            for command in [tool, "acquire", "L", "--tier", tier, "--hold-session", file], [TOOL, "release", file]:
+                subprocess.run(command, env=self.old.environment(), check=True)
+            self.assertFalse(self.stub.Describe(name="L", tier=tier.upper()).held or os.path.exists(file))
+
     def test_a_cluster_with_the_same_name_is_refused(self):
         other = self.start_old_cluster()
         other.kill(1, 2, 3)
