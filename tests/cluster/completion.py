@@ -24,7 +24,7 @@ class Completion(unittest.TestCase):
         with open(f"{self.directory}/bashrc", "w") as file:
             file.write(f"""cd "{self.directory}"; . "{COMPLETION}"; : >arguments
                 fencelock() {{
-                    if [ "$1" = ls ]; then "{BIN}/fencelock" "${{@/#1s/60s}}"
+                    if [[ $1 = ls || $2 = --help ]]; then "{BIN}/fencelock" "${{@/#1s/60s}}"
                     else printf '%s\\n' "${{@:2}}" >>arguments; fi
                 }}""")
         environment = {**self.bed.environment(), "LC_ALL": "C.UTF-8", "HOME": self.directory}
@@ -55,6 +55,18 @@ class Completion(unittest.TestCase):
     def test_nothing_is_typed_yet(self):
         self.hold(ENDS[0])
         self.assertEqual(self.arguments_after_tab(["", "'", '"']), 3 * ENDS[:1])
+
+    def test_names_come_from_the_endpoints_in_the_line(self):
+        self.hold("here")
+        with Bed(nodes=1) as other:
+            other.lock(1).Acquire(session_id=other.lock(1).create_session(ttl_ms=600000), name="there")
+            for form in "--endpoints {} ", "--endpoints='{}' --json t":
+                self.assertEqual(self.arguments_after_tab([form.format(other.endpoints())])[-1], "there")
+
+    def test_the_value_of_an_option_is_no_lock_name(self):
+        self.hold("few")
+        self.assertEqual(self.arguments_after_tab(["--waiters f", "--tier f", "--tier=f"]),
+                         ["--waiters", "f", "--tier", "fast", "--tier=fast"])
 
 
 if __name__ == "__main__":
