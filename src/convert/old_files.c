@@ -139,6 +139,11 @@ int fl_old_files_read(const char *directory, struct fl_old_files *old, struct fl
 
     *old = (struct fl_old_files){0};
     r = parse_file(directory, "identity", parse_identity, old, fault);
+    if (r == FL_E_NOT_FOUND)
+        return fl_store__refuse(
+            fault, r,
+            "%s/identity does not exist: give the data directory (--dir) of each old node",
+            directory);
     if ((r == FL_OK || r == FL_E_VERSION) && fl_old_files_kind(directory) == FL_OLD_NONE)
         return fl_store__refuse(
             fault, FL_E_VERSION,
