@@ -35,10 +35,11 @@ var (
 		name:  "sqlite",
 		claim: "INSERT INTO fencelock_claim VALUES (?, ?)",
 		// True means stale. The reader then keeps this snapshot, and needs no write lock.
-		checkShared: "SELECT EXISTS (SELECT 1 FROM fencelock_fence WHERE resource = ? AND token > ?)",
-		stale:       []string{"fencelock: stale token"},
-		noKit:       []string{"no such table"},
-		ended:       []string{"no such savepoint"},
+		checkShared: "SELECT EXISTS (SELECT 1 FROM fencelock_fence, (SELECT ? AS name) " +
+			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?)",
+		stale: []string{"fencelock: stale token"},
+		noKit: []string{"no such table"},
+		ended: []string{"no such savepoint"},
 	}
 )
 

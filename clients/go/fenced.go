@@ -81,22 +81,26 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	if err != nil {
 		return err
 	}
-	tx, err := db.BeginTx(ctx, &wanted.transaction)
+	tx, err := beginFenced(ctx, db, &wanted.transaction)
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() // does nothing after the commit
+	defer tx.close(ctx)
+	store, err := storeOf(ctx, tx.Tx)
+	if err == nil && store == mysqlStore {
+		err = tx.suspendAutocommit(ctx)
+	}
+	if err != nil {
+		return err
+	}
 	var isOpen atomic.Bool
 	isOpen.Store(true)
 	defer isOpen.Store(false)
-	return runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx, claims, work)
+	return runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, store, claims, work)
 }
 
-func runFenced(ctx context.Context, tx *sql.Tx, claims []fenceClaim, work func(context.Context, *sql.Tx) error) error {
-	store, err := storeOf(ctx, tx)
-	if err != nil {
-		return err
-	}
+func runFenced(ctx context.Context, tx *sql.Tx, store *fenceStore, claims []fenceClaim,
+	work func(context.Context, *sql.Tx) error) error {
 	for _, claim := range claims {
 		if err := store.send(ctx, tx, claim); err != nil {
 			return err

@@ -11,11 +11,13 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  * @property {() => Promise<boolean>} isInTransaction
  * @property {(isolation?: string) => Promise<unknown>} begin
  * @property {(claim: Claim) => Promise<unknown>} send
+ * @property {() => Promise<void>} [restore] Undoes the settings of begin(), after the transaction has ended.
  * @property {(isReusable: boolean) => void} release
  */
 
 const IN_FAILED_SQL_TRANSACTION = "25P02";
 const SERVER_STATUS_IN_TRANS = 1; // of MySQL's protocol
+const SERVER_STATUS_AUTOCOMMIT = 2;
 
 /** @param {any} database @returns {Promise<Link>} */
 function linkTo(database) {
@@ -58,6 +60,7 @@ async function pgLink(database) {
 async function mysql2Link(database) {
   const isPool = "getConnection" in database;
   const connection = isPool ? await database.getConnection() : database;
+  let wasAutocommit = false;
   return {
     store: MYSQL,
     identity: connection.connection,
@@ -68,7 +71,13 @@ async function mysql2Link(database) {
     },
     async begin(isolation) {
       if (isolation) await connection.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
-      await connection.query("START TRANSACTION");
+      const [{ serverStatus }] = await connection.query("START TRANSACTION");
+      // A deadlock ends the transaction. If the work catches that error, its later writes must not commit.
+      wasAutocommit = (serverStatus & SERVER_STATUS_AUTOCOMMIT) !== 0;
+      if (wasAutocommit) await connection.query("SET autocommit = 0");
+    },
+    async restore() {
+      if (wasAutocommit) await connection.query("SET autocommit = 1");
     },
     // MySQL compares bytes, which must not depend on the character set or SQL mode of a holder's connection.
     send: ({ resource, token, isShared }) => connection.query(

@@ -14,6 +14,8 @@ const { SQLITE, FenceError, inTransaction, claimsOf, staleToken, claimError, sav
 /** @typedef {{ claims: Claim[], isolation?: string, work: Work }} Plan */
 
 const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializable)$/i;
+const SQLITE_HIGHER_TOKEN =
+  "SELECT 1 FROM fencelock_fence, (SELECT ? AS name) WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?";
 
 /** The fenced transactions around the running code. @type {AsyncLocalStorage<{ database: unknown, isOpen: boolean }[]>} */
 const enclosing = new AsyncLocalStorage();
@@ -70,6 +72,7 @@ async function transactOnLink(link, plan) {
       throw error;
     }
   } finally {
+    if (isReusable) await link.restore?.().catch(() => { isReusable = false; });
     if (!wasBusy) busy.delete(link.identity);
     link.release(isReusable);
   }
@@ -114,7 +117,7 @@ function sendToSqlite(database, claim) {
   const values = [claim.resource, claim.token];
   let higher;
   try {
-    if (claim.isShared) higher = database.prepare("SELECT 1 FROM fencelock_fence WHERE resource = ? AND token > ?").get(values);
+    if (claim.isShared) higher = database.prepare(SQLITE_HIGHER_TOKEN).get(values);
     else database.prepare("INSERT INTO fencelock_claim VALUES (?, ?)").run(values);
   } catch (error) {
     throw claimError(SQLITE, claim, error);

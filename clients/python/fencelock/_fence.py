@@ -136,7 +136,8 @@ SQLITE = Store(
     "sqlite",
     claim="INSERT INTO fencelock_claim VALUES ({resource}, {token:d})",
     # A row means stale. The reader then keeps this snapshot, and needs no write lock.
-    check_shared="SELECT 1 FROM fencelock_fence WHERE resource = {resource} AND token > {token:d}",
+    check_shared="SELECT 1 FROM fencelock_fence, (SELECT {resource} AS name) "
+                 "WHERE resource IN (name, CAST(name AS BLOB)) AND token > {token:d}",
     code_of=str,
     stale=("fencelock: stale token",), no_kit=("no such table",), ended=("no such savepoint",))
 

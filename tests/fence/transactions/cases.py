@@ -230,6 +230,14 @@ class PostgresqlCases:
 
 
 class MysqlCases:
+    def test_a_write_after_the_end_of_the_transaction_is_not_committed(self):
+        self.enter()
+        self.expect("ok", "sql", "ROLLBACK")  # as after a deadlock
+        self.database.claim(self.name, self.token + 1)
+        self.insert(1)
+        self.expect(ENDED, "return")
+        self.assert_payments()
+
     def test_an_implicit_commit_is_reported(self):
         self.enter()
         self.expect("ok", "sql", "DROP TABLE IF EXISTS scratch")
@@ -237,6 +245,11 @@ class MysqlCases:
 
 
 class SqliteCases:
+    def test_a_reader_sees_a_claim_that_was_bound_as_bytes(self):
+        token = self.lock("reader", "shared", self.name + "/new")
+        self.database.claim(f"{self.name}/new".encode(), token + 1)
+        self.expect("lost", "fenced", "reader", "")
+
     def test_a_caught_error_that_rolled_back_is_reported(self):
         self.enter()
         self.insert(1)

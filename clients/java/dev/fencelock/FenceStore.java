@@ -15,7 +15,8 @@ enum FenceStore {
     MYSQL("CALL fencelock_claim(UNHEX(?), ?)", "CALL fencelock_check_shared(UNHEX(?), ?)",
         List.of("32001"), List.of("1305"), List.of("1305")),
     // A row of the shared check means stale. The reader then keeps this snapshot, and needs no write lock.
-    SQLITE("INSERT INTO fencelock_claim VALUES (?, ?)", "SELECT 1 FROM fencelock_fence WHERE resource = ? AND token > ?",
+    SQLITE("INSERT INTO fencelock_claim VALUES (?, ?)",
+        "SELECT 1 FROM fencelock_fence, (SELECT ? AS name) WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?",
         List.of("fencelock: stale token"), List.of("no such table"), List.of("no such savepoint"));
 
     record Claim(String resource, long token, boolean isShared) {

@@ -165,6 +165,11 @@ func habits(ctx context.Context, lock fencelock.Grant) error {
 	if got != "context canceled, a bug, the lock is nil" {
 		return errors.New(got)
 	}
+	if store == "mysql" {
+		if err := db.QueryRow("SELECT 1 FROM DUAL WHERE @@autocommit").Scan(&got); err != nil {
+			return fmt.Errorf("autocommit stays off: %w", err)
+		}
+	}
 	return fencelock.Fenced(ofEndedWork, db, lock, func(_ context.Context, tx *sql.Tx) error {
 		query := "SELECT id FROM invoice WHERE NOT EXISTS (SELECT 1 FROM payment)"
 		if store == "postgresql" {

@@ -35,9 +35,19 @@ async function theIsolationLevelApplies(database, lock, isPostgres) {
   assert.doesNotMatch(await status("read uncommitted"), keepsSnapshot);
 }
 
+async function autocommitIsRestored(database, lock) {
+  for (const autocommit of [0, 1]) {
+    await database.query(`SET autocommit = ${autocommit}`);
+    await fenced(database, lock, () => {});
+    await assert.rejects(fenced(database, lock, () => assert.fail("of the work")), /of the work/);
+    assert.deepEqual((await database.query("SELECT @@autocommit AS autocommit"))[0], [{ autocommit }]);
+  }
+}
+
 module.exports = async (driver, database, lock) => {
   await wrongArgumentsAreNamed(database, lock);
   if (driver === "better-sqlite3") return asynchronousWorkIsRefused(database, lock);
+  if (["mysql2", "mysql2-pool"].includes(driver)) await autocommitIsRestored(database, lock);
   await concurrentCallsNeedAPool(database, lock, driver.endsWith("pool"));
   return theIsolationLevelApplies(database, lock, driver.startsWith("pg"));
 };

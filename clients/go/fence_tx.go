@@ -1,0 +1,59 @@
+package fencelock
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+)
+
+// fencedTx keeps its connection out of the pool until close has restored the connection's settings.
+type fencedTx struct {
+	*sql.Tx
+	conn          *sql.Conn
+	wasAutocommit bool
+}
+
+// beginFenced skips idle connections that the server has closed, as sql.DB.BeginTx does.
+func beginFenced(ctx context.Context, db *sql.DB, options *sql.TxOptions) (*fencedTx, error) {
+	for retries := db.Stats().OpenConnections; ; retries-- {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		tx, err := conn.BeginTx(ctx, options)
+		if err == nil {
+			return &fencedTx{Tx: tx, conn: conn}, nil
+		}
+		conn.Close()
+		if retries == 0 || !errors.Is(err, driver.ErrBadConn) {
+			return nil, err
+		}
+	}
+}
+
+// suspendAutocommit is for MySQL, where a deadlock ends the transaction. If the work ignores that error, its later writes
+// must not commit.
+func (t *fencedTx) suspendAutocommit(ctx context.Context) error {
+	err := t.QueryRowContext(ctx, "SELECT @@autocommit").Scan(&t.wasAutocommit)
+	if err == nil && t.wasAutocommit {
+		_, err = t.ExecContext(ctx, "SET autocommit = 0")
+	}
+	return err
+}
+
+// close rolls back what is not committed, and returns the connection to the pool.
+func (t *fencedTx) close(ctx context.Context) {
+	defer t.conn.Close()
+	t.Rollback()
+	if !t.wasAutocommit {
+		return
+	}
+	// Turning autocommit on commits, so first make sure that no transaction is left.
+	for _, statement := range []string{"ROLLBACK", "SET autocommit = 1"} {
+		if _, err := t.conn.ExecContext(ctx, statement); err != nil {
+			t.conn.Raw(func(any) error { return driver.ErrBadConn }) // discards the connection
+			return
+		}
+	}
+}
