@@ -29,7 +29,7 @@
 -- payouts.fencelock_claim TO app;
 
 -- A procedure keeps the mode in which it was created. In a strict mode, the trial conversions of
--- fencelock_key() would be errors.
+-- fencelock_alias() would be errors.
 SET @fencelock_sql_mode = @@sql_mode, sql_mode = 'NO_ENGINE_SUBSTITUTION';
 
 -- Binary, so that resource names are compared byte by byte: 'a' and 'A' are different resources.
@@ -87,11 +87,12 @@ CREATE PROCEDURE fencelock_upgrade() SQL SECURITY INVOKER
 BEGIN
     IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE()
                    AND table_name = 'fencelock_fence' AND column_name = 'checks') THEN
-        -- Release 0.1.0 stored a name in the character set of its connection.
+        -- Release 0.1.0 stored no aliases. Add those of latin1; a claim or check adds the others.
         INSERT INTO fencelock_fence (resource, token)
             SELECT CONVERT(CONVERT(earlier.resource USING latin1) USING utf8mb4), earlier.token
             FROM fencelock_fence earlier
             WHERE NOT CAST(CONVERT(earlier.resource USING utf8mb4) AS BINARY) <=> earlier.resource
+                AND LENGTH(CONVERT(CONVERT(earlier.resource USING latin1) USING utf8mb4)) <= 512
             ON DUPLICATE KEY UPDATE token = GREATEST(fencelock_fence.token, earlier.token);
         ALTER TABLE fencelock_fence ADD COLUMN checks BIGINT UNSIGNED NOT NULL DEFAULT 0;
     END IF;
@@ -101,29 +102,81 @@ DROP PROCEDURE fencelock_upgrade //
 
 -- ---- The fence ----
 
--- The key of a resource's row: its name in UTF-8, whatever the character set of the connection.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_key */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_key(
-    the_resource TEXT CHARACTER SET utf8mb4, OUT the_key VARBINARY(512)) SQL SECURITY DEFINER
+-- CONVERT takes no variable, and a trigger may not run dynamic SQL.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_decode */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_decode(
+    bytes VARBINARY(512), encoding VARBINARY(64), OUT decoded TEXT CHARACTER SET utf8mb4) SQL SECURITY DEFINER
 BEGIN
-    DECLARE bytes BLOB DEFAULT the_resource;
-    DECLARE as_latin1 TEXT CHARACTER SET latin1;
-    DECLARE as_utf8 TEXT CHARACTER SET utf8mb4;
+    DECLARE CONTINUE HANDLER FOR SQLWARNING SET decoded = NULL;
+
+    CASE encoding
+        WHEN 'armscii8' THEN SET decoded = CONVERT(bytes USING armscii8);
+        WHEN 'big5' THEN SET decoded = CONVERT(bytes USING big5);
+        WHEN 'cp1250' THEN SET decoded = CONVERT(bytes USING cp1250);
+        WHEN 'cp1251' THEN SET decoded = CONVERT(bytes USING cp1251);
+        WHEN 'cp1256' THEN SET decoded = CONVERT(bytes USING cp1256);
+        WHEN 'cp1257' THEN SET decoded = CONVERT(bytes USING cp1257);
+        WHEN 'cp850' THEN SET decoded = CONVERT(bytes USING cp850);
+        WHEN 'cp852' THEN SET decoded = CONVERT(bytes USING cp852);
+        WHEN 'cp866' THEN SET decoded = CONVERT(bytes USING cp866);
+        WHEN 'cp932' THEN SET decoded = CONVERT(bytes USING cp932);
+        WHEN 'dec8' THEN SET decoded = CONVERT(bytes USING dec8);
+        WHEN 'eucjpms' THEN SET decoded = CONVERT(bytes USING eucjpms);
+        WHEN 'euckr' THEN SET decoded = CONVERT(bytes USING euckr);
+        WHEN 'gb2312' THEN SET decoded = CONVERT(bytes USING gb2312);
+        WHEN 'gbk' THEN SET decoded = CONVERT(bytes USING gbk);
+        WHEN 'geostd8' THEN SET decoded = CONVERT(bytes USING geostd8);
+        WHEN 'greek' THEN SET decoded = CONVERT(bytes USING greek);
+        WHEN 'hebrew' THEN SET decoded = CONVERT(bytes USING hebrew);
+        WHEN 'hp8' THEN SET decoded = CONVERT(bytes USING hp8);
+        WHEN 'keybcs2' THEN SET decoded = CONVERT(bytes USING keybcs2);
+        WHEN 'koi8r' THEN SET decoded = CONVERT(bytes USING koi8r);
+        WHEN 'koi8u' THEN SET decoded = CONVERT(bytes USING koi8u);
+        WHEN 'latin1' THEN SET decoded = CONVERT(bytes USING latin1);
+        WHEN 'latin2' THEN SET decoded = CONVERT(bytes USING latin2);
+        WHEN 'latin5' THEN SET decoded = CONVERT(bytes USING latin5);
+        WHEN 'latin7' THEN SET decoded = CONVERT(bytes USING latin7);
+        WHEN 'macce' THEN SET decoded = CONVERT(bytes USING macce);
+        WHEN 'macroman' THEN SET decoded = CONVERT(bytes USING macroman);
+        WHEN 'sjis' THEN SET decoded = CONVERT(bytes USING sjis);
+        WHEN 'tis620' THEN SET decoded = CONVERT(bytes USING tis620);
+        WHEN 'ujis' THEN SET decoded = CONVERT(bytes USING ujis);
+        /*!80000 WHEN 'gb18030' THEN SET decoded = CONVERT(bytes USING gb18030) */ /*M! WHEN '' THEN DO 0 */;
+        ELSE SET decoded = NULL;
+    END CASE;
+END //
+
+-- A resource is bytes, such as a binary UUID, and its row has exactly that key. If the bytes are text
+-- in another character set than UTF-8, the resource has a second row, which all holders share: its
+-- alias, the same text in UTF-8. The higher token of the two counts. NULL: there is no alias.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_alias */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_alias(
+    bytes VARBINARY(512), OUT the_alias BLOB) SQL SECURITY DEFINER
+BEGIN
+    -- Of the variables that SET NAMES sets, a procedure sees only this one as its caller does.
+    DECLARE encoding VARBINARY(64) DEFAULT NULLIF(@@character_set_results, '');
+    DECLARE decoded TEXT CHARACTER SET utf8mb4;
     DECLARE CONTINUE HANDLER FOR SQLWARNING BEGIN END;
 
-    -- A client without a locale, as under cron, declares latin1 and sends UTF-8. Keep those bytes.
-    IF LENGTH(the_resource) > CHAR_LENGTH(the_resource) THEN
-        SET as_latin1 = the_resource;
-        SET as_utf8 = CAST(as_latin1 AS BINARY);
-        IF HEX(as_utf8) = HEX(as_latin1) AND HEX(CONVERT(as_latin1 USING utf8mb4)) = HEX(bytes) THEN
-            SET bytes = as_utf8;
-        END IF;
+    SET decoded = CONVERT(bytes USING utf8mb4);
+    IF CAST(decoded AS BINARY) <=> bytes THEN
+        -- A client without a locale, as under cron, declares latin1 and sends UTF-8.
+        SET encoding = NULLIF(encoding, 'latin1');
+    ELSEIF encoding LIKE 'utf8%' THEN -- not the client's text, but perhaps that of a column
+        SET encoding = @@character_set_database;
+    ELSEIF encoding IS NULL OR encoding = 'binary' THEN -- some drivers convert results themselves
+        SET encoding = IF(@@character_set_database LIKE 'utf8%', 'latin1', @@character_set_database);
     END IF;
-    IF LENGTH(bytes) > 512 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a resource has at most 512 bytes';
+    IF encoding NOT LIKE 'utf8%' THEN
+        CALL fencelock_decode(bytes, encoding, decoded);
+        SET the_alias = decoded;
     END IF;
-    SET the_key = bytes;
+    -- A byte without a character becomes a question mark, which would join different resources.
+    IF the_alias = bytes OR LENGTH(the_alias) > 512
+        OR LENGTH(the_alias) - LENGTH(REPLACE(the_alias, '?', ''))
+            > LENGTH(bytes) - LENGTH(REPLACE(bytes, '?', '')) THEN
+        SET the_alias = NULL;
+    END IF;
 END //
 
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse */ /*M! DO 0 */ //
@@ -136,19 +189,12 @@ BEGIN
     SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32001, MESSAGE_TEXT = message;
 END //
 
--- Stores `new_token` for the resource, or fails if a higher token has been seen.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
-    the_resource TEXT CHARACTER SET utf8mb4, new_token BIGINT) SQL SECURITY DEFINER
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_row(
+    the_key VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
-    DECLARE the_key VARBINARY(512);
     DECLARE seen BIGINT;
 
-    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
-    END IF;
-    CALL fencelock_key(the_resource, the_key);
     -- One statement inserts the row, or locks and updates it. It waits for a concurrent insert of
     -- the same row.
     INSERT INTO fencelock_fence (resource, token) VALUES (the_key, new_token)
@@ -162,17 +208,39 @@ BEGIN
     END IF;
 END //
 
+-- Stores `new_token` for the resource, or fails if a higher token has been seen.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
+    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+
+    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
+    END IF;
+    CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_claim_row(the_resource, new_token);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_claim_row(the_alias, new_token);
+    END IF;
+END //
+
 -- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
 -- transaction ends.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
-    the_resource TEXT CHARACTER SET utf8mb4, own_token BIGINT) SQL SECURITY DEFINER
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
-    DECLARE the_key VARBINARY(512);
+    DECLARE the_alias BLOB;
     DECLARE seen BIGINT;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
 
-    CALL fencelock_key(the_resource, the_key);
-    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key FOR UPDATE;
+    CALL fencelock_alias(the_resource, the_alias);
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
+    IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
+        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
+    END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
     END IF;
@@ -180,7 +248,10 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
-    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_key;
+    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_claim_row(the_alias, own_token);
+    END IF;
 END //
 
 -- A reader's row lock stops only the claims on its own server. Fails if others can take claims,
@@ -203,22 +274,13 @@ BEGIN
     END IF;
 END //
 
--- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
--- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
-    the_resource TEXT CHARACTER SET utf8mb4, own_token BIGINT) SQL SECURITY DEFINER
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
+    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
-    DECLARE the_key VARBINARY(512);
     DECLARE seen BIGINT;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
 
-    IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a check needs a resource and a token above 0';
-    END IF;
-    CALL fencelock_require_one_server();
-    CALL fencelock_key(the_resource, the_key);
     SAVEPOINT fencelock_reader;
     SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
     -- Without a row, InnoDB has locked the gap, where first claims of other resources insert theirs.
@@ -232,6 +294,26 @@ BEGIN
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
+    END IF;
+END //
+
+-- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
+-- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+
+    IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a check needs a resource and a token above 0';
+    END IF;
+    CALL fencelock_require_one_server();
+    CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_share_row(the_resource, own_token);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_share_row(the_alias, own_token);
     END IF;
 END //
 

@@ -21,7 +21,8 @@
 -- store nothing.
 --
 -- Drivers bind a token as an integer, a real or text, and a resource as text or a blob. The casts
--- below give all of these the same meaning.
+-- below give all of these the same meaning. A blob is stored as a blob: as text, a binary UUID would
+-- not survive a dump. So a resource can have two rows, and the higher token counts.
 
 -- Unlike BEGIN, this also works inside the transaction of a migration.
 SAVEPOINT fencelock_load;
@@ -31,12 +32,6 @@ CREATE TABLE IF NOT EXISTS fencelock_fence (
     token      INTEGER NOT NULL CHECK (token > 0),
     claimed_at TEXT    NOT NULL DEFAULT CURRENT_TIMESTAMP
 ) WITHOUT ROWID;
-
--- Release 0.1.0 kept a resource that was bound as a blob apart from the same text.
-INSERT INTO fencelock_fence (resource, token, claimed_at)
-    SELECT CAST(resource AS TEXT), token, claimed_at FROM fencelock_fence WHERE typeof(resource) = 'blob'
-    ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token);
-DELETE FROM fencelock_fence WHERE typeof(resource) = 'blob';
 
 CREATE VIEW IF NOT EXISTS fencelock_claim (resource, token) AS SELECT NULL, NULL WHERE 0;
 CREATE VIEW IF NOT EXISTS fencelock_check (resource, token) AS SELECT NULL, NULL WHERE 0;
@@ -48,8 +43,9 @@ BEGIN
         WHERE NEW.resource IS NULL OR NEW.token IS NULL
             OR CAST(NEW.token AS INTEGER) != NEW.token OR CAST(NEW.token AS INTEGER) <= 0;
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
-        FROM fencelock_fence WHERE resource = CAST(NEW.resource AS TEXT) AND token > NEW.token;
-    INSERT INTO fencelock_fence (resource, token) VALUES (CAST(NEW.resource AS TEXT), NEW.token)
+        FROM fencelock_fence WHERE token > NEW.token
+            AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB));
+    INSERT INTO fencelock_fence (resource, token) VALUES (NEW.resource, NEW.token)
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token, claimed_at = CURRENT_TIMESTAMP
         WHERE excluded.token > fencelock_fence.token;
 END;
@@ -58,10 +54,11 @@ DROP TRIGGER IF EXISTS fencelock_check_insert;
 CREATE TRIGGER fencelock_check_insert INSTEAD OF INSERT ON fencelock_check
 BEGIN
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
-        FROM fencelock_fence WHERE resource = CAST(NEW.resource AS TEXT) AND token > NEW.token;
+        FROM fencelock_fence WHERE token > NEW.token
+            AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB));
     SELECT RAISE(ABORT, 'fencelock: the token was not claimed; claim it before the first read')
-        WHERE NOT EXISTS (SELECT 1 FROM fencelock_fence
-            WHERE resource = CAST(NEW.resource AS TEXT) AND token = NEW.token);
+        WHERE NOT EXISTS (SELECT 1 FROM fencelock_fence WHERE token = NEW.token
+            AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB)));
 END;
 
 RELEASE fencelock_load;

@@ -85,10 +85,51 @@ class Kit(MysqlSuite, unittest.TestCase):
         self.claim("счёт", NEW)
         self.assertEqual(self.sql("SHOW WARNINGS"), [])
 
-    def test_a_long_resource_is_not_cut(self):
-        self.sql("SET sql_mode = ''")
+    def test_holders_in_two_character_sets_take_turns(self):
+        for name, charset in ("reçu?", "latin1"), ("счёт", "koi8r"), ("請求", "sjis"), ("小", "gbk"):  # 小 looks like UTF-8
+            sides = self.connection(charset=charset), self.connection()
+            for token in range(2, 6):
+                self.fence("claim", name, token, on=sides[token % 2])
+                for side, how in itertools.product(sides, ("check", "check_shared")):
+                    self.assert_fails(32001, how, name, token - 1, on=side)
+                    self.fence(how, name, token, on=side)
+                    self.assertEqual(self.sql("SHOW WARNINGS", on=side), [])
+
+    def test_a_trigger_claims_columns_of_bytes_and_of_latin1(self):
+        self.setUp(f"ALTER DATABASE payouts CHARACTER SET latin1;\n{KIT}")
+        self.sql("CREATE TABLE bill (id BINARY(2), name VARCHAR(9), token INT)")
+        self.sql("""CREATE TRIGGER fenced BEFORE INSERT ON bill FOR EACH ROW BEGIN
+            CALL fencelock_claim(NEW.id, NEW.token); CALL fencelock_claim(NEW.name, NEW.token); END""")
+        self.sql(f"INSERT INTO bill VALUES (X'ff00', 'café', {NEW})")
+        for resource in b"\xff\0", "café":
+            self.assert_fails(32001, "claim", resource, OLD, on=self.connection(binary_prefix=True))
+
+    def test_each_resource_of_a_release_keeps_its_own_token(self):
+        resources = [("utf8mb4", "X'11ff80e900aa4bcd8f00112233445566'"), ("utf8mb4", "X'ff'"), ("utf8mb4", "X'fe'"),
+                     ("sjis", "X'61ff'"), ("sjis", "X'61fe'"), ("cp1250", "X'81'"), ("cp1250", "X'83'"),
+                     ("utf8mb4", "'é'"), ("utf8mb4", "'Ã©'"), ("utf8", "'🔒'"), ("cp1251", "'счёт'"), ("gbk", "'小'"),
+                     ("latin1", "REPEAT('é', 400)"), ("latin1", "REPEAT('é', 401)"),
+                     ("utf8mb4", "CONVERT('ab' USING utf16)")]
+        too_long = [("utf8mb4", "REPEAT('x', 513)")]
+        for earlier, mode in itertools.product(set(texts.released_kits("mysql.sql")), ("", "TRADITIONAL")):
+            self.setUp(earlier)
+            holders = [(self.connection(charset=charset, sql_mode=mode), resource, 100 - number)
+                       for number, (charset, resource) in enumerate(resources if mode else resources + too_long)]
+            warnings = {}
+            for side, resource, token in holders:
+                self.sql(f"CALL fencelock_claim({resource}, {token})", on=side)
+                warnings[side] = self.sql("SHOW WARNINGS", on=side)
+            self.load(KIT)
+            for (side, resource, token), how in itertools.product(holders, ("check_shared", "check", "claim")):
+                with self.subTest(resource=resource, how=how, mode=mode):
+                    with self.assertRaisesRegex(pymysql.Error, f"stale: {token} has"):
+                        self.sql(f"CALL fencelock_{how}({resource}, {token - 1})", on=side)
+                    self.sql(f"CALL fencelock_{how}({resource}, {token})", on=side)
+                    self.assertEqual(self.sql("SHOW WARNINGS", on=side), warnings[side])
+
+    def test_a_long_resource_is_refused_in_a_strict_mode(self):
         self.claim("x" * 512, 1)
-        self.assert_fails(32004, "claim", "x" * 513, 1)
+        self.assert_fails(1406, "claim", "x" * 513, 1)
 
     def test_a_reader_blocks_no_other_resource_and_no_reader(self):
         self.claim("claimed", 5)

@@ -1,4 +1,5 @@
 """The suite on SQLite."""
+import itertools
 import os
 import sqlite3
 import subprocess
@@ -50,6 +51,22 @@ class Kit(SqlSuite, unittest.TestCase):
         self.claim("reçu".encode(), NEW)
         self.fence("check", "reçu".encode(), NEW)
         self.assertEqual(self.outcome("reçu", OLD), "refused")
+        self.claim("reçu", NEW + 1)
+        self.assertRaisesRegex(sqlite3.IntegrityError, "stale", self.fence, "check", "reçu".encode(), NEW)
+
+    def test_binary_resources_of_a_release_survive_a_load_and_a_dump(self):
+        tokens = {b"a\0\xff": 9, b"a\0\xfe": 7, b"\xff\x80": 5}
+        for earlier, encoding in itertools.product(texts.released_kits("sqlite.sql"), ("UTF-8", "UTF-16")):
+            self.setUp(f"PRAGMA encoding = '{encoding}';\n{earlier}")
+            for resource, token in tokens.items():
+                self.claim(resource, token)
+            self.observer.executescript(texts.kit("sqlite.sql"))
+            for resource, token in tokens.items():
+                self.assertRaisesRegex(sqlite3.IntegrityError, "stale", self.claim, resource, token - 1)
+                self.fence("check", resource, token)
+                self.claim(resource, token)
+            self.setUp(self.client(".dump").stdout)
+            self.assertEqual(dict(self.observer.execute("SELECT resource, token FROM fencelock_fence")), tokens)
 
     def test_tokens_survive_a_dump_and_restore(self):
         self.assert_tokens_survive(lambda: self.setUp(self.client(".dump").stdout))
