@@ -1,6 +1,7 @@
 """Runs functions and coroutine functions under a lock."""
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import contextvars
 import functools
@@ -33,6 +34,9 @@ def decorate(function: F, lock_for: Callable[..., Lock]) -> F:
         raise wrong_type(function, "function", "a function")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise _runs_later(function)
+    if hasattr(function, "apply_async"):
+        raise InvalidType("workers would run this task without the lock: put the lock's decorator below the task's",
+                          field="function")
 
     def call(*args: Any, **kwargs: Any) -> Any:
         with lock_for(*args, **kwargs) as lock, _as_current(lock):
@@ -56,9 +60,24 @@ def name_from_arguments(template: str, function: Callable[..., Any]) -> Callable
     def name(*args: Any, **kwargs: Any) -> str:
         bound = signature.bind(*args, **kwargs)
         bound.apply_defaults()
-        return template.format_map(bound.arguments)
+        return _NameFormatter().vformat(template, (), bound.arguments)
 
     return name
+
+
+def refuse_template(name: str, function: Callable[..., Any]) -> None:
+    for field in re.findall(r"\{(\w+)", str(name)):
+        if field in inspect.signature(function).parameters:
+            raise InvalidArgument(f"lock() does not fill in {{{field}}}: use locked({name!r})", field="name")
+
+
+class _NameFormatter(string.Formatter):
+    def convert_field(self, value: Any, conversion: Any) -> Any:
+        converted = super().convert_field(value, conversion)
+        if not isinstance(value, str) and re.search(r" at 0x[0-9a-f]+>", format(converted)):
+            raise InvalidArgument(f"name would contain the address of a {type(value).__name__}, which differs in each "
+                                  "process: use an attribute, as in {invoice.id}", field="name")
+        return converted
 
 
 @contextlib.contextmanager
@@ -74,11 +93,19 @@ def _finished(function: object, result: object) -> object:
     """Another decorator can hide what kind of function it wraps."""
     if inspect.iscoroutine(result):
         result.close()
-    elif not inspect.isgenerator(result) and not inspect.isasyncgen(result):
+    elif isinstance(result, asyncio.Future) and not result.done():
+        result.cancel()
+    elif not _is_generator(result):
         return result
     raise _runs_later(function)
 
 
+def _is_generator(result: object) -> bool:
+    if type(result).__module__ == "contextlib":  # from @contextmanager
+        result = getattr(result, "gen", None)
+    return inspect.isgenerator(result) or inspect.isasyncgen(result)
+
+
 def _runs_later(function: object) -> InvalidType:
-    return InvalidType(f"{getattr(function, '__qualname__', function)} returns a generator or coroutine, which would "
-                       "run after the release: take the lock inside it", field="function")
+    return InvalidType(f"{getattr(function, '__qualname__', function)} returns a generator, coroutine or future, "
+                       "which would run after the release: take the lock inside it", field="function")

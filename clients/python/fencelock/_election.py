@@ -78,6 +78,7 @@ class _Candidate(Call):
         self._on_elected, self._on_deposed, self._on_error = on_elected, on_deposed, on_error
         self._closers: List[object] = []  # the first one closes
         self._logged_code = 0
+        self._warnings = Listeners(name)
 
     def join(self, name: bytes, max_hold_ms: int) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
@@ -125,6 +126,9 @@ class _Candidate(Call):
         self._listeners.call(self._on_elected, token)
 
     def on_deposed(self, _election: int, cause: int) -> None:
+        if self._on_deposed and self._on_elected and self._listeners.running is self._on_elected:
+            self._warnings.call(log.error, "no longer the leader of %s, but on_deposed must wait until on_elected "
+                                "returns: do the leader's work on another thread", self._name)
         self._listeners.call(self._on_deposed, lost_cause(cause))
 
     def on_error(self, _election: int, info: Any) -> None:

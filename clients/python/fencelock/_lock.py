@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Callable, Optional, TypeVar
 
 from . import _native
 from ._arguments import Seconds, seconds, text, wait_milliseconds
-from ._decorator import F, decorate
+from ._decorator import F, decorate, refuse_template
 from ._errors import LockLost
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
+from ._origin import Origin, reentry
 from ._users import User, Users, thread
 from ._values import MODES, LostCause
 from ._waiting import Steps, run, run_async
@@ -42,7 +43,7 @@ class Lock(_native.Finalized):
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
         """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
         lock itself, which stays held until release(), also if nothing refers to it."""
-        user = User()
+        user = User(self._users, Origin(sys._getframe().f_back or sys._getframe()))
         try:
             run(self._acquire(user, wait, blocks=True))
         except BaseException:
@@ -56,9 +57,9 @@ class Lock(_native.Finalized):
         run(self._release())
 
     def __enter__(self: L) -> L:
-        user = User()
+        user = User(self._users)
         try:
-            user = self._users.adopt(user) or user
+            user = self._take_over(user, sys._getframe(1))
             user.is_statement = "__enter__" not in sys._getframe(1).f_code.co_names
             run(self._enter(user, _generator_id(sys._getframe(1)), blocks=True))
         except BaseException:
@@ -76,9 +77,9 @@ class Lock(_native.Finalized):
             raise
 
     async def __aenter__(self: L) -> L:
-        user = User()
+        user = User(self._users)
         try:
-            user = self._users.adopt(user) or user
+            user = self._take_over(user, sys._getframe(1))
             user.interruption = Interruption(self.name, sys._getframe(1))
             await asyncio.sleep(0)  # a task that is already cancelled sends no request
             await run_async(self._enter(user, _generator_id(sys._getframe(1)), blocks=False))
@@ -97,6 +98,7 @@ class Lock(_native.Finalized):
 
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
+        refuse_template(self.name, function)
         return decorate(function, lambda *_, **__: self)
 
     @property
@@ -170,8 +172,16 @@ class Lock(_native.Finalized):
             if is_same and other.hold is not None and other.is_forked:
                 raise other.hold.lost()
             if is_same and (other.hold is not None or user.is_inside):
-                raise RuntimeError(f"{self.name} is already acquired by this object, in this thread or task: "
-                                   "a lock is not reentrant")
+                raise reentry(self.name)
+
+    def _take_over(self, entering: User, frame: FrameType) -> User:
+        user = self._users.acquired_by(entering)
+        if user is None or user.origin is None:
+            return entering
+        if not user.is_forked:  # that has an error of its own
+            user.origin.check_takeover(self, frame, is_same_task=user.owner is entering.owner)
+        user.owner, user.is_inside = entering.owner, True
+        return user
 
     def _acquire(self, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[None]:
         """After any exception, the caller must dismiss the user."""
@@ -201,6 +211,7 @@ class Lock(_native.Finalized):
                 self._users.remove(user)
             yield from hold.release()
         except LockLost as lost:
+            user.turn.has_failed = True
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
                 raise  # else the holder itself has released the lock, with close()
         finally:
@@ -216,11 +227,13 @@ class Lock(_native.Finalized):
     def _exit(self, user: Optional[User], has_failed: bool) -> Steps[None]:
         if user is None:
             return
+        user.turn.has_failed |= has_failed
         self._users.remove(user)
         try:
             if user.hold is not None:
                 yield from user.hold.release()
         except LockLost:
+            user.turn.has_failed = True
             if not has_failed:
                 raise
 

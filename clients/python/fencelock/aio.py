@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from typing import Any, Coroutine, List, NoReturn, Optional
 
 from . import _client, _lock
 from ._arguments import Seconds
 from ._decorator import F
+from ._origin import Origin
 from ._users import User
 from ._values import Description, History, NameInfo
 from ._waiting import run_async
@@ -74,7 +76,7 @@ class Lock(_lock.Lock):
     @_mark_as_coroutine_function
     def acquire(self, wait: Optional[Seconds] = None) -> Coroutine[Any, Any, Lock]:  # type: ignore[override]
         # The lock is for the task that calls: wait_for() and gather() run the coroutine in another one.
-        return self._acquire_for(User(), wait)
+        return self._acquire_for(User(self._users, Origin(sys._getframe(1))), wait)
 
     async def release(self) -> None:  # type: ignore[override]
         await run_async(self._release())

@@ -83,6 +83,7 @@ class Hosts(Case):
                    "--without-gossip", CELERY_BROKER_URL=url, CELERY_RESULT_BACKEND=url)
         self.addCleanup(gc.collect)  # results unsubscribe, which needs Redis
         with celery.Celery(broker=url, backend=url) as app:
+            self.assertRaisesRegex(TypeError, "below the task", self.client.locked(self.name), app.task(is_listening))
             self.check_turns(lambda: app.send_task("work", [False]).get)
             job = app.send_task("work", [True], soft_time_limit=1)
             self.assertRaises(celery.exceptions.SoftTimeLimitExceeded, job.get, PATIENCE)

@@ -60,6 +60,30 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
         async with lock:
             self.assertGreater(await asyncio.create_task(work()), lock.token)
 
+    async def test_a_helper_that_outlives_its_hold_gets_no_other(self):
+        go = asyncio.Event()
+
+        async def helper():
+            await go.wait()
+            return await asyncio.to_thread(self.lock.is_valid)
+
+        async def start(then):
+            with contextlib.suppress(fencelock.LockLost, asyncio.TimeoutError):
+                async with self.lock:
+                    task = asyncio.create_task(helper())
+                    await then
+            return task
+
+        helpers = [await start(self.lose()), await start(asyncio.wait_for(go.wait(), 0.001)),
+                   await asyncio.create_task(start(asyncio.sleep(0))), await start(asyncio.sleep(0))]
+        async with self.lock:
+            go.set()
+            self.assertEqual(await asyncio.gather(*helpers, helper()), [False, False, False, True, True])
+
+    async def test_a_future_that_would_run_after_the_release_is_refused(self):
+        self.assertRaisesRegex(TypeError, "after the release", self.client.locked(self.name)(asyncio.ensure_future),
+                               asyncio.sleep(0))
+
     async def test_a_loss_cancels_the_body_also_through_wrappers(self):
         @contextlib.asynccontextmanager
         async def wrapped():

@@ -6,6 +6,7 @@ import math
 import pickle
 import queue
 import threading
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -56,6 +57,15 @@ class SharedObject(Case):
         self.assertEqual(self.tokens(), [second])
         other(lock.release).result()
 
+    def test_a_helper_that_outlives_a_lost_hold_is_reported(self):
+        lock, helper = self.client.lock(self.name), self.thread()
+        with self.assertRaises(fencelock.LockLost), lock:
+            helper(lock.check).result()
+            self.node.lose(self.name)
+        with lock, self.assertLogs("fencelock") as logs:
+            helper(lock.check).result()
+        self.assertIn("next holder's token", logs.output[0])
+
     def test_each_thread_takes_one_permit(self):
         lock, other = self.client.lock(self.name, permits=2), self.thread()
         kept = other(lambda: lock.acquire().token).result()
@@ -70,6 +80,37 @@ class SharedObject(Case):
             for again in lock.__enter__, lock.acquire:
                 self.assertRaisesRegex(RuntimeError, "not reentrant", again)
             self.assertEqual(self.tokens(), [lock.token])
+        self.assertEqual(self.tokens(), [])
+
+    def test_a_function_under_acquire_cannot_enter(self):
+        lock = self.client.lock(self.name).acquire()
+
+        def helper():
+            with lock:
+                pass
+
+        for again in helper, lock(print), lambda: contextlib.ExitStack().enter_context(lock):
+            self.assertRaisesRegex(RuntimeError, "not reentrant", again)
+        self.assertEqual(self.tokens(), [lock.token])
+
+    def test_with_takes_over_silently_only_where_the_lock_was_acquired(self):
+        lock, pool = self.client.lock(self.name), self.thread()
+
+        def finish(held):
+            with held:
+                pass
+
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", RuntimeWarning)
+            with (lambda: lock.acquire())():
+                pass
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(lock.acquire())
+        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
+            finish(lock.acquire())
+        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
+            pool(lock.acquire).result()
+            pool(finish, lock).result()
         self.assertEqual(self.tokens(), [])
 
     def test_another_thread_can_finish_the_work(self):
@@ -122,6 +163,18 @@ class Lifetime(Case):
         lock.release()
         self.assertRaisesRegex(ValueError, "closed", lock.acquire)
 
+    def test_a_leader_that_blocks_its_listeners_is_reported(self):
+        gate = threading.Barrier(2, timeout=PATIENCE)
+        self.client.election(self.name, on_elected=lambda _: (gate.wait(), gate.wait()), on_deposed=id)
+        gate.wait()
+        self.connect().election(self.name)
+        wait_for(self.waiters, "the next candidate")
+        with self.assertLogs("fencelock") as logs:
+            self.node.lose(self.name)
+            wait_for(lambda: "on_deposed must wait" in str(logs.output), "the error")
+        self.client.close()
+        gate.wait()
+
     def test_a_running_listener_learns_of_a_loss_and_closes_the_client(self):
         causes, has_ended = queue.Queue(), threading.Event()
 
@@ -158,6 +211,16 @@ class Decorator(Case):
         self.assertEqual((pay.__name__, list(self.client.names("invoice"))), ("pay", []))
         self.assertRaisesRegex(fencelock.InvalidArgument, "{nubmer}", self.client.locked("{nubmer}"), pay)
 
+    def test_a_name_that_other_clients_would_not_use_is_refused(self):
+        def pay(invoice):
+            return fencelock.current_lock().name
+
+        self.assertRaisesRegex(fencelock.InvalidArgument, "use locked", self.client.lock("a/{invoice}"), pay)
+        for template in "a/{invoice}", "a/{invoice!r}":
+            for value in object(), [object()]:
+                self.assertRaisesRegex(fencelock.InvalidArgument, "address", self.client.locked(template)(pay), value)
+        self.assertEqual(self.client.locked("{invoice}")(pay)("<a at 0x1>"), "<a at 0x1>")
+
     def test_work_that_would_run_after_the_release_is_refused(self):
         def rows():
             yield
@@ -166,7 +229,8 @@ class Decorator(Case):
             pass
 
         locked = self.client.locked(self.name)
-        for attempt in lambda: locked(rows), locked(lambda: rows()), locked(lambda: later()):
+        for attempt in (lambda: locked(rows), locked(lambda: rows()), locked(lambda: later()),
+                        locked(contextlib.contextmanager(rows))):
             self.assertRaisesRegex(TypeError, "after the release", attempt)
 
 
