@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.IntStream;
 import org.junit.AfterClass;
 import org.junit.Rule;
@@ -156,6 +157,26 @@ public class LanguageTest {
                 node.lose("first");
             closed.await();
             assertEquals(List.of(), client.describe("second").holders());
+        }
+    }
+
+    @Test
+    public void aListenerThatBlocksDelaysOnlyTheLossOfItsOwnElection() throws Exception {
+        try (Client other = connect()) {
+            var events = new LinkedBlockingQueue<String>();
+            var gate = new CompletableFuture<Void>();
+            other.acquire("job", ZERO, new LockOptions().onLoss(loss -> events.add("lost")));
+            other.election("blocking", new ElectionOptions().onLoss(loss -> events.add("deposed")).onElected(token -> {
+                events.add("elected");
+                gate.join();
+                events.add("returned");
+            }));
+            assertEquals("elected", events.take());
+            node.lose("blocking");
+            node.lose("job");
+            assertEquals("lost", events.take());
+            gate.complete(null);
+            assertEquals(List.of("returned", "deposed"), List.of(events.take(), events.take()));
         }
     }
 

@@ -30,6 +30,7 @@ public final class Election implements AutoCloseable {
         elections.get(number).failed(FencelockException.at(error)));
 
     private final Client client;
+    private final Listeners.Sequence listeners;
     private final String name;
     private final ElectionOptions options;
     private final long number = NUMBERS.incrementAndGet();
@@ -37,10 +38,12 @@ public final class Election implements AutoCloseable {
     private final Call end = new Call();
     private final Handle handle;
     private volatile boolean isClosed;
+    private volatile boolean isInOnElected;
     private int lastErrorCode;
 
     Election(Client client, Pointer nativeClient, String name, ElectionOptions options) {
         this.client = client;
+        listeners = client.listeners.new Sequence();
         this.name = text(name, "name");
         this.options = required(options, "options");
         var request = new NativeElectionOptions();
@@ -66,20 +69,28 @@ public final class Election implements AutoCloseable {
 
     private void elected(long token) {
         lastErrorCode = 0;
-        client.listeners.tell(() -> {
-            if (!isEnding.get())
-                options.onElected.accept(token);
+        listeners.tell(() -> {
+            isInOnElected = true;
+            try {
+                if (!isEnding.get())
+                    options.onElected.accept(token);
+            } finally {
+                isInOnElected = false;
+            }
         });
     }
 
     private void deposed(Loss loss) {
-        client.listeners.tellLoss(unlessClosed(() -> options.onDeposed.accept(loss.message())));
-        client.listeners.tellLoss(unlessClosed(() -> options.onLoss.accept(loss)));
+        if (isInOnElected)
+            Listeners.warn("no longer the leader of " + name + ", but its listeners must wait until onElected returns: "
+                + "do the leader's work on another thread");
+        listeners.tellLoss(unlessClosed(() -> options.onDeposed.accept(loss.message())));
+        listeners.tellLoss(unlessClosed(() -> options.onLoss.accept(loss)));
     }
 
     private void failed(FencelockException error) {
         if (options.onError != null)
-            client.listeners.tell(unlessClosed(() -> options.onError.accept(error)));
+            listeners.tell(unlessClosed(() -> options.onError.accept(error)));
         else if (error.code() != lastErrorCode)
             Listeners.warn("cannot become the leader of " + name + ", retrying: " + error.getMessage());
         lastErrorCode = error.code();

@@ -1,6 +1,9 @@
 package dev.fencelock;
 
 import java.time.Duration;
+import java.util.Queue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.ThreadFactory;
@@ -9,12 +12,68 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Runs the application's listeners of one client, in order. Not on the native callback thread: a listener may acquire a
- * lock, and the answer comes on the callback thread.
+ * lock, and the answer comes on the callback thread. A loss overtakes a listener that blocks.
  */
 final class Listeners {
+    /** Listeners that never overtake each other. */
+    final class Sequence {
+        private final Queue<Runnable> pending = new ConcurrentLinkedQueue<>();
+
+        void tell(Runnable listener) {
+            pending.add(listener);
+            executor.execute(() -> {
+                lastStart = System.nanoTime();
+                runNext();
+            });
+        }
+
+        /** A closing client releases its locks when the native callback returns. So that callback waits for the listener. */
+        void tellLoss(Runnable listener) {
+            var told = new CountDownLatch(1);
+            tell(listener);
+            tell(told::countDown);
+            overtakeIfBlocked(told);
+            try {
+                told.await(closeDeadline - System.nanoTime(), TimeUnit.NANOSECONDS);
+            } catch (InterruptedException e) {
+                Thread.currentThread().interrupt();
+            }
+        }
+
+        private void overtakeIfBlocked(CountDownLatch told) {
+            CompletableFuture.delayedExecutor(BLOCKED_NANOS / 10, TimeUnit.NANOSECONDS, Runnable::run).execute(() -> {
+                if (told.getCount() == 0)
+                    return;
+                if (System.nanoTime() - lastStart < BLOCKED_NANOS)
+                    overtakeIfBlocked(told);
+                else
+                    daemonThreads("fencelock-loss").newThread(() -> runUntil(told)).start();
+            });
+        }
+
+        private synchronized void runUntil(CountDownLatch told) {
+            try {
+                while (told.getCount() > 0)
+                    runNext();
+            } finally {
+                overtakeIfBlocked(told); // a listener may have thrown
+            }
+        }
+
+        private synchronized void runNext() {
+            isListener.set(true);
+            Runnable listener = pending.poll();
+            if (listener != null)
+                listener.run();
+        }
+    }
+
+    private static final long BLOCKED_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
+
     private final ThreadPoolExecutor executor = new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS,
         new LinkedBlockingQueue<>(), daemonThreads("fencelock-listeners"), new ThreadPoolExecutor.DiscardPolicy());
-    private volatile Thread thread;
+    private final ThreadLocal<Boolean> isListener = ThreadLocal.withInitial(() -> false);
+    private volatile long lastStart = System.nanoTime();
     private volatile long closeDeadline = System.nanoTime();
 
     static ThreadFactory daemonThreads(String name) {
@@ -31,26 +90,11 @@ final class Listeners {
     }
 
     void tell(Runnable listener) {
-        executor.execute(() -> {
-            thread = Thread.currentThread();
-            listener.run();
-        });
-    }
-
-    /** A closing client releases its locks when the native callback returns. So that callback waits for the listener. */
-    void tellLoss(Runnable listener) {
-        var told = new CountDownLatch(1);
-        tell(listener);
-        tell(told::countDown);
-        try {
-            told.await(closeDeadline - System.nanoTime(), TimeUnit.NANOSECONDS);
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-        }
+        new Sequence().tell(listener);
     }
 
     boolean isCaller() {
-        return Thread.currentThread() == thread;
+        return isListener.get();
     }
 
     /** Gives all listeners of losses this time together, unless a listener itself closes the client. */

@@ -111,10 +111,11 @@ final class LockRequest {
     private void lost(Loss loss) {
         this.loss.set(loss);
         forget();
+        var listeners = client.listeners.new Sequence();
         if (onLost != null)
-            client.listeners.tellLoss(() -> onLost.accept(loss.message()));
+            listeners.tellLoss(() -> onLost.accept(loss.message()));
         if (onLoss != null)
-            client.listeners.tellLoss(() -> onLoss.accept(loss));
+            listeners.tellLoss(() -> onLoss.accept(loss));
     }
 
     private void awaited() {
