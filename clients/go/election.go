@@ -15,6 +15,7 @@ import "C"
 import (
 	"context"
 	"errors"
+	"log"
 	"runtime"
 	"sync"
 	"time"
@@ -93,7 +94,7 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	}
 	text := newText(name)
 	defer free(text)
-	k := c.newCall(options.notify)
+	k := c.newCall(func(event any) error { return options.notify(name, event) })
 	e := &Election{name: name, call: k}
 	if err := k.start(func(key unsafe.Pointer, info *errorInfo) C.int {
 		native := C.election_options(key, milliseconds(options.MaxHold))
@@ -114,9 +115,15 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	return e, nil
 }
 
-func (o ElectionOptions) notify(event any) error {
+func (o ElectionOptions) notify(name string, event any) error {
 	switch event := event.(type) {
 	case uint64:
+		if o.OnDeposed != nil {
+			defer time.AfterFunc(time.Second, func() {
+				log.Printf("fencelock: OnDeposed of %s cannot run until OnElected returns: "+
+					"do the leader's work on another goroutine, or use Lead", name)
+			}).Stop()
+		}
 		if o.OnElected != nil {
 			o.OnElected(event)
 		}
@@ -162,6 +169,9 @@ func (e *Election) Resign() error {
 
 // Close resigns or stops being a candidate. It waits for at most Options.Timeout.
 func (e *Election) Close() {
+	if e == nil {
+		return
+	}
 	e.closing.Do(func() {
 		C.fl_election_close_async(e.handle, onDone, e.call.key)
 		<-e.call.done

@@ -30,6 +30,7 @@ import "C"
 import (
 	"context"
 	"fmt"
+	"log"
 	"math"
 	"strings"
 	"sync"
@@ -68,6 +69,9 @@ type Client struct {
 func NewClient(options Options) (*Client, error) {
 	if options.TTL < 0 {
 		return nil, negativeArgument("TTL")
+	}
+	if options.LockDelay > 0 && options.LockDelay < time.Millisecond {
+		log.Printf("fencelock: LockDelay is only %v: multiply it by a unit such as time.Second", options.LockDelay)
 	}
 	var texts []*C.char
 	text := func(value string) *C.char {

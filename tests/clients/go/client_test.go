@@ -135,6 +135,36 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	}
 }
 
+func TestUselessProtectionsAreLogged(t *testing.T) {
+	file, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	log.SetOutput(file)
+	defer log.SetOutput(os.Stderr)
+	deposed := make(chan struct{})
+	defer close(deposed)
+	if _, err := connect(t, fencelock.Options{LockDelay: 30}).NewElection(t.Name(), fencelock.ElectionOptions{
+		OnElected: func(uint64) { <-deposed }, OnDeposed: func(fencelock.LostCause) {}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, warning := range []string{"LockDelay is only 30ns", "until OnElected returns"} {
+		waitFor(t, warning, func() bool {
+			text, _ := os.ReadFile(file.Name())
+			return strings.Contains(string(text), warning)
+		})
+	}
+}
+
+func TestARefusedElectionCanBeClosed(t *testing.T) {
+	election, err := connect(t, fencelock.Options{}).NewElection("", fencelock.ElectionOptions{})
+	defer election.Close()
+	if !errors.As(err, new(*fencelock.InvalidArgument)) {
+		t.Fatal(err)
+	}
+}
+
 func errorOf[T any](_ T, err error) error { return err }
 
 func TestWrongArgumentsAreNamed(t *testing.T) {
