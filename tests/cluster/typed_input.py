@@ -144,7 +144,7 @@ class Options(Programs):
         self.write(f"{deep}/rules", "serial 22\nanonymous all *\n")
         self.await_log("serial 22")
         self.call(TOOL, "backup", f"{deep}/backup", "--timeout=1m", ENDPOINTS=endpoint)
-        self.call(TOOL, "restore", f"{deep}/backup", f"--dir={deep}/new/", "--node-id=1",
+        self.call(TOOL, "restore", f"{deep}/backup", f"--dir={deep}/new/", "--node-id=1", "--cluster=copy",
                   f"--peer=1=127.0.0.1:{free_ports(1)[0]}")
         self.assertIn("No such file", self.check(NODE, RULES=f"{deep}/none", code=64).stderr)
         self.assertIn("path too long", self.call(TOOL, "acquire", "x", "--hold-session", "a" * 30000, code=64).stderr)
