@@ -153,7 +153,8 @@ struct fl_placement_info {
 FL_API int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
                             struct fl_error_info *error);
 FL_API void fl_placement_info_free(struct fl_placement_info *info);
-/* The next four calls are for `fencelock placement` of the same release, and can change. */
+/* The following calls about placement are for `fencelock placement` of the same release, and can
+ * change. */
 
 /* Stores a table with a higher version. FL_E_CONFLICT if the cluster refuses it: `error->message`
  * says why. Use `fencelock placement apply`, which changes all clusters in a safe order. */
@@ -178,6 +179,14 @@ FL_API int fl_list_placed_names(struct fl_client *client, const char *const *pre
                                 size_t n_prefixes, const char *page, struct fl_placed_names **ret,
                                 struct fl_error_info *error);
 FL_API void fl_placed_names_free(struct fl_placed_names *names);
+/* Of the first page for one prefix: equal in clusters with the same access rules for its names.
+ * "none": no rules. Empty: the cluster does not say. Borrowed from `names`. */
+FL_API const char *fl_placed_names_rules(const struct fl_placed_names *names);
+/* Asks one endpoint, which needs no leader, for the ID of its cluster (0: not known yet). Calls
+ * `visit` with each of its strict prefixes. */
+FL_API int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
+                              void (*visit)(void *ctx, const char *prefix), void *ctx,
+                              struct fl_error_info *error);
 
 struct fl_backup_info {
     uint64_t size;  /* of the backup, in bytes */

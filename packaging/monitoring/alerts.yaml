@@ -179,6 +179,15 @@ groups:
           description: Clients cannot get fast locks from this server. Strict locks are not affected.
           runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#redis-does-not-serve-fast-locks
 
+      - alert: FencelockMoveOpen
+        expr: max by (cluster, namespace, job) (fencelock_placement_moving) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A move of names between clusters stays open
+          description: Clients cannot acquire the idle names of this move. Run `fencelock placement sync`.
+          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-move-stays-open
+
       # Lower the number if your certificates are valid for less than two weeks.
       - alert: FencelockCertificateExpires
         expr: fencelock_certificate_expiry_timestamp_seconds - time() < 14 * 86400

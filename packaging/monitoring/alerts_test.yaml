@@ -103,6 +103,8 @@ tests:
       - {series: 'fencelock_holds_ended_total{job="forced", cause="forced"}', values: '0x4 1x25'}
       - {series: 'fencelock_gateway_unknown_credentials_total{job="unknown"}', values: '0+6x30'}
       - {series: 'fencelock_connections_evicted_total{job="evicted", port="clients"}', values: '0+6x30'}
+      - {series: 'fencelock_placement_moving{job="open move"}', values: '0x20 1x10'}
+      - {series: 'fencelock_placement_moving{job="short move"}', values: '0x28 1x2'}
       - {series: 'fencelock_fast_server_ready{job="redis", server="a"}', values: '1x25 0x5'}
       - {series: 'fencelock_certificate_expiry_timestamp_seconds{job="certificate", of="node"}', values: '864000x30'}
     promql_expr_test:
@@ -122,5 +124,6 @@ tests:
           - {labels: '{alertname="FencelockForcedRelease", job="forced"}', value: 1}
           - {labels: '{alertname="FencelockUnknownCredentials", job="unknown"}', value: 1}
           - {labels: '{alertname="FencelockConnectionsEvicted", job="evicted"}', value: 1}
+          - {labels: '{alertname="FencelockMoveOpen", job="open move"}', value: 1}
           - {labels: '{alertname="FencelockRedisDown", job="redis"}', value: 1}
           - {labels: '{alertname="FencelockCertificateExpires", job="certificate"}', value: 1}

@@ -23,6 +23,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'orders.c',
     'placement.c',
     'placement_file.c',
+    'placement_links.c',
     'release.c',
     'run.c',
     'sessions.c',

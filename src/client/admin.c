@@ -566,6 +566,32 @@ void fl_placed_names_free(struct fl_placed_names *names)
     free(box);
 }
 
+const char *fl_placed_names_rules(const struct fl_placed_names *names)
+{
+    return names != NULL ? ((const struct placed_names_box *)names)->response->rules_digest : "";
+}
+
+int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
+                       void (*visit)(void *ctx, const char *prefix), void *ctx,
+                       struct fl_error_info *error)
+{
+    Fencelock__V1__GetFastTierRequest request = FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
+    Fencelock__V1__GetFastTierResponse *response;
+    int r;
+
+    if (ret_cluster_id == NULL)
+        return fl_error_set_null(error, "ret_cluster_id");
+    response = fl_call__unary(client, "/fencelock.v1.LockService/GetFastTier", true, &request.base,
+                              &fencelock__v1__get_fast_tier_response__descriptor, &r, error);
+    if (response == NULL)
+        return r;
+    *ret_cluster_id = strtoull(response->cluster_id, NULL, 16);
+    for (size_t i = 0; visit != NULL && i < response->n_strict_prefixes; i++)
+        visit(ctx, response->strict_prefixes[i]);
+    fl_unpacked_free(response);
+    return FL_OK;
+}
+
 /* ---- Backup ---- */
 
 static int begin_backup(struct fl_client *client, Fencelock__V1__ReadBackupRequest *ret_next,

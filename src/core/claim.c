@@ -325,11 +325,13 @@ static void remember(struct fl_machine *m, struct session *session, const struct
         .call_id = is_for_all ? 0 : claim->call_id & UINT16_MAX,
     };
     uint16_t further;
+    bool is_final = answer != FL_ANS_NAME_MOVING;
 
-    fl_session_remember(m, session, &finished);
+    if (is_final)
+        fl_session_remember(m, session, &finished);
     while ((further = fl_session_take_call(session, claim->request_id, 0)) != 0) {
         finished.call_id = further;
-        if (!is_for_all)
+        if (is_final && !is_for_all)
             fl_session_remember(m, session, &finished);
     }
 }

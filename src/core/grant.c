@@ -139,6 +139,8 @@ static bool promote_waiters(struct fl_machine *m, const struct lock *lock, uint3
             fl_machine_emit_claim(m, FL_EFF_WAIT_END, first, fault);
             fl_claim_end(m, first, fault == FL_CAUSE_DENIED ? FL_ANS_DENIED : FL_ANS_TIMED_OUT,
                          fault);
+        } else if (m->placed.table != NULL && fl_machine__is_draining(m, fl_lock_name(m, lock))) {
+            fl_machine__send_away(m, first);
         } else {
             uint64_t since_ms = claim->since_ms;
             uint32_t min_hold_ms = claim->due->min_hold_ms;

@@ -48,6 +48,26 @@ bool fl_machine_would_leave(const struct fl_machine *m, struct fl_str name)
            !is_here(&table->next, m->placed.self, name);
 }
 
+bool fl_machine__is_draining(const struct fl_machine *m, struct fl_str name)
+{
+    return m->level >= 2 && fl_machine_would_leave(m, name) &&
+           fl_placement_has_stayed(m->placed.table, name);
+}
+
+bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name)
+{
+    struct fl_name_info info;
+
+    if (m->placed.table == NULL)
+        return true;
+    if (fl_placement_is_moving(m->placed.table))
+        return fl_machine_would_leave(m, name);
+    if (m->level < 2 || !fl_placement_has_stayed(m->placed.table, name))
+        return false;
+    fl_machine_describe(m, name, &info);
+    return info.holders + info.waiters > 1;
+}
+
 struct stayed {
     const struct fl_machine *m;
     void (*visit)(void *ctx, struct fl_str name, bool is_used);
@@ -92,7 +112,8 @@ static bool check_use(void *ctx, const struct fl_name_info *info)
 {
     struct use *use = ctx;
 
-    use->is_elsewhere = !is_here(&use->table->now, use->self, info->name);
+    use->is_elsewhere = !is_here(&use->table->now, use->self, info->name) &&
+                        !fl_machine_is_elsewhere(use->m, info->name);
     return !use->is_elsewhere;
 }
 
@@ -119,6 +140,64 @@ static bool uses_other_names(const struct fl_machine *m, const struct fl_placeme
     fl_placement_each_prefix(&table->now, check_prefix, &use);
     fl_placement_each_name(&table->now, check_name, &use);
     return use.is_elsewhere;
+}
+
+static void check_moved(void *ctx, struct fl_str text, bool is_prefix, uint32_t old_clusters)
+{
+    struct use *use = ctx;
+
+    if (use->is_elsewhere || (old_clusters >> use->m->placed.self & 1) == 0)
+        return;
+    if (is_prefix)
+        fl_machine_list(use->m, text, FL_STR(""), check_use, use);
+    else
+        use->is_elsewhere = fl_name_find(use->m, text) != 0;
+}
+
+static bool takes_used_names(const struct fl_machine *m, const struct fl_placement *table, int self)
+{
+    struct use use = {m, table, self, false};
+
+    fl_placement_compare(m->placed.table, &m->placed.table->now, table, &table->now, check_moved,
+                         &use);
+    return use.is_elsewhere;
+}
+
+/* An operator has declared a cluster lost, and others may grant its names already. So such a table
+ * is obeyed, whatever is in use here. */
+static bool is_replacement(const struct fl_machine *m, const struct fl_placement *table)
+{
+    return m->level >= 2 && m->placed.table != NULL &&
+           fl_placement_replaced(m->placed.table, table) != 0;
+}
+
+static bool has_claim_elsewhere(const struct fl_machine *m, const struct session *session)
+{
+    for (fl_handle at = session->holds != 0 ? session->holds : session->waits; at != 0;
+         at = fl_claim_next(m, at))
+        if (fl_machine_is_elsewhere(m, fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, at)->lock))))
+            return true;
+    return false;
+}
+
+/* All sessions end before the first is reaped, so that no waiter is granted a name. */
+static void end_displaced_sessions(struct fl_machine *m)
+{
+    FL_LIST_EACH(at, &m->live)
+    {
+        struct session *session = FL_CONTAINER_OF(at, struct session, in_list);
+        struct fl_effect effect = {.type = FL_EFF_SESSION_END,
+                                   .cause = FL_CAUSE_ENDED,
+                                   .session = session->id,
+                                   .actor = FL_STR("fencelock placement replace"),
+                                   .reason = FL_STR("another cluster grants these locks now")};
+
+        if (!has_claim_elsewhere(m, session))
+            continue;
+        fl_machine_emit(m, &effect);
+        fl_session_end(m, session, FL_CAUSE_ENDED);
+    }
+    fl_sessions_reap(m);
 }
 
 struct end_of_move {
@@ -179,6 +258,12 @@ static enum fl_answer check_new_table(const struct fl_machine *m, const struct f
         return FL_ANS_OTHER_PLACEMENT;
     if (table->version <= old_table->version)
         return FL_ANS_OLD_PLACEMENT;
+    if (is_replacement(m, table)) {
+        if (self < 0)
+            return FL_ANS_OK;
+    } else if (m->level >= 2 && m->placed.self >= 0 && takes_used_names(m, table, self)) {
+        return FL_ANS_UNSAFE_PLACEMENT;
+    }
     /* While a new coordinator takes over, any version from the lowest one on may follow. */
     if (!is_coordinator(old_table, m->placed.instance) ||
         old_table->version < m->placed.version_min)
@@ -234,6 +319,7 @@ enum fl_answer fl_machine__set_placement(struct fl_machine *m, const struct fl_c
 {
     struct fl_placement *table;
     enum fl_answer answer;
+    bool displaces;
     char why[256];
 
     if (command->placement.len == 0) {
@@ -253,7 +339,10 @@ enum fl_answer fl_machine__set_placement(struct fl_machine *m, const struct fl_c
         free(table);
         return answer;
     }
+    displaces = is_replacement(m, table);
     raise_floor(m, table, command->instance);
     fl_machine__place(m, table, command->instance, m->placed.version_min);
+    if (displaces)
+        end_displaced_sessions(m);
     return FL_ANS_OK;
 }

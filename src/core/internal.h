@@ -331,6 +331,9 @@ void fl_sessions_deinit(struct fl_machine *m);
  * lock-delay. OK, WRONG_HOME or NAME_MOVING. */
 enum fl_answer fl_machine__refuse_home(const struct fl_machine *m, struct fl_str name,
                                        bool is_used);
+/* A name that stayed after one move gets no new holder during the next: with waiters, it would
+ * never be idle. */
+bool fl_machine__is_draining(const struct fl_machine *m, struct fl_str name);
 enum fl_answer fl_machine__set_placement(struct fl_machine *m, const struct fl_command *command);
 /* Takes the table (NULL: none) without checks, for loading. */
 void fl_machine__place(struct fl_machine *m, struct fl_placement *table, uint64_t instance,
@@ -370,6 +373,8 @@ void fl_machine_emit(struct fl_machine *m, struct fl_effect *effect);
 /* Sends an effect about a claim. */
 void fl_machine_emit_claim(struct fl_machine *m, enum fl_effect_type type, fl_handle claim,
                            enum fl_cause cause);
+/* Ends a wait with NAME_MOVING. */
+void fl_machine__send_away(struct fl_machine *m, fl_handle claim);
 /* Sends the grant of a request that has waited. */
 void fl_machine_emit_promoted(struct fl_machine *m, fl_handle claim, uint64_t waited_ms);
 

@@ -51,6 +51,17 @@ void fl_machine_emit_claim(struct fl_machine *m, enum fl_effect_type type, fl_ha
     fl_machine_emit(m, &effect);
 }
 
+void fl_machine__send_away(struct fl_machine *m, fl_handle claim)
+{
+    struct fl_effect effect = {
+        .type = FL_EFF_WAIT_END, .cause = FL_CAUSE_CANCELLED, .answer = FL_ANS_NAME_MOVING};
+
+    fill_claim(m, fl_claim_at(m, claim), &effect);
+    effect.waiters--;
+    fl_machine_emit(m, &effect);
+    fl_claim_end(m, claim, FL_ANS_NAME_MOVING, FL_CAUSE_CANCELLED);
+}
+
 void fl_machine_emit_promoted(struct fl_machine *m, fl_handle claim, uint64_t waited_ms)
 {
     struct fl_effect effect = {.type = FL_EFF_GRANT};
@@ -270,6 +281,9 @@ static bool is_placed_elsewhere(struct fl_machine *m, struct session *session,
 {
     enum fl_answer what = fl_machine__refuse_home(m, command->name, lock != 0);
 
+    if (lock != 0 && fl_machine__is_draining(m, command->name) &&
+        fl_lock_admits(m, fl_lock_at(m, lock), command->mode))
+        what = FL_ANS_NAME_MOVING;
     if (what == FL_ANS_WRONG_HOME)
         refuse(m, session, command, what, 0);
     else if (what == FL_ANS_NAME_MOVING)

@@ -94,7 +94,7 @@ struct fl_effect {
     uint32_t sub;    /* 0, 1, 2, ... within the entry */
     int32_t command; /* the command that caused it; -1: it was due, or backlog */
 
-    enum fl_answer answer; /* ANSWER */
+    enum fl_answer answer; /* ANSWER; WAIT_END: NAME_MOVING, if a move cancelled the wait */
     enum fl_cause cause;   /* HOLD_END, WAIT_END, SESSION_END */
 
     struct fl_session_id session;
@@ -207,6 +207,9 @@ bool fl_machine_is_elsewhere(const struct fl_machine *m, struct fl_str name);
 
 /* Whether the open move takes the name to another cluster, once it is idle. */
 bool fl_machine_would_leave(const struct fl_machine *m, struct fl_str name);
+/* Whether the driver of a move must know that this name is in use. Without a table: every name.
+ * During a move: it would leave. Otherwise: it stayed, and is contended. */
+bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name);
 /* Names that stayed here after a move, because they were in use then. */
 void fl_machine_each_stayed(const struct fl_machine *m,
                             void (*visit)(void *ctx, struct fl_str name, bool is_used), void *ctx);

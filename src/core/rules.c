@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "base/hash.h"
 
 enum { WHO_IS_PREFIX = 1 };
 
@@ -341,4 +342,21 @@ bool fl_rules_allow_some(const struct fl_rules *rules, struct fl_str identity, e
 
     fl_rules_each_prefix(rules, identity, right, prefix, note_prefix, &is_allowed);
     return is_allowed;
+}
+
+uint64_t fl_rules_digest(const struct fl_rules *rules, struct fl_str prefix)
+{
+    uint64_t digest = 0;
+
+    for (size_t i = 0; i < fl_rules_count(rules); i++) {
+        const struct fl_access_rule *rule = fl_rules_at(rules, i);
+        struct fl_str names = fl_str_has_prefix(prefix, rule->prefix) ? prefix : rule->prefix;
+        uint64_t rights = rule->rights & ~(unsigned)FL_RIGHT_ADMIN;
+        uint64_t who = fl_hash_siphash((struct fl_hash_key){rights, rule->is_who_prefix},
+                                       rule->who.data, rule->who.len);
+
+        if (rights != 0 && fl_str_has_prefix(names, prefix))
+            digest += fl_hash_siphash((struct fl_hash_key){who, 0}, names.data, names.len);
+    }
+    return digest;
 }

@@ -72,6 +72,9 @@ typedef bool (*fl_prefix_visitor)(void *ctx, struct fl_str prefix);
 void fl_rules_each_prefix(const struct fl_rules *rules, struct fl_str identity, enum fl_right right,
                           struct fl_str prefix, fl_prefix_visitor visit, void *ctx);
 
+/* Equal for two sets that have the same rules for the names under `prefix`. */
+uint64_t fl_rules_digest(const struct fl_rules *rules, struct fl_str prefix);
+
 const char *fl_right_text(enum fl_right right); /* "acquire", ... */
 /* A message for a client whose request was denied: which rule is missing. Empty `name`: all
  * names. */

@@ -94,6 +94,8 @@ static bool is_limited(struct fl_gateway *gateway, const struct fl_request *requ
     }
     if (retry_ms == 0)
         return false;
+    if (fl_gateway__redirect(gateway, request, outcome))
+        return true;
     fl_outcome_set(outcome, FL_REASON_RATE_LIMITED);
     outcome->status.retry_after_ms = retry_ms;
     return true;
@@ -135,6 +137,8 @@ bool fl_gateway__admit(struct fl_gateway *gateway, const struct fl_caller *calle
     if (request->type == FL_REQ_ACQUIRE && request->tier == FL_TIER_FAST &&
         fl_strict_has(gateway->strict, request->name)) {
         fl_outcome_set(outcome, FL_REASON_STRICT_ONLY);
+        if (!is_denied(gateway, request, outcome))
+            (void)fl_gateway__redirect(gateway, request, outcome);
         return false;
     }
     return !is_denied(gateway, request, outcome) &&

@@ -649,6 +649,9 @@ static void on_scanned(struct fl_fast_hold *hold, const struct fl_fast_page *pag
         if (fl_name_fault(name) == NULL && may_read(claim, name))
             add_item(&response, &arena, name, &holder);
     }
+    response.other_homes =
+        fl_call_other_homes(&arena, claim->link->gateway->placement, claim->link->gateway->instance,
+                            fl_str_from(hold->name), &response.n_other_homes);
     snprintf(place, sizeof place, "%u.%" PRIu64, hold->scan.shard, hold->scan.cursor);
     if (!page->is_last)
         response.next_page_token = fl_page_token(&arena, fl_str_from(place));

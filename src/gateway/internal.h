@@ -116,6 +116,9 @@ extern const struct fl_rpc_handler fl_gateway__watch_handler;
 /* --- placement.c --- */
 
 void fl_gateway__placement_received(void *gateway, uint64_t instance, struct fl_str text);
+/* True: another cluster grants the name, and the outcome is WRONG_HOME. */
+bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_request *request,
+                          struct fl_outcome *outcome);
 /* False: no node has reported yet whether there is a table. */
 bool fl_gateway__knows_placement(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 /* False: another cluster's Redis has fast locks on this name. */

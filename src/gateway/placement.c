@@ -1,5 +1,6 @@
-/* The placement table of the cluster. Only for fast locks: they are in the Redis of their name's
- * home, and no node sees them. For all other calls the nodes decide. */
+/* The placement table of the cluster, for requests that no node sees: fast locks, which are in the
+ * Redis of their name's home, and those that a rate limit stops. For all others the nodes decide.
+ */
 #include <stdlib.h>
 
 #include "base/error.h"
@@ -31,22 +32,24 @@ bool fl_gateway__knows_placement(const struct fl_gateway *gateway, struct fl_out
     return false;
 }
 
+bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_request *request,
+                          struct fl_outcome *outcome)
+{
+    const struct fl_placed_cluster *home =
+        fl_call_home(gateway->placement, gateway->instance, request);
+
+    if (home != NULL)
+        fl_outcome_set_home(outcome,
+                            &(struct fl_reply_home){home->name, home->endpoints, home->url});
+    return home != NULL;
+}
+
 bool fl_gateway__is_home(const struct fl_gateway *gateway, const struct fl_request *request,
                          struct fl_outcome *outcome)
 {
-    const struct fl_placed_cluster *home;
-
     if (gateway->fast == NULL || request->tier != FL_TIER_FAST ||
-        !fl_call_has(request->type, FL_CALL_AT_HOME | FL_CALL_GRANTS) || request->is_prefix)
+        !fl_call_has(request->type, FL_CALL_AT_HOME | FL_CALL_GRANTS))
         return true;
-    if (!fl_gateway__knows_placement(gateway, outcome))
-        return false;
-    if (gateway->placement == NULL)
-        return true;
-    home =
-        &gateway->placement->clusters[fl_placement_home(&gateway->placement->now, request->name)];
-    if (home->instance == gateway->instance)
-        return true;
-    fl_outcome_set_home(outcome, &(struct fl_reply_home){home->name, home->endpoints, home->url});
-    return false;
+    return fl_gateway__knows_placement(gateway, outcome) &&
+           !fl_gateway__redirect(gateway, request, outcome);
 }

@@ -165,6 +165,10 @@ static void send_event(struct fl_watch *watch, const struct fl_push *push)
     response.mode = fl_wire_mode(push->mode);
     response.cause = fl_wire_cause(push->cause);
     response.index = push->index;
+    if (push->type == FL_PUSH_CAUGHT_UP && watch->is_prefix)
+        response.other_homes =
+            fl_call_other_homes(&arena, watch->gateway->placement, watch->gateway->instance,
+                                fl_str_from(watch->name), &response.n_other_homes);
     r = watch->sink->event(watch->ctx, &response.base);
     fl_arena_deinit(&arena);
     if (r == FL_E_BUSY)

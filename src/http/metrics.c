@@ -308,6 +308,8 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
     put_metric(out, "fencelock_placement_version", "gauge",
                "Version of the placement table; 0: this cluster has none.",
                (double)f->placement_version);
+    put_metric(out, "fencelock_placement_moving", "gauge",
+               "1 while a move of names between clusters is open.", f->is_placement_moving);
     put_metric(out, "fencelock_node_written_bytes_total", "counter", "Bytes written to the log.",
                (double)f->written_bytes);
     put_family(out, "fencelock_node_write_seconds", "histogram",

@@ -451,7 +451,8 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     /* Queries. */
     [FL_REQ_DESCRIBE] = {LOCK(Describe, describe), READS, FL_RIGHT_READ, BY_PEER, fl_node__describe,
                          FL_CALL_AT_HOME},
-    [FL_REQ_LIST] = {LOCK(List, list), READS, FL_RIGHT_READ, BY_PEER, fl_node__list},
+    [FL_REQ_LIST] = {LOCK(List, list), READS, FL_RIGHT_READ, BY_PEER, fl_node__list,
+                     FL_CALL_AT_HOME},
     [FL_REQ_HISTORY] = {LOCK(History, history), READS, FL_RIGHT_READ, BY_PEER, fl_node__history,
                         FL_CALL_AT_HOME},
     [FL_REQ_WATCH] = {LOCK(Watch, watch), READS, FL_RIGHT_WATCH, BY_PEER, fl_node__watch_begin,

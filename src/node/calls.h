@@ -79,8 +79,14 @@ bool fl_call_open(struct fl_arena *arena, struct fl_arguments *args);
 /* Checks a client's message at a gateway. Refuses unknown fields that the node would not receive.
  */
 bool fl_call_read(struct fl_arguments *args, const ProtobufCMessage *message);
-/* The placement table as text in the arena, without exact names that the caller may neither acquire
- * nor read: they are in use. NULL: empty. */
+/* The cluster that must serve the request; NULL: the cluster `instance` may. */
+const struct fl_placed_cluster *fl_call_home(const struct fl_placement *table, uint64_t instance,
+                                             const struct fl_request *request);
+/* The clusters other than `instance` that grant names with the prefix. `table` may be NULL. */
+char **fl_call_other_homes(struct fl_arena *arena, const struct fl_placement *table,
+                           uint64_t instance, struct fl_str prefix, size_t *ret_n);
+/* The placement table (NULL: none) as text in the arena, without exact names on which the caller
+ * has no right. */
 char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table,
                         const struct fl_rules *rules, struct fl_str identity);
 /* As in the table; "" if the ID is 0, because it is not known yet. */

@@ -279,6 +279,16 @@ static void add_past_holds(struct history_query *history_query, const struct his
     }
 }
 
+static uint64_t complete_for_ms(const struct fl_node *node, const struct history_ring *ring,
+                                struct fl_str name)
+{
+    struct fl_tenure_start start = fl_tenure_start(&node->tenure, name, false);
+    uint64_t kept_ms = age_ms(node, ring->since);
+    uint64_t home_ms = age_ms(node, (struct history_moment){start.clock_ms, start.log_ms});
+
+    return start.index != 0 && home_ms < kept_ms ? home_ms : kept_ms;
+}
+
 FL_SERVE(history)
 {
     const Fencelock__V1__HistoryRequest *q = FL_MESSAGE(request, HistoryRequest);
@@ -294,8 +304,10 @@ FL_SERVE(history)
                            add_holder, &history_query);
     add_past_holds(&history_query, history);
     fl_node__spend(node, history_query.scanned);
-    history_query.response.complete_for_ms = age_ms(node, history->released.since);
-    history_query.response.losses_complete_for_ms = age_ms(node, history->lost.since);
+    history_query.response.complete_for_ms =
+        complete_for_ms(node, &history->released, request->name);
+    history_query.response.losses_complete_for_ms =
+        complete_for_ms(node, &history->lost, request->name);
     fl_node__respond(node, link, request,
                      fl_wire_packed(&history_query.arena, &history_query.response.base));
     fl_arena_deinit(&history_query.arena);

@@ -17,6 +17,7 @@
 #include "base/map.h"
 #include "node/calls.h"
 #include "node/node.h"
+#include "node/tenure.h"
 
 /* --- Links and pending requests (links.c) --- */
 
@@ -416,9 +417,10 @@ struct fl_node {
     struct fl_list held;        /* pending.in_place */
     uint64_t rules_serial;      /* as last sent to gateways */
     uint64_t placement_version; /* the same */
-    uint64_t instance;          /* the ID of this cluster; 0: not known yet */
-    struct fl_list ended;       /* pendings whose wait ended in the present entry */
-    struct fl_buf contended;    /* names that got their first waiter in the present entry */
+    struct fl_tenure tenure;
+    uint64_t instance;       /* the ID of this cluster; 0: not known yet */
+    struct fl_list ended;    /* pendings whose wait ended in the present entry */
+    struct fl_buf contended; /* names that got their first waiter in the present entry */
     struct quotas quotas;
     struct fl_list spare_pendings;
     size_t n_pendings, n_spare_pendings;

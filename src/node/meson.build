@@ -16,6 +16,7 @@ node_sources = files(
     'replies.c',
     'requests.c',
     'rounds.c',
+    'tenure.c',
     'watch.c',
     'wire.c',
 )

@@ -25,7 +25,8 @@ struct fl_figures {
     /* Since its start, or since it last needed a snapshot, it was once up to date with the leader.
      * Later it may be behind under load. */
     bool has_caught_up;
-    uint64_t placement_version;                      /* 0: no placement table */
+    uint64_t placement_version; /* 0: no placement table */
+    bool is_placement_moving;
     uint64_t leaderships;                            /* how often it became leader */
     uint64_t greetings_refused[FL_FIGURES_REFUSALS]; /* by enum fl_peer_verdict (net/handshake.h) */
 

@@ -65,6 +65,7 @@ void fl_node_free(struct fl_node *node)
     fl_node__liveness_deinit(node);
     fl_node__watches_deinit(node);
     fl_node__history_deinit(node);
+    fl_tenure_deinit(&node->tenure);
     fl_map_deinit(&node->waiters);
     fl_map_deinit(&node->quotas.reserved);
     fl_buf_deinit(&node->contended);

@@ -15,8 +15,9 @@ static bool may_see(void *ctx, struct fl_str name)
 {
     const struct viewer *viewer = ctx;
 
-    return fl_rules_allow(viewer->rules, viewer->identity,
-                          (enum fl_right)(FL_RIGHT_ACQUIRE | FL_RIGHT_READ), name);
+    return fl_rules_allow(
+        viewer->rules, viewer->identity,
+        (enum fl_right)(FL_RIGHT_ACQUIRE | FL_RIGHT_READ | FL_RIGHT_WATCH | FL_RIGHT_FORCE), name);
 }
 
 char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table,
@@ -33,6 +34,33 @@ char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table
     copy = fl_arena_text(arena, (struct fl_str){(const char *)text.data, text.len});
     fl_buf_deinit(&text);
     return copy;
+}
+
+const struct fl_placed_cluster *fl_call_home(const struct fl_placement *table, uint64_t instance,
+                                             const struct fl_request *request)
+{
+    if (request->type != FL_REQ_ACQUIRE && !fl_call_has(request->type, FL_CALL_AT_HOME))
+        return NULL;
+    /* Libraries keep watching the former homes of a prefix. CAUGHT_UP names the present ones. */
+    if (request->type == FL_REQ_WATCH && request->is_prefix)
+        return NULL;
+    return fl_placement_elsewhere(table, instance, request->name, request->is_prefix);
+}
+
+char **fl_call_other_homes(struct fl_arena *arena, const struct fl_placement *table,
+                           uint64_t instance, struct fl_str prefix, size_t *ret_n)
+{
+    uint32_t homes = table != NULL ? fl_placement_homes_of_prefix(&table->now, prefix) : 0;
+    char **names = NULL;
+
+    *ret_n = 0;
+    for (unsigned i = 0; homes != 0; i++, homes >>= 1) {
+        if ((homes & 1) == 0 || table->clusters[i].instance == instance)
+            continue;
+        names = fl_arena_grow(arena, names, *ret_n);
+        names[(*ret_n)++] = fl_arena_text(arena, table->clusters[i].name);
+    }
+    return names;
 }
 
 char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
@@ -102,7 +130,7 @@ static bool visit_used(void *ctx, const struct fl_name_info *info)
     }
     placed->n_visits++;
     placed->last = info->name;
-    if (fl_machine_would_leave(placed->machine, info->name))
+    if (fl_machine_holds_up_move(placed->machine, info->name))
         add_name(placed, &placed->response.used, &placed->response.n_used, info->name);
     return true;
 }
@@ -113,8 +141,17 @@ static void visit_stayed(void *ctx, struct fl_str name, bool is_used)
 
     if (!is_used)
         add_name(placed, &placed->response.idle, &placed->response.n_idle, name);
-    else if (fl_machine_would_leave(placed->machine, name))
+    else if (fl_machine_holds_up_move(placed->machine, name))
         add_name(placed, &placed->response.used, &placed->response.n_used, name);
+}
+
+static char *rules_digest(struct fl_arena *arena, const struct fl_rules *rules, const char *prefix)
+{
+    char text[17] = "none";
+
+    if (rules != NULL)
+        snprintf(text, sizeof text, "%016" PRIx64, fl_rules_digest(rules, fl_str_from(prefix)));
+    return fl_arena_text(arena, fl_str_from(text));
 }
 
 FL_SERVE(list_placed_names)
@@ -133,6 +170,9 @@ FL_SERVE(list_placed_names)
     for (size_t i = 0; i < q->n_prefixes && placed.response.next_page_token[0] == '\0'; i++)
         fl_machine_list(node->machine, fl_str_from(q->prefixes[i]), placed.last, visit_used,
                         &placed);
+    if (q->n_prefixes == 1 && q->page_token[0] == '\0')
+        placed.response.rules_digest =
+            rules_digest(&placed.arena, fl_machine_rules(node->machine), q->prefixes[0]);
     placed.response.version = table != NULL ? table->version : 0;
     placed.response.token = fl_machine_token(node->machine);
     fl_node__spend(node, placed.n_visits);

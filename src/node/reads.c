@@ -175,6 +175,9 @@ FL_SERVE(list)
     response.log_index = node->applied_index;
     fl_rules_each_prefix(fl_machine_rules(node->machine), request->identity, FL_RIGHT_READ,
                          request->name, list_prefix, &reading);
+    response.other_homes =
+        fl_call_other_homes(&reading.arena, fl_machine_placement(node->machine), node->instance,
+                            request->name, &response.n_other_homes);
     reading_end(&reading, node, link);
 }
 
@@ -378,6 +381,8 @@ FL_SERVE(list_waits)
 
     reading_begin(&reading, node, request, &response);
     reading.max = max;
+    response.other_homes = fl_call_other_homes(&reading.arena, fl_machine_placement(node->machine),
+                                               node->instance, FL_STR(""), &response.n_other_homes);
     fl_machine_each_wait(node->machine, visits_max, note_wait, &waits);
     fl_node__spend(node, waits.n_seen);
     response.more = waits.n_seen == visits_max || waits.n == waits.max;

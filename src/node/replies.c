@@ -413,7 +413,9 @@ static void on_wait_end(struct fl_node *node, const struct fl_effect *effect)
             fl_node__answer_plain(node, p, FL_ANS_SESSION_NOT_FOUND);
             break;
         default:
-            fl_node__answer_plain(node, p, FL_ANS_CANCELLED);
+            fl_node__answer_plain(node, p,
+                                  effect->answer == FL_ANS_NAME_MOVING ? FL_ANS_NAME_MOVING
+                                                                       : FL_ANS_CANCELLED);
             break;
         }
     }

@@ -152,8 +152,7 @@ void fl_node__changes_check(struct fl_node *node)
         if (has_new_table)
             fl_node__push_placement(node, link);
     }
-    if (has_new_rules || table == NULL ||
-        !fl_placement_is_moving(table)) /* a move has no effect before its end */
+    if (fl_tenure_update(&node->tenure, node->machine, node->now_ms) || has_new_rules)
         fl_node__watches_end_by_change(node);
 }
 
@@ -227,6 +226,12 @@ static void answer_ok(struct fl_node *node, struct link *link, const struct fl_r
     fl_node__send_reply(node, link, &reply);
 }
 
+/* Whether other clusters grant the request's name, or all names with its prefix. */
+static bool is_foreign(const struct fl_node *node, const struct fl_request *request)
+{
+    return fl_call_home(fl_machine_placement(node->machine), node->instance, request) != NULL;
+}
+
 /* --- Commands --- */
 
 /* True: refused, because of the cluster's disks, memory or states, overload, or a quota. */
@@ -257,6 +262,13 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
 
     if (field != NULL) {
         fl_node__refuse_invalid(node, link, request, field, why);
+        return;
+    }
+    /* The limits of this cluster must not keep a client from the home of its name. */
+    if (is_foreign(node, request) && !fl_node__is_repeated(node, request) &&
+        (node->refusal != FL_REPLY_ANSWER || exceeds_limit(node, &fair_limit) ||
+         fl_node__is_over_quota(node, request))) {
+        fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
         return;
     }
     if (is_refused(node, link, request))
@@ -486,7 +498,8 @@ static void start_read(struct fl_node *node, struct link *link, const struct fl_
         fl_node__read_answer(node, link, request);
         return;
     }
-    if (request->type == FL_REQ_WATCH && !fl_node__watch_is_allowed(node, link, request))
+    if (request->type == FL_REQ_WATCH && !is_foreign(node, request) &&
+        !fl_node__watch_is_allowed(node, link, request))
         return;
     p = fl_node__pending_new(node, link, request);
     keep_frame(p, request);
@@ -498,11 +511,18 @@ static void start_read(struct fl_node *node, struct link *link, const struct fl_
 
 void fl_node__serve(struct fl_node *node, struct link *link, const struct fl_request *request)
 {
-    if (fl_call_has(request->type, FL_CALL_AT_HOME) && !request->is_prefix &&
-        fl_machine_is_elsewhere(node->machine, request->name))
+    if (fl_call_has(request->type, FL_CALL_AT_HOME) && is_foreign(node, request))
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
     else
         fl_calls[request->type].serve(node, link, request);
+}
+
+static void refuse_busy(struct fl_node *node, struct link *link, const struct fl_request *request)
+{
+    if (!node->is_ready || !is_foreign(node, request))
+        fl_node__refuse(node, link, request, FL_REPLY_BUSY);
+    else if (fl_node__authorize(node, link, request))
+        fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
 }
 
 static void dispatch(struct fl_node *node, struct link *link, const struct fl_request *request)
@@ -515,7 +535,7 @@ static void dispatch(struct fl_node *node, struct link *link, const struct fl_re
         fl_node__refuse(node, link, request, FL_REPLY_NOT_LEADER);
     else if (node->n_pendings >= node->config.pending_max &&
              !fl_call_has(request->type, FL_CALL_KEEPS) && !fl_node__is_repeated(node, request))
-        fl_node__refuse(node, link, request, FL_REPLY_BUSY);
+        refuse_busy(node, link, request);
     else if (call->way == FL_CALL_READS)
         start_read(node, link, request);
     else if (!node->is_ready && request->type != FL_REQ_KEEP_ALIVE)

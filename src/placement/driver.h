@@ -28,47 +28,71 @@ struct fl_placement_copy {
     uint64_t version_min; /* it refuses lower versions; 0: no limit */
 };
 
+/* Who is at one endpoint. */
+struct fl_greeting {
+    struct fl_str endpoint;
+    uint64_t instance; /* of its cluster; 0: none, or unknown */
+    bool is_unknown;   /* it neither said who it is, nor refused the connection */
+};
+
+/* What guards the names with one prefix in one cluster. */
+struct fl_protection {
+    char rules[17];       /* a digest; "none": no access rules; empty: unknown */
+    struct fl_buf strict; /* all strict prefixes, by fl_buf_put_str() */
+};
+
 /* Each returns FL_OK, FL_E_UNREACHABLE, or another error with its text in `why` (256 bytes).
- * Endpoints and texts are borrowed. */
+ * Endpoints and texts are borrowed. Only the cluster with the ID `cluster->instance` (0: any) may
+ * get a request: FL_E_WRONG_PEER if another one is at its endpoints. */
 struct fl_placement_ops {
     /* GetPlacement. */
-    int (*get)(void *ctx, struct fl_str endpoints, struct fl_placement_copy *ret_copy, char *why);
+    int (*get)(void *ctx, const struct fl_placed_cluster *cluster,
+               struct fl_placement_copy *ret_copy, char *why);
     /* FL_E_STALE: the cluster has this version or a later one, with another content.
      * FL_E_CONFLICT: not safe, because names are in use. */
-    int (*set)(void *ctx, struct fl_str endpoints, struct fl_str table, char *why);
+    int (*set)(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str table, char *why);
     /* From now on, the cluster refuses tables of lower versions. */
-    int (*seal)(void *ctx, struct fl_str endpoints, uint64_t version, char *why);
+    int (*seal)(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version, char *why);
     /* All pages of ListPlacedNames, for prefixes that are sorted and not within each other. Adds
      * each name with fl_buf_put_str(). FL_E_STALE: the cluster has another version of the table. */
-    int (*list)(void *ctx, struct fl_str endpoints, uint64_t version, const struct fl_str *prefixes,
-                size_t n_prefixes, struct fl_buf *ret_used, struct fl_buf *ret_idle,
-                uint64_t *ret_token, char *why);
+    int (*list)(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version,
+                const struct fl_str *prefixes, size_t n_prefixes, struct fl_buf *ret_used,
+                struct fl_buf *ret_idle, uint64_t *ret_token, char *why);
+    int (*protection)(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str prefix,
+                      struct fl_protection *ret_protection, char *why);
+    /* Asks each endpoint, also of a cluster without a leader. Returns their number. The greetings
+     * are valid until the next request. */
+    size_t (*greet)(void *ctx, struct fl_str endpoints, const struct fl_greeting **ret_greetings);
+    uint64_t (*wall_ms)(void *ctx); /* since 1970 */
+    void (*sleep)(void *ctx, uint32_t ms);
     /* One line for the operator about something that was done. */
     void (*say)(void *ctx, const char *text);
 };
 
-/* Brings all clusters to the same table, and completes an open move. `endpoints`: any cluster of
- * the table. `wanted`: the new table, or NULL; without any table, nothing happens. Its version must
- * be the current one (0: there is no table yet; its ID is then `new_id`, which is random), unless
- * the current table has the same content, so that a call can be repeated. IDs of its clusters may
- * be missing, and are read. Moves all names whose homes differ.
- *
- * On failure, `why` (512 bytes) says what happened and what to do. FL_E_UNREACHABLE: not all
- * clusters have the new table yet, or nothing changed. FL_E_STALE: the table was changed by
- * somebody else. FL_E_CONFLICT: a replacement of the coordinator was interrupted. */
-#define FL_PLACEMENT_WHY_BYTES 512
-int fl_placement_drive(const struct fl_placement_ops *ops, void *ctx, struct fl_str endpoints,
-                       const struct fl_placement *wanted, uint64_t new_id, char *why);
+/* What the operator wants. Without `wanted` and `replacements`, the driver brings all clusters to
+ * the same table, completes an open move, and moves names that stayed. */
+struct fl_placement_task {
+    struct fl_str endpoints; /* of any cluster of the table; not needed with `wanted` */
+    /* The new table, or NULL. Its version must be the current one (0: there is no table yet),
+     * unless the current table has the same content, so that a task can be repeated. IDs of its
+     * clusters may be missing, and are read. */
+    const struct fl_placement *wanted;
+    /* Names of lost clusters, each with the endpoints of a restored or empty one. */
+    const struct fl_placed_cluster *replacements;
+    unsigned n_replacements;
+    uint64_t random;  /* for this task only; the ID of a first table */
+    uint32_t wait_ms; /* for the release of contended names that stayed */
 
-/* After a cluster was lost: `name` gets another instance, at `new_endpoints`, that was restored
- * from a backup or is new and empty. `endpoints`: any other cluster. `random` is for this call
- * only.
- *
- * If the coordinator was lost, its last versions may be unknown, or on their way to a cluster. So
- * all others first refuse versions below a new one, and the newest table that one of them has
- * becomes this new version. They must all answer. */
-int fl_placement_replace(const struct fl_placement_ops *ops, void *ctx, struct fl_str endpoints,
-                         struct fl_str name, struct fl_str new_endpoints, uint64_t random,
-                         char *why);
+    /* What the operator vouches for. */
+    bool is_old_stopped; /* silent endpoints of a lost cluster have no running node */
+    bool may_protection_differ;
+    uint64_t min_token; /* no lost cluster granted a higher token; 0: see base/token_line.h */
+};
+
+/* On failure, `why` says what happened and what to do. FL_E_UNREACHABLE: not all clusters have the
+ * new table yet, or nothing changed. FL_E_STALE: the table was changed by somebody else. */
+#define FL_PLACEMENT_WHY_BYTES 512
+int fl_placement_drive(const struct fl_placement_ops *ops, void *ctx,
+                       const struct fl_placement_task *task, char *why);
 
 #endif

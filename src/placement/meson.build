@@ -1,4 +1,4 @@
-placement_sources = files('driver.c', 'placement.c')
+placement_sources = files('driver.c', 'guard.c', 'placement.c', 'replace.c', 'request.c')
 placement_lib = static_library('fencelock-placement', placement_sources,
     include_directories: src_inc,
     dependencies: [base_dep],

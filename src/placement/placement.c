@@ -597,6 +597,34 @@ uint32_t fl_placement_homes_of_prefix(const struct fl_homes *homes, struct fl_st
            clusters_below(&homes->names, prefix);
 }
 
+uint32_t fl_placement_homes_of_line(const struct fl_homes *homes, struct fl_str prefix)
+{
+    return clusters_of(match(&homes->prefixes, prefix));
+}
+
+const struct fl_placed_cluster *fl_placement_elsewhere(const struct fl_placement *p,
+                                                       uint64_t instance, struct fl_str name,
+                                                       bool is_prefix)
+{
+    const struct fl_placed_cluster *home;
+    int self;
+
+    if (p == NULL)
+        return NULL;
+    self = is_prefix ? fl_placement_find(p, instance) : -1;
+    if (self >= 0 && (fl_placement_homes_of_prefix(&p->now, name) >> self & 1) != 0)
+        return NULL;
+    home = &p->clusters[fl_placement_home(&p->now, name)];
+    return home->instance != instance ? home : NULL;
+}
+
+bool fl_placement_has_stayed(const struct fl_placement *p, struct fl_str name)
+{
+    const struct fl_placed_line *line = seek(&p->now.names, name);
+
+    return line != NULL && fl_str_equal(line->text, name);
+}
+
 uint32_t fl_placement_homes_of_names(const struct fl_homes *homes)
 {
     return clusters_below(&homes->names, FL_STR(""));
@@ -696,4 +724,24 @@ bool fl_placement_is_same(const struct fl_placement *old_table, const struct fl_
 
     fl_placement_compare(old_table, old_homes, new_table, new_homes, note_any, &is_same);
     return is_same;
+}
+
+bool fl_placement_has_same_prefixes(const struct fl_placement *a, const struct fl_placement *b)
+{
+    return fl_placement_is_same(a, &(struct fl_homes){.prefixes = a->now.prefixes}, b,
+                                &(struct fl_homes){.prefixes = b->now.prefixes});
+}
+
+uint32_t fl_placement_replaced(const struct fl_placement *old_table,
+                               const struct fl_placement *new_table)
+{
+    uint32_t replaced = 0;
+
+    for (unsigned i = 0; i < old_table->n_clusters; i++) {
+        int at = fl_placement_find_name(new_table, old_table->clusters[i].name);
+
+        if (at >= 0 && new_table->clusters[at].instance != old_table->clusters[i].instance)
+            replaced |= UINT32_C(1) << i;
+    }
+    return replaced;
 }

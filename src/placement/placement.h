@@ -101,7 +101,16 @@ int fl_placement_find(const struct fl_placement *p, uint64_t instance);
 int fl_placement_find_name(const struct fl_placement *p, struct fl_str name);
 /* The clusters that may be the home of a name with this prefix: bit i for clusters[i]. */
 uint32_t fl_placement_homes_of_prefix(const struct fl_homes *homes, struct fl_str prefix);
-/* The same for the exact names. */
+/* The same, without the lines of longer prefixes and of exact names. */
+uint32_t fl_placement_homes_of_line(const struct fl_homes *homes, struct fl_str prefix);
+/* NULL: the cluster `instance` is the home of the name, or of some names with this prefix, or there
+ * is no table. Otherwise the cluster to ask. */
+const struct fl_placed_cluster *fl_placement_elsewhere(const struct fl_placement *p,
+                                                       uint64_t instance, struct fl_str name,
+                                                       bool is_prefix);
+/* Whether the name has a `name` line. */
+bool fl_placement_has_stayed(const struct fl_placement *p, struct fl_str name);
+/* The clusters that have exact names. */
 uint32_t fl_placement_homes_of_names(const struct fl_homes *homes);
 /* Each prefix, with its clusters. */
 void fl_placement_each_prefix(const struct fl_homes *homes,
@@ -118,5 +127,10 @@ void fl_placement_compare(const struct fl_placement *old_table, const struct fl_
                           fl_placement_visitor visit, void *ctx);
 bool fl_placement_is_same(const struct fl_placement *old_table, const struct fl_homes *old_homes,
                           const struct fl_placement *new_table, const struct fl_homes *new_homes);
+/* Ignores exact names: they stayed because they were in use, and no operator wants them. */
+bool fl_placement_has_same_prefixes(const struct fl_placement *a, const struct fl_placement *b);
+/* The clusters of the old table that have another ID in the new one. */
+uint32_t fl_placement_replaced(const struct fl_placement *old_table,
+                               const struct fl_placement *new_table);
 
 #endif

@@ -420,6 +420,7 @@ static void publish_figures(struct fl_member *m)
     figures->is_renewed = is_renewed(m);
     figures->has_caught_up = m->has_caught_up;
     figures->placement_version = placement != NULL ? placement->version : 0;
+    figures->is_placement_moving = placement != NULL && fl_placement_is_moving(placement);
     figures->commit = m->commit_time;
     fl_store_written(m->store, &figures->write, &figures->written_bytes);
     m->ops->publish(m->ctx, figures);

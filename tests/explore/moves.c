@@ -165,7 +165,7 @@ static enum fl_answer apply(struct fl_machine *m, const struct fl_command *comma
     enum fl_answer answer = FL_ANS_OK;
     char why[256] = "";
 
-    fl_batch_begin(&entry, 1, 1);
+    fl_batch_begin(&entry, fl_format_level, 1);
     fl_batch_add(&entry, command);
     FL_REQUIRE(fl_machine_apply(m, fl_machine_index(m) + 1, 1, entry.data, entry.len, note_answer,
                                 &answer) == FL_OK);
@@ -342,6 +342,7 @@ struct request {
     enum step type; /* NONE: the round is over */
     unsigned cluster;
     uint64_t arg;
+    uint64_t instance; /* that the driver expects; 0: any */
 };
 
 struct answer {
@@ -374,16 +375,20 @@ static uint32_t n_drivers;
 struct run {
     const struct answer *answers; /* that it got already, in this order */
     unsigned n, at;
+    uint64_t wall_ms;
     uint32_t *world;     /* the clusters that answer then; NULL: none does */
     struct request next; /* after these answers */
 };
 
 static struct answer serve(uint32_t world[CLUSTERS], const struct request *request)
 {
-    int r =
-        request->type != GET ? step(&world[request->cluster], request->type, request->arg) : FL_OK;
     const struct cluster *cluster = &clusters[world[request->cluster]];
+    int r;
 
+    if (request->instance != 0 && request->instance != cluster->instance)
+        return (struct answer){.code = FL_E_WRONG_PEER};
+    r = request->type != GET ? step(&world[request->cluster], request->type, request->arg) : FL_OK;
+    cluster = &clusters[world[request->cluster]];
     if (r < 0)
         return (struct answer){.code = r};
     if (request->type == LIST)
@@ -396,10 +401,13 @@ static struct answer serve(uint32_t world[CLUSTERS], const struct request *reque
                            .version_min = cluster->version_min};
 }
 
-static struct answer ask(struct run *run, enum step type, struct fl_str endpoints, uint64_t arg)
+static struct answer ask(struct run *run, enum step type, const struct fl_placed_cluster *cluster,
+                         uint64_t arg)
 {
-    struct request request = {
-        .type = type, .cluster = (unsigned)(endpoints.data[1] - '0'), .arg = arg};
+    struct request request = {.type = type,
+                              .cluster = (unsigned)(cluster->endpoints.data[1] - '0'),
+                              .arg = arg,
+                              .instance = cluster->instance};
 
     if (run->at < run->n)
         return run->answers[run->at++];
@@ -410,9 +418,10 @@ static struct answer ask(struct run *run, enum step type, struct fl_str endpoint
     return (struct answer){.code = FL_E_UNREACHABLE};
 }
 
-static int get(void *ctx, struct fl_str endpoints, struct fl_placement_copy *ret_copy, char *why)
+static int get(void *ctx, const struct fl_placed_cluster *cluster,
+               struct fl_placement_copy *ret_copy, char *why)
 {
-    struct answer answer = ask(ctx, GET, endpoints, 0);
+    struct answer answer = ask(ctx, GET, cluster, 0);
 
     (void)why;
     if (answer.code == FL_OK) {
@@ -424,23 +433,23 @@ static int get(void *ctx, struct fl_str endpoints, struct fl_placement_copy *ret
     return answer.code;
 }
 
-static int set(void *ctx, struct fl_str endpoints, struct fl_str table, char *why)
+static int set(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str table, char *why)
 {
     (void)why;
-    return ask(ctx, SET, endpoints, add_table(table)).code;
+    return ask(ctx, SET, cluster, add_table(table)).code;
 }
 
-static int seal(void *ctx, struct fl_str endpoints, uint64_t version, char *why)
+static int seal(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version, char *why)
 {
     (void)why;
-    return ask(ctx, SEAL, endpoints, version).code;
+    return ask(ctx, SEAL, cluster, version).code;
 }
 
-static int list(void *ctx, struct fl_str endpoints, uint64_t version, const struct fl_str *prefixes,
-                size_t n_prefixes, struct fl_buf *ret_used, struct fl_buf *ret_idle,
-                uint64_t *ret_token, char *why)
+static int list(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version,
+                const struct fl_str *prefixes, size_t n_prefixes, struct fl_buf *ret_used,
+                struct fl_buf *ret_idle, uint64_t *ret_token, char *why)
 {
-    struct answer answer = ask(ctx, LIST, endpoints, version * 2 + (n_prefixes != 0));
+    struct answer answer = ask(ctx, LIST, cluster, version * 2 + (n_prefixes != 0));
 
     (void)prefixes, (void)why; /* there is only "*" */
     if ((answer.names & USED) != 0)
@@ -456,7 +465,29 @@ static void say(void *ctx, const char *text)
     (void)ctx, (void)text;
 }
 
-static const struct fl_placement_ops ops = {get, set, seal, list, say};
+static int protection(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str prefix,
+                      struct fl_protection *ret_protection, char *why)
+{
+    (void)ctx, (void)cluster, (void)prefix, (void)why;
+    snprintf(ret_protection->rules, sizeof ret_protection->rules, "none");
+    return FL_OK;
+}
+
+/* This operator types no wrong address, and replaces only lost clusters. */
+static size_t greet(void *ctx, struct fl_str endpoints, const struct fl_greeting **ret_greetings)
+{
+    (void)ctx, (void)endpoints;
+    *ret_greetings = NULL;
+    return 0;
+}
+
+static uint64_t wall_ms(void *ctx)
+{
+    return ((const struct run *)ctx)->wall_ms;
+}
+
+static const struct fl_placement_ops ops = {get,        set,   seal,    list,
+                                            protection, greet, wall_ms, .say = say};
 static const struct fl_str endpoints[CLUSTERS] = {{"c0:1", 4}, {"c1:1", 4}, {"c2:1", 4}};
 
 static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEMENT_WHY_BYTES])
@@ -465,10 +496,17 @@ static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEM
     char text[256];
     int r;
 
-    if (plan->type == REPLACE)
-        return fl_placement_replace(&ops, run, endpoints[plan->via],
-                                    (struct fl_str){endpoints[plan->cluster].data, 2},
-                                    endpoints[plan->cluster], plan->arg, why);
+    if (plan->type == REPLACE) {
+        struct fl_placed_cluster lost = {{endpoints[plan->cluster].data, 2},
+                                         endpoints[plan->cluster]};
+        struct fl_placement_task task = {.endpoints = endpoints[plan->via],
+                                         .replacements = &lost,
+                                         .n_replacements = 1,
+                                         .random = plan->arg};
+
+        run->wall_ms = UINT64_C(1800000000000) + plan->arg;
+        return fl_placement_drive(&ops, run, &task, why);
+    }
     if (plan->type == MOVE) {
         snprintf(text, sizeof text,
                  "version %" PRIu64 "\ncoordinator c0\ncluster c0 c0:1\ncluster c1 c1:1\n"
@@ -476,7 +514,10 @@ static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEM
                  plan->arg, plan->cluster);
         FL_REQUIRE(fl_placement_parse(fl_str_from(text), &wanted, why) == FL_OK);
     }
-    r = fl_placement_drive(&ops, run, endpoints[0], wanted, plan->via, why);
+    r = fl_placement_drive(&ops, run,
+                           &(struct fl_placement_task){
+                               .endpoints = endpoints[0], .wanted = wanted, .random = plan->via},
+                           why);
     free(wanted);
     return r;
 }

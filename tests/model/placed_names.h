@@ -17,7 +17,7 @@ static inline void placed_names_add_stayed(void *ctx, struct fl_str name, bool i
 
     if (!is_used)
         fl_buf_put_str(names->idle, name);
-    else if (fl_machine_would_leave(names->m, name))
+    else if (fl_machine_holds_up_move(names->m, name))
         fl_buf_put_str(names->used, name);
 }
 
@@ -25,7 +25,7 @@ static inline bool placed_names_add_used(void *ctx, const struct fl_name_info *i
 {
     const struct placed_names *names = ctx;
 
-    if (fl_machine_would_leave(names->m, info->name))
+    if (fl_machine_holds_up_move(names->m, info->name))
         fl_buf_put_str(names->used, info->name);
     return true;
 }
@@ -37,7 +37,7 @@ static inline int placed_names_list(const struct fl_machine *m, uint64_t version
 {
     struct placed_names names = {m, ret_used, ret_idle};
 
-    if (fl_machine_placement(m) == NULL || fl_machine_placement(m)->version != version)
+    if ((fl_machine_placement(m) != NULL ? fl_machine_placement(m)->version : 0) != version)
         return FL_E_STALE;
     fl_machine_each_stayed(m, placed_names_add_stayed, &names);
     for (size_t i = 0; i < n_prefixes; i++)

@@ -47,6 +47,9 @@
     X(PLACEMENT_LIST_BEFORE_COPY, "names in use are read before new ones stop (P1, P5)")           \
     X(PLACEMENT_REPLACE_WITHOUT_SEAL, "an old table arrives after a new coordinator's (P1)")       \
     X(PLACEMENT_USED_NAMES_MOVE, "a name in use moves (P1)")                                       \
+    X(PLACEMENT_TRUSTS_ADDRESS, "a mistyped address answers for another cluster (P1)")             \
+    X(PLACEMENT_FIRST_APPLY_BLIND, "a failed first apply leaves a table for its repeat (P1, P3)")  \
+    X(PLACEMENT_ERROR_MEANS_LOST, "a cluster that only lacks a leader is replaced (P1)")           \
     X(NODE_ACK_WITHOUT_CONFIRM, "a heartbeat is acknowledged unconfirmed (N1)")                    \
     X(NODE_CONFIRM_BEGUN_BEFORE_RECEIPT, "a round that runs already counts (N1)")                  \
     X(NODE_NO_GRACE, "a new leader expires at once (N2)")                                          \

@@ -18,6 +18,7 @@ enum { EU = 0xe1, US = 0xe2 };
 struct cluster {
     struct fl_machine *m;
     uint64_t instance, index;
+    uint16_t level;
     enum fl_answer answer; /* of the last command */
     fl_token token;
 };
@@ -37,7 +38,7 @@ static enum fl_answer apply(struct cluster *cluster, const struct fl_command *co
     struct fl_buf entry = FL_BUF_INIT;
     char why[256] = "";
 
-    fl_batch_begin(&entry, 1, 1000 * ++cluster->index);
+    fl_batch_begin(&entry, cluster->level, 1000 * ++cluster->index);
     fl_batch_add(&entry, command);
     assert_int_equal(
         fl_machine_apply(cluster->m, cluster->index, 1, entry.data, entry.len, note, cluster),
@@ -50,7 +51,7 @@ static enum fl_answer apply(struct cluster *cluster, const struct fl_command *co
 
 static struct cluster new_cluster(uint64_t instance)
 {
-    struct cluster cluster = {.m = fl_machine_new(key), .instance = instance};
+    struct cluster cluster = {.m = fl_machine_new(key), .instance = instance, .level = 1};
 
     apply(&cluster, &(struct fl_command){.type = FL_CMD_OPEN_SESSION,
                                          .session = {1, 1},
@@ -271,5 +272,22 @@ TEST(cluster_that_waits_for_a_new_coordinator_refuses_old_versions)
     us.m = loaded;
     assert_int_equal(place_lines(&us, 99, by_prefix), FL_ANS_OLD_PLACEMENT);
     assert_int_equal(place_lines(&us, 100, by_prefix), FL_ANS_OK);
+    fl_machine_free(us.m);
+}
+
+TEST(from_level_2_a_cluster_refuses_a_move_that_takes_a_name_in_use)
+{
+    struct cluster us = new_cluster(US);
+    fl_token token;
+
+    us.level = 2;
+    assert_int_equal(place_lines(&us, 1, by_prefix), FL_ANS_OK);
+    assert_int_equal(acquire(&us, 1, "us/1"), FL_ANS_GRANTED);
+    token = us.token;
+    assert_int_equal(place_lines(&us, 3, "prefix * eu\n"), FL_ANS_UNSAFE_PLACEMENT);
+    assert_int_equal(place_lines(&us, 3, "prefix * eu\nname us/1 us\n"), FL_ANS_OK);
+    assert_int_equal(place_lines(&us, 5, "prefix * eu\n"), FL_ANS_UNSAFE_PLACEMENT);
+    assert_int_equal(release(&us, "us/1", token), FL_ANS_OK);
+    assert_int_equal(place_lines(&us, 5, "prefix * eu\n"), FL_ANS_OK);
     fl_machine_free(us.m);
 }

@@ -695,11 +695,13 @@ TEST_WITH(requests_for_names_of_another_cluster_name_their_home, struct rig *rig
     assert_home_is_us(rig, described);
     assert_home_is_us(rig, forced);
     assert_home_is_us(rig, watched);
-    assert_true(rig_has_reply(rig, listed, FL_ANS_OK)); /* a prefix can have several homes */
+    assert_home_is_us(rig, listed);
     placement = rig_response(rig, read);
     assert_non_null(strstr(placement->table, "prefix us/ us"));
     assert_string_equal(placement->cluster_id, "00000000000000e1");
     assert_int_equal(placement->token, last_token(rig));
+    fl_node_set_refusal(rig->node, FL_REPLY_DISK_FULL);
+    assert_home_is_us(rig, rig_acquire(rig, 1, 2, "us/1", 0));
 }
 
 static void place(struct rig *rig, const char *version_and_lines)

@@ -4,10 +4,13 @@
  *     SEEDS=100000 build/tests/unit/test_placement_sim
  *     SEED=4711 TRACE=1 build/tests/unit/test_placement_sim
  *
+ * The operator errs: any command at any time, twice, interrupted, with a wrong address, after the
+ * restore of any older backup. But the operator vouches for nothing that is false.
+ *
  * Checked after each event: one holder for each name, over all clusters (P1); a hold ends only by
  * its session (P2); the tokens of a name rise (P3); a version has one content, and versions of a
  * cluster rise (P4); a request that was refused with WRONG_HOME is never granted (P7). At the end
- * of each run: once all clusters answer, one run of the driver makes every name grantable (P5). */
+ * of each run: once all clusters answer, `replace` and `sync` make every name grantable (P5). */
 #include "seeded.h"
 
 #include <stdio.h>
@@ -17,13 +20,16 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/random.h"
+#include "base/token_line.h"
 #include "core/machine.h"
 #include "placement/driver.h"
 
 #include "../model/placed_names.h"
 #include "../model/reload.h"
 
-#define CLUSTERS     3
+#define PLACED       3 /* clusters of a table */
+#define CLUSTERS     4 /* and a spare one */
+#define BACKUPS      2
 #define CLIENTS      3
 #define NAMES        6
 #define STEPS        60
@@ -37,12 +43,12 @@ static const char *const prefixes[] = {"*", "job/", "job/x/", "us"};
 
 struct cluster {
     struct fl_machine *m;
-    struct fl_machine *backup; /* an earlier state; NULL: none */
+    struct fl_machine *backups[BACKUPS]; /* earlier states; NULL: none */
     uint64_t instance;
-    bool is_lost; /* has a new instance, which is not in the table yet */
+    char address[8];
     uint64_t index, version, now_ms;
     struct fl_session_id sessions[CLIENTS];
-    bool is_cut_off;
+    bool is_cut_off, lacks_leader;
     enum fl_answer answer; /* of the last command */
     fl_token token;
 };
@@ -56,7 +62,10 @@ struct request {
 
 struct world {
     struct fl_random random;
-    uint64_t seed, next_id;
+    uint64_t seed, next_id, wall_ms;
+    unsigned coordinator;
+    uint64_t first_used; /* the cluster that has clients before it has a table */
+    bool is_founded;     /* all clusters have had the table */
     struct cluster clusters[CLUSTERS];
     struct hold {
         unsigned cluster; /* 1 + its index; 0: not held */
@@ -195,7 +204,8 @@ static enum fl_answer apply(struct world *w, unsigned at, const struct fl_comman
     char why[256] = "";
 
     cluster->now_ms += below(w, 200);
-    fl_batch_begin(&entry, 1, cluster->now_ms);
+    w->wall_ms++;
+    fl_batch_begin(&entry, w->seed % 4 == 0 ? 1 : fl_format_level, cluster->now_ms);
     fl_batch_add(&entry, command);
     if (fl_machine_apply(cluster->m, ++cluster->index, 1, entry.data, entry.len, observe,
                          &applying) != FL_OK)
@@ -310,7 +320,8 @@ static void new_request(struct world *w, unsigned at, unsigned name)
     unsigned client = below(w, CLIENTS);
 
     /* A new cluster gets its table before its first client. */
-    if (w->n_requests == REQUESTS_MAX || fl_machine_placement(w->clusters[at].m) == NULL)
+    if (w->n_requests == REQUESTS_MAX || (fl_machine_placement(w->clusters[at].m) == NULL &&
+                                          w->clusters[at].instance != w->first_used))
         return;
     w->requests[w->n_requests] = (struct request){.cluster = at,
                                                   .client = client,
@@ -320,43 +331,57 @@ static void new_request(struct world *w, unsigned at, unsigned name)
     acquire(w, &w->requests[w->n_requests++]);
 }
 
-static void drive(struct world *w);
-
 static void back_up(struct world *w, unsigned at)
 {
-    fl_machine_free(w->clusters[at].backup);
-    w->clusters[at].backup = reload(w->clusters[at].m, key);
+    struct fl_machine **backup = &w->clusters[at].backups[below(w, BACKUPS)];
+
+    fl_machine_free(*backup);
+    *backup = reload(w->clusters[at].m, key);
+}
+
+/* The clusters that are in their own table. */
+static uint32_t members(const struct world *w)
+{
+    uint32_t mask = 0;
+
+    for (unsigned at = 0; at < CLUSTERS; at++) {
+        const struct fl_placement *table = fl_machine_placement(w->clusters[at].m);
+
+        if (table != NULL && fl_placement_find(table, w->clusters[at].instance) >= 0)
+            mask |= 1u << at;
+    }
+    return mask;
 }
 
 /* All its nodes are lost. The operator waits until all leases have ended, and then restores a
- * backup as fl_restore_state() does, or starts an empty cluster. */
+ * backup as fl_restore_state() does, or starts an empty cluster, at the old address or a new one.
+ */
 static void lose(struct world *w, unsigned at)
 {
     struct cluster *cluster = &w->clusters[at];
+    struct fl_machine *backup =
+        w->clusters[below(w, 4) != 0 ? at : below(w, CLUSTERS)].backups[below(w, BACKUPS)];
     struct fl_str text;
-    unsigned n_lost = 0;
 
-    for (unsigned i = 0; i < CLUSTERS; i++)
-        n_lost += i != at && w->clusters[i].is_lost;
-    if (n_lost == CLUSTERS - 1)
+    w->is_founded |= __builtin_popcount(members(w)) == PLACED;
+    if (!w->is_founded || (members(w) & ~(1u << at)) == 0)
         return;
     trace(w, "cluster %u is lost", at);
     for (unsigned name = 0; name < NAMES; name++)
         if (w->holds[name].cluster == at + 1)
             w->holds[name].cluster = 0;
     fl_machine_free(cluster->m);
-    cluster->m = cluster->backup != NULL ? cluster->backup : fl_machine_new(key);
-    cluster->backup = NULL;
+    cluster->m = backup != NULL ? reload(backup, key) : fl_machine_new(key);
     cluster->index = fl_machine_index(cluster->m) + 1000000;
     cluster->version = 0;
-    cluster->is_lost = true;
+    cluster->address[3] = (char)('1' + below(w, 2));
     cluster->instance = ++w->next_id;
     w->is_restoring = true;
     expire_all(w, at);
     w->is_restoring = false;
-    apply(w, at,
-          &(struct fl_command){.type = FL_CMD_RAISE_TOKEN,
-                               .token = fl_machine_token(cluster->m) + FL_TOKEN_RESTORE_JUMP});
+    if (backup != NULL)
+        apply(w, at,
+              &(struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = fl_token_line(w->wall_ms)});
     text = fl_machine_placement_text(cluster->m);
     if (text.len != 0)
         apply(w, at,
@@ -366,7 +391,8 @@ static void lose(struct world *w, unsigned at)
         open_session(w, at, client);
 }
 
-static bool replace(struct world *w, unsigned at, bool is_forced);
+static void drive(struct world *w);
+static void replace(struct world *w);
 
 /* Something that happens anywhere, at any time. */
 static void event(struct world *w)
@@ -379,7 +405,8 @@ static void event(struct world *w)
         restart(w, below(w, CLUSTERS));
         break;
     case 2:
-        w->clusters[below(w, CLUSTERS)].is_cut_off = below(w, 5) == 0;
+        w->clusters[below(w, CLUSTERS)].is_cut_off = below(w, 10) == 0;
+        w->clusters[below(w, CLUSTERS)].lacks_leader = below(w, 10) == 0;
         break;
     case 3:
         deliver_late(w);
@@ -398,7 +425,7 @@ static void event(struct world *w)
         else if (below(w, 10) == 0)
             lose(w, below(w, CLUSTERS));
         else if (w->depth < 2)
-            (void)replace(w, below(w, CLUSTERS), false);
+            replace(w);
         break;
     case 7:
     case 8:
@@ -415,19 +442,35 @@ static void event(struct world *w)
 struct driving {
     struct world *w;
     bool is_dead;
+    struct fl_greeting greetings[2];
     const struct fl_placement *rival; /* the table of another operator, who is faster */
 };
 
 static void apply_rival(struct driving *driving);
 
-static unsigned cluster_at(struct fl_str endpoints)
+#define ADDRESS_LEN 4u
+
+static size_t count_addresses(struct fl_str endpoints)
 {
-    return (unsigned)(endpoints.data[1] - '0');
+    return (endpoints.len + 1) / (ADDRESS_LEN + 1);
+}
+
+static struct fl_str address_at(struct fl_str endpoints, size_t i)
+{
+    return (struct fl_str){endpoints.data + i * (ADDRESS_LEN + 1), ADDRESS_LEN};
+}
+
+/* NULL: the port is closed. */
+static const struct cluster *listener(const struct world *w, struct fl_str address)
+{
+    const struct cluster *cluster = &w->clusters[address.data[1] - '0'];
+
+    return fl_str_equal(address, fl_str_from(cluster->address)) ? cluster : NULL;
 }
 
 static bool is_paused(const struct world *w, struct fl_str name)
 {
-    for (unsigned at = 0; at < CLUSTERS; at++) {
+    for (unsigned at = 0; at < PLACED; at++) {
         const struct fl_machine *m = w->clusters[at].m;
 
         if (!fl_machine_is_elsewhere(m, name) && !fl_machine_would_leave(m, name))
@@ -437,7 +480,7 @@ static bool is_paused(const struct world *w, struct fl_str name)
 }
 
 /* Events before each request. True: it fails. */
-static bool fails(struct driving *driving, unsigned at)
+static bool fails(struct driving *driving)
 {
     struct world *w = driving->w;
 
@@ -450,18 +493,44 @@ static bool fails(struct driving *driving, unsigned at)
         driving->is_dead = true;
         trace(w, "a driver dies");
     }
-    return driving->is_dead || w->clusters[at].is_cut_off || below(w, 60) == 0;
+    return driving->is_dead || below(w, 60) == 0;
 }
 
-static int get(void *ctx, struct fl_str endpoints, struct fl_placement_copy *ret_copy, char *why)
+/* Picks one of the addresses. *ret_at is also set if the request may arrive later. */
+static int reach(struct driving *driving, const struct fl_placed_cluster *cluster, unsigned *ret_at)
+{
+    struct world *w = driving->w;
+    bool has_failed = fails(driving);
+    size_t n = count_addresses(cluster->endpoints), first = below(w, 2);
+    int r = FL_E_UNREACHABLE;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster *found = listener(w, address_at(cluster->endpoints, (first + i) % n));
+
+        if (found == NULL)
+            continue;
+        if (cluster->instance == 0 || cluster->instance == found->instance) {
+            *ret_at = (unsigned)(found - w->clusters);
+            return has_failed || (!w->is_quiet && (found->is_cut_off || found->lacks_leader))
+                       ? FL_E_UNREACHABLE
+                       : FL_OK;
+        }
+        r = FL_E_WRONG_PEER;
+    }
+    return r;
+}
+
+static int get(void *ctx, const struct fl_placed_cluster *cluster,
+               struct fl_placement_copy *ret_copy, char *why)
 {
     struct driving *driving = ctx;
-    unsigned at = cluster_at(endpoints);
+    unsigned at = CLUSTERS;
+    int r = reach(driving, cluster, &at);
     struct fl_str text;
 
     (void)why;
-    if (fails(driving, at))
-        return FL_E_UNREACHABLE;
+    if (r < 0)
+        return r;
     text = fl_machine_placement_text(driving->w->clusters[at].m);
     fl_buf_put(&ret_copy->table, text.data, text.len);
     ret_copy->instance = driving->w->clusters[at].instance;
@@ -470,23 +539,24 @@ static int get(void *ctx, struct fl_str endpoints, struct fl_placement_copy *ret
     return FL_OK;
 }
 
-static int set(void *ctx, struct fl_str endpoints, struct fl_str table, char *why)
+static int set(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str table, char *why)
 {
     struct driving *driving = ctx;
     struct world *w = driving->w;
-    unsigned at = cluster_at(endpoints);
+    unsigned at = CLUSTERS;
+    int r = reach(driving, cluster, &at);
     enum fl_answer answer;
 
     (void)why;
     apply_rival(driving);
-    if (fails(driving, at)) {
+    if (r < 0) {
         struct late *late = &w->late[below(w, LATE_MAX)];
 
-        if (!driving->is_dead && late->table.len == 0) {
+        if (at != CLUSTERS && !driving->is_dead && late->table.len == 0) {
             late->cluster = at;
             fl_buf_put(&late->table, table.data, table.len);
         }
-        return FL_E_UNREACHABLE;
+        return r;
     }
     answer = apply(w, at,
                    &(struct fl_command){.type = FL_CMD_SET_PLACEMENT,
@@ -500,17 +570,18 @@ static int set(void *ctx, struct fl_str endpoints, struct fl_str table, char *wh
                                             : FL_E_CONFLICT;
 }
 
-static int list(void *ctx, struct fl_str endpoints, uint64_t version, const struct fl_str *under,
-                size_t n, struct fl_buf *ret_used, struct fl_buf *ret_idle, uint64_t *ret_token,
-                char *why)
+static int list(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version,
+                const struct fl_str *under, size_t n, struct fl_buf *ret_used,
+                struct fl_buf *ret_idle, uint64_t *ret_token, char *why)
 {
     struct driving *driving = ctx;
-    unsigned at = cluster_at(endpoints);
+    unsigned at = CLUSTERS;
+    int r = reach(driving, cluster, &at);
     const struct fl_machine *m;
 
     (void)why;
-    if (fails(driving, at))
-        return FL_E_UNREACHABLE;
+    if (r < 0)
+        return r;
     m = driving->w->clusters[at].m;
     for (size_t i = 1; i < n; i++)
         if (fl_str_compare(under[i - 1], under[i]) >= 0 ||
@@ -527,50 +598,115 @@ static void say(void *ctx, const char *text)
     trace(driving->w, "%s", text);
 }
 
-static int seal(void *ctx, struct fl_str endpoints, uint64_t version, char *why)
+static int seal(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version, char *why)
 {
     struct driving *driving = ctx;
-    unsigned at = cluster_at(endpoints);
+    unsigned at = CLUSTERS;
+    int r = reach(driving, cluster, &at);
 
     (void)why;
-    if (fails(driving, at))
-        return FL_E_UNREACHABLE;
+    if (r < 0)
+        return r;
     apply(driving->w, at, &(struct fl_command){.type = FL_CMD_SET_PLACEMENT, .serial = version});
     return FL_OK;
 }
 
-static const struct fl_placement_ops ops = {get, set, seal, list, say};
+static int protection(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str prefix,
+                      struct fl_protection *ret_protection, char *why)
+{
+    (void)ctx, (void)cluster, (void)prefix, (void)why;
+    snprintf(ret_protection->rules, sizeof ret_protection->rules, "none");
+    return FL_OK;
+}
+
+static size_t greet(void *ctx, struct fl_str endpoints, const struct fl_greeting **ret_greetings)
+{
+    struct driving *driving = ctx;
+
+    for (size_t i = 0; i < count_addresses(endpoints); i++) {
+        const struct cluster *found = listener(driving->w, address_at(endpoints, i));
+        bool is_silent = !driving->w->is_quiet &&
+                         (below(driving->w, 10) == 0 || (found != NULL && found->is_cut_off));
+
+        driving->greetings[i] = (struct fl_greeting){
+            address_at(endpoints, i), found != NULL && !is_silent ? found->instance : 0, is_silent};
+    }
+    *ret_greetings = driving->greetings;
+    return count_addresses(endpoints);
+}
+
+static uint64_t wall_ms(void *ctx)
+{
+    return ++((struct driving *)ctx)->w->wall_ms;
+}
+
+static void sleep_ms(void *ctx, uint32_t ms)
+{
+    struct world *w = ((struct driving *)ctx)->w;
+
+    w->wall_ms += ms;
+    release(w, below(w, NAMES));
+}
+
+static const struct fl_placement_ops ops = {get,   set,     seal,     list, protection,
+                                            greet, wall_ms, sleep_ms, say};
+
+/* --- The operator --- */
+
+static int command(struct world *w, struct fl_placement_task task, char *why)
+{
+    struct driving driving = {.w = w};
+    int r;
+
+    task.random = fl_random_u64(&w->random);
+    trace(w, "driver %u starts at %.*s", ++w->depth, FL_STR_ARGS(task.endpoints));
+    for (unsigned i = 0; i < task.n_replacements; i++)
+        trace(w, "  replace %.*s %.*s", FL_STR_ARGS(task.replacements[i].name),
+              FL_STR_ARGS(task.replacements[i].endpoints));
+    r = fl_placement_drive(&ops, &driving, &task, why);
+    trace(w, "driver %u ends: %d %s", w->depth--, r, r < 0 ? why : "");
+    return r;
+}
+
+static void must(struct world *w, struct fl_placement_task task)
+{
+    char why[FL_PLACEMENT_WHY_BYTES] = "";
+
+    if (command(w, task, why) != FL_OK)
+        broken(w, why);
+}
 
 static void apply_rival(struct driving *driving)
 {
     const struct fl_placement *rival = driving->rival;
-    struct driving other = {.w = driving->w};
-    char why[FL_PLACEMENT_WHY_BYTES] = "";
 
     driving->rival = NULL;
-    if (rival != NULL && fl_placement_drive(&ops, &other, FL_STR("c0:1"), rival, 1, why) != FL_OK)
-        broken(driving->w, why);
+    if (rival != NULL)
+        must(driving->w, (struct fl_placement_task){.wanted = rival});
 }
 
-/* A random table, based on the one that some cluster has. */
+/* A random table, based on the one that some cluster has. One line may have a wrong address. */
 static struct fl_placement *some_table(struct world *w)
 {
-    const struct fl_placement *base = fl_machine_placement(w->clusters[below(w, CLUSTERS)].m);
+    const struct fl_placement *base = fl_machine_placement(w->clusters[below(w, PLACED)].m);
+    unsigned mistyped = w->is_quiet ? PLACED : below(w, 4 * PLACED);
     struct fl_placement *wanted = NULL;
     char text[1024], why[256];
-    int n = snprintf(text, sizeof text,
-                     "version %llu\ncoordinator c0\ncluster c0 c0:1\ncluster c1 c1:1\n"
-                     "cluster c2 c2:1\n",
-                     (unsigned long long)(base != NULL ? base->version : 0));
+    int n = snprintf(text, sizeof text, "version %llu\ncoordinator c%u\n",
+                     (unsigned long long)(base != NULL ? base->version : 0), w->coordinator);
 
+    for (unsigned i = 0; i < PLACED; i++)
+        n += snprintf(text + n, sizeof text - (size_t)n, "cluster c%u %s%s%s\n", i,
+                      w->clusters[i].address, i == mistyped ? "," : "",
+                      i == mistyped ? w->clusters[below(w, PLACED)].address : "");
     for (unsigned i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
         if (i != 0 && below(w, 2) != 0)
             continue;
         n += snprintf(text + n, sizeof text - (size_t)n, "prefix %s c%u", prefixes[i],
-                      below(w, CLUSTERS));
+                      below(w, PLACED));
         if (below(w, 3) == 0)
             n += snprintf(text + n, sizeof text - (size_t)n, "*%u c%u", 1 + below(w, 3),
-                          below(w, CLUSTERS));
+                          below(w, PLACED));
         text[n++] = '\n';
         text[n] = '\0';
     }
@@ -579,46 +715,123 @@ static struct fl_placement *some_table(struct world *w)
     return wanted;
 }
 
+static struct fl_str some_address(struct world *w)
+{
+    return fl_str_from(w->clusters[below(w, CLUSTERS)].address);
+}
+
+static const struct cluster *newest(const struct world *w)
+{
+    const struct cluster *best = w->clusters;
+
+    for (unsigned at = 1; at < CLUSTERS; at++)
+        if (w->clusters[at].version > best->version)
+            best = &w->clusters[at];
+    return best;
+}
+
+/* Rises with each table and each seal. 0: an earlier command has left work, or a cluster is lost.
+ */
+static uint64_t settled_state(const struct world *w)
+{
+    const struct fl_placement *table = fl_machine_placement(newest(w)->m);
+    uint64_t sum = 1;
+
+    if (table != NULL &&
+        (fl_placement_is_moving(table) || __builtin_popcount(members(w)) != PLACED))
+        return 0;
+    for (unsigned at = 0; at < CLUSTERS; at++) {
+        const struct cluster *cluster = &w->clusters[at];
+        uint64_t version_min = fl_machine_placement_min(cluster->m);
+
+        if (version_min > cluster->version ||
+            ((members(w) >> at & 1) != 0 && cluster->version != newest(w)->version))
+            return 0;
+        sum += cluster->version + version_min;
+    }
+    return sum;
+}
+
+/* Sometimes without failures: an error is then a refusal. */
+static void attempt(struct world *w, struct fl_placement_task task)
+{
+    char why[FL_PLACEMENT_WHY_BYTES] = "";
+
+    do {
+        uint64_t before = settled_state(w);
+
+        w->is_quiet = below(w, 4) == 0;
+        if (command(w, task, why) < 0 && w->is_quiet && before != 0 && settled_state(w) != before)
+            broken(w, "a refused command has changed something");
+        w->is_quiet = false;
+    } while (below(w, 5) == 0);
+}
+
 static void drive(struct world *w)
 {
     struct fl_placement *wanted = below(w, 2) == 0 ? some_table(w) : NULL;
-    struct driving driving = {.w = w};
-    char why[FL_PLACEMENT_WHY_BYTES] = "";
-    int r;
+    struct fl_placement_task task = {.endpoints = some_address(w), .wanted = wanted};
 
-    w->depth++;
-    trace(w, "driver %u starts", w->depth);
-    r = fl_placement_drive(&ops, &driving, FL_STR("c0:1"), wanted, 1 + below(w, 1000), why);
-    trace(w, "driver %u ends: %d %s", w->depth, r, why);
-    w->depth--;
+    task.wait_ms = below(w, 2) * 300;
+    attempt(w, task);
     free(wanted);
 }
 
-/* False: it has to be repeated. */
-static bool replace(struct world *w, unsigned at, bool is_forced)
-{
-    static const struct fl_str endpoints[] = {{"c0:1", 4}, {"c1:1", 4}, {"c2:1", 4}};
-    struct driving driving = {.w = w};
-    char why[FL_PLACEMENT_WHY_BYTES] = "", name[] = {'c', (char)('0' + at), '\0'};
-    uint64_t instance = w->clusters[at].instance;
-    unsigned other = 0;
-    int r;
+static const struct fl_str cluster_names[PLACED] = {{"c0", 2}, {"c1", 2}, {"c2", 2}};
 
-    if (!w->clusters[at].is_lost && !is_forced)
-        return true;
-    while (w->clusters[other].is_lost)
-        other = (other + 1) % CLUSTERS;
-    w->depth++;
-    r = fl_placement_replace(&ops, &driving, endpoints[other], fl_str_from(name), endpoints[at],
-                             fl_random_u64(&w->random), why);
-    w->depth--;
-    trace(w, "cluster %u is replaced: %d %s", at, r, why);
-    if (r == FL_E_CONFLICT && w->is_quiet && !is_forced && strstr(why, "replace c0 ") != NULL)
-        return replace(w, 0, true) && replace(w, at, false); /* as the message says */
-    if (r != FL_OK || w->clusters[at].instance != instance)
-        return false;
-    w->clusters[at].is_lost = false;
-    return true;
+/* The right arguments of `replace`: the lost clusters, each with one that is in no table, and the
+ * coordinator if `repeats`. Returns their number. */
+static unsigned plan_replacement(const struct world *w, bool repeats,
+                                 struct fl_placed_cluster *ret_clusters)
+{
+    const struct fl_placement *table = fl_machine_placement(newest(w)->m);
+    unsigned n = 0, unused = 0;
+
+    for (unsigned i = 0; table != NULL && i < PLACED; i++) {
+        unsigned at = 0;
+
+        while (at < CLUSTERS && w->clusters[at].instance != table->clusters[i].instance)
+            at++;
+        if (at == CLUSTERS) {
+            while (fl_placement_find(table, w->clusters[unused].instance) >= 0)
+                unused++;
+            at = unused++;
+        } else if (!repeats || i != table->coordinator) {
+            continue;
+        }
+        ret_clusters[n++] =
+            (struct fl_placed_cluster){cluster_names[i], fl_str_from(w->clusters[at].address)};
+    }
+    return n;
+}
+
+static void replace(struct world *w)
+{
+    struct fl_placed_cluster clusters[PLACED];
+    char typed[PLACED][ADDRESS_LEN]; /* a cluster can get another address meanwhile */
+    unsigned n = plan_replacement(w, below(w, 8) == 0, clusters);
+
+    if (n == 0 || below(w, 4) == 0) {
+        clusters[0] = (struct fl_placed_cluster){.name = cluster_names[below(w, PLACED)]};
+        clusters[0].endpoints = some_address(w);
+        n += n == 0;
+    }
+    for (unsigned i = 0; i < n; i++)
+        clusters[i].endpoints.data = memcpy(typed[i], clusters[i].endpoints.data, ADDRESS_LEN);
+    attempt(w, (struct fl_placement_task){
+                   .endpoints = some_address(w), .replacements = clusters, .n_replacements = n});
+}
+
+/* As docs/placement.md says: `replace`, then `sync`. */
+static void repair(struct world *w)
+{
+    struct fl_placed_cluster clusters[PLACED];
+    struct fl_placement_task task = {.endpoints = fl_str_from(newest(w)->address),
+                                     .replacements = clusters};
+
+    task.n_replacements = plan_replacement(w, true, clusters);
+    must(w, task);
+    must(w, (struct fl_placement_task){.endpoints = task.endpoints});
 }
 
 /* --- Runs --- */
@@ -627,11 +840,13 @@ static void world_init(struct world *w, uint64_t seed)
 {
     memset(w, 0, sizeof *w);
     w->seed = seed;
+    w->wall_ms = UINT64_C(1800000000000);
     w->is_tracing = getenv("TRACE") != NULL;
     fl_random_init(&w->random, seed);
     for (unsigned at = 0; at < CLUSTERS; at++) {
         w->clusters[at].m = fl_machine_new(key);
         w->clusters[at].instance = ++w->next_id;
+        snprintf(w->clusters[at].address, sizeof w->clusters[at].address, "c%u:1", at);
         for (unsigned client = 0; client < CLIENTS; client++)
             open_session(w, at, client);
     }
@@ -641,7 +856,8 @@ static void world_deinit(struct world *w)
 {
     for (unsigned at = 0; at < CLUSTERS; at++) {
         fl_machine_free(w->clusters[at].m);
-        fl_machine_free(w->clusters[at].backup);
+        for (unsigned i = 0; i < BACKUPS; i++)
+            fl_machine_free(w->clusters[at].backups[i]);
     }
     for (size_t i = 0; i < w->n_versions; i++)
         fl_buf_deinit(&w->versions[i].text);
@@ -652,25 +868,13 @@ static void world_deinit(struct world *w)
 /* P5: every name can be granted, by exactly one cluster. */
 static void check_end(struct world *w)
 {
-    struct driving driving = {.w = w};
-    char why[FL_PLACEMENT_WHY_BYTES] = "";
-    int r;
-
     w->is_quiet = true;
     for (unsigned name = 0; name < NAMES; name++)
         release(w, name);
     for (unsigned at = 0; at < CLUSTERS; at++)
         for (unsigned client = 0; client < CLIENTS; client++)
             expire(w, at, client);
-    /* While another cluster is lost, it cannot get the table. */
-    for (unsigned i = 0; i < 2 * CLUSTERS; i++)
-        if (!replace(w, i % CLUSTERS, false) && i >= CLUSTERS)
-            broken(w, "P5: a lost cluster cannot be replaced");
-    r = fl_placement_drive(&ops, &driving, FL_STR("c1:1"), NULL, 1, why);
-    if (r == FL_E_CONFLICT && strstr(why, "replace c0 ") != NULL) /* as the message says */
-        r = replace(w, 0, true) ? FL_OK : FL_E_STALE;
-    if (r != FL_OK)
-        broken(w, why);
+    repair(w);
     for (unsigned at = 0; at < CLUSTERS; at++)
         w->clusters[at].now_ms += 5000; /* lock-delays end */
     for (unsigned name = 0; name < NAMES; name++) {
@@ -684,16 +888,22 @@ static void check_end(struct world *w)
 static void run(uint64_t seed)
 {
     struct world *w = fl_xalloc(sizeof *w);
-    struct driving driving = {.w = w};
     struct fl_placement *first;
-    char why[FL_PLACEMENT_WHY_BYTES] = "";
+    unsigned used;
 
     world_init(w, seed);
-    w->is_quiet = true;
+    w->coordinator = below(w, PLACED);
+    used = below(w, PLACED);
+    w->first_used = w->clusters[used].instance;
+    new_request(w, used, below(w, NAMES));
+    w->is_quiet = below(w, 2) == 0;
     first = some_table(w);
-    for (unsigned i = 0; i < 2; i++) /* repeating it changes nothing */
-        if (fl_placement_drive(&ops, &driving, FL_STR("c0:1"), first, 1, why) != FL_OK)
-            broken(w, why);
+    for (unsigned i = 0; i < 2; i++) {
+        if (w->is_quiet)
+            must(w, (struct fl_placement_task){.wanted = first});
+        else
+            attempt(w, (struct fl_placement_task){.wanted = first});
+    }
     free(first);
     w->is_quiet = false;
     for (unsigned i = 0; i < STEPS; i++)
@@ -706,7 +916,7 @@ static void run(uint64_t seed)
 TEST(no_name_has_two_holders_while_names_move)
 {
     const char *seed = getenv("SEED"), *seeds = getenv("SEEDS");
-    uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 1000;
+    uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 400;
 
     if (seed != NULL)
         run(strtoull(seed, NULL, 10));
@@ -722,7 +932,8 @@ static int apply_text(struct world *w, const char *text, const struct fl_placeme
     int r;
 
     assert_int_equal(fl_placement_parse(fl_str_from(text), &table, why), FL_OK);
-    r = fl_placement_drive(&ops, &driving, FL_STR("c0:1"), table, 1, why);
+    r = fl_placement_drive(&ops, &driving,
+                           &(struct fl_placement_task){.wanted = table, .random = 1}, why);
     free(table);
     return r;
 }
@@ -841,10 +1052,12 @@ TEST(a_move_that_an_interrupted_replacement_blocks_can_be_completed)
                                                 .placement = text_of(&text)}),
                      FL_ANS_OK);
     apply(w, 0, &(struct fl_command){.type = FL_CMD_SET_PLACEMENT, .serial = 100});
-    assert_int_equal(fl_placement_drive(&ops, &driving, FL_STR("c0:1"), NULL, 1, why),
+    assert_int_equal(fl_placement_drive(&ops, &driving,
+                                        &(struct fl_placement_task){.endpoints = FL_STR("c0:1")},
+                                        why),
                      FL_E_CONFLICT);
     assert_non_null(strstr(why, "`fencelock placement replace c0 c0:1` was interrupted"));
-    assert_true(replace(w, 0, true)); /* as the message says */
+    repair(w); /* as the message says */
     assert_false(fl_placement_is_moving(fl_machine_placement(w->clusters[0].m)));
     fl_buf_deinit(&text);
     world_deinit(w);
@@ -878,4 +1091,5 @@ TEST(a_table_with_names_that_stayed_can_be_changed)
 
 SEEDED_BUGS(FL_BUG_PLACEMENT_FLOOR_IGNORED, FL_BUG_PLACEMENT_GRANTS_WHILE_MOVING,
             FL_BUG_PLACEMENT_LIST_BEFORE_COPY, FL_BUG_PLACEMENT_REPLACE_WITHOUT_SEAL,
-            FL_BUG_PLACEMENT_USED_NAMES_MOVE)
+            FL_BUG_PLACEMENT_USED_NAMES_MOVE, FL_BUG_PLACEMENT_TRUSTS_ADDRESS,
+            FL_BUG_PLACEMENT_FIRST_APPLY_BLIND, FL_BUG_PLACEMENT_ERROR_MEANS_LOST)

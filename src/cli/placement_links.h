@@ -1,0 +1,20 @@
+/* The requests of the placement driver, over libfencelock. A request that expects a cluster uses
+ * only endpoints that have answered with its ID. */
+#ifndef FL_CLI_PLACEMENT_LINKS_H
+#define FL_CLI_PLACEMENT_LINKS_H
+
+#include "base/error.h"
+#include "cli/cli.h"
+#include "placement/driver.h"
+
+/* The context of cli_placement_ops. Empty endpoints are those of the command line. */
+struct cli_links {
+    const struct cli_common *common;
+    struct cli_site *sites; /* owned; one for each list of endpoints */
+};
+
+extern const struct fl_placement_ops cli_placement_ops;
+
+void cli_links_deinit(struct cli_links *links);
+
+#endif

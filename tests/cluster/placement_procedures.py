@@ -1,0 +1,246 @@
+"""The commands of docs/placement.md as they are written, and what an operator can get wrong in them."""
+import configparser
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import tempfile
+import time
+import unittest
+
+from backup import Restored, backup
+from bed import Bed, Session, error_of, lock_pb2
+from cluster import BIN, PATIENCE, Cluster, wait_for
+
+ROOT = pathlib.Path(__file__).parents[2]
+PAGE = (ROOT / "docs/placement.md").read_text()
+
+
+def section(title):
+    return re.search(rf"^#+ {title}\n(.*?)(?=^#|\Z)", PAGE, re.M | re.S)[1]
+
+
+def commands(title):
+    return re.findall(r"^ {4,}((?:fencelock|\$EDITOR) .*)", section(title), re.M)
+
+
+def token(bed, name):
+    return int(bed.tool("run", name, "--wait", "1m", "--", "sh", "-c", "echo $FENCELOCK_TOKEN").stdout)
+
+
+def watch(bed, prefix):
+    call = bed.lock(1).channel.unary_stream("/fencelock.v1.LockService/Watch", lock_pb2.WatchRequest.SerializeToString,
+                                            lock_pb2.WatchResponse.FromString)
+    return call(lock_pb2.WatchRequest(name=prefix, is_prefix=True), timeout=PATIENCE)
+
+
+def state(*beds):
+    return [(copy.table, copy.version_min) for copy in (bed.lock(1).GetPlacement() for bed in beds)]
+
+
+class Operator(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.beds = {}
+
+    def start(self, name, *options, nodes=1):
+        self.beds[name] = self.enterContext(Bed(nodes=nodes, options=options))
+        return self.beds[name]
+
+    def localize(self, text):
+        return re.sub(r"(\w+)-1:3362(,\S+)?", lambda match: self.beds[match[1]].endpoints(), text)
+
+    def shell(self, line, endpoints=None):
+        env = dict(os.environ, PATH=f"{BIN}:{os.environ['PATH']}", EDITOR="sed -i /^prefix.us/s/us$/eu/",
+                   FENCELOCK_ENDPOINTS=endpoints or self.beds["eu"].endpoints())
+        return subprocess.run(["sh", "-c", self.localize(line)], cwd=self.dir, env=env, text=True,
+                              capture_output=True, timeout=PATIENCE)
+
+    def do(self, line, endpoints=None):
+        done = self.shell(line, endpoints)
+        self.assertEqual(done.returncode, 0, f"{line}: {done.stderr}")
+        return done.stdout
+
+    def refuse(self, arguments, why, *beds):
+        before = state(*beds)
+        done = self.shell(f"fencelock placement {arguments}")
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertIn(why, done.stderr)
+        self.assertEqual(state(*beds), before)
+
+    def write_table(self, more=""):
+        example = section("The table").split("```")[1]
+        (self.dir / "FILE").write_text(self.localize(re.sub(r"version +7", "version 0", example) + more))
+
+    def create(self, more=""):
+        self.write_table(more)
+        line, = commands("Create the table")
+        self.do(line)
+
+    def hold(self, bed, name, *options):
+        """Holds the lock until it reads a line."""
+        holder = bed.start_tool("run", name, "--wait", "2m", *options, "--", "sh", "-c",
+                                "echo $FENCELOCK_TOKEN; read line",
+                                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        self.enterContext(holder)
+        self.addCleanup(holder.kill)
+        return holder
+
+    def lose_and_restore(self, name):
+        path, _ = backup(self.beds[name])
+        last = token(self.beds[name], f"{name}/job")
+        self.beds[name].kill(1)
+        self.beds[name] = self.enterContext(Restored(path))
+        return last
+
+
+class Procedures(Operator):
+    def test_try_it(self):
+        first, *lines = commands("Try it")
+        self.assertEqual(first, "fencelock dev --clusters 2")
+        with Cluster(nodes=1, clusters=2) as dev:
+            self.assertIn("clusters: c1, c2\n", [self.do(line, dev.endpoints) for line in lines][-1])
+
+    def test_create_change_and_remove(self):
+        eu, us = self.start("eu"), self.start("us")
+        tokens = [token(us, "us/job")]
+        self.create()
+        for line in commands("Change the table"):
+            self.do(line)
+            tokens.append(token(eu, "us/job"))
+        self.assertEqual(tokens, sorted(set(tokens)))
+        self.assertIn("prefix thumb/ eu us\nprefix us/ us\n", state(us)[0][0])
+        holder = self.hold(us, "us/job")
+        holder.stdout.readline()
+        remove = "fencelock placement show | grep -vw us | fencelock placement apply -"
+        self.assertIn("Cluster us stays in the table", self.do(remove))
+        holder.communicate("\n")
+        unit = configparser.ConfigParser(strict=False, interpolation=None)
+        unit.read(ROOT / "packaging/systemd/fencelock-placement.service.in")
+        self.do(unit["Service"]["ExecStart"].rsplit("/", 1)[1])
+        self.assertTrue(self.do(remove).endswith("clusters: eu\n"))
+        us.kill(1)
+        self.assertGreater(token(eu, "us/job"), tokens[-1])
+
+    def test_a_contended_name_moves_and_its_waiter_follows(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        leader = self.hold(eu, "us/leader")
+        first = int(leader.stdout.readline())
+        candidate = self.hold(eu, "us/leader")
+        wait_for(lambda: us.lock(1).Describe(name="us/leader").waiters, "the waiter")
+        self.do("fencelock placement move us/ eu")
+        line, = commands("Names that are never idle")
+        sync = self.enterContext(eu.start_tool(*line.split()[1:], stdout=subprocess.PIPE))
+        self.addCleanup(sync.kill)
+        wait_for(lambda: "us (a move is open" in self.do("fencelock status"), "the move")
+        leader.communicate("\n")
+        second = int(candidate.stdout.readline())
+        self.assertGreater(second, first)
+        self.assertEqual(eu.lock(1).Describe(name="us/leader").holders[0].token, second)
+        self.assertEqual(sync.wait(PATIENCE), 0)
+
+    def test_one_lost_cluster_and_then_two(self):
+        self.start("eu"), self.start("us")
+        ap = self.start("ap")
+        self.create("cluster ap ap-1:3362\n")
+        one, two = commands("After the loss of a cluster")
+        last = self.lose_and_restore("us")
+        self.do(one)
+        before = state(ap)
+        self.do(one)
+        self.assertEqual(state(ap), before)
+        self.assertGreater(token(ap, "us/job"), last)
+        lasts = {name: self.lose_and_restore(name) for name in ("us", "eu")}
+        self.refuse("replace eu eu-1:3362 --endpoints ap-1:3362", "If us is lost too", *self.beds.values())
+        self.do(two)
+        for name, last in lasts.items():
+            self.assertGreater(token(ap, f"{name}/job"), last)
+
+    def test_a_file_can_enter_a_restored_coordinator(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        table = self.do("fencelock placement show")
+        last = self.lose_and_restore("eu")
+        (self.dir / "FILE").write_text(table.replace(eu.endpoints(), self.beds["eu"].endpoints()))
+        self.do("fencelock placement apply FILE")
+        self.assertGreater(token(us, "eu/job"), last)
+
+
+class Mistakes(Operator):
+    def test_a_first_table_is_checked_everywhere(self):
+        eu, us, ap = self.start("eu"), self.start("us"), self.start("ap")
+        self.write_table(f"cluster ap {ap.endpoints()},{eu.endpoints()}\n")
+        self.refuse("apply FILE", "belong to different clusters", eu, us, ap)
+        self.write_table()
+        for bed in eu, us:
+            self.hold(bed, "job").stdout.readline()
+        self.refuse("apply FILE", "has names in use", eu, us)
+
+    def test_a_cluster_without_a_leader_is_not_lost(self):
+        eu, us, new = self.start("eu"), self.start("us", nodes=3), self.start("new")
+        self.create()
+        us.kill(2), us.kill(3)
+        self.refuse("replace us new-1:3362 --old-is-stopped", "still answers", eu, new)
+        self.refuse("replace us eu-1:3362", "is the cluster eu", eu, new)
+
+    def test_a_replaced_cluster_that_returns_tells_its_holders(self):
+        for lost, other in ("us", "eu"), ("eu", "us"):
+            self.start("eu"), self.start("us")
+            old, others = self.beds[lost], (self.beds[other], self.start("new"))
+            self.create()
+            holder = self.hold(old, f"{lost}/job", "--ttl", "10m")
+            holder.stdout.readline()
+            old.nodes[1].process.send_signal(signal.SIGSTOP)
+            replace = f"replace {lost} new-1:3362 --endpoints {other}-1:3362"
+            self.refuse(replace, "--old-is-stopped", *others)
+            self.refuse(f"{replace} --old-is-stopped --min-token {2**53 - 1}", "too few tokens", *others)
+            self.do(f"fencelock placement {replace} --old-is-stopped --min-token {2**52}")
+            old.nodes[1].process.send_signal(signal.SIGCONT)
+            self.assertIn("grants nothing from now on", self.shell("fencelock placement sync", old.endpoints()).stdout)
+            self.assertNotEqual(holder.wait(PATIENCE), 0)
+            self.assertGreater(token(old, f"{lost}/job"), 2**52)
+
+    def test_a_move_keeps_rules_and_strict_prefixes(self):
+        (self.dir / "us").write_text("serial 1\nanonymous all *\n")
+        (self.dir / "eu").write_text("serial 2\nanonymous all *\nbilling acquire bill/\n")
+        eu = self.start("eu", "--rules", str(self.dir / "eu"), "--strict-prefix", "pay/out/")
+        us = self.start("us", "--rules", str(self.dir / "us"))
+        self.create()
+        self.refuse("move bill/ us", "access rules", eu, us)
+        for prefix in "pay/", "pay/out/1":
+            self.refuse(f"move {prefix} us", "strict prefix", eu, us)
+        self.do("fencelock placement move pay/in/ us")
+        self.do("fencelock placement move bill/ us --protection-may-differ")
+
+    def test_a_cancelled_move_pauses_no_name(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        session = Session(us, ttl_ms=600000)
+        self.addCleanup(session.crash)
+        for n in range(530):  # the table needs two bytes for a quote
+            session.acquire(f"us/{n}" + '"' * 500)
+        self.assertIn("was cancelled", self.shell("fencelock placement move us/ eu").stderr)
+        self.assertEqual(state(us), state(eu))
+
+    def test_a_cluster_says_what_it_cannot_know(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        self.assertEqual(error_of(lambda: eu.lock(1).List(prefix="us/"))[1], "WRONG_HOME")
+        self.assertEqual(eu.lock(1).List(prefix="u").other_homes, ["us"])
+        self.assertEqual(next(watch(eu, "us/")).other_homes, ["us"])
+        moved, kept = watch(eu, "job/"), watch(eu, "kept/")
+        self.assertEqual([next(moved).other_homes, next(kept).other_homes], [[], []])
+        time.sleep(0.5)
+        began = time.monotonic()
+        self.do("fencelock placement move job/ us")
+        self.assertEqual(error_of(lambda: next(moved))[1], "WATCH_INTERRUPTED")
+        self.assertEqual(token(eu, "kept/1"), next(kept).token)
+        complete_ms = us.lock(1).History(name="job/1").complete_for_ms
+        self.assertLess(complete_ms, (time.monotonic() - began) * 1000 + 100)
+        self.assertGreater(us.lock(1).History(name="us/1").complete_for_ms, complete_ms + 100)
+
+
+if __name__ == "__main__":
+    unittest.main()
