@@ -16,6 +16,7 @@ base_lib = static_library('fencelock-base', files(
     'lease.c',
     'log.c',
     'map.c',
+    'prefix_search.c',
     'process.c',
     'random.c',
     'str.c',

@@ -158,7 +158,7 @@ struct fl_machine {
     struct fl_map client_usages;
     struct fl_predecessors predecessors;
     struct {
-        struct prefix_usage list[FL_USAGE_PREFIXES_MAX];
+        struct prefix_usage *list; /* owned */
         unsigned n;
         bool is_counting; /* names after `counted` are not included yet */
         uint16_t counted_len;

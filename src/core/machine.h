@@ -233,10 +233,10 @@ void fl_machine_name_usage(const struct fl_machine *m, struct fl_str name,
                            struct fl_usage *ret_usage);
 
 /* Sets the prefixes whose names are counted together, each of 1 to FL_USAGE_PREFIX_BYTES_MAX bytes;
- * copied. A name counts for every prefix that matches. Existing names must then be counted once:
- * fl_machine_count_usage_prefixes() counts some of them, and returns whether more are left. Until
- * then the figures are too low. No outcome depends on them. */
-#define FL_USAGE_PREFIXES_MAX     32
+ * copied, and in byte order. A name counts for every prefix that matches. Existing names must then
+ * be counted once: fl_machine_count_usage_prefixes() counts some of them, and returns whether more
+ * are left. Until then the figures are too low. No outcome depends on them. */
+#define FL_USAGE_PREFIXES_MAX     2048
 #define FL_USAGE_PREFIX_BYTES_MAX 64
 void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *prefixes, unsigned n);
 bool fl_machine_count_usage_prefixes(struct fl_machine *m, unsigned names_max);

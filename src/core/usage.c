@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/prefix_search.h"
 #include "core/internal.h"
 
 /* --- Clients --- */
@@ -83,14 +84,21 @@ static bool is_counted(const struct fl_machine *m, struct fl_str name)
            fl_str_compare(name, (struct fl_str){m->prefixes.counted, m->prefixes.counted_len}) <= 0;
 }
 
+static struct fl_str counted_prefix_at(const void *table, unsigned row)
+{
+    const struct prefix_usage *list = table;
+
+    return (struct fl_str){list[row].prefix, list[row].prefix_len};
+}
+
 static void count_in_prefixes(struct fl_machine *m, struct fl_str name, int64_t holds,
                               int64_t waits)
 {
-    for (unsigned i = 0; i < m->prefixes.n; i++) {
+    struct fl_prefix_search search = {name, m->prefixes.list, m->prefixes.n, counted_prefix_at};
+
+    for (unsigned i; fl_prefix_search_next(&search, &i);) {
         struct prefix_usage *counted = &m->prefixes.list[i];
 
-        if (!fl_str_has_prefix(name, (struct fl_str){counted->prefix, counted->prefix_len}))
-            continue;
         counted->usage.holds += (uint64_t)holds;
         counted->usage.waits += (uint64_t)waits;
     }
@@ -107,6 +115,8 @@ void fl_usage__count_name(struct fl_machine *m, fl_handle lock, bool is_wait, in
 void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *prefixes, unsigned n)
 {
     FL_REQUIRE(n <= FL_USAGE_PREFIXES_MAX);
+    free(m->prefixes.list);
+    m->prefixes.list = n != 0 ? fl_xcalloc(n, sizeof *m->prefixes.list) : NULL;
     m->prefixes.n = n;
     m->prefixes.is_counting = n != 0;
     m->prefixes.counted_len = 0;
@@ -114,6 +124,7 @@ void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *pr
         struct prefix_usage *counted = &m->prefixes.list[i];
 
         FL_REQUIRE(prefixes[i].len <= sizeof counted->prefix);
+        FL_REQUIRE(i == 0 || fl_str_compare(prefixes[i - 1], prefixes[i]) < 0);
         *counted = (struct prefix_usage){.prefix_len = (uint8_t)prefixes[i].len};
         memcpy(counted->prefix, prefixes[i].data, prefixes[i].len);
     }
@@ -173,4 +184,5 @@ void fl_usage_deinit(struct fl_machine *m)
     while ((client_usage = fl_map_next(&m->client_usages, &cursor)) != NULL)
         free(client_usage);
     fl_map_deinit(&m->client_usages);
+    free(m->prefixes.list);
 }

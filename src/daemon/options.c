@@ -254,15 +254,17 @@ static bool add_redis(struct fl_options *o, const struct row *row, const char *v
 /* Finds or adds the quotas of a prefix; NULL: too many prefixes. */
 static struct fl_quota_prefix *prefix_quota(struct fl_quotas *quotas, const char *prefix)
 {
-    struct fl_quota_prefix *quota;
+    struct fl_quota_prefix *quota = quotas->prefixes, *end = quota + quotas->n_prefixes;
 
-    for (unsigned i = 0; i < quotas->n_prefixes; i++) {
-        if (strcmp(quotas->prefixes[i].prefix, prefix) == 0)
-            return &quotas->prefixes[i];
-    }
+    while (quota < end && strcmp(quota->prefix, prefix) < 0)
+        quota++;
+    if (quota < end && strcmp(quota->prefix, prefix) == 0)
+        return quota;
     if (quotas->n_prefixes == FL_USAGE_PREFIXES_MAX)
         return NULL;
-    quota = &quotas->prefixes[quotas->n_prefixes++];
+    memmove(quota + 1, quota, (size_t)(end - quota) * sizeof *quota);
+    memset(quota, 0, sizeof *quota);
+    quotas->n_prefixes++;
     snprintf(quota->prefix, sizeof quota->prefix, "%s", prefix);
     return quota;
 }
@@ -297,7 +299,7 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 #define GATEWAY_NAME    "a DNS name, IP address or URI, at most 64 including --peer-name"
 #define PER_SECOND      "a number up to 1000000000; 0 for no limit"
 #define QUOTA           "a number; 0 for no limit"
-#define PREFIX_QUOTA    "PREFIX=N, with 1 to 64 bytes of text, for at most 32 prefixes"
+#define PREFIX_QUOTA    "PREFIX=N, with 1 to 64 bytes of text, for at most 2048 prefixes"
 
 /* Name, setter, field, least, most, traits, argument, preset, form, help. */
 static const struct row rows[] = {

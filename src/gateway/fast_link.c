@@ -133,6 +133,7 @@ static void add_usage_to_all(const struct claim *claim, int held, int queued)
 {
     struct fl_fast_link *link = claim->link;
     struct fl_str name = fl_str_from(claim->name);
+    struct fl_prefix_search search = fl_quotas_search(&link->quotas, name);
     struct fl_user user;
     enum usage_kind usage_kind;
 
@@ -141,12 +142,8 @@ static void add_usage_to_all(const struct claim *claim, int held, int queued)
     user = user_of(claim, &usage_kind);
     add_usage(link, usage_kind, user.name, held, queued);
     add_usage(link, OF_NAME, name, held, queued);
-    for (unsigned i = 0; i < link->quotas.n_prefixes; i++) {
-        struct fl_str prefix = fl_str_from(link->quotas.prefixes[i].prefix);
-
-        if (fl_str_has_prefix(name, prefix))
-            add_usage(link, OF_PREFIX, prefix, held, queued);
-    }
+    for (unsigned i; fl_prefix_search_next(&search, &i);)
+        add_usage(link, OF_PREFIX, fl_str_from(link->quotas.prefixes[i].prefix), held, queued);
 }
 
 static void count_claim(struct claim *claim, bool is_held, bool is_queued)
@@ -171,8 +168,6 @@ static bool is_prefix_full(const struct claim *claim, const struct fl_quota_pref
     struct fl_str prefix = fl_str_from(quota->prefix);
     struct usage usage = usage_of(claim->link, OF_PREFIX, prefix);
 
-    if (!fl_str_has_prefix(fl_str_from(claim->name), prefix))
-        return false;
     return is_queued ? fl_quota_is_full(FL_QUOTA_PREFIX_WAITS, usage.queued, quota->waits,
                                         quota->prefix, ret_refusal)
                      : fl_quota_is_full(FL_QUOTA_PREFIX_HOLDS, usage.held, quota->holds,
@@ -197,6 +192,7 @@ static bool are_quotas_full(const struct claim *claim, bool is_queued,
                             struct fl_quota_refusal *ret_refusal)
 {
     const struct fl_quotas *quotas = &claim->link->quotas;
+    struct fl_prefix_search search = fl_quotas_search(quotas, fl_str_from(claim->name));
     uint64_t waits;
 
     if (!fl_quotas_are_on(quotas))
@@ -205,7 +201,7 @@ static bool are_quotas_full(const struct claim *claim, bool is_queued,
     if (is_queued &&
         fl_quota_is_full(FL_QUOTA_NAME_WAITS, waits, quotas->name_waits, NULL, ret_refusal))
         return true;
-    for (unsigned i = 0; i < quotas->n_prefixes; i++)
+    for (unsigned i; fl_prefix_search_next(&search, &i);)
         if (is_prefix_full(claim, &quotas->prefixes[i], is_queued, ret_refusal))
             return true;
     return is_client_full(claim, is_queued, ret_refusal);

@@ -99,7 +99,7 @@ struct quotas {
     bool is_on;
     struct fl_map reserved; /* requests in flight, by key */
     /* For the last checked request: its keys, and why it was refused. */
-    uint64_t keys[3 + FL_USAGE_PREFIXES_MAX];
+    uint64_t keys[3 + FL_USAGE_PREFIX_BYTES_MAX]; /* a name has one prefix of each length */
     unsigned n_keys;
     struct fl_quota_refusal refusal;
 };

@@ -72,6 +72,18 @@ bool fl_quotas_are_on(const struct fl_quotas *quotas)
            quotas->name_waits != 0 || quotas->n_prefixes != 0;
 }
 
+static struct fl_str quota_prefix_at(const void *table, unsigned row)
+{
+    const struct fl_quota_prefix *prefixes = table;
+
+    return fl_str_from(prefixes[row].prefix);
+}
+
+struct fl_prefix_search fl_quotas_search(const struct fl_quotas *quotas, struct fl_str name)
+{
+    return (struct fl_prefix_search){name, quotas->prefixes, quotas->n_prefixes, quota_prefix_at};
+}
+
 /* --- Requests in flight --- */
 
 /* Requests in flight: copies of one request, or all that count against one quota. */
@@ -176,15 +188,14 @@ static bool client_is_over(struct fl_node *node, const struct fl_request *reques
 static bool prefixes_are_over(struct fl_node *node, struct fl_str name, bool waits)
 {
     const struct fl_quotas *limits = &node->quotas.limits;
+    struct fl_prefix_search search = fl_quotas_search(limits, name);
 
-    for (unsigned i = 0; i < limits->n_prefixes; i++) {
+    for (unsigned i; fl_prefix_search_next(&search, &i);) {
         const struct fl_quota_prefix *quota = &limits->prefixes[i];
         struct fl_str prefix = fl_str_from(quota->prefix);
         struct fl_usage usage;
         uint64_t reserved;
 
-        if (!fl_str_has_prefix(name, prefix))
-            continue;
         reserved = count_key(node, OF_PREFIX, prefix);
         fl_machine_prefix_usage(node->machine, i, &usage);
         if (is_full(node, FL_QUOTA_PREFIX_HOLDS, usage.holds + usage.waits + reserved, quota->holds,

@@ -9,6 +9,7 @@
 
 #include <stdint.h>
 
+#include "base/prefix_search.h"
 #include "core/machine.h"
 
 /* 0: no limit. */
@@ -18,7 +19,7 @@ struct fl_quotas {
     struct fl_quota_prefix {
         char prefix[FL_USAGE_PREFIX_BYTES_MAX + 1];
         uint32_t holds, waits;
-    } prefixes[FL_USAGE_PREFIXES_MAX];
+    } prefixes[FL_USAGE_PREFIXES_MAX]; /* in byte order */
     unsigned n_prefixes;
 };
 
@@ -42,5 +43,7 @@ bool fl_quota_is_full(enum fl_quota_kind kind, uint64_t used, uint32_t max, cons
                       struct fl_quota_refusal *ret_refusal);
 /* Whether any quota is set. */
 bool fl_quotas_are_on(const struct fl_quotas *quotas);
+/* Begins a search for the rows of `prefixes` that apply to a name. */
+struct fl_prefix_search fl_quotas_search(const struct fl_quotas *quotas, struct fl_str name);
 
 #endif

@@ -135,6 +135,16 @@ class Options(Programs):
         self.call(TOOL, "node", "add", f"2=tcp://{second}/", "--standby", "--timeout=1m", ENDPOINTS=endpoint)
         self.call(TOOL, "run", "x", "--timeout=1m", "--", "true", ENDPOINTS=joined)
 
+    def test_each_of_1500_teams_can_have_a_quota(self):
+        quotas = "".join(f"prefix_holds = team/{i}/=1\n" for i in range(1500))
+        _, endpoint = self.start(NODE + quotas + "prefix_holds = team/=2\n")
+        for names, full in ((["1499/a", "1499/b"], "1 locks under team/1499/ "),
+                            (["7/a", "70/a", "700/a"], "2 locks under team/ ")):
+            nested = [word for name in names for word in (TOOL, "run", f"team/{name}", "--")]
+            self.assertIn(full, self.call(*nested, "true", code=70, ENDPOINTS=endpoint).stderr)
+        too_many = "".join(f"prefix_waits = {i}/=1\n" for i in range(2049))
+        self.assertIn("at most 2048 prefixes", self.check(NODE + too_many, code=64).stderr)
+
     def test_long_paths_work(self):
         deep = "/".join(["d" * 200] * 15)
         (self.dir / deep).mkdir(parents=True)

@@ -3,7 +3,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/log.h"
+#include "base/prefix_search.h"
 #include "base/str.h"
 
 TEST(invalid_utf8_is_detected)
@@ -122,4 +124,32 @@ TEST(numbers_are_digits_up_to_a_limit)
     assert_int_equal(number, 255);
     assert_true(fl_str_to_number(FL_STR("18446744073709551615"), UINT64_MAX, &number));
     assert_true(number == UINT64_MAX);
+}
+
+static struct fl_str text_at(const void *table, unsigned row)
+{
+    return fl_str_from(((const char *const *)table)[row]);
+}
+
+TEST(a_search_finds_exactly_the_prefixes_of_a_name)
+{
+    static const char *const texts[] = {"a",  "a/", "a/a", "a/b",     "a/b/",
+                                        "a0", "b",  "ba",  "\xc3\xa9"};
+
+    for (unsigned subset = 0; subset < 1u << FL_ARRAY_LEN(texts); subset++) {
+        const char *table[FL_ARRAY_LEN(texts)];
+        unsigned n = 0, row;
+
+        for (unsigned i = 0; i < FL_ARRAY_LEN(texts); i++)
+            if ((subset >> i & 1) != 0)
+                table[n++] = texts[i];
+        for (unsigned i = 0; i < FL_ARRAY_LEN(texts); i++) {
+            struct fl_prefix_search search = {text_at(texts, i), table, n, text_at};
+
+            for (unsigned k = n; k-- != 0;)
+                if (fl_str_has_prefix(text_at(texts, i), text_at(table, k)))
+                    assert_true(fl_prefix_search_next(&search, &row) && row == k);
+            assert_false(fl_prefix_search_next(&search, &row));
+        }
+    }
 }
