@@ -14,6 +14,7 @@ base_lib = static_library('fencelock-base', files(
     'heap.c',
     'histogram.c',
     'lease.c',
+    'lineage.c',
     'log.c',
     'map.c',
     'prefix_search.c',

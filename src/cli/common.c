@@ -353,6 +353,8 @@ static const char *advice_for(const struct fl_error_info *error)
         return "";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
+    if (strcmp(error->reason, "WRONG_CLUSTER") == 0)
+        return "To see whether a cluster waits for a replacement, run fencelock status.";
     if (strcmp(error->reason, "WRONG_HOME") == 0) /* of a name's own home */
         return "That cluster refuses the name. To see why, run fencelock status.";
     switch (error->code) {

@@ -352,7 +352,7 @@ static int order_session(struct fl_client *client, const char *path, bool is_rep
     int r = order(client, path, is_repeatable, request, &answer);
 
     /* A client that has not read a table yet can do so only at the cluster that does not answer. */
-    if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->configured->target.instance != 0))
+    if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->routing.has_read))
         (void)fl_home__list(client, &clusters, &no_answer);
     for (size_t i = 0; i < clusters.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
         if (clusters.clusters[i] == client->configured)

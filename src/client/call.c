@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin.pb-c.h"
 #include "base/alloc.h"
 #include "client/client.h"
 #include "client/clock.h"
@@ -33,6 +34,20 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         unary->response = fl_unpack(unary->type, data, len, &code, &unary->response_error);
 }
 
+/* A node that is empty or cut off answers Status without an error. */
+static bool is_status_without_leader(const struct fl_call *unary)
+{
+    const Fencelock__V1__StatusResponse *status = unary->response;
+
+    if (unary->type != &fencelock__v1__status_response__descriptor ||
+        !((const Fencelock__V1__StatusRequest *)unary->request)->all_nodes)
+        return false;
+    for (size_t i = 0; i < status->n_nodes; i++)
+        if (strcmp(status->nodes[i]->role, "leader") == 0)
+            return false;
+    return true;
+}
+
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
@@ -42,13 +57,15 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     if (call != unary->rpc)
         return; /* cancelled */
     unary->rpc = NULL;
-    fl_cluster__call_ended(call, status, &error);
+    fl_cluster__call_ended(unary->cluster, call, status, &error);
     if (unary->response_error.code != 0)
         error = unary->response_error;
     else if (error.code == 0 && !unary->has_response)
         fl_error_set(&error, FL_E_PROTOCOL, NULL,
                      "the server sent an empty response: is this address a Fencelock node?");
     if (error.code == 0) {
+        if (is_status_without_leader(unary))
+            fl_rpc_client_call_leave_endpoint(call);
         end(unary, NULL);
         return;
     }
@@ -64,8 +81,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
 }
 
 struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char *path,
-                                          unsigned deadline_ms, bool wait_for_ready,
-                                          const ProtobufCMessage *request,
+                                          unsigned deadline_ms, const ProtobufCMessage *request,
                                           const struct fl_rpc_call_handler *handler, void *ctx)
 {
     size_t len;
@@ -73,7 +89,7 @@ struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char
     struct fl_rpc_client_call *call = NULL;
 
     if (message != NULL)
-        call = fl_rpc_channel_call(cluster->calls, path, deadline_ms, wait_for_ready, handler, ctx);
+        call = fl_rpc_channel_call(cluster->calls, path, deadline_ms, false, handler, ctx);
     if (call == NULL) {
         fl_rpc_message_free(message);
         return NULL;
@@ -83,72 +99,28 @@ struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char
     return call;
 }
 
-/* ---- Calls of the loop thread ---- */
-
-struct question {
-    struct fl_cluster *cluster;
-    const ProtobufCMessageDescriptor *type;
-    fl_call_answered answered;
-    void *response; /* owned; NULL: missing or invalid */
-};
-
-static void on_answer(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
-{
-    struct question *question = ctx;
-    int code;
-
-    (void)call;
-    fl_unpacked_free(question->response);
-    question->response = fl_unpack(question->type, data, len, &code, NULL);
-}
-
-static void on_answered(struct fl_rpc_client_call *call, void *ctx,
-                        const struct fl_rpc_status *status, bool was_sent)
-{
-    struct question *question = ctx;
-    struct fl_error_info error;
-
-    (void)was_sent;
-    fl_cluster__call_ended(call, status, &error);
-    question->answered(question->cluster, error.code,
-                       error.code == FL_OK ? question->response : NULL);
-    fl_unpacked_free(question->response);
-    free(question);
-}
-
-int fl_call__ask(struct fl_cluster *cluster, const char *path, unsigned deadline_ms,
-                 const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                 fl_call_answered answered)
-{
-    static const struct fl_rpc_call_handler handler = {.on_message = on_answer,
-                                                       .on_done = on_answered};
-    struct question *question = calloc(1, sizeof *question);
-
-    if (question == NULL)
-        return FL_E_NOMEM;
-    *question = (struct question){.cluster = cluster, .type = type, .answered = answered};
-    if (fl_call__begin(cluster, path, deadline_ms, true, request, &handler, question) != NULL)
-        return FL_OK;
-    free(question);
-    return FL_E_NOMEM;
-}
-
 /* ---- Calls with retries ---- */
 
-static void attempt(struct fl_call *unary)
+static int attempt(struct fl_call *unary)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
+    static const struct fl_rpc_call_handler table_handler = {
+        .on_message = on_message, .on_done = on_done, .reads_table = true};
     uint64_t now_ms = fl_client_now_ms();
     unsigned left_ms =
         now_ms < unary->route.give_up_ms ? (unsigned)(unary->route.give_up_ms - now_ms) : 1;
-    struct fl_error_info error;
 
     unary->has_response = false;
-    unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, false, unary->request,
-                                &handler, unary);
-    if (unary->rpc != NULL)
-        return;
+    unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, unary->request,
+                                unary->reads_table ? &table_handler : &handler, unary);
+    return unary->rpc != NULL ? FL_OK : FL_E_NOMEM;
+}
+
+static void end_nomem(struct fl_call *unary)
+{
+    struct fl_error_info error;
+
     fl_error_set_nomem(&error);
     end(unary, &error);
 }
@@ -158,31 +130,47 @@ static void attempt_at(struct fl_client_route *route, struct fl_target *target)
     struct fl_call *unary = FL_CONTAINER_OF(route, struct fl_call, route);
 
     unary->cluster = fl_cluster__of(target);
-    attempt(unary);
+    if (attempt(unary) < 0)
+        end_nomem(unary);
 }
 
-/* NULL: the request is not about a lock. */
-static const char *name_in(const ProtobufCMessage *request)
+/* NULL: the request has no such field. */
+static const char *text_in(const ProtobufCMessage *request, const char *name)
 {
     const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field_by_name(request->descriptor, "name");
+        protobuf_c_message_descriptor_get_field_by_name(request->descriptor, name);
 
     return field != NULL ? *(const char *const *)((const char *)request + field->offset) : NULL;
 }
 
+static enum fl_route_kind kind_of(const struct fl_call *call)
+{
+    if (call->reads_table && call->timeout_ms == 0)
+        return FL_ROUTE_TABLE;
+    return call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE;
+}
+
 void fl_call__start(struct fl_client *client, struct fl_call *call)
 {
+    if (fl_call__try_start(client, call) < 0)
+        end_nomem(call);
+}
+
+int fl_call__try_start(struct fl_client *client, struct fl_call *call)
+{
+    uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : client->timeout_ms;
+
     call->client = client;
     call->last_error.code = FL_OK;
-    call->route =
-        (struct fl_client_route){.kind = call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE,
-                                 .name = name_in(call->request),
-                                 .give_up_ms = fl_client_now_ms() + client->timeout_ms,
-                                 .send = attempt_at};
+    call->route = (struct fl_client_route){.kind = kind_of(call),
+                                           .name = text_in(call->request, "name"),
+                                           .prefix = text_in(call->request, "prefix"),
+                                           .give_up_ms = fl_client_now_ms() + timeout_ms,
+                                           .send = attempt_at};
     fl_list_init(&call->route.link);
     if (call->cluster == NULL)
         call->cluster = fl_home__of(client, call->route.name);
-    attempt(call);
+    return attempt(call);
 }
 
 void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)

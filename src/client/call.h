@@ -11,6 +11,8 @@ struct fl_call {
     const ProtobufCMessage *request;        /* borrowed until `done` */
     const ProtobufCMessageDescriptor *type; /* of the response; NULL: it is not needed */
     bool is_repeatable;
+    bool reads_table;    /* any cluster may answer */
+    uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
     /* Runs once, and may free or reuse the call. Owns `response`. `error` NULL: success. */
     void (*done)(struct fl_call *call, void *response, const struct fl_error_info *error);
 
@@ -25,6 +27,8 @@ struct fl_call {
 
 /* Retries for at most timeout_ms, as fl_call__unary() does. */
 void fl_call__start(struct fl_client *client, struct fl_call *call);
+/* The same, but never calls `done` before it returns. FL_E_NOMEM: `done` does not follow. */
+int fl_call__try_start(struct fl_client *client, struct fl_call *call);
 /* Calls `done` with this error. */
 void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error);
 

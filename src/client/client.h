@@ -133,6 +133,7 @@ struct fl_lock {
     struct fl_op *acquire_op;
     struct fl_long_wait long_wait;
     struct fl_client_route route; /* outside the session; `link` may be in a list of fl_direct */
+    struct fl_follower follower;  /* until the acquire is answered */
     struct fl_timer hold_timer;
     struct fl_list release_ops; /* of fl_op.link */
     int end_code;               /* after the end: 0 released, else the error */
@@ -211,15 +212,8 @@ void fl_lock__unref(struct fl_lock *lock);
 
 /* Starts a call outside the session stream and sends its only request. NULL: out of memory. */
 struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char *path,
-                                          unsigned deadline_ms, bool wait_for_ready,
-                                          const ProtobufCMessage *request,
+                                          unsigned deadline_ms, const ProtobufCMessage *request,
                                           const struct fl_rpc_call_handler *handler, void *ctx);
-/* Makes a unary call from the loop thread, without retries. Calls `answered` later. `response` is
- * NULL if it is invalid or the call failed with `code`. FL_E_NOMEM. */
-typedef void (*fl_call_answered)(struct fl_cluster *cluster, int code, const void *response);
-int fl_call__ask(struct fl_cluster *cluster, const char *path, unsigned deadline_ms,
-                 const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                 fl_call_answered answered);
 /* Makes a unary call. A request with a name goes to the home of the name, others go to the
  * configured cluster. Retries for at most timeout_ms while no server can answer; a call that is not
  * repeatable only if it was never sent. Returns the response, for fl_unpacked_free(). NULL: it

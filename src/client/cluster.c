@@ -218,7 +218,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     if (call != cluster->stream)
         return;
     cluster->stream = NULL;
-    fl_cluster__call_ended(call, status, &error);
+    fl_cluster__call_ended(cluster, call, status, &error);
     step_down(cluster, &error);
     settle(cluster);
 }
@@ -237,12 +237,37 @@ struct fl_cluster *fl_cluster__of(struct fl_target *target)
     return FL_CONTAINER_OF(target, struct fl_cluster, target);
 }
 
-void fl_cluster__call_ended(struct fl_rpc_client_call *call, const struct fl_rpc_status *status,
-                            struct fl_error_info *error)
+int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints)
+{
+    const char *kept = cluster == cluster->client->configured ? cluster->endpoints : "";
+    size_t size = strlen(kept) + strlen(endpoints) + 2;
+    char *all = malloc(size), why[256];
+    int r;
+
+    if (all == NULL)
+        return FL_E_NOMEM;
+    snprintf(all, size, "%s%s%s", kept, kept[0] != '\0' ? "," : "", endpoints);
+    r = fl_rpc_channel_set_endpoints(cluster->channel, all, why);
+    if (r == FL_OK)
+        r = fl_rpc_channel_set_endpoints(cluster->calls, all, why);
+    free(all);
+    return r;
+}
+
+void fl_cluster__reconnect(struct fl_cluster *cluster)
+{
+    cluster->leaves_endpoint = true;
+    defer(cluster);
+}
+
+void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_call *call,
+                            const struct fl_rpc_status *status, struct fl_error_info *error)
 {
     fl_wire_error(status, error);
-    if (fl_routing_leaves_endpoint(error))
-        fl_rpc_client_call_leave_endpoint(call);
+    if (!fl_routing_leaves_endpoint(error))
+        return;
+    fl_rpc_client_call_leave_endpoint(call);
+    fl_routing_unreachable(&cluster->client->routing, &cluster->target, fl_client_now_ms());
 }
 
 static void note_connection(void *ctx, int code, const char *endpoint, const char *message)
@@ -262,9 +287,23 @@ static const char *authorization(void *ctx)
     return ((const struct fl_cluster *)ctx)->client->credential.header;
 }
 
+static uint64_t expected_cluster(void *ctx)
+{
+    return ((const struct fl_cluster *)ctx)->target.instance;
+}
+
+static bool accepts_cluster(void *ctx, const struct fl_lineage *lineage, uint64_t placement_version)
+{
+    struct fl_cluster *cluster = ctx;
+
+    return fl_routing_meet(&cluster->client->routing, &cluster->target, lineage, placement_version,
+                           fl_client_now_ms());
+}
+
 void fl_cluster__add_connect_error(const struct fl_cluster *cluster, struct fl_error_info *error)
 {
-    if (error->code != FL_E_UNREACHABLE || cluster->connect_error == FL_OK)
+    if (error->code != FL_E_UNREACHABLE || cluster->connect_error == FL_OK ||
+        fl_routing_is_wrong_cluster(error))
         return;
     if (cluster->connect_error == FL_E_TLS)
         error->code = FL_E_TLS;
@@ -282,6 +321,8 @@ static int start_channels(struct fl_cluster *cluster, const char *endpoints, uin
                                            .tls = client->tls,
                                            .tls_name = client->server_name,
                                            .authorization = authorization,
+                                           .expected_cluster = expected_cluster,
+                                           .accepts_cluster = accepts_cluster,
                                            .on_state = note_connection,
                                            .ctx = cluster};
     char fault[256] = "";
@@ -311,7 +352,7 @@ static void on_stop_timeout(struct fl_timer *timer, uint64_t now_ms)
 int fl_cluster__new(struct fl_client *client, const char *endpoints,
                     struct fl_cluster **ret_cluster, struct fl_error_info *error)
 {
-    struct fl_cluster *cluster = calloc(1, sizeof *cluster);
+    struct fl_cluster *cluster = calloc(1, sizeof *cluster + strlen(endpoints) + 1);
     uint64_t seed = fl_random_u64(&client->random);
     int r;
 
@@ -319,6 +360,7 @@ int fl_cluster__new(struct fl_client *client, const char *endpoints,
     if (cluster == NULL)
         return fl_error_set_nomem(error);
     cluster->client = client;
+    strcpy(cluster->endpoints, endpoints);
     atomic_init(&cluster->lease_until_ms, 0);
     atomic_init(&cluster->lease_session, 1);
     cluster->tick = FL_TIMER_INIT(on_tick);

@@ -7,6 +7,7 @@
 
 #include <stdatomic.h>
 
+#include "client/call.h"
 #include "client/direct.h"
 #include "client/routing.h"
 #include "client/session.h"
@@ -33,6 +34,7 @@ struct fl_cluster {
     struct fl_rpc_channel *calls;   /* other calls; connects with the first call */
     struct fl_session session;
     struct fl_direct direct;
+    struct fl_call table_call, fast_tier_call; /* each serves all requests that wait for it */
     struct fl_timer tick, deferred_timer, stop_timer;
     struct fl_rpc_client_call *stream;  /* of the session; NULL: none */
     struct fl_rpc_client_call *dropped; /* cancelled later, when none of its callbacks runs */
@@ -40,6 +42,7 @@ struct fl_cluster {
     int broken_code;           /* why the stream cannot be used; 0: it can */
     int connect_error;         /* FL_OK: connected, or not tried yet */
     char connect_message[384]; /* of the last failed connection */
+    char endpoints[];          /* of fl_cluster__new() */
 };
 
 /* Adds a cluster to the client. It connects when it is used. FL_E_INVALID, FL_E_NOMEM. */
@@ -49,10 +52,15 @@ int fl_cluster__new(struct fl_client *client, const char *endpoints,
 void fl_cluster__free(struct fl_cluster *cluster);
 
 struct fl_cluster *fl_cluster__of(struct fl_target *target);
+/* For the next connections. The configured cluster also keeps its first ones. FL_E_INVALID,
+ * FL_E_NOMEM. */
+int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints);
+/* Closes the connections, when none of their callbacks runs. */
+void fl_cluster__reconnect(struct fl_cluster *cluster);
 /* For the on_done of every call and stream: fills `error`, and leaves an endpoint that is to blame.
  */
-void fl_cluster__call_ended(struct fl_rpc_client_call *call, const struct fl_rpc_status *status,
-                            struct fl_error_info *error);
+void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_call *call,
+                            const struct fl_rpc_status *status, struct fl_error_info *error);
 
 /* Passes the event to the session and carries out the effects. */
 void fl_cluster__step(struct fl_cluster *cluster, struct fl_session_event *event);

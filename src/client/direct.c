@@ -231,18 +231,17 @@ static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     cluster->direct.renew_at_ms = UINT64_MAX; /* the session finds the home of each name */
 }
 
-static void on_fast_tier(struct fl_cluster *cluster, int code, const void *response)
+static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
-    const Fencelock__V1__GetFastTierResponse *answer = response;
+    struct fl_cluster *cluster = call->cluster;
     struct fl_client *client = cluster->client;
     struct fl_direct *direct = &cluster->direct;
     struct fl_list taken;
 
-    (void)code;
-    if (client->is_stopping)
-        return;
-    if (answer != NULL)
-        use_answer(cluster, answer);
+    direct->is_asking = false;
+    if (error == NULL && !client->is_stopping)
+        use_answer(cluster, response);
+    fl_unpacked_free(response);
     if (direct->uses_redis) /* without an answer: the same servers and table as before */
         direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
     fl_list_init(&taken);
@@ -258,27 +257,38 @@ static void on_fast_tier(struct fl_cluster *cluster, int code, const void *respo
     }
 }
 
+/* False: out of memory. */
+static bool ask_gateway(struct fl_cluster *cluster)
+{
+    static const Fencelock__V1__GetFastTierRequest request =
+        FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
+
+    if (cluster->direct.is_asking)
+        return true;
+    /* The other half of the timeout is for the lock. */
+    cluster->fast_tier_call =
+        (struct fl_call){.cluster = cluster,
+                         .path = FAST_TIER_PATH,
+                         .request = &request.base,
+                         .type = &fencelock__v1__get_fast_tier_response__descriptor,
+                         .is_repeatable = true,
+                         .timeout_ms = cluster->client->timeout_ms / 2,
+                         .done = on_fast_tier};
+    cluster->direct.is_asking =
+        fl_call__try_start(cluster->client, &cluster->fast_tier_call) == FL_OK;
+    return cluster->direct.is_asking;
+}
+
 /* ---- Operations of locks ---- */
 
 void fl_direct__acquire(struct fl_lock *lock)
 {
-    const Fencelock__V1__GetFastTierRequest request = FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
     struct fl_direct *direct = &lock->cluster->direct;
-    bool is_requested = !fl_list_is_empty(&direct->undecided);
 
-    if (fl_client_now_ms() < direct->renew_at_ms) {
+    if (fl_client_now_ms() >= direct->renew_at_ms && ask_gateway(lock->cluster))
+        fl_list_append(&direct->undecided, &lock->route.link);
+    else
         start(lock);
-        return;
-    }
-    fl_list_append(&direct->undecided,
-                   &lock->route.link); /* first: the answer can arrive at once */
-    /* The other half of the timeout is for the lock. */
-    if (!is_requested &&
-        fl_call__ask(lock->cluster, FAST_TIER_PATH, lock->client->timeout_ms / 2, &request.base,
-                     &fencelock__v1__get_fast_tier_response__descriptor, on_fast_tier) < 0) {
-        fl_list_remove(&lock->route.link);
-        start(lock);
-    }
 }
 
 void fl_direct__release(struct fl_lock *lock)

@@ -21,6 +21,7 @@ struct fl_direct_options {
 
 struct fl_direct {
     bool uses_redis;           /* else the session acquires fast locks */
+    bool is_asking;            /* fl_cluster.fast_tier_call runs */
     uint64_t renew_at_ms;      /* request the servers and the table again; UINT64_MAX: never */
     char *servers, *sentinels; /* from the gateway; owned; NULL: those of the options */
     bool is_secure;            /* from the gateway: these servers use TLS */

@@ -138,7 +138,7 @@ static void report_error(void *ctx, const struct fl_error_info *error)
         return;
     if (e->options.on_error != NULL) {
         e->options.on_error(e->options.ctx, e, error);
-    } else if (error->code != e->logged_code) {
+    } else if (error->code != e->logged_code || fl_routing_is_wrong_cluster(error)) {
         e->logged_code = error->code;
         fprintf(stderr, "fencelock: cannot become the leader of %s, retrying: %s\n", e->name,
                 error->message);

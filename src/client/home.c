@@ -11,8 +11,19 @@
 
 #define PLACEMENT_PATH "/fencelock.v1.LockService/GetPlacement"
 
-static const Fencelock__V1__GetPlacementRequest table_request =
-    FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+static void prepare_read(struct fl_cluster *cluster, struct fl_call *call)
+{
+    static const Fencelock__V1__GetPlacementRequest request =
+        FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+
+    *call = (struct fl_call){.cluster = cluster,
+                             .path = PLACEMENT_PATH,
+                             .request = &request.base,
+                             .type = &fencelock__v1__get_placement_response__descriptor,
+                             .is_repeatable = true,
+                             .reads_table = true,
+                             .done = call->done};
+}
 
 /* ---- Effects of the routing ---- */
 
@@ -27,34 +38,39 @@ static int add_target(void *ctx, const char *endpoints, struct fl_target **ret_t
 
 static int set_endpoints(void *ctx, struct fl_target *target, const char *endpoints)
 {
-    struct fl_cluster *cluster = fl_cluster__of(target);
-    char why[256];
-    int r = fl_rpc_channel_set_endpoints(cluster->channel, endpoints, why);
-
     (void)ctx;
-    return r < 0 ? r : fl_rpc_channel_set_endpoints(cluster->calls, endpoints, why);
+    return fl_cluster__set_endpoints(fl_cluster__of(target), endpoints);
 }
 
-static void on_table(struct fl_cluster *cluster, int code, const void *response)
+static void reconnect(void *ctx, struct fl_target *target)
+{
+    (void)ctx;
+    fl_cluster__reconnect(fl_cluster__of(target));
+}
+
+static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__GetPlacementResponse *answer = response;
 
-    (void)code;
-    if (cluster->client->is_stopping)
-        return;
-    if (answer != NULL)
-        (void)fl_home__learn(cluster, answer->cluster_id, answer->table); /* else it tries again */
-    fl_routing_read_ended(&cluster->client->routing, &cluster->target, fl_client_now_ms());
+    if (!call->client->is_stopping) {
+        if (error == NULL) /* else the routing reads again */
+            (void)fl_home__learn(call->cluster, answer->cluster_id, answer->table);
+        fl_routing_read_ended(&call->client->routing, &call->cluster->target, fl_client_now_ms());
+    }
+    fl_unpacked_free(response);
 }
 
 static int read_table(void *ctx, struct fl_target *target)
 {
-    const struct fl_client *client = ctx;
+    struct fl_client *client = ctx;
+    struct fl_call *call = &fl_cluster__of(target)->table_call;
 
-    /* The rest of the timeout is for the request that waits. */
-    return fl_call__ask(fl_cluster__of(target), PLACEMENT_PATH, client->timeout_ms / 4,
-                        &table_request.base, &fencelock__v1__get_placement_response__descriptor,
-                        on_table);
+    if (client->is_stopping)
+        return FL_E_CLOSED;
+    prepare_read(fl_cluster__of(target), call);
+    call->done = on_table;
+    call->timeout_ms = 1 + client->timeout_ms / 4; /* the rest is for the request that waits */
+    return fl_call__try_start(client, call);
 }
 
 /* Cannot fail: the timer keeps its place from fl_home__init() on. */
@@ -77,7 +93,8 @@ int fl_home__init(struct fl_client *client)
     static const struct fl_routing_effects effects = {.add_target = add_target,
                                                       .set_endpoints = set_endpoints,
                                                       .read_table = read_table,
-                                                      .set_timer = set_timer};
+                                                      .set_timer = set_timer,
+                                                      .reconnect = reconnect};
 
     fl_routing_init(&client->routing, &client->configured->target, client->timeout_ms,
                     fl_random_u64(&client->random), &effects, client);
@@ -88,6 +105,11 @@ int fl_home__init(struct fl_client *client)
 struct fl_cluster *fl_home__of(const struct fl_client *client, const char *name)
 {
     return fl_cluster__of(fl_routing_home(&client->routing, name));
+}
+
+struct fl_cluster *fl_home__source(const struct fl_client *client)
+{
+    return fl_cluster__of(client->routing.source);
 }
 
 int fl_home__learn(struct fl_cluster *cluster, const char *id, const char *table)
@@ -115,12 +137,7 @@ bool fl_home__retry(struct fl_cluster *cluster, struct fl_client_route *route,
 
 void fl_home__read(struct fl_cluster *cluster, struct fl_call *call)
 {
-    *call = (struct fl_call){.cluster = cluster,
-                             .path = PLACEMENT_PATH,
-                             .request = &table_request.base,
-                             .type = &fencelock__v1__get_placement_response__descriptor,
-                             .is_repeatable = true,
-                             .done = call->done};
+    prepare_read(cluster, call);
     fl_call__start(cluster->client, call);
 }
 
@@ -162,7 +179,7 @@ static void start_listing(struct fl_op *op, struct fl_client *client)
 {
     struct fl_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
 
-    if (client->configured->target.instance == 0)
+    if (!client->routing.has_read)
         fl_home__read(client->configured, call);
     else
         end_listing(call, NULL, NULL);

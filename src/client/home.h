@@ -20,11 +20,14 @@ int fl_home__init(struct fl_client *client);
 /* `name` NULL: the configured cluster. */
 struct fl_cluster *fl_home__of(const struct fl_client *client, const char *name);
 
+/* Where to read the table: the configured cluster, unless it fails. */
+struct fl_cluster *fl_home__source(const struct fl_client *client);
+
 /* The cluster sent its ID and its table ("": none). FL_E_NOMEM; FL_E_PROTOCOL: invalid table. Then
  * the client keeps the table that it has. */
 int fl_home__learn(struct fl_cluster *cluster, const char *id, const char *table);
 
-/* Reads the table of `cluster` with `call`, whose `done` the caller has set. */
+/* Reads the table with `call`, whose `done` the caller has set. Tries `cluster` first. */
 void fl_home__read(struct fl_cluster *cluster, struct fl_call *call);
 /* All clusters that may grant names with this prefix. First learns from `response` of
  * fl_home__read(), unless it is NULL, and frees it. */

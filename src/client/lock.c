@@ -33,6 +33,7 @@ static void answer_acquire(struct fl_lock *lock, const struct fl_error_info *err
     struct fl_op *op = lock->acquire_op;
 
     lock->acquire_op = NULL;
+    fl_list_remove(&lock->follower.link);
     fl_wait__end(lock);
     if (op != NULL)
         fl_client__finish(lock->client, op, error);
@@ -168,10 +169,15 @@ void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error)
 
 /* The request may follow its name to another cluster, for as long as any acquire waits for an
  * answer. */
-static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
+static void limit_route(struct fl_lock *lock)
 {
     if (lock->route.give_up_ms == 0)
         lock->route.give_up_ms = lock->request.wait_until_ms + lock->client->timeout_ms;
+}
+
+static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
+{
+    limit_route(lock);
     if (!fl_routing_is_wrong_home(error) ||
         !fl_home__retry(lock->cluster, &lock->route, error, true))
         fl_lock__refused(lock, error);
@@ -284,6 +290,18 @@ static void acquire_at(struct fl_client_route *route, struct fl_target *target)
         fl_lock__acquire_in_session(lock);
 }
 
+static void reroute_acquire(struct fl_follower *follower)
+{
+    struct fl_lock *lock = FL_CONTAINER_OF(follower, struct fl_lock, follower);
+    struct fl_cluster *home = fl_home__of(lock->client, lock->name);
+
+    if (home == lock->cluster || !fl_session_withdraw(&lock->request))
+        return;
+    step_request(lock, FL_SESSION_EV_TICK); /* the old session may need no stream now */
+    limit_route(lock);
+    acquire_at(&lock->route, &home->target);
+}
+
 void fl_lock__request(struct fl_lock *lock)
 {
     lock->is_direct = false;
@@ -343,6 +361,7 @@ static void start_acquire(struct fl_op *op, struct fl_client *client)
         return;
     }
     lock->acquire_op = op;
+    fl_routing_follow(&client->routing, &lock->follower);
     atomic_fetch_add(&lock->refs, 1); /* of the session, until FL_SESSION_FX_DONE */
     fl_lock__request(lock);           /* last, since it may free the lock */
 }
@@ -444,6 +463,8 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
     lock->route =
         (struct fl_client_route){.kind = FL_ROUTE_ACQUIRE, .name = lock->name, .send = acquire_at};
     fl_list_init(&lock->route.link);
+    lock->follower.reroute = reroute_acquire;
+    fl_list_init(&lock->follower.link);
     fl_client__ref(client);
     return lock;
 }

@@ -250,11 +250,17 @@ struct list_query {
     char texts[];
 };
 
+static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error);
+
 static void on_listed(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
 
-    fl_query__finish(call, error == NULL ? listing_from(response, &q->page) : NULL, error);
+    if (error != NULL && fl_routing_is_wrong_home(error) &&
+        !fl_routing_is_home(&call->client->routing, &call->cluster->target, q->request.prefix))
+        request_page(call, NULL, NULL); /* the prefix has moved */
+    else
+        fl_query__finish(call, error == NULL ? listing_from(response, &q->page) : NULL, error);
 }
 
 static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error)
@@ -283,8 +289,8 @@ static void start_list(struct fl_op *op, struct fl_client *client)
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
 
     q->query.call = (struct fl_call){.client = client, .done = request_page};
-    if (q->page_text[0] == '\0' || client->configured->target.instance == 0)
-        fl_home__read(client->configured, &q->query.call);
+    if (q->page_text[0] == '\0' || !client->routing.has_read)
+        fl_home__read(fl_home__source(client), &q->query.call);
     else
         request_page(&q->query.call, NULL, NULL);
 }

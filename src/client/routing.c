@@ -13,7 +13,8 @@
 #define PAUSE_MS_MIN 50
 #define PAUSE_MS_MAX 1000
 /* Between reads of the table because a cluster is unreachable. */
-#define RENEW_MS 60000
+#define RENEW_MS_MIN 250
+#define RENEW_MS_MAX 4000
 
 void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
                      uint64_t seed, const struct fl_routing_effects *effects, void *ctx)
@@ -22,10 +23,12 @@ void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, u
                                    .ctx = ctx,
                                    .timeout_ms = timeout_ms,
                                    .configured = configured,
+                                   .source = configured,
                                    .tick_at_ms = UINT64_MAX};
     fl_random_init(&routing->random, seed);
     fl_list_init(&routing->waiting);
     fl_list_init(&routing->targets);
+    fl_list_init(&routing->followers);
     fl_list_append(&routing->targets, &configured->link);
 }
 
@@ -69,6 +72,23 @@ size_t fl_routing_homes(const struct fl_routing *routing, const char *prefix,
     return n;
 }
 
+bool fl_routing_is_home(const struct fl_routing *routing, const struct fl_target *target,
+                        const char *prefix)
+{
+    struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
+    size_t n = fl_routing_homes(routing, prefix, homes);
+
+    for (size_t i = 0; i < n; i++)
+        if (homes[i] == target)
+            return true;
+    return false;
+}
+
+void fl_routing_follow(struct fl_routing *routing, struct fl_follower *follower)
+{
+    fl_list_move(&routing->followers, &follower->link);
+}
+
 static struct fl_client_route *route_of(struct fl_list *link)
 {
     return FL_CONTAINER_OF(link, struct fl_client_route, link);
@@ -77,16 +97,23 @@ static struct fl_client_route *route_of(struct fl_list *link)
 static struct fl_target *next_target(const struct fl_routing *routing,
                                      const struct fl_client_route *route)
 {
+    if (route->kind == FL_ROUTE_TABLE)
+        return routing->source;
     return route->name != NULL ? fl_routing_home(routing, route->name) : route->target;
+}
+
+static void tick_by(struct fl_routing *routing, uint64_t at_ms)
+{
+    if (at_ms >= routing->tick_at_ms)
+        return;
+    routing->tick_at_ms = at_ms;
+    routing->effects->set_timer(routing->ctx, at_ms);
 }
 
 static void schedule(struct fl_routing *routing, struct fl_client_route *route, uint64_t at_ms)
 {
     route->send_at_ms = at_ms;
-    if (at_ms >= routing->tick_at_ms)
-        return;
-    routing->tick_at_ms = at_ms;
-    routing->effects->set_timer(routing->ctx, at_ms);
+    tick_by(routing, at_ms);
 }
 
 /* Requests that another cluster can serve wait no longer. */
@@ -97,6 +124,25 @@ static void reroute(struct fl_routing *routing)
         if (next_target(routing, route_of(link)) != route_of(link)->target)
             schedule(routing, route_of(link), 0);
     }
+}
+
+static void note_new_homes(struct fl_routing *routing)
+{
+    routing->has_new_homes = true;
+    tick_by(routing, 0);
+    reroute(routing);
+}
+
+/* The successor does not know the session: its locks are lost, and its waits open a new one. */
+static void succeed(struct fl_routing *routing, struct fl_target *target, uint64_t successor)
+{
+    struct fl_lineage past = {.n = 1, .ids = {target->instance}};
+
+    fl_lineage_add(&past, target->past.ids, target->past.n);
+    target->past = past;
+    target->instance = successor;
+    routing->effects->reconnect(routing->ctx, target);
+    note_new_homes(routing);
 }
 
 /* ---- The table ---- */
@@ -113,8 +159,20 @@ static struct fl_target *find_target(const struct fl_routing *routing, uint64_t 
     return NULL;
 }
 
-static int use_cluster(struct fl_routing *routing, const struct fl_placed_cluster *placed,
-                       struct fl_target **ret_target)
+/* The target whose place this cluster takes in the new table, or NULL. */
+static struct fl_target *find_replaced(const struct fl_routing *routing,
+                                       const struct fl_placement *table,
+                                       const struct fl_placed_cluster *placed)
+{
+    int old = routing->table != NULL ? fl_placement_find_name(routing->table, placed->name) : -1;
+
+    if (old < 0 || fl_placement_find(table, routing->placed[old]->instance) >= 0)
+        return NULL;
+    return routing->placed[old];
+}
+
+static int use_cluster(struct fl_routing *routing, const struct fl_placement *table,
+                       const struct fl_placed_cluster *placed, struct fl_target **ret_target)
 {
     char endpoints[FL_PLACEMENT_ENDPOINTS_MAX + 1];
     int r;
@@ -123,6 +181,8 @@ static int use_cluster(struct fl_routing *routing, const struct fl_placed_cluste
     *ret_target = find_target(routing, placed->instance);
     if (*ret_target == routing->configured)
         return FL_OK; /* the application has chosen its endpoints */
+    if (*ret_target == NULL)
+        *ret_target = find_replaced(routing, table, placed);
     if (*ret_target != NULL)
         return routing->effects->set_endpoints(routing->ctx, *ret_target, endpoints);
     r = routing->effects->add_target(routing->ctx, endpoints, ret_target);
@@ -133,18 +193,31 @@ static int use_cluster(struct fl_routing *routing, const struct fl_placed_cluste
     return FL_OK;
 }
 
-/* Keeps the newest table: some clusters may have an older one. */
-static int use_table(struct fl_routing *routing, const char *text)
+/* Some clusters may have an older table, and a stranger has that of another service. */
+static bool is_next_table(const struct fl_routing *routing, const struct fl_placement *table,
+                          uint64_t sender)
+{
+    uint64_t own = routing->configured->instance;
+
+    if (sender != own && fl_placement_find(table, sender) < 0 &&
+        find_target(routing, sender) == NULL)
+        return false; /* restored, but not entered: its table may never have been committed */
+    if (routing->table == NULL)
+        return sender == own || fl_placement_find(table, own) >= 0;
+    return table->id == routing->table->id ? table->version > routing->table->version
+                                           : sender == own;
+}
+
+static int use_table(struct fl_routing *routing, uint64_t sender, const char *text)
 {
     struct fl_target *placed[FL_PLACEMENT_CLUSTERS_MAX] = {0};
     struct fl_placement *table = NULL;
     char why[256];
     int r = fl_placement_parse_copy(fl_str_from(text), &table, why);
-    bool is_newer =
-        r == FL_OK && (routing->table == NULL || table->version > routing->table->version);
+    bool is_newer = r == FL_OK && is_next_table(routing, table, sender);
 
     for (unsigned i = 0; is_newer && r == FL_OK && i < table->n_clusters; i++)
-        r = use_cluster(routing, &table->clusters[i], &placed[i]);
+        r = use_cluster(routing, table, &table->clusters[i], &placed[i]);
     if (r < 0 || !is_newer) {
         free(table);
         return r;
@@ -152,22 +225,26 @@ static int use_table(struct fl_routing *routing, const char *text)
     free(routing->table);
     routing->table = table;
     memcpy((void *)routing->placed, (void *)placed, sizeof placed);
-    reroute(routing);
+    for (unsigned i = 0; i < table->n_clusters; i++) {
+        placed[i]->renew_ms = placed[i]->renew_at_ms = 0;
+        if (placed[i]->instance != table->clusters[i].instance)
+            succeed(routing, placed[i], table->clusters[i].instance);
+    }
+    note_new_homes(routing);
     return FL_OK;
 }
 
 int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint64_t instance,
                      const char *table)
 {
-    uint64_t old_instance = target->instance;
     int r = FL_OK;
 
-    if (instance != 0)
+    if (target->instance == 0)
         target->instance = instance;
     if (table[0] != '\0')
-        r = use_table(routing, table);
-    if (r < 0)
-        target->instance = old_instance;
+        r = use_table(routing, instance, table);
+    if (r == FL_OK && (routing->table != NULL || instance == target->instance))
+        routing->has_read = true;
     return r == FL_E_INVALID ? FL_E_PROTOCOL : r;
 }
 
@@ -208,12 +285,84 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
     }
 }
 
-void fl_routing_unreachable(struct fl_routing *routing, const struct fl_target *target,
-                            uint64_t now_ms)
+static bool has_news(const struct fl_routing *routing, const struct fl_target *target)
 {
-    if (target != routing->configured && now_ms >= routing->renew_at_ms &&
-        read_table(routing, routing->configured))
-        routing->renew_at_ms = now_ms + RENEW_MS;
+    return target->announced > (routing->table != NULL ? routing->table->version : 0);
+}
+
+/* Reads the table for the sake of this cluster, ever more rarely while that lasts. */
+static void renew_table(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
+{
+    bool continues = target->renew_ms != 0 && now_ms < target->renew_at_ms + RENEW_MS_MAX;
+
+    if (now_ms < target->renew_at_ms || target->is_reading ||
+        (routing->source == target && !has_news(routing, target)))
+        return;
+    if (!continues)
+        target->renew_ms = RENEW_MS_MIN;
+    else if (target->renew_ms < RENEW_MS_MAX)
+        target->renew_ms *= 2;
+    target->renew_at_ms = now_ms + target->renew_ms;
+    (void)read_table(routing, routing->source);
+    if (has_news(routing, target))
+        (void)read_table(routing, target);
+}
+
+/* The next cluster of the table becomes the source. */
+static void next_source(struct fl_routing *routing)
+{
+    unsigned next;
+
+    if (routing->table == NULL)
+        return;
+    next = (unsigned)(fl_placement_find(routing->table, routing->source->instance) + 1);
+    routing->source = routing->placed[next % routing->table->n_clusters];
+}
+
+void fl_routing_unreachable(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
+{
+    if (routing->source == target)
+        next_source(routing);
+    renew_table(routing, target, now_ms);
+}
+
+/* ---- Which cluster answers ---- */
+
+/* Two restores of one lost cluster share a predecessor. The way back would lower tokens. */
+static bool is_successor(const struct fl_target *target, const struct fl_lineage *cluster)
+{
+    if (fl_lineage_has(&target->past, cluster->ids[0]))
+        return false;
+    for (unsigned i = 1; i < cluster->n; i++)
+        if (cluster->ids[i] == target->instance || fl_lineage_has(&target->past, cluster->ids[i]))
+            return true;
+    return false;
+}
+
+bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
+                     const struct fl_lineage *cluster, uint64_t version, uint64_t now_ms)
+{
+    /* Then only a table names its successor: names may have moved since the backup. */
+    bool is_placed =
+        routing->table != NULL && fl_placement_find(routing->table, target->instance) >= 0;
+
+    if (target->instance == 0)
+        target->instance = cluster->ids[0];
+    if (target->instance != cluster->ids[0] && !is_placed && is_successor(target, cluster) &&
+        find_target(routing, cluster->ids[0]) == NULL)
+        succeed(routing, target, cluster->ids[0]);
+    if (version != 0)
+        target->announced = version;
+    if (target->instance != cluster->ids[0]) {
+        fl_routing_unreachable(routing, target, now_ms);
+        return false;
+    }
+    fl_lineage_add(&target->past, cluster->ids + 1, cluster->n - 1);
+    if (target == routing->configured)
+        routing->source = target; /* the nearest */
+    if (has_news(routing, target))
+        renew_table(routing, target, now_ms);
+    return true;
 }
 
 /* ---- Failures ---- */
@@ -226,6 +375,11 @@ static bool has_reason(const struct fl_error_info *error, const char *reason)
 bool fl_routing_is_wrong_home(const struct fl_error_info *error)
 {
     return has_reason(error, "WRONG_HOME");
+}
+
+bool fl_routing_is_wrong_cluster(const struct fl_error_info *error)
+{
+    return has_reason(error, "WRONG_CLUSTER");
 }
 
 bool fl_routing_leaves_endpoint(const struct fl_error_info *error)
@@ -244,14 +398,27 @@ static bool may_repeat(const struct fl_client_route *route, const struct fl_rout
 
     switch (route->kind) {
     case FL_ROUTE_CALL:
+    case FL_ROUTE_TABLE:
         return is_temporary && has_time;
     case FL_ROUTE_CALL_ONCE:
-        return is_temporary && has_time && !failure->was_sent;
+        return is_temporary && has_time &&
+               (!failure->was_sent || fl_routing_is_wrong_cluster(failure->error));
     case FL_ROUTE_WATCH:
         return is_temporary || code == FL_OK;
     default:
         return false;
     }
+}
+
+/* Whether a newer table, here or at the cluster, can end the refusal. */
+static bool awaits_table(const struct fl_routing *routing, const struct fl_client_route *route,
+                         const struct fl_route_failure *failure)
+{
+    if (!fl_routing_is_wrong_home(failure->error))
+        return false;
+    if (route->prefix != NULL)
+        return fl_routing_is_home(routing, failure->target, route->prefix);
+    return route->name != NULL;
 }
 
 bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
@@ -264,7 +431,7 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
         route->give_up_ms = now_ms + routing->timeout_ms;
     if (now_ms >= route->give_up_ms)
         return false;
-    if (route->name != NULL && fl_routing_is_wrong_home(failure->error)) {
+    if (awaits_table(routing, route, failure)) {
         if (read_table(routing, failure->target))
             at_ms = UINT64_MAX;
     } else if (failure->has_new_credential && route->kind != FL_ROUTE_ACQUIRE) {
@@ -278,10 +445,28 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
     return true;
 }
 
+static void notify_followers(struct fl_routing *routing)
+{
+    struct fl_list left;
+
+    routing->has_new_homes = false;
+    fl_list_init(&left);
+    fl_list_move_all(&left, &routing->followers);
+    while (!fl_list_is_empty(&left)) { /* one follower may cancel others */
+        struct fl_follower *follower =
+            FL_CONTAINER_OF(fl_list_first(&left), struct fl_follower, link);
+
+        fl_routing_follow(routing, follower);
+        follower->reroute(follower);
+    }
+}
+
 void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms)
 {
     struct fl_list due;
 
+    if (routing->has_new_homes)
+        notify_followers(routing);
     fl_list_init(&due);
     routing->tick_at_ms = UINT64_MAX;
     FL_LIST_EACH(link, &routing->waiting)

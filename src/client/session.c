@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/lease.h"
 #include "client/error_info.h"
+#include "client/routing.h"
 
 /* The first reconnect comes within 100 ms, because a caller may be waiting. Later ones come within
  * ttl/6, so that one client loses at most one heartbeat. The random delays spread many clients
@@ -15,6 +16,8 @@
 /* The proxy of a dead node accepts the connection, and fails the stream. After this many failures
  * that no gateway sent, the client has passed the three nodes that a cluster of seven may lose. */
 #define QUICK_RECONNECTS 3
+/* The endpoints may include those of other clusters. The client passes this many between pauses. */
+#define QUICK_STRANGERS 8
 /* Limits for long TTLs: a client with a TTL of an hour must not wait for minutes. */
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
@@ -567,9 +570,11 @@ static void send_heartbeat(struct fl_session *s, uint64_t now_ms)
 
 static void on_stream_closed(struct fl_session *s, uint64_t now_ms)
 {
-    bool is_quick = s->failures == 0 ||
-                    (s->failures < QUICK_RECONNECTS && s->last_error.code == FL_E_UNREACHABLE &&
-                     s->last_error.reason[0] == '\0');
+    bool is_quick =
+        s->failures == 0 ||
+        (fl_routing_is_wrong_cluster(&s->last_error) && s->failures % QUICK_STRANGERS != 0) ||
+        (s->failures < QUICK_RECONNECTS && s->last_error.code == FL_E_UNREACHABLE &&
+         s->last_error.reason[0] == '\0');
     uint64_t backoff_ms =
         is_quick ? BACKOFF_FIRST_MS : min_u64(s->ttl_ms / BACKOFF_PART, BACKOFF_MS_MAX);
 
@@ -782,7 +787,8 @@ static void stream_failed(struct fl_session *s, const struct fl_session_event *e
 {
     struct fl_session_effect move_on = {
         .type = FL_SESSION_FX_DROP, .move_on = true, .reason = event->error->message};
-    bool was_refused = event->error->reason[0] != '\0';
+    bool was_refused =
+        event->error->reason[0] != '\0' && !fl_routing_is_wrong_cluster(event->error);
 
     s->last_error = *event->error;
     on_stream_closed(s, event->now_ms);
@@ -896,6 +902,16 @@ void fl_session_step(struct fl_session *s, const struct fl_session_event *event)
     if (is_same_session || !is_of_session(event))
         deliver(s, event);
     tick(s, event);
+}
+
+bool fl_session_withdraw(struct fl_client_request *request)
+{
+    if (request->id == 0 || request->state != FL_REQUEST_WAITING || request->was_sent)
+        return false;
+    request->state = FL_REQUEST_DONE;
+    fl_list_remove(&request->link);
+    fl_list_remove(&request->bucket);
+    return true;
 }
 
 uint64_t fl_session_next_ms(const struct fl_session *s)

@@ -186,6 +186,9 @@ struct fl_session {
 void fl_session_init(struct fl_session *session, uint32_t ttl_ms, uint32_t timeout_ms,
                      uint64_t seed, fl_session_emit emit, void *ctx);
 void fl_session_step(struct fl_session *session, const struct fl_session_event *event);
+/* Takes back a waiting request that was never sent, without any effect. False: the cluster may have
+ * it, and it ends with an answer or with the session. */
+bool fl_session_withdraw(struct fl_client_request *request);
 /* When the next tick is due; UINT64_MAX: none is. */
 uint64_t fl_session_next_ms(const struct fl_session *session);
 /* Why a needed stream is missing; NULL: there is a stream, or no attempt has failed yet. */

@@ -36,15 +36,18 @@ static void report_error(struct fl_lock *lock, const struct fl_error_info *error
 {
     /* A wait with a limit returns the error in the end. */
     bool is_needed = lock->long_wait.on_error != NULL || lock->long_wait.until_ms == UINT64_MAX;
+    bool is_new_stranger =
+        fl_routing_is_wrong_cluster(error) && !lock->long_wait.has_reported_stranger;
     struct report *report;
 
-    if (!is_needed || lock->long_wait.reported_code == error->code)
+    if (!is_needed || (lock->long_wait.reported_code == error->code && !is_new_stranger))
         return;
     report = fl_client__need_callbacks(lock->client) == FL_OK ? malloc(sizeof *report) : NULL;
     if (report == NULL)
         return; /* the next check reports it */
     *report = (struct report){.callback.run = run_report, .lock = lock, .error = *error};
     lock->long_wait.reported_code = error->code;
+    lock->long_wait.has_reported_stranger |= is_new_stranger;
     atomic_fetch_add(&lock->refs, 1);
     fl_client__call_back(lock->client, &report->callback);
 }

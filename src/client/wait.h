@@ -16,7 +16,8 @@ struct fl_long_wait {
     void (*on_error)(void *ctx, const struct fl_error_info *error);
     uint64_t until_ms; /* UINT64_MAX: no limit */
     struct fl_timer timer;
-    bool is_paused; /* between two requests */
+    bool is_paused;             /* between two requests */
+    bool has_reported_stranger; /* WRONG_CLUSTER, which has the code of a cluster that is down */
     int reported_code;
     atomic_bool is_over;
 };

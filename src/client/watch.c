@@ -26,6 +26,7 @@ struct source {
     struct fl_list link; /* in watch.sources */
     struct watch *watch;
     struct fl_cluster *cluster;
+    uint64_t instance; /* of the cluster that sent the events; 0: not known */
     struct fl_client_route route;
     Fencelock__V1__WatchRequest request;
     struct fl_rpc_client_call *call;
@@ -46,6 +47,7 @@ struct watch {
     struct fl_list sources; /* owned */
     struct fl_call table;   /* for the homes of a prefix */
     bool is_reading_table;
+    struct fl_follower follower;
     struct fl_cluster *next_table; /* read after `table`; NULL: none */
     bool is_paused;                /* by fl_watch_pause() */
     bool is_stopped;               /* start no more calls */
@@ -166,6 +168,8 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
     }
     is_caught_up = response->kind == FENCELOCK__V1__WATCH_RESPONSE__KIND__CAUGHT_UP;
     source->route.give_up_ms = 0;
+    if (source->instance == 0)
+        source->instance = source->cluster->target.instance;
     source->has_caught_up |= is_caught_up;
     is_repeated = source->has_caught_up && !advance(source, response->index, is_caught_up);
     /* Only the last cluster reports that the watch has caught up. */
@@ -218,7 +222,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     source->call = NULL;
     if (watch->is_stopped)
         return;
-    fl_cluster__call_ended(call, status, &error);
+    fl_cluster__call_ended(source->cluster, call, status, &error);
     if (fl_routing_is_wrong_home(&error) || strcmp(error.reason, "WATCH_INTERRUPTED") == 0) {
         restart(source);
         if (watch->is_prefix)
@@ -236,7 +240,7 @@ static void attempt(struct source *source)
                                                        .on_done = on_done};
 
     source->n_to_skip = source->n_known;
-    source->call = fl_call__begin(source->cluster, "/fencelock.v1.LockService/Watch", 0, false,
+    source->call = fl_call__begin(source->cluster, "/fencelock.v1.LockService/Watch", 0,
                                   &source->request.base, &handler, source);
     if (source->call == NULL)
         end_nomem(source->watch);
@@ -244,14 +248,8 @@ static void attempt(struct source *source)
 
 static void attempt_at(struct fl_client_route *route, struct fl_target *target)
 {
-    struct source *source = FL_CONTAINER_OF(route, struct source, route);
-
-    if (target != &source->cluster->target) { /* each cluster has its own indexes */
-        source->cluster = fl_cluster__of(target);
-        restart(source);
-        report_restart(source);
-    }
-    attempt(source);
+    (void)target; /* reroute() replaces a source whose cluster changes */
+    attempt(FL_CONTAINER_OF(route, struct source, route));
 }
 
 static void add_source(struct watch *watch, struct fl_cluster *cluster)
@@ -286,7 +284,67 @@ static bool has_source(const struct watch *watch, const struct fl_cluster *clust
     return false;
 }
 
+static void drop_sources(struct watch *watch)
+{
+    FL_LIST_EACH(link, &watch->sources)
+    {
+        struct source *source = source_of(link);
+        struct fl_rpc_client_call *call = source->call;
+
+        source->call = NULL;
+        if (call != NULL)
+            fl_rpc_client_call_cancel(call);
+        fl_list_remove(&source->route.link);
+        free(source);
+    }
+    fl_list_init(&watch->sources);
+}
+
 /* Watches the homes that are not watched yet. */
+static void add_sources(struct watch *watch)
+{
+    struct fl_routing *routing = &watch->client->routing;
+    struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX] = {fl_routing_home(routing, watch->name)};
+    size_t n = watch->is_prefix ? fl_routing_homes(routing, watch->name, homes) : 1;
+
+    for (size_t i = 0; i < n; i++)
+        if (!has_source(watch, fl_cluster__of(homes[i])))
+            add_source(watch, fl_cluster__of(homes[i]));
+    fl_routing_follow(routing, &watch->follower);
+}
+
+static bool is_outdated(const struct source *source)
+{
+    const struct watch *watch = source->watch;
+    const struct fl_target *target = &source->cluster->target;
+
+    if (source->instance != 0 && source->instance != target->instance)
+        return true; /* each cluster has its own indexes */
+    return watch->is_prefix ? !fl_routing_is_home(&watch->client->routing, target, watch->name)
+                            : fl_home__of(watch->client, watch->name) != source->cluster;
+}
+
+static void reroute(struct fl_follower *follower)
+{
+    struct watch *watch = FL_CONTAINER_OF(follower, struct watch, follower);
+    struct source *with_events = NULL;
+    bool restarts = false;
+
+    if (watch->is_stopped)
+        return;
+    FL_LIST_EACH(link, &watch->sources)
+    {
+        restarts |= is_outdated(source_of(link));
+        if (source_of(link)->has_events)
+            with_events = source_of(link);
+    }
+    if (restarts && watch->reports_restarts && with_events != NULL && !append(with_events, NULL))
+        end_nomem(watch);
+    if (restarts)
+        drop_sources(watch);
+    add_sources(watch);
+}
+
 static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct watch *watch = FL_CONTAINER_OF(call, struct watch, table);
@@ -299,9 +357,8 @@ static void on_table(struct fl_call *call, void *response, const struct fl_error
         end(watch, error != NULL ? error : &unusable);
         return;
     }
-    for (size_t i = 0; i < homes.n; i++)
-        if (!has_source(watch, homes.clusters[i]))
-            add_source(watch, homes.clusters[i]);
+    if (fl_list_is_empty(&watch->sources)) /* else reroute() follows a new table */
+        add_sources(watch);
     if (watch->next_table != NULL)
         read_table(watch, watch->next_table);
 }
@@ -321,9 +378,9 @@ static void start(struct fl_op *op, struct fl_client *client)
     struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
 
     if (watch->is_prefix)
-        read_table(watch, client->configured);
+        read_table(watch, fl_home__source(client));
     else
-        add_source(watch, fl_home__of(client, watch->name));
+        add_sources(watch);
 }
 
 static void stop(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
@@ -333,12 +390,8 @@ static void stop(struct fl_op *op, struct fl_client *client, const struct fl_err
     watch->is_stopped = true;
     if (watch->is_reading_table)
         fl_call__cancel(&watch->table, error);
-    each_call(watch, fl_rpc_client_call_cancel);
-    FL_LIST_EACH(link, &watch->sources)
-    {
-        fl_list_remove(&source_of(link)->route.link);
-        free(source_of(link));
-    }
+    drop_sources(watch);
+    fl_list_remove(&watch->follower.link);
     fl_turn_hook_clear(&watch->stop_hook);
     fl_client__finish(client, op, error);
 }
@@ -448,6 +501,8 @@ static struct watch *new_watch(struct fl_client *client, const char *name, bool 
     watch->stop_hook = FL_TURN_HOOK_INIT(stop_after_error);
     fl_list_init(&watch->sources);
     fl_list_init(&watch->items);
+    watch->follower.reroute = reroute;
+    fl_list_init(&watch->follower.link);
     return watch;
 }
 

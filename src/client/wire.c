@@ -410,6 +410,8 @@ static int code_of(const struct fl_rpc_status *status)
                    ? FL_E_NOSPACE
                    : FL_E_LIMITED;
     case FL_RPC_FAILED_PRECONDITION:
+        if (has_reason(status, "WRONG_CLUSTER"))
+            return FL_E_UNREACHABLE; /* the expected cluster is */
         if (has_reason(status, "STALE_TOKEN"))
             return FL_E_STALE;
         return has_reason(status, "REQUEST_ENDED") ? FL_E_LOST : FL_E_CONFLICT;

@@ -46,7 +46,8 @@ uint64_t fl_gateway__new_request_id(void)
 bool fl_gateway__identify_call(struct fl_rpc_call *call, struct fl_gateway *gateway,
                                struct fl_caller *ret_caller, struct fl_outcome *outcome)
 {
-    if (!fl_gateway_identify(gateway, fl_rpc_call_peer(call), fl_rpc_call_identity(call),
+    if (!fl_gateway_is_expected(gateway, fl_str_from(fl_rpc_call_cluster(call)), outcome) ||
+        !fl_gateway_identify(gateway, fl_rpc_call_peer(call), fl_rpc_call_identity(call),
                              fl_str_from(fl_rpc_call_authorization(call)), ret_caller, outcome))
         return false;
     ret_caller->sums_tokens = fl_aliases_sums_tokens(fl_rpc_call_user_agent(call));

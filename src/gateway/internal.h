@@ -8,6 +8,7 @@
 #include "gateway/audit.h"
 #include "gateway/fast_link.h"
 #include "gateway/gateway.h"
+#include "gateway/identity.h"
 #include "gateway/meter.h"
 #include "gateway/outcome.h"
 #include "gateway/strict.h"
@@ -46,6 +47,7 @@ struct fl_gateway {
     bool waits_for_rules;           /* no rules were received yet */
     struct fl_placement *placement; /* owned; the newest that a node reported; NULL: none */
     uint64_t instance;              /* the ID of this cluster; 0: no node has reported yet */
+    struct fl_lineage lineage;      /* that ID, and its predecessors */
     struct fl_rules_offer {         /* rules.c */
         struct fl_routed_request routed;
         const struct fl_rules *rules; /* borrowed; from this process's file; NULL: none */

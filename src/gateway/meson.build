@@ -38,6 +38,7 @@ gateway_callers = files(
     'calls.c',
     'credentials.c',
     'gateway.c',
+    'identity.c',
     'placement.c',
     'rules.c',
     'rules_file.c',

@@ -75,6 +75,8 @@
     X(FAST_TIER_FAILED, UNAVAILABLE,                                                               \
       "the fast tier does not answer: retry with the same request_id")                             \
     X(WRONG_HOME, FAILED_PRECONDITION, "another cluster grants this name")                         \
+    X(WRONG_CLUSTER, FAILED_PRECONDITION,                                                          \
+      "the request expects another cluster: check the endpoints")                                  \
     X(NAME_MOVING, UNAVAILABLE,                                                                    \
       "the name is moving to another cluster: retry shortly with the same request_id")             \
     X(OLD_PLACEMENT, FAILED_PRECONDITION,                                                          \

@@ -6,14 +6,11 @@
 #include "base/error.h"
 #include "gateway/internal.h"
 
-void fl_gateway__placement_received(void *ctx, uint64_t instance, struct fl_str text)
+static void keep_newest_table(struct fl_gateway *gateway, struct fl_str text)
 {
-    struct fl_gateway *gateway = ctx;
     struct fl_placement *table;
     char why[256];
 
-    if (instance != 0)
-        gateway->instance = instance;
     if (text.len == 0 || fl_placement_parse_copy(text, &table, why) < 0)
         return;
     if (gateway->placement != NULL && table->version <= gateway->placement->version) {
@@ -22,6 +19,21 @@ void fl_gateway__placement_received(void *ctx, uint64_t instance, struct fl_str 
     }
     free(gateway->placement);
     gateway->placement = table;
+}
+
+void fl_gateway__placement_received(void *ctx, uint64_t instance, struct fl_str text)
+{
+    struct fl_gateway *gateway = ctx;
+    struct fl_lineage lineage = fl_lineage_parse(text);
+
+    if (lineage.n != 0) {
+        gateway->lineage = lineage; /* the table follows */
+        return;
+    }
+    if (instance != 0)
+        gateway->instance = instance;
+    keep_newest_table(gateway, text);
+    fl_gateway__announce(gateway);
 }
 
 bool fl_gateway__knows_placement(const struct fl_gateway *gateway, struct fl_outcome *outcome)

@@ -55,6 +55,7 @@ enum fl_http_header {
     FL_HTTP_IF_NONE_MATCH,
     FL_HTTP_EXPECT,
     FL_HTTP_AUTHORIZATION,
+    FL_HTTP_CLUSTER,
     FL_HTTP_TRANSFER_ENCODING,
     FL_HTTP_CONTENT_ENCODING,
     FL_HTTP_HEADERS_USED,
@@ -96,6 +97,7 @@ static const char *const known_headers[FL_HTTP_HEADERS_USED] = {
     [FL_HTTP_IF_NONE_MATCH] = "if-none-match",
     [FL_HTTP_EXPECT] = "expect",
     [FL_HTTP_AUTHORIZATION] = "authorization",
+    [FL_HTTP_CLUSTER] = "fencelock-cluster",
     [FL_HTTP_TRANSFER_ENCODING] = "transfer-encoding",
     [FL_HTTP_CONTENT_ENCODING] = "content-encoding",
 };
@@ -328,6 +330,7 @@ static void fill_request(struct fl_http_connection *c)
         .content_type = str_of(&c->values[FL_HTTP_CONTENT_TYPE]),
         .if_none_match = str_of(&c->values[FL_HTTP_IF_NONE_MATCH]),
         .authorization = str_of(&c->values[FL_HTTP_AUTHORIZATION]),
+        .cluster = str_of(&c->values[FL_HTTP_CLUSTER]),
     };
     fl_buf_put(&c->url, "", 1);
     split_url((const char *)c->url.data, request);

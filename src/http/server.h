@@ -28,7 +28,7 @@ struct fl_http_request {
     struct fl_str path;  /* not decoded */
     struct fl_str query; /* after the ?, not decoded */
     struct fl_str body;
-    struct fl_str host, origin, content_type, if_none_match, authorization;
+    struct fl_str host, origin, content_type, if_none_match, authorization, cluster;
 };
 
 struct fl_http_config {

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "gateway/caller.h"
+#include "gateway/identity.h"
 #include "gateway/outcome.h"
 #include "gateway/unary.h"
 #include "gateway/watch.h"
@@ -118,10 +119,12 @@ static json_t *error_of(unsigned http_status, const char *code, const char *reas
     return error;
 }
 
-/* 421 (RFC 9110, 15.5.20): another cluster grants the name. */
+/* 421 (RFC 9110, 15.5.20): the request is for another cluster. */
 static unsigned http_status_of(const struct fl_rpc_status *status)
 {
-    return status->home != NULL ? 421 : http_statuses[status->code];
+    bool is_wrong_cluster = fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER"));
+
+    return status->home != NULL || is_wrong_cluster ? 421 : http_statuses[status->code];
 }
 
 /* {"error": {"code": 400, "status": "INVALID_ARGUMENT", "reason": ..., "message": ..., "field":
@@ -309,11 +312,26 @@ static json_t *read_arguments(struct fl_http_exchange *x, bool is_open_session,
     return arguments;
 }
 
+static bool check_cluster(const struct fl_site *site, struct fl_http_exchange *x)
+{
+    char lineage[FL_LINEAGE_TEXT_SIZE], headers[FL_LINEAGE_TEXT_SIZE + 32];
+    struct fl_outcome outcome;
+
+    if (fl_gateway_is_expected(site->gateway, fl_http_request(x)->cluster, &outcome))
+        return true;
+    fl_lineage_format(fl_gateway_lineage(site->gateway), lineage);
+    snprintf(headers, sizeof headers, "Fencelock-Cluster: %s\r\n", lineage);
+    reply_document(x, http_status_of(&outcome.status), error_to_json(&outcome.status), headers);
+    return false;
+}
+
 static bool authenticate(struct fl_site *site, struct fl_http_exchange *x,
                          struct fl_caller *ret_caller)
 {
     struct fl_outcome outcome;
 
+    if (!check_cluster(site, x))
+        return false;
     if (fl_gateway_identify(site->gateway, fl_http_peer(x), fl_http_identity(x),
                             fl_http_request(x)->authorization, ret_caller, &outcome)) {
         if (fl_gateway_has_valid_credential(site->gateway, ret_caller))

@@ -304,6 +304,15 @@ const struct fl_machine *fl_node_machine(const struct fl_node *node)
     return node->machine;
 }
 
+static void push_identity(struct fl_node *node)
+{
+    size_t cursor = 0;
+    struct link *link;
+
+    while ((link = fl_map_next(&node->links, &cursor)) != NULL)
+        fl_node__push_placement(node, link);
+}
+
 void fl_node_take_machine(struct fl_node *node, uint64_t now_ms, struct fl_machine *machine)
 {
     FL_REQUIRE(!node->is_leader);
@@ -314,6 +323,8 @@ void fl_node_take_machine(struct fl_node *node, uint64_t now_ms, struct fl_machi
     fl_node__quotas_set_prefixes(node);
     fl_node__watch_lost(node, node->applied_index);
     fl_node__history_begin(node);
+    if (fl_machine_predecessors(machine)->n != 0) /* they come only with a snapshot */
+        push_identity(node);
     fl_node__changes_check(node);
     follow_log_time(node);
 }
@@ -332,12 +343,8 @@ void fl_node_set_members(struct fl_node *node, uint64_t index, struct fl_str mem
 
 void fl_node_set_instance(struct fl_node *node, uint64_t instance)
 {
-    size_t cursor = 0;
-    struct link *link;
-
     node->instance = instance;
-    while ((link = fl_map_next(&node->links, &cursor)) != NULL)
-        fl_node__push_placement(node, link);
+    push_identity(node);
 }
 
 void fl_node_set_strict_prefixes(struct fl_node *node, struct fl_str prefixes)

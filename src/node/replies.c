@@ -1,5 +1,6 @@
 /* Replies and pushes. Each is one frame. */
 #include "base/alloc.h"
+#include "base/lineage.h"
 #include "node/internal.h"
 
 /* Retry delays: short for BUSY, which ends with the load; longer if somebody must free space. */
@@ -192,12 +193,27 @@ void fl_node__push_rules(struct fl_node *node, struct link *link)
     fl_node__send_push(node, link, &push);
 }
 
+static void push_predecessors(struct fl_node *node, struct link *link)
+{
+    const struct fl_predecessors *predecessors = fl_machine_predecessors(node->machine);
+    struct fl_lineage lineage = {.n = 1, .ids = {node->instance}};
+    char text[FL_LINEAGE_TEXT_SIZE];
+
+    if (node->instance == 0 || predecessors->n == 0)
+        return;
+    fl_lineage_add(&lineage, predecessors->ids, predecessors->n);
+    fl_lineage_format(&lineage, text);
+    fl_node__send_push(node, link,
+                       &(struct fl_push){.type = FL_PUSH_PLACEMENT, .text = fl_str_from(text)});
+}
+
 void fl_node__push_placement(struct fl_node *node, struct link *link)
 {
     struct fl_push push = {.type = FL_PUSH_PLACEMENT,
                            .tag = node->instance,
                            .text = fl_machine_placement_text(node->machine)};
 
+    push_predecessors(node, link);
     fl_node__send_push(node, link, &push);
 }
 

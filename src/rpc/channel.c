@@ -82,6 +82,7 @@ struct fl_rpc_client_call {
     void *ctx;
     char *path; /* owned */
     bool wait_for_ready, is_half_closed, has_headers, was_sent, is_paused;
+    bool is_at_stranger;   /* another cluster than the expected one answers */
     size_t unconsumed;     /* received while paused: not yet returned to the window */
     unsigned replays_left; /* retries of a call that no server has processed */
     unsigned dials_left;   /* failed connections until it fails, unless wait_for_ready */
@@ -222,13 +223,19 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     const struct fl_rpc_channel_config *config = &call->channel->config;
     const char *authorization =
         config->authorization != NULL ? config->authorization(config->ctx) : NULL;
-    nghttp2_nv headers[REQUEST_HEADERS + 2];
+    uint64_t cluster = config->expected_cluster != NULL ? config->expected_cluster(config->ctx) : 0;
+    char cluster_id[FL_CLUSTER_ID_DIGITS + 1];
+    nghttp2_nv headers[REQUEST_HEADERS + 3];
     size_t n = REQUEST_HEADERS;
 
     set_request_headers(link, call->path, headers);
     if (call->deadline_ms != UINT64_MAX) {
         fl_timeout_format(call->deadline_ms > now_ms ? call->deadline_ms - now_ms : 1, timeout);
         headers[n++] = fl_h2_header("grpc-timeout", timeout, strlen(timeout));
+    }
+    if (cluster != 0 && !call->handler->reads_table) {
+        snprintf(cluster_id, sizeof cluster_id, "%016llx", (unsigned long long)cluster);
+        headers[n++] = fl_h2_header("fencelock-cluster", cluster_id, FL_CLUSTER_ID_DIGITS);
     }
     if (authorization != NULL) {
         headers[n] = fl_h2_header("authorization", authorization, strlen(authorization));
@@ -501,6 +508,17 @@ static void refuse_input(struct fl_rpc_client_call *call, int error)
         call_done(call, FL_RPC_INTERNAL, "the response has an invalid gRPC frame");
 }
 
+/* A server cannot refuse a request that was sent before the client knew its cluster, or whose
+ * header a proxy has dropped. */
+static void refuse_stranger(struct fl_rpc_client_call *call)
+{
+    char text[448];
+
+    snprintf(text, sizeof text, "%s belongs to another cluster than this client has used",
+             call->on->endpoint);
+    call_done(call, FL_RPC_UNAVAILABLE, text);
+}
+
 static void call_input(struct fl_rpc_client_call *call, const uint8_t *data, size_t len)
 {
     nghttp2_session *session = call->on->session;
@@ -508,6 +526,11 @@ static void call_input(struct fl_rpc_client_call *call, const uint8_t *data, siz
     size_t at = 0, taken;
     int r;
 
+    if (call->is_at_stranger && !call->handler->reads_table) {
+        reset_stream(call);
+        refuse_stranger(call);
+        return;
+    }
     while (at < len) {
         r = fl_deframer_feed(&call->deframer, data + at, len - at, &taken);
         if (r < 0) {
@@ -535,6 +558,9 @@ static void call_closed(struct fl_rpc_client_call *call, uint32_t error_code)
         call_done(call, FL_RPC_INTERNAL, "the response is incomplete");
     else if (error_code == NGHTTP2_REFUSED_STREAM && !call->has_headers)
         call_replay(call);
+    else if (call->is_at_stranger && status.code != FL_RPC_OK &&
+             !fl_str_equal(fl_str_from(status.reason), FL_STR("WRONG_CLUSTER")))
+        refuse_stranger(call);
     else
         finish_call(call, &status);
 }
@@ -554,6 +580,21 @@ static void end_if_answered(nghttp2_session *session, const nghttp2_frame_hd *fr
         reset_stream(call);
         call_closed(call, NGHTTP2_NO_ERROR);
     }
+}
+
+static void check_cluster(struct fl_rpc_client_call *call)
+{
+    const struct fl_rpc_channel_config *config = &call->channel->config;
+    const struct fl_rpc_response *response = &call->response;
+    uint64_t version = call->handler->reads_table ? 0 : response->placement_version;
+
+    /* A cluster that cannot serve does not become the client's. */
+    if (config->accepts_cluster == NULL || response->cluster.n == 0 ||
+        response->status.code == FL_RPC_UNAVAILABLE)
+        return;
+    call->is_at_stranger = !config->accepts_cluster(config->ctx, &response->cluster, version);
+    if (call->is_at_stranger)
+        fl_rpc_client_call_leave_endpoint(call);
 }
 
 /* --- HTTP/2 callbacks --- */
@@ -577,7 +618,12 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct link *link = user_data;
+    struct fl_rpc_client_call *call =
+        nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
 
+    if (call != NULL && frame->hd.type == NGHTTP2_HEADERS &&
+        frame->headers.cat == NGHTTP2_HCAT_RESPONSE)
+        check_cluster(call);
     switch (frame->hd.type) {
     case NGHTTP2_HEADERS:
     case NGHTTP2_DATA:

@@ -26,6 +26,12 @@ struct fl_rpc_channel_config {
     const char *tls_name; /* expected in certificates; NULL: the endpoint's host */
     /* Returns the "authorization" header for a call, or NULL. May be NULL. */
     const char *(*authorization)(void *ctx);
+    /* Returns the ID for the header "fencelock-cluster", or 0. May be NULL. */
+    uint64_t (*expected_cluster)(void *ctx);
+    /* A response names its cluster. False: the call fails, and later calls go to the next endpoint.
+     * May be NULL. */
+    bool (*accepts_cluster)(void *ctx, const struct fl_lineage *cluster,
+                            uint64_t placement_version);
     uint64_t random_seed; /* for jitter and the first endpoint */
     /* Connected (FL_OK), disconnected, or failed to connect. May be NULL. */
     void (*on_state)(void *ctx, int error, const char *endpoint, const char *why);
@@ -49,6 +55,8 @@ struct fl_rpc_call_handler {
      * have processed the request. */
     void (*on_done)(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent);
+    /* The call reads the placement table: it expects no cluster, and takes the answer of any. */
+    bool reads_table;
 };
 
 /* Starts a call. `deadline_ms` is relative; 0: none. If no endpoint can be reached, the call fails

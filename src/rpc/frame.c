@@ -294,6 +294,9 @@ int fl_rpc_head_add(struct fl_rpc_head *head, const uint8_t *name, size_t name_l
             fl_timeout_parse((const char *)value, value_len, &head->timeout_ms) < 0;
     } else if (is_name(name, name_len, "authorization")) {
         keep_value(&head->authorization, value, value_len);
+    } else if (is_name(name, name_len, "fencelock-cluster")) {
+        keep_value(&head->cluster, value, value_len);
+        head->is_over_limit |= head->cluster == NULL; /* never serve it unchecked */
     } else if (is_name(name, name_len, "user-agent")) {
         snprintf(head->user_agent, sizeof head->user_agent, "%.*s", (int)value_len,
                  (const char *)value);
@@ -310,12 +313,14 @@ int fl_rpc_head_skip(struct fl_rpc_head *head, size_t name_len, size_t value_len
 size_t fl_rpc_head_kept(const struct fl_rpc_head *head)
 {
     return (head->path != NULL ? strlen(head->path) : 0) +
+           (head->cluster != NULL ? strlen(head->cluster) : 0) +
            (head->authorization != NULL ? strlen(head->authorization) : 0);
 }
 
 void fl_rpc_head_deinit(struct fl_rpc_head *head)
 {
     free(head->path);
+    free(head->cluster);
     free(head->authorization);
 }
 

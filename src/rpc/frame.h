@@ -67,9 +67,9 @@ void fl_timeout_format(uint64_t ms, char out[FL_TIMEOUT_TEXT_SIZE]);
 /* The headers of a request. Unused headers are not stored, because HPACK can send a large one in a
  * single byte. */
 struct fl_rpc_head {
-    char *path, *authorization; /* owned; NULL: absent */
-    char user_agent[24];        /* its first bytes */
-    size_t bytes;               /* of all headers */
+    char *path, *authorization, *cluster; /* owned; NULL: absent */
+    char user_agent[24];                  /* its first bytes */
+    size_t bytes;                         /* of all headers */
     uint64_t timeout_ms;
     bool is_post, is_content_type_ok, is_gzip, is_encoding_bad, has_timeout, is_timeout_bad;
     bool is_over_limit; /* some headers were dropped */

@@ -38,6 +38,10 @@ void fl_rpc_response_add(struct fl_rpc_response *response, struct fl_str name, s
         response->status.reason = copy(value);
     } else if (fl_str_equal(name, FL_STR("fencelock-field")) && response->status.field == NULL) {
         response->status.field = copy(value);
+    } else if (fl_str_equal(name, FL_STR("fencelock-cluster"))) {
+        response->cluster = fl_lineage_parse(value);
+    } else if (fl_str_equal(name, FL_STR("fencelock-placement"))) {
+        (void)fl_str_to_number(value, UINT64_MAX, &response->placement_version);
     } else if (fl_str_equal(name, FL_STR("fencelock-retry-after-ms"))) {
         long number = read_number(value);
 

@@ -5,6 +5,7 @@
 #ifndef FL_RPC_RESPONSE_H
 #define FL_RPC_RESPONSE_H
 
+#include "base/lineage.h"
 #include "base/str.h"
 #include "rpc/status.h"
 
@@ -12,6 +13,8 @@
 struct fl_rpc_response {
     int http_status; /* 0: no headers yet */
     bool has_grpc_type, has_status;
+    struct fl_lineage cluster;   /* header fencelock-cluster */
+    uint64_t placement_version;  /* header fencelock-placement */
     struct fl_rpc_status status; /* its texts are owned */
 };
 

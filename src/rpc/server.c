@@ -29,6 +29,7 @@ struct fl_rpc_server {
     struct fl_rpc_method own_methods[4];
     struct fl_rpc_health health;
     struct fl_rpc_reflection reflection;
+    char cluster[FL_LINEAGE_TEXT_SIZE], placement[24]; /* headers of responses; empty: none */
     bool is_draining, is_freed;
     struct fl_timer grace;
     void (*drained)(void *ctx);
@@ -155,8 +156,24 @@ static void drop_output(struct fl_rpc_call *call)
 
 /* --- Responses --- */
 
+#define RESPONSE_HEADERS_MAX 4
+
+static size_t make_headers(const struct fl_rpc_call *call, nghttp2_nv *headers)
+{
+    const struct fl_rpc_server *s = call->connection->server;
+    size_t n = 0;
+
+    headers[n++] = fl_h2_header(":status", "200", 3);
+    headers[n++] = fl_h2_header("content-type", "application/grpc", 16);
+    if (s->cluster[0] != '\0')
+        headers[n++] = fl_h2_header("fencelock-cluster", s->cluster, strlen(s->cluster));
+    if (s->placement[0] != '\0')
+        headers[n++] = fl_h2_header("fencelock-placement", s->placement, strlen(s->placement));
+    return n;
+}
+
 struct trailers {
-    nghttp2_nv headers[10];
+    nghttp2_nv headers[RESPONSE_HEADERS_MAX + 8];
     size_t n;
     char code[8], retry[16], message[4 * FL_MESSAGE_MAX];
 };
@@ -201,8 +218,7 @@ static void send_trailers_only(struct fl_rpc_call *call)
 {
     struct trailers t = {.n = 0};
 
-    t.headers[t.n++] = fl_h2_header(":status", "200", 3);
-    t.headers[t.n++] = fl_h2_header("content-type", "application/grpc", 16);
+    t.n = make_headers(call, t.headers);
     make_trailers(call, &t);
     call->has_headers = call->is_trailer_sent = true;
     (void)nghttp2_submit_response(call->connection->session, call->stream_id, t.headers, t.n, NULL);
@@ -235,15 +251,20 @@ static const nghttp2_data_provider provider = {.read_callback = read_output};
 
 static void send_response_headers(struct fl_rpc_call *call)
 {
-    const nghttp2_nv headers[] = {
-        fl_h2_header(":status", "200", 3),
-        fl_h2_header("content-type", "application/grpc", 16),
-    };
+    nghttp2_nv headers[RESPONSE_HEADERS_MAX];
+    size_t n = make_headers(call, headers);
 
     call->has_headers = true;
-    (void)nghttp2_submit_response(call->connection->session, call->stream_id, headers, 2,
+    (void)nghttp2_submit_response(call->connection->session, call->stream_id, headers, n,
                                   &provider);
     connection_wake(call->connection);
+}
+
+/* libfencelock learns its cluster from the headers, and does not wait for them. */
+static bool awaits_cluster(const struct fl_rpc_call *call)
+{
+    return call->connection->server->cluster[0] == '\0' &&
+           fl_str_has_prefix(fl_str_from(call->head.user_agent), FL_STR("libfencelock/"));
 }
 
 static void kick_output(struct fl_rpc_call *call)
@@ -561,7 +582,7 @@ static void call_headers_end(struct fl_rpc_call *call)
     if (call->head.has_timeout) /* out of memory: the client's own deadline still applies */
         (void)fl_timer_set(c->server->loop, &call->timer, call->began_ms + call->head.timeout_ms);
     /* Some clients send nothing before they get the response headers. */
-    if (call->method->is_stream)
+    if (call->method->is_stream && !awaits_cluster(call))
         send_response_headers(call);
     if (call->method->handler->on_open != NULL)
         call->method->handler->on_open(call);
@@ -1201,6 +1222,14 @@ void fl_rpc_server_set_serving(struct fl_rpc_server *s, bool is_serving)
     fl_rpc_health_set(&s->health, is_serving);
 }
 
+void fl_rpc_server_set_cluster(struct fl_rpc_server *s, const struct fl_lineage *lineage,
+                               uint64_t placement_version)
+{
+    fl_lineage_format(lineage, s->cluster);
+    if (placement_version != 0)
+        snprintf(s->placement, sizeof s->placement, "%llu", (unsigned long long)placement_version);
+}
+
 unsigned fl_rpc_server_port(const struct fl_rpc_server *s)
 {
     return fl_conn_listener_port(s->listener);
@@ -1296,6 +1325,11 @@ const char *fl_rpc_call_identity(const struct fl_rpc_call *call)
 void fl_rpc_call_trust(struct fl_rpc_call *call)
 {
     fl_conn_trust(call->connection->conn);
+}
+
+const char *fl_rpc_call_cluster(const struct fl_rpc_call *call)
+{
+    return call->head.cluster;
 }
 
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)

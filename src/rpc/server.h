@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/lineage.h"
 #include "base/str.h"
 #include "net/loop.h"
 #include "net/tls.h"
@@ -66,6 +67,9 @@ int fl_rpc_server_new(struct fl_loop *loop, const struct fl_rpc_server_config *c
 unsigned fl_rpc_server_port(const struct fl_rpc_server *server);
 /* The health of all services, initially true. Notifies clients of Health/Watch. */
 void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving);
+/* For the headers fencelock-cluster and fencelock-placement (0: none) of all later responses. */
+void fl_rpc_server_set_cluster(struct fl_rpc_server *server, const struct fl_lineage *lineage,
+                               uint64_t placement_version);
 /* Graceful shutdown: sends GOAWAY, gives open calls `grace_ms` to end, then closes all connections
  * and calls `done` once. */
 void fl_rpc_server_drain(struct fl_rpc_server *server, unsigned grace_ms, void (*done)(void *ctx),
@@ -83,6 +87,8 @@ const char *fl_rpc_call_identity(const struct fl_rpc_call *call);
 void fl_rpc_call_trust(struct fl_rpc_call *call);
 /* The header "authorization"; NULL: absent. Borrowed for the call's life. */
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call);
+/* The same for "fencelock-cluster". */
+const char *fl_rpc_call_cluster(const struct fl_rpc_call *call);
 /* The first bytes of the header "user-agent"; empty: absent. */
 const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call);
 

@@ -31,6 +31,11 @@ test('throw_away_node', system_python,
     env: tool_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300)
+test('identity', system_python,
+    args: files('../cluster/identity.py'),
+    env: python_environment,
+    depends: [python_installed, fencelock_tool, fencelockd],
+    suite: 'cluster', protocol: 'exitcode', timeout: 600, priority: 40)
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],

@@ -97,6 +97,8 @@
     X(CLIENT_LOSS_IS_SILENT, "a lost lock is not reported (C11)")                                  \
     X(CLIENT_RELEASE_FORGOTTEN, "a release that failed is not tried again (C13)")                  \
     X(CLIENT_RECONNECTS_AT_ONCE, "all clients of a gateway come back at once (C26)")               \
+    X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \
+    X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \
     X(FAST_BELIEF_FROM_RECEIPT, "belief counts from the answer, not from the send (C35)")          \
     X(FAST_SCRIPT_IS_ALWAYS_KNOWN, "a server without our scripts fails the call (C33)")            \

@@ -199,6 +199,7 @@ TEST(the_home_of_a_fast_lock_is_found_first)
     struct fl_lock *lock;
     char id[40];
 
+    fake.leaderless_calls = 1; /* the client asks again */
     assert_int_equal(fl_acquire(client, "us/a", &options, &lock, NULL), 0);
     assert_string_equal(fl_client_session_id(client, id), "s_us");
     assert_int_equal(fake.opened, 1);

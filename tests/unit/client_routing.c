@@ -52,6 +52,11 @@ static void set_timer(void *ctx, uint64_t at_ms)
     rig.timer_ms = at_ms;
 }
 
+static void reconnect(void *ctx, struct fl_target *target)
+{
+    fl_buf_printf(ctx, "reconnect %td;", target - rig.targets);
+}
+
 static void send_again(struct fl_client_route *route, struct fl_target *target)
 {
     fl_buf_printf(&rig.effects, "%s to %td;", route->name != NULL ? route->name : "call",
@@ -61,7 +66,7 @@ static void send_again(struct fl_client_route *route, struct fl_target *target)
 static struct fl_routing *set_up(void)
 {
     static const struct fl_routing_effects effects = {add_target, set_endpoints, read_table,
-                                                      set_timer};
+                                                      set_timer, reconnect};
 
     memset(&rig, 0, sizeof rig);
     rig.timer_ms = UINT64_MAX;
@@ -178,15 +183,48 @@ TEST(a_request_does_not_wait_for_a_read_that_could_not_start)
     expect_within(250, "read 0;a to 0;");
 }
 
-TEST_WITH(an_unreachable_cluster_renews_the_table_once_a_minute, struct fl_routing *routing)
+TEST_WITH(an_unreachable_cluster_renews_the_table_ever_more_rarely, struct fl_routing *routing)
 {
     fl_routing_unreachable(routing, &rig.targets[0], rig.now_ms);
     expect_within(0, "");
-    for (int i = 0; i < 4; i++) {
+    for (unsigned i = 0; i < 14; i++) {
         fl_routing_unreachable(routing, &rig.targets[1], rig.now_ms);
         answer_read("");
-        expect_within(30000, i % 2 == 0 ? "read 0;" : "");
+        expect_within(i < 8 ? 125u << i / 2 : 2000, i % 2 == 0 ? "read 0;" : "");
     }
+}
+
+static bool accepts(uint64_t id, uint64_t predecessor)
+{
+    const struct fl_lineage lineage = {.n = predecessor != 0 ? 2 : 1, .ids = {id, predecessor}};
+
+    return fl_routing_meet(&rig.routing, &rig.targets[0], &lineage, 0, rig.now_ms);
+}
+
+TEST(a_client_never_returns_to_a_cluster_that_it_has_left)
+{
+    assert_true(accepts(2, 1));
+    assert_false(accepts(1, 0));
+    assert_false(accepts(8, 9));
+    assert_true(accepts(3, 1));
+    assert_false(accepts(2, 1));
+    expect_within(0, "reconnect 0;");
+}
+
+TEST_WITH(the_table_of_a_stranger_is_ignored, struct fl_routing *routing)
+{
+    assert_true(accepts(1, 0));
+    assert_int_equal(answer_read(SPLIT), FL_OK);
+    assert_null(routing->table);
+}
+
+TEST(a_refused_list_is_repeated_only_at_a_home_of_its_prefix)
+{
+    struct fl_client_route route = {.kind = FL_ROUTE_CALL, .prefix = "us/", .send = send_again};
+
+    answer_read(SPLIT);
+    assert_false(retries(&route, 0, &wrong_home));
+    assert_true(retries(&route, 1, &wrong_home));
 }
 
 TEST(the_timeout_of_a_watch_begins_with_its_failure)

@@ -596,9 +596,10 @@ TEST(a_fast_lock_after_a_long_pause_is_at_its_new_home)
     assert_string_equal(error.reason, "REDIS_UNREACHABLE");
     fake.tables[0] = fake.tables[1] = FAKE_US_AT_1;
     atomic_fetch_add(&idle_s, 61);
-    fake.leaderless_calls = 1; /* the client keeps the old table */
+    fake.leaderless_calls = 1000; /* the client keeps the old table */
     assert_int_equal(fl_acquire(client, "us/L", &options, &lock, &error), FL_E_UNREACHABLE);
     assert_string_equal(error.reason, "REDIS_UNREACHABLE");
+    fake.leaderless_calls = 0;
     atomic_fetch_add(&idle_s, 61);
     assert_int_equal(fl_acquire(client, "us/L", &options, &lock, &error), 0);
     fl_lock_free(lock);

@@ -190,6 +190,12 @@ unsigned fl_rpc_server_port(const struct fl_rpc_server *server)
     return 1;
 }
 
+void fl_rpc_server_set_cluster(struct fl_rpc_server *server, const struct fl_lineage *lineage,
+                               uint64_t placement_version)
+{
+    (void)server, (void)lineage, (void)placement_version;
+}
+
 void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving)
 {
     (void)server;
@@ -241,6 +247,12 @@ const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
 {
     (void)call;
     return "";
+}
+
+const char *fl_rpc_call_cluster(const struct fl_rpc_call *call)
+{
+    (void)call;
+    return NULL;
 }
 
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)

@@ -34,6 +34,8 @@ static const struct elsewhere {
     ELSEWHERE(GATEWAY_FAST_KEY_TOO_SHORT, "unit/test_gateway_fast_bugs", "there is no Redis"),
     ELSEWHERE(CLIENT_ANY_ACK_COUNTS, "unit/test_client_session_bugs", "a stream keeps its order"),
     ELSEWHERE(CLIENT_RELEASE_FORGOTTEN, "unit/test_client_session_bugs", "heartbeats fail first"),
+    ELSEWHERE(CLIENT_TRUSTS_ADDRESS, "unit/test_routing_sim", "there is one cluster here"),
+    ELSEWHERE(CLIENT_WAIT_STAYS, "unit/test_routing_sim", "there is one cluster here"),
     ELSEWHERE(CLIENT_WALL_CLOCK, "unit/test_client_threads_bugs", "the loop reads the clock"),
     ELSEWHERE(FAST_BELIEF_FROM_RECEIPT, "unit/test_fast_sim_bugs", "there is no Redis here"),
     ELSEWHERE(FAST_SCRIPT_IS_ALWAYS_KNOWN, "unit/test_fast_tier_bugs", "there is no Redis here"),

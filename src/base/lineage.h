@@ -1,0 +1,24 @@
+/* The ID of a cluster, then those of the clusters that it was restored from. As text, each has 16
+ * hexadecimal digits, and commas separate them. */
+#ifndef FL_BASE_LINEAGE_H
+#define FL_BASE_LINEAGE_H
+
+#include "base/str.h"
+
+#define FL_LINEAGE_MAX       17
+#define FL_CLUSTER_ID_DIGITS 16
+#define FL_LINEAGE_TEXT_SIZE (FL_LINEAGE_MAX * (FL_CLUSTER_ID_DIGITS + 1))
+
+struct fl_lineage {
+    unsigned n; /* 0: not known */
+    uint64_t ids[FL_LINEAGE_MAX];
+};
+
+/* Invalid text gives no IDs. */
+struct fl_lineage fl_lineage_parse(struct fl_str text);
+void fl_lineage_format(const struct fl_lineage *lineage, char text[FL_LINEAGE_TEXT_SIZE]);
+bool fl_lineage_has(const struct fl_lineage *lineage, uint64_t id);
+/* Appends the IDs that are new, as far as they fit. */
+void fl_lineage_add(struct fl_lineage *lineage, const uint64_t *ids, unsigned n);
+
+#endif

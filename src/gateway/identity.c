@@ -1,0 +1,43 @@
+#include "gateway/identity.h"
+
+#include <inttypes.h>
+
+#include "gateway/internal.h"
+
+bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,
+                            struct fl_outcome *outcome)
+{
+    struct fl_lineage named = fl_lineage_parse(expected);
+
+    if (expected.len == 0 || (named.n != 0 && named.ids[0] == gateway->instance))
+        return true;
+    if (named.n == 0)
+        fl_outcome_set_fault(outcome, "fencelock-cluster",
+                             "must be a cluster's ID: the 16 hexadecimal digits from GetPlacement");
+    else if (gateway->instance == 0)
+        fl_outcome_set(outcome, FL_REASON_NODE_STARTING);
+    else
+        fl_outcome_set_text(outcome, FL_REASON_WRONG_CLUSTER,
+                            "expected cluster %016" PRIx64 ", but reached cluster %016" PRIx64 "%s",
+                            named.ids[0], gateway->instance,
+                            fl_lineage_has(&gateway->lineage, named.ids[0])
+                                ? ", which was restored from it: open a new session there"
+                                : ", whose tokens may be lower: check the endpoints. If you "
+                                  "created a new cluster on purpose, restart this client");
+    return false;
+}
+
+const struct fl_lineage *fl_gateway_lineage(const struct fl_gateway *gateway)
+{
+    return &gateway->lineage;
+}
+
+void fl_gateway__announce(struct fl_gateway *gateway)
+{
+    if (gateway->instance == 0)
+        return;
+    if (gateway->lineage.ids[0] != gateway->instance)
+        gateway->lineage = (struct fl_lineage){.n = 1, .ids = {gateway->instance}};
+    fl_rpc_server_set_cluster(gateway->server, &gateway->lineage,
+                              gateway->placement != NULL ? gateway->placement->version : 0);
+}
