@@ -154,6 +154,9 @@ void cli_find_daemon(char *out);
 
 /* The leader of the highest term; NULL: none. */
 const struct fl_node_status *cli_leader(const struct fl_cluster_status *cluster);
+/* The status of all nodes. Skips endpoints of empty nodes, which wait for `fencelock node add`. */
+int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status **ret,
+                       struct fl_error_info *error);
 json_t *cli_member_json(const struct fl_member_status *member);
 /* Prints and frees `document`. */
 void cli_print_json(json_t *document);

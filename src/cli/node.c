@@ -346,7 +346,7 @@ static int run_ls(struct node_command *o)
 {
     const struct fl_node_status *leader = NULL;
     struct fl_cluster_status *cluster = NULL;
-    int r = fl_cluster_status(o->common->client, true, &cluster, &o->error), code = 0;
+    int r = cli_cluster_status(o->common, &cluster, &o->error), code = 0;
 
     if (r == 0)
         leader = cli_leader(cluster);

@@ -3,8 +3,11 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "base/str.h"
 #include "cli/cli.h"
+
+#define EMPTY_NODES_MAX 8
 
 const struct fl_node_status *cli_leader(const struct fl_cluster_status *cluster)
 {
@@ -17,6 +20,32 @@ const struct fl_node_status *cli_leader(const struct fl_cluster_status *cluster)
             leader = node;
     }
     return leader;
+}
+
+static bool has_only_empty_nodes(const struct fl_cluster_status *cluster)
+{
+    for (size_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].term != 0)
+            return false;
+    return true;
+}
+
+int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status **ret,
+                       struct fl_error_info *error)
+{
+    uint64_t deadline_ms = fl_boot_ms() + common->timeout_ms;
+    int r = fl_cluster_status(common->client, true, ret, error);
+
+    /* After an answer without a leader, the library uses the next endpoint. */
+    for (int i = 0; r == 0 && i < EMPTY_NODES_MAX && has_only_empty_nodes(*ret); i++) {
+        struct fl_cluster_status *next;
+
+        if (fl_boot_ms() >= deadline_ms || fl_cluster_status(common->client, true, &next, NULL) < 0)
+            break;
+        fl_cluster_status_free(*ret);
+        *ret = next;
+    }
+    return r;
 }
 
 json_t *cli_member_json(const struct fl_member_status *member)
@@ -99,7 +128,8 @@ static int status(struct cli_common *common, int argc, char **argv)
 
     if (!cli_parse_and_connect(common, argc, argv, options, 0, NULL))
         return common->exit_code;
-    if (fl_cluster_status(common->client, !is_local, &cluster, &error) < 0)
+    if ((is_local ? fl_cluster_status(common->client, false, &cluster, &error)
+                  : cli_cluster_status(common, &cluster, &error)) < 0)
         return cli_request_error(common, &error);
     print(common, cluster, is_local);
     fl_cluster_status_free(cluster);

@@ -84,6 +84,19 @@ class Conversion(Case):
         self.assertEqual(stored.observe(self.bed.lock(self.bed.leader()), state["locks"]), state)
         self.bed.kill(1)
 
+    def test_the_tool_finds_the_converted_node_among_empty_ones(self):
+        bed = self.enterContext(stored.stopped_bed(3))
+        done = run(TOOL, "convert", *self.old.glob("dev/nodes/*/data"), *stored.as_first_node(bed), "--cluster", "dev")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        for i in bed.nodes:
+            bed.start(i, "--cluster", "dev")
+        stored.wait_for(lambda: bed.tool("node", "ls", ids=[1], check=False).returncode == 0, "a leader")
+        for _ in range(6):  # the first endpoint is random
+            for command in ["node", "ls"], ["status"]:
+                self.assertIn("leader", bed.tool(*command, "--timeout", "60s").stdout)
+        for i in 2, 3:
+            bed.tool("node", "add", f"{i}=127.0.0.1:{bed.peer_ports[i]}")
+
     def test_a_minority_is_refused(self):
         self.assert_refused([3], "1 of 3 voters are not a majority.*node 2 .*node 4 ")
 
@@ -100,7 +113,7 @@ class Conversion(Case):
         self.assert_refused([3, 4], "--cluster", "--cluster", "other")
 
     def test_bad_arguments_change_nothing(self):
-        self.assert_refused([3, 4, 5], "5/data/identity")
+        self.assert_refused([3, 4, 5], "5/data/identity.*data directory")
         self.assert_refused([3, 4], "already contains the data of a node", "--dir", "3/data")
         self.assert_refused([3, 4], "mkdir", "--dir", "no/parent")
         self.assert_refused([3, 4], "above the maximum", "--min-token", str(2**53 - 1))
