@@ -119,7 +119,8 @@ static int follow_to_coordinator(struct driver *d, const struct cluster_state *a
     if (r < 0)
         return r;
     d->table = state.table;
-    if (d->table == NULL || coordinator(d->table)->instance != state.instance)
+    if (d->table == NULL || coordinator(d->table)->instance != state.instance ||
+        state.version_min > state.version)
         return fail_interrupted(d, coordinator(state.version > asked->version && d->table != NULL
                                                    ? d->table
                                                    : asked->table));
@@ -144,6 +145,8 @@ int fl_driver__read_table(struct driver *d)
     d->coordinator_at = d->endpoints;
     if (state.table == NULL || coordinator(state.table)->instance == state.instance) {
         d->table = state.table;
+        if (d->table != NULL && state.version_min > state.version)
+            r = fail_interrupted(d, coordinator(d->table));
     } else {
         r = follow_to_coordinator(d, &state);
         free(state.table);
