@@ -184,20 +184,41 @@ BEGIN
 END
 $$;
 
--- PostgreSQL fires a statement trigger only for the table that the statement names. These are the
--- partitions and child tables that lack a statement guard of their parent.
+-- PostgreSQL fires a statement trigger only for the table that the statement names, and passes row
+-- triggers on to partitions, but not with INHERITS. These tables lack a guard of their parent.
 CREATE OR REPLACE FUNCTION fencelock.unguarded_partitions()
 RETURNS TABLE (parent regclass, child regclass, guard oid) LANGUAGE sql STABLE AS $$
     SELECT i.inhparent::regclass, i.inhrelid::regclass, t.oid
     FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_trigger t ON t.tgrelid = i.inhparent
     WHERE t.tgfoid = to_regprocedure('fencelock.guard()') AND t.tgenabled <> 'D'
-        AND t.tgtype & 1 = 0 -- not FOR EACH ROW
         AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger c
             WHERE (c.tgrelid, c.tgfoid, c.tgtype, c.tgargs) = (i.inhrelid, t.tgfoid, t.tgtype, t.tgargs))
 $$;
 
+-- A write that names the parent fires no statement trigger of `child`. Warns unless the parent or a
+-- row trigger demands the same resource.
+CREATE OR REPLACE FUNCTION fencelock.warn_of_unguarded_parent(child regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    parent regclass;
+BEGIN
+    SELECT i.inhparent INTO parent
+    FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_trigger t ON t.tgrelid = i.inhrelid
+    WHERE i.inhrelid = child AND t.tgfoid = to_regprocedure('fencelock.guard()') AND t.tgenabled <> 'D'
+        AND t.tgtype & 28 <> 0 -- INSERT, DELETE or UPDATE
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger c
+            WHERE (c.tgfoid, c.tgargs) = (t.tgfoid, t.tgargs)
+                AND (c.tgrelid = i.inhparent OR c.tgrelid = child AND c.tgtype & 1 = 1)); -- FOR EACH ROW
+    IF FOUND THEN
+        RAISE WARNING 'fencelock: writes through % bypass the guard of %', parent, child
+            USING HINT = format('Add the same guard to %s FOR EACH ROW.', child);
+    END IF;
+END
+$$;
+
 -- guard() calls these as the application, which may have been granted the other functions one by one.
-GRANT EXECUTE ON FUNCTION fencelock.row_key, fencelock.demand_row, fencelock.unguarded_partitions TO PUBLIC;
+GRANT EXECUTE ON FUNCTION fencelock.row_key, fencelock.demand_row, fencelock.unguarded_partitions,
+    fencelock.warn_of_unguarded_parent TO PUBLIC;
 
 -- A trigger that rejects writes without a token check. One fence for a whole table:
 --
@@ -217,6 +238,7 @@ DECLARE
 BEGIN
     IF TG_LEVEL = 'STATEMENT' THEN
         PERFORM fencelock.demand(TG_ARGV[0]);
+        PERFORM fencelock.warn_of_unguarded_parent(TG_RELID);
         SELECT child INTO unguarded FROM fencelock.unguarded_partitions() WHERE parent = TG_RELID;
         IF FOUND THEN
             RAISE WARNING 'fencelock: partition % lacks the guard of %', unguarded, TG_RELID::regclass
@@ -241,7 +263,7 @@ BEGIN
 END
 $$;
 
--- Copies each statement guard to all partitions and child tables, at any depth. Call it after you
+-- Copies each guard to all partitions and child tables, at any depth. Call it after you
 -- create a guard or a partition.
 CREATE OR REPLACE FUNCTION fencelock.guard_partitions() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -261,6 +283,8 @@ BEGIN
         END LOOP;
         EXIT WHEN NOT FOUND;
     END LOOP;
+    PERFORM fencelock.warn_of_unguarded_parent(tgrelid) FROM pg_trigger
+        WHERE tgfoid = 'fencelock.guard()'::regprocedure GROUP BY tgrelid;
 END
 $$;
 

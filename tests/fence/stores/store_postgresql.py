@@ -90,6 +90,22 @@ class Kit(PostgresSuite, unittest.TestCase):
         self.sql("SELECT fencelock.guard_partitions()")
         self.assert_guarded("later", 2027)
 
+    def test_a_row_guard_reaches_tables_that_inherit(self):
+        self.sql(f"""CREATE TABLE old () INHERITS (invoice); CREATE TABLE older () INHERITS (old);
+            INSERT INTO older (id) VALUES ('1'); {ROW_GUARD} SELECT fencelock.guard_partitions()""")
+        write = "UPDATE invoice SET paid = true WHERE id = '1'"
+        self.assert_fails("FL003", write)
+        self.sql(f"SELECT fencelock.claim('invoice/1', 1); {write}")
+
+    def test_a_guard_that_the_parent_bypasses_is_named(self):
+        of_statements, of_rows, _ = TABLE_GUARD.replace("ON ledger", "ON ledger_2026").split(";", 2)
+        calls = "SELECT fencelock.guard_partitions(); SELECT fencelock.claim('ledger', 1); DELETE FROM ledger_2026"
+        for change, warnings in (LEDGER + of_statements, 2), (of_rows, 0):
+            self.observer.notices.clear()
+            self.sql(f"{change}; {calls}")
+            self.assertEqual("".join(self.observer.notices).count("bypass the guard"), warnings)
+        self.assert_fails("FL003", "INSERT INTO ledger VALUES (2026, 5)")
+
     def test_a_partition_that_cannot_be_guarded_is_named(self):
         self.sql(f"{LEDGER} {TABLE_GUARD.split(';')[0]}; {GRANT} SET ROLE payouts; SELECT fencelock.guard_partitions()")
         self.assertIn("cannot guard partition public.ledger_2026", self.observer.notices[-1])
