@@ -7,15 +7,18 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  * @typedef {object} Link One connection, for one transaction.
  * @property {Store} store
  * @property {{ query(sql: string): Promise<unknown> }} connection
+ * @property {boolean} isPool
  * @property {object} identity The same for all wrappers of the connection.
  * @property {() => Promise<boolean>} isInTransaction
  * @property {(isolation?: string) => Promise<unknown>} begin
  * @property {(claim: Claim) => Promise<unknown>} send
  * @property {() => Promise<void>} [restore] Undoes the settings of begin(), after the transaction has ended.
+ * @property {(onEnd: () => void) => () => void} [watchEnd] Reports the end of the transaction, until its result is called.
  * @property {(isReusable: boolean) => void} release
  */
 
 const IN_FAILED_SQL_TRANSACTION = "25P02";
+const STATUS_IDLE = "I"; // of PostgreSQL's protocol
 const SERVER_STATUS_IN_TRANS = 1; // of MySQL's protocol
 const SERVER_STATUS_AUTOCOMMIT = 2;
 
@@ -36,6 +39,7 @@ async function pgLink(database) {
   connection.on("error", ignore);
   return {
     store: POSTGRESQL,
+    isPool,
     identity: connection,
     connection,
     async isInTransaction() {
@@ -49,6 +53,12 @@ async function pgLink(database) {
     begin: (isolation) => connection.query(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"),
     send: ({ resource, token, isShared }) => connection.query(
       `SELECT fencelock.${isShared ? "check_shared" : "claim"}($1, $2)`, [resource, String(token)]),
+    watchEnd(onEnd) { // PostgreSQL has no setting that turns autocommit off
+      /** @param {{ status: string }} message */
+      const onReady = ({ status }) => status === STATUS_IDLE && onEnd();
+      connection.connection?.prependListener("readyForQuery", onReady);
+      return () => connection.connection?.off("readyForQuery", onReady);
+    },
     release(isReusable) {
       connection.off("error", ignore);
       if (isPool) connection.release(!isReusable);
@@ -63,6 +73,7 @@ async function mysql2Link(database) {
   let wasAutocommit = false;
   return {
     store: MYSQL,
+    isPool,
     identity: connection.connection,
     connection,
     async isInTransaction() {

@@ -4,7 +4,9 @@ const { AsyncLocalStorage } = require("node:async_hooks");
 const { isAsyncFunction, isGeneratorFunction } = require("node:util").types;
 const { InvalidArgument } = require("./errors");
 const { linkTo } = require("./fence-drivers");
+const { Loan } = require("./fence-loan");
 const { SQLITE, FenceError, inTransaction, claimsOf, staleToken, claimError, savepointError } = require("./fence-stores");
+const { warn } = require("./notices");
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
 /** @import { Claim } from "./fence-stores" */
@@ -79,18 +81,34 @@ async function transactOnLink(link, plan) {
 }
 
 /** @param {Link} link @param {Plan} plan */
-async function beginAndCommit({ store, connection, begin, send }, { claims, isolation, work }) {
+async function beginAndCommit(link, { claims, isolation, work }) {
+  const { store, connection, begin, send } = link;
   /** @param {Claim} claim */
   const pass = (claim) => send(claim).catch((error) => Promise.reject(claimError(store, claim, error)));
   await begin(isolation);
   for (const claim of claims) await pass(claim);
   await connection.query("SAVEPOINT fencelock");
-  const result = await work(connection);
+  const result = await runWork(link, work);
   await connection.query("RELEASE SAVEPOINT fencelock").catch((error) => Promise.reject(savepointError(store, error)));
   // A resource's first claim does not wait for readers, so they check again.
   for (const claim of claims) if (claim.isShared) await pass(claim);
   await connection.query("COMMIT");
   return result;
+}
+
+/** @param {Link} link @param {Work} work */
+async function runWork(link, work) {
+  const loan = new Loan(), close = () => { loan.isOpen = false; };
+  const stopWatching = link.watchEnd?.(close);
+  try {
+    const result = await work(loan.view(link.connection));
+    if (link.isPool && !loan.isUsed)
+      warn("the work of fenced() did not use its connection: statements on the pool are not protected");
+    return result;
+  } finally {
+    close();
+    stopWatching?.();
+  }
 }
 
 /** During an `await`, the rest of the program would use the same transaction. @param {any} database @param {Plan} plan */

@@ -166,7 +166,7 @@ class Cases:
         for statements in ["COMMIT"], ["ROLLBACK"], ["COMMIT", "BEGIN", "INSERT INTO payment VALUES (1)"]:
             self.enter()
             for statement in statements:
-                self.expect("ok", "sql", statement)
+                self.expect(f"ok|{ENDED}", "sql", statement)
             self.expect(ENDED, "return")
         self.assert_payments()
 
@@ -211,6 +211,14 @@ class PostgresqlCases:
             self.assertRegex(self.player.hear(), "^error .*could not serialize")
             self.enter()
             self.expect("ok", "return")
+
+    def test_a_commit_that_fails_leaves_the_connection_usable(self):
+        self.enter()
+        self.expect("ok", "sql", "CREATE TABLE once (id int UNIQUE INITIALLY DEFERRED)")
+        self.expect("ok", "sql", "INSERT INTO once VALUES (1), (1)")
+        self.expect("error .*duplicate key.*", "return")
+        if isinstance(self, ConnectionCases):
+            self.expect("ok", "commit")
 
     def test_the_guard_accepts_the_work(self):
         self.database.query("CREATE TRIGGER fenced BEFORE INSERT ON payment EXECUTE FUNCTION fencelock.guard('ledger')")

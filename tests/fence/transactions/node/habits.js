@@ -1,6 +1,7 @@
 "use strict";
 // What only the drivers of Node.js invite.
 const assert = require("node:assert/strict");
+const { promisify } = require("node:util");
 const { fenced } = require("fencelock");
 
 async function wrongArgumentsAreNamed(database, lock) {
@@ -44,10 +45,49 @@ async function autocommitIsRestored(database, lock) {
   }
 }
 
+async function codeThatOutlivesTheWorkCannotWrite(database, lock) {
+  const sql = "INSERT INTO payment VALUES (1)", ended = { reason: "TRANSACTION_ENDED" };
+  let branch;
+  await assert.rejects(fenced(database, lock, (connection) => {
+    branch = connection.query("SELECT 1").then(() => connection.query(sql));
+    return Promise.all([branch, Promise.reject(new Error("of the work"))]);
+  }), /of the work/);
+  await assert.rejects(branch, ended);
+  const [kept, prepared] = await fenced(database, lock, async (connection) => [connection, await connection.prepare?.(sql)]);
+  await assert.rejects(kept.query(sql), ended);
+  await assert.rejects(prepared ? prepared.execute([]) : promisify(kept.query)(sql), ended);
+}
+
+async function noStatementFollowsTheEndOfTheTransaction(database, lock) {
+  for (const end of ["COMMIT", "ROLLBACK"]) {
+    await assert.rejects(fenced(database, lock, async (connection) => {
+      await connection.query(end);
+      await connection.query("INSERT INTO payment VALUES (1)");
+    }), /was not sent/);
+  }
+  await fenced(database, lock, async (connection) => {
+    await connection.query("SAVEPOINT own; ROLLBACK TO own");
+    assert.deepEqual((await connection.query("SELECT * FROM payment")).rows, []);
+  });
+}
+
+async function workThatIgnoresItsConnectionWarns(pool, lock) {
+  const warnings = [], collect = ({ message }) => warnings.push(message);
+  process.on("warning", collect);
+  await fenced(pool, lock, (connection) => connection.query("SELECT 1"));
+  assert.deepEqual(warnings, []);
+  await fenced(pool, lock, () => {});
+  process.off("warning", collect);
+  assert.match(warnings.join(), /did not use its connection/);
+}
+
 module.exports = async (driver, database, lock) => {
   await wrongArgumentsAreNamed(database, lock);
   if (driver === "better-sqlite3") return asynchronousWorkIsRefused(database, lock);
   if (["mysql2", "mysql2-pool"].includes(driver)) await autocommitIsRestored(database, lock);
   await concurrentCallsNeedAPool(database, lock, driver.endsWith("pool"));
+  await codeThatOutlivesTheWorkCannotWrite(database, lock);
+  if (driver.startsWith("pg")) await noStatementFollowsTheEndOfTheTransaction(database, lock);
+  if (driver.endsWith("pool")) await workThatIgnoresItsConnectionWarns(database, lock);
   return theIsolationLevelApplies(database, lock, driver.startsWith("pg"));
 };
