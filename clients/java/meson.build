@@ -12,6 +12,6 @@ java_package = custom_target('java-package',
         'dev/fencelock/LockTimeout.java', 'dev/fencelock/Loss.java', 'dev/fencelock/ManagedWait.java',
         'dev/fencelock/Mode.java', 'dev/fencelock/NameInfo.java', 'dev/fencelock/PermissionDenied.java',
         'dev/fencelock/TestNode.java', 'dev/fencelock/Tier.java', 'dev/fencelock/Unavailable.java',
-        'dev/fencelock/Watch.java', 'dev/fencelock/WatchEvent.java'),
+        'dev/fencelock/Watch.java', 'dev/fencelock/WatchEvent.java', 'dev/fencelock/WorkConnection.java'),
     command: [files('build'), '@INPUT@', '@OUTPUT@'])
 packages += java_package

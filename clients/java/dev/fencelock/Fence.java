@@ -88,7 +88,12 @@ public final class Fence {
     public <T, E extends Exception> T call(DataSource pool, Query<T, E> work) throws SQLException, E {
         enter(pool); // the claim on a second connection would wait for its own caller
         try (Connection connection = pool.getConnection()) {
-            return call(connection, work);
+            var lent = new WorkConnection(connection);
+            T result = transactOnce(connection, unused -> work.call(lent.view()));
+            if (!lent.isUsed())
+                Listeners.warn("the fenced work did not use its connection, and other connections are not protected: with "
+                    + "JdbcTemplate or JPA, use Fence.join()");
+            return result;
         } finally {
             entered.get().remove(pool);
         }
@@ -96,17 +101,13 @@ public final class Fence {
 
     /** Like {@link #run(Connection, Work)}, and returns the result of the work. */
     public <T, E extends Exception> T call(Connection connection, Query<T, E> work) throws SQLException, E {
-        enter(connection);
-        try {
-            return transact(connection, work);
-        } finally {
-            entered.get().remove(connection);
-        }
+        return transactOnce(WorkConnection.unwrap(connection), own -> work.call(new WorkConnection(own).view()));
     }
 
     /**
      * Fences a transaction that a framework commits, as with Spring's {@code @Transactional}. Call it before the first read,
-     * and let its exceptions roll the transaction back.
+     * and let its exceptions roll the transaction back. Later in a transaction, it accepts only tokens that are already
+     * claimed, for example by the calling method.
      */
     public void join(Connection connection) {
         locks.forEach(lock -> lock.check(Duration.ZERO));
@@ -115,18 +116,32 @@ public final class Fence {
                 throw new FenceException("NO_TRANSACTION", "a fence outside a transaction protects nothing: begin a "
                     + "transaction, or use Fence.run()", null);
             FenceStore store = FenceStore.of(connection);
-            store.requireIdle(connection);
-            for (Claim claim : claims)
-                store.send(connection, claim);
+            boolean isIdle = store.isIdle(connection);
+            for (Claim claim : claims) {
+                if (isIdle)
+                    store.send(connection, claim);
+                else
+                    store.requireClaimed(connection, claim);
+            }
         } catch (SQLException error) { // frameworks commit after a checked exception
             throw new FenceException("CLAIM_FAILED", "cannot claim the token: " + error.getMessage(), error);
+        }
+    }
+
+    private <T, E extends Exception> T transactOnce(Connection connection, Query<T, E> work) throws SQLException, E {
+        enter(connection);
+        try {
+            return transact(connection, work);
+        } finally {
+            entered.get().remove(connection);
         }
     }
 
     private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
         locks.forEach(lock -> lock.check(Duration.ZERO));
         FenceStore store = FenceStore.of(connection);
-        store.requireIdle(connection);
+        if (!store.isIdle(connection))
+            throw FenceException.inTransaction(null);
         boolean wasAutoCommit = connection.getAutoCommit();
         connection.setAutoCommit(false);
         T result;

@@ -26,6 +26,7 @@ enum FenceStore {
     }
 
     private static final String ACTIVE_SQL_TRANSACTION = "25001";
+    private static final List<String> UNCLAIMED = List.of("FL002", "32002");
 
     private final String claimSql;
     private final String checkSharedSql;
@@ -56,21 +57,39 @@ enum FenceStore {
      * JDBC does not say whether a transaction is in progress, but its access mode can be set only before. SQLite cannot tell,
      * and refuses a claim from an outdated snapshot by itself.
      */
-    void requireIdle(Connection connection) throws SQLException {
+    boolean isIdle(Connection connection) throws SQLException {
         try {
             if (this == POSTGRESQL)
                 connection.setReadOnly(connection.isReadOnly());
             else if (this == MYSQL)
                 execute(connection, connection.isReadOnly() ? "SET TRANSACTION READ ONLY" : "SET TRANSACTION READ WRITE");
+            return true;
         } catch (SQLException error) {
             if (ACTIVE_SQL_TRANSACTION.equals(error.getSQLState()))
+                return false;
+            throw error;
+        }
+    }
+
+    /** For a transaction that is not idle: it may have read, so a first claim would come too late. */
+    void requireClaimed(Connection connection, Claim claim) throws SQLException {
+        if (claim.isShared)
+            throw FenceException.inTransaction(null);
+        try {
+            send(connection, claim, this == MYSQL ? "CALL fencelock_check(UNHEX(?), ?)" : "SELECT fencelock.check(?, ?)");
+        } catch (SQLException error) {
+            if (reports(error, UNCLAIMED))
                 throw FenceException.inTransaction(error);
             throw error;
         }
     }
 
     void send(Connection connection, Claim claim) throws SQLException {
-        try (var statement = connection.prepareStatement(claim.isShared ? checkSharedSql : claimSql)) {
+        send(connection, claim, claim.isShared ? checkSharedSql : claimSql);
+    }
+
+    private void send(Connection connection, Claim claim, String sql) throws SQLException {
+        try (var statement = connection.prepareStatement(sql)) {
             // MySQL compares bytes, which must not depend on the character set of a holder's connection.
             statement.setString(1, this == MYSQL ? HexFormat.of().formatHex(claim.resource.getBytes(UTF_8)) : claim.resource);
             statement.setLong(2, claim.token);

@@ -6,8 +6,10 @@ import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -75,6 +77,10 @@ public class Player {
             }
             case "example" -> example(fields[1], locks.get(fields[2]));
             case "habits" -> {
+                theWorkCannotCommit();
+                workThatIgnoresItsConnectionWarns();
+                if (!own.getMetaData().getDatabaseProductName().equals("SQLite"))
+                    aLaterJoinNeedsAClaimedToken();
                 return habits(Fence.of(locks.get(fields[1])));
             }
             default -> throw new IllegalArgumentException(fields[0]);
@@ -135,6 +141,53 @@ public class Player {
         } else {
             // EXAMPLE 1
         }
+    }
+
+    static void expectRefusal(String text, Fence.Work<SQLException> work, Connection connection) throws SQLException {
+        try {
+            work.run(connection);
+        } catch (FencelockException error) {
+            if (error.getMessage().contains(text))
+                return;
+            throw error;
+        }
+        throw new IllegalStateException("not refused: " + text);
+    }
+
+    static void theWorkCannotCommit() throws SQLException {
+        Fence.of("batches", 1).run(own, connection -> {
+            expectRefusal("would end", Connection::commit, connection);
+            expectRefusal("would end", same -> same.setAutoCommit(true), connection);
+            expectRefusal("in progress", same -> Fence.of("batches", 1).run(same, unused -> {}), connection);
+        });
+    }
+
+    static void workThatIgnoresItsConnectionWarns() throws SQLException {
+        var warnings = new ArrayList<String>();
+        Logger logger = Logger.getLogger("dev.fencelock");
+        logger.setFilter(entry -> !warnings.add(entry.getMessage()));
+        Fence.of("template", 1).run(dataSource, connection -> execute(connection, "SELECT 1"));
+        Fence.of("template", 1).run(dataSource, unused -> new JdbcTemplate(dataSource).execute("SELECT 1"));
+        logger.setFilter(null);
+        if (warnings.size() != 1 || !warnings.get(0).contains("did not use"))
+            throw new IllegalStateException("warnings: " + warnings);
+    }
+
+    static void aLaterJoinNeedsAClaimedToken() throws SQLException {
+        Fence first = Fence.of("first", 2), second = Fence.of("second", 2);
+        joinInOneTransaction(first.and(second), first, second);
+        expectRefusal("in progress", unused -> joinInOneTransaction(first, Fence.of("second", 3)), null);
+        expectRefusal("higher token", unused -> joinInOneTransaction(first, Fence.of("second", 1)), null);
+    }
+
+    static void joinInOneTransaction(Fence... fences) {
+        new TransactionTemplate(new DataSourceTransactionManager(dataSource)).execute(status -> {
+            for (Fence fence : fences) {
+                fence.join(DataSourceUtils.getConnection(dataSource));
+                new JdbcTemplate(dataSource).queryForList("SELECT * FROM invoice");
+            }
+            return null;
+        });
     }
 
     /** The result of the work is returned, the auto-commit mode is kept, and join() needs a transaction. */
