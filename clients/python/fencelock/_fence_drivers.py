@@ -4,13 +4,14 @@ Autocommit is off during the work: if the work ends the transaction, its later w
 """
 from __future__ import annotations
 
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, AsyncIterator, Callable, Iterator
 
-from ._fence import MYSQL, POSTGRESQL, SQLITE, Claim, Fence, in_transaction
+from ._fence import MYSQL, POSTGRESQL, SQLITE, Claim, Fence, FenceError, in_transaction
 
 _PQTRANS_BUSY = (1, 2, 3)  # libpq's ACTIVE, INTRANS and INERROR
+_STATUS_READY = 1  # of psycopg 2
 _SERVER_STATUS_IN_TRANS = 1  # of MySQL's protocol
 
 
@@ -18,8 +19,22 @@ _SERVER_STATUS_IN_TRANS = 1  # of MySQL's protocol
 def psycopg2_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     _require_idle(connection)
     restore = _override(connection, "autocommit", False)
-    with _committing(connection, restore), fence.on_cursor(POSTGRESQL, connection.cursor()):
+    transaction = _Psycopg2Transaction(connection)
+    with _committing(transaction, restore), fence.on_cursor(POSTGRESQL, connection.cursor()):
         yield connection
+
+
+class _Psycopg2Transaction:
+    """After tpc_begin(), psycopg 2 forbids commit(). Without tpc_prepare(), it sends an ordinary BEGIN and COMMIT."""
+
+    def __init__(self, connection: Any):
+        self._connection, self.commit, self.Error = connection, connection.tpc_commit, connection.Error
+        connection.tpc_begin("fencelock")
+
+    def rollback(self) -> None:
+        if self._connection.status == _STATUS_READY:  # after a failed commit, tpc_rollback() needs a new transaction
+            self._connection.cursor().execute("SELECT 1")
+        self._connection.tpc_rollback()
 
 
 @contextmanager
@@ -59,7 +74,10 @@ def pymysql_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     connection.autocommit(False)
     with _committing(connection, restore):
         connection.begin()
-        with fence.on_cursor(MYSQL, connection.cursor()):
+        with fence.on_cursor(MYSQL, connection.cursor()), ExitStack() as stack:
+            for method in "begin", "commit":
+                setattr(connection, method, partial(_refuse_commit, method))
+                stack.callback(delattr, connection, method)
             yield connection
 
 
@@ -77,6 +95,11 @@ def sqlite3_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
             connection.execute("BEGIN")  # the claim comes first, and waits for the write lock as IMMEDIATE would
         with fence.on_cursor(SQLITE, connection.cursor(), "?"):
             yield connection
+
+
+def _refuse_commit(method: str) -> None:
+    raise FenceError(f"{method}() would end the fenced transaction inside the work: use one fenced() for each commit",
+                     reason="IN_TRANSACTION")
 
 
 def _require_idle(connection: Any) -> None:

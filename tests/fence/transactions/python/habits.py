@@ -79,7 +79,7 @@ def an_election_fences_only_while_it_leads(_, database, _lock):
 
 @habit("(psycopg2|pymysql|sqlite3)-autocommit")
 def writes_after_a_commit_are_undone_and_autocommit_returns(driver, database, lock):
-    with expect.assertRaises(FenceError), fenced(database, lock):
+    with expect.assertRaisesRegex(Exception, "commit"), fenced(database, lock):
         database.commit()
         driver.execute(database, "INSERT INTO payment VALUES (1)")
     with fenced(database, lock):
@@ -109,6 +109,13 @@ def outside_a_transaction_a_claim_warns_and_a_check_fails(driver, database, lock
 def claim_refuses_an_async_cursor(_, database, lock):
     with expect.assertRaisesRegex(TypeError, "async with"):
         postgresql.claim(database.cursor(), lock)
+
+
+@habit("(psycopg2?|pymysql)(-autocommit)?")
+def the_work_cannot_commit_in_batches(_, database, lock):
+    with fenced(database, lock):
+        expect.assertRaisesRegex(Exception, "commit", database.commit)
+    database.commit()
 
 
 @habit("psycopg-autocommit")
