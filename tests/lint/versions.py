@@ -6,7 +6,7 @@ import tree
 
 VERSIONS = {
     "meson.build": r"^    version: '(.+)',$",
-    "CHANGELOG.md": r"\A# Changes\n\n## ([^,]+), ",
+    "CHANGELOG.md": r"(?s)\A.*?^## ([\d.]+), ",
     "clients/go/README.md": r"/clients/go@v(\S+)",
     "clients/java/README.md": r"dev\.fencelock:fencelock:([\d.]+\d)",
     "clients/java/pom.xml": r"<artifactId>fencelock</artifactId>\s*<version>(.+)</version>",
