@@ -209,14 +209,15 @@ void fl_node__lost_calls_deinit(struct fl_node *node);
 struct watches {
     struct watch_chunk *first, *last; /* the ring of changes, in order */
     size_t n_changes;
-    uint64_t end;            /* position of its end: all bytes ever written */
-    uint64_t entry_at;       /* position of the first change of the present entry */
-    uint64_t lost_index;     /* changes up to this index may be deleted */
-    struct fl_map names;     /* watches of one name, waiting for a change */
-    struct fl_list prefixes; /* watches of a prefix, waiting for a change */
-    struct fl_list due;      /* watches with events to send, and credit */
-    struct fl_map by_tag;    /* all watches */
+    uint64_t end;           /* position of its end: all bytes ever written */
+    uint64_t entry_at;      /* position of the first change of the present entry */
+    uint64_t lost_index;    /* changes up to this index may be deleted */
+    struct fl_map names;    /* watches of one name, waiting for a change */
+    struct fl_map prefixes; /* watches of a prefix, waiting for a change */
+    struct fl_list due;     /* watches with events to send, and credit */
+    struct fl_map by_tag;   /* all watches */
     size_t n, n_prefixes;
+    uint16_t n_prefixes_by_len[FL_NAME_MAX + 1];
 };
 
 void fl_node__watches_deinit(struct fl_node *node);

@@ -50,7 +50,6 @@ struct fl_node *fl_node_new(const struct fl_node_config *config, const struct fl
     fl_list_init(&node->rounds.ready_reads);
     fl_list_init(&node->liveness.due);
     fl_list_init(&node->liveness.expired);
-    fl_list_init(&node->watches.prefixes);
     fl_list_init(&node->watches.due);
     return node;
 }

@@ -30,8 +30,9 @@
 #define BYTES_MAX   (8u << 20)
 /* Limits the memory of watches. */
 #define WATCHES_MAX 100000u
-/* Limits the work per change, which is compared with each prefix. */
-#define PREFIXES_MAX 256u
+/* Limits the work per change, because all of them may match it. */
+#define PREFIXES_MAX 10000u
+_Static_assert(PREFIXES_MAX <= UINT16_MAX, "they are counted in n_prefixes_by_len");
 
 #define CHUNK_SIZE (128u * 1024)
 
@@ -67,8 +68,8 @@ struct snapshot {
 /* A watch that has caught up is in `prefixes` or `names`, and waits for a change. One with events
  * to send is in `due`. One without credit is in no list. */
 struct watch {
-    struct fl_list in_link, in_place; /* in_place: in `prefixes` or `due`, or linked to a watch of
-                                       * the same name */
+    struct fl_list in_link,
+        in_place; /* in_place: in `due`, or linked to a watch of the same name or prefix */
     struct link *link;
     uint64_t tag, hash, from_index;
     uint64_t position; /* in the ring */
@@ -120,6 +121,7 @@ void fl_node__watches_deinit(struct fl_node *node)
 {
     forget_changes(&node->watches);
     fl_map_deinit(&node->watches.names);
+    fl_map_deinit(&node->watches.prefixes);
     fl_map_deinit(&node->watches.by_tag);
 }
 
@@ -220,38 +222,36 @@ static const struct change *next_change(struct watch_chunk **chunk, uint64_t *po
 
 /* --- Waiting and due watches --- */
 
+static struct fl_map *waiting_like(struct fl_node *node, const struct watch *watch)
+{
+    return watch->is_prefix ? &node->watches.prefixes : &node->watches.names;
+}
+
 static void watch_wait(struct fl_node *node, struct watch *watch)
 {
-    struct watches *watches = &node->watches;
-    struct watch *same_name;
+    struct fl_map *waiting = waiting_like(node, watch);
+    struct watch *same_name = fl_map_find(waiting, watch->hash, watches_name, &watch->name);
 
     watch->is_waiting = true;
-    if (watch->is_prefix) {
-        fl_list_append(&watches->prefixes, &watch->in_place);
-        return;
-    }
-    same_name = fl_map_find(&watches->names, watch->hash, watches_name, &watch->name);
     if (same_name != NULL)
         fl_list_append(&same_name->in_place, &watch->in_place);
     else
-        fl_map_insert(&watches->names, watch->hash, watch);
+        fl_map_insert(waiting, watch->hash, watch);
 }
 
 /* Removes the watch from its list. */
 static void watch_detach(struct fl_node *node, struct watch *watch)
 {
-    struct watches *watches = &node->watches;
+    struct fl_map *waiting = waiting_like(node, watch);
     struct fl_list *same_name = fl_list_first(&watch->in_place);
 
-    if (watch->is_waiting && !watch->is_prefix &&
-        fl_map_remove(&watches->names, watch->hash, watch) && same_name != NULL)
-        fl_map_insert(&watches->names, watch->hash,
-                      FL_CONTAINER_OF(same_name, struct watch, in_place));
+    if (watch->is_waiting && fl_map_remove(waiting, watch->hash, watch) && same_name != NULL)
+        fl_map_insert(waiting, watch->hash, FL_CONTAINER_OF(same_name, struct watch, in_place));
     watch->is_waiting = false;
     fl_list_remove(&watch->in_place);
 }
 
-/* Makes waiting watches (of one name, or of prefixes) due, with events from `place` on. */
+/* Makes waiting watches (of one name or prefix) due, with events from `place` on. */
 static void wake_all(struct watches *watches, struct fl_list *waiting, uint64_t position)
 {
     FL_LIST_EACH(at, waiting)
@@ -264,19 +264,32 @@ static void wake_all(struct watches *watches, struct fl_list *waiting, uint64_t 
     }
 }
 
-static void wake_name(struct fl_node *node, struct fl_str name, uint64_t position)
+static void wake_name(struct fl_node *node, struct fl_map *waiting, struct fl_str name,
+                      uint64_t position)
 {
     struct watches *watches = &node->watches;
     uint64_t hash = hash_name(node, name);
-    struct watch *first = fl_map_find(&watches->names, hash, watches_name, &name);
+    struct watch *first = fl_map_find(waiting, hash, watches_name, &name);
 
     if (first == NULL)
         return;
-    fl_map_remove(&watches->names, hash, first);
+    fl_map_remove(waiting, hash, first);
     wake_all(watches, &first->in_place, position);
     first->is_waiting = false;
     first->position = position;
     fl_list_append(&watches->due, &first->in_place);
+}
+
+static void wake_matching(struct fl_node *node, struct fl_str name, uint64_t position)
+{
+    struct watches *watches = &node->watches;
+
+    for (size_t len = 0; watches->prefixes.len > 0 && len <= name.len; len++) {
+        if (watches->n_prefixes_by_len[len] != 0)
+            wake_name(node, &watches->prefixes, (struct fl_str){name.data, len}, position);
+    }
+    if (watches->names.len > 0)
+        wake_name(node, &watches->names, name, position);
 }
 
 void fl_node__watch_entry_done(struct fl_node *node)
@@ -284,13 +297,11 @@ void fl_node__watch_entry_done(struct fl_node *node)
     struct watches *watches = &node->watches;
     struct watch_chunk *chunk = chunk_of(watches, watches->entry_at);
 
-    if (watches->entry_at != watches->end)
-        wake_all(watches, &watches->prefixes, watches->entry_at);
-    while (watches->names.len > 0 && watches->entry_at != watches->end) {
+    while (watches->names.len + watches->prefixes.len > 0 && watches->entry_at != watches->end) {
         uint64_t position = watches->entry_at;
         const struct change *change = next_change(&chunk, &watches->entry_at);
 
-        wake_name(node, (struct fl_str){change->name, change->name_len}, position);
+        wake_matching(node, (struct fl_str){change->name, change->name_len}, position);
     }
     watches->entry_at = watches->end;
     forget_oldest(watches);
@@ -462,6 +473,7 @@ static void watch_free(struct fl_node *node, struct watch *watch)
 
     watches->n--;
     watches->n_prefixes -= watch->is_prefix;
+    watches->n_prefixes_by_len[watch->name.len] -= watch->is_prefix;
     fl_map_remove(&watches->by_tag, hash_tag(watch->link, watch->tag), watch);
     watch_detach(node, watch);
     fl_list_remove(&watch->in_link);
@@ -587,6 +599,7 @@ static struct watch *watch_new(struct fl_node *node, struct link *link,
     fl_map_insert(&watches->by_tag, hash_tag(link, watch->tag), watch);
     watches->n++;
     watches->n_prefixes += watch->is_prefix;
+    watches->n_prefixes_by_len[watch->name.len] += watch->is_prefix;
     return watch;
 }
 

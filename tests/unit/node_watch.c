@@ -372,3 +372,22 @@ TEST_WITH(a_watch_of_a_slow_client_ends, struct rig *rig)
     assert_int_equal(told(rig, tag, FL_WATCH_WINDOW)->type, FL_PUSH_WATCH_END);
     assert_null(told(rig, tag, FL_WATCH_WINDOW + 1));
 }
+
+TEST_WITH(each_of_1500_teams_can_watch_its_prefix, struct rig *rig)
+{
+    uint64_t tags[1500], all = watch(rig, 1, "", true, 0), twin = watch(rig, 1, "t14", true, 0);
+    uint64_t exact = watch(rig, 1, "t14", false, 0);
+
+    for (unsigned i = 0; i < FL_ARRAY_LEN(tags); i++) {
+        char prefix[16];
+
+        snprintf(prefix, sizeof prefix, "t%u", i);
+        tags[i] = watch(rig, 1, prefix, true, 0);
+    }
+    rig_release(rig, "t1499", rig_hold(rig, 1, "t1499"));
+    for (unsigned i = 0; i < FL_ARRAY_LEN(tags); i++)
+        assert_int_equal(told(rig, tags[i], 2) != NULL, i == 1 || i == 14 || i == 149 || i == 1499);
+    assert_non_null(told(rig, all, 2));
+    assert_non_null(told(rig, twin, 2));
+    assert_null(told(rig, exact, 1));
+}
