@@ -220,7 +220,7 @@ static bool set_client_certs(struct fl_options *o, const struct row *row, const 
 static bool add_metrics_prefix(struct fl_options *o, const struct row *row, const char *value)
 {
     (void)row;
-    if (!is_text(value, 64) || o->n_metrics_prefixes == FL_PREFIXES_MAX)
+    if (!is_text(value, 64) || o->n_metrics_prefixes == FL_METER_PREFIXES_MAX)
         return false;
     o->metrics_prefixes[o->n_metrics_prefixes++] = fl_xstrdup(value);
     return true;
@@ -290,7 +290,7 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 #define AT(field)       offsetof(struct fl_options, field)
 #define ADDRESS         "HOST:PORT, [IPV6]:PORT or *:PORT"
 #define PEERS           "ID=HOST:PORT (node ID and peer address), for at most 16 nodes"
-#define PREFIXES        "1 to 64 bytes of text, for at most 32 prefixes"
+#define PREFIXES        "1 to 64 bytes of text, for at most 2048 prefixes"
 #define HTTP_HOST       "NAME or NAME:PORT"
 #define REDIS           "a list of servers, each with at most 300 bytes"
 #define STRICT_PREFIXES "1 to 64 bytes of text without a comma"

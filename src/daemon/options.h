@@ -10,11 +10,11 @@
 
 #include "base/text.h"
 #include "net/peer_tls.h"
+#include "node/meter.h"
 #include "node/quotas.h"
 
 #define FL_PEERS_MAX 16
 /* The same limit as in node/meter.h. */
-#define FL_PREFIXES_MAX   32
 #define FL_PEER_NAMES_MAX 64
 /* At least the number of rows in options.c. */
 #define FL_OPTIONS_MAX 96
@@ -33,7 +33,7 @@ struct fl_options {
         char *address;
     } peers[FL_PEERS_MAX];
     unsigned n_peers;
-    char *metrics_prefixes[FL_PREFIXES_MAX];
+    char *metrics_prefixes[FL_METER_PREFIXES_MAX];
     unsigned n_metrics_prefixes;
     char *tls_cert, *tls_key, *tls_ca; /* all or none; none: no TLS */
     char *tls_client_ca;               /* NULL: tls_ca */

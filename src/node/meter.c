@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/prefix_search.h"
 #include "base/top.h"
 #include "node/internal.h"
 
@@ -21,6 +22,8 @@
 #define SAMPLE_EACH 16u
 /* Names visited for the oldest holds between two ticks: less than a millisecond's work. */
 #define NAMES_PER_LOOK 1000u
+/* The least share of a prefix. Prefixes for which nothing is left come first at the next tick. */
+#define NAMES_PER_WALK_MIN 250u
 
 /* Finds the oldest hold of one prefix. Each call continues after the last visited name. */
 struct walk {
@@ -35,9 +38,32 @@ struct fl_meter {
     uint64_t faded_ms;
     uint32_t n_seen; /* since the last tick */
     bool is_leader;
-    struct walk walks[FL_METER_PREFIXES_MAX + 1];
-    struct fl_figures sums; /* only the counters are used */
+    struct walk *walks; /* owned; one per prefix */
+    unsigned next_walk;
+    struct fl_figures sums; /* only the counters and the prefixes (owned) are used */
 };
+
+static int compare_prefixes(const void *a, const void *b)
+{
+    const struct fl_figures_prefix *first = a, *second = b;
+
+    return strcmp(first->prefix, second->prefix);
+}
+
+/* Without duplicates, which would repeat time series. */
+static void set_prefixes(struct fl_figures *sums, const char *const *prefixes, unsigned n)
+{
+    struct fl_figures_prefix *rows = fl_xcalloc(n + 1, sizeof *rows);
+
+    for (unsigned i = 0; i < n; i++)
+        snprintf(rows[i].prefix, sizeof rows[i].prefix, "%s", prefixes[i]);
+    qsort(rows, n, sizeof *rows, compare_prefixes);
+    for (unsigned i = 0; i <= n; i++) {
+        if (i == n || compare_prefixes(&rows[i], &rows[i + 1]) != 0)
+            rows[sums->n_prefixes++] = rows[i];
+    }
+    sums->prefixes = rows;
+}
 
 struct fl_meter *fl_meter_new(const char *const *prefixes, unsigned n, struct fl_hash_key key)
 {
@@ -45,10 +71,8 @@ struct fl_meter *fl_meter_new(const char *const *prefixes, unsigned n, struct fl
 
     meter->busiest = fl_top_new(SKETCH_PLACES, FL_NAME_MAX, key);
     meter->contended = fl_top_new(SKETCH_PLACES, FL_NAME_MAX, key);
-    for (unsigned i = 0; i < n && i < FL_METER_PREFIXES_MAX; i++)
-        snprintf(meter->sums.prefixes[i].prefix, sizeof meter->sums.prefixes[i].prefix, "%s",
-                 prefixes[i]);
-    meter->sums.n_prefixes = (n < FL_METER_PREFIXES_MAX ? n : FL_METER_PREFIXES_MAX) + 1;
+    set_prefixes(&meter->sums, prefixes, n < FL_METER_PREFIXES_MAX ? n : FL_METER_PREFIXES_MAX);
+    meter->walks = fl_xcalloc(meter->sums.n_prefixes, sizeof *meter->walks);
     return meter;
 }
 
@@ -58,6 +82,8 @@ void fl_meter_free(struct fl_meter *meter)
         return;
     fl_top_free(meter->busiest);
     fl_top_free(meter->contended);
+    free(meter->walks);
+    free(meter->sums.prefixes);
     free(meter);
 }
 
@@ -94,18 +120,18 @@ static void count_acquire(struct fl_meter *meter, const struct fl_effect *effect
 
 /* --- Durations --- */
 
+static struct fl_str prefix_at(const void *table, unsigned row)
+{
+    return fl_str_from(((const struct fl_figures_prefix *)table)[row].prefix);
+}
+
 /* Returns the longest matching prefix; the last entry matches all names. */
 static struct fl_figures_prefix *prefix_of(struct fl_meter *meter, struct fl_str name)
 {
-    struct fl_figures_prefix *found = &meter->sums.prefixes[meter->sums.n_prefixes - 1];
+    unsigned last = meter->sums.n_prefixes - 1, row;
+    struct fl_prefix_search search = {name, meter->sums.prefixes, last, prefix_at};
 
-    for (unsigned i = 0; i + 1 < meter->sums.n_prefixes; i++) {
-        struct fl_str prefix = fl_str_from(meter->sums.prefixes[i].prefix);
-
-        if (prefix.len > strlen(found->prefix) && fl_str_has_prefix(name, prefix))
-            found = &meter->sums.prefixes[i];
-    }
-    return found;
+    return &meter->sums.prefixes[last != 0 && fl_prefix_search_next(&search, &row) ? row : last];
 }
 
 static void count(struct fl_meter *meter, const struct fl_effect *effect)
@@ -172,26 +198,38 @@ static bool look_at(void *ctx, const struct fl_name_info *info)
     return ++look->n < look->max;
 }
 
+/* Continues the walk whose turn it is. Returns the number of visited names. */
+static size_t walk_next(struct fl_meter *meter, const struct fl_machine *machine, size_t names_max)
+{
+    struct walk *walk = &meter->walks[meter->next_walk];
+    struct look look = {meter, &meter->sums.prefixes[meter->next_walk], walk, 0, names_max};
+
+    fl_machine_list(machine, fl_str_from(look.prefix->prefix),
+                    (struct fl_str){walk->last, walk->last_len}, look_at, &look);
+    if (look.n < look.max) {
+        walk->oldest_ms = walk->since_ms;
+        walk->since_ms = walk->last_len = 0;
+    }
+    meter->next_walk = (meter->next_walk + 1) % meter->sums.n_prefixes;
+    return look.n;
+}
+
 void fl_meter_look(struct fl_meter *meter, const struct fl_node *node)
 {
-    const struct fl_machine *machine = fl_node_machine(node);
     unsigned n = meter->sums.n_prefixes;
-    size_t left = NAMES_PER_LOOK;
+    size_t spent = 0;
 
+    for (unsigned i = 0; i < n && spent < NAMES_PER_LOOK; i++) {
+        size_t share = (NAMES_PER_LOOK - spent) / (n - i);
+
+        spent += 1 + walk_next(meter, fl_node_machine(node),
+                               share > NAMES_PER_WALK_MIN ? share : NAMES_PER_WALK_MIN);
+    }
     for (unsigned i = 0; i < n; i++) {
-        struct fl_figures_prefix *prefix = &meter->sums.prefixes[i];
-        struct walk *walk = &meter->walks[i];
-        struct look look = {meter, prefix, walk, 0, left / (n - i)};
+        uint64_t oldest_ms = meter->walks[i].oldest_ms;
 
-        fl_machine_list(machine, fl_str_from(prefix->prefix),
-                        (struct fl_str){walk->last, walk->last_len}, look_at, &look);
-        left -= look.n;
-        if (look.n < look.max) {
-            walk->oldest_ms = walk->since_ms;
-            walk->since_ms = walk->last_len = 0;
-        }
-        prefix->oldest_hold_ms =
-            walk->oldest_ms != 0 ? fl_node__log_now(node) - walk->oldest_ms : 0;
+        meter->sums.prefixes[i].oldest_hold_ms =
+            oldest_ms != 0 ? fl_node__log_now(node) - oldest_ms : 0;
     }
 }
 
@@ -227,19 +265,17 @@ static unsigned list_names(const struct fl_top *top, struct fl_figures_name *nam
     return (unsigned)n;
 }
 
-void fl_meter_figures(const struct fl_meter *meter, struct fl_figures *figures)
+struct fl_figures *fl_meter_figures(const struct fl_meter *meter, struct fl_str status)
 {
     const struct fl_figures *sums = &meter->sums;
+    size_t prefixes_size = sums->n_prefixes * sizeof *sums->prefixes;
+    struct fl_figures *figures = fl_xalloc(sizeof *figures + prefixes_size + status.len);
 
-    figures->leaderships = sums->leaderships;
-    figures->grants = sums->grants;
-    figures->queued = sums->queued;
-    figures->sessions_opened = sums->sessions_opened;
-    memcpy(figures->hold_ends, sums->hold_ends, sizeof sums->hold_ends);
-    memcpy(figures->wait_ends, sums->wait_ends, sizeof sums->wait_ends);
-    memcpy(figures->session_ends, sums->session_ends, sizeof sums->session_ends);
-    figures->n_prefixes = sums->n_prefixes;
-    memcpy(figures->prefixes, sums->prefixes, sums->n_prefixes * sizeof sums->prefixes[0]);
+    *figures = *sums;
+    figures->prefixes = memcpy(figures + 1, sums->prefixes, prefixes_size);
+    figures->status = memcpy(figures->prefixes + sums->n_prefixes, status.data, status.len);
+    figures->status_len = status.len;
     figures->n_busiest = list_names(meter->busiest, figures->busiest);
     figures->n_contended = list_names(meter->contended, figures->contended);
+    return figures;
 }

@@ -11,14 +11,14 @@
 #include "node/message.h"
 
 /* Each needs two histograms, which are fifty time series. */
-#define FL_METER_PREFIXES_MAX 32
+#define FL_METER_PREFIXES_MAX 2048
 #define FL_METER_PREFIX_BYTES 64
 #define FL_METER_NAMES        20 /* per list */
 #define FL_METER_CAUSES       (FL_CAUSE_LAST + 1)
 
 #define FL_FIGURES_REFUSALS 16
 
-/* A complete copy, without pointers. */
+/* A complete copy, in one allocation. */
 struct fl_figures {
     bool is_disk_full, is_memory_full;
     bool is_renewed; /* its directory is empty, or replaces a lost one and does not vote yet */
@@ -45,7 +45,7 @@ struct fl_figures {
         struct fl_timing wait;                  /* time until a grant; 0 if granted at once */
         struct fl_timing hold;
         uint64_t oldest_hold_ms; /* age of the oldest present hold; 0: none */
-    } prefixes[FL_METER_PREFIXES_MAX + 1];
+    } *prefixes;                 /* in byte order, but "" is last */
 
     unsigned n_busiest, n_contended;
     struct fl_figures_name {
@@ -55,7 +55,7 @@ struct fl_figures {
     } busiest[FL_METER_NAMES], contended[FL_METER_NAMES];
 
     size_t status_len;
-    uint8_t status[]; /* fl_node_status() */
+    uint8_t *status; /* fl_node_status() */
 };
 
 struct fl_meter;
@@ -71,7 +71,8 @@ void fl_meter_role(struct fl_meter *meter, bool is_leader);
 void fl_meter_tick(struct fl_meter *meter, uint64_t now_ms);
 /* Visits the next held names, to find the oldest hold of each prefix. */
 void fl_meter_look(struct fl_meter *meter, const struct fl_node *node);
-/* Sets the fields that the meter has; does not change the others. */
-void fl_meter_figures(const struct fl_meter *meter, struct fl_figures *figures);
+/* With the fields that the meter has, and a copy of `status`; the others are 0. The caller frees
+ * it. */
+struct fl_figures *fl_meter_figures(const struct fl_meter *meter, struct fl_str status);
 
 #endif

@@ -403,18 +403,13 @@ static void publish_figures(struct fl_member *m)
     const struct fl_placement *placement = fl_machine_placement(fl_node_machine(m->node));
     struct fl_figures *figures;
     struct fl_arena arena;
-    struct fl_str status;
 
-    fl_arena_init(&arena);
-    status = fl_node_status(m->node, &arena);
-    figures = fl_xcalloc(1, sizeof *figures + status.len);
-    figures->status_len = status.len;
-    memcpy(figures->status, status.data, status.len);
-    fl_arena_deinit(&arena);
     fl_meter_tick(m->meter, m->now_ms);
     fl_meter_look(m->meter, m->node);
     tell_more_lost_locks(m);
-    fl_meter_figures(m->meter, figures);
+    fl_arena_init(&arena);
+    figures = fl_meter_figures(m->meter, fl_node_status(m->node, &arena));
+    fl_arena_deinit(&arena);
     figures->is_disk_full = m->gossip.ours.is_full;
     figures->is_memory_full = m->gossip.ours.lacks_memory;
     figures->is_renewed = is_renewed(m);

@@ -20,10 +20,7 @@ static void acquire(struct fl_meter *meter, const char *name, enum fl_answer ans
 
 static struct fl_figures *figures_of(const struct fl_meter *meter)
 {
-    struct fl_figures *figures = fl_xcalloc(1, sizeof *figures);
-
-    fl_meter_figures(meter, figures);
-    return figures;
+    return fl_meter_figures(meter, FL_STR(""));
 }
 
 /* Frequent names are found among a million that occur once (C78). */
