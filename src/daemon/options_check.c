@@ -140,12 +140,16 @@ int fl_options_check(struct fl_options *o, char *why)
     char fault[80];
 
     if (o->check_backup != NULL)
-        return FL_OK;                        /* needs no other option */
-    if (strict_bytes > FL_MESSAGE_STR_MAX) { /* nodes send them to gateways */
+        return FL_OK;                         /* needs no other option */
+    if (strict_bytes > FL_STRICT_BYTES_MAX) { /* nodes send them to gateways */
         snprintf(fault, sizeof fault, "all prefixes together have %zu bytes, and the limit is %u",
-                 strict_bytes, (unsigned)FL_MESSAGE_STR_MAX);
+                 strict_bytes, (unsigned)FL_STRICT_BYTES_MAX);
         return refuse_option(o, "strict-prefix", fault, why);
     }
+    if (strict_bytes > FL_MESSAGE_STR_MAX && o->redis == NULL)
+        fl_warnings_add(&o->warnings,
+                        "gateways of 0.1.0 learn only a part of so many strict prefixes: set redis "
+                        "here too, so that Redis refuses the others");
     if (check_combinations(o, why) < 0 || check_tls(o, why) < 0 || check_listeners(o, why) < 0)
         return FL_E_INVALID;
     if (o->check_config && o->node_id != 0 && fl_options_peer(o, o->node_id) == NULL)

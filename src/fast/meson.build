@@ -1,6 +1,7 @@
 # The logic, without I/O: tested with a fake clock.
 fast_pure = files(
     'faults.c',
+    'prefix_list.c',
     'shards.c',
     'tier.c',
 )

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/lease.h"
 #include "fast/faults.h"
+#include "fast/prefix_list.h"
 
 /* Random, so that waiters do not poll at the same time. Limits the delay after a lost notification
  * (C42). */
@@ -575,21 +576,9 @@ void fl_tier_failover(struct fl_tier *tier, unsigned shard, uint64_t now_ms)
 
 /* ---- Prefixes reserved for the strict tier ---- */
 
-static bool has_prefix_of(const char *prefixes, struct fl_str name)
-{
-    while (*prefixes != '\0') {
-        struct fl_str prefix = {prefixes, strcspn(prefixes, ",")};
-
-        if (prefix.len != 0 && fl_str_has_prefix(name, prefix))
-            return true;
-        prefixes += prefix.len + (prefixes[prefix.len] != '\0');
-    }
-    return false;
-}
-
 static bool is_strict(const struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
-    return tier->strict != NULL && has_prefix_of(tier->strict, fl_str_from(hold->name));
+    return tier->strict != NULL && fl_prefix_list_matches(tier->strict, fl_str_from(hold->name));
 }
 
 static bool is_revoked(const struct fl_tier *tier, const struct fl_fast_hold *hold)
@@ -656,7 +645,7 @@ static void guard_answered(struct fl_tier *tier, struct fl_fast_hold *guard,
 
 int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard, uint64_t now_ms)
 {
-    char *copy = strdup(prefixes);
+    struct fl_prefix_list *copy = fl_prefix_list_new(prefixes);
     int r = copy != NULL ? FL_OK : FL_E_NOMEM;
 
     for (unsigned i = 0; r == 0 && is_guard && i < tier->shards->n; i++)
@@ -671,7 +660,7 @@ int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard
         /* Holds that wait for a response are checked when it arrives. */
         act_on(tier, &tier->states[i].idle, is_revoked, revoke, now_ms);
         act_on(tier, &tier->states[i].unsent, is_revoked, revoke, now_ms);
-        tier->states[i].guard.name = tier->strict;
+        tier->states[i].guard.name = copy->text;
     }
     fl_tier_tick(tier, now_ms);
     return FL_OK;

@@ -227,7 +227,7 @@ struct fl_tier {
     struct fl_tier_shard *states; /* owned; one for each of `shards` */
     struct fl_heap due;
     struct fl_list buckets[FL_TIER_BUCKETS]; /* of fl_fast_queue.bucket, by name */
-    char *strict; /* reserved for the strict tier: "invoice/,payout/", owned; NULL: none */
+    struct fl_prefix_list *strict;           /* reserved for the strict tier, owned; NULL: none */
     struct fl_fast_counts counts;
     struct fl_random random;
 };

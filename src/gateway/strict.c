@@ -6,12 +6,15 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/buf.h"
+#include "base/prefix_search.h"
+#include "node/message.h"
 
 struct fl_strict {
     char *by_source[FL_STRICT_SOURCES_MAX]; /* owned; NULL: none */
     char *text;                             /* owned: all lists; `prefixes` points into it */
     const char **prefixes;                  /* owned */
     size_t n;
+    struct fl_buf parts[FL_STRICT_SOURCES_MAX]; /* of lists that are not complete yet */
 };
 
 struct fl_strict *fl_strict_new(void)
@@ -23,8 +26,10 @@ void fl_strict_free(struct fl_strict *strict)
 {
     if (strict == NULL)
         return;
-    for (size_t i = 0; i < FL_STRICT_SOURCES_MAX; i++)
+    for (size_t i = 0; i < FL_STRICT_SOURCES_MAX; i++) {
         free(strict->by_source[i]);
+        fl_buf_deinit(&strict->parts[i]);
+    }
     free(strict->text);
     free(strict->prefixes);
     free(strict);
@@ -55,15 +60,26 @@ static void set_prefixes(struct fl_strict *strict, char *text)
             prefixes[strict->n++] = prefixes[i];
 }
 
+/* Returns whether the list is complete. See FL_STRICT_BYTES_MAX. */
+static bool add_part(struct fl_buf *list, struct fl_str part)
+{
+    if (!fl_str_has_prefix(part, FL_STR(",")))
+        fl_buf_clear(list);
+    fl_buf_put(list, part.data, part.len);
+    /* No node sends twice the limit: that only bounds our memory. */
+    return part.len == 0 || part.data[part.len - 1] != ',' || list->len > 2 * FL_STRICT_BYTES_MAX;
+}
+
 void fl_strict_set(struct fl_strict *strict, unsigned source, struct fl_str prefixes)
 {
     struct fl_buf all = FL_BUF_INIT;
 
     FL_REQUIRE(source < FL_STRICT_SOURCES_MAX);
+    if (!add_part(&strict->parts[source], prefixes))
+        return;
     free(strict->by_source[source]);
-    strict->by_source[source] = fl_xcalloc(prefixes.len + 1, 1);
-    if (prefixes.len > 0)
-        memcpy(strict->by_source[source], prefixes.data, prefixes.len);
+    fl_buf_put_u8(&strict->parts[source], '\0');
+    strict->by_source[source] = (char *)fl_buf_take(&strict->parts[source], &(size_t){0});
     for (size_t i = 0; i < FL_STRICT_SOURCES_MAX; i++)
         if (strict->by_source[i] != NULL)
             fl_buf_printf(&all, "%s,", strict->by_source[i]);
@@ -71,12 +87,16 @@ void fl_strict_set(struct fl_strict *strict, unsigned source, struct fl_str pref
     set_prefixes(strict, (char *)fl_buf_take(&all, &(size_t){0}));
 }
 
+static struct fl_str prefix_at(const void *table, unsigned row)
+{
+    return fl_str_from(((const char *const *)table)[row]);
+}
+
 bool fl_strict_has(const struct fl_strict *strict, struct fl_str name)
 {
-    for (size_t i = 0; i < strict->n; i++)
-        if (fl_str_has_prefix(name, fl_str_from(strict->prefixes[i])))
-            return true;
-    return false;
+    struct fl_prefix_search search = {name, strict->prefixes, (unsigned)strict->n, prefix_at};
+
+    return fl_prefix_search_next(&search, &(unsigned){0});
 }
 
 const char *const *fl_strict_prefixes(const struct fl_strict *strict, size_t *ret_n)

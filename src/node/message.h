@@ -21,6 +21,9 @@
 /* Maximum length of any string. Far above all limits of core/types.h, so that too long values are
  * answered with INVALID and their field, instead of closing the link. */
 #define FL_MESSAGE_STR_MAX 65535
+/* The strict prefixes of one node. A long list takes several FL_PUSH_STRICT: the comma at a cut
+ * ends one part and also begins the next. A gateway of level 1 keeps only the last part. */
+#define FL_STRICT_BYTES_MAX ((size_t)256 * 1024)
 
 /* node/calls.h describes each type. Types with fields listed here have a binary encoding: they are
  * frequent, or internal to the cluster. All others, and their replies, contain the message of the

@@ -1,5 +1,6 @@
 /* Replies and pushes. Each is one frame. */
 #include "base/alloc.h"
+#include "base/assert.h"
 #include "base/lineage.h"
 #include "node/internal.h"
 
@@ -173,10 +174,20 @@ void fl_node__push_members(struct fl_node *node, struct link *link)
 
 void fl_node__push_strict(struct fl_node *node, struct link *link)
 {
-    struct fl_push push = {
-        .type = FL_PUSH_STRICT,
-        .text = {(const char *)node->strict_prefixes.data, node->strict_prefixes.len}};
+    struct fl_push push = {.type = FL_PUSH_STRICT};
+    struct fl_str rest = {(const char *)node->strict_prefixes.data, node->strict_prefixes.len};
 
+    while (rest.len > FL_MESSAGE_STR_MAX) {
+        size_t cut = FL_MESSAGE_STR_MAX - 1;
+
+        while (cut > 0 && rest.data[cut] != ',')
+            cut--;
+        FL_REQUIRE(cut > 0);
+        push.text = (struct fl_str){rest.data, cut + 1};
+        fl_node__send_push(node, link, &push);
+        rest = (struct fl_str){rest.data + cut, rest.len - cut};
+    }
+    push.text = rest;
     fl_node__send_push(node, link, &push);
 }
 

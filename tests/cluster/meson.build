@@ -14,6 +14,7 @@ foreach name, seconds : {
     'proxy_answers': 15,
     'stock_clients': 5,
     'typed_input': 20,
+    'many_teams': 10,
     'zones': 20,
 }
     test(name, python,

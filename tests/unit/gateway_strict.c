@@ -50,3 +50,19 @@ TEST(clients_get_each_prefix_once)
     assert_string_equal(prefixes[2], "c/");
     fl_strict_free(strict);
 }
+
+TEST(a_list_in_parts_replaces_the_old_one_when_it_is_complete)
+{
+    struct fl_strict *strict = fl_strict_new();
+
+    fl_strict_set(strict, 0, FL_STR("old/"));
+    fl_strict_set(strict, 0, FL_STR("interrupted/,"));
+    fl_strict_set(strict, 0, FL_STR("a/,"));
+    fl_strict_set(strict, 0, FL_STR(",b/,"));
+    assert_true(fl_strict_has(strict, FL_STR("old/1")));
+    fl_strict_set(strict, 0, FL_STR(",c/"));
+    assert_true(fl_strict_has(strict, FL_STR("a/1")) && fl_strict_has(strict, FL_STR("c/1")));
+    assert_false(fl_strict_has(strict, FL_STR("old/1")));
+    assert_false(fl_strict_has(strict, FL_STR("interrupted/1")));
+    fl_strict_free(strict);
+}

@@ -2,8 +2,30 @@
 local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
 
+-- Of a long list, asks only for the beginnings of this name: a prefix has at most 64 bytes.
+local function strict_prefixes()
+    local few = redis.call('ZRANGEBYSCORE', KEYS[3], now_ms, '+inf', 'LIMIT', '0', '32')
+    if #few < 32 then
+        return few
+    end
+    local beginnings = {}
+    for len = 1, math.min(#KEYS[1] - 15, 64) do
+        beginnings[len] = string.sub(KEYS[1], 16, 15 + len)
+    end
+    local expiries = redis.pcall('ZMSCORE', KEYS[3], unpack(beginnings))
+    if expiries.err then -- the server or this user does not have the command
+        return redis.call('ZRANGEBYSCORE', KEYS[3], now_ms, '+inf')
+    end
+    for len, prefix in ipairs(beginnings) do
+        if expiries[len] and tonumber(expiries[len]) >= now_ms then
+            return {prefix}
+        end
+    end
+    return {}
+end
+
 -- Checked here, because a client may not know a new prefix yet (X1).
-for _, prefix in ipairs(redis.call('ZRANGEBYSCORE', KEYS[3], now_ms, '+inf')) do
+for _, prefix in ipairs(strict_prefixes()) do
     if string.sub(KEYS[1], 16, 15 + #prefix) == prefix then
         return {3, prefix}
     end
