@@ -4,6 +4,7 @@ base_lib = static_library('fencelock-base', files(
     'assert.c',
     'background_task.c',
     'buf.c',
+    'client_variables.c',
     'clock.c',
     'codec.c',
     'conf.c',

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/client_variables.h"
 #include "base/value.h"
 #include "client/cluster.h"
 #include "client/endpoints.h"
@@ -283,10 +284,17 @@ static char *own_name(const char *name)
     return strdup(text);
 }
 
+static void print_warning(void *ctx, const char *warning)
+{
+    (void)ctx;
+    fprintf(stderr, "libfencelock: %s\n", warning);
+}
+
 static int check_options(const struct fl_client_options *options, struct fl_error_info *error)
 {
     static atomic_flag has_warned = ATOMIC_FLAG_INIT;
 
+    fl_client_variables_check(print_warning, NULL);
     if (options->release_on_disconnect && !atomic_flag_test_and_set(&has_warned))
         fputs("libfencelock: release_on_disconnect has no effect: a session ends when it is closed "
               "or its TTL expires\n",
