@@ -20,6 +20,7 @@ struct conf_reader {
     /* The last setting. */
     struct fl_str key;
     enum fl_conf_kind kind;
+    unsigned key_line;
     size_t indent;
     bool is_empty;
     bool is_open; /* its list ends in a comma or backslash */
@@ -104,6 +105,7 @@ static void add_entry(struct conf_reader *reader)
     struct fl_conf_entry entry = {.key = fl_xstr(reader->key),
                                   .literal = fl_xstr(literal_at(reader->text.at)),
                                   .line = reader->text.line,
+                                  .key_line = reader->key_line,
                                   .section = reader->text.section};
 
     entry.value = fl_xstrdup(read_value(reader, &entry));
@@ -164,8 +166,14 @@ static void read_line(struct conf_reader *reader)
     if (continues_value(reader, word, sign)) {
         if (reader->is_empty)
             drop_last_entry(reader->conf);
+    } else if (reader->kind == FL_CONF_SECRET && reader->is_empty &&
+               reader->kind_of(word) == FL_CONF_UNKNOWN) {
+        fl_text_refuse(text,
+                       "is no known setting: if it is the password, move it to the line above");
+        return;
     } else if (word.len != 0 && (*sign == '=' || *sign == ':')) {
         reader->key = word;
+        reader->key_line = text->line;
         reader->kind = reader->kind_of(word);
         reader->indent = text->indent;
         text->at = sign + 1;

@@ -25,6 +25,7 @@ struct fl_conf_entry {
     const char *
         tight_comment; /* in `literal`: "#x" without a blank, which may be no comment; NULL: none */
     unsigned line, section; /* see struct fl_text */
+    unsigned key_line;      /* before `line` if this continues a value */
 };
 
 struct fl_conf {

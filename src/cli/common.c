@@ -372,7 +372,8 @@ static const char *advice_for(const struct fl_error_info *error)
     case FL_E_CREDENTIAL:
         return strcmp(error->reason, "CREDENTIAL_MISSING") == 0
                    ? "Set FENCELOCK_CREDENTIAL_FILE, or credential_file in client.conf, to the "
-                     "file with your credential."
+                     "file with your credential. If FENCELOCK_ENDPOINTS is set, client.conf is not "
+                     "read."
                    : "Check the credential in FENCELOCK_CREDENTIAL, in the file "
                      "FENCELOCK_CREDENTIAL_FILE, or in credential_file of client.conf.";
     case FL_E_TLS:

@@ -6,13 +6,13 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/client_variables.h"
 #include "base/endpoint.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/value.h"
 
 #define SYSTEM_FILE "/etc/fencelock/client.conf"
-#define ENV_PREFIX  "FENCELOCK_"
 /* Tells a tool within `fencelock run` that its variables came from this file, not from the user. */
 #define INHERITED "FENCELOCK_INHERITED_CONFIG"
 
@@ -45,6 +45,7 @@ enum { ENDPOINTS = 0, N_SETTINGS = FL_ARRAY_LEN(settings) };
 struct reader {
     const char *path;
     char *values[N_SETTINGS]; /* owned; NULL: not in the file */
+    unsigned key_lines[N_SETTINGS];
     struct fl_warnings *warnings;
     char *why;
 };
@@ -134,11 +135,13 @@ static int take_entry(struct reader *reader, const struct fl_conf_entry *entry)
     value = &reader->values[setting - settings];
     if (text[0] == '\0')
         return FL_OK;
-    if (*value != NULL && setting->kind != FL_CONF_LIST && setting->kind != FL_CONF_PAIRS) {
+    /* Also for lists: a second one may belong to another cluster. */
+    if (*value != NULL && reader->key_lines[setting - settings] != entry->key_line) {
         fl_warnings_add(reader->warnings, "%s: line %u is ignored: an earlier line sets %s",
                         FL_PATH_SHOWN(reader->path), entry->line, setting->name);
         return FL_OK;
     }
+    reader->key_lines[setting - settings] = entry->key_line;
     if ((setting->traits & IS_PATH) != 0 && access(entry->literal, F_OK) == 0)
         text = entry->literal; /* " #" is in the name of the file */
     if ((setting->traits & IS_PATH) != 0 && home != NULL && strncmp(text, "~/", 2) == 0)
@@ -235,34 +238,14 @@ static void export_values(const struct reader *reader, const char *endpoints, bo
     setenv(INHERITED, reader->path, 1);
 }
 
-static void warn_if_misspelt(struct fl_str name, struct fl_warnings *warnings)
+static void add_warning(void *warnings, const char *warning)
 {
-    const struct setting *meant = find_setting(name);
-
-    if (fl_value_is(name, "credential client_config"))
-        return;
-    for (size_t i = 0; i < N_SETTINGS && meant == NULL; i++) {
-        if (fl_value_resembles(name, settings[i].name))
-            meant = &settings[i];
-    }
-    if (meant == NULL && fl_value_resembles(name, "credential") &&
-        getenv("FENCELOCK_CREDENTIAL") == NULL)
-        meant = find_setting(FL_STR("credential_file"));
-    if (meant != NULL && getenv(meant->variable) == NULL)
-        fl_warnings_add(warnings,
-                        "the environment variable " ENV_PREFIX
-                        "%.*s is no setting of clients: did you mean %s?",
-                        FL_STR_ARGS(name), meant->variable);
+    fl_warnings_add(warnings, "%s", warning);
 }
 
 static void warn_about_environment(struct fl_warnings *warnings)
 {
-    for (char **e = environ; *e != NULL; e++) {
-        if (strncmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0 && !fl_value_is_service_link(*e))
-            warn_if_misspelt(
-                (struct fl_str){*e + strlen(ENV_PREFIX), strcspn(*e, "=") - strlen(ENV_PREFIX)},
-                warnings);
-    }
+    fl_client_variables_check(add_warning, warnings);
     if ((variable_value("FENCELOCK_KEY") != NULL ||
          variable_value("FENCELOCK_SERVER_NAME") != NULL) &&
         variable_value("FENCELOCK_CA") == NULL && variable_value("FENCELOCK_CERT") == NULL)

@@ -70,9 +70,14 @@ static void apply_next(struct fl_reload *reload)
 
     if (reload->next == NULL) {
         fl_error("daemon", "cannot reload the settings, keeping the old ones: %s", reload->why);
+        if (reload->now->credentials != NULL)
+            fl_warn("daemon", "until this error is corrected, removed credentials stay valid");
         return;
     }
     n_changes = fl_options_compare(&reload->now->options, &reload->next->options, log_change);
+    if (reload->now->rules != NULL && reload->next->rules == NULL)
+        fl_warn("daemon",
+                "the cluster keeps its access rules: to turn them off, see docs/security.md");
     fl_settings_unref(reload->now);
     reload->now = reload->next;
     reload->next = NULL;

@@ -142,6 +142,12 @@ static void add_prefixes(struct parser *parser, const struct fl_text_word *word)
     add_rules(parser, read_pattern(&parser->text, part, word->is_quoted));
 }
 
+static bool is_foreign_comment(const char *at)
+{
+    at += strspn(at, FL_BLANKS);
+    return strncmp(at, "//", 2) == 0 || (strncmp(at, "/*", 2) == 0 && strstr(at, "*/") != NULL);
+}
+
 /* `word` is the first. Blanks alone separate only evident prefixes: a misspelt right, or half of a
  * name with a blank, must not give access. */
 static void read_prefixes(struct parser *parser, struct fl_text_word word)
@@ -162,6 +168,10 @@ static void read_prefixes(struct parser *parser, struct fl_text_word word)
             word.text.len++; /* no list: the prefix ends in a comma */
         add_prefixes(parser, &word);
         is_after_blank = is_before_blank;
+        if (has_more && is_foreign_comment(text->at))
+            fl_text_refuse(
+                text,
+                "has // or /* after a prefix: begin a comment with # or ;, or quote the prefix");
     } while (has_more && fl_text_word(text, &word));
 }
 

@@ -14,8 +14,10 @@
 
 #include "base/alloc.h"
 #include "base/background_task.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/log.h"
 #include "base/process.h"
 #include "net/pem.h"
 #include "net/revocation.h"
@@ -936,12 +938,27 @@ void fl_tls_stream_end(struct fl_tls_stream *s)
     ERR_clear_error();
 }
 
+/* Once a minute, because each connection of such a client comes here. */
+static void warn_about_skipped_name(const char *identity)
+{
+    static atomic_uint warned_minute;
+    unsigned minute = 1 + (unsigned)(fl_boot_ms() / 60000);
+
+    if (atomic_exchange(&warned_minute, minute) != minute)
+        fl_warn("tls",
+                "a certificate counts as \"%s\", because its first name is no identity: use 1 to "
+                "%d ASCII characters without blanks",
+                identity != NULL ? identity : "anonymous", FL_TLS_IDENTITY_MAX);
+}
+
 char *fl_tls_stream_identity(const struct fl_tls_stream *s)
 {
     USING_OPENSSL;
     const X509 *cert = SSL_get0_peer_certificate(s->ssl);
     char *identity = cert != NULL ? fl_tls_cert_identity(cert) : NULL;
 
+    if (cert != NULL && SSL_is_server(s->ssl) && fl_tls_cert_skips_name(cert, identity))
+        warn_about_skipped_name(identity);
     ERR_clear_error();
     return identity;
 }

@@ -61,16 +61,38 @@ static char *common_name(const X509 *cert)
                : NULL;
 }
 
+static const int identity_kinds[] = {GEN_URI, GEN_DNS, GEN_EMAIL};
+
 char *fl_tls_cert_identity(const X509 *cert)
 {
-    static const int kinds[] = {GEN_URI, GEN_DNS, GEN_EMAIL};
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
     char *identity = NULL;
 
-    for (size_t i = 0; i < FL_ARRAY_LEN(kinds) && identity == NULL; i++)
-        identity = first_of_kind(names, kinds[i]);
+    for (size_t i = 0; i < FL_ARRAY_LEN(identity_kinds) && identity == NULL; i++)
+        identity = first_of_kind(names, identity_kinds[i]);
     GENERAL_NAMES_free(names);
     return identity != NULL ? identity : common_name(cert);
+}
+
+bool fl_tls_cert_skips_name(const X509 *cert, const char *identity)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    const GENERAL_NAME *first = NULL;
+    bool is_skipped = identity == NULL;
+    size_t len;
+
+    for (size_t k = 0; k < FL_ARRAY_LEN(identity_kinds); k++) {
+        for (int i = 0; i < sk_GENERAL_NAME_num(names) && first == NULL; i++) {
+            if (sk_GENERAL_NAME_value(names, i)->type == identity_kinds[k])
+                first = sk_GENERAL_NAME_value(names, i);
+        }
+    }
+    if (first != NULL) {
+        (void)text_of(first, &len);
+        is_skipped = len == 0 || len > FL_TLS_IDENTITY_MAX;
+    }
+    GENERAL_NAMES_free(names);
+    return is_skipped;
 }
 
 static bool bears_uri(const X509 *cert, const char *uri)

@@ -12,6 +12,8 @@
 /* For fl_conn_identity(). The caller frees it. NULL: no name with 1 to 128 printable characters, or
  * out of memory. */
 char *fl_tls_cert_identity(const X509 *cert);
+/* Whether `identity`, the result of that function, is not the name of first choice. */
+bool fl_tls_cert_skips_name(const X509 *cert, const char *identity);
 /* As "spiffe://example.org/node" or "urn:node:1". */
 bool fl_tls_name_is_uri(const char *name);
 /* Whether the certificate is valid for the name: a DNS name (also "*.example"), IP address or URI.

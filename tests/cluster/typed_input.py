@@ -107,6 +107,7 @@ class Options(Programs):
                      self.check(NODE + f"redis_password {secret}=", code=64),
                      self.check(NODE + f"redis = redis://:{secret}@a", code=64),
                      self.check(NODE + f"redis = redis://:{secret}@a\nredis_sentinels = b", code=64),
+                     self.check(NODE + f"redis_password =\n{secret}==", code=64),
                      self.check(NODE, CREDENTIALS=secret, code=64),
                      self.call(*ls, f"--credential={secret}", code=64),
                      self.call(*ls, CREDENTIAL_FILE=secret, code=64),
@@ -144,6 +145,12 @@ class Options(Programs):
             self.assertIn(full, self.call(*nested, "true", code=70, ENDPOINTS=endpoint).stderr)
         too_many = "".join(f"prefix_waits = {i}/=1\n" for i in range(2049))
         self.assertIn("at most 2048 prefixes", self.check(NODE + too_many, code=64).stderr)
+
+    def test_a_comment_of_another_language_gives_no_access(self):
+        for rest in (" // y/", ", //y/", " /* y/ */"):
+            rules = self.write("rules", f"serial 1\na read x/{rest}\n")
+            self.assertIn("line 2 has // or /*", self.check(NODE, RULES=rules, code=64).stderr)
+        self.assertIn("2 rules", self.check(NODE, RULES=self.write("rules", 'serial 1\na read //x/ "//y/"\n')).stdout)
 
     def test_long_paths_work(self):
         deep = "/".join(["d" * 200] * 15)
@@ -205,6 +212,16 @@ class Certificates(Programs):
         self.write("certs/ca.crt", ca + textwrap.indent(crl, " "))
         self.call(TOOL, "cert", "ca", "--drop-old")
         self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
+
+    def test_a_name_that_is_too_long_for_an_identity_is_reported(self):
+        _, endpoint = self.start(NODE + TLS)
+        for length in (128, 129):
+            self.call(*"openssl req -x509 -key certs/node-1.key -out long -subj /CN=ops -CA certs/ca.crt -CAkey "
+                       "certs/ca.key -addext".split(), "subjectAltName=URI:" + "spiffe://a/".ljust(length, "x"))
+            self.call(TOOL, "ls", "--timeout=1m", ENDPOINTS=endpoint, CA="certs/ca.crt", CERT="long",
+                      KEY="certs/node-1.key")
+            self.assertEqual("a certificate counts as" in (self.dir / "log1").read_text(), length > 128)
+        self.await_log('counts as "ops"')
 
     def test_peers_are_checked_by_their_uri(self):
         self.call(*"openssl req -x509 -key certs/node-1.key -out certs/node-1.crt -subj /O=node -CA certs/ca.crt "
@@ -271,6 +288,25 @@ class Clients(Programs):
         self.assertIn("a/1", listed)
         self.write("client.conf", f"[test]\nendpoints = {unlisted}\n[prod]\ncredential_file = secret\n")
         self.assertIn("line 4: a second section", self.call(*self.ls, code=64).stderr)
+
+    def test_a_second_list_of_endpoints_is_not_joined_to_the_first(self):
+        self.write("client.conf", f"endpoints = 127.0.0.1:1\ncredential_file = secret\nendpoints =\n {self.endpoint}\n")
+        self.assertIn("line 4 is ignored", self.call(*self.ls, "--endpoints", self.endpoint, code=77).stderr)
+
+    def test_tool_and_library_together_name_a_misspelt_variable_once(self):
+        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTAIL=self.secret, code=77)
+        self.assertEqual(done.stderr.count("did you mean FENCELOCK_CREDENTIAL?"), 1)
+        self.assertIn("client.conf is not read", done.stderr)
+
+    def test_a_reload_says_which_access_stays(self):
+        self.write("conf", NODE + "mistake\n")
+        self.write("credentials", "# none\n")
+        self.await_log("removed credentials stay valid")
+        self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret)
+        self.write("conf", NODE)
+        self.write("credentials", "# still none\n")
+        self.await_log("keeps its access rules")
+        self.call(*self.ls, ENDPOINTS=self.endpoint, code=77)
 
     def test_endpoints_and_secrets_come_in_any_form(self):
         down = f"127.0.0.1:{free_ports(1)[0]}"

@@ -118,6 +118,8 @@ static void list(struct typist *t, const char *name, const char *pattern, unsign
         const char *separator = FORM(t, ",", ", ", " ", " , ", "key", "continue");
 
         word(t, pattern, i);
+        if (strcmp(separator, "key") == 0 && strcmp(name, "endpoints") == 0)
+            separator = "continue"; /* client.conf ignores a repeated key */
         if (strcmp(separator, "key") == 0) {
             end_line(t);
             key(t, name);
