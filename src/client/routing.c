@@ -351,7 +351,8 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     if (target->instance != cluster->ids[0] && !is_placed && is_successor(target, cluster) &&
         find_target(routing, cluster->ids[0]) == NULL)
         succeed(routing, target, cluster->ids[0]);
-    if (version != 0)
+    /* An outdated stranger must not hide the newer table of another endpoint. */
+    if (version > target->announced || (version != 0 && target->instance == cluster->ids[0]))
         target->announced = version;
     if (target->instance != cluster->ids[0]) {
         fl_routing_unreachable(routing, target, now_ms);

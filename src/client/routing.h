@@ -20,7 +20,7 @@ struct fl_target {
     bool is_reading;           /* its table */
     uint64_t pause_ms, pause_until_ms; /* while it refuses names although it is their home */
     uint64_t renew_ms, renew_at_ms;    /* between reads of the table while it fails */
-    uint64_t announced;                /* the version of the table that an endpoint named last */
+    uint64_t announced;                /* the version of the newest table at its endpoints */
 };
 
 enum fl_route_kind {

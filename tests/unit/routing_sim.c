@@ -35,7 +35,8 @@ struct cluster {
 
 struct connection {
     struct fl_target target;
-    unsigned addresses[REGIONS + 1], n, n_configured, at;
+    unsigned addresses[REGIONS + 1], n, n_configured;
+    unsigned at, reads_at; /* the session and other calls have a channel each */
 };
 
 struct request {
@@ -248,11 +249,10 @@ static void reroute(struct fl_follower *follower)
 }
 
 /* Tries each endpoint once, as a channel does. NULL: none answers. */
-static struct cluster *dial(struct connection *connection)
+static struct cluster *dial(struct connection *connection, unsigned *at)
 {
-    for (unsigned i = 0; i < connection->n; i++, connection->at++) {
-        struct cluster *cluster =
-            w.listeners[connection->addresses[connection->at % connection->n]];
+    for (unsigned i = 0; i < connection->n; i++, (*at)++) {
+        struct cluster *cluster = w.listeners[connection->addresses[*at % connection->n]];
 
         if (!cluster->is_down && !cluster->is_lost)
             return cluster;
@@ -264,14 +264,15 @@ static struct cluster *dial(struct connection *connection)
 /* NULL: no answer that the client uses. */
 static struct cluster *call(struct connection *connection, bool reads_table)
 {
-    struct cluster *cluster = dial(connection);
+    unsigned *at = reads_table ? &connection->reads_at : &connection->at;
+    struct cluster *cluster = dial(connection, at);
 
     if (cluster == NULL)
         return NULL;
     if (fl_routing_meet(&w.routing, &connection->target, &cluster->lineage,
                         reads_table ? 0 : cluster->version, w.now_ms))
         return cluster;
-    connection->at++;
+    (*at)++;
     return reads_table ? cluster : NULL;
 }
 
