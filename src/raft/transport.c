@@ -364,17 +364,19 @@ static bool is_any_peer(const struct fl_transport *t, const struct fl_conn *c)
     return false;
 }
 
-/* `fencelock init` may use the certificate of a node that it lists, while we have no peers yet. */
+/* Nodes that are not among our peers: this node itself, and while it has no cluster, those that
+ * `fencelock init` lists. */
 static bool is_listed_node(const struct fl_transport *t, const struct fl_conn *c,
                            const struct fl_handshake *theirs)
 {
     char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
-    const char *at = theirs->members;
     struct fl_handshake ours = {0};
+    const char *at;
     uint64_t server;
 
     introduce(t, theirs->role, theirs->from, &ours);
-    while (ours.instance == 0 && fl_handshake_next_member(&at, &server, address))
+    at = ours.instance == 0 ? theirs->members : ours.members;
+    while (fl_handshake_next_member(&at, &server, address))
         if (fl_peer_tls_is_node(t->config.tls, c, fl_server_node(server), address))
             return true;
     return false;

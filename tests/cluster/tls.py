@@ -115,11 +115,12 @@ class Tls(unittest.TestCase):
             with self.assertRaisesRegex(ssl.SSLError, f"(?i){words}"):
                 self.shake_hands(certs, name)
 
-    def start_intruder(self, *options):
+    def start_intruder(self, *options, bed=None):
         """A gateway that wants to speak to our nodes."""
+        bed = bed or self.bed
         grpc_port, = free_ports(1)
-        peers = [f"--peer={i}=127.0.0.1:{port}" for i, port in self.bed.peer_ports.items()]
-        names = [f"--peer-name={i}=node-{i}" for i in self.bed.nodes]
+        peers = [f"--peer={i}=127.0.0.1:{port}" for i, port in bed.peer_ports.items()]
+        names = [f"--peer-name={i}=node-{i}" for i in bed.nodes]
         process = subprocess.Popen([DAEMON, "--gateway", "--cluster", "bed", "--listen", f"127.0.0.1:{grpc_port}", *peers,
                                     *names, *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(process.wait)
@@ -139,6 +140,17 @@ class Tls(unittest.TestCase):
         stub = Stub(f"127.0.0.1:{port}", tls=self.certs.credentials("tester"))
         self.addCleanup(stub.close)
         wait_for(lambda: error_of(stub.create_session)[0] == grpc.StatusCode.OK, "a session through the gateway")
+
+    def test_a_node_serves_a_gateway_that_has_its_own_certificate(self):
+        bed = Bed(nodes=1)  # as after a restore
+        bed.certs = self.certs  # they exist already
+        with bed:
+            self.start_intruder(*self.tls_options("node-2"), bed=bed)
+            wait_for(lambda: "certificate matches no node" in bed.log(1), "the refusal of another certificate")
+            port = self.start_intruder(*self.tls_options("node-1"), bed=bed)
+            stub = Stub(f"127.0.0.1:{port}", tls=self.certs.credentials("tester"))
+            self.addCleanup(stub.close)
+            wait_for(lambda: error_of(stub.create_session)[0] == grpc.StatusCode.OK, "a session through the gateway")
 
     def test_a_node_must_have_the_certificate_of_its_id(self):
         bed = self.bed
