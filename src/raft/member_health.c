@@ -96,7 +96,8 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
                         : m->gossip.ours.lacks_memory || m->is_refusing   ? FL_REPLY_MEMORY_FULL
                         : m->states_differ                                ? FL_REPLY_STATES_DIFFER
                                                                           : FL_REPLY_ANSWER);
-    if (view.level != m->level)
+    m->membership.level = fl_machine_level(fl_node_machine(m->node));
+    if (view.level > m->level)
         fl_info("member", "all members support format level %u: using it from now on", view.level);
     m->level = view.level;
     fl_node_set_level(m->node, m->level);

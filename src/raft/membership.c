@@ -12,6 +12,8 @@
 /* A server that lacks at most this many entries has caught up: the rest takes almost no time. */
 #define NEAR_ENTRIES 1000
 
+#define TOO_OLD "runs an earlier release, which cannot read this cluster's log: upgrade it first"
+
 /* --- What the leader knows --- */
 
 static const struct fl_member_info *newest_of(const struct fl_member_list *list, uint64_t node)
@@ -98,6 +100,12 @@ static int expect_newcomer(struct fl_membership *ms, uint64_t node, const char *
     return FL_OK;
 }
 
+/* It would stop at an entry that it cannot read, perhaps after it has replaced a voter. */
+static bool is_too_old(const struct fl_membership *ms, const struct fl_newcomer *newcomer)
+{
+    return newcomer->server != 0 && newcomer->level < ms->level;
+}
+
 /* FL_E_BUSY: not yet. */
 static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newcomer)
 {
@@ -106,7 +114,7 @@ static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newc
 
     if (fl_engine_role(ms->engine) != FL_ROLE_LEADER)
         return FL_E_NOT_LEADER;
-    if (newcomer->server == 0 || list.n == FL_MEMBERS_MAX)
+    if (newcomer->server == 0 || is_too_old(ms, newcomer) || list.n == FL_MEMBERS_MAX)
         return FL_E_BUSY;
     for (unsigned i = 0; i < list.n; i++)
         if (fl_server_node(list.at[i].id) == newcomer->node &&
@@ -163,6 +171,9 @@ bool fl_membership_meet(struct fl_membership *ms, uint64_t now_ms,
         return false;
     newcomer->server =
         theirs->instance == 0 && theirs->verdict != FL_PEER_WRONG_CLUSTER ? server : 0;
+    if (newcomer->level != theirs->level && theirs->level < ms->level)
+        fl_warn("member", "node %" PRIu64 " " TOO_OLD, node);
+    newcomer->level = theirs->level;
     if (newcomer->dialled == node)
         newcomer->dialled = server; /* the connection has taken this ID */
     return true;
@@ -253,8 +264,12 @@ static int want_node(struct fl_membership *ms, const struct fl_member_list *list
 {
     const struct fl_member_info *member = newest_of(list, order->node_id);
     struct fl_member_goal goal = goal_of_order(list, order);
+    const struct fl_newcomer *newcomer = find_newcomer(ms, order->node_id);
 
     *ret_fault = goal_fault(list, order, goal);
+    if (newcomer != NULL && is_too_old(ms, newcomer) &&
+        strcmp(newcomer->address, order->address) == 0)
+        *ret_fault = TOO_OLD;
     if (*ret_fault != NULL || order->node_id > FL_NODE_ID_MAX ||
         strlen(order->address) > FL_HANDSHAKE_ADDRESS_MAX)
         return FL_E_INVALID;

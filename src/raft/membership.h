@@ -24,6 +24,7 @@ struct fl_membership {
     uint64_t server;
     uint64_t election_timeout_ms, auto_replace_ms;
     uint64_t leading_since_ms;
+    uint16_t level; /* the format level that the log has reached */
 
     uint64_t now_ms;
     struct fl_newcomer {
@@ -31,6 +32,7 @@ struct fl_membership {
         char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
         struct fl_member_goal goal;
         uint64_t server;     /* its empty directory; 0: it has not answered yet */
+        uint16_t level;      /* with `server`: the newest format level that it supports */
         uint64_t dialled;    /* the peer that was set for it; 0: it is dialled as a member */
         uint64_t until_ms;   /* give up then */
         uint64_t silence_ms; /* its lost directories must have been silent for this time */

@@ -55,6 +55,26 @@ class Upgrade(unittest.TestCase):
             self.assertFalse(session.is_lost())
             session.crash()
 
+    def test_a_node_that_cannot_read_the_log_is_not_added(self):
+        bed = Bed(nodes=3)
+        bed.programs = dict.fromkeys(bed.nodes, NEXT)
+        with bed:
+            wait_for(lambda: bed.lock(bed.leader()).GetFeatures().format_level == 3, "the new level")
+            bed.lock(bed.leader()).create_session()
+            victim, *others = sorted(bed.nodes, key=bed.leader().__eq__)
+            bed.kill(victim)
+            bed.wipe(victim)
+            self.swap(bed, victim, OLD)
+
+            def replace():
+                return bed.tool("node", "replace", str(victim), "--wait", "30s", ids=others, check=False)
+
+            self.assertIn("runs an earlier release", replace().stderr)
+            self.assertEqual(bed.alive(), [1, 2, 3])
+            self.swap(bed, victim, NEXT)
+            wait_for(lambda: replace().returncode == 0, "the leader to meet the upgraded node")
+            bed.converged()
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)
