@@ -85,6 +85,8 @@ const struct cli_command cli_convert = {
             "cannot be started or converted again. If it is a copy, copy its file \"identity\"\n"
             "back to the original afterwards. After an interruption, repeat the command.\n"
             "\n"
+            "Fast locks of a cluster without Redis are not kept: stop their holders first.\n"
+            "\n"
             "Options:\n"
             "  --cluster NAME             the name of the old cluster, which the new one keeps\n"
             "  --min-token TOKEN          new fencing tokens are also higher than TOKEN\n"

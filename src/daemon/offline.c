@@ -193,5 +193,11 @@ int fl_offline_convert(const struct fl_options *options, const char *const *sour
            converted.stats.sessions, converted.stats.holds, converted.stats.waits,
            converted.source);
     print_next_steps(&node, converted.token);
+    /* Only the holders' sessions are stored, and not whether the old cluster had Redis. */
+    if (converted.stats.sessions != 0)
+        fputs("Warning: if the old cluster had no Redis, its fast locks were only in memory, and\n"
+              "the new node grants them again at once. Before you start it, stop their holders,\n"
+              "or wait for their TTL.\n",
+              stderr);
     return EXIT_SUCCESS;
 }

@@ -97,6 +97,9 @@ class Conversion(Case):
         for i in 2, 3:
             bed.tool("node", "add", f"{i}=127.0.0.1:{bed.peer_ports[i]}")
 
+    def test_it_warns_of_fast_locks_that_were_in_no_directory(self):
+        self.assertRegex(self.convert(2, 3, 4).stderr, "(?s)no Redis.*fast locks.*stop their holders")
+
     def test_a_minority_is_refused(self):
         self.assert_refused([3], "1 of 3 voters are not a majority.*node 2 .*node 4 ")
 
