@@ -359,7 +359,9 @@ void fl_node_set_strict_prefixes(struct fl_node *node, struct fl_str prefixes)
 
 void fl_node_set_level(struct fl_node *node, uint16_t level)
 {
-    node->level = level;
+    /* Commands that are not applied yet were accepted for the present level. */
+    if (level > node->level || fl_list_is_empty(&node->batches))
+        node->level = level;
 }
 
 void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal)

@@ -53,6 +53,30 @@ TEST_WITH(a_written_level_stays_when_members_are_down, struct rig *rig)
     assert_int_equal(written_level(rig), 2);
 }
 
+TEST_WITH(a_command_is_written_in_the_level_that_it_was_accepted_for, struct rig *rig)
+{
+    struct fl_batch batch;
+
+    rig_acquire(rig, 1, 1, "in-flight", 0);
+    rig_flush(rig);
+    fl_node_set_level(rig->node, 2);
+    rig_acquire(rig, 1, 2, "queued", 0);
+    fl_node_set_level(rig->node, 1); /* a member returns with the old release */
+    rig_settle(rig);
+    assert_int_equal(fl_batch_decode(rig->log[rig->last].data, rig->log[rig->last].len, &batch),
+                     FL_OK);
+    assert_true(fl_str_equal(batch.commands[0].name, FL_STR("queued")));
+    assert_int_equal(batch.level, 2);
+    fl_batch_deinit(&batch);
+}
+
+TEST_WITH(a_level_that_no_command_has_used_can_be_left, struct rig *rig)
+{
+    fl_node_set_level(rig->node, 2);
+    fl_node_set_level(rig->node, 1);
+    assert_int_equal(written_level(rig), 1);
+}
+
 static int keep(void *ctx, const void *data, size_t len)
 {
     fl_buf_put(ctx, data, len);
