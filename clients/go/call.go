@@ -19,6 +19,7 @@ type call struct {
 	key     unsafe.Pointer        // the `ctx` of its callbacks; C never gets a pointer to Go's memory
 	onEvent func(event any) error // runs on the goroutine of the call; an error cancels the call
 	lock    *Lock                 // of an acquire
+	latest  *leadership           // of an election; only for the native callback thread
 
 	mutex     sync.Mutex
 	events    []any

@@ -65,12 +65,17 @@ func fencelockLeader(key unsafe.Pointer, client *C.char, token C.uint64_t) {
 
 //export fencelockElected
 func fencelockElected(key unsafe.Pointer, _ *C.struct_fl_election, token C.uint64_t) {
-	callOf(key).post(uint64(token))
+	k := callOf(key)
+	k.latest = &leadership{token: uint64(token), lost: make(chan struct{})}
+	k.post(k.latest)
 }
 
 //export fencelockDeposed
 func fencelockDeposed(key unsafe.Pointer, _ *C.struct_fl_election, cause C.int) {
-	callOf(key).post(lostCause(uint32(cause)))
+	k := callOf(key)
+	k.latest.cause = lostCause(uint32(cause))
+	close(k.latest.lost)
+	k.post(deposal{k.latest})
 }
 
 //export fencelockElectionError

@@ -15,7 +15,6 @@ import "C"
 import (
 	"context"
 	"errors"
-	"log"
 	"runtime"
 	"sync"
 	"time"
@@ -68,7 +67,8 @@ func (c *Client) isTemporary(err error) bool {
 	return true
 }
 
-// ElectionOptions are optional. The listeners run in order, on one goroutine: do the leader's work on another one.
+// ElectionOptions are optional. The listeners run in order, on one goroutine. If OnElected still runs half a second after
+// a loss, OnDeposed runs on another goroutine, and again after OnElected has returned.
 type ElectionOptions struct {
 	OnElected func(token uint64)
 	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
@@ -94,7 +94,7 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	}
 	text := newText(name)
 	defer free(text)
-	k := c.newCall(func(event any) error { return options.notify(name, event) })
+	k := c.newCall(options.notify)
 	e := &Election{name: name, call: k}
 	if err := k.start(func(key unsafe.Pointer, info *errorInfo) C.int {
 		native := C.election_options(key, milliseconds(options.MaxHold))
@@ -113,28 +113,6 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 		k.free()
 	}()
 	return e, nil
-}
-
-func (o ElectionOptions) notify(name string, event any) error {
-	switch event := event.(type) {
-	case uint64:
-		if o.OnDeposed != nil {
-			defer time.AfterFunc(time.Second, func() {
-				log.Printf("fencelock: OnDeposed of %s cannot run until OnElected returns: "+
-					"do the leader's work on another goroutine, or use Lead", name)
-			}).Stop()
-		}
-		if o.OnElected != nil {
-			o.OnElected(event)
-		}
-	case LostCause:
-		if o.OnDeposed != nil {
-			o.OnDeposed(event)
-		}
-	case error:
-		o.OnError(event)
-	}
-	return nil
 }
 
 // Name returns the name of the election.

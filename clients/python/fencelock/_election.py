@@ -1,22 +1,26 @@
 """Leader election."""
 from __future__ import annotations
 
+import contextlib
+import queue
 import sys
 from ctypes import byref
-from typing import TYPE_CHECKING, Any, List
+from typing import TYPE_CHECKING, Any, Callable, List, Optional
 
-from . import _native
+from . import _native, _schedulers
 from ._arguments import Seconds, milliseconds, text
 from ._call import Call
 from ._connection import Connection
 from ._errors import error_from, forked
 from ._listeners import Listener, Listeners, log
 from ._native import ErrorInfo, Handle, lib
-from ._values import lost_cause
-from ._waiting import Steps, run, run_async
+from ._values import LostCause, lost_cause
+from ._waiting import Flag, Steps, run, run_async
 
 if TYPE_CHECKING:
     from ._client import Client
+
+_ELECTED_PATIENCE = 0.5  # seconds that a loss waits for on_elected to return
 
 
 class Election:
@@ -68,6 +72,44 @@ class Election:
         await self.aclose()
 
 
+class _Leadership:
+    """Calls on_deposed early if on_elected outlasts the leadership: it may be the work, which only on_deposed stops.
+    Or it is about to start the work, so the call in order stays."""
+
+    def __init__(self, listeners: Listeners, scheduler: _schedulers.Scheduler, on_deposed: Listener):
+        self._listeners, self._scheduler, self._on_deposed = listeners, scheduler, on_deposed
+        self._cause: Optional[LostCause] = None
+        self._is_announced = False
+        self._race = {"open": True}  # the return of on_elected or the early call removes the entry
+        self._overtaken = Flag()
+
+    def announce(self, on_elected: Callable[..., object], token: int) -> None:
+        self._is_announced = True
+        self._watch()
+        try:
+            self._listeners.run(on_elected, (token,))
+        finally:
+            if not self._race.pop("open", False):
+                self._overtaken.wait()
+
+    def lose(self, cause: LostCause) -> None:
+        self._cause = cause
+        self._watch()
+
+    def _watch(self) -> None:
+        if self._is_announced and self._cause is not None and self._race:
+            self._scheduler.spawn(self._overtake)
+
+    def _overtake(self) -> None:
+        with contextlib.suppress(queue.Empty):
+            self._scheduler.new_queue().get(timeout=_ELECTED_PATIENCE)  # a sleep that also suits green threads
+        if self._on_deposed is not None and self._race.pop("open", False):
+            try:
+                self._listeners.run(self._on_deposed, (self._cause,))
+            finally:
+                self._overtaken.set()
+
+
 class _Candidate(Call):
     """The native election, as one call that is done when the election is closed."""
 
@@ -78,7 +120,8 @@ class _Candidate(Call):
         self._on_elected, self._on_deposed, self._on_error = on_elected, on_deposed, on_error
         self._closers: List[object] = []  # the first one closes
         self._logged_code = 0
-        self._warnings = Listeners(name)
+        self._scheduler = _schedulers.current()
+        self._latest = _Leadership(self._listeners, self._scheduler, on_deposed)
 
     def join(self, name: bytes, max_hold_ms: int) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
@@ -123,12 +166,12 @@ class _Candidate(Call):
 
     def on_elected(self, _election: int, token: int) -> None:
         self._logged_code = 0
-        self._listeners.call(self._on_elected, token)
+        self._latest = _Leadership(self._listeners, self._scheduler, self._on_deposed)
+        if self._on_elected is not None:
+            self._listeners.call(self._latest.announce, self._on_elected, token)
 
     def on_deposed(self, _election: int, cause: int) -> None:
-        if self._on_deposed and self._on_elected and self._listeners.running is self._on_elected:
-            self._warnings.call(log.error, "no longer the leader of %s, but on_deposed must wait until on_elected "
-                                "returns: do the leader's work on another thread", self._name)
+        self._latest.lose(lost_cause(cause))
         self._listeners.call(self._on_deposed, lost_cause(cause))
 
     def on_error(self, _election: int, info: Any) -> None:

@@ -30,7 +30,6 @@ class Listeners:
         self._name, self._scheduler, self._loop = name, _schedulers.current(), running_loop()
         self._pending: Deque[Tuple[Callable[..., object], Tuple[object, ...]]] = deque()
         self._idle: Dict[str, bool] = {"turn": True}  # the thread that removes the entry runs the listeners
-        self.running: Listener = None
 
     def call(self, listener: Listener, *arguments: object) -> None:
         if listener is not None:
@@ -44,14 +43,14 @@ class Listeners:
     def _run_pending(self) -> None:
         try:
             while self._pending:
-                self._run(*self._pending.popleft())
+                self.run(*self._pending.popleft())
         finally:
             self._idle["turn"] = True
             self._start()
 
-    def _run(self, listener: Callable[..., object], arguments: Tuple[object, ...]) -> None:
+    def run(self, listener: Callable[..., object], arguments: Tuple[object, ...]) -> None:
+        """On the calling thread, outside the order."""
         try:
-            self.running = listener
             result = listener(*arguments)
             if inspect.iscoroutine(result) and self._loop is not None:
                 asyncio.run_coroutine_threadsafe(self._await(result), self._loop)
@@ -59,8 +58,6 @@ class Listeners:
                 asyncio.run(result)
         except Exception:
             log.exception("a listener of %s failed", self._name)
-        finally:
-            self.running = None
 
     async def _await(self, coroutine: Awaitable[Any]) -> None:
         task = asyncio.current_task()

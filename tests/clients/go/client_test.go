@@ -135,25 +135,22 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	}
 }
 
-func TestUselessProtectionsAreLogged(t *testing.T) {
-	file, err := os.Create(t.TempDir() + "/log")
-	if err != nil {
+func TestOnDeposedRunsDuringAndAfterWorkInOnElected(t *testing.T) {
+	events, stop := make(chan string, 9), make(chan struct{})
+	if _, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
+		OnElected: func(uint64) { events <- "elected"; <-stop; events <- "returned" },
+		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; close(stop) }}); err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
-	log.SetOutput(file)
-	defer log.SetOutput(os.Stderr)
-	deposed := make(chan struct{})
-	defer close(deposed)
-	if _, err := connect(t, fencelock.Options{LockDelay: 30}).NewElection(t.Name(), fencelock.ElectionOptions{
-		OnElected: func(uint64) { <-deposed }, OnDeposed: func(fencelock.LostCause) {}}); err != nil {
+	<-events
+	if err := node.Lose(t.Name()); err != nil {
 		t.Fatal(err)
 	}
-	for _, warning := range []string{"LockDelay is only 30ns", "until OnElected returns"} {
-		waitFor(t, warning, func() bool {
-			text, _ := os.ReadFile(file.Name())
-			return strings.Contains(string(text), warning)
-		})
+	for _, expected := range []string{"deposed", "returned", "deposed", "elected"} {
+		waitFor(t, expected, func() bool { return len(events) > 0 })
+		if event := <-events; event != expected {
+			t.Fatal(event, "instead of", expected)
+		}
 	}
 }
 

@@ -161,7 +161,7 @@ public class LanguageTest {
     }
 
     @Test
-    public void aListenerThatBlocksDelaysOnlyTheLossOfItsOwnElection() throws Exception {
+    public void aListenerThatBlocksHidesNoLoss() throws Exception {
         try (Client other = connect()) {
             var events = new LinkedBlockingQueue<String>();
             var gate = new CompletableFuture<Void>();
@@ -173,6 +173,7 @@ public class LanguageTest {
             }));
             assertEquals("elected", events.take());
             node.lose("blocking");
+            assertEquals("deposed", events.take());
             node.lose("job");
             assertEquals("lost", events.take());
             gate.complete(null);

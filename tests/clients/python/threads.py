@@ -163,17 +163,20 @@ class Lifetime(Case):
         lock.release()
         self.assertRaisesRegex(ValueError, "closed", lock.acquire)
 
-    def test_a_leader_that_blocks_its_listeners_is_reported(self):
-        gate = threading.Barrier(2, timeout=PATIENCE)
-        self.client.election(self.name, on_elected=lambda _: (gate.wait(), gate.wait()), on_deposed=id)
-        gate.wait()
-        self.connect().election(self.name)
-        wait_for(self.waiters, "the next candidate")
-        with self.assertLogs("fencelock") as logs:
-            self.node.lose(self.name)
-            wait_for(lambda: "on_deposed must wait" in str(logs.output), "the error")
-        self.client.close()
-        gate.wait()
+    def test_on_deposed_runs_during_and_after_work_in_on_elected(self):
+        events, stop = queue.Queue(), threading.Event()
+
+        def lead(_):
+            stop.clear()
+            events.put("elected")
+            stop.wait()
+            events.put("returned")
+
+        self.client.election(self.name, on_elected=lead, on_deposed=lambda _: (events.put("deposed"), stop.set()))
+        for end in lambda: self.node.lose(self.name), self.client.close:
+            self.assertEqual(events.get(timeout=PATIENCE), "elected")
+            end()
+            self.assertEqual([events.get(timeout=PATIENCE) for _ in range(3)], ["deposed", "returned", "deposed"])
 
     def test_a_running_listener_learns_of_a_loss_and_closes_the_client(self):
         causes, has_ended = queue.Queue(), threading.Event()

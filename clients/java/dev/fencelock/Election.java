@@ -15,7 +15,9 @@ import dev.fencelock.FencelockLibrary.OnDeposed;
 import dev.fencelock.FencelockLibrary.OnElected;
 import dev.fencelock.FencelockLibrary.OnElectionError;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -38,7 +40,7 @@ public final class Election implements AutoCloseable {
     private final Call end = new Call();
     private final Handle handle;
     private volatile boolean isClosed;
-    private volatile boolean isInOnElected;
+    private CompletableFuture<Loss> latestLoss; // only for the native callback thread
     private int lastErrorCode;
 
     Election(Client client, Pointer nativeClient, String name, ElectionOptions options) {
@@ -69,23 +71,23 @@ public final class Election implements AutoCloseable {
 
     private void elected(long token) {
         lastErrorCode = 0;
+        latestLoss = new CompletableFuture<>();
+        var stoppers = latestLoss.thenApply(this::listenersOf);
+        // onElected may be the work, which only they stop. Or it is about to start the work, so their calls in order stay.
         listeners.tell(() -> {
-            isInOnElected = true;
-            try {
-                if (!isEnding.get())
-                    options.onElected.accept(token);
-            } finally {
-                isInOnElected = false;
-            }
+            if (!isEnding.get())
+                client.listeners.runOvertakable(() -> options.onElected.accept(token), stoppers);
         });
     }
 
     private void deposed(Loss loss) {
-        if (isInOnElected)
-            Listeners.warn("no longer the leader of " + name + ", but its listeners must wait until onElected returns: "
-                + "do the leader's work on another thread");
-        listeners.tellLoss(unlessClosed(() -> options.onDeposed.accept(loss.message())));
-        listeners.tellLoss(unlessClosed(() -> options.onLoss.accept(loss)));
+        latestLoss.complete(loss);
+        listenersOf(loss).forEach(listeners::tellLoss);
+    }
+
+    private List<Runnable> listenersOf(Loss loss) {
+        return List.of(unlessClosed(() -> options.onDeposed.accept(loss.message())),
+            unlessClosed(() -> options.onLoss.accept(loss)));
     }
 
     private void failed(FencelockException error) {

@@ -6,7 +6,10 @@ import java.time.Duration;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
 
-/** Listeners run on the client's listener thread, in order. */
+/**
+ * Listeners run on the client's listener thread, in order. If onElected outlasts a loss by half a second, onDeposed and onLoss
+ * run both during and after it.
+ */
 public final class ElectionOptions {
     LongConsumer onElected = token -> { };
     Consumer<String> onDeposed = cause -> { };

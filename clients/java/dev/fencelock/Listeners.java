@@ -1,6 +1,7 @@
 package dev.fencelock;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -9,6 +10,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Runs the application's listeners of one client, in order. Not on the native callback thread: a listener may acquire a
@@ -91,6 +93,31 @@ final class Listeners {
 
     void tell(Runnable listener) {
         new Sequence().tell(listener);
+    }
+
+    /** If the listener still blocks a while after {@code overtakers} completes, they run beside it. Waits for all. */
+    void runOvertakable(Runnable listener, CompletableFuture<List<Runnable>> overtakers) {
+        var isDecided = new AtomicBoolean();
+        var overtaken = overtakers.thenAcceptAsync(others -> {
+            isListener.set(true);
+            if (!isDecided.getAndSet(true))
+                others.forEach(Listeners::runLogged);
+        }, CompletableFuture.delayedExecutor(BLOCKED_NANOS, TimeUnit.NANOSECONDS,
+            task -> daemonThreads("fencelock-loss").newThread(task).start()));
+        try {
+            listener.run();
+        } finally {
+            if (isDecided.getAndSet(true))
+                overtaken.join();
+        }
+    }
+
+    private static void runLogged(Runnable listener) {
+        try {
+            listener.run();
+        } catch (RuntimeException e) {
+            warn("a listener failed: " + e);
+        }
     }
 
     boolean isCaller() {
