@@ -30,6 +30,12 @@ test('proxies', python,
     depends: [fencelock_tool, fencelockd],
     suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 900, priority: 120)
 
+test('grpcurl', python,
+    args: [files('grpcurl.py')],
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [fencelock_tool, fencelockd],
+    suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 600)
+
 test('floods', python,
     args: [files('floods.py')],
     env: {

@@ -1,0 +1,58 @@
+"""The real grpcurl, which knows the API only from reflection, against a node with TLS and access rules."""
+import contextlib
+import json
+import pathlib
+import re
+import subprocess
+import sys
+import unittest
+
+from cluster import PATIENCE, ROOT
+
+sys.path.append(f"{ROOT}/tests/clients/conformance")
+from runner import SERVER_NAME, Service  # noqa: E402
+
+
+class Grpcurl(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.bin = subprocess.check_output([f"{ROOT}/scripts/conda-env", "grpcurl"], text=True).strip()
+        cls.service = Service(cls.enterClassContext(contextlib.ExitStack()))
+
+    def command(self, verb, *options):
+        return [f"{self.bin}/grpcurl", "-cacert", self.service.ca, "-authority", SERVER_NAME,
+                "-H", f"authorization: Bearer {self.service.credential}", "-connect-timeout", str(PATIENCE),
+                "-max-time", str(PATIENCE), *options, self.service.endpoints, verb]
+
+    def request(self, method, **fields):
+        return self.command(f"fencelock.v1.LockService/{method}", "-d", json.dumps(fields))
+
+    def call(self, method, **fields):
+        return json.loads(subprocess.check_output(self.request(method, **fields)))
+
+    def test_describe_shows_every_method(self):
+        shown = subprocess.check_output(self.command("describe"), text=True)
+        for name in "lock", "admin":
+            declared = pathlib.Path(ROOT, f"proto/fencelock/v1/{name}.proto").read_text()
+            service = re.search(rf"service {name.title()}Service {{(.*?)\n}}", shown, re.S)[1]
+            self.assertCountEqual(re.findall(r"rpc (\w+)", service), re.findall(r"rpc (\w+)\(", declared))
+
+    def test_health(self):
+        answer = subprocess.check_output(self.command("grpc.health.v1.Health/Check"))
+        self.assertEqual(json.loads(answer), {"status": "SERVING"})
+
+    def test_a_lock_is_granted_watched_and_refused_to_others(self):
+        first, second = (self.call("CreateSession", options={"ttl_ms": 600000})["sessionId"] for _ in range(2))
+        token = self.call("Acquire", session_id=first, name="app/a", request_id=1)["token"]
+        watch = self.enterContext(subprocess.Popen(self.request("Watch", name="app/a"), stdout=subprocess.PIPE))
+        self.addCleanup(watch.kill)
+        self.assertTrue(any(f'"token": "{token}"'.encode() in line for line in watch.stdout))
+        self.assertEqual(self.call("Acquire", session_id=second, name="app/a", wait_ms=0)["holder"]["token"], token)
+        denied = subprocess.run(self.request("Acquire", session_id=second, name="other/a"), capture_output=True)
+        self.assertIn(b"PermissionDenied", denied.stderr)
+        self.call("CloseSession", session_id=first)
+        self.assertGreater(int(self.call("Acquire", session_id=second, name="app/a")["token"]), int(token))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
