@@ -30,7 +30,6 @@ import "C"
 import (
 	"context"
 	"fmt"
-	"log"
 	"math"
 	"strings"
 	"sync"
@@ -71,7 +70,8 @@ func NewClient(options Options) (*Client, error) {
 		return nil, negativeArgument("TTL")
 	}
 	if options.LockDelay > 0 && options.LockDelay < time.Millisecond {
-		log.Printf("fencelock: LockDelay is only %v: multiply it by a unit such as time.Second", options.LockDelay)
+		return nil, invalidArgument("LockDelay",
+			fmt.Sprintf("LockDelay is only %v: multiply it by a unit such as time.Second", options.LockDelay))
 	}
 	var texts []*C.char
 	text := func(value string) *C.char {
@@ -110,7 +110,7 @@ func NewClient(options Options) (*Client, error) {
 }
 
 // Close reports the held locks as lost, which cancels their work, and then releases them. It ends all waits, watches and
-// elections, and waits for the cluster for at most Options.Timeout.
+// elections, and waits for the work of WithLock and Lead, then for the cluster, each for at most Options.Timeout.
 func (c *Client) Close() {
 	if c == nil || c.life == nil {
 		return

@@ -69,6 +69,7 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 	var cancel func(error)
 	ctx, cancel = withCancelCause(ctx)
 	defer cancel(nil)
+	C.fl_lock_delay_close(l.handle)
 	l.cancelWork.Store(&cancel)
 	if loss := l.loss(); loss != nil {
 		cancel(loss)

@@ -207,7 +207,8 @@ export class Client {
   /** The leader of an election, now and after each change. Rejects as watch() does. */
   observe(name: string, options?: { signal?: AbortSignal }): AsyncGenerator<Leader, void, void>;
 
-  /** Reports the locks of this client as lost, then releases them. Ends its waits, watches and elections. */
+  /** Reports the locks of this client as lost, gives the work of withLock() at most `timeout` to stop, then releases
+   * them. Ends its waits, watches and elections. */
   close(): Promise<void>;
 }
 

@@ -62,6 +62,12 @@ class Lock {
     return lock;
   }
 
+  /** A closing client then waits for the release. @param {Lock} lock */
+  static delayClose(lock) {
+    lib.fl_lock_delay_close(lock.#handle);
+    lock.#session.working.add(lock);
+  }
+
   /** @param {number} cause */
   #lose(cause, by = "", reason = "") {
     const message = `${this.name}: ${lib.fl_lost_cause_text(cause)}${by || reason ? ` (${by}: ${reason})` : ""}`;
@@ -86,6 +92,7 @@ class Lock {
   #free() {
     lib.fl_lock_free(this.#handle);
     this.#handle = null;
+    this.#session.working.delete(this);
     listeners.delete(this.#number);
   }
 
@@ -133,7 +140,7 @@ class Lock {
       // A program that cleans up may close its client first.
       if (this.loss?.cause !== "client_closed") throw error;
     }
-    await this.#session.closing;
+    if (this.#session.working.size === 0) await this.#session.closing; // else that may be waiting for the caller
   }
 
   [asyncDispose]() {
@@ -165,6 +172,7 @@ async function runUnderLock(acquire, work) {
   if (isGeneratorFunction(work)) throw new TypeError(GENERATOR_REFUSED);
   if (typeof work !== "function") throw new TypeError("work must be a function: withLock(name, options, work)");
   const lock = await acquire();
+  Lock.delayClose(lock);
   let result;
   try {
     result = await work(lock);

@@ -82,6 +82,7 @@ const FUNCTIONS = {
   fl_lock_token: ["uint64_t", ["void *"]],
   fl_lock_fast_token: ["uint64_t", ["void *"]], // a structure of one integer is returned as that integer
   fl_lock_lost_cause: ["int", ["void *"]],
+  fl_lock_delay_close: ["void", ["void *"]],
   fl_lock_progress: ["void", ["void *"]],
   fl_idempotency_key: ["int", ["str", "str", "void *", "size_t"]],
   fl_describe_async: ["int", ["void *", "str", "int", "uint32_t", ...DONE, ERROR]],

@@ -37,6 +37,8 @@ class Session {
   #closing;
   /** @type {Set<{close(): Promise<void>}>} */
   elections = new Set();
+  /** The locks of running withLock() calls. @type {Set<object>} */
+  working = new Set();
 
   /** @param {string | undefined} endpoints @param {object} options @param {Function} [onState] */
   constructor(endpoints, options, onState) {

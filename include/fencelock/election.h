@@ -20,7 +20,8 @@ struct fl_election;
 /* Callbacks run on the client's callback thread or in fl_client_dispatch(), in order: on_elected,
  * on_deposed, on_elected, ... None runs after fl_election_free(). Each can be NULL. */
 struct fl_election_options {
-    /* This process became the leader. `token` is higher than every earlier leader's. */
+    /* This process became the leader. `token` is higher than every earlier leader's. Do the
+     * work on another thread: on_deposed cannot run until this returns. */
     void (*on_elected)(void *ctx, struct fl_election *election, uint64_t token);
     /* This process lost the leadership, and is a candidate again unless the client was closed. Runs
      * before the lease can end, as long as the process runs. Does not run after

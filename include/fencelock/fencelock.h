@@ -351,6 +351,10 @@ FL_API enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock);
 FL_API const char *fl_lock_name(const struct fl_lock *lock);
 /* Reports that the work under the lock makes progress: max_hold_ms starts again. */
 FL_API void fl_lock_progress(struct fl_lock *lock);
+/* Gives the work time to stop: a closing client reports the loss, but keeps its session until this
+ * lock is released or freed, for at most timeout_ms or the TTL, whichever is shorter. Call it at
+ * the latest in the lost callback. */
+FL_API void fl_lock_delay_close(struct fl_lock *lock);
 
 /* Writes an idempotency key for services that cannot check tokens but ignore repeated requests. The
  * key is the same for every client that does this piece of work, and different for other work:

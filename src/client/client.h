@@ -87,6 +87,8 @@ struct fl_client {
     bool is_closed;             /* the loop has ended */
     struct fl_list after_close; /* of fl_callback.link */
 
+    _Atomic uint64_t on_elected_since_ms; /* 0: no on_elected runs */
+
     /* state.c */
     struct fl_callback state_callback;
     atomic_bool is_state_queued;
@@ -105,6 +107,8 @@ struct fl_client {
     struct fl_list granted; /* of fl_lock.link */
     struct fl_random random;
     bool is_stopping;
+    struct fl_timer work_timer; /* while closing waits for work */
+    uint64_t work_deadline_ms;
 };
 
 struct fl_lock {
@@ -127,6 +131,7 @@ struct fl_lock {
     void *ctx; /* of the options */
     atomic_uint waiter_conditions;
     pthread_t requester;
+    atomic_bool delays_close;
 
     /* Only for the loop thread. */
     struct fl_list link; /* in fl_client.granted */

@@ -1,15 +1,46 @@
 /* Closes a client in three steps, so that no lock is released before its holder is notified:
- * the loop thread ends all calls and holds, the lost callbacks run, the sessions close. */
+ * the loop thread ends all calls and holds, the lost callbacks run, the sessions close. The last
+ * step waits for work that asked for it. */
 #include "base/alloc.h"
 #include "client/client.h"
+#include "client/clock.h"
 #include "client/cluster.h"
 #include "client/job.h"
 
+/* A release cannot wake the loop of a closing client, whose inbox is shut. */
+#define WORK_POLL_MS 5
+
+static bool has_running_work(struct fl_client *client)
+{
+    bool has_work = false;
+
+    pthread_mutex_lock(&client->mutex);
+    FL_LIST_EACH(link, &client->granted)
+    {
+        const struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
+
+        has_work |= lock->delays_close && lock->has_owner && !client->is_abandoned;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    return has_work;
+}
+
 static void close_sessions(struct fl_op *op, struct fl_client *client)
 {
+    uint64_t now_ms = fl_client_now_ms();
+
     (void)op;
+    if (now_ms < client->work_deadline_ms && has_running_work(client) &&
+        fl_timer_set(client->loop, &client->work_timer, now_ms + WORK_POLL_MS) == 0)
+        return;
     FL_LIST_EACH(link, &client->clusters)
     fl_cluster__close(FL_CONTAINER_OF(link, struct fl_cluster, link));
+}
+
+static void poll_work(struct fl_timer *timer, uint64_t now_ms)
+{
+    (void)now_ms;
+    close_sessions(NULL, FL_CONTAINER_OF(timer, struct fl_client, work_timer));
 }
 
 static void on_holders_notified(struct fl_callback *callback)
@@ -23,7 +54,12 @@ static void on_holders_notified(struct fl_callback *callback)
 
 static void end_calls_and_holds(struct fl_op *op, struct fl_client *client)
 {
+    uint32_t ttl_ms = client->wire.ttl_ms;
+
     client->is_stopping = true;
+    client->work_timer = FL_TIMER_INIT(poll_work);
+    client->work_deadline_ms =
+        fl_client_now_ms() + (client->timeout_ms < ttl_ms ? client->timeout_ms : ttl_ms);
     fl_client__cancel_all(client);
     fl_client__state_changed(client);
     client->close_callback.run = on_holders_notified;
@@ -61,6 +97,12 @@ void fl_client__loop_ended(struct fl_client *client)
     fl_list_move_all(&client->callbacks, &client->after_close);
     fl_client__signal_callbacks(client);
     pthread_mutex_unlock(&client->mutex);
+}
+
+void fl_lock_delay_close(struct fl_lock *lock)
+{
+    if (lock != NULL)
+        atomic_store(&lock->delays_close, true);
 }
 
 void fl_client_close(struct fl_client *client)

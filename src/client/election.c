@@ -160,7 +160,11 @@ static void on_elected(struct fl_election *e, struct fl_lock *lock)
         fl_lock_free(lock);
         remove_user(e);
     } else if (e->options.on_elected != NULL) {
+        struct fl_client *client = e->client;
+
+        client->on_elected_since_ms = fl_client_now_ms();
         e->options.on_elected(e->options.ctx, e, token);
+        client->on_elected_since_ms = 0;
     }
 }
 

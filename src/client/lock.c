@@ -13,6 +13,7 @@
 #define NAME_BYTES_MAX  512
 #define MIN_HOLD_MS_MAX 600000u
 #define LIMIT_MAX       1000000u
+#define BLOCKED_MS      500u
 
 void fl_lock__unref(struct fl_lock *lock)
 {
@@ -77,6 +78,19 @@ static void run_lost(struct fl_callback *callback)
     fl_lock__unref(lock);
 }
 
+/* The loss cannot overtake it: programs rely on one callback at a time, and share data without a
+ * mutex. */
+static void warn_of_blocked_callback(const struct fl_lock *lock)
+{
+    uint64_t since_ms = lock->client->on_elected_since_ms;
+
+    if (since_ms != 0 && fl_client_now_ms() - since_ms >= BLOCKED_MS)
+        fprintf(stderr,
+                "fencelock: lost %s, but cannot report it until on_elected returns: do the "
+                "leader's work on another thread\n",
+                lock->name);
+}
+
 void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *by,
                    const char *reason)
 {
@@ -87,6 +101,7 @@ void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *b
     atomic_store(&lock->is_over, true);
     if (lock->on_lost == NULL || !atomic_load(&lock->has_owner))
         return;
+    warn_of_blocked_callback(lock);
     lock->lost_by = strdup(by);
     lock->lost_reason = strdup(reason);
     lock->lost_callback.run = run_lost;

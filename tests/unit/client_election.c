@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "fake_channel.h"
 
@@ -149,6 +150,38 @@ TEST(a_deposed_leader_is_notified_and_tries_again)
     expect(&diary, "elected deposed-2 elected ");
     fl_election_free(election);
     fl_client_free(client);
+}
+
+static void work_until_stopped(void *stop, struct fl_election *election, uint64_t token)
+{
+    (void)election, (void)token;
+    poll(NULL, 0, 600);
+    fake.is_session_gone = true;
+    expect(stop, "stop");
+}
+
+TEST(a_loss_that_waits_for_on_elected_is_logged)
+{
+    struct fl_client *client = connect_with((struct fl_client_options){0});
+    struct diary stop;
+    struct fl_election_options options = {.on_elected = work_until_stopped, .ctx = &stop};
+    struct fl_election *election;
+    int log[2], standard_error = dup(STDERR_FILENO);
+    char line[256] = "";
+
+    open_diary(&stop);
+    assert_int_equal(pipe(log), 0);
+    dup2(log[1], STDERR_FILENO);
+    assert_int_equal(fl_election_new(client, "leader", &options, &election, NULL), 0);
+    assert_true(read(log[0], line, sizeof line - 1) > 0);
+    dup2(standard_error, STDERR_FILENO);
+    note(&stop, "stop");
+    fl_election_free(election);
+    fl_client_free(client);
+    close(log[0]);
+    close(log[1]);
+    close(standard_error);
+    assert_non_null(strstr(line, "lost leader, but cannot report it until on_elected returns"));
 }
 
 TEST(a_candidate_retries_when_no_server_answers)

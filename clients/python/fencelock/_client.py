@@ -15,7 +15,7 @@ from ._errors import ClientClosed, Error, InvalidArgument
 from ._listeners import check_listeners
 from ._lock import Lock
 from ._native import lib
-from ._users import caller
+from ._users import caller, thread
 from ._values import Description, Event, History, Leader, LostCause, NameInfo
 from ._waiting import Steps, run
 from ._watch import Watch
@@ -59,7 +59,8 @@ class Client:
         self._connection = Connection(*self._settings)
 
     def close(self) -> None:
-        """Ends elections, waits and watches. Reports the locks that are still held as lost, and releases them."""
+        """Ends elections, waits and watches. Reports the locks that are still held as lost, gives the `with` blocks of
+        other threads at most `timeout` to end, and releases the locks."""
         run(self._close())
 
     def __enter__(self) -> Client:
@@ -165,7 +166,8 @@ class Client:
             raise ClientClosed("the client is closed")
         return self._connection
 
-    def _close(self) -> Steps[None]:
+    def _close(self, blocks: bool = True) -> Steps[None]:
+        self._connection.closer_id = self._connection.closer_id or id(thread() if blocks else caller())
         self._closed_by = self._closed_by or caller()
         if not sys.is_finalizing():  # else callbacks have stopped, and _exit releases the locks
             yield self._connection.start_close()

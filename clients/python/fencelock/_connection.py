@@ -25,6 +25,7 @@ class Connection:
     def __init__(self, endpoints: Optional[bytes], options: _native.ClientOptions, on_state: Listener):
         self.handle = Handle()
         self.successors: List[Connection] = []  # after a fork, the first one replaces this one
+        self.closer_id = 0  # of the thread or task that waits for the close
         self.after_close: Set[Job] = set()
         options, info = _native.ClientOptions.from_buffer_copy(options), ErrorInfo()
         number = options.ctx = next(_native.numbers)

@@ -3,7 +3,7 @@ from __future__ import annotations
 
 import sys
 from ctypes import byref
-from typing import Any, Optional
+from typing import Any, Optional, Tuple
 
 from . import _native
 from ._call import Call
@@ -25,6 +25,7 @@ class Hold(Call):
         self.connection, self.name = connection, name
         self.has_waiter = False
         self.is_released_at_exit = False  # a daemon thread can still be writing then
+        self.worker_ids: Tuple[int, ...] = ()  # of the task and the thread inside `with`
         self.interrupt: Optional[Job] = None
         self.lost_listener, self._waiter_listener = on_lost, on_waiter
         self._losses, self._notices = Listeners(name), Listeners(name)  # a slow on_waiter does not delay on_lost
@@ -93,6 +94,8 @@ class Hold(Call):
         self.done.set()
 
     def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
+        if self.worker_ids and self.connection.closer_id not in self.worker_ids:
+            lib.fl_lock_delay_close(self.result)
         self._cause = lost_cause(cause, decode(by), decode(reason))
         _native.handlers.pop(self.number, None)
         if self.interrupt is not None:

@@ -249,6 +249,7 @@ class Lock(_native.Finalized):
 
 def _guard_body(user: User) -> None:
     assert user.hold is not None
+    user.hold.worker_ids = id(user.owner), id(user.thread)
     if user.interruption is not None:
         user.hold.interrupt = user.interruption.request
     user.hold.require(0)  # it may have been lost before, or while the event loop was blocked

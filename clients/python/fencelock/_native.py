@@ -102,6 +102,7 @@ _FUNCTIONS = {
     "fl_lock_lost_cause": (c_int, [_HANDLE]),
     "fl_lock_token": (c_uint64, [_HANDLE]),
     "fl_lock_fast_token": (FastToken, [_HANDLE]),
+    "fl_lock_delay_close": (None, [_HANDLE]),
     "fl_lock_progress": (None, [_HANDLE]),
     "fl_idempotency_key": (c_int, [c_char_p, c_char_p, c_char_p, c_size_t]),
     "fl_describe_async": (c_int, [_HANDLE, c_char_p, c_int, c_uint32, *_DONE, _ERROR]),

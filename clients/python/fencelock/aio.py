@@ -30,7 +30,7 @@ class Client(_client.Client):
 
     async def aclose(self) -> None:
         """As close(), without blocking the event loop."""
-        await run_async(self._close())
+        await run_async(self._close(blocks=False))
 
     async def __aenter__(self) -> Client:
         return self

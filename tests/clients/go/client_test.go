@@ -120,12 +120,18 @@ func TestTheContextEndsTheWait(t *testing.T) {
 }
 
 func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
-	client := connect(t, fencelock.Options{})
+	client, other := connect(t, fencelock.Options{TTL: time.Hour}), connect(t, fencelock.Options{})
 	manual := acquire(t, client, "closing/manual")
 	err := client.Lead(context.Background(), "closing", func(ctx context.Context, _ *fencelock.Lock) error {
-		client.Close()
+		go client.Close()
+		<-ctx.Done()
+		_, err := other.Acquire(context.Background(), "closing", fencelock.Wait(300*time.Millisecond))
+		if !errors.As(err, new(*fencelock.LockTimeout)) {
+			t.Error("released before the work has stopped:", err)
+		}
 		return ctx.Err()
 	})
+	acquire(t, other, "closing", fencelock.Wait(30*time.Second))
 	var lost *fencelock.LockLost
 	if !errors.As(err, &lost) || lost.Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
 		t.Fatal(err)
@@ -137,11 +143,13 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 
 func TestOnDeposedRunsDuringAndAfterWorkInOnElected(t *testing.T) {
 	events, stop := make(chan string, 9), make(chan struct{})
-	if _, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
+	election, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
 		OnElected: func(uint64) { events <- "elected"; <-stop; events <- "returned" },
-		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; close(stop) }}); err != nil {
+		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; close(stop) }})
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer election.Close()
 	<-events
 	if err := node.Lose(t.Name()); err != nil {
 		t.Fatal(err)
@@ -167,14 +175,15 @@ func errorOf[T any](_ T, err error) error { return err }
 func TestWrongArgumentsAreNamed(t *testing.T) {
 	client, ctx := connect(t, fencelock.Options{}), context.Background()
 	for field, err := range map[string]error{
-		"name":    errorOf(client.Acquire(ctx, "a\x00b")),
-		"ctx":     errorOf(client.Acquire(nil, "a")),
-		"options": errorOf(client.Acquire(ctx, "a", nil)),
-		"MaxHold": errorOf(client.Acquire(ctx, "a", fencelock.MaxHold(-time.Second))),
-		"TTL":     errorOf(fencelock.NewClient(fencelock.Options{TTL: -time.Second})),
-		"work":    client.WithLock(ctx, "a", nil),
-		"handle":  client.Watch(ctx, "a", nil),
-		"lock":    (*fencelock.Lock)(nil).Release(),
+		"name":      errorOf(client.Acquire(ctx, "a\x00b")),
+		"ctx":       errorOf(client.Acquire(nil, "a")),
+		"options":   errorOf(client.Acquire(ctx, "a", nil)),
+		"MaxHold":   errorOf(client.Acquire(ctx, "a", fencelock.MaxHold(-time.Second))),
+		"TTL":       errorOf(fencelock.NewClient(fencelock.Options{TTL: -time.Second})),
+		"LockDelay": errorOf(fencelock.NewClient(fencelock.Options{Endpoints: node.Endpoints, LockDelay: 30})),
+		"work":      client.WithLock(ctx, "a", nil),
+		"handle":    client.Watch(ctx, "a", nil),
+		"lock":      (*fencelock.Lock)(nil).Release(),
 	} {
 		if invalid, ok := err.(*fencelock.InvalidArgument); !ok || invalid.Field != field {
 			t.Error(field, err)

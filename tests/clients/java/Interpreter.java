@@ -51,7 +51,11 @@ public class Interpreter extends Thread {
         switch (verb) {
             case "client" -> connect();
             case "state" -> answer("state", of(Client.class).state());
-            case "close", "release" -> of(AutoCloseable.class).close();
+            case "close", "release" -> {
+                for (String creator : objects.keySet()) // a closing client waits for the locks of threads that still run
+                    commands.get(creator).join();
+                of(AutoCloseable.class).close();
+            }
             case "acquire" -> acquire(name);
             case "cancel" -> commands.get(arguments.get("of")).interrupt();
             case "check" -> {

@@ -23,6 +23,7 @@ public class SpringTest {
         public static void main(String[] none) {
             new AnnotationConfigApplicationContext(Application.class, Job.class, ScheduledAnnotationBeanPostProcessor.class)
                 .registerShutdownHook();
+            Runtime.getRuntime().addShutdownHook(new Thread(Job.stopped::join)); // for its last line
             Job.started.complete(null);
         }
     }
@@ -30,18 +31,15 @@ public class SpringTest {
     /** Ignores Spring's interrupt, as JDBC does. Its last step ends with standard input. */
     public static class Job {
         static final CompletableFuture<Void> started = new CompletableFuture<>();
+        static final CompletableFuture<Void> stopped = new CompletableFuture<>();
         @Autowired
         Client client;
 
         @Scheduled(fixedDelay = 3_600_000)
         public void run() throws Exception {
             var lost = new CompletableFuture<Loss>();
-            var stopped = new CompletableFuture<Void>();
             started.join();
-            try (Lock lock = client.acquire("job", Duration.ZERO, new LockOptions().onLoss(loss -> {
-                lost.complete(loss);
-                stopped.join();
-            }))) {
+            try (Lock lock = client.acquire("job", Duration.ZERO, new LockOptions().onLoss(lost::complete))) {
                 System.out.println("works");
                 System.out.println(lost.join().cause() + ", valid: " + lock.isValid(Duration.ZERO));
                 System.in.read();

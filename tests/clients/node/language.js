@@ -87,9 +87,20 @@ test("a loss does not hide the error of the work", async () => {
 });
 
 test("work fails if its client is closed, also when it ignores the signal", async () => {
-  const other = new Client(node.endpoints, { timeout: 60000 });
-  await assert.rejects(other.withLock("closing", () => other.close()),
-    (error) => error instanceof LockLost && error.loss.cause === "client_closed");
+  const other = new Client(node.endpoints, { ttl: 3600000, timeout: 3600000 });
+  await assert.rejects(other.withLock("closing", async () => {
+    await assert.rejects(other.withLock("closing/inner", ({ signal }) => {
+      other.close();
+      return once(signal, "abort");
+    }), LockLost);
+    await assert.rejects(client.acquire("closing", { wait: 300 }), fencelock.LockTimeout);
+  }), (error) => error instanceof LockLost && error.loss.cause === "client_closed");
+  assert.deepEqual((await client.describe("closing")).holders, []);
+});
+
+test("closing waits only for a while for work that does not end", async () => {
+  const other = new Client(node.endpoints, { ttl: 3600000, timeout: 500 });
+  await assert.rejects(other.withLock("stubborn", { wait: Infinity }, () => other.close()), LockLost);
 });
 
 test("queries without an answer leave the thread pool free, and a signal ends them", async () => {

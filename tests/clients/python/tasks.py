@@ -103,6 +103,19 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
                 finally:
                     raise KeyError
 
+    async def test_closing_waits_for_the_clean_up_of_cancelled_work(self):
+        rival = self.connect(fencelock.aio.Client).lock(self.name, wait=0.3)
+        with self.assertRaises(fencelock.LockLost):
+            async with self.lock:
+                closing = asyncio.create_task(self.aio.aclose())
+                try:
+                    await asyncio.sleep(PATIENCE)
+                finally:
+                    with self.assertRaises(fencelock.LockTimeout):
+                        await rival.acquire()
+        await closing
+        self.assertEqual(self.tokens(), [])
+
     async def test_closing_the_client_ends_nested_work(self):
         with self.assertRaises(fencelock.LockLost):
             async with self.lock, self.aio.lock("inner"):

@@ -163,6 +163,14 @@ class Lifetime(Case):
         lock.release()
         self.assertRaisesRegex(ValueError, "closed", lock.acquire)
 
+    def test_closing_waits_for_the_block_of_another_thread(self):
+        rival = self.connect().lock(self.name, wait=0.3)
+        with ThreadPoolExecutor(1) as pool, self.assertRaises(fencelock.LockLost), self.client.lock(self.name) as lock:
+            pool.submit(self.client.close)
+            wait_for(lambda: lock.lost_cause, "the loss")
+            self.assertRaises(fencelock.LockTimeout, rival.acquire)
+        rival.acquire().release()
+
     def test_on_deposed_runs_during_and_after_work_in_on_elected(self):
         events, stop = queue.Queue(), threading.Event()
 

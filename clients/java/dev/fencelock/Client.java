@@ -90,8 +90,8 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Reports the locks of this client as lost, waits for their listeners for at most the client's timeout, and releases
-     * the locks. Ends its waits, watches and elections.
+     * Reports the locks of this client as lost, waits for at most the client's timeout for their listeners and for other
+     * threads to close them, and releases the locks. Ends its waits, watches and elections.
      */
     @Override
     public void close() {

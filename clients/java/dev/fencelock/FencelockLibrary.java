@@ -253,6 +253,7 @@ interface FencelockLibrary extends Library {
 
     int fl_lock_lost_cause(Pointer lock);
 
+    void fl_lock_delay_close(Pointer lock);
     void fl_lock_progress(Pointer lock);
 
     int fl_idempotency_key(String name, String workItem, byte[] out, long size);

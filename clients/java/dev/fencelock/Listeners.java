@@ -130,6 +130,10 @@ final class Listeners {
             closeDeadline = System.nanoTime() + patience.toNanos();
     }
 
+    boolean isClosePatient() {
+        return closeDeadline - System.nanoTime() > 0;
+    }
+
     void endClose() {
         executor.shutdown();
     }

@@ -5,6 +5,7 @@ import static dev.fencelock.Arguments.text;
 import static dev.fencelock.FencelockLibrary.C;
 import static dev.fencelock.FencelockLibrary.onDaemonThread;
 
+import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.AcquireOptions;
 import dev.fencelock.FencelockLibrary.OnLost;
 import dev.fencelock.FencelockLibrary.OnWaitError;
@@ -22,7 +23,7 @@ import java.util.function.Consumer;
 final class LockRequest {
     private static final Map<Long, LockRequest> requests = new ConcurrentHashMap<>();
     private static final OnLost LOST = onDaemonThread((number, lock, cause, by, reason) -> find(number).ifPresent(
-        request -> request.lost(Loss.of(cause, by.getString(0, "UTF-8"), reason.getString(0, "UTF-8")))));
+        request -> request.lost(lock, Loss.of(cause, by.getString(0, "UTF-8"), reason.getString(0, "UTF-8")))));
     private static final OnWaiter WAITER = onDaemonThread((number, lock) -> find(number).ifPresent(LockRequest::awaited));
     private static final OnWaitError WAIT_FAILED = onDaemonThread((number, error) -> find(number).ifPresent(
         request -> Listeners.warn("still waiting for " + request.name + ": " + FencelockException.at(error).getMessage())));
@@ -37,6 +38,7 @@ final class LockRequest {
     private final Consumer<Lock> onWaiter;
     private final Call call = new Call();
     private final CompletableFuture<Lock> granted = new CompletableFuture<>();
+    private volatile boolean isAwaited;
 
     LockRequest(Client client, String name, Duration wait, LockOptions options) {
         this.client = client;
@@ -60,6 +62,7 @@ final class LockRequest {
     }
 
     Lock await() throws InterruptedException {
+        isAwaited = true;
         try {
             var lock = new Lock(this, call.get());
             granted.complete(lock);
@@ -108,7 +111,9 @@ final class LockRequest {
         client.cancel(call);
     }
 
-    private void lost(Loss loss) {
+    private void lost(Pointer lock, Loss loss) {
+        if (isAwaited && requester.isAlive() && requester != client.closer() && client.listeners.isClosePatient())
+            C.fl_lock_delay_close(lock); // that thread may still be working
         this.loss.set(loss);
         forget();
         var listeners = client.listeners.new Sequence();
