@@ -5,7 +5,6 @@ project('fencelock', 'c',
     default_options: [
         'c_std=gnu11',
         'warning_level=2',
-        'werror=true',
         'buildtype=debugoptimized',
         'b_ndebug=false',
     ])
@@ -73,6 +72,8 @@ subdir('examples')
 if get_option('tests')
     subdir('clients')
     subdir('tests')
+endif
+if get_option('tests') and not meson.is_cross_build()
     subdir('bench')
 endif
 if get_option('compare')

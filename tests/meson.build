@@ -59,6 +59,9 @@ cmocka = declare_dependency(
     dependencies: cmocka)
 
 subdir('unit')
+if meson.is_cross_build() # platforms/ runs the unit tests under an emulator
+    subdir_done()
+endif
 subdir('sim/operator')
 subdir('sim/region')
 subdir('crash')
@@ -75,4 +78,5 @@ subdir('clients')
 subdir('fence/stores')
 subdir('fence/transactions')
 subdir('releases')
+subdir('platforms')
 subdir('lint')

@@ -67,7 +67,9 @@ uint64_t fl_hash_siphash(struct fl_hash_key key, const void *data, size_t len)
 #define CRC32C_POLYNOMIAL 0x82f63b78u /* reflected */
 
 static uint32_t crc_table[256];
+#if defined(__x86_64__)
 static bool crc_in_hardware;
+#endif
 static pthread_once_t crc_once = PTHREAD_ONCE_INIT;
 
 static void crc_setup(void)

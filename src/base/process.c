@@ -1,8 +1,12 @@
 #include "base/process.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -61,4 +65,45 @@ void fl_open_standard_descriptors(void)
         fd = open("/dev/null", O_RDWR);
     while (fd >= 0 && fd <= 2);
     close(fd);
+}
+
+static void close_from(int first)
+{
+    const struct dirent *entry;
+    DIR *all;
+
+#ifdef SYS_close_range /* Linux 5.9 */
+    if (syscall(SYS_close_range, first, ~0U, 0) == 0)
+        return;
+#endif
+    all = opendir("/proc/self/fd");
+    if (all == NULL) { /* the last resort: the limit can be a billion */
+        for (long fd = sysconf(_SC_OPEN_MAX) - 1; fd >= first; fd--)
+            close((int)fd);
+        return;
+    }
+    while ((entry = readdir(all)) != NULL) {
+        int fd = atoi(entry->d_name);
+
+        if (fd >= first && fd != dirfd(all))
+            close(fd);
+    }
+    closedir(all);
+}
+
+void fl_close_other_descriptors(const int *kept, size_t n)
+{
+    int last = STDERR_FILENO;
+
+    for (size_t i = 0; i < n; i++)
+        last = kept[i] > last ? kept[i] : last;
+    for (int fd = STDERR_FILENO + 1; fd < last; fd++) {
+        bool is_kept = false;
+
+        for (size_t i = 0; i < n; i++)
+            is_kept |= kept[i] == fd;
+        if (!is_kept)
+            close(fd);
+    }
+    close_from(last + 1);
 }

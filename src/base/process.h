@@ -24,5 +24,7 @@ void fl_process_end_generation(void);
 /* Opens /dev/null for each closed descriptor from 0 to 2. Otherwise the next socket could get such
  * a number, and receive what the process prints. */
 void fl_open_standard_descriptors(void);
+/* For a forked child: closes all descriptors above 2 that are not among the `n` of `kept`. */
+void fl_close_other_descriptors(const int *kept, size_t n);
 
 #endif

@@ -1,7 +1,6 @@
 /* `fencelock acquire`: acquires a lock for a script and exits. A background process, the keeper,
  * sends the heartbeats. Both share only the file of keeper.h and no PID, so that `fencelock
  * release` works from another container. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,12 +12,14 @@
 #include <string.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/process.h"
 #include "cli/cli.h"
+#include "cli/exit_watch.h"
 #include "cli/keeper.h"
 
 #define TTL_MS_DEFAULT 10000u
@@ -32,7 +33,7 @@ struct keeper {
     struct fl_client_options client_options;
     int file, report;
     pid_t while_pid; /* 0: no such process */
-    int process;     /* its pidfd, or -1 */
+    struct exit_watch process;
     struct fl_client *client;
     struct fl_lock *lock;
     struct fl_error_info error;
@@ -54,19 +55,10 @@ struct report {
  * stay locked. */
 static void close_callers_descriptors(const struct keeper *k)
 {
-    DIR *all = opendir("/proc/self/fd");
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    struct dirent *entry;
+    const int kept[] = {null, k->file, k->report, k->process.pidfd, k->process.stat};
 
-    while (all != NULL && (entry = readdir(all)) != NULL) {
-        int fd = atoi(entry->d_name);
-
-        if (fd > 2 && fd != dirfd(all) && fd != null && fd != k->file && fd != k->report &&
-            fd != k->process)
-            close(fd);
-    }
-    if (all != NULL)
-        closedir(all);
+    fl_close_other_descriptors(kept, FL_ARRAY_LEN(kept));
     for (int fd = 0; fd <= 2; fd++)
         dup2(null, fd);
     close(null);
@@ -131,7 +123,7 @@ static void hold_lock(struct keeper *k)
     int changes = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     struct pollfd polled[] = {{.fd = fl_client_fd(k->client), .events = POLLIN},
                               {.fd = changes, .events = POLLIN},
-                              {.fd = k->process, .events = POLLIN}};
+                              {.fd = k->process.pidfd, .events = POLLIN}};
     struct stat status;
     char event[4096];
 
@@ -143,7 +135,7 @@ static void hold_lock(struct keeper *k)
             ;
         fl_client_dispatch(k->client);
         serve_release_request(k);
-        if (!k->is_released && polled[2].revents != 0) {
+        if (!k->is_released && exit_watch_has_ended(&k->process)) {
             /* Its children may still work: let the lease expire. */
             snprintf(k->lost, sizeof k->lost, "process %ld has ended", (long)k->while_pid);
             keeper_write_lost(k->file, k->lost);
@@ -228,8 +220,8 @@ static int start_keeper(struct keeper *k)
     int pipe_ends[2];
     pid_t pid;
 
-    k->process = k->while_pid != 0 ? (int)syscall(SYS_pidfd_open, k->while_pid, 0) : -1;
-    if (k->while_pid != 0 && k->process < 0)
+    k->process = EXIT_WATCH_NONE;
+    if (k->while_pid != 0 && !exit_watch_open(&k->process, k->while_pid))
         return cli_error("--while-pid: %s", strerror(errno));
     k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     if (k->file < 0 || pipe2(pipe_ends, O_CLOEXEC) < 0)

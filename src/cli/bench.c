@@ -5,6 +5,7 @@
  * all requests that were due in it (no coordinated omission). */
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -168,8 +169,11 @@ static void dispatch_until(struct bench *bench, uint64_t at_ns)
     struct timespec wait = {.tv_sec = (time_t)(left / 1000000000),
                             .tv_nsec = (long)(left % 1000000000)};
     struct epoll_event ready[CONNECTIONS_MAX];
-    int n = epoll_pwait2(bench->events, ready, CONNECTIONS_MAX, &wait, NULL);
+    int n = 0;
 
+    /* epoll_wait() only counts milliseconds, and epoll_pwait2() needs Linux 5.11. */
+    if (ppoll(&(struct pollfd){.fd = bench->events, .events = POLLIN}, 1, &wait, NULL) > 0)
+        n = epoll_wait(bench->events, ready, CONNECTIONS_MAX, 0);
     for (int i = 0; i < n; i++)
         fl_client_dispatch(ready[i].data.ptr);
 }

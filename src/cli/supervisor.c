@@ -40,6 +40,7 @@ struct supervisor {
     uint32_t tick_ms;
     timer_t continue_timer, kill_timer;
     struct descendants descendants;
+    bool is_subreaper; /* false under some emulators and sandboxes */
     bool have_all_ended;
 
     struct fl_client *client;
@@ -147,7 +148,7 @@ static bool fork_command(struct supervisor *s)
     pid_t self = getpid();
     int start[2];
 
-    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    s->is_subreaper = prctl(PR_SET_CHILD_SUBREAPER, 1) == 0;
     if (pipe2(start, O_CLOEXEC) < 0)
         return false;
     s->descendants = (struct descendants){.command = fork(), .status = -1};
@@ -561,6 +562,11 @@ noreturn void supervisor_run(const struct run_options *options, int main_process
         exit_with(&s, EXIT_STATUS(options->common->exit_code));
     s.client = options->common->client;
     acquire(&s);
+    if (!s.is_subreaper)
+        cli_error("warning: this system refuses PR_SET_CHILD_SUBREAPER, so a process that outlives "
+                  "its parent is neither awaited nor stopped, and may run without the lock %s. Run "
+                  "fencelock outside the emulator or sandbox",
+                  options->name);
     await_go(&s);
     follow_lease(&s);
     start_command(&s);

@@ -11,6 +11,7 @@ net_lib = static_library('fencelock-net', files(
     'peer_tls.c',
     'pem.c',
     'revocation.c',
+    'system_cas.c',
     'tls.c',
     'tls_cert.c',
 ),

@@ -21,6 +21,7 @@
 #include "base/process.h"
 #include "net/pem.h"
 #include "net/revocation.h"
+#include "net/system_cas.h"
 #include "net/tls_cert.h"
 
 /* Limits the work for certificates from clients. Normal chains have a few kilobytes. */
@@ -330,7 +331,7 @@ static bool add_trusted(struct creds *creds, const struct fl_pem *pem)
 static int use_trusted(struct creds *creds, const char *path, const struct fl_pem *pem, char *why)
 {
     if (path == NULL) {
-        if (SSL_CTX_set_default_verify_paths(creds->ctx) != 1)
+        if (!fl_system_cas_trust(creds->ctx))
             return fail_with(why, FL_E_INVALID, "cannot read the system's CA certificates");
         return FL_OK;
     }

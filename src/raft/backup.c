@@ -14,7 +14,7 @@
 #define WHY_BYTES 512
 #define REMEDY    "nothing was changed; take another backup"
 
-static const char magic[8] = "FLBACKUP";
+static const char magic[] = {'F', 'L', 'B', 'A', 'C', 'K', 'U', 'P'};
 
 enum { AT_VERSION = 8, AT_GROUP = 12, AT_CLUSTER = 16, AT_NODE = 32, AT_NUMBERS = 40 };
 

@@ -21,6 +21,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "base/process.h"
 #include "raft/disk.h"
 #include "raft/memory.h"
 #include "raft/stored_state.h"
@@ -272,8 +273,7 @@ __attribute__((noreturn)) static void run_child(const struct fl_member *m, pid_t
 
     /* Closes inherited sockets and files: if the node is killed and restarted, its ports and its
      * directory must be free. */
-    close_range(STDERR_FILENO + 1, (unsigned)out - 1, 0);
-    close_range((unsigned)out + 1, ~0U, 0);
+    fl_close_other_descriptors(&out, 1);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent)
         _exit(EXIT_FAILURE);

@@ -11,7 +11,7 @@ unit_args = [
 
 # Programs of one noun each: names, sources beside NAME.c, dependencies.
 unit_tests = [
-    [['base_buf', 'base_containers', 'base_histogram', 'base_str', 'base_value'], [], [base_dep]],
+    [['base_buf', 'base_containers', 'base_histogram', 'base_process', 'base_str', 'base_value'], [], [base_dep]],
     [['core_format', 'core_handle_set', 'core_machine', 'core_order', 'core_placement', 'core_types'], [], [core_dep]],
     [['placement'], [], [placement_dep]],
     [['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],

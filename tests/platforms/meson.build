@@ -1,0 +1,19 @@
+# Other processors, kernels, compilers and distributions (docs/install.md).
+
+old_kernel = executable('old_kernel', 'old_kernel.c')
+other_root = shared_module('other_root', 'other_root.c')
+both_programs = [fencelock_tool, fencelockd]
+# By name: more suites, seconds, and what it needs.
+foreach name, needs : {
+    'other_machines': [['install'], 20, [both_programs, old_kernel, other_root, unit_programs['base_process']]],
+}
+    test(name, system_python,
+        args: files(name + '.py'),
+        env: {
+            'FENCELOCK_BUILD': meson.project_build_root(),
+            'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+            'PYTHONPATH': meson.project_source_root() / 'tests/cluster',
+        },
+        depends: needs[2],
+        suite: ['platforms'] + needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
+endforeach
