@@ -1,10 +1,13 @@
 # The commands of README.md. Meson and Ninja build; scripts/ does what takes more than a line.
 BUILD := build
+CLIENTS := python node go java
 DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 
 .PHONY: build deps run test test-all browser-test demo lint format bench scale sim soak fuzz torture compare clients packages release-check clean
 
+# `make clients` may have configured the directory without the programs.
 build: deps $(BUILD)/build.ninja
+	@grep -q '^build bin/fencelockd' $(BUILD)/build.ninja || meson configure $(BUILD) -Dprograms=true
 	@ninja -C $(BUILD)
 
 $(BUILD)/build.ninja:
@@ -32,11 +35,11 @@ browser-test: build
 	@scripts/install-deps browser
 	@scripts/browser-test
 
-# The packages for other languages, in build/clients/LANGUAGE/package (clients/README.md).
+# The packages for other languages, in build/clients/LANGUAGE/package (CLIENTS=python: only this one; clients/README.md).
 clients:
-	@scripts/install-deps test
-	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
-	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD) packages
+	@scripts/install-deps clients $(CLIENTS)
+	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD) -Dtests=false -Dprograms=false
+	@ninja -C $(BUILD) $(CLIENTS:%=clients/%/package)
 
 # In build/packages: the Helm chart, and Debian packages of the last commit for this release of Debian or Ubuntu.
 packages:

@@ -30,10 +30,22 @@ cc = meson.get_compiler('c')
 threads = dependency('threads')
 uv = dependency('libuv', version: '>=1.44')
 nghttp2 = dependency('libnghttp2', version: '>=1.52')
-zlib = dependency('zlib')
 openssl = dependency('openssl', version: '>=3.0')
 protobuf_c = dependency('libprotobuf-c', version: '>=1.4')
 hiredis = dependency('hiredis')
+
+src_inc = include_directories('src')
+public_inc = include_directories('include')
+subdir('proto')
+
+with_programs = get_option('programs') or get_option('tests')
+if not with_programs
+    subdir('src')
+    subdir('clients')
+    subdir_done()
+endif
+
+zlib = dependency('zlib')
 jansson = dependency('jansson')
 llhttp = dependency('libllhttp', required: false)
 if not llhttp.found()
@@ -58,10 +70,6 @@ if not raft.found()
         'Other releases are refused: the engine is tested with this one only (docs/consensus.md).')
 endif
 
-src_inc = include_directories('src')
-public_inc = include_directories('include')
-
-subdir('proto')
 subdir('src')
 subdir('bin')
 subdir('man')
@@ -69,8 +77,8 @@ subdir('packaging')
 install_data('completions/fencelock',
     install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 subdir('examples')
+subdir('clients')
 if get_option('tests')
-    subdir('clients')
     subdir('tests')
 endif
 if get_option('tests') and not meson.is_cross_build()

@@ -12,9 +12,13 @@ fencelock_bundle = custom_target('libfencelock-bundle',
         bundled_libraries,
         '-Wl,--gc-sections', '-Wl,-z,defs,-z,nodelete', '-pthread',
         '-Wl,--version-script,' + meson.project_source_root() / 'src/client/fencelock.map'])
+licences = [files('../LICENSE'), custom_target('licences',
+    output: 'LICENSE.third-party',
+    command: [files('native/licences'), bundled_libraries],
+    capture: true)]
 packages = []
 subdir('python')
 subdir('go')
 subdir('node')
 subdir('java')
-alias_target('packages', packages) # make clients
+alias_target('packages', packages)

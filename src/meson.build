@@ -2,15 +2,18 @@
 # layer may use, and tests/lint checks it.
 subdir('base')
 subdir('placement')
-subdir('core')
-subdir('node')
 subdir('net')
-subdir('raft')
-subdir('convert')
 subdir('fast')
 subdir('rpc')
+subdir('client')
+if not with_programs
+    subdir_done()
+endif
+subdir('core')
+subdir('node')
+subdir('raft')
+subdir('convert')
 subdir('gateway')
 subdir('http')
 subdir('daemon')
-subdir('client')
 subdir('cli')

@@ -4,5 +4,5 @@ node_package = custom_target('node-package',
     depend_files: files('README.md', 'arguments.js', 'election.js', 'errors.js', 'fence-drivers.js', 'fence-stores.js',
         'fence-loan.js', 'fenced.js', 'index.js', 'load.js', 'lock.js', 'marshal.js', 'native.js', 'notices.js', 'package.json',
         'session.js', 'testing.js', 'values.js', 'watch.js', 'fenced.d.ts', 'index.d.ts', 'testing.d.ts'),
-    command: [files('build'), '@INPUT@', '@OUTPUT@'])
+    command: [files('build'), '@INPUT@', '@OUTPUT@', licences])
 packages += node_package

@@ -13,6 +13,9 @@ rpc_client_dep = declare_dependency(
     link_with: rpc_client_lib,
     include_directories: src_inc,
     dependencies: [net_dep, nghttp2])
+if not with_programs
+    subdir_done()
+endif
 
 rpc_lib = static_library('fencelock-rpc', files(
     'gzip.c',

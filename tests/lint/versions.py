@@ -15,6 +15,7 @@ VERSIONS = {
     "debian/changelog": r"\Afencelock \((.+)\)",
     "Dockerfile": r'image\.version="(.+)"',
     "docs/kubernetes.md": r"/fencelock:([\d.]+)",
+    "package.json": r'"version": "(.+)"',
     "packaging/kubernetes/fencelock/Chart.yaml": r"^(?:version|appVersion): (.+)$",
     "tests/clients/go/build": r"\$module@v([\d.]+)",
     "tests/clients/node/package.json": r"fencelock-(.+)\.tgz",

@@ -6,6 +6,11 @@ both_programs = [fencelock_tool, fencelockd]
 # By name: more suites, seconds, and what it needs.
 foreach name, needs : {
     'other_machines': [['install'], 20, [both_programs, old_kernel, other_root, unit_programs['base_process']]],
+    'dependencies': [[], 3, []],
+    'arm64_build': [[], 30, []],
+    'arm64_emulated': [['long'], 90, both_programs],
+    'new_gcc': [['long'], 30, both_programs],
+    'from_git': [['long'], 120, both_programs],
 }
     test(name, system_python,
         args: files(name + '.py'),
