@@ -368,6 +368,7 @@ static int on_push(struct fl_router *router, uint64_t now_ms, struct link *link,
             router->ops.rules(router->ctx, push.index, push.text);
         break;
     case FL_PUSH_PLACEMENT:
+    case FL_PUSH_LARGE_PLACEMENT:
         if (router->ops.placement != NULL)
             router->ops.placement(router->ctx, push.tag, push.text);
         break;

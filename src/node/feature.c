@@ -11,6 +11,7 @@ static const struct {
 } features[FL_FEATURE_COUNT] = {
     [FL_FEATURE_WANTED_MEMBERS] = {"wanted_members", 2},
     [FL_FEATURE_LARGE_RULES] = {"large_rules", 2},
+    [FL_FEATURE_LARGE_PLACEMENT] = {"large_placement", 2},
 };
 
 bool fl_feature_is_available(enum fl_feature feature, uint32_t level)

@@ -8,8 +8,9 @@
 #include "lock.pb-c.h"
 
 enum fl_feature {
-    FL_FEATURE_WANTED_MEMBERS, /* `role` and `replaces` in AddNode */
-    FL_FEATURE_LARGE_RULES,    /* above FL_RULES_LEVEL_1_BYTES_MAX */
+    FL_FEATURE_WANTED_MEMBERS,  /* `role` and `replaces` in AddNode */
+    FL_FEATURE_LARGE_RULES,     /* above FL_RULES_LEVEL_1_BYTES_MAX */
+    FL_FEATURE_LARGE_PLACEMENT, /* fl_placement_is_large() */
     FL_FEATURE_COUNT,
 };
 

@@ -336,6 +336,7 @@ static const uint32_t push_fields[FL_PUSH_LAST + 1] = {
     [FL_PUSH_RULES] = P_INDEX | P_LONG_TEXT,
     [FL_PUSH_STRICT] = P_TEXT,
     [FL_PUSH_PLACEMENT] = P_TAG | P_LONG_TEXT,
+    [FL_PUSH_LARGE_PLACEMENT] = P_TAG | P_LONG_TEXT,
     [FL_PUSH_LARGE_RULES] = P_INDEX | P_LONG_TEXT,
 };
 
@@ -376,7 +377,9 @@ static void code_push(struct fl_codec *c, struct fl_push *p)
         fl_codec_str(c, &p->text, FL_MESSAGE_STR_MAX);
     if (fields & P_LONG_TEXT)
         fl_codec_str(c, &p->text,
-                     p->type == FL_PUSH_PLACEMENT ? FL_PLACEMENT_BYTES_MAX : FL_RULES_BYTES_MAX);
+                     p->type == FL_PUSH_PLACEMENT || p->type == FL_PUSH_LARGE_PLACEMENT
+                         ? FL_PLACEMENT_BYTES_MAX
+                         : FL_RULES_BYTES_MAX);
 }
 
 void fl_push_encode(struct fl_buf *buf, const struct fl_push *push)

@@ -199,8 +199,9 @@ enum fl_push_type {
                               * a gateway of level 1 ignores */
     /* As RULES. A gateway of level 1 would ignore these rules: this type closes its link. */
     FL_PUSH_LARGE_RULES = 12,
+    FL_PUSH_LARGE_PLACEMENT = 13, /* as PLACEMENT, for the same reason */
 };
-#define FL_PUSH_LAST FL_PUSH_LARGE_RULES
+#define FL_PUSH_LAST FL_PUSH_LARGE_PLACEMENT
 
 struct fl_push {
     enum fl_push_type type;

@@ -223,7 +223,10 @@ void fl_node__push_placement(struct fl_node *node, struct link *link)
     struct fl_push push = {.type = FL_PUSH_PLACEMENT,
                            .tag = node->instance,
                            .text = fl_machine_placement_text(node->machine)};
+    const struct fl_placement *table = fl_machine_placement(node->machine);
 
+    if (table != NULL && fl_placement_is_large(table))
+        push.type = FL_PUSH_LARGE_PLACEMENT;
     push_predecessors(node, link);
     fl_node__send_push(node, link, &push);
 }

@@ -67,6 +67,8 @@ struct fl_placement_ops {
     void (*sleep)(void *ctx, uint32_t ms);
     /* One line for the operator about something that was done. */
     void (*say)(void *ctx, const char *text);
+    /* Called only if fl_placement_is_large(). Fails if the cluster cannot store such a table. */
+    int (*check_large)(void *ctx, const struct fl_placed_cluster *cluster, char *why);
 };
 
 /* What the operator wants. Without `wanted` and `replacements`, the driver brings all clusters to

@@ -115,6 +115,16 @@ static int check_state(const struct driver *d, struct fl_placed_cluster cluster,
     return usage < 0 ? usage : FL_OK;
 }
 
+static int check_size(const struct driver *d, const struct fl_placed_cluster *cluster)
+{
+    char why[256] = "it does not answer";
+
+    if ((d->wanted != NULL && fl_placement_is_large(d->wanted)) ||
+        (d->table != NULL && fl_placement_is_large(d->table)))
+        return fl_driver__result(d, cluster, d->ops->check_large(d->ctx, cluster, why), why);
+    return FL_OK;
+}
+
 int fl_driver__identify(const struct driver *d, const struct fl_placed_cluster *cluster,
                         struct cluster_state *ret_state)
 {
@@ -127,6 +137,8 @@ int fl_driver__identify(const struct driver *d, const struct fl_placed_cluster *
     r = fl_driver__get(d, &asked, ret_state);
     if (r == FL_OK && asked.instance == 0)
         r = check_one_cluster(d, cluster);
+    if (r == FL_OK)
+        r = check_size(d, &asked);
     return r < 0 ? r : check_state(d, *cluster, ret_state);
 }
 

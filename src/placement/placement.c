@@ -269,7 +269,7 @@ static const char *settle(struct parser *parser)
         return "the future home of all other names is missing";
     if (p->now.prefixes.n > FL_PLACEMENT_PREFIXES_MAX ||
         p->next.prefixes.n > FL_PLACEMENT_PREFIXES_MAX)
-        return "the table has more than 1,000 prefixes";
+        return "the table has more than 4,000 prefixes";
     link_parents(&p->now.prefixes);
     link_parents(&p->next.prefixes);
     return NULL;
@@ -337,6 +337,13 @@ static int parse(struct fl_str text, bool ignores_unknown, struct fl_placement *
     else
         *ret_placement = parser.p;
     return r;
+}
+
+bool fl_placement_is_large(const struct fl_placement *p)
+{
+    enum { LEVEL_1_PREFIXES_MAX = 1000 };
+
+    return p->now.prefixes.n > LEVEL_1_PREFIXES_MAX || p->next.prefixes.n > LEVEL_1_PREFIXES_MAX;
 }
 
 int fl_placement_parse(struct fl_str text, struct fl_placement **ret_placement, char *why)

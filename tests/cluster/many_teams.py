@@ -10,6 +10,11 @@ TEAMS = [f"{i}/".rjust(64, "t") for i in range(2000)]
 FAST = ["--tier=fast", "--timeout=1m", "--", "printenv", "FENCELOCK_FAST_TOKEN"]
 
 
+def table_of(first, second):
+    head = f"version 0\ncoordinator a\ncluster a {first}\ncluster b {second}\nprefix * a\n"
+    return head + "".join(f"prefix {team} {'b' if team == TEAMS[-1] else 'a'}\n" for team in TEAMS)
+
+
 class Teams(Programs):
     gateway = DAEMON
 
@@ -35,6 +40,18 @@ class Teams(Programs):
         wait_for(lambda: dict(samples("fencelock_oldest_hold_seconds"))[TEAMS[9]] > 0, "the last prefix's turn")
         self.assertCountEqual(samples("fencelock_wait_seconds_count"),
                               [(team, team == TEAMS[9]) for team in TEAMS + [""]])
+
+    def test_placement(self):
+        peer = f"127.0.0.1:{free_ports(1)[0]}"
+        _, first = self.start("dir = a")
+        _, second = self.start("dir = b", "--bootstrap", f"--peer=2={peer}", node=2, peer=peer)
+        for node in 1, 2:
+            self.await_log("support format level", node)
+        self.call(TOOL, "placement", "apply", self.write("table", table_of(first, second)), "--timeout=1m",
+                  ENDPOINTS=first)
+        for name in TEAMS[0], TEAMS[-1]:
+            self.call(TOOL, "run", name, "--timeout=1m", "--", "env", "-u", "FENCELOCK_TOKENS",
+                      TOOL, "run", name, "--endpoints", second, "--wait=0", "--", "true", code=75, ENDPOINTS=first)
 
     def test_strict_prefixes(self):
         redis, peer, gateway = (f"127.0.0.1:{port}" for port in free_ports(3))

@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import json
+import pathlib
 import signal
 import subprocess
 import threading
@@ -12,6 +13,7 @@ from aliases import EARLIER_NAMES
 from bed import DAEMON, Bed, History, Session, error_of, now
 from cluster import TOOL, free_ports, wait_for
 from features import wait_for_rules, write_rules
+from many_teams import table_of
 
 LEVEL_1 = "4a3fb76"
 
@@ -143,6 +145,21 @@ class RollingUpgrade(unittest.TestCase):
             wait_for_rules(bed, 2)
             bed.tool("run", "serial-2/a", "--", "true")
             self.assertEqual(bed.tool("ls", "--endpoints", address, check=False).returncode, 69)
+
+    def test_a_large_table_waits_for_the_last_node_of_every_cluster(self):
+        with Bed(nodes=1) as new, bed_of(LEVEL_1) as bed:
+            for i in 1, 2:
+                restart(bed, i, DAEMON)
+            bed.converged()
+            make_leader(bed, 1)
+            table = pathlib.Path(bed.dir, "table")
+            table.write_text(table_of(new.endpoints(), bed.endpoints()))
+            self.assertIn("first upgrade all", new.tool("placement", "apply", str(table), check=False).stderr)
+            self.assertEqual(new.lock(1).GetPlacement().table, "")
+            with self.assertRaisesRegex(Exception, "upgrade all nodes first"):
+                bed.lock(1).SetPlacement(table=table.read_text())
+            restart(bed, 3, DAEMON)
+            wait_for(lambda: new.tool("placement", "apply", str(table), check=False).returncode == 0, "the table")
 
     def test_the_library_that_adds_both_tokens_gets_one(self):
         with Bed(nodes=1) as bed:
