@@ -11,5 +11,5 @@ go_package = custom_target('go-package',
         'fence_store.go', 'fence_tx.go', 'fenced.go', 'queries.go', 'call.go', 'callbacks.h', 'election.go', 'leadership.go', 'lock.go', 'state.go',
         'watch.go', 'fencelocktest/node.go', '../../include/fencelock/admin.h', '../../include/fencelock/election.h',
         '../../include/fencelock/fencelock.h', '../../src/client/fencelock.map'),
-    command: [files('build'), '@INPUT@', '@OUTPUT@'])
+    command: [files('build'), '@INPUT@', '@OUTPUT@', licences])
 packages += go_package
