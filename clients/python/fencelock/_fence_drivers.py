@@ -1,6 +1,7 @@
 """Fenced transactions on the connections of psycopg 2 and 3, PyMySQL and sqlite3.
 
 Autocommit is off during the work: if the work ends the transaction, its later writes can still be rolled back.
+psycopg 3 must not prepare the fence's statements: behind a pooler, the next transaction has another server session.
 """
 from __future__ import annotations
 
@@ -39,8 +40,11 @@ class _Psycopg2Transaction:
 
 @contextmanager
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
+    def execute(sql: str, *parameters: str) -> Any:
+        return connection.execute(sql, parameters, prepare=False)
+
     _require_idle(connection)
-    with connection.transaction(), fence.on_cursor(POSTGRESQL, connection.cursor()):  # which forbids commit()
+    with connection.transaction(), fence.around_work(POSTGRESQL, execute, "%s"):  # which forbids commit()
         yield connection
 
 
@@ -50,10 +54,10 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
     async with connection.transaction(), connection.cursor() as cursor:
         for claim in fence.claims:
             await _send_async(cursor, claim)
-        await cursor.execute(f"SAVEPOINT {fence.savepoint}")
+        await cursor.execute(f"SAVEPOINT {fence.savepoint}", prepare=False)
         yield connection
         with POSTGRESQL.savepoint_errors():
-            await cursor.execute(f"RELEASE SAVEPOINT {fence.savepoint}")
+            await cursor.execute(f"RELEASE SAVEPOINT {fence.savepoint}", prepare=False)
         for claim in fence.final_checks:
             await _send_async(cursor, claim)
 
@@ -61,7 +65,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
 async def _send_async(cursor: Any, claim: Claim) -> None:
     sql, resource = POSTGRESQL.statement(claim, "%s")
     with POSTGRESQL.claim_errors(claim):
-        await cursor.execute(sql, (resource,))
+        await cursor.execute(sql, (resource,), prepare=False)
         await cursor.fetchall()
 
 

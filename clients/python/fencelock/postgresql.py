@@ -40,6 +40,8 @@ def check(cursor: Any, lock: Grant) -> None:
 def _call(cursor: Any, statement: str, lock: Grant) -> None:
     try:
         result = cursor.execute(statement, (lock.name, lock.token))
+        if not inspect.isawaitable(result):
+            _await_pipeline(cursor)
     except Exception as error:
         if POSTGRESQL.reports(error, POSTGRESQL.stale):
             raise Claim(lock.name, lock.token).lost() from error
@@ -50,9 +52,21 @@ def _call(cursor: Any, statement: str, lock: Grant) -> None:
         raise TypeError("an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
 
 
+def _connection_of(cursor: Any) -> Any:
+    return getattr(cursor, "connection", cursor)  # a connection of psycopg 3 has execute(), too
+
+
+def _await_pipeline(cursor: Any) -> None:
+    """In a pipeline of psycopg 3, execute() returns before the answer and the transaction's status are known."""
+    connection = _connection_of(cursor)
+    if getattr(getattr(connection, "info", None), "pipeline_status", 0):
+        with connection.pipeline():  # a nested pipeline waits for both
+            pass
+
+
 def _has_committed(cursor: Any) -> bool:
     """Asked after the statement, because drivers begin a transaction only with its first statement."""
-    connection = getattr(cursor, "connection", cursor)  # a connection of psycopg 3 has execute(), too
+    connection = _connection_of(cursor)
     status = getattr(getattr(connection, "info", None), "transaction_status", None)
     if status is None:  # not psycopg
         return getattr(connection, "autocommit", False) is True

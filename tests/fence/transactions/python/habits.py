@@ -125,6 +125,32 @@ def a_pipeline_does_not_delay_the_refusal(_, database, _lock):
         expect.fail("the work runs")
 
 
+@habit("psycopg-autocommit")
+def claim_and_check_await_their_answer_in_a_pipeline(_, database, lock):
+    stale = stale_grant(database)
+    with database.pipeline():
+        with database.transaction():
+            postgresql.claim(database.cursor(), lock)
+        expect.assertRaisesRegex(FenceError, "outside a transaction", postgresql.check, database.cursor(), lock)
+        expect.assertRaises(LockLost, postgresql.claim, database.cursor(), stale)
+
+
+@habit("psycopg-autocommit")
+def it_prepares_nothing_that_a_pooler_would_lose(_, database, lock):
+    for _ in range(database.prepare_threshold + 2):
+        with fenced(database, lock):
+            prepared = database.execute("TABLE pg_prepared_statements", prepare=False).fetchall()
+    expect.assertEqual(prepared, [])
+
+
+@habit("psycopg-async")
+async def a_task_prepares_nothing_that_a_pooler_would_lose(_, database, lock):
+    for _ in range(database.prepare_threshold + 2):
+        async with fenced(database, lock):
+            prepared = await (await database.execute("TABLE pg_prepared_statements", prepare=False)).fetchall()
+    expect.assertEqual(prepared, [])
+
+
 @habit("psycopg-async")
 async def tasks_cannot_share_a_transaction_and_a_cancel_rolls_back(_, database, lock):
     async def pay():
