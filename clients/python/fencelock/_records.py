@@ -18,6 +18,11 @@ def writer_claim(lock: Grant, resource: Optional[str]) -> Claim:
     return claim
 
 
+def confirm_claim(lock: Grant, claim: Claim) -> None:
+    """A claim that was paused passes if the next holder has removed the record. Only the lock can tell then."""
+    claims_of(lock, claim.resource)
+
+
 def token_of(record: Mapping[str, Any]) -> int:
     """Other drivers store a double or MongoDB's Decimal128. The stores do not compare text as a number."""
     token = record.get(TOKEN, 0)
@@ -35,7 +40,8 @@ def require_highest(claim: Claim, seen: int) -> None:
 
 
 def unclaimed(claim: Claim) -> FenceError:
-    return FenceError(f"{claim.resource}: token {claim.token} was not claimed; claim it before the first read",
+    return FenceError(f"{claim.resource}: token {claim.token} was not claimed; claim it before the first read. If "
+                      "you did, the record was deleted or replaced without the fence: acquire the lock again",
                       reason="NOT_CLAIMED")
 
 

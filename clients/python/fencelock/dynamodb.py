@@ -11,9 +11,9 @@ from typing import Any, Callable, Dict, Mapping
 
 from ._errors import InvalidArgument
 from ._fence import Claim, Grant
-from ._records import TOKEN, aws_code, completed, require_highest, token_of, writer_claim
+from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, token_of, writer_claim
 
-__all__ = ["claim", "put", "update"]
+__all__ = ["claim", "put", "update", "delete"]
 
 
 def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
@@ -23,6 +23,7 @@ def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
     response = _send(table, own, key, lambda: table.update_item(
         Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
         ConditionExpression=f"attribute_not_exists({TOKEN}) OR {TOKEN} <= :token", ReturnValues="ALL_NEW"))
+    confirm_claim(lock, own)
     return {name: value for name, value in response["Attributes"].items() if name != TOKEN}
 
 
@@ -41,6 +42,12 @@ def update(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> A
     if TOKEN in options.get("UpdateExpression", "") or TOKEN in options.get("ExpressionAttributeNames", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="UpdateExpression")
     return _send(table, own, key, lambda: table.update_item(Key=key, **_with_check(own, options)))
+
+
+def delete(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> Any:
+    """Removes the attributes of a claimed item, or raises LockLost. Key and token stay to refuse old holders. Options
+    and result are those of put_item()."""
+    return put(table, lock, key, {}, **options)
 
 
 def _item_claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Claim:

@@ -8,13 +8,14 @@ read and write. Those tokens are in the collection fencelock_fence.
 """
 from __future__ import annotations
 
-from typing import Any, Dict, Mapping, Optional
+from contextlib import contextmanager, suppress
+from typing import Any, Dict, Iterator, Mapping, Optional
 
-from ._errors import InvalidArgument
+from ._errors import Error, InvalidArgument
 from ._fence import Claim, FenceError, Grant
-from ._records import TOKEN, completed, require_highest, token_of, unclaimed, writer_claim
+from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim
 
-__all__ = ["claim", "update", "claim_resource", "check_resource"]
+__all__ = ["claim", "update", "replace", "delete", "claim_resource", "check_resource"]
 
 # Transactions conflict only if both change a document. A read, or a write of the same value, changes nothing.
 _CHECKS = "fencelock_checks"
@@ -24,31 +25,46 @@ _CHANGE = {"$inc": {_CHECKS: 1}}
 def claim(collection: Any, lock: Grant, document_id: Any) -> Dict[str, Any]:
     """Stores the token in the document, which it creates if necessary. Returns the document without the fields of the
     fence. Raises LockLost if the document has a higher token."""
-    document = _claim(collection, _document_claim(collection, lock, document_id), document_id)
+    own = _document_claim(collection, lock, document_id)
+    document = _claim(collection, own, document_id)
+    confirm_claim(lock, own)
     return {name: value for name, value in document.items() if name not in (TOKEN, _CHECKS)}
 
 
 def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str, Mapping[str, Any]]) -> None:
     """Applies update operators such as $set to a claimed document, or raises LockLost."""
     if not isinstance(changes, Mapping) or not all(operator.startswith("$") for operator in changes):
-        raise InvalidArgument("changes must be update operators: a pipeline or a replacement could drop the token",
+        raise InvalidArgument("changes must be update operators: others could drop the token; see replace()",
                               field="changes")
     if any(TOKEN in fields for fields in changes.values()) or TOKEN in changes.get("$rename", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="changes")
     _update(collection, _document_claim(collection, lock, document_id), document_id, changes)
 
 
+def replace(collection: Any, lock: Grant, document_id: Any, document: Mapping[str, Any]) -> None:
+    """Replaces a claimed document and keeps its token, or raises LockLost."""
+    own = _document_claim(collection, lock, document_id)
+    _update(collection, own, document_id, {**document, TOKEN: own.token}, replaces=True)
+
+
+def delete(collection: Any, lock: Grant, document_id: Any) -> None:
+    """Removes the fields of a claimed document, or raises LockLost. _id and token stay to refuse old holders."""
+    replace(collection, lock, document_id, {})
+
+
 def claim_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
-    """Call it in the session's transaction, before the first read. Raises LockLost, which must abort the transaction.
+    """Call it in the session's transaction, before the first read. After LockLost, the transaction cannot commit.
     `resource` is the lock's name by default."""
-    own = writer_claim(lock, resource)
-    _claim(_fences(database, session), own, own.resource, session)
+    with _fences(database, session) as fences:
+        own = writer_claim(lock, resource)
+        _claim(fences, own, own.resource, session)
 
 
 def check_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
     """For later transactions of the same holder."""
-    own = writer_claim(lock, resource)
-    _update(_fences(database, session), own, own.resource, _CHANGE, session)
+    with _fences(database, session) as fences:
+        own = writer_claim(lock, resource)
+        _update(fences, own, own.resource, _CHANGE, session)
 
 
 def _document_claim(collection: Any, lock: Grant, document_id: Any) -> Claim:
@@ -57,11 +73,22 @@ def _document_claim(collection: Any, lock: Grant, document_id: Any) -> Claim:
     return writer_claim(lock, f"{collection.full_name}[{document_id!r}]")
 
 
-def _fences(database: Any, session: Any) -> Any:
+@contextmanager
+def _fences(database: Any, session: Any) -> Iterator[Any]:
+    """The collection of the tokens. A refusal aborts the transaction, even if the caller catches it."""
+    from pymongo.errors import OperationFailure
+
     if session is None or not session.in_transaction:
         raise FenceError("the session has no open transaction, so its writes would not be protected",
                          reason="NO_TRANSACTION")
-    return database["fencelock_fence"]
+    fences = database["fencelock_fence"]
+    try:
+        yield fences
+    except Error:
+        # A duplicate key aborts on the server. After abort_transaction(), each later write would commit by itself.
+        with suppress(OperationFailure):
+            completed(fences.insert_many([{"_id": None}, {"_id": None}], session=session))
+        raise
 
 
 def _on_majority(collection: Any) -> Any:
@@ -80,9 +107,11 @@ def _claim(collection: Any, own: Claim, document_id: Any, session: Any = None) -
     return document
 
 
-def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], session: Any = None) -> None:
+def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], session: Any = None, *,
+            replaces: bool = False) -> None:
     collection = _on_majority(collection)
+    write = collection.replace_one if replaces else collection.update_one
     by_id: Dict[str, Any] = {"_id": {"$eq": document_id}}
-    if not completed(collection.update_one({**by_id, TOKEN: own.token}, changes, session=session)).matched_count:
+    if not completed(write({**by_id, TOKEN: own.token}, changes, session=session)).matched_count:
         seen = token_of(collection.find_one(by_id, {TOKEN: True}, session=session) or {})
         raise own.lost() if seen > own.token else unclaimed(own)

@@ -4,7 +4,7 @@
     fencelock.s3.write(s3, lock, "invoices", "INV-55102", b"paid")
 
 The object's first line is "fencelock_token=417", and the data follow. The token cannot be metadata: the ETag, which
-a conditional write compares, depends on the content alone. Never delete the object while an old holder may write.
+a conditional write compares, depends on the content alone. Use delete(): delete_object() removes the token too.
 A first claim needs the right s3:ListBucket: without it, AWS reports a missing object as AccessDenied.
 """
 from __future__ import annotations
@@ -18,9 +18,9 @@ from urllib.parse import quote, urlencode
 
 from ._errors import InvalidArgument, Unavailable
 from ._fence import FenceError, Grant
-from ._records import TOKEN, aws_code, completed, require_highest, writer_claim
+from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, writer_claim
 
-__all__ = ["claim", "write", "read"]
+__all__ = ["claim", "write", "delete", "read"]
 
 _FIRST_LINE = re.compile(TOKEN.encode() + rb"=([1-9][0-9]{0,18})\n")
 # Each attempt after the first means that another write came between the GET and the PUT.
@@ -47,6 +47,7 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
         properties = target.properties(version)
         if target.put(own.token, version.data, version.condition(), properties):
             _verify_conditions(target, own.token, version.data, properties)
+            confirm_claim(lock, own)
             return version.data
     raise target.contended()
 
@@ -65,6 +66,11 @@ def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, st
         if target.put(own.token, content, version.condition(), {**target.properties(version), **options}):
             return
     raise target.contended()
+
+
+def delete(client: Any, lock: Grant, bucket: str, key: str) -> None:
+    """Removes the data and metadata of a claimed object, or raises LockLost. The token stays to refuse old holders."""
+    write(client, lock, bucket, key, b"", Metadata={})
 
 
 def read(client: Any, bucket: str, key: str) -> bytes:

@@ -1,13 +1,15 @@
 """The suite for stores that keep the token in the record, with the Python helpers."""
+import itertools
 import os
 import warnings
+from unittest import mock
 
 import boto3
 import botocore.config
 
 import fencelock
 import texts
-from suite import Suite, invoices, lock
+from suite import NEW, OLD, Fence, Holder, Suite, invoices, lock
 
 KEY_ID, SECRET = "tester", "not-a-secret"
 
@@ -31,7 +33,7 @@ class RecordSuite(Suite):
 
 
 class HelperTests:
-    """What all three helpers promise. A store adds `heading`, and `example_names` with its driver."""
+    """What all three helpers promise. A store adds delete(), `heading`, and `example_names` with its driver."""
 
     def test_a_write_needs_its_claim_and_may_be_repeated(self):
         invoice = next(invoices)
@@ -40,6 +42,31 @@ class HelperTests:
             for call in (self.claim, self.write, self.write, self.claim):
                 call(invoice, token)
         self.assertRaises(fencelock.LockLost, self.claim, invoice, 5)
+
+    def test_a_deleted_record_stays_empty_wherever_the_old_holder_pauses(self):
+        for steps in itertools.count():
+            invoice = next(invoices)
+            old = Holder(self, invoice, OLD, Fence.FULL)
+            old.advance(steps)
+            has_ended = old.outcome is not None
+            self.claim(invoice, NEW)
+            self.delete(invoice, NEW)
+            self.assertEqual(self.finish(old), ["paid" if has_ended else "refused"], old.steps)
+            self.assertEqual(self.payments(invoice), 0, old.steps)
+            self.assertEqual(self.outcome(invoice, NEW + 1), "paid")
+            if has_ended:
+                break
+
+    def test_only_the_last_claim_can_delete(self):
+        invoice = next(invoices)
+        self.assertEqual(self.outcome(invoice, NEW), "paid")
+        self.assertRaises(fencelock.LockLost, self.delete, invoice, OLD)
+        self.assertRaisesRegex(fencelock.FenceError, "was not claimed", self.delete, invoice, NEW + 1)
+        self.assertEqual(self.payments(invoice), 1)
+
+    def test_a_claim_of_a_missing_record_fails_if_the_lock_is_lost_meanwhile(self):
+        check = mock.Mock(side_effect=[None, fencelock.LockLost("expired")])
+        self.assertRaises(fencelock.LockLost, self.claim, next(invoices), OLD, check=check)
 
     def test_fast_and_shared_locks_are_refused(self):
         self.assertRaisesRegex(ValueError, "no fencing token", self.claim, next(invoices), 0)

@@ -64,6 +64,9 @@ class Helper(DynamoSuite, HelperTests, unittest.TestCase):
         fencelock.dynamodb.update(self.table, lock(token), {"id": name}, UpdateExpression="ADD paid :one",
                                   ExpressionAttributeValues={":one": 1}, **options)
 
+    def delete(self, name, token):
+        fencelock.dynamodb.delete(self.table, lock(token), {"id": name})
+
     def test_it_holds_when_the_item_is_replaced(self):
         self.write = lambda name, token: fencelock.dynamodb.put(self.table, lock(token), {"id": name}, {"paid": 1})
         self.assert_paid_once()

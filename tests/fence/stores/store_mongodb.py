@@ -77,8 +77,16 @@ class Helper(MongoSuite, HelperTests, unittest.TestCase):
     def write(self, name, token, changes=PAY):
         fencelock.mongodb.update(self.db.invoices, lock(token), name, changes)
 
+    def delete(self, name, token):
+        fencelock.mongodb.delete(self.db.invoices, lock(token), name)
+
     def test_it_holds_on_a_connection_that_awaits_no_answers(self):
         self.db = self.db.with_options(write_concern=pymongo.WriteConcern(w=0))
+        self.assert_paid_once()
+
+    def test_it_holds_when_the_document_is_replaced(self):
+        document = {"state": "paid", "fencelock_token": 1}
+        self.write = lambda name, token: fencelock.mongodb.replace(self.db.invoices, lock(token), name, document)
         self.assert_paid_once()
 
     def test_it_reads_the_number_types_of_other_drivers(self):
@@ -140,6 +148,20 @@ class Transactions(MongoSuite, unittest.TestCase):
         with mock.patch.object(fencelock.mongodb, "_CHANGE", {"$inc": {"fencelock_checks": 0}}):
             for self.later_call in ("check_resource", "claim_resource"):
                 self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
+
+    def test_nothing_commits_after_a_refusal_that_is_caught(self):
+        invoice = next(invoices)
+        self.claim(invoice, NEW)
+        expired = lock(NEW, invoice, check=mock.Mock(side_effect=fencelock.LockLost("expired")))
+        for call in (fencelock.mongodb.claim_resource, fencelock.mongodb.check_resource):
+            for stale in (lock(OLD, invoice), expired):
+                with self.db.client.start_session() as session:
+                    session.start_transaction()
+                    self.assertRaises(fencelock.LockLost, call, self.db, stale, session)
+                    with self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted"):
+                        self.db.payments.insert_one({"invoice": invoice}, session=session)
+                    self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted", session.commit_transaction)
+        self.assertEqual(self.outcome(invoice, NEW), "paid")
 
     def test_a_call_outside_a_transaction_is_refused(self):
         with self.db.client.start_session() as session:

@@ -90,6 +90,9 @@ class Helper(S3Suite, HelperTests, unittest.TestCase):
     def write(self, name, token):
         fencelock.s3.write(self.s3, lock(token), self.bucket, name, "paid")
 
+    def delete(self, name, token):
+        fencelock.s3.delete(self.s3, lock(token), self.bucket, name)
+
     def test_it_holds_in_a_bucket_with_versions(self):
         self.bucket = "versions"
         self.s3.create_bucket(Bucket=self.bucket)
