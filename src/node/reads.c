@@ -90,6 +90,12 @@ FL_SERVE(describe)
     struct fl_name_info info;
     struct reading reading;
 
+    /* A gateway that knows this alias applies it, and removes it from the request. */
+    if (q->has_waiters_max_case != 0) {
+        fl_node__refuse_invalid(node, link, request, "waiters_max",
+                                "is unknown to this gateway: upgrade it, or use page_size");
+        return;
+    }
     reading_begin(&reading, node, request, &response);
     fl_machine_describe(node->machine, request->name, &info);
     if (q->page_token[0] != '\0')

@@ -463,6 +463,10 @@ FL_SERVE(add_node)
     if (strcmp(q->role, roles[order.role]) != 0 ||
         (order.role == FL_WANT_UNSTATED && q->replaces != 0))
         fl_node__refuse_invalid(node, link, request, "role", "must be voter, standby or same");
+    else if (order.role != FL_WANT_UNSTATED && /* the next leader might not finish the change */
+             !fl_feature_is_available(FL_FEATURE_WANTED_MEMBERS, fl_node__level(node)))
+        fl_node__refuse_invalid(node, link, request, "role",
+                                "needs the feature wanted_members: upgrade all nodes first");
     else
         change_members(node, link, request, order);
 }

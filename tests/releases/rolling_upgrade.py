@@ -30,7 +30,13 @@ def restart(bed, i, program):
     bed.start(i)
 
 
+def member(bed, i):
+    members = json.loads(bed.tool("node", "ls", "--json", "--timeout", "60s", ids=[bed.leader()]).stdout)["members"]
+    return next(m for m in members if m["node_id"] == i)
+
+
 def make_leader(bed, i):
+    wait_for(lambda: member(bed, i)["reachable"], f"the leader to reach node {i}")  # else the transfer is lost
     bed.tool("transfer-leader", "--to", str(i), "--timeout", "60s")
     wait_for(lambda: bed.leader() == i, f"node {i} to lead")
 
@@ -86,6 +92,18 @@ class RollingUpgrade(unittest.TestCase):
                 members = json.loads(bed.tool("node", "ls", "--json", ids=[leader]).stdout)["members"]
                 self.assertEqual([(m["node_id"], m["role"]) for m in members], [(i, "voter") for i in (1, 2, new)])
                 old = new
+
+    def test_new_fields_are_refused_where_an_older_node_would_drop_them(self):
+        with bed_of(LEVEL_1) as bed:
+            restart(bed, 1, DAEMON)
+            new = bed.new_node()
+            order = {"node_id": new, "address": f"127.0.0.1:{bed.peer_ports[new]}", "role": "voter", "replaces": 3}
+            for leader in 1, 2:
+                make_leader(bed, leader)
+                for gateway, call, fields in ((1, "AddNode", order), (2, "AddNode", order),
+                                              (2, "Describe", {"name": "a", "waiters_max": 0})):
+                    with self.subTest(call, leader=leader, gateway=gateway):
+                        self.assertEqual(error_of(bed.lock(gateway).future(call, **fields).result)[1], "BAD_ARGUMENT")
 
     def test_no_lock_is_lost(self):
         for commit in released.commits(since=released.BINARY_SINCE):
