@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/alloc.h"
 #include "base/error.h"
@@ -135,9 +136,14 @@ enum fl_old_kind fl_old_files_kind(const char *directory)
 
 int fl_old_files_read(const char *directory, struct fl_old_files *old, struct fl_store_fault *fault)
 {
+    struct stat status;
     int r;
 
     *old = (struct fl_old_files){0};
+    if (stat(directory, &status) == 0 && !S_ISDIR(status.st_mode))
+        return fl_store__refuse(fault, FL_E_INVALID,
+                                "%s is not a directory: for a backup, use `fencelock restore`",
+                                directory);
     r = parse_file(directory, "identity", parse_identity, old, fault);
     if (r == FL_E_NOT_FOUND)
         return fl_store__refuse(

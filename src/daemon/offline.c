@@ -53,36 +53,49 @@ static void print_next_steps(const struct fl_restore *node, uint64_t token)
         printf("These tokens are ahead of the clock: give --min-token in later restores, too.\n");
 }
 
-static void print_valid(const char *path, const struct fl_backup_head *head)
+static int print_valid_backup(const char *path, struct fl_store_fault *fault)
 {
-    time_t made_at = (time_t)(head->made_at_ms / 1000);
+    const struct fl_backup_head *head;
+    struct fl_backup *backup;
+    time_t made_at;
     char text[32];
+    int r = fl_backup_open(path, &backup, fault->text);
 
+    if (r < 0)
+        return r;
+    head = fl_backup_head(backup);
+    made_at = (time_t)(head->made_at_ms / 1000);
     strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime(&made_at));
     printf("%s is valid: made at %s by node %" PRIu64 ", entry %" PRIu64 ", %" PRIu64
            " sessions, %" PRIu64 " names, %" PRIu64 " holds, token %" PRIu64 "\n",
            path, text, head->node_id, head->index, head->sessions, head->names, head->holds,
            head->token);
+    fl_backup_close(backup);
+    return FL_OK;
 }
 
-/* Does all of a restore that depends on the file. */
+/* Does all of a restore that depends on its source. */
 int fl_offline_check_backup(const struct fl_options *options)
 {
     static const char *const no_peers[] = {NULL};
     struct fl_restore restore = describe_node(options, options->check_backup);
     struct fl_store_fault fault;
     struct fl_restore_source source;
-    struct fl_backup *backup;
+    uint64_t floor;
+    int r;
 
+    fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
     if (fl_convert_adapt_restore(&restore, no_peers, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
+    r = fl_restore_floor(&restore, source.machine, source.made_at_ms, &floor, fault.text);
+    if (r == FL_OK && fl_restore_reads_directory(&restore))
+        printf("%s is valid: a data directory, entry %" PRIu64 ", token %" PRIu64 "\n",
+               restore.backup, source.index, fl_machine_token(source.machine));
+    else if (r == FL_OK)
+        r = print_valid_backup(restore.backup, &fault);
     fl_machine_free(source.machine);
-    if (fl_backup_open(restore.backup, &backup, fault.text) < 0)
-        return report(EXIT_FAILURE, fault.text);
-    print_valid(restore.backup, fl_backup_head(backup));
-    fl_backup_close(backup);
-    return EXIT_SUCCESS;
+    return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
 }
 
 /* A proxy or an unrelated cluster may have an old address: only the operator knows. */
@@ -165,6 +178,11 @@ int fl_offline_restore(const struct fl_settings *settings)
                "placement\n"
                "table, and grants every name: keep the clients of the old cluster away from it.\n",
                restore.cluster);
+    else if (r == FL_OK && source.members[0] == '\0')
+        fputs("Warning: this backup does not list the old nodes, so only the --peer addresses\n"
+              "were checked. Stop all old nodes before you start this one, or both clusters\n"
+              "grant the same locks.\n",
+              stderr);
     fl_machine_free(source.machine);
     return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
 }

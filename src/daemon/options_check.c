@@ -139,6 +139,9 @@ int fl_options_check(struct fl_options *o, char *why)
     size_t strict_bytes = fl_str_from(o->strict_prefixes).len;
     char fault[80];
 
+    if (o->check_backup != NULL && (o->check_config || o->init))
+        return refuse_option(o, "check-backup", "cannot be combined with --check-config or --init",
+                             why);
     if (o->check_backup != NULL)
         return FL_OK;                         /* needs no other option */
     if (strict_bytes > FL_STRICT_BYTES_MAX) { /* nodes send them to gateways */

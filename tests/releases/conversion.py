@@ -121,6 +121,8 @@ class Conversion(Case):
         self.assert_refused([3, 4], "mkdir", "--dir", "no/parent")
         self.assert_refused([3, 4], "above the maximum", "--min-token", str(2**53 - 1))
         self.assertEqual(self.convert().returncode, 64)
+        self.assert_fails(run(TOOL, "convert", self.old / "backup.flb", *stored.as_first_node(self.bed)),
+                          "not a directory.*fencelock restore")
 
     def test_running_nodes_are_refused(self):
         with open(self.old / "4/data/lock", "w") as lock:
@@ -207,6 +209,26 @@ class LaterReleases(Case):
                 overwrite(path, 0, later + struct.pack("<I", crc32c(later, seed)))
                 self.assert_fails(self.start_node(node), "later release")
                 overwrite(path, 0, original)
+
+    def test_a_restore_says_that_it_cannot_find_the_old_nodes(self):
+        self.assertRegex(self.restore().stderr, "(?s)does not list.*same locks")
+        self.assertEqual(self.restore("--dir", "copy", "--cluster", "test").stderr, "")
+
+    def test_a_directory_that_restores_is_valid(self):
+        before = self.files()
+        self.assertIn("is valid", run(DAEMON, "--check-backup", self.old / "3/data", check=True).stdout)
+        self.assertTrue(self.files() == before)
+
+    def test_the_check_refuses_the_tokens_that_a_restore_refuses(self):
+        self.assertEqual(self.restore("--dir", "ahead", "--min-token", str(2**52)).returncode, 0)
+        check = DAEMON, "--check-backup", self.old / "ahead"
+        self.assert_fails(run(*check), "ahead of this machine's clock")
+        self.assertIn("is valid", run(*check, "--min-token", str(2**52 + 2**50)).stdout)
+        self.assert_fails(run(*check, "--min-token", str(2**53 - 1)), "above the maximum")
+
+    def test_no_other_action_skips_the_check(self):
+        for action in "--check-config", "--init":
+            self.assert_fails(run(DAEMON, "--check-backup", self.old / "missing", action), "cannot be combined", 64)
 
     def test_right_checksums_do_not_make_a_backup_valid(self):
         backup = self.old / "backup.flb"
