@@ -1,4 +1,4 @@
-"""Tool, daemon and library compile and link for ARM64, without warnings."""
+"""The library compiles and links for ARM64, without warnings. arm64_emulated.py also builds tool and daemon."""
 import fcntl
 import struct
 import unittest
@@ -8,7 +8,7 @@ from machine import HERE, TOP, output
 
 ROOT = Path(output(TOP / "scripts/arm64-root"))
 ARM = HERE / f"arm64-{ROOT.name}"
-PRODUCT = ["bin/fencelock", "bin/fencelockd", "src/client/libfencelock.so.1.0.0"]
+LIBRARY = "src/client/libfencelock.so.1.0.0"
 EM_AARCH64 = 183
 
 
@@ -24,10 +24,9 @@ def build(*targets):
 
 
 class Arm64Build(unittest.TestCase):
-    def test_the_product_builds(self):
-        build(*PRODUCT)
-        for path in PRODUCT:
-            self.assertEqual(struct.unpack_from("<4s14xH", (ARM / path).read_bytes()), (b"\x7fELF", EM_AARCH64))
+    def test_the_library_builds(self):
+        build(LIBRARY)
+        self.assertEqual(struct.unpack_from("<4s14xH", (ARM / LIBRARY).read_bytes()), (b"\x7fELF", EM_AARCH64))
 
 
 if __name__ == "__main__":

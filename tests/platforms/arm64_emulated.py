@@ -3,7 +3,7 @@ import shlex
 import unittest
 from pathlib import Path
 
-from arm64_build import ARM, PRODUCT, ROOT, build
+from arm64_build import ARM, ROOT, build
 from bed import DAEMON, Bed, Session
 from cluster import wait_for
 from machine import TOP, Case, output, write_script
@@ -18,7 +18,7 @@ UNIT_TESTS = [*sorted(file.stem for file in TOP.glob("tests/unit/base_*.c")), "c
 
 class Arm64Emulated(Case):
     def setUp(self):
-        build(*PRODUCT)
+        build("bin/fencelock", "bin/fencelockd")
         command = shlex.join([*QEMU, str(ARM / "bin/fencelockd")])
         self.arm_daemon = write_script(self.directory() / "fencelockd", f'exec {command} "$@"')
 
