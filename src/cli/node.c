@@ -16,6 +16,8 @@
 
 #define WAIT_MS_DEFAULT 300000
 #define POLL_MS         200
+/* After this time, a command says what it waits for. */
+#define EXPLAIN_AFTER_MS 3000
 /* A standby that lacks at most this many entries is promoted. */
 #define CATCH_UP_ENTRIES 1000
 
@@ -153,6 +155,7 @@ struct change {
  * fail because it is already done. So only a second refusal in a row counts. */
 static int apply_change(struct node_command *o, const struct change *change)
 {
+    uint64_t explain_at_ms = fl_boot_ms() + EXPLAIN_AFTER_MS;
     bool was_refused = false;
 
     for (;;) {
@@ -162,6 +165,11 @@ static int apply_change(struct node_command *o, const struct change *change)
 
         if (left == NULL)
             return r;
+        if (view.node.directories == 0 && !o->common->json && fl_boot_ms() >= explain_at_ms) {
+            end_progress(o);
+            cli_error("waiting: node %" PRIu64 " %s", o->node_id, left);
+            explain_at_ms = UINT64_MAX;
+        }
         show_progress(o, &view);
         r = change->request(o, &view);
         if (r < 0 && !is_temporary(r) && was_refused)
