@@ -18,6 +18,7 @@ struct probe {
     struct fl_handshake ours;
     struct fl_timer timeout;
     unsigned n_open;
+    bool is_late;
     const struct fl_probed *found;
     struct probe_peer {
         struct probe *probe;
@@ -36,8 +37,11 @@ static void close_all(struct probe *probe)
 
 static void on_timeout(struct fl_timer *timer, uint64_t now_ms)
 {
+    struct probe *probe = FL_CONTAINER_OF(timer, struct probe, timeout);
+
     (void)now_ms;
-    close_all(FL_CONTAINER_OF(timer, struct probe, timeout));
+    probe->is_late = true;
+    close_all(probe);
 }
 
 static void on_open(struct fl_framed *c, void *ctx)
@@ -107,6 +111,8 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
 
     (void)c;
     peer->connection = NULL;
+    peer->node->answer.is_silent =
+        !peer->node->answer.is_greeted && (peer->probe->is_late || error == FL_E_TIMEOUT);
     if (!peer->node->answer.is_greeted && peer->probe->found == NULL)
         snprintf(peer->node->answer.why, FL_PROBE_WHY_BYTES,
                  "node %llu at %s does not answer: %s%s", (unsigned long long)peer->node->id,

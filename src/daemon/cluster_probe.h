@@ -15,6 +15,7 @@ struct fl_probed {
     char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
     struct fl_probe_answer {
         bool is_greeted;
+        bool is_silent;    /* it neither greeted nor closed the connection in time */
         uint64_t instance; /* 0: it has no data of a cluster with the configured name */
         bool is_claimed;   /* see raft/formation.h */
         bool may_form; /* it is the expected node: a member, or empty and with our --peer options */

@@ -11,6 +11,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'options_read.c',
     'process.c',
     'reload.c',
+    'rivals.c',
     'settings.c',
 ),
     include_directories: src_inc,

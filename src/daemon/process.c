@@ -16,6 +16,7 @@
 #include "daemon/certificates.h"
 #include "daemon/notify.h"
 #include "daemon/reload.h"
+#include "daemon/rivals.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
 #include "net/dialer.h"
@@ -669,6 +670,8 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.gateway.certificates = &p.certificates;
     if (!options->gateway)
         r = start_member(&p, why);
+    if (r == FL_OK && p.driver != NULL && fl_driver_lone_instance(p.driver) != 0)
+        r = fl_rivals_check(settings, fl_driver_lone_instance(p.driver), why);
     p.gateway.driver = p.driver;
     if (r == FL_OK)
         r = prepare_gateway(&p.gateway, settings, why);

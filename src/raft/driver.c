@@ -881,6 +881,11 @@ int fl_driver_new(struct fl_loop *loop, const struct fl_driver_config *user_conf
     return FL_OK;
 }
 
+uint64_t fl_driver_lone_instance(const struct fl_driver *d)
+{
+    return fl_member_is_alone(d->member) ? fl_member_instance(d->member) : 0;
+}
+
 unsigned fl_driver_port(const struct fl_driver *d)
 {
     return fl_transport_port(d->transport);

@@ -25,6 +25,8 @@ int fl_driver_new(struct fl_loop *loop, const struct fl_driver_config *config,
  * `done`. */
 void fl_driver_stop(struct fl_driver *driver, void (*done)(void *ctx), void *ctx);
 unsigned fl_driver_port(const struct fl_driver *driver);
+/* The ID of the cluster if it has no other member; else 0. */
+uint64_t fl_driver_lone_instance(const struct fl_driver *driver);
 /* The member's node, for its settings: node/node.h. */
 struct fl_node *fl_driver_node(const struct fl_driver *driver);
 

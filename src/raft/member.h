@@ -132,6 +132,8 @@ uint64_t fl_member_instance(const struct fl_member *member);
 /* False: the directory is empty, and the node learns the members from the first node that adds
  * it. */
 bool fl_member_knows_members(const struct fl_member *member);
+/* Whether the cluster has no other member. */
+bool fl_member_is_alone(const struct fl_member *member);
 /* The connections to a peer were closed, and new ones fail: its process has probably ended. */
 void fl_member_peer_lost(struct fl_member *member, uint64_t now_ms, uint64_t peer);
 /* One frame from a peer, after its greeting. On a negative code close the connection.

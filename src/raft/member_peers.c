@@ -141,6 +141,11 @@ static bool has_member(const struct fl_member *m, uint64_t server)
     return is_among(members, fl_engine_members(m->engine, members, FL_MEMBERS_MAX), server);
 }
 
+bool fl_member_is_alone(const struct fl_member *m)
+{
+    return fl_engine_members(m->engine, NULL, 0) == 1 && has_member(m, m->server);
+}
+
 void fl_member_introduce(const struct fl_member *m, struct fl_handshake *ours)
 {
     ours->instance = m->instance;

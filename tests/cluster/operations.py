@@ -239,6 +239,32 @@ class Mistakes(Machines):
         self.start(for_node(START_ALONE, 1, 2), 2)
         self.assertGreater(self.token(machine=2), 10**14)
 
+    def test_a_backup_that_was_restored_on_each_node_serves_once(self):
+        self.start_alone()
+        self.type("fencelock backup backup.flb")
+        self.lose(1)
+        for node in 1, 2:
+            self.type(for_node(RESTORE, 1, node), node)
+        self.start_founder(1)
+        second = for_node(START_ALONE, 1, 2) + " --peer 1=10.0.0.1:3363"
+        self.token()
+        self.type(second, 2, refusal="another cluster of the same name")
+        self.pause(1)  # as if both started at once
+        self.type(second, 2, refusal="does not name its cluster")
+        self.kill(1)
+        shutil.rmtree(self.root / "data2")
+        self.start(second, 2)
+        self.start_founder(1)
+        self.type(for_node(ADD, 6, 2))
+        self.await_members([1, 2])
+
+    def test_an_addition_at_a_wrong_address_says_what_it_waits_for(self):
+        self.start_alone()
+        with self.spawn(ADD, 1, stderr=subprocess.PIPE) as command:
+            line = command.stderr.readline()
+            command.kill()
+        self.assertIn("waiting: node 6 is not reachable", line)
+
     def test_a_copy_under_another_name_does_not_lead_to_production(self):
         self.start_alone()
         table = "version 0\ncoordinator eu\ncluster eu 10.0.0.1:3362\nprefix * eu\n"
