@@ -121,6 +121,9 @@ void fl_gateway__placement_received(void *gateway, uint64_t instance, struct fl_
 /* True: another cluster grants the name, and the outcome is WRONG_HOME. */
 bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_request *request,
                           struct fl_outcome *outcome);
+/* The outcome of a request that was not sent to a node because of `error`; its home comes first. */
+void fl_gateway__not_sent(const struct fl_gateway *gateway, const struct fl_request *request,
+                          int error, struct fl_outcome *outcome);
 /* False: no node has reported yet whether there is a table. */
 bool fl_gateway__knows_placement(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 /* False: another cluster's Redis has fast locks on this name. */

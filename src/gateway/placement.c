@@ -1,5 +1,5 @@
 /* The placement table of the cluster, for requests that no node sees: fast locks, which are in the
- * Redis of their name's home, and those that a rate limit stops. For all others the nodes decide.
+ * Redis of their name's home, and those that a limit stops. For all others the nodes decide.
  */
 #include <stdlib.h>
 
@@ -54,6 +54,13 @@ bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_requ
         fl_outcome_set_home(outcome,
                             &(struct fl_reply_home){home->name, home->endpoints, home->url});
     return home != NULL;
+}
+
+void fl_gateway__not_sent(const struct fl_gateway *gateway, const struct fl_request *request,
+                          int error, struct fl_outcome *outcome)
+{
+    if (error != FL_E_BUSY || !fl_gateway__redirect(gateway, request, outcome))
+        fl_outcome_of_error(outcome, error);
 }
 
 bool fl_gateway__is_home(const struct fl_gateway *gateway, const struct fl_request *request,

@@ -35,7 +35,8 @@
 /* Pending requests of one stream. More acquires are refused; with this many releases, the gateway
  * stops reading the stream. */
 #define STREAM_REQUESTS_MAX 16384u
-/* The field number of AcquireRequest.tier. */
+/* Field numbers of AcquireRequest. */
+#define ACQUIRE_NAME 2
 #define ACQUIRE_TIER 5
 
 #define PART(name) FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_##name
@@ -418,7 +419,7 @@ static void on_heartbeat(struct stream *stream, uint64_t seq)
  * session, which may repeat a request that already waits: only the leader knows that (L11). */
 static bool refuse_if_overloaded(struct stream *stream, const uint8_t *data, size_t len)
 {
-    static const struct fl_request acquire = {.type = FL_REQ_ACQUIRE};
+    struct fl_request acquire = {.type = FL_REQ_ACQUIRE};
     struct fl_outcome outcome;
     struct fl_str message;
     uint32_t retry_ms;
@@ -432,8 +433,11 @@ static bool refuse_if_overloaded(struct stream *stream, const uint8_t *data, siz
     retry_ms = fl_throttle_take(&stream->throttle, now_ms(stream));
     if (retry_ms == 0)
         return false;
-    fl_outcome_set(&outcome, FL_REASON_BUSY);
-    outcome.status.retry_after_ms = retry_ms;
+    acquire.name = fl_wire_find(message, ACQUIRE_NAME);
+    if (acquire.name.len == 0 || !fl_gateway__redirect(stream->gateway, &acquire, &outcome)) {
+        fl_outcome_set(&outcome, FL_REASON_BUSY);
+        outcome.status.retry_after_ms = retry_ms;
+    }
     stream_refuse(
         stream, &acquire,
         fl_wire_number(message, FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID),
@@ -520,7 +524,7 @@ static bool send_request(struct stream *stream, uint64_t request_id,
     if (r == FL_OK)
         return true;
     request_free(pending);
-    fl_outcome_of_error(&outcome, r);
+    fl_gateway__not_sent(stream->gateway, request, r, &outcome);
     return stream_refuse(stream, request, request_id, &outcome);
 }
 
@@ -536,7 +540,7 @@ static void on_request(struct stream *stream, enum fl_request_type type,
         /* No answer: the answer to the acquire has the result. */
         fl_router_post(stream->gateway->router, now_ms(stream), &request, 0);
     } else if (type == FL_REQ_ACQUIRE && stream->n_acquires >= STREAM_REQUESTS_MAX) {
-        fl_outcome_set(&outcome, FL_REASON_BUSY);
+        fl_gateway__not_sent(stream->gateway, &request, FL_E_BUSY, &outcome);
         stream_refuse(stream, &request, request_id, &outcome);
     } else if (type == FL_REQ_ACQUIRE &&
                !fl_gateway__admit(stream->gateway, &stream->base.caller, &request, &outcome)) {

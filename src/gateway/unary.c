@@ -423,7 +423,7 @@ static struct fl_unary *unary_start(struct fl_unary *unary, const struct fl_requ
     r = send_request(unary, request, message);
     if (r == FL_OK)
         return unary;
-    fl_outcome_of_error(&outcome, r);
+    fl_gateway__not_sent(unary->gateway, request, r, &outcome);
     fl_gateway_meter_refused(&unary->gateway->meter, request, &outcome);
     unary_fail(unary, &outcome.status);
     unary_free(unary);

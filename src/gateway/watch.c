@@ -88,7 +88,7 @@ static void send_request(struct fl_watch *watch)
     watch->n_received = 0;
     if (r == FL_OK)
         return;
-    fl_outcome_of_error(&outcome, r);
+    fl_gateway__not_sent(watch->gateway, &request, r, &outcome);
     watch_finish(watch, &outcome.status);
 }
 

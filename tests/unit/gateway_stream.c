@@ -555,6 +555,34 @@ TEST_WITH(an_overloaded_leader_gets_few_more_acquires_than_it_accepts, struct ri
     assert_int_equal(rig_count(rig, FL_REQ_RELEASE), 1);
 }
 
+TEST_WITH(the_home_comes_before_overload, struct rig *rig)
+{
+    static const struct fl_gateway_config small = {.router = {.requests_max = 4}};
+    struct fl_push push = {.type = FL_PUSH_PLACEMENT,
+                           .tag = 0xe1,
+                           .text = FL_STR("version 1\ncoordinator eu\n"
+                                          "cluster eu eu:1 id=00000000000000e1\n"
+                                          "cluster us us:1 id=00000000000000e2\n"
+                                          "prefix * eu\nprefix us/ us\n")};
+    struct fl_rpc_call *call;
+
+    rig_push(rig, 0, &push);
+    call = opened(rig, NULL);
+    say_acquire(call, 1, "a");
+    rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
+              (struct fl_reply){.status = FL_REPLY_BUSY, .retry_ms = 100});
+    assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "BUSY");
+    say_acquire(call, 2, "us/a");
+    assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "WRONG_HOME");
+
+    rig_restart(rig, &small);
+    rig_push(rig, 0, &push);
+    call = opened(rig, NULL);
+    for (uint64_t id = 1; id <= small.router.requests_max + 1; id++)
+        say_acquire(call, id, "us/a");
+    assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "WRONG_HOME");
+}
+
 /* L11: it may repeat requests that already wait. */
 TEST_WITH(acquires_of_a_resumed_session_always_go_to_the_leader, struct rig *rig)
 {
