@@ -187,6 +187,10 @@ FL_API const char *fl_placed_names_rules(const struct fl_placed_names *names);
 FL_API int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
                               void (*visit)(void *ctx, const char *prefix), void *ctx,
                               struct fl_error_info *error);
+/* Call it before the client's first request. All requests then name this cluster, and any other
+ * refuses them with WRONG_CLUSTER: the client follows no restore and no placement table. */
+FL_API int fl_placement_pin(struct fl_client *client, uint64_t cluster_id,
+                            struct fl_error_info *error);
 
 struct fl_backup_info {
     uint64_t size;  /* of the backup, in bytes */

@@ -312,6 +312,28 @@ static struct fl_placement *read_newest(const struct cli_common *common, int *re
 }
 
 /* `move PREFIX CLUSTER...` is an `apply` of the table with this line. */
+/* `homes` are words such as "eu" and "us*3". Returns the exit code. */
+static int check_homes(const struct cli_common *common, const struct fl_placement *table,
+                       struct fl_str homes)
+{
+    char why[FL_PLACEMENT_WHY_BYTES];
+
+    for (size_t at = 0; at < homes.len; at++) {
+        struct fl_str name = {homes.data + at, 0};
+
+        if (at != 0 && homes.data[at - 1] != ' ')
+            continue;
+        while (at + name.len < homes.len && strchr("* ", name.data[name.len]) == NULL)
+            name.len++;
+        if (name.len != 0 && fl_placement_find_name(table, name) < 0) {
+            snprintf(why, sizeof why, "unknown cluster \"%.*s\": see `fencelock placement show`",
+                     FL_STR_ARGS(name));
+            return report(common, FL_E_INVALID, why);
+        }
+    }
+    return 0;
+}
+
 static int move(struct cli_common *common, struct fl_placement_task *task, char **args, int n_args)
 {
     struct fl_buf text = FL_BUF_INIT, homes = FL_BUF_INIT;
@@ -325,7 +347,9 @@ static int move(struct cli_common *common, struct fl_placement_task *task, char 
             fl_buf_printf(&homes, "%s ", home);
     }
     table = read_newest(common, &code);
-    if (table != NULL) {
+    if (table != NULL)
+        code = check_homes(common, table, fl_buf_str(&homes));
+    if (table != NULL && code == 0) {
         fl_placement_write_changed(table, fl_str_from(args[0]),
                                    (struct fl_str){(char *)homes.data, homes.len}, &text);
         fl_buf_put_u8(&text, 0);

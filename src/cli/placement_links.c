@@ -164,6 +164,20 @@ static void explain_absence(const struct cli_site *site, struct fl_error_info *e
             *error = site->probes[i].error;
 }
 
+/* NULL: see the error. */
+static struct fl_client *pinned_client_new(const char *endpoints, uint64_t instance,
+                                           const struct fl_client_options *options,
+                                           struct fl_error_info *error)
+{
+    struct fl_client *client = NULL;
+
+    if (fl_client_new(endpoints, options, &client, error) == FL_OK &&
+        fl_placement_pin(client, instance, error) == FL_OK)
+        return client;
+    fl_client_free(client);
+    return NULL;
+}
+
 static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *cluster,
                          const struct fl_client_options *options, struct fl_error_info *error)
 {
@@ -172,6 +186,10 @@ static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *
     fl_client_free(site->ours);
     site->ours = NULL;
     site->instance = cluster->instance;
+    if (site->n == 0) { /* the default endpoint */
+        site->ours = pinned_client_new(NULL, cluster->instance, options, error);
+        return;
+    }
     if (site->n > 1 && options->timeout_ms > HASTY_MS)
         greet_site(site, HASTY_MS);
     if (count_endpoints(site, cluster->instance) <= site->n / 2) /* a minority may have no leader */
@@ -188,8 +206,7 @@ static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *
                       probe->endpoint, FL_STR_ARGS(cluster->name));
     }
     fl_buf_put_u8(&endpoints, 0);
-    if (fl_client_new((const char *)endpoints.data, options, &site->ours, error) < 0)
-        site->ours = NULL;
+    site->ours = pinned_client_new((const char *)endpoints.data, cluster->instance, options, error);
     fl_buf_deinit(&endpoints);
 }
 
@@ -200,7 +217,7 @@ static struct fl_client *client_at(struct cli_links *links, const struct fl_plac
     struct fl_client_options options = {.timeout_ms = links->common->timeout_ms};
     struct cli_site *site = site_at(links, cluster->endpoints);
 
-    if (cluster->endpoints.len == 0 && (cluster->instance == 0 || site->n <= 1))
+    if (cluster->endpoints.len == 0 && cluster->instance == 0)
         return links->common->client;
     if (cluster->instance == 0)
         return site->any != NULL ||
@@ -218,6 +235,8 @@ static struct fl_client *client_at(struct cli_links *links, const struct fl_plac
 static int fail(const struct fl_error_info *error, char *why)
 {
     snprintf(why, 256, "%.255s", error->message);
+    if (strcmp(error->reason, "WRONG_CLUSTER") == 0)
+        return FL_E_WRONG_PEER;
     return strcmp(error->reason, "OLD_PLACEMENT") == 0 ? FL_E_STALE : error->code;
 }
 

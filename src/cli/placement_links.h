@@ -1,5 +1,5 @@
-/* The requests of the placement driver, over libfencelock. A request that expects a cluster uses
- * only endpoints that have answered with its ID. */
+/* The requests of the placement driver, over libfencelock. A request that expects a cluster names
+ * it. Release 0.1.0 ignores that, so it also uses only endpoints that have answered with its ID. */
 #ifndef FL_CLI_PLACEMENT_LINKS_H
 #define FL_CLI_PLACEMENT_LINKS_H
 

@@ -592,6 +592,17 @@ int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
     return FL_OK;
 }
 
+int fl_placement_pin(struct fl_client *client, uint64_t cluster_id, struct fl_error_info *error)
+{
+    if (client == NULL)
+        return fl_error_set_null(error, "client");
+    if (cluster_id == 0)
+        return fl_error_set_invalid(error, "cluster_id", "cluster_id must not be 0");
+    client->routing.configured->instance = cluster_id;
+    client->routing.is_pinned = true;
+    return FL_OK;
+}
+
 /* ---- Backup ---- */
 
 static int begin_backup(struct fl_client *client, Fencelock__V1__ReadBackupRequest *ret_next,

@@ -241,7 +241,7 @@ int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint6
 
     if (target->instance == 0)
         target->instance = instance;
-    if (table[0] != '\0')
+    if (table[0] != '\0' && !routing->is_pinned)
         r = use_table(routing, instance, table);
     if (r == FL_OK && (routing->table != NULL || instance == target->instance))
         routing->has_read = true;
@@ -346,6 +346,8 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     bool is_placed =
         routing->table != NULL && fl_placement_find(routing->table, target->instance) >= 0;
 
+    if (routing->is_pinned)
+        return target->instance == cluster->ids[0];
     if (target->instance == 0)
         target->instance = cluster->ids[0];
     if (target->instance != cluster->ids[0] && !is_placed && is_successor(target, cluster) &&

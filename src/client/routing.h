@@ -88,6 +88,8 @@ struct fl_routing {
     struct fl_target *source;                            /* where to read the table */
     _Atomic bool has_read; /* a table, or that there is none. Any thread */
 
+    _Atomic bool is_pinned; /* it follows no table and no successor. Any thread */
+
     struct fl_list followers;
     bool has_new_homes;     /* which the followers do not know yet */
     struct fl_list waiting; /* of fl_client_route.link, oldest first */

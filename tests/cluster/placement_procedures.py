@@ -11,7 +11,7 @@ import unittest
 
 from backup import Restored, backup
 from bed import Bed, Session, error_of, lock_pb2
-from cluster import BIN, PATIENCE, Cluster, wait_for
+from cluster import BIN, PATIENCE, Cluster, Proxy, wait_for
 
 ROOT = pathlib.Path(__file__).parents[2]
 PAGE = (ROOT / "docs/placement.md").read_text()
@@ -37,6 +37,15 @@ def watch(bed, prefix):
 
 def state(*beds):
     return [(copy.table, copy.version_min) for copy in (bed.lock(1).GetPlacement() for bed in beds)]
+
+
+class Reassigned(Proxy):
+    """An address whose later connections reach `successor`."""
+    successor = None
+
+    def pump(self, source, target):
+        self.target = self.successor or self.target
+        super().pump(source, target)
 
 
 class Operator(unittest.TestCase):
@@ -177,6 +186,22 @@ class Mistakes(Operator):
         for bed in eu, us:
             self.hold(bed, "job").stdout.readline()
         self.refuse("apply FILE", "has names in use", eu, us)
+
+    def test_an_address_that_changes_hands_during_a_command(self):
+        eu, us, stranger = self.start("eu"), self.start("us"), self.start("stranger")
+        address = Reassigned(us.endpoints())
+        self.addCleanup(address.close)
+        self.write_table()
+        table = self.dir / "FILE"
+        table.write_text(table.read_text().replace(us.endpoints(), address.endpoint))
+        self.do("fencelock placement apply FILE")
+        address.successor = stranger.endpoints()
+        self.refuse("sync", "is another cluster than before", eu, us, stranger)
+
+    def test_a_move_names_a_mistyped_cluster(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        self.refuse("move job/ 'eu*2' 'uss*3'", 'unknown cluster "uss"', eu, us)
 
     def test_a_cluster_without_a_leader_is_not_lost(self):
         eu, us, new = self.start("eu"), self.start("us", nodes=3), self.start("new")
