@@ -49,6 +49,8 @@ struct worker {
     char name[48];
     uint64_t op, release_op; /* in the history */
     uint64_t release_at_ns, valid_at_ns;
+    uint64_t asked_ns;
+    char asked[128], session[40]; /* the acquire as in the history, and its first session */
     struct fl_lock *lock;
 };
 
@@ -191,6 +193,25 @@ static void tell_answer(const struct load *load, uint64_t op, int code,
         printf(" %s %d\n", is_failed ? "fail" : "unknown", code);
 }
 
+/* A wait outlasts its session: the library repeats it in the next one, at the end of the queue. The
+ * request in the earlier session is an acquire of its own, with an unknown result. */
+static void tell_earlier_request(const struct worker *worker, uint64_t now)
+{
+    const struct load *load = worker->client->load;
+    char session[40];
+    bool has_changed =
+        worker->session[0] != '\0'
+            ? strcmp(worker->session, fl_client_session_id(worker->client->sdk, session)) != 0
+            : now - worker->asked_ns > load->ttl_ms * MS / 2;
+
+    if (!has_changed)
+        return;
+    printf("i %" PRIu64 " %s%" PRIu64 "-earlier %s\n", worker->asked_ns, load->tag, worker->op,
+           worker->asked);
+    printf("r %" PRIu64 " %s%" PRIu64 "-earlier unknown %d\n", now, load->tag, worker->op,
+           FL_E_SESSION_GONE);
+}
+
 static void heard_acquired(void *ctx, int code, struct fl_lock *lock,
                            const struct fl_error_info *error)
 {
@@ -211,6 +232,7 @@ static void heard_acquired(void *ctx, int code, struct fl_lock *lock,
         tell_answer(load, worker->op, code == FL_E_LOST ? FL_E_SESSION_GONE : code, error);
         rest(worker, now);
     }
+    tell_earlier_request(worker, now);
     pthread_mutex_unlock(&load->guard);
 }
 
@@ -250,9 +272,13 @@ static void ask(struct worker *worker)
     worker->valid_at_ns = 0;
     worker->is_lost = false;
     become(worker, ASKING);
-    printf("i %" PRIu64 " %s%" PRIu64 " load/%s%u acquire %s %s %u %u\n", now_ns(), load->tag,
-           worker->op, load->tag, worker->client->number, worker->name, modes[options.mode],
-           options.limit, options.wait_ms);
+    fl_client_session_id(worker->client->sdk, worker->session);
+    worker->asked_ns = now_ns();
+    snprintf(worker->asked, sizeof worker->asked, "load/%s%u acquire %s %s %u %u", load->tag,
+             worker->client->number, worker->name, modes[options.mode], options.limit,
+             options.wait_ms);
+    printf("i %" PRIu64 " %s%" PRIu64 " %s\n", worker->asked_ns, load->tag, worker->op,
+           worker->asked);
     r = fl_acquire_async(worker->client->sdk, worker->name, &options, heard_acquired, worker,
                          &error);
     if (r < 0) {
