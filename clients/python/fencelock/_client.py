@@ -126,7 +126,7 @@ class Client:
                  on_error: Optional[Callable[[Error], object]] = None) -> Election:
         """Makes this process a candidate until the election is closed. The listeners run in order. They get the token,
         the cause, and the error of each failed attempt. Without on_error, errors go to the logger "fencelock".
-        If on_elected outlasts a loss by half a second, on_deposed runs both during and after it."""
+        on_deposed runs once for each loss, after on_elected: work inside on_elected must check is_leader()."""
         check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error)
         return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error)
 

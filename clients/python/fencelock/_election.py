@@ -15,12 +15,13 @@ from ._errors import error_from, forked
 from ._listeners import Listener, Listeners, log
 from ._native import ErrorInfo, Handle, lib
 from ._values import LostCause, lost_cause
-from ._waiting import Flag, Steps, run, run_async
+from ._waiting import Steps, run, run_async
 
 if TYPE_CHECKING:
     from ._client import Client
 
-_ELECTED_PATIENCE = 0.5  # seconds that a loss waits for on_elected to return
+_ELECTED_PATIENCE = 0.5  # seconds that on_elected can outlast its leadership unnoticed
+_CLOSE_PATIENCE = 2  # seconds that a closing client waits for on_deposed, which may itself be waiting for the close
 
 
 class Election:
@@ -73,41 +74,64 @@ class Election:
 
 
 class _Leadership:
-    """Calls on_deposed early if on_elected outlasts the leadership: it may be the work, which only on_deposed stops.
-    Or it is about to start the work, so the call in order stays."""
+    """One term. on_deposed runs once, after on_elected, which may be about to start the work. Only a closing client
+    cannot wait for that."""
 
-    def __init__(self, listeners: Listeners, scheduler: _schedulers.Scheduler, on_deposed: Listener):
-        self._listeners, self._scheduler, self._on_deposed = listeners, scheduler, on_deposed
+    def __init__(self, name: str, listeners: Listeners, scheduler: _schedulers.Scheduler, on_deposed: Listener):
+        self._name, self._listeners, self._scheduler = name, listeners, scheduler
+        self._due = {"on_deposed": on_deposed}  # the thread that removes the entry calls it
+        self._deposed = _schedulers.Scheduler().new_queue()
         self._cause: Optional[LostCause] = None
-        self._is_announced = False
-        self._race = {"open": True}  # the return of on_elected or the early call removes the entry
-        self._overtaken = Flag()
+        self._is_announcing = self._is_over = False
 
     def announce(self, on_elected: Callable[..., object], token: int) -> None:
-        self._is_announced = True
+        self._is_announcing = True
         self._watch()
         try:
             self._listeners.run(on_elected, (token,))
         finally:
-            if not self._race.pop("open", False):
-                self._overtaken.wait()
+            self._is_announcing = False
+
+    def end(self) -> None:
+        if not self._is_over:
+            self._is_over = True
+            self._watch()
 
     def lose(self, cause: LostCause) -> None:
+        """A closing client releases the lock when this returns."""
         self._cause = cause
-        self._watch()
+        has_listener = self._due.get("on_deposed") is not None
+        self.end()
+        if has_listener:
+            self._listeners.call(self._depose)
+            if self._is_client_closed:
+                with contextlib.suppress(queue.Empty):
+                    self._deposed.get(timeout=_CLOSE_PATIENCE)
+
+    @property
+    def _is_client_closed(self) -> bool:
+        return self._cause is not None and self._cause.name == "client_closed"
+
+    def _depose(self) -> None:
+        if (on_deposed := self._due.pop("on_deposed", None)) is not None:
+            try:
+                self._listeners.run(on_deposed, (self._cause,))
+            finally:
+                self._deposed.put(None)
 
     def _watch(self) -> None:
-        if self._is_announced and self._cause is not None and self._race:
-            self._scheduler.spawn(self._overtake)
+        if self._is_announcing and self._is_over and not sys.is_finalizing():
+            with contextlib.suppress(RuntimeError):  # no thread starts while the interpreter ends
+                self._scheduler.spawn(self._notice_slow_listener)
 
-    def _overtake(self) -> None:
+    def _notice_slow_listener(self) -> None:
         with contextlib.suppress(queue.Empty):
             self._scheduler.new_queue().get(timeout=_ELECTED_PATIENCE)  # a sleep that also suits green threads
-        if self._on_deposed is not None and self._race.pop("open", False):
-            try:
-                self._listeners.run(self._on_deposed, (self._cause,))
-            finally:
-                self._overtaken.set()
+        if self._is_announcing and self._is_client_closed:
+            self._depose()
+        elif self._is_announcing:
+            log.warning("the leadership of %s has ended, but on_elected still runs, and on_deposed cannot stop it: "
+                        "check is_leader() there, or work on another thread", self._name)
 
 
 class _Candidate(Call):
@@ -121,7 +145,7 @@ class _Candidate(Call):
         self._closers: List[object] = []  # the first one closes
         self._logged_code = 0
         self._scheduler = _schedulers.current()
-        self._latest = _Leadership(self._listeners, self._scheduler, on_deposed)
+        self._latest = _Leadership(name, self._listeners, self._scheduler, on_deposed)
 
     def join(self, name: bytes, max_hold_ms: int) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
@@ -142,6 +166,7 @@ class _Candidate(Call):
     def resign(self) -> Steps[None]:
         call = Call(self.handle)
         if not self._closers:
+            self._latest.end()
             call.start_plain(lib.fl_election_resign_async)
             yield call.done
             call.check()
@@ -149,6 +174,7 @@ class _Candidate(Call):
     def close(self) -> Steps[None]:
         # Only the first closer waits: a second one can be a signal handler that interrupted it.
         if self.start_close() and not sys.is_finalizing():
+            self._latest.end()
             yield self.done
 
     def start_close(self) -> bool:
@@ -166,13 +192,12 @@ class _Candidate(Call):
 
     def on_elected(self, _election: int, token: int) -> None:
         self._logged_code = 0
-        self._latest = _Leadership(self._listeners, self._scheduler, self._on_deposed)
+        self._latest = _Leadership(self._name, self._listeners, self._scheduler, self._on_deposed)
         if self._on_elected is not None:
             self._listeners.call(self._latest.announce, self._on_elected, token)
 
     def on_deposed(self, _election: int, cause: int) -> None:
         self._latest.lose(lost_cause(cause))
-        self._listeners.call(self._on_deposed, lost_cause(cause))
 
     def on_error(self, _election: int, info: Any) -> None:
         error = error_from(info.contents)

@@ -16,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.Semaphore;
 import java.util.stream.IntStream;
 import org.junit.AfterClass;
 import org.junit.Rule;
@@ -179,6 +180,26 @@ public class LanguageTest {
             gate.complete(null);
             assertEquals(List.of("returned", "deposed"), List.of(events.take(), events.take()));
         }
+    }
+
+    @Test
+    public void onDeposedRunsOnceForEachTerm() throws Exception {
+        var events = new LinkedBlockingQueue<String>();
+        var stop = new Semaphore(0);
+        try (Client other = connect()) {
+            other.election("terms", new ElectionOptions().onDeposed(cause -> events.add("deposed"))
+                .onLoss(loss -> stop.release()).onElected(token -> {
+                    stop.drainPermits();
+                    events.add("elected");
+                    stop.acquireUninterruptibly();
+                    events.add("returned");
+                }));
+            assertEquals("elected", events.take());
+            node.lose("terms");
+            assertEquals(List.of("returned", "deposed", "elected"), List.of(events.take(), events.take(), events.take()));
+        }
+        assertEquals(List.of("deposed", "returned"), List.of(events.take(), events.take()));
+        assertEquals(List.of(), List.copyOf(events));
     }
 
     @Test

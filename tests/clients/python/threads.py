@@ -9,6 +9,7 @@ import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from unittest import mock
 
 from rig import PATIENCE, Case, wait_for
 
@@ -171,20 +172,29 @@ class Lifetime(Case):
             self.assertRaises(fencelock.LockTimeout, rival.acquire)
         rival.acquire().release()
 
-    def test_on_deposed_runs_during_and_after_work_in_on_elected(self):
-        events, stop = queue.Queue(), threading.Event()
-
-        def lead(_):
-            stop.clear()
-            events.put("elected")
-            stop.wait()
-            events.put("returned")
-
-        self.client.election(self.name, on_elected=lead, on_deposed=lambda _: (events.put("deposed"), stop.set()))
-        for end in lambda: self.node.lose(self.name), self.client.close:
+    def test_on_deposed_runs_once_after_a_slow_on_elected_which_is_logged(self):
+        events, gate = queue.Queue(), threading.Semaphore(0)
+        election = self.client.election(
+            self.name, on_elected=lambda _: (events.put("elected"), gate.acquire(), events.put("returned")),
+            on_deposed=lambda _: events.put("deposed"))
+        for end, expected in ((lambda: self.node.lose(self.name), ["returned", "deposed"]),
+                              (election.resign, ["returned"]), (election.close, ["returned"])):
             self.assertEqual(events.get(timeout=PATIENCE), "elected")
-            end()
-            self.assertEqual([events.get(timeout=PATIENCE) for _ in range(3)], ["deposed", "returned", "deposed"])
+            with self.assertLogs("fencelock") as logs:
+                end()
+                wait_for(lambda: "on_elected still runs" in str(logs.output), "the warning")
+            gate.release()
+            self.assertEqual([events.get(timeout=PATIENCE) for _ in expected], expected)
+
+    @mock.patch("fencelock._election._CLOSE_PATIENCE", PATIENCE)
+    def test_a_closing_client_stops_work_in_on_elected_before_it_releases(self):
+        threads, stop, holders, other = queue.Queue(), threading.Event(), [], self.connect()
+        self.client.election(self.name, on_elected=lambda _: (threads.put(threading.current_thread()), stop.wait()),
+                             on_deposed=lambda _: (holders.append(len(other.describe(self.name).holders)), stop.set()))
+        listeners = threads.get(timeout=PATIENCE)
+        self.client.close()
+        listeners.join(PATIENCE)
+        self.assertEqual(holders, [1])
 
     def test_a_running_listener_learns_of_a_loss_and_closes_the_client(self):
         causes, has_ended = queue.Queue(), threading.Event()

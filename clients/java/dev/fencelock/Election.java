@@ -40,7 +40,8 @@ public final class Election implements AutoCloseable {
     private final Call end = new Call();
     private final Handle handle;
     private volatile boolean isClosed;
-    private CompletableFuture<Loss> latestLoss; // only for the native callback thread
+    // What runs beside the latest onElected, if that outlasts its leadership.
+    private volatile CompletableFuture<List<Runnable>> overtakers = new CompletableFuture<>();
     private int lastErrorCode;
 
     Election(Client client, Pointer nativeClient, String name, ElectionOptions options) {
@@ -71,23 +72,30 @@ public final class Election implements AutoCloseable {
 
     private void elected(long token) {
         lastErrorCode = 0;
-        latestLoss = new CompletableFuture<>();
-        var stoppers = latestLoss.thenApply(this::listenersOf);
-        // onElected may be the work, which only they stop. Or it is about to start the work, so their calls in order stay.
+        var stoppers = new CompletableFuture<List<Runnable>>();
+        overtakers = stoppers;
         listeners.tell(() -> {
             if (!isEnding.get())
                 client.listeners.runOvertakable(() -> options.onElected.accept(token), stoppers);
         });
     }
 
+    /** onElected may be about to start the work, so the calls in order stay. Programs count on one onDeposed for each loss. */
     private void deposed(Loss loss) {
-        latestLoss.complete(loss);
-        listenersOf(loss).forEach(listeners::tellLoss);
+        var isDue = new AtomicBoolean(true);
+        Runnable tellDeposed = unlessClosed(() -> {
+            if (isDue.getAndSet(false))
+                options.onDeposed.accept(loss.message());
+        });
+        Runnable tellLoss = unlessClosed(() -> options.onLoss.accept(loss));
+        overtakers.complete(List.of(loss.cause() == Loss.Cause.CLIENT_CLOSED ? tellDeposed : this::warnOfSlowListener, tellLoss));
+        listeners.tellLoss(tellDeposed);
+        listeners.tellLoss(tellLoss);
     }
 
-    private List<Runnable> listenersOf(Loss loss) {
-        return List.of(unlessClosed(() -> options.onDeposed.accept(loss.message())),
-            unlessClosed(() -> options.onLoss.accept(loss)));
+    private void warnOfSlowListener() {
+        Listeners.warn("the leadership of " + name + " has ended, but onElected still runs, and onDeposed cannot stop it: "
+            + "check isLeader() there, or work on another thread");
     }
 
     private void failed(FencelockException error) {
@@ -126,8 +134,11 @@ public final class Election implements AutoCloseable {
 
     /** Passes the leadership to the next candidate, and joins the end of the queue. */
     public void resign() {
-        if (!isEnding.get())
-            handle.use(election -> new Call().start((n, error) -> C.fl_election_resign_async(election, Call.DONE, n))).result();
+        if (isEnding.get())
+            return;
+        var ofThisTerm = overtakers;
+        handle.use(election -> new Call().start((n, error) -> C.fl_election_resign_async(election, Call.DONE, n))).result();
+        ofThisTerm.complete(List.of(this::warnOfSlowListener));
     }
 
     /** Resigns, and is no candidate any more. */
@@ -142,6 +153,7 @@ public final class Election implements AutoCloseable {
         if (!isEnding.getAndSet(true))
             handle.run(election -> end.start((n, error) -> C.fl_election_close_async(election, Call.DONE, n)));
         end.failure(); // the library retries the release
+        overtakers.complete(List.of(this::warnOfSlowListener));
         handle.close();
         elections.remove(number);
     }

@@ -7,8 +7,8 @@ import java.util.function.Consumer;
 import java.util.function.LongConsumer;
 
 /**
- * Listeners run on the client's listener thread, in order. If onElected outlasts a loss by half a second, onDeposed and onLoss
- * run both during and after it.
+ * Listeners run on the client's listener thread, in order. onDeposed runs once for each loss. If onElected outlasts a loss by
+ * half a second, onLoss runs both during and after it; onDeposed runs early only if the client was closed.
  */
 public final class ElectionOptions {
     LongConsumer onElected = token -> { };
