@@ -10,6 +10,7 @@
 
 #define MIB               ((size_t)1024 * 1024)
 #define CREDENTIAL_PREFIX "fencelock_"
+#define BEGIN_IN_BASE64   "LS0tLS1CRUdJT" /* a PEM file, as in a Kubernetes Secret */
 
 /* Returns 0, or an errno value. */
 static int read_all(int fd, size_t bytes_max, struct fl_buf *content)
@@ -53,13 +54,30 @@ int fl_file_read(const char *path, size_t bytes_max, struct fl_buf *ret_content,
     return fl_error_from_errno(error);
 }
 
+/* The digits of the first credential; empty: none. */
+static struct fl_str find_credential(const char *text)
+{
+    while ((text = strstr(text, CREDENTIAL_PREFIX)) != NULL) {
+        size_t len;
+
+        text += strlen(CREDENTIAL_PREFIX);
+        len = strspn(text, "0123456789abcdef");
+        if (len >= 32)
+            return (struct fl_str){text, len};
+    }
+    return (struct fl_str){0};
+}
+
+void fl_hide_credentials(char *message)
+{
+    for (struct fl_str digits; (digits = find_credential(message)).len != 0;)
+        memset(message + (digits.data - message), '*', digits.len);
+}
+
 static bool is_secret(const char *path)
 {
-    const char *credential = strstr(path, CREDENTIAL_PREFIX);
-
-    return strstr(path, "-----BEGIN") != NULL ||
-           (credential != NULL &&
-            strspn(credential + strlen(CREDENTIAL_PREFIX), "0123456789abcdef") >= 32);
+    return strstr(path, "-----BEGIN") != NULL || strstr(path, BEGIN_IN_BASE64) != NULL ||
+           find_credential(path).len != 0;
 }
 
 const char *fl_path_shown(const char *path, char out[FL_PATH_SHOWN_BYTES])

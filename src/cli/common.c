@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/str.h"
 #include "base/value.h"
 #include "cli/settings.h"
@@ -42,13 +43,15 @@ void cli_warn(struct fl_warnings *warnings)
 
 int cli_usage_error(struct cli_common *common, const char *format, ...)
 {
+    const char *name = common->command->name;
+    char text[2 * FL_PATH_BYTES_MAX];
     va_list args;
 
-    fprintf(stderr, "fencelock %s: ", common->command->name);
     va_start(args, format);
-    vfprintf(stderr, format, args);
+    vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    fprintf(stderr, "\nSee: fencelock %s --help\n", common->command->name);
+    fl_hide_credentials(text);
+    fprintf(stderr, "fencelock %s: %s\nSee: fencelock %s --help\n", name, text, name);
     common->exit_code = CLI_EXIT_USAGE;
     return common->exit_code;
 }
@@ -66,6 +69,18 @@ bool cli_check_arguments(struct cli_common *common, int argc, char **argv, int n
     return n_given == n;
 }
 
+static void warn_about_prefix(struct fl_str prefix)
+{
+    const char *doubt = fl_value_lookalike_fault(prefix);
+
+    if (doubt == NULL)
+        doubt = fl_value_prefix_doubt(prefix);
+    if (doubt == NULL && memchr(prefix.data, ',', prefix.len) != NULL)
+        doubt = "has a comma as a part of the prefix: each prefix needs its own command";
+    if (doubt != NULL)
+        cli_error("warning: the argument %s", doubt);
+}
+
 bool cli_parse_prefix(struct cli_common *common, char *text)
 {
     struct fl_str prefix = fl_str_from(text);
@@ -74,6 +89,8 @@ bool cli_parse_prefix(struct cli_common *common, char *text)
     text[prefix.len] = '\0';
     if (fault != NULL)
         cli_usage_error(common, "the prefix %s", fault);
+    else
+        warn_about_prefix(prefix);
     return fault == NULL;
 }
 
@@ -104,6 +121,9 @@ void cli_flag(struct cli_common *common, const struct cli_option *option, char *
 void cli_text(struct cli_common *common, const struct cli_option *option, char *text)
 {
     (void)common;
+    if (strncmp(text, "--", 2) == 0) /* as after an empty shell variable */
+        cli_error("warning: the value of --%s looks like an option, but counts as the value",
+                  option->name);
     *(const char **)option->value = text;
 }
 
@@ -238,6 +258,9 @@ bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cl
     while (common->exit_code == -1 && (option = getopt_long(argc, argv, ":", names, &i)) != -1) {
         if (option == ':')
             cli_usage_error(common, "%s requires a value", argv[optind - 1]);
+        else if (option == '?' && optopt != 0) /* within "-wait", optind has not moved yet */
+            cli_usage_error(common, "unknown option: -%c: options begin with two dashes",
+                            optopt > ' ' && optopt <= '~' ? optopt : '?');
         else if (option == '?')
             cli_usage_error(common, "unknown option: %.*s", (int)strcspn(argv[optind - 1], "="),
                             argv[optind - 1]);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "base/process.h"
 #include "cli/cli.h"
 
@@ -76,7 +77,10 @@ int main(int argc, char **argv)
     }
     common.command = find_command(argv[1]);
     if (common.command == NULL) {
-        fprintf(stderr, "fencelock: unknown command: %s\nSee: fencelock --help\n", argv[1]);
+        fl_hide_credentials(argv[1]);
+        fprintf(stderr, "fencelock: unknown command: %.*s%s\nSee: fencelock --help\n",
+                (int)strcspn(argv[1], "="), argv[1],
+                argv[1][0] == '-' ? ": put options after the command" : "");
         return CLI_EXIT_USAGE;
     }
     code = common.command->run(&common, argc - 1, argv + 1);

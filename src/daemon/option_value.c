@@ -137,6 +137,14 @@ static bool has_blank_within_prefix(const char *text)
     return false;
 }
 
+/* As after two lines were joined: "a/ rules=FILE". */
+static bool is_setting(const char *item)
+{
+    struct fl_str key = {item, strcspn(item, "=")};
+
+    return item[key.len] == '=' && fl_option_row_find(key) != NULL;
+}
+
 int fl_option_value_read(struct fl_options *o, const struct fl_option_value *value, char *why)
 {
     unsigned traits = value->row->traits;
@@ -155,7 +163,10 @@ int fl_option_value_read(struct fl_options *o, const struct fl_option_value *val
             warn_about(o, value, "is one prefix with a blank: put commas between several prefixes");
         return read_item(o, value, rest, why);
     }
-    while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL)
+    while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL) {
+        if ((traits & (PREFIX | PAIRS)) == PREFIX && item != value->text && is_setting(item))
+            warn_about(o, value, "has KEY=VALUE as a prefix: a setting needs its own line");
         r = read_item(o, value, item, why);
+    }
     return r;
 }

@@ -130,7 +130,8 @@ static int collect_file(struct collector *c, const char *path)
 
 static void collect_variable(struct collector *c, struct fl_str variable, const char *text)
 {
-    struct fl_str name = {variable.data + strlen(ENV_PREFIX), variable.len - strlen(ENV_PREFIX)};
+    size_t prefix_len = strcspn(variable.data, "_") + 1;
+    struct fl_str name = {variable.data + prefix_len, variable.len - prefix_len};
     const struct row *row = find_similar(name);
     char meant[64] = ENV_PREFIX, place[PLACE_BYTES];
 
@@ -152,9 +153,10 @@ static void collect_environment(struct collector *c, char **environment)
 {
     for (char **e = environment; *e != NULL; e++) {
         const char *equals = strchr(*e, '=');
+        struct fl_str program = {*e, strcspn(*e, "_=")};
 
-        if (equals != NULL && strncasecmp(*e, ENV_PREFIX, strlen(ENV_PREFIX)) == 0 &&
-            !fl_value_is_service_link(*e))
+        if (equals != NULL && equals != *e + program.len &&
+            fl_value_is(program, "fencelock fencelockd") && !fl_value_is_service_link(*e))
             collect_variable(c, (struct fl_str){*e, (size_t)(equals - *e)}, equals + 1);
     }
 }

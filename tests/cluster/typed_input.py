@@ -1,4 +1,5 @@
 """What people type is what runs: files, variables and options, given to the real programs."""
+import base64
 import os
 import pathlib
 import re
@@ -110,9 +111,34 @@ class Options(Programs):
                      self.check(NODE + f"redis_password =\n{secret}==", code=64),
                      self.check(NODE, CREDENTIALS=secret, code=64),
                      self.call(*ls, f"--credential={secret}", code=64),
+                     self.call(TOOL, "--password=abab", *ls[1:], code=64),
+                     self.call(TOOL, secret, code=64),
+                     self.call(*ls, "a/", f"fencelock_x,{secret},{secret}", code=64),
+                     self.call(*ls, "--timeout", secret, code=64),
                      self.call(*ls, CREDENTIAL_FILE=secret, code=64),
                      self.call(*ls, CREDENTIAL=f"Bearer {secret}", code=64)):
             self.assertNotIn("abab", done.stdout + done.stderr)
+
+    def test_a_key_in_base64_is_not_printed(self):
+        self.call(TOOL, "cert", "node-1", "--host=localhost")
+        key = base64.b64encode((self.dir / "certs/node-1.key").read_bytes()).decode()
+        said = self.check(NODE + TLS, TLS_KEY=key, code=64).stderr
+        self.assertIn("in place of its path", said)
+        self.assertNotIn(key[-80:-60], said)
+
+    def test_a_setting_that_does_not_count_is_reported(self):
+        self.assertIn("needs its own line", self.check(NODE + "strict_prefix = a/ rules=x").stderr)
+        self.assertEqual(self.check(NODE + "strict_prefix = zone=eu/, day=1/").stderr, "")
+        self.env.update(FENCELOCKD="x", FENCELOCKD_OPTS="x", FENCELOCKD_RULES="x")
+        self.assertRegex(self.check(NODE).stderr, r"^.*FENCELOCKD_RULES .* did you mean FENCELOCK_RULES\?\n$")
+
+    def test_the_tool_names_doubtful_arguments(self):
+        _, self.env["FENCELOCK_ENDPOINTS"] = self.start(NODE)
+        for prefix, said in (("a/,b/", "comma"), ("\u201ca/\u201d", "curly"), ("a/*/b", "star"), ("a/*", "^$")):
+            self.assertRegex(self.call(TOOL, "ls", prefix, "--timeout=1m").stderr, said)
+        done = self.call(TOOL, "run", "a", "--timeout=1m", "--client-name", "--shared", "--", "true")
+        self.assertIn("--client-name looks like an option", done.stderr)
+        self.assertIn("unknown option: -t: ", self.call(TOOL, "ls", "-timeout", "5", code=64).stderr)
 
     def test_rules_for_1500_teams_fit_and_a_larger_file_than_the_limit_is_not_read(self):
         rules = self.write("rules", "serial 1\n" + "".join(
