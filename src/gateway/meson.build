@@ -17,14 +17,12 @@ gateway_pure_dep = declare_dependency(
     include_directories: src_inc,
     dependencies: [node_dep, core_dep, base_dep, proto_dep])
 
-grpc_protos = '/usr/share/grpc-proto'
-if not import('fs').is_dir(grpc_protos)
-    error('grpc-proto is missing: run scripts/install-deps')
-endif
 grpc_descriptors = custom_target('descriptor-grpc',
     output: 'grpc.descriptor',
-    command: [protoc, '--proto_path=' + grpc_protos, '--descriptor_set_out=@OUTPUT@', 'grpc/health/v1/health.proto',
-        'grpc/reflection/v1/reflection.proto', 'grpc/reflection/v1alpha/reflection.proto'])
+    depend_files: files('../rpc/services/health.proto', '../rpc/services/reflection.proto',
+        '../rpc/services/reflection_alpha.proto'),
+    command: [protoc, '--proto_path=' + meson.project_source_root() / 'src', '--descriptor_set_out=@OUTPUT@',
+        '--include_imports', 'rpc/services/health.proto', 'rpc/services/reflection_alpha.proto'])
 descriptors = custom_target('descriptors',
     input: [proto_descriptors, grpc_descriptors],
     output: 'descriptors.c',
