@@ -28,6 +28,7 @@ struct node_command {
     uint64_t deadline_ms;
     uint32_t wait_ms;
     bool votes, stays_standby; /* neither: the node keeps its role */
+    bool is_new;               /* the node was no member before this command */
     bool has_line;             /* the terminal shows a progress line */
     struct fl_error_info error;
 };
@@ -187,6 +188,11 @@ static int request_next_step(struct node_command *o, const struct cluster_view *
     struct fl_client *client = o->common->client;
     const struct member_view *node = &view->node;
 
+    o->is_new = o->is_new || node->directories == 0;
+    if (!o->is_new && !o->votes && !node->is_reachable)
+        return fail_for_node(o, FL_E_INVALID, o->node_id,
+                             "is unreachable, and a leader of release 0.1.0 would rebuild it as a "
+                             "voter: remove it, then add it with --standby");
     if (!node->is_reachable || strcmp(node->address, o->address) != 0 ||
         (o->stays_standby && node->is_voter))
         return fl_add_node(client, o->node_id, o->address, &o->error);

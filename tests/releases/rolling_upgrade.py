@@ -105,6 +105,23 @@ class RollingUpgrade(unittest.TestCase):
                     with self.subTest(call, leader=leader, gateway=gateway):
                         self.assertEqual(error_of(bed.lock(gateway).future(call, **fields).result)[1], "BAD_ARGUMENT")
 
+    def test_an_older_leader_gives_a_rebuilt_standby_no_vote(self):
+        with bed_of(LEVEL_1) as bed:
+            new = bed.new_node()
+            bed.start(new)
+            add = "add", f"{new}=127.0.0.1:{bed.peer_ports[new]}", "--standby"
+            bed.tool("node", *add, ids=[1])
+            bed.kill(new)
+            wait_for(lambda: not member(bed, new)["reachable"], "the leader to miss the standby")
+            bed.wipe(new)
+            bed.start(new)
+            for command in ("replace", str(new)), add:
+                self.assertIn("remove it, then add", bed.tool("node", *command, ids=[1], check=False).stderr)
+            for command in ("remove", str(new)), add:
+                bed.tool("node", *command, ids=[1])
+            bed.converged()
+            self.assertEqual(member(bed, new)["role"], "standby")
+
     def test_no_lock_is_lost(self):
         for commit in released.commits(since=released.BINARY_SINCE):
             with self.subTest(commit), bed_of(commit) as bed:
