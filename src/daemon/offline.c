@@ -173,6 +173,9 @@ int fl_offline_restore(const struct fl_settings *settings)
         r = fl_restore_create(&restore, &source, fault.text);
     if (r == FL_OK)
         print_next_steps(&restore, fl_machine_token(source.machine));
+    if (r == FL_OK && !fl_restore_is_copy(&restore, &source))
+        printf("Before you start it, the old cluster must have been stopped for the longest TTL\n"
+               "of your clients. Until then, they may still trust their old locks.\n");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source))
         printf("The old cluster was not named \"%s\", so this is a separate copy. It has no "
                "placement\n"
