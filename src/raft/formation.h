@@ -4,8 +4,8 @@
  * same cluster ID from the list and the server IDs. Pure: no clock, no I/O.
  *
  * Members keep dialling a node that lost its directory. Their greeting *claims* the empty node:
- * until its next start it forms no cluster. Without --bootstrap, a node first listens for such
- * greetings. */
+ * until its next start it forms no cluster. A node first listens for such greetings, unless it has
+ * --bootstrap and other nodes to ask. */
 #ifndef FL_RAFT_FORMATION_H
 #define FL_RAFT_FORMATION_H
 
@@ -15,6 +15,8 @@
 
 /* Members redial within a second, after an attempt of up to two (raft/transport.c). */
 #define FL_FORMATION_LISTEN_MS 3500
+/* Shorter, because tests start this way: enough for members whose attempts were refused. */
+#define FL_FORMATION_LONE_LISTEN_MS 1500
 
 struct fl_formation {
     char *list; /* owned: "ID=HOST:PORT,...", by ID; NULL: this node belongs to a cluster */
@@ -39,7 +41,7 @@ void fl_formation_deinit(struct fl_formation *formation);
 /* Handles a greeting from a node, or from `fencelock init` (`from` is 0). True: this node now
  * starts forming the cluster, and must greet the others. */
 bool fl_formation_meet(struct fl_formation *formation, const struct fl_handshake *theirs);
-/* Call it once, FL_FORMATION_LISTEN_MS after the start. Returns the same as fl_formation_meet(). */
+/* Call it once, when the time to listen is over. Returns the same as fl_formation_meet(). */
 bool fl_formation_end_listening(struct fl_formation *formation);
 /* Handles a greeting that was meant for an earlier directory of this node. */
 void fl_formation_claim(struct fl_formation *formation, uint64_t now_ms,

@@ -74,6 +74,8 @@ struct fl_member_config {
     /* True: form a new cluster if the directories of all peers are empty (raft/formation.h). False:
      * do so on request only; a node with an empty directory also waits until a cluster adds it. */
     bool bootstrap;
+    /* With `bootstrap` and no other peer to ask: how long to listen for members first. */
+    unsigned lone_listen_ms;
     unsigned election_timeout_ms; /* 0: 500 */
     /* After this silence a member is replaced automatically, if a node with an empty directory
      * answers at its address. 0: only an operator can replace it. */

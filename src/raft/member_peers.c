@@ -203,9 +203,14 @@ static void meet_in_formation(struct fl_member *m, const struct fl_handshake *th
 
 void fl_member__look_for_cluster(struct fl_member *m, const struct fl_member_config *config)
 {
-    fl_formation_init(&m->formation, config->peers, config->n_peers, m->server, config->bootstrap);
-    m->listens_until_ms = m->now_ms + FL_FORMATION_LISTEN_MS;
-    if (config->bootstrap)
+    /* It may be the wiped first node of a cluster that has grown since. */
+    bool is_lone = config->bootstrap && config->n_peers == 1 && config->lone_listen_ms != 0;
+
+    fl_formation_init(&m->formation, config->peers, config->n_peers, m->server,
+                      config->bootstrap && !is_lone);
+    m->formation.is_asked = is_lone;
+    m->listens_until_ms = m->now_ms + (is_lone ? config->lone_listen_ms : FL_FORMATION_LISTEN_MS);
+    if (m->formation.forms)
         dial_listed(m);
     else
         fl_info("member", "%s is empty: waiting for a cluster", config->store.directory);
@@ -310,6 +315,18 @@ static void note_start(struct fl_member *m, const struct fl_handshake *theirs)
     m->status_due_ms = m->now_ms; /* so that save_disk_states() runs at once */
 }
 
+/* Only the operator knows which of the two clusters is the right one. */
+static void report_rival(struct fl_member *m, const struct fl_handshake *theirs)
+{
+    if (m->has_rival || !theirs->is_member || theirs->instance == m->instance)
+        return;
+    m->has_rival = true;
+    fl_error("member",
+             "node %llu of cluster %016llx expects a member at this address, but this node belongs "
+             "to cluster %016llx. Both may grant the same locks: stop one of them",
+             (ull)fl_server_node(theirs->from), (ull)theirs->instance, (ull)m->instance);
+}
+
 /* Stores nothing about nodes of other clusters. */
 uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs,
                        const char *dialled)
@@ -320,6 +337,8 @@ uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_han
     if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
         if (m->instance == 0)
             fl_formation_claim(&m->formation, now_ms, theirs);
+        else
+            report_rival(m, theirs);
         if (m->formation.is_asked && m->formation.claim != 0)
             dial_listed(m); /* the others must stop forming, too */
         return FL_PEER_LOST_DATA;

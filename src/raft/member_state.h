@@ -51,6 +51,7 @@ struct fl_member {
     } peers[2 * FL_MEMBERS_MAX];
     unsigned n_peers;
     bool was_member, was_refused;
+    bool has_rival;                /* another cluster claimed this node, and we logged it */
     uint64_t instance;             /* our cluster's ID; 0: none yet */
     struct fl_formation formation; /* until the node has a cluster */
     uint64_t listens_until_ms;     /* see FL_FORMATION_LISTEN_MS */

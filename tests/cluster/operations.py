@@ -145,7 +145,7 @@ class Procedures(Machines):
         tokens.append(self.token())
 
         self.lose(1)
-        self.type(RESTORE)
+        self.assertIn("longest TTL", self.type(RESTORE))
         self.start(START_ALONE)
         self.add(2)
         self.add(3)
@@ -181,6 +181,17 @@ class Mistakes(Machines):
             self.kill(node)
             self.start(for_node(START_NEW, 6, node) + " --auto-replace 1s", node)
         self.await_members([1, 2, 3], machine=2)
+
+    def test_a_wiped_node_with_bootstrap_listens_first_and_reports_members_that_come_too_late(self):
+        self.start_alone()
+        self.add(2)
+        self.token(machine=2)
+        self.kill(2)
+        self.lose(1)
+        self.start_alone()
+        self.assertRegex(self.log(1), "(?s)waiting for a cluster.*belongs to cluster")
+        self.start(for_node(START_NEW, 6, 2), 2)
+        wait_for(lambda: "Both may grant the same locks" in self.log(1), "a member's greeting")
 
     def test_the_guards_work_with_tls(self):
         self.start_alone()
