@@ -143,6 +143,7 @@ static void reset_environment(void)
         if (strncmp(environ[i], PREFIX, strlen(PREFIX)) != 0)
             environ[n++] = environ[i];
     environ[n] = NULL;
+    setenv(PREFIX "BOOTSTRAP_WAIT", "0", 1);
     setenv(PREFIX "DISK_RESERVE", "4194304", 1);
     setenv(PREFIX "SNAPSHOT_BYTES", "1048576", 1);
     setenv(PREFIX "ELECTION_TIMEOUT", "100", 1); /* a node waits this long before it leads */

@@ -371,6 +371,10 @@ static const struct row rows[] = {
      "the same as several --gateway-name"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
      "at start, form a new cluster if all peers have empty directories, like `fencelock init`"},
+    {"bootstrap-wait", set_small_number, AT(bootstrap_wait_ms), 0, 60000, TIME, "TIME", "1500",
+     "a time up to 1m",
+     "with --bootstrap and no other peer: first listen this long for members of an existing "
+     "cluster"},
     {"init", set_flag, AT(init), 0, 0, FLAG, NULL, "no", "yes or no",
      "form a new cluster of the peers (start them first, with empty directories); exit when it has "
      "a leader"},

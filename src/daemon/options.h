@@ -45,7 +45,7 @@ struct fl_options {
     char *redis, *redis_sentinels, *redis_user, *redis_password;
     char *redis_ca, *redis_cert, *redis_key; /* TLS if either of the first two is set */
     char *redis_server_name;
-    uint32_t election_timeout_ms, auto_replace_ms, commit_interval_ms;
+    uint32_t election_timeout_ms, auto_replace_ms, commit_interval_ms, bootstrap_wait_ms;
     uint64_t snapshot_every, snapshot_bytes, disk_reserve;
     char *credentials, *rules; /* files; NULL: none */
     char *audit_log;           /* a file, "log" or "none" */

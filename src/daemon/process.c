@@ -23,7 +23,6 @@
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "raft/driver.h"
-#include "raft/formation.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
 #define DRAIN_MS  1000
@@ -537,7 +536,7 @@ static int start_member(struct process *p, char *why)
                 .snapshot_bytes = o->snapshot_bytes,
                 .store = {.reserve_bytes = o->disk_reserve, .segment_bytes = o->disk_reserve / 4},
                 .bootstrap = o->bootstrap,
-                .lone_listen_ms = FL_FORMATION_LONE_LISTEN_MS,
+                .lone_listen_ms = o->bootstrap_wait_ms,
                 .version = FL_VERSION,
                 .meter_prefixes = (const char *const *)o->metrics_prefixes,
                 .n_meter_prefixes = o->n_metrics_prefixes,

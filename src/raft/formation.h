@@ -15,8 +15,6 @@
 
 /* Members redial within a second, after an attempt of up to two (raft/transport.c). */
 #define FL_FORMATION_LISTEN_MS 3500
-/* Shorter, because tests start this way: enough for members whose attempts were refused. */
-#define FL_FORMATION_LONE_LISTEN_MS 1500
 
 struct fl_formation {
     char *list; /* owned: "ID=HOST:PORT,...", by ID; NULL: this node belongs to a cluster */
