@@ -32,7 +32,8 @@ class Moves(unittest.TestCase):
     def check(self):
         """No lock was lost, nobody held a lock beside its holder, tokens rose, and all who waited got their lock."""
         self.clients.finish()
-        names = history.read(self.lines)
+        # No session ends here. load.c suspects it whenever another cluster grants a lock.
+        names = history.read(line for line in self.lines if "-earlier " not in line)
         for name in names.values():
             self.assertEqual([fault for rule in history.RULES for fault in rule(name)] + list(linear.search(name)), [])
             for op in name.acquires + name.releases + name.describes:

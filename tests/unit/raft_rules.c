@@ -16,7 +16,7 @@ void rule_matters(enum fl_rule rule, rule_story *story, struct rig *rig)
 {
     assert_true(story(rig));
     rig_stop(rig);
-    fl_bug_on = FL_BUG_RULE_OLD_TERM + rule;
+    fl_bug_on = FL_BUG_RULE_OLD_TERM + (unsigned)rule;
     assert_false(story(rig));
     fl_bug_on = FL_BUG_NONE;
 }
