@@ -2,14 +2,12 @@
 
 Each test injects one fault. An observer outside the process tree finds the command's processes by a variable in their
 environment and asks the server (fakelock.py) for the lock's holder. Each test's name is the promise."""
-import ctypes
 import os
 import pathlib
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 import uuid
 
@@ -193,16 +191,13 @@ class Containment(unittest.TestCase):
 
     def test_the_front_takes_over_from_a_supervisor_that_hangs(self):
         run = self.start_stubborn(options=["--ttl", "3s"])
-        ready, debugger = os.pipe()
-        pid = os.fork()
-        if pid == 0:
-            ptrace = ctypes.CDLL(None).ptrace
-            has_stopped = ptrace(0x4206, run.supervisor(), 0, 0) == 0 and ptrace(0x4207, run.supervisor(), 0, 0) == 0
-            os.write(debugger, b"x" if has_stopped else b"-")  # PTRACE_SEIZE, PTRACE_INTERRUPT
-            time.sleep(PATIENCE)
-            os._exit(0)
-        self.addCleanup(lambda: (os.kill(pid, signal.SIGKILL), os.waitpid(pid, 0)))
-        if os.read(ready, 1) != b"x":
+        # PTRACE_SEIZE, PTRACE_INTERRUPT. Not os.fork(): a fork waits for the threads of grpcio.
+        script = f"""import ctypes, time
+print(all(ctypes.CDLL(None).ptrace(request, {run.supervisor()}, 0, 0) == 0 for request in (0x4206, 0x4207)), flush=True)
+time.sleep({PATIENCE})"""
+        debugger = self.enterContext(subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE))
+        self.addCleanup(debugger.kill)
+        if debugger.stdout.readline() == b"False\n":
             self.skipTest("this machine forbids ptrace")
         self.fake.extra_s = PATIENCE  # so that only our own clock can end it in time
         wait_for(lambda: not run.processes(), "the end of all processes")
