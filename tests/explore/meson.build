@@ -10,7 +10,7 @@ explore = executable('explore', 'arena.c', 'explore.c', 'world.c',
     link_args: arena_args,
     dependencies: [placement_dep, bugs_dep])
 test('explore', explore, suite: 'sim', protocol: 'exitcode', timeout: 300, priority: 10)
-test('explore_bugs', explore, args: ['--bugs'], suite: 'bugs', protocol: 'exitcode', timeout: 300, priority: 10)
+test('explore_bugs', explore, args: ['--bugs'], suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300, priority: 10)
 
 # The same search for names that move between clusters, within the bounds that moves.c explains. Arguments, STATES (more than there are), suites, seconds.
 bounds = {

@@ -33,7 +33,8 @@ test('museum',
     suite: 'sim', protocol: 'exitcode', timeout: 120)
 
 # Fixed seeds: a failure is always the fault of the change. `make test-all`, `make sim` and `make soak` take fresh ones.
-test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '60', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
+test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '25', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
+test('fencelock_sim_long', fencelock_sim, args: ['26', '--seeds', '35', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 # Further seeds that have found something (docs/simulator.md). Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
@@ -43,7 +44,7 @@ endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: operator_sim, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
 
 # The same seed gives the same history: twice, and in a build without optimization.
-test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '10', '--twice', '--quiet'], suite: 'sim', timeout: 600)
+test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
     seeded.process(core_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
         src / 'client' / 'wire.c', member_sources, src / 'raft' / 'restore_state.c', preserve_path_from: src),
