@@ -157,6 +157,7 @@ struct fl_machine {
     } placed;
     struct fl_map client_usages;
     struct fl_predecessors predecessors;
+    uint32_t longest_ttl_ms;
     struct {
         struct prefix_usage *list; /* owned */
         unsigned n;
@@ -373,6 +374,9 @@ void fl_machine_emit(struct fl_machine *m, struct fl_effect *effect);
 /* Sends an effect about a claim. */
 void fl_machine_emit_claim(struct fl_machine *m, enum fl_effect_type type, fl_handle claim,
                            enum fl_cause cause);
+/* For fl_machine_longest_ttl_ms(). */
+void fl_machine__note_ttl(struct fl_machine *m, uint32_t ttl_ms);
+uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m);
 /* Ends a wait with NAME_MOVING. */
 void fl_machine__send_away(struct fl_machine *m, fl_handle claim);
 /* Sends the grant of a request that has waited. */

@@ -522,6 +522,7 @@ static void apply_open(struct fl_machine *m, const struct fl_command *command)
     }
     session = fl_session_add(m, command->session, command->client, command->owner);
     session->ttl_ms = command->ttl_ms;
+    fl_machine__note_ttl(m, command->ttl_ms);
     session->lock_delay_ms = command->lock_delay_ms;
     session->opened_ms = m->now_ms;
     fl_machine_emit(m, &effect);
@@ -674,6 +675,8 @@ int fl_machine_apply(struct fl_machine *m, uint64_t index, uint64_t term, const 
     m->index = index;
     if (r < 0)
         return r;
+    if (m->level == 1 && batch.level > 1) /* as in a replica that has just loaded a snapshot */
+        m->longest_ttl_ms = fl_machine__longest_live_ttl_ms(m);
     if (batch.level > m->level)
         m->level = batch.level;
     if (batch.now_ms > m->now_ms)

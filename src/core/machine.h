@@ -173,6 +173,9 @@ bool fl_machine_succeeds(const struct fl_machine *m, uint64_t instance);
 void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance);
 /* Forgets all other clusters: the predecessors and the placement table. */
 void fl_machine_detach(struct fl_machine *m);
+/* How long holders may trust their locks after this cluster is lost: the longest TTL of any session
+ * so far. Format level 1 does not store those of ended sessions. */
+uint32_t fl_machine_longest_ttl_ms(const struct fl_machine *m);
 
 /* --- Queries. Borrowed pointers are valid until the next apply. --- */
 

@@ -16,6 +16,31 @@ bool fl_machine_succeeds(const struct fl_machine *m, uint64_t instance)
     return false;
 }
 
+uint32_t fl_machine_longest_ttl_ms(const struct fl_machine *m)
+{
+    return m->longest_ttl_ms;
+}
+
+void fl_machine__note_ttl(struct fl_machine *m, uint32_t ttl_ms)
+{
+    if (ttl_ms > m->longest_ttl_ms)
+        m->longest_ttl_ms = ttl_ms;
+}
+
+uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m)
+{
+    uint32_t longest_ms = 0;
+
+    FL_LIST_EACH(at, &m->live)
+    {
+        const struct session *session = FL_CONTAINER_OF(at, struct session, in_list);
+
+        if (session->ttl_ms > longest_ms)
+            longest_ms = session->ttl_ms;
+    }
+    return longest_ms;
+}
+
 /* Level 1 has no record for predecessors, and its releases would restore tokens above the line. */
 static void leave_level_1(struct fl_machine *m)
 {

@@ -29,6 +29,8 @@ enum record {
     RECORD_PLACEMENT = 6,   /* comes after the rules: a part of the text */
     RECORD_PLACED = 7,      /* comes after these parts: the cluster's ID */
     RECORD_PREDECESSOR = 8, /* from level 2; comes before the sessions */
+
+    RECORD_LONGEST_TTL = 20, /* from level 2; if no live session has it */
 };
 enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4 };
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
@@ -229,6 +231,14 @@ static void save_predecessors(struct saver *s)
     }
 }
 
+static void save_longest_ttl(struct saver *s)
+{
+    if (s->m->level < 2 || s->m->longest_ttl_ms <= fl_machine__longest_live_ttl_ms(s->m))
+        return;
+    fl_buf_put_u8(&s->buf, RECORD_LONGEST_TTL);
+    fl_buf_put_varint(&s->buf, s->m->longest_ttl_ms);
+}
+
 static void save_names(struct saver *s)
 {
     const fl_handle *locks;
@@ -257,6 +267,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     save_rules(&s);
     save_placement(&s);
     save_predecessors(&s);
+    save_longest_ttl(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
     save_names(&s);
@@ -430,6 +441,7 @@ static int load_session(struct loader *l, struct fl_reader *r)
         return FL_E_MALFORMED;
     session = fl_session_add(l->m, id, client, owner);
     session->ttl_ms = (uint32_t)ttl_ms;
+    fl_machine__note_ttl(l->m, is_dead ? 0 : session->ttl_ms);
     session->lock_delay_ms = (uint32_t)lock_delay_ms;
     session->silence_ms = (uint32_t)silence_ms;
     session->opened_ms = opened_ms;
@@ -506,6 +518,16 @@ static int load_predecessor(struct loader *l, struct fl_reader *r)
         known->n == FL_PREDECESSORS_MAX)
         return FL_E_MALFORMED;
     known->ids[known->n++] = instance;
+    return FL_OK;
+}
+
+static int load_longest_ttl(struct loader *l, struct fl_reader *r)
+{
+    uint64_t ttl_ms = fl_reader_varint(r);
+
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < 2 || ttl_ms > UINT32_MAX)
+        return FL_E_MALFORMED;
+    fl_machine__note_ttl(l->m, (uint32_t)ttl_ms);
     return FL_OK;
 }
 
@@ -648,6 +670,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_PREDECESSOR:
         result = load_predecessor(l, &r);
+        break;
+    case RECORD_LONGEST_TTL:
+        result = load_longest_ttl(l, &r);
         break;
     case RECORD_SESSION:
         result = load_session(l, &r);

@@ -293,6 +293,9 @@ void fl_node__answer_not_leader(struct fl_node *node, struct pending *p);
 /* Sends NOT_LEADER, BUSY or DISK_FULL for a request without a pending. */
 void fl_node__refuse(struct fl_node *node, struct link *link, const struct fl_request *request,
                      enum fl_reply_status status);
+/* True: refused, because another cluster may have taken the place of this one. */
+bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
+                             const struct fl_request *request);
 /* Sends OVER_QUOTA with the result of the last fl_node__is_over_quota(). */
 void fl_node__refuse_quota(struct fl_node *node, struct link *link,
                            const struct fl_request *request);
@@ -393,6 +396,7 @@ struct fl_node {
     bool is_ready;                       /* leader, and all earlier terms' entries are applied */
     enum fl_reply_status refusal;        /* for requests that add sessions or locks; ANSWER: no
                                           * refusal */
+    enum fl_standing standing;           /* of this cluster */
     uint16_t level;                      /* the newest that all members support */
     uint64_t applied_index;              /* of any entry, including those without commands */
     uint64_t log_base_ms, clock_base_ms; /* log time = log_base_ms + time since clock_base_ms */

@@ -154,4 +154,9 @@ void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms);
  * STATES_DIFFER); releases and expiries still work. ANSWER (default): no refusal. */
 void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal);
 
+/* What the other clusters of the placement table say about this one. */
+enum fl_standing { FL_STANDING_GOOD, FL_STANDING_UNCHECKED, FL_STANDING_REPLACED };
+/* With a table, only GOOD (default) accepts acquires. */
+void fl_node_set_standing(struct fl_node *node, enum fl_standing standing);
+
 #endif

@@ -76,6 +76,28 @@ char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
     return id;
 }
 
+void fl_node_set_standing(struct fl_node *node, enum fl_standing standing)
+{
+    node->standing = standing;
+}
+
+bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
+                             const struct fl_request *request)
+{
+    const struct fl_placement *table = fl_machine_placement(node->machine);
+
+    if (node->standing == FL_STANDING_GOOD || table == NULL || request->type != FL_REQ_ACQUIRE ||
+        fl_call_home(table, node->instance, request) != NULL)
+        return false;
+    if (node->standing == FL_STANDING_UNCHECKED)
+        fl_node__refuse(node, link, request, FL_REPLY_NOT_READY); /* the gateway sends it again */
+    else
+        fl_node__refuse_invalid(node, link, request, "name",
+                                "is no longer granted here, because this cluster was replaced: use "
+                                "the endpoints of another cluster, and stop these nodes");
+    return true;
+}
+
 FL_SERVE(get_placement)
 {
     Fencelock__V1__GetPlacementResponse response = FENCELOCK__V1__GET_PLACEMENT_RESPONSE__INIT;
@@ -86,6 +108,7 @@ FL_SERVE(get_placement)
                                        fl_machine_rules(node->machine), request->identity);
     response.cluster_id = fl_call_cluster_id(&arena, node->instance);
     response.token = fl_machine_token(node->machine);
+    response.longest_ttl_ms = fl_machine_longest_ttl_ms(node->machine);
     response.version_min = fl_machine_placement_min(node->machine);
     fl_node__respond(node, link, request, fl_wire_packed(&arena, &response.base));
     fl_arena_deinit(&arena);

@@ -271,7 +271,7 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
         return;
     }
-    if (is_refused(node, link, request))
+    if (fl_node__lacks_standing(node, link, request) || is_refused(node, link, request))
         return;
     p = fl_node__pending_new(node, link, request);
     p->may_read = request->type == FL_REQ_ACQUIRE &&
