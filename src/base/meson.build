@@ -22,6 +22,7 @@ base_lib = static_library('fencelock-base', files(
     'process.c',
     'random.c',
     'str.c',
+    'terms.c',
     'text.c',
     'timing.c',
     'top.c',

@@ -59,15 +59,6 @@ static const char *text_fault(struct fl_str text)
     return NULL;
 }
 
-const char *fl_name_fault(struct fl_str name)
-{
-    if (name.len == 0)
-        return "is empty";
-    if (name.len > FL_NAME_MAX)
-        return "is longer than 512 bytes";
-    return text_fault(name);
-}
-
 const char *fl_client_name_fault(struct fl_str client)
 {
     if (client.len > FL_CLIENT_MAX)

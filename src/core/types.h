@@ -5,10 +5,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/str.h"
+#include "base/terms.h"
 
 /* What is locked: UTF-8, no control characters, compared byte by byte. */
-#define FL_NAME_MAX 512 /* bytes */
+#define FL_NAME_MAX FL_TERMS_NAME_MAX
 /* The name that a client gives itself, shown to waiting clients: UTF-8, no control characters. */
 #define FL_CLIENT_MAX 128 /* bytes */
 /* The identity that a client proved with a certificate or a credential: UTF-8, no control
@@ -20,9 +20,9 @@
 #define FL_TTL_MS_MIN        1000u
 #define FL_TTL_MS_MAX        3600000u
 #define FL_TTL_MS_DEFAULT    10000u
-#define FL_WAIT_MS_MAX       86400000u /* one day: longer waits are a mistake */
+#define FL_WAIT_MS_MAX       FL_TERMS_WAIT_MS_MAX
 #define FL_LOCK_DELAY_MS_MAX 600000u
-#define FL_LIMIT_MAX         1000000u /* permits of a counted name */
+#define FL_LIMIT_MAX         FL_TERMS_LIMIT_MAX /* permits of a counted name */
 
 /* Tokens fit a JavaScript number and an SQL BIGINT. */
 #define FL_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
@@ -76,9 +76,7 @@ const char *fl_session_id_format(struct fl_session_id id, char *out);
 /* FL_E_INVALID for any other form, such as upper-case digits. */
 int fl_session_id_parse(struct fl_str text, struct fl_session_id *ret_id);
 
-/* What is invalid, as the rest of a sentence ("is empty", "is longer than 512 bytes", ...); NULL:
- * the name is valid. */
-const char *fl_name_fault(struct fl_str name);
+/* As fl_name_fault(). */
 const char *fl_client_name_fault(struct fl_str client);
 
 const char *fl_mode_text(enum fl_mode mode); /* "exclusive", ... */
