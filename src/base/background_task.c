@@ -11,6 +11,11 @@
 /* Long for a file, also on a busy host. A lease can survive this delay once, like that of a silent
  * endpoint. */
 #define WAIT_MS 2000
+#ifdef __APPLE__
+#define WAIT_CLOCK CLOCK_REALTIME /* its condition variables know no other */
+#else
+#define WAIT_CLOCK CLOCK_MONOTONIC
+#endif
 
 static atomic_uint n_hanging; /* their owners have left */
 
@@ -55,7 +60,9 @@ static void init(struct fl_background_task *task)
     pthread_condattr_t attributes;
 
     pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+#ifndef __APPLE__
+    pthread_condattr_setclock(&attributes, WAIT_CLOCK);
+#endif
     pthread_cond_init(&task->changed, &attributes);
     pthread_condattr_destroy(&attributes);
     pthread_mutex_init(&task->mutex, NULL);
@@ -83,7 +90,7 @@ bool fl_background_task_wait(struct fl_background_task *task)
     bool is_finished;
     int r = 0;
 
-    clock_gettime(CLOCK_MONOTONIC, &limit);
+    clock_gettime(WAIT_CLOCK, &limit);
     limit.tv_nsec += task->was_awaited ? 0 : WAIT_MS * 1000000L;
     limit.tv_sec += limit.tv_nsec / 1000000000L;
     limit.tv_nsec %= 1000000000L;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #if defined(__x86_64__)
+#include <cpuid.h>
 #include <nmmintrin.h>
 #endif
 
@@ -82,7 +83,9 @@ static void crc_setup(void)
         crc_table[i] = crc;
     }
 #if defined(__x86_64__)
-    crc_in_hardware = __builtin_cpu_supports("sse4.2") != 0;
+    unsigned a, b, c, d; /* zig cannot link __builtin_cpu_supports() */
+
+    crc_in_hardware = __get_cpuid(1, &a, &b, &c, &d) != 0 && (c & bit_SSE4_2) != 0;
 #endif
 }
 
@@ -94,8 +97,8 @@ static uint32_t crc_by_table(uint32_t crc, const uint8_t *p, size_t len)
 }
 
 #if defined(__x86_64__)
-__attribute__((target("sse4.2"))) static uint32_t crc_by_hardware(uint32_t crc, const uint8_t *p,
-                                                                  size_t len)
+__attribute__((target("sse4.2,crc32"))) static uint32_t
+crc_by_hardware(uint32_t crc, const uint8_t *p, size_t len)
 {
     uint64_t wide = crc;
 

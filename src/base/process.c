@@ -12,20 +12,30 @@
 #include "base/alloc.h"
 #include "base/error.h"
 
+/* Callbacks run interpreters and virtual machines. musl would give them 128 KiB, macOS 512 KiB. */
+#define STACK_BYTES_MIN ((size_t)2 << 20)
+
 static atomic_uint generation;
 
 int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
 {
     static const int faults[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
     sigset_t blocked, old;
+    pthread_attr_t attributes;
+    size_t stack_bytes;
     int r;
 
+    if (pthread_attr_init(&attributes) != 0)
+        return FL_E_NOMEM;
+    if (pthread_attr_getstacksize(&attributes, &stack_bytes) == 0 && stack_bytes < STACK_BYTES_MIN)
+        pthread_attr_setstacksize(&attributes, STACK_BYTES_MIN);
     sigfillset(&blocked);
     for (size_t i = 0; i < FL_ARRAY_LEN(faults); i++)
         sigdelset(&blocked, faults[i]);
     pthread_sigmask(SIG_SETMASK, &blocked, &old);
-    r = pthread_create(ret_thread, NULL, run, arg);
+    r = pthread_create(ret_thread, &attributes, run, arg);
     pthread_sigmask(SIG_SETMASK, &old, NULL);
+    pthread_attr_destroy(&attributes);
     return r == 0 ? FL_OK : FL_E_NOMEM;
 }
 

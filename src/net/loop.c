@@ -1,8 +1,10 @@
 #include "net/loop.h"
 
 #include <stdlib.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
+#ifdef __linux__
+#include <sys/eventfd.h>
+#endif
 
 #include "base/assert.h"
 #include "base/clock.h"
@@ -24,7 +26,7 @@ struct fl_loop {
     struct fl_list hooks;
     struct fl_list wakes;
     unsigned n_closed_wakes; /* whose `closed` is still to be called */
-    int wake_fd;             /* an eventfd, written only while the loop sleeps */
+    int wake_fds[2];         /* to read and to write; written only while the loop sleeps */
     uv_poll_t wake_poll;
     atomic_bool is_asleep;
     uint64_t now_ms, turn;
@@ -180,7 +182,7 @@ static void on_wake_fd(uv_poll_t *wake_poll, int status, int events)
     uint64_t count;
 
     (void)status, (void)events;
-    (void)!read(loop->wake_fd, &count, sizeof count); /* run_wakes() does the work */
+    (void)!read(loop->wake_fds[0], &count, sizeof count); /* run_wakes() does the work */
 }
 
 static void keep_polling(uv_idle_t *idle)
@@ -255,7 +257,7 @@ void fl_wake_send(struct fl_wake *wake)
     /* Both sides first write their flag and then read the other's, with sequential consistency. So
      * either this thread sees that the loop sleeps, or the loop sees the wake before it sleeps. */
     if (!atomic_exchange(&wake->is_set, true) && atomic_exchange(&loop->is_asleep, false))
-        FL_REQUIRE(write(loop->wake_fd, &once, sizeof once) == sizeof once);
+        FL_REQUIRE(write(loop->wake_fds[1], &once, sizeof once) == sizeof once);
 }
 
 /* --- A turn --- */
@@ -293,18 +295,34 @@ static void on_prepare(uv_prepare_t *prepare)
 
 /* --- Life --- */
 
+static bool open_wake_fds(int ret_fds[2])
+{
+#ifdef __linux__
+    ret_fds[0] = ret_fds[1] = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    return ret_fds[0] >= 0;
+#else
+    return uv_pipe(ret_fds, UV_NONBLOCK_PIPE, UV_NONBLOCK_PIPE) == 0;
+#endif
+}
+
+static void close_wake_fds(const int fds[2])
+{
+    close(fds[0]);
+    if (fds[1] != fds[0])
+        close(fds[1]);
+}
+
 /* Does everything that can fail. */
 static int open_uv(struct fl_loop *loop)
 {
-    loop->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (loop->wake_fd < 0)
+    if (!open_wake_fds(loop->wake_fds))
         return FL_E_NOMEM;
     if (uv_loop_init(&loop->uv) == 0) {
-        if (uv_poll_init(&loop->uv, &loop->wake_poll, loop->wake_fd) == 0)
+        if (uv_poll_init(&loop->uv, &loop->wake_poll, loop->wake_fds[0]) == 0)
             return FL_OK;
         uv_loop_close(&loop->uv);
     }
-    close(loop->wake_fd);
+    close_wake_fds(loop->wake_fds);
     return FL_E_NOMEM;
 }
 
@@ -367,7 +385,7 @@ void fl_loop_free(struct fl_loop *loop)
     uv_close((uv_handle_t *)&loop->wake_poll, NULL);
     uv_run(&loop->uv, UV_RUN_DEFAULT);
     FL_REQUIRE(uv_loop_close(&loop->uv) == 0);
-    close(loop->wake_fd);
+    close_wake_fds(loop->wake_fds);
     fl_heap_deinit(&loop->timers);
     fl_budget_deinit(&loop->budget);
     free(loop);

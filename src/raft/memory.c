@@ -48,7 +48,7 @@ static uint64_t left_below(uint64_t limit, uint64_t used)
     return limit > used ? limit - used : 0;
 }
 
-static uint64_t left_of_rlimit(enum __rlimit_resource resource, const char *key)
+static uint64_t left_of_rlimit(uint8_t resource, const char *key)
 {
     struct rlimit limit;
 
@@ -93,6 +93,17 @@ static uint64_t left_of_groups(void)
     return left;
 }
 
+static uint64_t reusable_bytes(void)
+{
+#if defined(__GLIBC__) && __GLIBC_MINOR__ >= 33
+    return mallinfo2().fordblks;
+#elif defined(__GLIBC__)
+    return (unsigned)mallinfo().fordblks;
+#else
+    return 0; /* musl returns freed memory to the kernel */
+#endif
+}
+
 bool fl_memory_is_short(void)
 {
     uint64_t used = kib_in("/proc/self/status", "VmRSS:");
@@ -103,5 +114,5 @@ bool fl_memory_is_short(void)
     left = least(left, left_of_rlimit(RLIMIT_AS, "VmSize:"));
     /* The allocator can reuse freed memory. Computing that is slow, so it is done only when memory
      * looks short. */
-    return used != UINT64_MAX && left < reserve && left + mallinfo2().fordblks < reserve;
+    return used != UINT64_MAX && left < reserve && left + reusable_bytes() < reserve;
 }
