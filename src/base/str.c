@@ -14,6 +14,14 @@ int fl_str_compare(struct fl_str a, struct fl_str b)
     return (a.len > b.len) - (a.len < b.len);
 }
 
+bool fl_str_contains(struct fl_str s, struct fl_str part)
+{
+    for (; s.len > part.len; s.data++, s.len--)
+        if (fl_str_has_prefix(s, part))
+            return true;
+    return fl_str_equal(s, part);
+}
+
 bool fl_str_has_prefix(struct fl_str s, struct fl_str prefix)
 {
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);

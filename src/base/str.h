@@ -31,6 +31,7 @@ static inline bool fl_str_equal(struct fl_str a, struct fl_str b)
 int fl_str_compare(struct fl_str a, struct fl_str b);
 
 bool fl_str_has_prefix(struct fl_str s, struct fl_str prefix);
+bool fl_str_contains(struct fl_str s, struct fl_str part);
 
 /* Whether `s` is well-formed UTF-8 (Unicode 15, table 3-7): no overlong form, no surrogate, nothing
  * above U+10FFFF. */

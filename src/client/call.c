@@ -71,7 +71,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     }
     /* The last attempt may have had little time: the one before tells more. */
     if (status->code == FL_RPC_DEADLINE_EXCEEDED && unary->is_repeatable &&
-        unary->last_error.code == FL_E_UNREACHABLE)
+        (unary->last_error.code == FL_E_UNREACHABLE || unary->last_error.code == FL_E_NO_LEADER))
         error = unary->last_error;
     unary->last_error = error;
     if (fl_home__retry(unary->cluster, &unary->route, &error, was_sent))

@@ -138,6 +138,34 @@ static void warn_before_list_expiry(struct fl_certificates *c, int use, const ch
         path, format_time(state.list_until_s, text));
 }
 
+static size_t read_expiries(const void *ctx, struct fl_expiry ret_expiries[FL_EXPIRIES_MAX])
+{
+    /* Clients and peers see the same certificate. */
+    static const char *const certs[N_USES] = {[CLIENTS] = "node", [REDIS] = "redis"};
+    static const char *const cas[N_USES] = {"client_ca", "ca", "redis_ca"};
+    size_t n = 0;
+
+    for (int use = 0; use < N_USES; use++) {
+        struct fl_tls_state s = {0};
+
+        if (tls_of(ctx, use) != NULL)
+            fl_tls_state(tls_of(ctx, use), &s);
+        if (s.cert_until_s != 0 && certs[use] != NULL)
+            ret_expiries[n++] =
+                (struct fl_expiry){certs[use], false, s.cert_from_s, s.cert_until_s};
+        if (s.ca_until_s != 0)
+            ret_expiries[n++] = (struct fl_expiry){cas[use], false, 0, s.ca_until_s};
+        if (s.list_until_s != 0)
+            ret_expiries[n++] = (struct fl_expiry){cas[use], true, s.list_from_s, s.list_until_s};
+    }
+    return n;
+}
+
+struct fl_expiry_source fl_certificates_expiries(const struct fl_certificates *c)
+{
+    return (struct fl_expiry_source){read_expiries, c};
+}
+
 static void warn_if_untrusted(const struct fl_certificates *c)
 {
     char why[FL_TLS_WHY_BYTES];

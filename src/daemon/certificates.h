@@ -7,6 +7,7 @@
 #include "daemon/settings.h"
 #include "net/loop.h"
 #include "net/peer_tls.h"
+#include "node/expiry.h"
 
 /* Refused connections to one port. Anybody can cause them, so only some are logged. */
 struct fl_refusals {
@@ -39,6 +40,7 @@ void fl_certificates_init(struct fl_certificates *certificates, const struct fl_
 /* For the configuration of ports; NULL: without TLS. */
 const struct fl_tls_terms *fl_certificates_clients(const struct fl_certificates *certificates);
 const struct fl_peer_tls *fl_certificates_peers(const struct fl_certificates *certificates);
+struct fl_expiry_source fl_certificates_expiries(const struct fl_certificates *certificates);
 
 /* Logs what makes connections fail, now or soon. */
 void fl_certificates_warn(struct fl_certificates *certificates);

@@ -461,6 +461,8 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .members_ctx = thread,
         .waits_for_rules = settings->rules != NULL,
         .audit = fl_audit_log_write,
+        .cluster = thread->options->cluster,
+        .expiries = fl_certificates_expiries(thread->certificates),
     };
     const struct fl_fast_config redis = {
         .servers = thread->options->redis,
@@ -530,6 +532,7 @@ static int start_member(struct process *p, char *why)
                 .peers = peers,
                 .n_peers = o->n_peers,
                 .zone = o->zone,
+                .expiries = fl_certificates_expiries(&p->certificates),
                 .election_timeout_ms = o->election_timeout_ms,
                 .auto_replace_ms = o->auto_replace_ms,
                 .snapshot_every = o->snapshot_every,

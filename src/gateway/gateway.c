@@ -242,6 +242,8 @@ int fl_gateway_new(struct fl_loop *loop, const struct fl_gateway_config *config,
     int r;
 
     gateway->loop = loop;
+    gateway->cluster = fl_xstrdup(config->cluster != NULL ? config->cluster : "");
+    gateway->expiries = config->expiries;
     gateway->leaderless_ms = config->leaderless_ms != 0 ? config->leaderless_ms : 3000;
     gateway->members = config->members;
     gateway->members_ctx = config->members_ctx;
@@ -318,6 +320,7 @@ void fl_gateway_free(struct fl_gateway *gateway)
     fl_map_deinit(&gateway->sessions);
     free(gateway->redis);
     free(gateway->sentinels);
+    free(gateway->cluster);
     free(gateway);
 }
 
@@ -339,6 +342,7 @@ void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats 
         .leader_id = fl_router_leader(gateway->router),
         .has_leader = fl_router_has_leader(gateway->router),
         .meter = &gateway->meter,
+        .expiries = gateway->expiries,
         .fast = gateway->fast != NULL ? fl_fast_link_counts(gateway->fast) : NULL,
     };
 }

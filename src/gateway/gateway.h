@@ -19,6 +19,7 @@
 #include "gateway/rates.h"
 #include "gateway/router.h"
 #include "net/loop.h"
+#include "node/expiry.h"
 #include "node/quotas.h"
 #include "rpc/server.h"
 
@@ -47,6 +48,8 @@ struct fl_gateway_config {
     /* May be NULL. Writes a line of gateway/audit.h. Must not block. */
     void (*audit)(void *ctx, struct fl_str line);
     void *audit_ctx;
+    const char *cluster; /* its name, for Status; may be NULL */
+    struct fl_expiry_source expiries;
 };
 
 /* On failure `why` (256 bytes) has the reason. Copies the strings of `config`. */
@@ -106,6 +109,7 @@ struct fl_gateway_stats {
     bool has_leader;
     const struct fl_gateway_meter *meter; /* since the start; borrowed */
     const struct fl_fast_counts *fast;    /* of the fast tier on Redis; NULL: no Redis */
+    struct fl_expiry_source expiries;
 };
 void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats *ret_stats);
 /* The nth Redis server of the fast tier. False: there are fewer. */

@@ -56,6 +56,8 @@ struct fl_gateway {
         bool has_warned; /* that the cluster does not support them yet */
     } offer;
     bool has_warned_of_alias;
+    char *cluster; /* owned; its name */
+    struct fl_expiry_source expiries;
     struct fl_gateway_link links[FL_ROUTER_LINKS_MAX];
     struct fl_timer tick;
     uint32_t leaderless_ms;

@@ -41,7 +41,9 @@ gateway_callers = files(
     'rules.c',
     'rules_file.c',
     'stream.c',
+    'survey.c',
     'unary.c',
+    'verdict.c',
     'watch.c',
 )
 gateway_served = gateway_callers + files('fast_link.c')

@@ -11,6 +11,7 @@
 #include "gateway/answers.h"
 #include "gateway/cycles.h"
 #include "gateway/internal.h"
+#include "gateway/survey.h"
 #include "node/feature.h"
 #include "node/wire.h"
 
@@ -27,8 +28,8 @@ struct fl_unary {
     uint8_t type, tier;
     struct fl_aliases aliases;
     bool is_own_request_id;
-    bool is_answered;      /* and waits for its receipt */
-    struct gather *gather; /* for STATUS of all nodes */
+    bool is_answered;         /* and waits for its receipt */
+    struct fl_survey *survey; /* for STATUS of all nodes */
 };
 
 /* --- Answers without a node --- */
@@ -221,105 +222,23 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     unary_free(unary);
 }
 
-/* --- STATUS of all nodes: one request per link; the call is answered after the last reply --- */
-
-struct gather {
-    struct fl_arena arena;
-    struct fl_unary *unary;
-    size_t n, n_open;
-    struct gather_part {
-        struct fl_routed_request routed;
-        struct gather *gather;
-        uint64_t node_id;
-        struct fl_str response; /* in the arena */
-    } parts[];
-};
-
-static void gather_free(struct gather *gather)
+static void on_surveyed(void *ctx, struct fl_str response)
 {
-    fl_arena_deinit(&gather->arena);
-    free(gather);
-}
+    struct fl_unary *unary = ctx;
 
-/* Concatenated packed messages are one message with all lists. True: the call was answered, and
- * `unary` is freed. */
-static bool gather_end_one(struct gather *gather)
-{
-    struct fl_unary *unary = gather->unary;
-    struct fl_buf all = FL_BUF_INIT;
-
-    if (--gather->n_open > 0)
-        return false;
-    for (size_t i = 0; i < gather->n; i++)
-        fl_buf_put(&all, gather->parts[i].response.data, gather->parts[i].response.len);
-    unary->sink->reply(unary->ctx, (struct fl_str){(const char *)all.data, all.len}, false);
-    fl_buf_deinit(&all);
-    gather_free(gather);
+    unary->sink->reply(unary->ctx, response, false);
     unary_free(unary);
-    return true;
 }
 
-static void gather_put_error(struct gather_part *part, const char *error)
+/* NULL: already answered, and `unary` is freed. */
+static struct fl_unary *start_survey(struct fl_unary *unary, const struct fl_request *request)
 {
-    Fencelock__V1__StatusResponse response = FENCELOCK__V1__STATUS_RESPONSE__INIT;
-    Fencelock__V1__StatusResponse__Node node = FENCELOCK__V1__STATUS_RESPONSE__NODE__INIT;
-    Fencelock__V1__StatusResponse__Node *nodes[] = {&node};
+    struct fl_survey *survey = fl_survey_start(unary->gateway, request, on_surveyed, unary);
 
-    node.node_id = part->node_id;
-    node.error = (char *)error;
-    response.nodes = nodes;
-    response.n_nodes = 1;
-    part->response = fl_wire_packed(&part->gather->arena, &response.base);
-}
-
-static void on_part_done(struct fl_routed_request *routed, enum fl_routed_result how,
-                         const struct fl_reply *reply)
-{
-    struct gather_part *part = FL_CONTAINER_OF(routed, struct gather_part, routed);
-    struct fl_outcome outcome;
-
-    if (fl_outcome_of(&outcome, how, reply))
-        part->response =
-            (struct fl_str){fl_arena_text(&part->gather->arena, reply->body), reply->body.len};
-    else
-        gather_put_error(part, outcome.status.message);
-    (void)gather_end_one(part->gather);
-}
-
-/* True: already answered, and `unary` is freed. */
-static bool gather_start(struct fl_unary *unary, const struct fl_request *request)
-{
-    struct fl_router *router = unary->gateway->router;
-    unsigned n_links = (unsigned)fl_router_links(router);
-    struct gather *gather = fl_xcalloc(1, sizeof *gather + n_links * sizeof gather->parts[0]);
-
-    fl_arena_init(&gather->arena);
-    gather->unary = unary;
-    gather->n_open = 1; /* for this function */
-    unary->gather = gather;
-    for (unsigned i = 0; i < n_links; i++) {
-        struct gather_part *part = &gather->parts[gather->n];
-
-        if (fl_router_link_node(router, i) == 0)
-            continue;
-        gather->n++;
-        *part = (struct gather_part){.routed.done = on_part_done,
-                                     .gather = gather,
-                                     .node_id = fl_router_link_node(router, i)};
-        if (fl_router_send(router, now_ms(unary), &part->routed, request, FL_ROUTE_LINK, i) ==
-            FL_OK)
-            gather->n_open++;
-        else
-            gather_put_error(part, "this gateway cannot reach the node");
-    }
-    return gather_end_one(gather);
-}
-
-static void gather_stop(struct gather *gather, struct fl_router *router)
-{
-    for (size_t i = 0; i < gather->n; i++)
-        fl_router_abandon(router, &gather->parts[i].routed);
-    gather_free(gather);
+    if (survey == NULL)
+        return NULL;
+    unary->survey = survey;
+    return unary;
 }
 
 /* --- Life --- */
@@ -419,7 +338,7 @@ static struct fl_unary *unary_start(struct fl_unary *unary, const struct fl_requ
 
     if (request->type == FL_REQ_STATUS &&
         ((const Fencelock__V1__StatusRequest *)message)->all_nodes)
-        return gather_start(unary, request) ? NULL : unary;
+        return start_survey(unary, request);
     r = send_request(unary, request, message);
     if (r == FL_OK)
         return unary;
@@ -469,8 +388,8 @@ void fl_unary_end(struct fl_unary *unary, enum fl_unary_end why)
     struct fl_router *router = unary->gateway->router;
     bool was_sent = unary->is_answered;
 
-    if (unary->gather != NULL)
-        gather_stop(unary->gather, router);
+    if (unary->survey != NULL)
+        fl_survey_free(unary->survey);
     else if (!unary->is_answered)
         was_sent = fl_router_abandon(router, &unary->routed);
     if (was_sent && why != FL_UNARY_DELIVERED)

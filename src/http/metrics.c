@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/clock.h"
+#include "gateway/verdict.h"
 #include "http/json.h"
 #include "net/handshake.h"
 
@@ -241,20 +242,35 @@ static void put_gateway(struct fl_buf *out, const struct fl_metrics *metrics)
 
 /* --- Certificates --- */
 
+static void put_expiries(struct fl_buf *out, const struct fl_metrics *metrics, bool of_lists,
+                         const char *name, const char *help)
+{
+    struct fl_expiry expiries[FL_EXPIRIES_MAX];
+    struct fl_gateway_stats stats;
+    size_t n;
+
+    fl_gateway_stats(metrics->gateway, &stats);
+    n = stats.expiries.read != NULL ? stats.expiries.read(stats.expiries.ctx, expiries) : 0;
+    if (n != 0)
+        put_family(out, name, "gauge", help);
+    for (size_t i = 0; i < n; i++)
+        if (expiries[i].is_list == of_lists)
+            put_sample(out, name, LABELS("of", expiries[i].of), (double)expiries[i].until_s);
+}
+
 static void put_certificates(struct fl_buf *out, const struct fl_metrics *metrics)
 {
-    static const char expiry[] = "fencelock_certificate_expiry_timestamp_seconds";
     struct fl_tls_state clients, peers = {0};
 
+    put_expiries(out, metrics, false, "fencelock_certificate_expiry_timestamp_seconds",
+                 "When a certificate in use expires, Unix time.");
+    put_expiries(out, metrics, true, "fencelock_revocation_list_expiry_timestamp_seconds",
+                 "When the first revocation list of a CA file expires, Unix time.");
     if (metrics->tls == NULL)
         return;
     fl_tls_state(metrics->tls, &clients);
     if (metrics->peer_tls != NULL)
         fl_tls_state(metrics->peer_tls, &peers);
-    put_family(out, expiry, "gauge", "When a certificate in use expires, Unix time.");
-    put_sample(out, expiry, LABELS("of", "node"), (double)clients.cert_until_s);
-    put_sample(out, expiry, LABELS("of", "client_ca"), (double)clients.ca_until_s);
-    put_sample(out, expiry, LABELS("of", "ca"), (double)peers.ca_until_s);
     put_family(out, "fencelock_tls_refused_total", "counter",
                "Connections refused because of their certificate, or for not using TLS.");
     put_sample(out, "fencelock_tls_refused_total", LABELS("port", "clients"),
@@ -320,6 +336,21 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
     put_histogram(out, "fencelock_node_commit_seconds", NULL, &f->commit);
 }
 
+static void put_quorum(struct fl_buf *out, const Fencelock__V1__StatusResponse__Node *s)
+{
+    struct fl_quorum quorum = fl_quorum_of(s);
+
+    put_metric(out, "fencelock_voters", "gauge", "Voters of the cluster.", quorum.voters);
+    put_metric(out, "fencelock_voters_up", "gauge", "Voters that this node hears, with itself.",
+               quorum.up);
+    put_metric(out, "fencelock_voters_spare", "gauge",
+               "Voters that may still fail, as this node sees it; negative: no majority.",
+               quorum.spare);
+    put_metric(out, "fencelock_node_grants_locks", "gauge",
+               "1 on a leader that has a majority and accepts new locks.",
+               is_leader(s) && quorum.spare >= 0 && s->refusal[0] == '\0');
+}
+
 static void put_refusals(struct fl_buf *out, const struct fl_figures *f)
 {
     put_family(out, "fencelock_greetings_refused_total", "counter",
@@ -336,7 +367,7 @@ static void put_peers(struct fl_buf *out, const Fencelock__V1__StatusResponse__N
     const char *const *labels = LABELS("peer", id);
 
     put_family(out, "fencelock_node_peer_reachable", "gauge",
-               "1 while this node is connected to the peer.");
+               "1 while this node is connected to the peer, and a voter is not silent.");
     for (unsigned i = 0; i < s->n_members; i++) {
         snprintf(id, sizeof id, "%llu", (unsigned long long)s->members[i]->node_id);
         if (s->members[i]->node_id != s->node_id)
@@ -458,6 +489,7 @@ void fl_metrics_put_text(const struct fl_metrics *metrics, struct fl_buf *out)
         return;
     status = status_of(figures);
     put_consensus(out, figures, status->nodes[0]);
+    put_quorum(out, status->nodes[0]);
     put_refusals(out, figures);
     put_peers(out, status->nodes[0]);
     put_state(out, status->nodes[0]);

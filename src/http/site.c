@@ -26,7 +26,11 @@
 #define PREFIX  "/v1/"
 #define PACKAGE "/fencelock.v1."
 
+/* A node publishes figures five times a second. Older ones mean that its event loop hangs. */
+#define FIGURES_AGE_MS_MAX 5000
+
 struct fl_site {
+    struct fl_loop *loop;
     struct fl_gateway *gateway;
     struct fl_http_server *server;
     bool is_draining;
@@ -534,7 +538,7 @@ static void serve_healthz(struct fl_site *site, struct fl_http_exchange *x)
     reply_text(x, 200, "alive\n");
 }
 
-/* The latest metrics of the node; NULL: no node. */
+/* The latest metrics of the node; NULL: no node, or it hangs. */
 static const struct fl_figures *figures_of(struct fl_site *site)
 {
     struct fl_figures *newer =
@@ -544,6 +548,9 @@ static const struct fl_figures *figures_of(struct fl_site *site)
         free(site->figures);
         site->figures = newer;
     }
+    if (site->figures != NULL &&
+        fl_loop_now_ms(site->loop) > site->figures->taken_ms + FIGURES_AGE_MS_MAX)
+        return NULL;
     return site->figures;
 }
 
@@ -558,6 +565,8 @@ static void serve_readyz(struct fl_site *site, struct fl_http_exchange *x)
         reply_text(x, 503, "stopping\n");
     } else if (!stats.has_leader) {
         reply_text(x, 503, "no leader can be reached\n");
+    } else if (figures == NULL && site->figures != NULL) {
+        reply_text(x, 503, "the event loop of this node hangs\n");
     } else if (figures != NULL && figures->is_renewed) {
         reply_text(x, 503, "this node lost its data and cannot vote yet\n");
     } else if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up)) {
@@ -786,6 +795,7 @@ int fl_site_new(struct fl_loop *loop, struct fl_gateway *gateway,
         http.tls = &site->tls;
     }
     site->peer_tls = config->peer_tls;
+    site->loop = loop;
     site->gateway = gateway;
     site->version = fl_xstrdup(config->version);
     site->take_figures = config->take_figures;

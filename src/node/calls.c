@@ -309,6 +309,16 @@ READER(list_sessions)
     return read_page_size(args, q->page_size) && read_place(args, q->page_token);
 }
 
+READER(list_holds)
+{
+    const Fencelock__V1__ListHoldsRequest *q = AS(ListHoldsRequest);
+    bool is_of_session = q->session_id[0] != '\0';
+
+    args->request->is_prefix = is_of_session; /* then the right on some names is enough */
+    return read_page_size(args, q->page_size) && read_place(args, q->page_token) &&
+           (!is_of_session || read_session(args, q->session_id));
+}
+
 READER(list_waits)
 {
     args->request->is_prefix = true; /* of all names */
@@ -470,6 +480,8 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
                               fl_node__list_sessions},
     [FL_REQ_LIST_WAITS] = {ADMIN(ListWaits, list_waits), READS, FL_RIGHT_READ, BY_PEER,
                            fl_node__list_waits},
+    [FL_REQ_LIST_HOLDS] = {ADMIN(ListHolds, list_holds), READS, FL_RIGHT_READ, BY_PEER,
+                           fl_node__list_holds},
     [FL_REQ_STATUS] = {ADMIN(Status, status), ANYWHERE, FL_RIGHTS_ALL, UNLIMITED, fl_node__status},
 
     /* Operators' commands. */

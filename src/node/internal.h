@@ -345,6 +345,7 @@ FL_SERVE(list);
 FL_SERVE(history);
 FL_SERVE(list_sessions);
 FL_SERVE(list_waits);
+FL_SERVE(list_holds);
 FL_SERVE(watch_begin);
 FL_SERVE(unwatch);
 FL_SERVE(watch_more);

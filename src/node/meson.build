@@ -1,8 +1,10 @@
 node_sources = files(
     'batch.c',
     'calls.c',
+    'expiry.c',
     'feature.c',
     'history.c',
+    'holds.c',
     'links.c',
     'liveness.c',
     'lost_calls.c',

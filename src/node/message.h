@@ -65,8 +65,9 @@ enum fl_request_type {
     FL_REQ_LIST_PLACED = 32,
     FL_REQ_GET_FEATURES = 33,
     FL_REQ_SET_LARGE_RULES = 34, /* as SET_RULES; a node of level 1 refuses it by its type */
+    FL_REQ_LIST_HOLDS = 35,
 };
-#define FL_REQ_LAST FL_REQ_SET_LARGE_RULES
+#define FL_REQ_LAST FL_REQ_LIST_HOLDS
 
 /* A node sends a watch this many events, then waits. Each WATCH_MORE acknowledges half as many, and
  * allows as many more. */

@@ -20,6 +20,7 @@
 
 /* A complete copy, in one allocation. */
 struct fl_figures {
+    uint64_t taken_ms; /* by the clock of the event loops */
     bool is_disk_full, is_memory_full;
     bool is_renewed; /* its directory is empty, or replaces a lost one and does not vote yet */
     /* Since its start, or since it last needed a snapshot, it was once up to date with the leader.

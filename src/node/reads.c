@@ -189,6 +189,19 @@ FL_SERVE(list)
 
 /* --- Sessions --- */
 
+static bool matches_search(const struct reading *reading, const struct fl_session_info *info)
+{
+    struct fl_str search = fl_str_from(FL_MESSAGE(reading->request, ListSessionsRequest)->search);
+    char id[FL_SESSION_ID_TEXT_SIZE];
+
+    if (fl_str_contains(info->client, search) || fl_str_contains(info->owner, search))
+        return true;
+    if (!fl_str_has_prefix(search, FL_STR("s_")))
+        return false;
+    fl_session_id_format(info->id, id);
+    return fl_str_has_prefix(fl_str_from(id), search);
+}
+
 static void add_session(void *ctx, const struct fl_session_info *info)
 {
     struct reading *reading = ctx;
@@ -198,6 +211,8 @@ static void add_session(void *ctx, const struct fl_session_info *info)
     uint64_t now = fl_node__log_now(node);
 
     if (!reading->is_admin && !fl_str_equal(info->owner, reading->request->identity))
+        return;
+    if (!matches_search(reading, info))
         return;
     FL_WIRE_NEW(&reading->arena, session, ListSessionsResponse__Session,
                 LIST_SESSIONS_RESPONSE__SESSION);
@@ -236,6 +251,8 @@ FL_SERVE(list_sessions)
     while (has_more && place < end && response.n_sessions < max);
     fl_node__spend(node, place - (uint32_t)page.key);
     page.key = place;
+    response.other_homes = fl_call_other_homes(&reading.arena, fl_machine_placement(node->machine),
+                                               node->instance, FL_STR(""), &response.n_other_homes);
     if (has_more)
         response.next_page_token = fl_page_of_place(&reading.arena, page);
     reading_end(&reading, node, link);

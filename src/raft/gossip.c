@@ -188,6 +188,11 @@ struct fl_disk_state fl_gossip_disk_state(const struct fl_gossip *gossip, uint64
     return news_of(gossip, id).disk;
 }
 
+uint64_t fl_gossip_heard_ms(const struct fl_gossip *gossip, uint64_t id)
+{
+    return news_of(gossip, id).heard_ms;
+}
+
 /* A silent member may run the oldest release. */
 static uint16_t level_of(const struct fl_gossip *gossip, uint64_t id)
 {

@@ -60,6 +60,7 @@ void fl_gossip_note_disk_state(struct fl_gossip *gossip, const struct fl_disk_st
 
 struct fl_disk_state fl_gossip_disk_state(const struct fl_gossip *gossip, uint64_t id);
 struct fl_gossip_zone fl_gossip_zone(const struct fl_gossip *gossip, uint64_t id);
+uint64_t fl_gossip_heard_ms(const struct fl_gossip *gossip, uint64_t id); /* 0: never */
 
 /* The leader's summary. */
 struct fl_gossip_view {

@@ -218,7 +218,7 @@ member_status(const struct fl_member *m, struct fl_arena *arena, const struct fl
     member->address = fl_arena_text(arena, fl_str_from(info->address));
     member->role = (char *)roles[info->role];
     member->will_vote = info->goal.votes && info->role != FL_MEMBER_VOTER;
-    member->reachable = info->id == m->server || m->ops->is_reachable(m->ctx, info->id);
+    member->reachable = fl_member__reaches(m, info);
     member->match_index = fl_engine_match_index(m->engine, info->id);
     member->zone = fl_arena_text(arena, fl_str_from(fl_gossip_zone(&m->gossip, info->id).name));
     return member;
@@ -237,6 +237,8 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     status->last_index = fl_engine_last_index(m->engine);
     status->snapshot_index = fl_member__snapshot_index(m);
     status->version = m->version;
+    status->expiries = fl_expiries_read(m->expiries, arena, &status->n_expiries);
+    fl_member__report_health(m, status);
     n = n < FL_MEMBERS_MAX ? n : (unsigned)FL_MEMBERS_MAX;
     status->n_members = n;
     status->members = fl_arena_alloc(arena, n * sizeof *status->members);
@@ -410,6 +412,7 @@ static void publish_figures(struct fl_member *m)
     fl_arena_init(&arena);
     figures = fl_meter_figures(m->meter, fl_node_status(m->node, &arena));
     fl_arena_deinit(&arena);
+    figures->taken_ms = m->now_ms;
     figures->is_disk_full = m->gossip.ours.is_full;
     figures->is_memory_full = m->gossip.ours.lacks_memory;
     figures->is_renewed = is_renewed(m);
@@ -579,6 +582,7 @@ int fl_member_new(const struct fl_member_config *user_config, const struct fl_me
     m->ctx = ctx;
     m->now_ms = now_ms;
     m->node_id = config.node_id;
+    m->expiries = config.expiries;
     m->version = fl_xstrdup(config.version);
     m->snapshot_every = config.snapshot_every;
     m->log_bytes = config.snapshot_bytes;

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #include "net/handshake.h"
+#include "node/expiry.h"
 #include "node/meter.h"
 #include "node/node.h"
 #include "raft/engine.h"
@@ -83,6 +84,7 @@ struct fl_member_config {
     const char *zone;        /* at most FL_ZONE_BYTES_MAX (raft/gossip.h); NULL: none */
     uint64_t snapshot_every; /* entries between two snapshots; 0: 65536 */
     uint64_t snapshot_bytes; /* bytes of log between two snapshots; 0: 64 MiB */
+    struct fl_expiry_source expiries;
     const char *version;
     const char *const *meter_prefixes; /* prefixes for metrics about names (node/meter.h) */
     unsigned n_meter_prefixes;

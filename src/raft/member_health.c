@@ -9,6 +9,8 @@
 _Static_assert(FL_DISK_STATES_MAX >= FL_MEMBERS_MAX, "the store has a place for each member");
 
 #define GOSSIP_EVERY_MS 500
+/* The status reports a voter as unreachable after this time without gossip. */
+#define SILENT_MS 3000
 /* Members compare their states once in this period of log time. */
 #define COMPARE_EVERY_MS 2000
 /* A disk hangs if a write takes this long. An fdatasync takes milliseconds, or some hundred on a
@@ -91,11 +93,11 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
                       "locks; releases still work"
                     : "a majority of voters has disk space and memory again: granting locks");
     m->is_refusing = view.is_short_of_space;
-    fl_node_set_refusal(m->node,
-                        is_full || (m->is_refusing && !view.lacks_memory) ? FL_REPLY_DISK_FULL
-                        : m->gossip.ours.lacks_memory || m->is_refusing   ? FL_REPLY_MEMORY_FULL
-                        : m->states_differ                                ? FL_REPLY_STATES_DIFFER
-                                                                          : FL_REPLY_ANSWER);
+    m->refusal = is_full || (m->is_refusing && !view.lacks_memory) ? FL_REPLY_DISK_FULL
+                 : m->gossip.ours.lacks_memory || m->is_refusing   ? FL_REPLY_MEMORY_FULL
+                 : m->states_differ                                ? FL_REPLY_STATES_DIFFER
+                                                                   : FL_REPLY_ANSWER;
+    fl_node_set_refusal(m->node, m->refusal);
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
     if (view.level > m->level)
         fl_info("member", "all members support format level %u: using it from now on", view.level);
@@ -175,4 +177,28 @@ void fl_member__load_disk_states(struct fl_member *m)
     for (unsigned i = 0; i < FL_DISK_STATES_MAX; i++)
         if (kept[i].server != 0)
             fl_gossip_note_disk_state(&m->gossip, &kept[i]);
+}
+
+/* A frozen process keeps its connections. A new standby is silent until it has its snapshot. */
+bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member)
+{
+    bool is_silent = member->role == FL_MEMBER_VOTER &&
+                     m->now_ms >= fl_gossip_heard_ms(&m->gossip, member->id) + SILENT_MS;
+
+    return member->id == m->server || (m->ops->is_reachable(m->ctx, member->id) && !is_silent);
+}
+
+void fl_member__report_health(const struct fl_member *m,
+                              Fencelock__V1__StatusResponse__Node *status)
+{
+    static const char *const reasons[FL_REPLY_LAST + 1] = {[FL_REPLY_DISK_FULL] = "DISK_FULL",
+                                                           [FL_REPLY_MEMORY_FULL] = "MEMORY_FULL",
+                                                           [FL_REPLY_STATES_DIFFER] =
+                                                               "STATES_DIFFER"};
+
+    status->disk_full = m->gossip.ours.is_full;
+    status->disk_hangs = m->gossip.ours.hangs;
+    status->memory_full = m->gossip.ours.lacks_memory;
+    if (leads(m) && reasons[m->refusal] != NULL)
+        status->refusal = (char *)reasons[m->refusal];
 }

@@ -84,6 +84,8 @@ struct fl_member {
     struct fl_gossip gossip;
     uint64_t gossip_due_ms, keep_due_ms, next_transfer_ms;
     bool is_refusing, states_differ;
+    enum fl_reply_status refusal; /* of new locks, while it leads */
+    struct fl_expiry_source expiries;
     bool is_wrong;  /* the state is wrong: the node retires when it no longer leads */
     uint16_t level; /* the format level of all members, as last passed to the node */
 
@@ -118,5 +120,9 @@ bool fl_member__update_own_status(struct fl_member *m);
 void fl_member__check_health(struct fl_member *m, bool is_news);
 void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
 void fl_member__load_disk_states(struct fl_member *m);
+/* For the status. */
+bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member);
+void fl_member__report_health(const struct fl_member *m,
+                              Fencelock__V1__StatusResponse__Node *status);
 
 #endif

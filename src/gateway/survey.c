@@ -1,0 +1,160 @@
+#include "gateway/survey.h"
+
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/clock.h"
+#include "gateway/internal.h"
+#include "gateway/verdict.h"
+#include "node/wire.h"
+
+/* The router closes a silent link sooner, but never that to the node in this process. */
+#define PATIENCE_MS 3000
+
+typedef Fencelock__V1__StatusResponse Status;
+
+struct fl_survey {
+    struct fl_arena arena;
+    struct fl_gateway *gateway;
+    struct fl_timer deadline;
+    void (*done)(void *ctx, struct fl_str response);
+    void *ctx;
+    size_t n, n_open;
+    struct part {
+        struct fl_routed_request routed;
+        struct fl_survey *survey;
+        Fencelock__V1__StatusResponse__Node *node; /* in the arena */
+    } parts[];
+};
+
+void fl_survey_free(struct fl_survey *survey)
+{
+    for (size_t i = 0; i < survey->n; i++)
+        fl_router_abandon(survey->gateway->router, &survey->parts[i].routed);
+    fl_timer_clear(survey->gateway->loop, &survey->deadline);
+    fl_arena_deinit(&survey->arena);
+    free(survey);
+}
+
+static void find_redis_faults(struct fl_survey *survey, struct fl_verdict_facts *facts)
+{
+    struct fl_fast_server server;
+    size_t n = 0;
+
+    while (survey->gateway->fast != NULL && fl_gateway_redis(survey->gateway, n, &server))
+        n++;
+    facts->redis_faults = fl_arena_alloc(&survey->arena, n * sizeof *facts->redis_faults);
+    for (size_t i = 0; i < n && fl_gateway_redis(survey->gateway, i, &server); i++)
+        if (!server.is_ready)
+            facts->redis_faults[facts->n_redis_faults++] = (struct fl_redis_fault){
+                server.name, server.code != 0 ? server.why : "not connected"};
+}
+
+static void add_verdict(struct fl_survey *survey, Status *status)
+{
+    struct fl_gateway *gateway = survey->gateway;
+    const struct fl_placement *table = gateway->placement;
+    int place = table != NULL ? fl_placement_find(table, gateway->instance) : -1;
+    struct fl_verdict_facts facts = {.now_s = fl_wall_ms() / 1000,
+                                     .has_rules = fl_gateway_rules(gateway) != NULL,
+                                     .is_moving = table != NULL && fl_placement_is_moving(table),
+                                     .is_unplaced = table != NULL && place < 0};
+
+    find_redis_faults(survey, &facts);
+    if (status->node_id == 0)
+        facts.expiries = fl_expiries_read(gateway->expiries, &survey->arena, &facts.n_expiries);
+    status->verdict = fl_verdict_of(&survey->arena, status, &facts);
+    status->cluster_id = fl_call_cluster_id(&survey->arena, gateway->instance);
+    status->cluster = fl_arena_text(&survey->arena, place >= 0 ? table->clusters[place].name
+                                                               : fl_str_from(gateway->cluster));
+}
+
+static void finish_survey(struct fl_survey *survey)
+{
+    Status status = FENCELOCK__V1__STATUS_RESPONSE__INIT;
+    Fencelock__V1__StatusResponse__Node *nodes[FL_ROUTER_LINKS_MAX];
+    const struct fl_gateway *gateway = survey->gateway;
+
+    for (size_t i = 0; i < survey->n; i++)
+        nodes[i] = survey->parts[i].node;
+    status.nodes = nodes;
+    status.n_nodes = survey->n;
+    for (unsigned i = 0; i < fl_router_links(gateway->router); i++)
+        if (gateway->links[i].is_local)
+            status.node_id = gateway->links[i].node_id;
+    add_verdict(survey, &status);
+    survey->done(survey->ctx, fl_wire_packed(&survey->arena, &status.base));
+    fl_survey_free(survey);
+}
+
+static void on_deadline(struct fl_timer *timer, uint64_t now_ms)
+{
+    (void)now_ms;
+    finish_survey(FL_CONTAINER_OF(timer, struct fl_survey, deadline));
+}
+
+static void read_reply(struct part *part, struct fl_str body)
+{
+    const char *field;
+    const Status *status = (const Status *)fl_wire_unpack(
+        &part->survey->arena, &fencelock__v1__status_response__descriptor, body.data, body.len,
+        &field);
+
+    if (status != NULL && status->n_nodes == 1)
+        part->node = status->nodes[0];
+    else
+        part->node->error = (char *)"the node sent an invalid status";
+}
+
+static void on_part_done(struct fl_routed_request *routed, enum fl_routed_result how,
+                         const struct fl_reply *reply)
+{
+    struct part *part = FL_CONTAINER_OF(routed, struct part, routed);
+    struct fl_outcome outcome;
+
+    if (fl_outcome_of(&outcome, how, reply))
+        read_reply(part, reply->body);
+    else if (how != FL_ROUTED_UNREACHABLE)
+        part->node->error =
+            fl_arena_text(&part->survey->arena, fl_str_from(outcome.status.message));
+    if (--part->survey->n_open == 0)
+        finish_survey(part->survey);
+}
+
+static void ask_node(struct fl_survey *survey, const struct fl_request *request, unsigned link)
+{
+    const struct fl_gateway *gateway = survey->gateway;
+    struct part *part = &survey->parts[survey->n++];
+    FL_WIRE_NEW(&survey->arena, silent, StatusResponse__Node, STATUS_RESPONSE__NODE);
+
+    silent->node_id = fl_router_link_node(gateway->router, link);
+    silent->error = (char *)"this gateway cannot reach the node";
+    *part = (struct part){.routed.done = on_part_done, .survey = survey, .node = silent};
+    if (fl_router_send(gateway->router, fl_loop_now_ms(gateway->loop), &part->routed, request,
+                       FL_ROUTE_LINK, link) == FL_OK)
+        survey->n_open++;
+}
+
+struct fl_survey *fl_survey_start(struct fl_gateway *gateway, const struct fl_request *request,
+                                  void (*done)(void *ctx, struct fl_str response), void *ctx)
+{
+    unsigned n_links = fl_router_links(gateway->router);
+    struct fl_survey *survey = fl_xcalloc(1, sizeof *survey + n_links * sizeof survey->parts[0]);
+
+    fl_arena_init(&survey->arena);
+    survey->gateway = gateway;
+    survey->deadline = FL_TIMER_INIT(on_deadline);
+    survey->done = done;
+    survey->ctx = ctx;
+    for (unsigned i = 0; i < n_links; i++)
+        if (fl_router_link_node(gateway->router, i) != 0)
+            ask_node(survey, request, i);
+    if (survey->n_open == 0) {
+        finish_survey(survey);
+        return NULL;
+    }
+    FL_REQUIRE(fl_timer_set(gateway->loop, &survey->deadline,
+                            fl_loop_now_ms(gateway->loop) + PATIENCE_MS) == FL_OK);
+    return survey;
+}

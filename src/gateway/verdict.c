@@ -1,0 +1,319 @@
+#include "gateway/verdict.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "node/wire.h"
+
+#define HOUR_S UINT64_C(3600)
+#define DAY_S  (24 * HOUR_S)
+/* An expiry is announced this early. It is a warning only in the last part of the lifetime: with
+ * automatic renewal, a certificate that lasts a day needs nobody. */
+#define EXPIRY_NOTICE_S      (14 * DAY_S)
+#define EXPIRY_LIFETIME_PART 4
+
+typedef Fencelock__V1__StatusResponse Status;
+typedef Fencelock__V1__StatusResponse__Node Node;
+typedef Fencelock__V1__StatusResponse__Member Member;
+typedef Fencelock__V1__StatusResponse__Expiry Expiry;
+
+enum level { NOTICE, WARNING, CRITICAL, LEVELS };
+static const char *const level_names[LEVELS] = {"notice", "warning", "critical"};
+
+struct kind {
+    const char *name, *next_step;
+};
+
+static const struct kind
+    not_formed = {"NOT_FORMED", "For a new cluster, run `fencelock init`. To join an existing one, "
+                                "run `fencelock node add` there."},
+    no_leader =
+        {"NO_LEADER",
+         "Start the nodes that are down. If they run, check the network between their peer ports."},
+    node_down =
+        {"NODE_DOWN",
+         "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
+    node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
+    disk_full = {"DISK_FULL",
+                 "Free space or enlarge the disk. Delete nothing in the data directory."},
+    disk_hangs = {"DISK_HANGS", "Check the disk with `iostat -x 1` and `dmesg`."},
+    memory_full = {"MEMORY_FULL",
+                   "Add memory, or find the client with the most locks: `fencelock sessions`."},
+    states_differ =
+        {"STATES_DIFFER",
+         "Start the nodes that are down. The node with the wrong state then stops itself."},
+    zones = {"ZONES", "See the zone of each node with `fencelock node ls`."},
+    versions = {"MIXED_VERSIONS", "Finish the upgrade, one node at a time."},
+    move_open = {"MOVE_OPEN",
+                 "If this lasts longer than a minute, run `fencelock placement sync`."},
+    unplaced = {"NOT_PLACED", "Run `fencelock placement replace`."},
+    redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
+    no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
+    certificate = {"CERTIFICATE_EXPIRES",
+                   "Renew the certificate and replace its file. No restart is needed."},
+    revocation = {
+        "REVOCATION_LIST_EXPIRES",
+        "Put a new list into the file: an expired list refuses all certificates of its CA."};
+
+struct review {
+    struct fl_arena *arena;
+    const Status *status;
+    const struct fl_verdict_facts *facts;
+    const Node *leader; /* NULL: none */
+    Fencelock__V1__Verdict *verdict;
+    size_t counts[LEVELS]; /* of problems */
+};
+
+__attribute__((format(printf, 2, 3))) static char *text_of(struct review *r, const char *format,
+                                                           ...)
+{
+    char text[1024], shown[sizeof text];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    /* Redis chooses a part of some texts, and protobuf allows only UTF-8. */
+    return fl_arena_text(r->arena,
+                         fl_str_from(fl_str_escape(fl_str_from(text), shown, sizeof shown)));
+}
+
+/* Keeps the worst problems first. */
+static void add_problem(struct review *r, enum level level, const struct kind *kind,
+                        const char *text)
+{
+    Fencelock__V1__Verdict *verdict = r->verdict;
+    size_t place = 0;
+    FL_WIRE_NEW(r->arena, problem, Verdict__Problem, VERDICT__PROBLEM);
+
+    problem->level = (char *)level_names[level];
+    problem->kind = (char *)kind->name;
+    problem->text = (char *)text;
+    problem->next_step = (char *)kind->next_step;
+    for (unsigned worse = level; worse < LEVELS; worse++)
+        place += r->counts[worse];
+    r->counts[level]++;
+    verdict->problems = fl_arena_grow(r->arena, verdict->problems, verdict->n_problems);
+    for (size_t i = verdict->n_problems++; i > place; i--)
+        verdict->problems[i] = verdict->problems[i - 1];
+    verdict->problems[place] = problem;
+}
+
+/* --- Voters --- */
+
+static bool has_answered(const Node *node)
+{
+    return node->error[0] == '\0';
+}
+
+struct fl_quorum fl_quorum_of(const Node *node)
+{
+    struct fl_quorum quorum = {0};
+
+    for (size_t i = 0; i < node->n_members; i++) {
+        if (strcmp(node->members[i]->role, "voter") != 0)
+            continue;
+        quorum.voters++;
+        quorum.up += node->members[i]->reachable ? 1 : 0;
+    }
+    quorum.spare = (int)quorum.up - (int)(quorum.voters / 2 + 1);
+    return quorum;
+}
+
+/* A node that has lost its majority calls itself leader for a moment longer. */
+static const Node *find_leader(const Status *status)
+{
+    const Node *leader = NULL;
+
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const Node *node = status->nodes[i];
+
+        if (strcmp(node->role, "leader") == 0 && fl_quorum_of(node).spare >= 0 &&
+            (leader == NULL || node->term > leader->term))
+            leader = node;
+    }
+    return leader;
+}
+
+/* The node that knows the members best; NULL: none has answered. */
+static const Node *find_newest(const Status *status)
+{
+    const Node *newest = NULL;
+
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const Node *node = status->nodes[i];
+
+        if (has_answered(node) && (newest == NULL || node->last_index > newest->last_index))
+            newest = node;
+    }
+    return newest;
+}
+
+static void review_member(struct review *r, const Member *member)
+{
+    const char *who = text_of(r, "node %" PRIu64 " (%s)", member->node_id, member->address);
+    bool answers = false, follows = r->leader != NULL && member->reachable;
+
+    for (size_t i = 0; i < r->status->n_nodes; i++)
+        if (r->status->nodes[i]->node_id == member->node_id)
+            answers = has_answered(r->status->nodes[i]);
+    if (!answers && !follows)
+        add_problem(r, WARNING, &node_down, text_of(r, "%s does not answer", who));
+    else if (!answers)
+        add_problem(r, WARNING, &node_cut_off, text_of(r, "%s does not answer this gateway", who));
+    else if (!follows && r->leader != NULL)
+        add_problem(r, WARNING, &node_cut_off,
+                    text_of(r, "%s runs without the leader: it is cut off, or lost its data", who));
+}
+
+static void review_voters(struct review *r)
+{
+    const Node *witness = r->leader != NULL ? r->leader : find_newest(r->status);
+    struct fl_quorum quorum = witness != NULL ? fl_quorum_of(witness) : (struct fl_quorum){0};
+    Fencelock__V1__Verdict *verdict = r->verdict;
+
+    verdict->voters = quorum.voters;
+    verdict->voters_up = quorum.up;
+    verdict->summary = (char *)"no leader: no locks are granted";
+    if (witness == NULL) {
+        add_problem(r, CRITICAL, &no_leader, "this gateway reaches no node");
+        return;
+    }
+    if (r->leader != NULL) {
+        verdict->leader_id = r->leader->node_id;
+        verdict->summary = text_of(r, "%u of %u voters%s", quorum.up, quorum.voters,
+                                   quorum.spare == 0 ? ": the next failure stops locks" : "");
+    } else if (quorum.voters == 0) {
+        add_problem(r, CRITICAL, &not_formed, "the nodes that answer belong to no cluster");
+    } else {
+        add_problem(r, CRITICAL, &no_leader,
+                    text_of(r,
+                            "no leader can be reached: node %" PRIu64
+                            " sees %u of %u voters, and an election needs %u",
+                            witness->node_id, quorum.up, quorum.voters, quorum.voters / 2 + 1));
+    }
+    for (size_t i = 0; i < witness->n_members; i++)
+        review_member(r, witness->members[i]);
+}
+
+/* --- Each process --- */
+
+static const char *time_left(struct review *r, uint64_t left_s)
+{
+    if (left_s == 0)
+        return "has expired";
+    if (left_s >= 2 * DAY_S)
+        return text_of(r, "expires in %" PRIu64 " days", left_s / DAY_S);
+    if (left_s >= 2 * HOUR_S)
+        return text_of(r, "expires in %" PRIu64 " hours", left_s / HOUR_S);
+    return text_of(r, "expires within %" PRIu64 " min", (left_s + 59) / 60);
+}
+
+static void review_expiry(struct review *r, const char *who, const Expiry *expiry)
+{
+    uint64_t left_s = expiry->until_s > r->facts->now_s ? expiry->until_s - r->facts->now_s : 0;
+    bool is_late = left_s <= (expiry->until_s - expiry->from_s) / EXPIRY_LIFETIME_PART;
+    enum level level = is_late ? WARNING : NOTICE;
+
+    if (left_s > EXPIRY_NOTICE_S)
+        return;
+    add_problem(r, level, expiry->revocation_list ? &revocation : &certificate,
+                text_of(r, "%s \"%s\" of %s %s",
+                        expiry->revocation_list ? "the revocation list in" : "the certificate",
+                        expiry->of, who, time_left(r, left_s)));
+}
+
+static void review_node(struct review *r, const Node *node)
+{
+    const char *who = text_of(r, "node %" PRIu64, node->node_id);
+
+    if (node->disk_full)
+        add_problem(r, WARNING, &disk_full, text_of(r, "the disk of %s is full", who));
+    if (node->disk_hangs)
+        add_problem(r, WARNING, &disk_hangs, text_of(r, "the disk of %s hangs", who));
+    if (node->memory_full)
+        add_problem(r, WARNING, &memory_full, text_of(r, "%s is short of memory", who));
+    for (size_t i = 0; i < node->n_expiries; i++)
+        review_expiry(r, who, node->expiries[i]);
+}
+
+/* --- The cluster --- */
+
+static const char *release_of(struct review *r, const Node *node)
+{
+    return text_of(r, "%s (format level %" PRIu64 ")", node->version,
+                   node->format_level_max != 0 ? node->format_level_max : 1);
+}
+
+static void review_versions(struct review *r)
+{
+    const Node *first = NULL;
+
+    for (size_t i = 0; i < r->status->n_nodes; i++) {
+        const Node *node = r->status->nodes[i];
+
+        if (!has_answered(node))
+            continue;
+        first = first != NULL ? first : node;
+        if (strcmp(release_of(r, first), release_of(r, node)) == 0)
+            continue;
+        add_problem(r, WARNING, &versions,
+                    text_of(r, "mixed versions: node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
+                            first->node_id, release_of(r, first), node->node_id,
+                            release_of(r, node)));
+        return;
+    }
+}
+
+static void add_refusal(struct review *r, const struct kind *kind, const char *why)
+{
+    r->verdict->summary = text_of(r, "%u of %u voters, but no new locks are granted",
+                                  r->verdict->voters_up, r->verdict->voters);
+    add_problem(r, CRITICAL, kind, why);
+}
+
+/* Without a leader, the gateway's rules and table may be old, or not loaded yet. */
+static void review_leader(struct review *r)
+{
+    const Node *leader = r->leader;
+
+    if (strcmp(leader->refusal, disk_full.name) == 0)
+        add_refusal(r, &disk_full, "the leader, or too many voters, have no disk space");
+    if (strcmp(leader->refusal, memory_full.name) == 0)
+        add_refusal(r, &memory_full, "the leader, or too many voters, are short of memory");
+    if (strcmp(leader->refusal, states_differ.name) == 0)
+        add_refusal(r, &states_differ, "the voters have different lock states");
+    if (r->facts->is_unplaced)
+        add_refusal(r, &unplaced, "this cluster is not in the placement table");
+    if (r->facts->is_moving)
+        add_problem(r, WARNING, &move_open, "a move is open: its idle names cannot be acquired");
+    if (leader->zone_warning[0] != '\0')
+        add_problem(r, WARNING, &zones, leader->zone_warning);
+    if (!r->facts->has_rules)
+        add_problem(r, NOTICE, &no_rules, "no access rules: any client has full access");
+}
+
+Fencelock__V1__Verdict *fl_verdict_of(struct fl_arena *arena, const Status *status,
+                                      const struct fl_verdict_facts *facts)
+{
+    FL_WIRE_NEW(arena, verdict, Verdict, VERDICT);
+    struct review r = {arena, status, facts, find_leader(status), verdict, {0}};
+
+    review_voters(&r);
+    if (r.leader != NULL)
+        review_leader(&r);
+    for (size_t i = 0; i < status->n_nodes; i++)
+        review_node(&r, status->nodes[i]);
+    review_versions(&r);
+    for (size_t i = 0; i < facts->n_expiries; i++)
+        review_expiry(&r, "this gateway", facts->expiries[i]);
+    for (size_t i = 0; i < facts->n_redis_faults; i++)
+        add_problem(&r, WARNING, &redis_down,
+                    text_of(&r, "Redis server %s grants no fast locks: %s",
+                            facts->redis_faults[i].server, facts->redis_faults[i].why));
+    verdict->level =
+        r.counts[NOTICE] < verdict->n_problems ? verdict->problems[0]->level : (char *)"ok";
+    return verdict;
+}

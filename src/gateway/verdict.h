@@ -1,0 +1,34 @@
+/* The one judgement of a cluster's health, which the tool, the dashboard and the metrics show.
+ * Pure. It uses only what the nodes have just answered. */
+#ifndef FL_GATEWAY_VERDICT_H
+#define FL_GATEWAY_VERDICT_H
+
+#include "admin.pb-c.h"
+#include "base/arena.h"
+
+/* What the gateway adds to the answers of the nodes. */
+struct fl_verdict_facts {
+    uint64_t now_s; /* Unix time */
+    bool has_rules, is_moving;
+    bool is_unplaced; /* there is a placement table, and it lacks this cluster */
+    struct fl_redis_fault {
+        const char *server, *why;
+    } *redis_faults;
+    size_t n_redis_faults;
+    Fencelock__V1__StatusResponse__Expiry **expiries; /* of a gateway without a node */
+    size_t n_expiries;
+};
+
+/* Allocates in the arena. */
+Fencelock__V1__Verdict *fl_verdict_of(struct fl_arena *arena,
+                                      const Fencelock__V1__StatusResponse *status,
+                                      const struct fl_verdict_facts *facts);
+
+struct fl_quorum {
+    unsigned voters, up;
+    int spare; /* voters that may still fail; negative: there is no majority */
+};
+/* As this node sees it. */
+struct fl_quorum fl_quorum_of(const Fencelock__V1__StatusResponse__Node *node);
+
+#endif

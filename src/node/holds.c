@@ -1,0 +1,163 @@
+/* ListHolds: the holds and waits of one session, or the oldest holds of all.
+ *
+ * A session keeps its holds in the order of their grants. So the search for the oldest ones needs
+ * no index and no walk through all locks: it leaves each session at the first hold that is too
+ * young. */
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "node/internal.h"
+#include "node/page.h"
+#include "node/wire.h"
+
+/* Sessions and holds that are visited for one page: a few milliseconds of the event loop. */
+#define VISITS_MAX 20000u
+
+struct listing {
+    struct fl_node *node;
+    struct fl_str identity;
+    struct fl_arena arena;
+    Fencelock__V1__ListHoldsResponse response;
+};
+
+/* The ID of a session without an owner gives access to it. */
+static bool may_see_id(const struct listing *listing, struct fl_session_id id)
+{
+    const struct fl_machine *machine = listing->node->machine;
+    struct fl_session_info session;
+
+    return fl_rules_know(fl_machine_rules(machine), listing->identity, FL_RIGHT_ADMIN) ||
+           (fl_machine_session(machine, id, &session) && session.owner.len != 0);
+}
+
+static void add_item(void *ctx, const struct fl_request_info *info)
+{
+    struct listing *listing = ctx;
+    struct fl_arena *arena = &listing->arena;
+    Fencelock__V1__ListHoldsResponse *response = &listing->response;
+    uint64_t now_ms = fl_node__log_now(listing->node);
+    struct fl_usage usage;
+
+    if (!fl_node__may_read(listing->node, listing->identity, info->name))
+        return;
+    FL_WIRE_NEW(arena, item, ListHoldsResponse__Item, LIST_HOLDS_RESPONSE__ITEM);
+    fl_machine_name_usage(listing->node->machine, info->name, &usage);
+    item->name = fl_arena_text(arena, info->name);
+    if (may_see_id(listing, info->session))
+        item->session_id = fl_wire_session(arena, info->session);
+    item->client = fl_arena_text(arena, info->client);
+    item->token = info->token;
+    item->for_ms = now_ms > info->since_ms ? now_ms - info->since_ms : 0;
+    item->mode = (char *)fl_mode_text(info->mode);
+    item->waiters = (uint32_t)usage.waits;
+    response->items = fl_arena_grow(arena, response->items, response->n_items);
+    response->items[response->n_items++] = item;
+}
+
+/* --- The oldest holds --- */
+
+struct search {
+    const struct fl_machine *machine;
+    struct fl_request_info *found; /* has room for twice `max` */
+    size_t n, max, visits;
+    /* Of the youngest among `max` holds that were found: later holds do not count. */
+    fl_token token_max;
+    uint64_t since_ms_max;
+    bool is_session_done;
+};
+
+static int compare_tokens(const void *a, const void *b)
+{
+    const struct fl_request_info *x = a, *y = b;
+
+    return x->token != y->token ? (x->token > y->token) - (x->token < y->token)
+                                : fl_str_compare(x->name, y->name);
+}
+
+static void keep_oldest(struct search *search)
+{
+    qsort(search->found, search->n, sizeof *search->found, compare_tokens);
+    if (search->n < search->max)
+        return;
+    search->n = search->max;
+    search->token_max = search->found[search->n - 1].token;
+    search->since_ms_max = search->found[search->n - 1].since_ms;
+}
+
+static void search_hold(void *ctx, const struct fl_request_info *info)
+{
+    struct search *search = ctx;
+
+    search->is_session_done = info->token == 0 || info->token > search->token_max;
+    if (search->is_session_done)
+        return;
+    search->found[search->n++] = *info;
+    if (search->n == 2 * search->max)
+        keep_oldest(search);
+}
+
+static void search_session(void *ctx, const struct fl_session_info *session)
+{
+    struct search *search = ctx;
+    struct fl_request_place place = {0};
+
+    search->is_session_done = session->holds == 0 || session->opened_ms > search->since_ms_max;
+    while (!search->is_session_done &&
+           fl_machine_page_requests(search->machine, session->id, 1, &place, search_hold, search))
+        search->visits++;
+}
+
+/* True: more sessions follow after `place`. */
+static bool list_oldest(struct listing *listing, size_t max, struct fl_request_place *place)
+{
+    struct search search = {.machine = listing->node->machine,
+                            .found = fl_xcalloc(2 * max, sizeof *search.found),
+                            .max = max,
+                            .token_max = FL_TOKEN_MAX,
+                            .since_ms_max = UINT64_MAX};
+    uint32_t next = (uint32_t)place->key;
+    bool has_more = true;
+
+    for (; has_more && search.visits < VISITS_MAX; search.visits++)
+        has_more = fl_machine_page_sessions(search.machine, 1, &next, search_session, &search);
+    place->key = next;
+    fl_node__spend(listing->node, search.visits);
+    keep_oldest(&search);
+    for (size_t i = 0; i < search.n; i++)
+        add_item(listing, &search.found[i]);
+    free(search.found);
+    return has_more;
+}
+
+FL_SERVE(list_holds)
+{
+    const Fencelock__V1__ListHoldsRequest *q = FL_MESSAGE(request, ListHoldsRequest);
+    struct listing listing = {.node = node,
+                              .identity = request->identity,
+                              .response = FENCELOCK__V1__LIST_HOLDS_RESPONSE__INIT};
+    size_t max = q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT;
+    bool is_of_session = q->session_id[0] != '\0';
+    struct fl_request_place place = {0};
+    struct fl_session_info session;
+
+    if (is_of_session && !fl_machine_session(node->machine, request->session, &session)) {
+        struct fl_reply reply = {
+            .tag = request->tag, .request_type = request->type, .answer = FL_ANS_SESSION_NOT_FOUND};
+
+        fl_node__send_reply(node, link, &reply);
+        return;
+    }
+    fl_arena_init(&listing.arena);
+    if (q->page_token[0] != '\0')
+        (void)fl_page_parse_place(q->page_token, &place); /* already checked */
+    if (is_of_session ? fl_machine_page_requests(node->machine, request->session, max, &place,
+                                                 add_item, &listing)
+                      : list_oldest(&listing, max, &place))
+        listing.response.next_page_token = fl_page_of_place(&listing.arena, place);
+    if (!is_of_session)
+        listing.response.other_homes =
+            fl_call_other_homes(&listing.arena, fl_machine_placement(node->machine), node->instance,
+                                FL_STR(""), &listing.response.n_other_homes);
+    fl_node__respond(node, link, request, fl_wire_packed(&listing.arena, &listing.response.base));
+    fl_arena_deinit(&listing.arena);
+}
