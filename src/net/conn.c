@@ -675,7 +675,12 @@ static void tune_socket(uv_tcp_t *tcp)
     uv_tcp_nodelay(tcp, 1);
     if (uv_fileno((uv_handle_t *)tcp, &fd) != 0)
         return;
+#ifdef __APPLE__
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_RXT_CONNDROPTIME, &(unsigned){timeout_ms / 1000},
+                     sizeof timeout_ms);
+#else
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
+#endif
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &lowat, sizeof lowat);
 }
 
