@@ -37,9 +37,10 @@ struct cli_command {
     bool is_local; /* uses no existing cluster, and so no client.conf */
 };
 extern const struct cli_command cli_run, cli_acquire, cli_release, cli_describe, cli_history,
-    cli_ls, cli_sessions, cli_status, cli_watch, cli_force_release, cli_end_session,
-    cli_transfer_leader, cli_top, cli_bench, cli_dev, cli_test_node, cli_node, cli_backup,
-    cli_restore, cli_convert, cli_init, cli_cert, cli_credential, cli_placement, cli_fence;
+    cli_ls, cli_sessions, cli_waits, cli_holds, cli_status, cli_watch, cli_force_release,
+    cli_end_session, cli_transfer_leader, cli_top, cli_bench, cli_dev, cli_test_node, cli_node,
+    cli_backup, cli_restore, cli_convert, cli_init, cli_cert, cli_credential, cli_placement,
+    cli_fence;
 
 /* Created by main(), which also frees the client. */
 struct cli_common {
@@ -154,7 +155,7 @@ void cli_find_daemon(char *out);
 
 /* The leader of the highest term; NULL: none. */
 const struct fl_node_status *cli_leader(const struct fl_cluster_status *cluster);
-/* The status of all nodes. Skips endpoints of empty nodes, which wait for `fencelock node add`. */
+/* The status of all nodes. Skips endpoints of nodes that are empty, or cut off from the leader. */
 int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status **ret,
                        struct fl_error_info *error);
 json_t *cli_member_json(const struct fl_member_status *member);

@@ -8,19 +8,15 @@
 #include "cli/cli.h"
 
 static const struct cli_command *const commands[] = {
-    &cli_run,         &cli_acquire,
-    &cli_release,     &cli_describe,
-    &cli_history,     &cli_ls,
-    &cli_watch,       &cli_sessions,
-    &cli_status,      &cli_top,
-    &cli_bench,       &cli_dev,
-    &cli_test_node,   &cli_force_release,
-    &cli_end_session, &cli_transfer_leader,
-    &cli_node,        &cli_backup,
-    &cli_restore,     &cli_convert,
-    &cli_init,        &cli_cert,
-    &cli_credential,  &cli_placement,
-    &cli_fence,
+    &cli_run,           &cli_acquire,     &cli_release,
+    &cli_describe,      &cli_history,     &cli_ls,
+    &cli_watch,         &cli_sessions,    &cli_waits,
+    &cli_holds,         &cli_status,      &cli_top,
+    &cli_bench,         &cli_dev,         &cli_test_node,
+    &cli_force_release, &cli_end_session, &cli_transfer_leader,
+    &cli_node,          &cli_backup,      &cli_restore,
+    &cli_convert,       &cli_init,        &cli_cert,
+    &cli_credential,    &cli_placement,   &cli_fence,
 };
 
 static void print_help(FILE *to)

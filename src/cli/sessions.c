@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
-#include "cli/cli.h"
+#include "cli/report.h"
 
 #define PAGE_SIZE 1000
 
@@ -19,18 +19,24 @@ static json_t *item_json(const struct fl_session_item *item)
                      "silent_ms", (json_int_t)item->silent_ms, "age_ms", (json_int_t)item->age_ms);
 }
 
-static int collect(struct fl_client *client, json_t *array, struct fl_error_info *error)
+static int collect(struct fl_client *client, const char *search, json_t *document,
+                   struct fl_error_info *error)
 {
+    json_t *array = json_object_get(document, "sessions");
     struct fl_session_listing *listing;
     char *page = fl_xstrdup("");
     int r;
 
     do {
-        r = fl_list_sessions(client, page, PAGE_SIZE, &listing, error);
+        r = fl_search_sessions(client, search, page, PAGE_SIZE, &listing, error);
         if (r < 0)
             break;
         for (size_t i = 0; i < listing->n_items; i++)
             json_array_append_new(array, item_json(&listing->items[i]));
+        json_object_set_new(document, "other_homes",
+                            cli_other_homes_json(fl_session_listing_other_homes(listing)));
+        json_object_set_new(document, "only_own",
+                            json_boolean(fl_session_listing_is_only_own(listing)));
         free(page);
         page = fl_xstrdup(listing->next_page);
         fl_session_listing_free(listing);
@@ -41,21 +47,26 @@ static int collect(struct fl_client *client, json_t *array, struct fl_error_info
 
 static int sessions(struct cli_common *common, int argc, char **argv)
 {
-    static const struct cli_option none = {0};
+    const char *search = "";
+    const struct cli_option options[] = {{"search", cli_text, &search}, {0}};
     struct fl_error_info error;
-    json_t *array;
+    json_t *document;
+    int r;
 
-    if (!cli_parse_and_connect(common, argc, argv, &none, 0, NULL))
+    if (!cli_parse_and_connect(common, argc, argv, options, 0, NULL))
         return common->exit_code;
-    array = json_array();
-    common->exit_code =
-        collect(common->client, array, &error) < 0 ? cli_request_error(common, &error) : 0;
-    if (common->exit_code == 0 && common->json)
-        cli_print_json(json_pack("{s:O}", "sessions", array));
-    else if (common->exit_code == 0)
-        CLI_PRINT_TABLE(array, columns);
-    json_decref(array);
-    return common->exit_code;
+    document = json_pack("{s:[]}", "sessions");
+    r = collect(common->client, search, document, &error);
+    if (r == 0 && common->json) {
+        cli_print_json(json_incref(document));
+    } else if (r == 0) {
+        CLI_PRINT_TABLE(json_object_get(document, "sessions"), columns);
+        cli_note_other_homes(document);
+        if (json_is_true(json_object_get(document, "only_own")))
+            cli_error("without the right admin, only the sessions of your identity are shown");
+    }
+    json_decref(document);
+    return r < 0 ? cli_request_error(common, &error) : 0;
 }
 
 const struct cli_command cli_sessions = {
@@ -64,9 +75,12 @@ const struct cli_command cli_sessions = {
     .help = "Usage: fencelock sessions [OPTIONS]\n"
             "\n"
             "Lists client sessions with the number of their locks and the time since their\n"
-            "last heartbeat.\n"
+            "last heartbeat. Without the right admin, lists only those of your identity.\n"
+            "`fencelock holds SESSION` shows the locks.\n"
             "\n"
-            "Options:\n" CLI_COMMON_HELP "\n"
+            "Options:\n"
+            "  --search TEXT              a part of the client name or identity, or the start\n"
+            "                             of the session ID\n" CLI_COMMON_HELP "\n"
             "Examples:\n"
             "  fencelock sessions\n"
             "  fencelock sessions --json | jq '.sessions[] | select(.silent_ms > 5000)'\n",

@@ -4,8 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "base/str.h"
-#include "cli/cli.h"
+#include "cli/report.h"
 
 #define EMPTY_NODES_MAX 8
 
@@ -30,6 +29,14 @@ static bool has_only_empty_nodes(const struct fl_cluster_status *cluster)
     return true;
 }
 
+/* How many more endpoints may know better: a minority of the nodes can be cut off. */
+static size_t endpoints_to_try(const struct fl_cluster_status *cluster)
+{
+    if (has_only_empty_nodes(cluster))
+        return EMPTY_NODES_MAX;
+    return cli_leader(cluster) == NULL ? cluster->n_nodes / 2 : 0;
+}
+
 int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status **ret,
                        struct fl_error_info *error)
 {
@@ -37,7 +44,7 @@ int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status
     int r = fl_cluster_status(common->client, true, ret, error);
 
     /* After an answer without a leader, the library uses the next endpoint. */
-    for (int i = 0; r == 0 && i < EMPTY_NODES_MAX && has_only_empty_nodes(*ret); i++) {
+    for (size_t i = 0; r == 0 && i < endpoints_to_try(*ret); i++) {
         struct fl_cluster_status *next;
 
         if (fl_boot_ms() >= deadline_ms || fl_cluster_status(common->client, true, &next, NULL) < 0)
@@ -84,68 +91,84 @@ static const struct cli_column columns[] = {
     {"VERSION", "version"},
 };
 
-/* Only the leader reports it. */
-static void print_zone_warning(const struct fl_cluster_status *status)
-{
-    const struct fl_node_status *leader = cli_leader(status);
-    char shown[512];
-
-    for (size_t i = 0; leader != NULL && i < leader->n_fields; i++) {
-        const struct fl_status_field *field = &leader->fields[i];
-
-        if (strcmp(field->name, "zone_warning") == 0 && field->text[0] != '\0')
-            printf("\nWarning: %s\n", fl_str_escape(fl_str_from(field->text), shown, sizeof shown));
-    }
-}
-
-static void print(struct cli_common *common, const struct fl_cluster_status *status, bool is_local)
+/* `verdict` NULL: the status is that of one node. */
+static void print(struct cli_common *common, const struct fl_cluster_status *status,
+                  json_t *verdict)
 {
     json_t *nodes = json_array(), *clusters = NULL;
 
     for (size_t i = 0; i < status->n_nodes; i++)
         json_array_append_new(nodes, node_json(&status->nodes[i]));
-    if (!common->json) {
+    if (!common->json && verdict != NULL)
+        cli_print_verdict(verdict);
+    if (!common->json)
         CLI_PRINT_TABLE(nodes, columns);
-        print_zone_warning(status);
-    }
     fflush(stdout); /* another cluster may not answer until the timeout */
-    if (!is_local && cli_leader(status) != NULL)
+    if (verdict != NULL && cli_leader(status) != NULL)
         clusters = cli_placement_clusters(common);
     if (common->json)
-        cli_print_json(json_pack("{s:O, s:O*}", "nodes", nodes, "clusters", clusters));
+        cli_print_json(json_pack("{s:O, s:O*, s:O*}", "nodes", nodes, "clusters", clusters,
+                                 "verdict", verdict));
     else if (clusters != NULL)
         cli_print_clusters(clusters);
     json_decref(clusters);
     json_decref(nodes);
 }
 
+static int report_failure(struct cli_common *common, const struct fl_error_info *error,
+                          bool is_check)
+{
+    int code = cli_request_error(common, error);
+    json_t *verdict;
+
+    if (!is_check || code != CLI_EXIT_UNREACHABLE)
+        return code;
+    verdict = cli_verdict_json(NULL);
+    if (!common->json)
+        cli_print_verdict(verdict);
+    code = cli_verdict_exit_code(verdict);
+    json_decref(verdict);
+    return code;
+}
+
 static int status(struct cli_common *common, int argc, char **argv)
 {
-    bool is_local = false;
-    const struct cli_option options[] = {{"local", cli_flag, &is_local}, {0}};
+    bool is_local = false, is_check = false;
+    const struct cli_option options[] = {
+        {"local", cli_flag, &is_local}, {"check", cli_flag, &is_check}, {0}};
     struct fl_cluster_status *cluster;
     struct fl_error_info error;
+    json_t *verdict;
+    int code;
 
     if (!cli_parse_and_connect(common, argc, argv, options, 0, NULL))
         return common->exit_code;
+    if (is_local && is_check)
+        return cli_usage_error(common, "--check needs all nodes: omit --local");
     if ((is_local ? fl_cluster_status(common->client, false, &cluster, &error)
                   : cli_cluster_status(common, &cluster, &error)) < 0)
-        return cli_request_error(common, &error);
-    print(common, cluster, is_local);
+        return report_failure(common, &error, is_check);
+    verdict = is_local ? NULL : cli_verdict_json(cluster);
+    print(common, cluster, verdict);
+    code = is_check ? cli_verdict_exit_code(verdict) : 0;
+    json_decref(verdict);
     fl_cluster_status_free(cluster);
-    return 0;
+    return code;
 }
 
 const struct cli_command cli_status = {
     .name = "status",
-    .summary = "show the leader and the state of each node",
+    .summary = "show the health of the cluster and of each node",
     .help = "Usage: fencelock status [OPTIONS]\n"
             "\n"
-            "Shows the state of each node. Nodes with the same APPLIED index must have the\n"
-            "same STATE HASH. Warns if the loss of one zone would stop the cluster. If several\n"
-            "clusters form one service, the last line names them.\n"
+            "Shows whether the cluster grants locks, what needs an operator, and the state of\n"
+            "each node. Nodes with the same APPLIED index must have the same STATE HASH. If\n"
+            "several clusters form one service, the last line names them.\n"
             "\n"
             "Options:\n"
+            "  --check                    exit with 0 if all is well, 1 after a warning, 2 if\n"
+            "                             no locks are granted or no node answers, 3 if the\n"
+            "                             endpoint is too old to say\n"
             "  --local                    show only the node that answers\n" CLI_COMMON_HELP "\n"
             "Examples:\n"
             "  fencelock status\n"

@@ -90,20 +90,26 @@ static int terminal_width(void)
     return isatty(STDOUT_FILENO) && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
 }
 
-/* Shrinks the widest column until the row fits, or all columns have the minimum width. */
+/* Shrinks the widest column until the row fits, or all columns have the minimum width. Tokens and
+ * session IDs stay whole, to be pasted. Beside such an ID too little would be left: the row wraps.
+ */
 static void fit(const struct table *table, int *widths)
 {
     int over = ((int)table->n_columns - 1) * 2 - terminal_width();
 
     if (terminal_width() == 0)
         return;
-    for (size_t c = 0; c < table->n_columns; c++)
+    for (size_t c = 0; c < table->n_columns; c++) {
+        if (strcmp(table->columns[c].key, "session_id") == 0)
+            return;
         over += widths[c];
+    }
     for (; over > 0; over--) {
         size_t widest = 0;
 
         for (size_t c = 1; c < table->n_columns; c++)
-            widest = widths[c] > widths[widest] ? c : widest;
+            if (widths[c] > widths[widest] && strcmp(table->columns[c].key, "token") != 0)
+                widest = c;
         if (widths[widest] <= COLUMN_WIDTH_MIN)
             return;
         widths[widest]--;

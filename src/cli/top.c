@@ -15,15 +15,14 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "base/top.h"
-#include "cli/cli.h"
+#include "cli/report.h"
 
 #define NAMES_SHOWN   10
 #define NAMES_COUNTED 1000
 #define NAME_BYTES    512 /* no name is longer */
 /* The weight of a grant halves every minute. */
 #define FADE_PER_MINUTE 0.5
-/* Searches only this many pages for contended names. */
-#define PAGES_MAX 20
+#define WATCH_PAUSE_MS  1000
 
 struct screen {
     struct cli_common *common;
@@ -34,8 +33,8 @@ struct screen {
 
     pthread_mutex_t mutex;
     struct fl_top *busiest;
-    bool has_watch_ended;
-    struct fl_error_info watch_error;
+    bool is_counting;                 /* the watch delivers all grants */
+    struct fl_error_info watch_error; /* why not; code 0: it is starting */
 };
 
 /* ---- The watching thread ---- */
@@ -44,12 +43,19 @@ static bool count_grant(void *ctx, const struct fl_watch_event *event)
 {
     struct screen *screen = ctx;
 
-    if (event->kind != FL_WATCH_GRANTED)
-        return true;
     pthread_mutex_lock(&screen->mutex);
-    fl_top_add(screen->busiest, fl_str_from(event->name), 1);
+    screen->watch_error.code = 0;
+    if (event->kind == FL_WATCH_GRANTED)
+        fl_top_add(screen->busiest, fl_str_from(event->name), 1);
+    else if (event->kind != FL_WATCH_ENDED)
+        screen->is_counting = event->kind == FL_WATCH_CAUGHT_UP;
     pthread_mutex_unlock(&screen->mutex);
     return true;
+}
+
+static bool is_outage(const struct fl_error_info *error)
+{
+    return error->code == FL_E_UNREACHABLE || error->code == FL_E_NO_LEADER;
 }
 
 static void *watch_all(void *arg)
@@ -57,77 +63,91 @@ static void *watch_all(void *arg)
     struct screen *screen = arg;
     struct fl_error_info error;
 
-    fl_watch(screen->common->client, "", true, count_grant, screen, &error);
-    pthread_mutex_lock(&screen->mutex);
-    screen->has_watch_ended = true;
-    screen->watch_error = error;
-    pthread_mutex_unlock(&screen->mutex);
+    do {
+        fl_watch(screen->common->client, "", true, count_grant, screen, &error);
+        pthread_mutex_lock(&screen->mutex);
+        screen->is_counting = false;
+        screen->watch_error = error;
+        pthread_mutex_unlock(&screen->mutex);
+        (void)poll(NULL, 0, WATCH_PAUSE_MS);
+    } while (is_outage(&error));
     return NULL;
 }
 
-/* ---- Contended names ---- */
+/* ---- The lists of names. A look is the JSON of one update ---- */
 
-static int by_waiters(const void *a, const void *b)
+/* Says why a list is not complete. */
+static void add_gap(json_t *look, const char *list, const char *why)
 {
-    uint32_t x = ((const struct fl_list_item *)a)->waiters;
-    uint32_t y = ((const struct fl_list_item *)b)->waiters;
-
-    return x < y ? 1 : x > y ? -1 : 0;
+    json_array_append_new(json_object_get(look, "incomplete"),
+                          json_pack("{s:s, s:s}", "list", list, "why", why));
 }
 
-/* The names with the most waiters; owns copies of the strings. */
-struct contended {
-    struct fl_list_item items[NAMES_SHOWN * 2];
+/* `first` is the oldest holder, if there is one. */
+static json_t *contended_json(const struct fl_claim_item *first)
+{
+    bool is_held = first->token != 0;
+
+    return json_pack("{s:s, s:I, s:s, s:I, s:I}", "name", first->name, "waiters",
+                     (json_int_t)first->waiters, "client", is_held ? first->client : "",
+                     "held_for_ms", (json_int_t)(is_held ? first->for_ms : 0), "token",
+                     (json_int_t)first->token);
+}
+
+/* A list of waits has only the start of a long queue. */
+static void count_queue(struct fl_client *client, struct fl_claim_item *item)
+{
+    struct fl_description *description;
+
+    if (item->waiters < CLI_WAITS_MAX ||
+        fl_describe(client, item->name, false, 0, &description, NULL) < 0)
+        return;
+    item->waiters = description->waiter_count;
+    fl_description_free(description);
+}
+
+static void add_contended(struct fl_client *client, json_t *look)
+{
+    struct fl_claim_listing *waits;
+    struct fl_error_info error;
+
+    if (fl_list_waits(client, CLI_WAITS_MAX, &waits, &error) < 0) {
+        add_gap(look, "contended", error.message);
+        return;
+    }
+    for (size_t i = 0; i < waits->n_items; i++) {
+        if (i > 0 && strcmp(waits->items[i].name, waits->items[i - 1].name) == 0)
+            continue;
+        count_queue(client, &waits->items[i]);
+        cli_rank_row(json_object_get(look, "contended"), contended_json(&waits->items[i]),
+                     "waiters", true, NAMES_SHOWN);
+    }
+    if (waits->more)
+        add_gap(look, "contended", "too many requests wait to examine all");
+    if (waits->other_homes.n != 0)
+        add_gap(look, "contended", "other clusters grant names, too");
+    json_object_set_new(look, "has_deadlock", json_boolean(waits->n_steps != 0));
+    fl_claim_listing_free(waits);
+}
+
+static void add_busiest(struct screen *screen, json_t *look)
+{
+    struct fl_top_entry entries[NAMES_SHOWN];
     size_t n;
-    bool is_all;
-};
 
-static void keep_contended(struct contended *c, const struct fl_list_item *item)
-{
-    if (item->waiters == 0)
-        return;
-    c->items[c->n] = *item;
-    c->items[c->n].name = fl_xstrdup(item->name);
-    c->items[c->n].client = fl_xstrdup(item->client);
-    if (++c->n < FL_ARRAY_LEN(c->items))
-        return;
-    qsort(c->items, c->n, sizeof c->items[0], by_waiters);
-    while (c->n > NAMES_SHOWN) {
-        c->n--;
-        free((char *)c->items[c->n].name);
-        free((char *)c->items[c->n].client);
-    }
-}
-
-static int find_contended(struct screen *screen, struct contended *c, struct fl_error_info *error)
-{
-    char page[2200] = "";
-
-    *c = (struct contended){.is_all = true};
-    for (int i = 0; i < PAGES_MAX; i++) {
-        struct fl_listing *listing;
-        int r = fl_list_names(screen->common->client, "", page, 1000, &listing, error);
-
-        if (r < 0)
-            return r;
-        for (size_t k = 0; k < listing->n_items; k++)
-            keep_contended(c, &listing->items[k]);
-        snprintf(page, sizeof page, "%s", listing->next_page);
-        fl_listing_free(listing);
-        if (page[0] == '\0')
-            break;
-        c->is_all = i + 1 < PAGES_MAX;
-    }
-    qsort(c->items, c->n, sizeof c->items[0], by_waiters);
-    return 0;
-}
-
-static void free_contended(struct contended *c)
-{
-    for (size_t i = 0; i < c->n; i++) {
-        free((char *)c->items[i].name);
-        free((char *)c->items[i].client);
-    }
+    pthread_mutex_lock(&screen->mutex);
+    n = fl_top_list(screen->busiest, entries, NAMES_SHOWN);
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new(json_object_get(look, "busiest"),
+                              json_pack("{s:s%, s:I}", "name", entries[i].name.data,
+                                        (size_t)entries[i].name.len, "grants",
+                                        (json_int_t)entries[i].count));
+    if (!screen->is_counting)
+        add_gap(look, "busiest",
+                screen->watch_error.code != 0 ? screen->watch_error.message
+                                              : "the count is starting");
+    fl_top_fade(screen->busiest, 1 - (1 - FADE_PER_MINUTE) * (double)screen->interval_ms / 60000);
+    pthread_mutex_unlock(&screen->mutex);
 }
 
 /* ---- Showing ---- */
@@ -158,13 +178,9 @@ static void show_summary(const struct fl_node_status *leader, double rate)
 
     if (rate >= 0)
         snprintf(grants, sizeof grants, "%.0f", rate);
-    if (leader == NULL)
-        printf("fencelock top: no leader\n\n");
-    else
-        printf("fencelock top: leader node %" PRIu64 ", term %" PRIu64 "; %s grants/s, %" PRIu64
-               " sessions, %" PRIu64 " held, %" PRIu64 " waiting\n\n",
-               leader->node_id, leader->term, grants, leader->sessions, leader->holds,
-               leader->waits);
+    printf("fencelock top: leader node %" PRIu64 ", term %" PRIu64 "; %s grants/s, %" PRIu64
+           " sessions, %" PRIu64 " held, %" PRIu64 " waiting\n\n",
+           leader->node_id, leader->term, grants, leader->sessions, leader->holds, leader->waits);
 }
 
 static void show_nodes(const struct fl_cluster_status *status)
@@ -193,31 +209,7 @@ static void show_nodes(const struct fl_cluster_status *status)
     json_decref(rows);
 }
 
-static json_t *names_json(const struct fl_top_entry *entries, size_t n)
-{
-    json_t *names = json_array();
-
-    for (size_t i = 0; i < n; i++)
-        json_array_append_new(names, json_pack("{s:s%, s:I}", "name", entries[i].name.data,
-                                               (size_t)entries[i].name.len, "grants",
-                                               (json_int_t)entries[i].count));
-    return names;
-}
-
-static json_t *contended_json(const struct contended *c)
-{
-    json_t *names = json_array();
-
-    for (size_t i = 0; i < c->n && i < NAMES_SHOWN; i++)
-        json_array_append_new(
-            names,
-            json_pack("{s:s, s:I, s:s, s:I, s:I}", "name", c->items[i].name, "waiters",
-                      (json_int_t)c->items[i].waiters, "client", c->items[i].client, "held_for_ms",
-                      (json_int_t)c->items[i].held_for_ms, "token", (json_int_t)c->items[i].token));
-    return names;
-}
-
-static void show_names(const json_t *busiest, const json_t *contended, bool is_all)
+static void show_names(const json_t *look)
 {
     static const struct cli_column busiest_columns[] = {{"BUSIEST NAMES", "name"},
                                                         {"GRANTS", "grants"}};
@@ -226,71 +218,85 @@ static void show_names(const json_t *busiest, const json_t *contended, bool is_a
                                                           {"HELD BY", "client"},
                                                           {"FOR", "held_for_ms"},
                                                           {"TOKEN", "token"}};
+    const json_t *busiest = json_object_get(look, "busiest");
+    const json_t *contended = json_object_get(look, "contended");
+    const json_t *gaps = json_object_get(look, "incomplete");
 
     if (json_array_size(busiest) != 0) {
         putchar('\n');
         CLI_PRINT_TABLE(busiest, busiest_columns);
     }
-    if (json_array_size(contended) == 0)
-        return;
-    putchar('\n');
-    CLI_PRINT_TABLE(contended, contended_columns);
-    if (!is_all)
-        printf("(of the first %d names in use)\n", PAGES_MAX * 1000);
+    if (json_array_size(contended) != 0) {
+        putchar('\n');
+        CLI_PRINT_TABLE(contended, contended_columns);
+    }
+    if (json_is_true(json_object_get(look, "has_deadlock")))
+        puts("\nThere is a deadlock: see fencelock waits.");
+    for (size_t i = 0; i < json_array_size(gaps); i++) {
+        cli_print_field(i == 0 ? "\n(" : "(", json_array_get(gaps, i), "list",
+                        " names are missing: ");
+        cli_print_field("", json_array_get(gaps, i), "why", ")\n");
+    }
 }
 
-static void show(struct screen *screen, const struct fl_cluster_status *status,
-                 const struct contended *contended, uint64_t at_ms)
+static json_t *look_at(struct screen *screen, const struct fl_node_status *leader, double rate)
 {
-    const struct fl_node_status *leader = cli_leader(status);
-    double rate = grants_per_s(screen, leader, at_ms);
-    struct fl_top_entry entries[NAMES_SHOWN];
-    json_t *busiest, *names = contended_json(contended);
-    char error[sizeof screen->watch_error.message];
+    static const struct fl_node_status none = {0};
+    const struct fl_node_status *counts = leader != NULL ? leader : &none;
+    json_t *look =
+        json_pack("{s:I, s:f, s:I, s:I, s:I, s:[], s:[], s:[]}", "leader_id",
+                  (json_int_t)counts->node_id, "grants_per_s", rate < 0 ? 0 : rate, "sessions",
+                  (json_int_t)counts->sessions, "holds", (json_int_t)counts->holds, "waits",
+                  (json_int_t)counts->waits, "busiest", "contended", "incomplete");
 
-    pthread_mutex_lock(&screen->mutex);
-    busiest = names_json(entries, fl_top_list(screen->busiest, entries, NAMES_SHOWN));
-    if (screen->common->json) {
-        cli_print_json(json_pack("{s:I, s:f, s:I, s:I, s:I, s:O, s:O}", "leader_id",
-                                 (json_int_t)(leader != NULL ? leader->node_id : 0), "grants_per_s",
-                                 rate < 0 ? 0 : rate, "sessions",
-                                 (json_int_t)(leader != NULL ? leader->sessions : 0), "holds",
-                                 (json_int_t)(leader != NULL ? leader->holds : 0), "waits",
-                                 (json_int_t)(leader != NULL ? leader->waits : 0), "busiest",
-                                 busiest, "contended", names));
+    if (leader != NULL) {
+        add_contended(screen->common->client, look);
+        add_busiest(screen, look);
     } else {
-        if (isatty(STDOUT_FILENO))
-            fputs("\033[H\033[J", stdout); /* home, clear (ECMA-48) */
-        show_summary(leader, rate);
-        show_nodes(status);
-        show_names(busiest, names, contended->is_all);
-        if (screen->has_watch_ended)
-            printf("\n(grants are no longer counted: %s)\n",
-                   fl_str_escape(fl_str_from(screen->watch_error.message), error, sizeof error));
+        add_gap(look, "all", "only a leader knows the names and counts");
     }
-    fl_top_fade(screen->busiest, 1 - (1 - FADE_PER_MINUTE) * (double)screen->interval_ms / 60000);
-    pthread_mutex_unlock(&screen->mutex);
-    json_decref(busiest);
-    json_decref(names);
+    return look;
+}
+
+/* `status` NULL: no node answers. */
+static void show(struct screen *screen, const struct fl_cluster_status *status, uint64_t at_ms)
+{
+    const struct fl_node_status *leader = status != NULL ? cli_leader(status) : NULL;
+    double rate = grants_per_s(screen, leader, at_ms);
+    json_t *look = look_at(screen, leader, rate);
+
+    json_object_set_new(look, "verdict", cli_verdict_json(status));
+    if (screen->common->json) {
+        cli_print_json(look);
+        return;
+    }
+    if (isatty(STDOUT_FILENO))
+        fputs("\033[H\033[J", stdout); /* home, clear (ECMA-48) */
+    cli_print_verdict(json_object_get(look, "verdict"));
+    if (leader != NULL)
+        show_summary(leader, rate);
+    if (status != NULL)
+        show_nodes(status);
+    show_names(look);
+    json_decref(look);
     fflush(stdout);
 }
 
 /* False: it failed, and common->exit_code is set. */
 static bool update(struct screen *screen)
 {
+    /* A person keeps watching through an outage. A script gets the exit code. */
+    bool is_watched = screen->previous_ms != 0 && screen->iterations == 0 && isatty(STDOUT_FILENO);
     struct fl_cluster_status *status;
-    struct contended contended = {.n = 0};
     uint64_t at_ms = fl_boot_ms();
     struct fl_error_info error;
 
-    if (fl_cluster_status(screen->common->client, true, &status, &error) < 0) {
+    if (cli_cluster_status(screen->common, &status, &error) < 0 &&
+        !(is_watched && is_outage(&error))) {
         screen->common->exit_code = cli_request_error(screen->common, &error);
         return false;
     }
-    /* Without a leader, names cannot be listed; still show the nodes. */
-    (void)find_contended(screen, &contended, &error);
-    show(screen, status, &contended, at_ms);
-    free_contended(&contended);
+    show(screen, status, at_ms);
     fl_cluster_status_free(screen->previous);
     screen->previous = status;
     screen->previous_ms = at_ms;
@@ -324,8 +330,8 @@ const struct cli_command cli_top = {
     .summary = "show nodes, rates and the busiest locks, live",
     .help = "Usage: fencelock top [OPTIONS]\n"
             "\n"
-            "Shows the nodes, the grants per second, the most often granted locks and the\n"
-            "longest queues, until ^C.\n"
+            "Shows the verdict of `fencelock status`, the nodes, the grants per second, the\n"
+            "most often granted locks and the longest queues, until ^C.\n"
             "\n"
             "Options:\n"
             "  --interval TIME            time between two updates (default 2s)\n"

@@ -8,7 +8,7 @@
 #include "client/error_info.h"
 #include "lock.pb-c.h"
 
-#include <fencelock/admin.h>
+#include <fencelock/inspect.h>
 
 #define PATH        "/fencelock.v1.AdminService/"
 #define NODE_FIELDS fencelock__v1__status_response__node__descriptor.n_fields
@@ -51,6 +51,7 @@ struct status_box {
     Fencelock__V1__StatusResponse *response;
     struct fl_member_status *members; /* of all nodes */
     struct fl_status_field *fields;
+    struct fl_verdict verdict;
     struct fl_node_status nodes[];
 };
 
@@ -106,6 +107,37 @@ static struct fl_node_status node_from(const Fencelock__V1__StatusResponse__Node
                                    .error = from->error};
 }
 
+/* False: out of memory. */
+static bool copy_verdict(struct status_box *box)
+{
+    const Fencelock__V1__Verdict *from = box->response->verdict;
+    struct fl_problem *problems;
+
+    if (from == NULL)
+        return true;
+    problems = calloc(from->n_problems + 1, sizeof *problems);
+    if (problems == NULL)
+        return false;
+    for (size_t i = 0; i < from->n_problems; i++)
+        problems[i] = (struct fl_problem){from->problems[i]->level, from->problems[i]->kind,
+                                          from->problems[i]->text, from->problems[i]->next_step};
+    box->verdict = (struct fl_verdict){.level = from->level,
+                                       .summary = from->summary,
+                                       .cluster = box->response->cluster,
+                                       .voters = from->voters,
+                                       .voters_up = from->voters_up,
+                                       .problems = problems,
+                                       .n_problems = from->n_problems};
+    return true;
+}
+
+const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *status)
+{
+    const struct status_box *box = (const struct status_box *)status;
+
+    return box != NULL && box->response->verdict != NULL ? &box->verdict : NULL;
+}
+
 /* Takes ownership of the response. NULL: out of memory. */
 static struct fl_cluster_status *status_from(Fencelock__V1__StatusResponse *response)
 {
@@ -122,7 +154,7 @@ static struct fl_cluster_status *status_from(Fencelock__V1__StatusResponse *resp
         n_members += response->nodes[i]->n_members;
     box->members = calloc(n_members + 1, sizeof *box->members);
     box->fields = calloc(n * NODE_FIELDS + 1, sizeof *box->fields);
-    if (box->members == NULL || box->fields == NULL) {
+    if (box->members == NULL || box->fields == NULL || !copy_verdict(box)) {
         fl_cluster_status_free(&box->status);
         return NULL;
     }
@@ -169,6 +201,7 @@ void fl_cluster_status_free(struct fl_cluster_status *status)
     fl_unpacked_free(box->response);
     free(box->members);
     free(box->fields);
+    free(box->verdict.problems);
     free(box);
 }
 
@@ -177,11 +210,19 @@ void fl_cluster_status_free(struct fl_cluster_status *status)
 struct sessions_box {
     struct fl_session_listing listing;
     Fencelock__V1__ListSessionsResponse *response;
+    struct fl_other_homes other_homes;
     struct fl_session_item items[];
 };
 
 int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_size,
                      struct fl_session_listing **ret, struct fl_error_info *error)
+{
+    return fl_search_sessions(client, NULL, page, page_size, ret, error);
+}
+
+int fl_search_sessions(struct fl_client *client, const char *search, const char *page,
+                       uint32_t page_size, struct fl_session_listing **ret,
+                       struct fl_error_info *error)
 {
     Fencelock__V1__ListSessionsRequest request = FENCELOCK__V1__LIST_SESSIONS_REQUEST__INIT;
     Fencelock__V1__ListSessionsResponse *response;
@@ -191,6 +232,7 @@ int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_s
     if (ret == NULL)
         return fl_error_set_null(error, "ret");
     *ret = NULL;
+    request.search = text_or_empty(search);
     request.page_size = page_size;
     request.page_token = text_or_empty(page);
     response = fl_call__unary(client, PATH "ListSessions", true, &request.base,
@@ -218,8 +260,20 @@ int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_s
     box->listing = (struct fl_session_listing){.items = box->items,
                                                .n_items = response->n_sessions,
                                                .next_page = response->next_page_token};
+    box->other_homes = (struct fl_other_homes){response->other_homes, response->n_other_homes};
     *ret = &box->listing;
     return FL_OK;
+}
+
+const struct fl_other_homes *
+fl_session_listing_other_homes(const struct fl_session_listing *listing)
+{
+    return listing != NULL ? &((const struct sessions_box *)listing)->other_homes : NULL;
+}
+
+bool fl_session_listing_is_only_own(const struct fl_session_listing *listing)
+{
+    return listing != NULL && ((const struct sessions_box *)listing)->response->only_own;
 }
 
 void fl_session_listing_free(struct fl_session_listing *listing)

@@ -19,6 +19,7 @@ client_sources = client_pure + files(
     'call.c',
     'callbacks.c',
     'cancel.c',
+    'claims.c',
     'client.c',
     'clock.c',
     'close.c',
@@ -76,6 +77,7 @@ install_headers(
     '../../include/fencelock/fence_postgresql.h',
     '../../include/fencelock/fence_sqlite.h',
     '../../include/fencelock/fencelock.h',
+    '../../include/fencelock/inspect.h',
     subdir: 'fencelock')
 import('pkgconfig').generate(fencelock_lib,
     name: 'fencelock',

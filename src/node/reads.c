@@ -251,6 +251,7 @@ FL_SERVE(list_sessions)
     while (has_more && place < end && response.n_sessions < max);
     fl_node__spend(node, place - (uint32_t)page.key);
     page.key = place;
+    response.only_own = !reading.is_admin;
     response.other_homes = fl_call_other_homes(&reading.arena, fl_machine_placement(node->machine),
                                                node->instance, FL_STR(""), &response.n_other_homes);
     if (has_more)
