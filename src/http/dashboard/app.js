@@ -1,36 +1,46 @@
 // Polls the node every two seconds, draws the page named in the URL, and runs the actions that the operator confirms.
-import { credential, get, h, post, section, show } from "./page.js";
+import { Feed } from "./feed.js";
+import { credential, duration, get, getPages, h, post, section, show } from "./page.js";
 import { SPAN_S } from "./plot.js";
 import * as views from "./views.js";
 
 const EVERY_MS = 2000;
+const TICK_MS = 250;
+const PAGE_SIZE = 100;
+const OLDEST = 25;
 // `refusal`: why the user must sign in. Until then the page does not poll: each refused request is a line in the audit log.
-const state = { monitor: null, history: [], status: null, placement: null, waits: null, failure: null, refusal: null, polls: 0 };
+const state = { history: [], refusal: null };
 const main = document.getElementById("main");
 const dialog = document.getElementById("dialog");
 
 // #names?prefix=a/&name=a/b
 function place() {
   const [page, query] = location.hash.slice(1).split("?");
-  return { page: ["names", "waits", "sessions"].includes(page) ? page : "overview", query: new URLSearchParams(query || "") };
+  return { page: Object.hasOwn(pages, page) ? page : "overview", query: new URLSearchParams(query || "") };
 }
 
 function go(page, query = {}) {
-  const text = new URLSearchParams(query).toString();
+  const text = new URLSearchParams(Object.entries(query).filter(([, value]) => value)).toString();
   location.hash = page + (text ? "?" + text : "");
 }
 
 const act = {
-  open: (name) => go("names", { prefix: place().query.get("prefix") || "", name }),
-  prefix: (prefix) => go("names", { prefix }),
+  open: (name) => go("names", { prefix: place().query.get("prefix"), tier: place().query.get("tier"), name }),
+  prefix: (prefix) => go("names", { prefix, tier: place().query.get("tier") }),
+  sessions: (search) => go("sessions", { search }),
   page: (page) => go(place().page, { ...Object.fromEntries(place().query), page }),
   force: (name, holder) => confirm("Force release", [
     h("p", {}, h("span", { class: "name" }, name), ` is held by ${holder.client || "(no name)"} with token ${holder.token}. `,
       "The next client in the queue gets the lock at once. The former holder may still be writing: " +
       "only a check of its fencing token stops that."),
+    holder.is_lease ? h("p", {}, "This is a lease: its holder is not told.") : null,
   ], "Force release", (by, reason) => post("AdminService/ForceRelease", { name, token: holder.token, by, reason })),
+  unblock: (name, block) => confirm("End the block", [
+    h("p", {}, h("span", { class: "name" }, name), ` can be granted at once, although ${block.client || "(no name)"} asked for a pause.`),
+  ], "End the block", (by, reason) => post("AdminService/ForceRelease", { name, token: block.token, by, reason })),
   end: (session) => confirm("End session", [
     h("p", {}, `${session.client || "(no name)"} loses its ${session.holds} locks and ${session.waits} waiting requests at once.`),
+    session.is_lease ? h("p", {}, "This is a lease: its holder is not told.") : null,
   ], "End session", (by, reason) => post("AdminService/EndSession", { session_id: session.session_id, by, reason })),
 };
 
@@ -51,7 +61,7 @@ function confirm(title, explanation, verb, run) {
       await run(by.value.trim(), reason.value.trim());
       localStorage.setItem("by", by.value.trim());
       close();
-      await refresh();
+      refresh();
     } catch (error) {
       result.textContent = `Failed: ${error.message}`;
     }
@@ -76,6 +86,7 @@ function signIn() {
       credential.set(secret.value.trim());
       await get("Monitor");
       dialog.close();
+      state.refusal = null;
       refresh();
     } catch (error) {
       credential.forget();
@@ -96,134 +107,190 @@ function signInOrOut() {
 }
 
 function drawAccount() {
-  const identity = state.refusal ? "" : (state.monitor && state.monitor.identity) || "";
+  const identity = state.refusal ? "" : health.value?.monitor.identity || "";
   document.getElementById("identity").textContent = identity;
   document.getElementById("sign").textContent = credential.isSet() ? "Sign out" : "Sign in";
   document.getElementById("sign").hidden = !credential.isSet() && !state.refusal;
   document.getElementById("account").hidden = !identity && !credential.isSet() && !state.refusal;
 }
 
-// --- Polling ---
+// --- Pages: each fetches its data, and returns a function that draws it ---
 
-async function update() {
-  const monitor = await get("Monitor");
-  const before = state.history.at(-1);
-  state.monitor = monitor;
-  if (before && monitor.node && before.node && monitor.node.grants < before.node.grants) state.history = []; // another cluster
-  // The node updates its figures five times a second: rates between two close samples would be noise.
-  if (!state.history.length || monitor.now_ms - state.history.at(-1).now_ms >= EVERY_MS * 0.75) state.history.push(monitor);
-  state.history = state.history.filter((m) => monitor.now_ms - m.now_ms <= SPAN_S * 1000);
-  if (state.polls++ % 2 === 0 || place().page === "waits") state.waits = await get("AdminService/ListWaits", { max: 1000 }).catch(() => null);
+// The part of a page that stays while its data is updated: a form for the query in the URL.
+function frame(title, verb, ...fields) {
+  if (main.querySelector("form")) return;
+  const submit = (event) => {
+    event.preventDefault();
+    go(place().page, Object.fromEntries(new FormData(event.target)));
+  };
+  for (const field of fields) field.value = place().query.get(field.name) || "";
+  main.replaceChildren(h("div", { id: "detail" }),
+    section(title, h("form", { class: "row", submit }, ...fields, h("button", { class: "main" }, verb)), h("div", { id: "list" })));
 }
 
-// Each page fetches its data, and returns a function that draws it.
+function fillFrame(detail, list) {
+  show(document.getElementById("detail"), ...detail);
+  show(document.getElementById("list"), ...list);
+}
+
+const textField = (name, label, placeholder) => h("input", { name, "aria-label": label, placeholder, autocomplete: "off", spellcheck: "false" });
+const pageOf = (query) => ({ page_size: PAGE_SIZE, page_token: query.get("page") || "" });
+const listWaits = () => get("AdminService/ListWaits", { max: 1000 });
+
 const pages = {
   async overview() {
-    state.status = await get("AdminService/Status", { all_nodes: true });
-    // Without a leader, this call waits until it fails, and the page would not be drawn.
-    if (state.monitor.gateway.has_leader) state.placement = await get("LockService/GetPlacement").catch(() => null);
-    const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
-    return () => show(main, ...views.overview(state, act, Math.round(width)));
+    // Without a leader, this call waits until it fails.
+    const isLeaderless = health.value?.status.verdict.leader_id === 0;
+    const placement = isLeaderless ? null : await get("LockService/GetPlacement").catch(() => null);
+    return () => {
+      const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
+      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement }, act, Math.round(width)));
+    };
   },
   async names(query) {
-    const prefix = query.get("prefix") || "", name = query.get("name");
-    const list = await get("LockService/List", { prefix, page_size: 100, page_token: query.get("page") || "" });
-    const description = name ? await get("LockService/Describe", { name }) : null;
-    return () => {
-      frame("names", () => [
-        h("div", { id: "described" }),
-        section("Names", h("form", { class: "row", submit: (event) => { event.preventDefault(); act.prefix(event.target.prefix.value); } },
-          h("input", { name: "prefix", "aria-label": "Prefix", placeholder: "Prefix, e.g. invoice/", value: prefix, autocomplete: "off", spellcheck: "false" }),
-          h("button", { class: "main" }, "Show")), h("div", { id: "list" }))]);
-      const input = main.querySelector("input");
-      if (document.activeElement !== input) input.value = prefix;
-      show(document.getElementById("described"), ...(description ? [views.described(description, act)] : []));
-      show(document.getElementById("list"), ...views.names(list, prefix, act));
-    };
+    const prefix = query.get("prefix") || "", name = query.get("name"), tier = query.get("tier") || "STRICT";
+    frame("Names", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"),
+      h("select", { name: "tier", "aria-label": "Tier", change: (event) => event.target.form.requestSubmit() },
+        h("option", { value: "" }, "Strict locks"), h("option", { value: "FAST" }, "Fast locks")));
+    const list = await getPages("LockService/List", { prefix, tier, ...pageOf(query) }, "items", PAGE_SIZE);
+    const lock = name ? await get("LockService/Describe", { name, tier }) : null;
+    const past = lock?.tier === "STRICT" ? await get("LockService/History", { name, max: 20 }) : null;
+    return () => fillFrame([lock && views.described(lock, act), past && views.pastHolds(past)], views.names(list, prefix, act));
   },
   async waits() {
-    return () => show(main, ...(state.waits ? views.waits(state.waits, act) : []));
+    const list = await listWaits();
+    return () => show(main, ...views.waits(list, act));
+  },
+  async oldest() {
+    const list = await getPages("AdminService/ListHolds", { page_size: OLDEST }, "items", Infinity);
+    list.items = list.items.sort((a, b) => a.token - b.token).slice(0, OLDEST);
+    return () => show(main, views.oldest(list, OLDEST, act));
   },
   async sessions(query) {
-    const list = await get("AdminService/ListSessions", { page_size: 100, page_token: query.get("page") || "" });
-    return () => {
-      frame("sessions", () => [section("Sessions", h("div", { id: "list" }))]);
-      show(document.getElementById("list"), ...views.sessions(list, act));
-    };
+    const search = (query.get("search") || "").trim(), isId = /^s_[0-9a-f]{32}$/.test(search);
+    frame("Sessions", "Search", textField("search", "Search", "Client, identity or session ID"));
+    const list = await getPages("AdminService/ListSessions", { search, ...(isId ? {} : pageOf(query)) }, "sessions", isId ? 1 : PAGE_SIZE);
+    if (isId) list.next_page_token = "";
+    const isOnly = search && list.sessions.length === 1 && !query.has("page");
+    const session_id = isId ? search : isOnly ? list.sessions[0].session_id : null;
+    const locks = session_id && await get("AdminService/ListHolds", { session_id, ...pageOf(query) }).catch((error) => {
+      if (error.reason !== "SESSION_NOT_FOUND") throw error;
+      return null;
+    });
+    const nextLocks = (page) => go("sessions", { search: session_id, page });
+    return () => fillFrame([], [...views.sessions(list, search, act), ...(locks ? views.sessionLocks(locks, { ...act, page: nextLocks }) : [])]);
   },
 };
 
-// The part of a page that stays while its data is updated.
-function frame(page, make) {
-  if (main.dataset.frame === page) return;
-  main.dataset.frame = page;
-  main.replaceChildren(...make());
+// --- Polling. The verdict has its own requests, so that a page that waits for a leader does not delay it ---
+
+function addSample(monitor) {
+  const before = state.history.at(-1);
+  if (before && monitor.node && before.node && monitor.node.grants < before.node.grants) state.history = []; // another cluster
+  // The node updates its figures five times a second: rates between two close samples would be noise.
+  if (!state.history.length || monitor.now_ms - before.now_ms >= EVERY_MS * 0.75) state.history.push(monitor);
+  state.history = state.history.filter((m) => monitor.now_ms - m.now_ms <= SPAN_S * 1000);
+}
+
+async function loadHealth() {
+  const status = await get("AdminService/Status", { all_nodes: true }), monitor = await get("Monitor");
+  if (!status.verdict) throw new Error("this node now runs an earlier release: reload the page");
+  addSample(monitor);
+  return { status, monitor };
+}
+
+function onAnswer(error) {
+  if (error?.reason?.startsWith("CREDENTIAL_") && !state.refusal) {
+    credential.forget();
+    state.refusal = `Not signed in: ${error.message}.`;
+    main.replaceChildren();
+    content.value = null;
+    if (!dialog.open) signIn();
+  }
+  isDrawn = false;
+  draw();
+}
+
+const health = new Feed(EVERY_MS, loadHealth, onAnswer);
+const deadlocks = new Feed(2 * EVERY_MS, listWaits, onAnswer);
+let content, isDrawn = false;
+
+function tick() {
+  if (!document.hidden && !state.refusal) for (const feed of [health, content, deadlocks]) feed.poll();
+  draw();
+}
+
+function refresh() {
+  for (const feed of [health, content, deadlocks]) feed.expire();
+  tick();
+}
+
+function openPage() {
+  const { page, query } = place();
+  content = new Feed(EVERY_MS, () => pages[page](query), onAnswer);
+  main.replaceChildren();
+  for (const link of document.querySelectorAll("nav a")) {
+    if (link.hash === "#" + page) link.setAttribute("aria-current", "page");
+    else link.removeAttribute("aria-current");
+  }
+  tick();
 }
 
 // --- Drawing ---
 
-function drawHead() {
-  const leader = document.getElementById("leader"), gateway = state.monitor && state.monitor.gateway;
-  const is_good = !state.failure && gateway && gateway.has_leader;
-  leader.className = is_good ? "good" : state.refusal ? "" : "bad";
-  leader.textContent = is_good ? `leader: node ${gateway.leader_id}` : state.refusal ? "not signed in" : state.failure ? "no answer" : "no leader";
-  for (const link of document.querySelectorAll("nav a")) {
-    if (link.hash === "#" + place().page) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
-  }
+const causeOf = (error) => (!error || error instanceof TypeError || error.name === "TimeoutError" ? "this node does not answer" : error.message);
+const isFailing = (feed) => !state.refusal && !feed.current && Boolean(feed.error || feed.value);
+
+// The class and the text.
+function headline() {
+  const verdict = health.current?.status.verdict;
+  if (state.refusal) return ["", "not signed in"];
+  if (!verdict) return isFailing(health) ? ["bad", "no answer: state unknown"] : ["", "…"];
+  return [{ ok: "good", warning: "warn" }[verdict.level] || "bad", verdict.summary + (verdict.leader_id ? ` · leader: node ${verdict.leader_id}` : "")];
 }
 
-function drawNotices() {
-  const notices = [];
-  if (state.refusal) notices.push(h("p", { class: "notice" }, state.refusal));
-  else if (state.failure) notices.push(h("p", { class: "notice bad" }, state.failure));
-  else if (state.monitor && !state.monitor.gateway.has_leader)
-    notices.push(h("p", { class: "notice bad" }, "No leader can be reached: no lock is granted. Check that most nodes are running."));
-  if (state.monitor && state.monitor.node && state.monitor.node.is_disk_full)
-    notices.push(h("p", { class: "notice bad" }, "This node's disk is full: new locks are refused until you free some space."));
-  for (const { zone_warning } of (state.status && state.status.nodes) || []) // only the leader has one
-    if (zone_warning) notices.push(h("p", { class: "notice" }, `Warning: ${zone_warning}.`));
-  for (const cycle of (state.waits && state.waits.cycles) || [])
-    notices.push(h("p", { class: "notice" }, `Deadlock: ${views.cycleText(cycle)}.`));
-  show(document.getElementById("notices"), ...notices);
+function drawHead() {
+  const [kind, text] = headline(), status = health.value?.status;
+  const where = status ? `cluster ${status.cluster}, ${status.node_id ? `node ${status.node_id}` : "a gateway"}` : "";
+  document.getElementById("leader").className = kind;
+  show(document.getElementById("leader"), text);
+  show(document.getElementById("where"), where);
+  document.title = where ? `Fencelock: ${where}` : "Fencelock";
+}
+
+function notices() {
+  if (state.refusal) return [h("p", { class: "notice" }, state.refusal)];
+  if (isFailing(health))
+    return [views.problem({ level: "critical", text: causeOf(health.error), next_step: "Open the dashboard of another node, or run `fencelock status`." })];
+  return views.problems(health.current?.status.verdict.problems || [], deadlocks.current?.cycles || []);
+}
+
+function drawAge() {
+  const feed = place().page === "overview" ? health : content, note = document.getElementById("age");
+  const isOld = isFailing(feed), cause = feed.error ? causeOf(feed.error) : "no newer answer has arrived";
+  main.classList.toggle("old", isOld && feed.value !== null);
+  note.hidden = !isOld;
+  if (isOld) show(note, feed.value ? `The data below is ${duration(1000 * Math.ceil(feed.ageMs / 1000))} old: ${cause}.` : `No data: ${cause}.`);
 }
 
 // A button that is redrawn between press and release would lose the click.
 let isPressed = false;
-for (const [type, value] of [["pointerdown", true], ["pointerup", false], ["pointercancel", false]])
-  window.addEventListener(type, () => { isPressed = value; }, true);
+for (const [type, value] of [["pointerdown", true], ["pointerup", false], ["pointercancel", false], ["contextmenu", false], ["blur", false]])
+  window.addEventListener(type, () => { isPressed = value; }, type !== "blur");
 
-let latest = 0;
-
-async function refresh() {
-  const number = ++latest, { page, query } = place();
-  try {
-    await update();
-    const draw = await pages[page](query);
-    if (number !== latest || isPressed) return; // the user has left this page, or is about to
-    state.failure = state.refusal = null;
-    if (main.dataset.page !== location.hash) {
-      main.dataset.page = location.hash;
-      if (main.dataset.frame !== page) main.replaceChildren();
-    }
-    if (!["names", "sessions"].includes(page)) delete main.dataset.frame;
-    draw();
-  } catch (error) {
-    if (number !== latest) return;
-    if (error.reason && error.reason.startsWith("CREDENTIAL_")) {
-      credential.forget();
-      state.refusal = `Not signed in: ${error.message}.`;
-      if (!dialog.open) signIn();
-    }
-    state.failure = error instanceof TypeError || error.name === "TimeoutError" ? "This node does not answer. The page shows the last data received." : error.message;
-  }
+function draw() {
   drawHead();
+  if (isPressed) return;
   drawAccount();
-  drawNotices();
+  show(document.getElementById("notices"), ...notices());
+  drawAge();
+  if (!isDrawn && !state.refusal) content.value?.();
+  isDrawn = true;
 }
 
 document.getElementById("sign").addEventListener("click", signInOrOut);
-window.addEventListener("hashchange", refresh);
-window.addEventListener("resize", () => { if (place().page === "overview") refresh(); });
-setInterval(() => { if (!document.hidden && !dialog.open && !state.refusal) refresh(); }, EVERY_MS);
-refresh();
+document.addEventListener("visibilitychange", tick);
+window.addEventListener("hashchange", openPage);
+window.addEventListener("resize", () => { isDrawn = false; });
+setInterval(tick, TICK_MS);
+openPage();

@@ -20,6 +20,9 @@ class CallError extends Error {
 }
 
 async function readResponse(response) {
+  // A reverse proxy answers with its own page when the node is down.
+  if (!(response.headers.get("Content-Type") || "").includes("json"))
+    throw new Error(`a proxy answers in place of this node, with HTTP status ${response.status}`);
   const document = await response.json();
   if (!response.ok) throw new CallError(document.error);
   return document;
@@ -38,7 +41,17 @@ export const credential = {
 
 export async function get(path, query = {}) {
   const text = new URLSearchParams(query).toString();
-  return readResponse(await fetch(`/v1/${path}${text ? "?" + text : ""}`, { headers: credential.headers(), signal: AbortSignal.timeout(8000) }));
+  return readResponse(await fetch(`/v1/${path}${text ? "?" + text : ""}`, { headers: credential.headers(), cache: "no-store", signal: AbortSignal.timeout(8000) }));
+}
+
+// A page of a list can be empty without being the last. Joins pages until there are `wanted` items in the field `key`.
+export async function getPages(path, query, key, wanted) {
+  let all = await get(path, query);
+  while (all.next_page_token && all[key].length < wanted) {
+    const next = await get(path, { ...query, page_token: all.next_page_token });
+    all = { ...next, [key]: all[key].concat(next[key]) };
+  }
+  return all;
 }
 
 export async function post(path, body) {
@@ -66,12 +79,14 @@ export function duration(ms) {
 }
 
 // On a phone, rows with more than three columns are shown as cards. A column: [title, function from row to cell, "number"?].
-export function table(columns, rows, empty) {
+// A column is left out if all its cells are null.
+export function table(allColumns, rows, empty) {
+  const columns = allColumns.filter(([, cell]) => rows.some((row) => cell(row) !== null));
   if (rows.length === 0) return h("p", { class: "empty" }, empty);
   return h("table", { class: columns.length > 3 ? "cards" : undefined },
     h("thead", {}, h("tr", {}, columns.map(([title, , kind]) => h("th", { class: kind }, title)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, columns.map(([title, cell, kind]) =>
-      h("td", { class: kind, "data-label": title }, cell(row)))))));
+      h("td", { class: kind, "data-label": title }, cell(row) ?? (title ? "–" : "")))))));
 }
 
 export function section(title, ...children) {
@@ -83,6 +98,10 @@ export function show(element, ...children) {
   const next = h("div", {}, ...children), controls = () => [...element.querySelectorAll("a, button, input")];
   const focused = controls().indexOf(document.activeElement);
   if (element.innerHTML === next.innerHTML) return;
+  const ids = () => [...element.querySelectorAll(".id")];
+  const selected = getSelection().isCollapsed ? null : ids().find((id) => getSelection().containsNode(id, true));
   element.replaceChildren(...next.childNodes);
+  const same = selected && ids().find((id) => id.textContent === selected.textContent);
+  if (same) getSelection().selectAllChildren(same); // the user is about to copy it
   if (focused >= 0 && controls()[focused]) controls()[focused].focus({ preventScroll: true });
 }

@@ -29,10 +29,7 @@ function path(points, x, y) {
   return drawn;
 }
 
-function last(points) {
-  for (let i = points.length - 1; i >= 0; i--) if (points[i][1] !== null) return points[i][1];
-  return null;
-}
+const last = (points) => (points.length > 0 ? points.at(-1)[1] : null);
 
 // `series`: [{ name, points: [[seconds, value or null], ...], missing }, ...]; the newest point is now. `missing` is shown
 // when there is no value.

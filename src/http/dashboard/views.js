@@ -3,6 +3,34 @@ import { count, duration, h, section, table } from "./page.js";
 import { plot } from "./plot.js";
 
 const name = (text, act) => h("button", { class: "link name", type: "button", click: () => act.open(text) }, text);
+const id = (value) => h("span", { class: "name id" }, `${value}`);
+const note = (text) => h("p", { class: "soft" }, text);
+const value = (of) => (of.value ? h("span", { class: "name value" }, of.value) : null);
+const danger = (verb, click) => h("button", { class: "danger", type: "button", click }, verb);
+const nextPage = (list, act) =>
+  (list.next_page_token ? h("p", {}, h("button", { type: "button", click: () => act.page(list.next_page_token) }, "Next page")) : null);
+const otherHomes = (list) => (list.other_homes.length > 0 ? note(`This list lacks other clusters: ${list.other_homes.join(", ")}.`) : null);
+
+// Leads to the client's session. An ID that ends in zeros is hidden from this user.
+function client(of, act) {
+  const search = of.session_id && !/0{16}$/.test(of.session_id) ? of.session_id : of.client;
+  return search ? h("button", { class: "link", type: "button", title: search, click: () => act.sessions(search) }, of.client || search) : "(no name)";
+}
+
+// --- What needs an operator ---
+
+const DEADLOCKS_SHOWN = 3;
+
+export function problem({ level, text, next_step }) {
+  return h("p", { class: { critical: "notice bad", notice: "notice quiet" }[level] || "notice" },
+    h("b", {}, `${text[0].toUpperCase()}${text.slice(1)}. `), next_step.split("`").map((part, i) => (i % 2 ? h("code", {}, part) : part)));
+}
+
+export function problems(ofVerdict, cycles) {
+  const deadlocks = cycles.slice(0, DEADLOCKS_SHOWN).map((cycle) => `Deadlock: ${cycleText(cycle)}.`);
+  if (cycles.length > DEADLOCKS_SHOWN) deadlocks.push(`The page Waits has all ${cycles.length} deadlocks.`);
+  return [...ofVerdict.map(problem), ...deadlocks.map((text) => h("p", { class: "notice" }, text))];
+}
 
 // --- Overview ---
 
@@ -51,7 +79,7 @@ function plots(history, width) {
       ...(history.some(fast)
         ? [{ name: "fast tier p99", points: points(history, 3, times(fast, 0.99)) }] : [])], duration, width),
     plot("Waiting requests", "cluster", [
-      { name: "waiting", points: points(history, 0, (_, b) => (b.node ? b.node.waits : null)) }], count, width),
+      { name: "waiting", points: points(history, 0, (_, b) => (b.node && b.gateway.has_leader ? b.node.waits : null)) }], count, width),
     plot("Log latency", "this node, p99", [
       { name: "log sync", points: points(history, 3, times(write, 0.99)) },
       { name: "commit", points: points(history, 3, times(commit, 0.99)), missing: isLeader ? "no data" : "not leader" }], duration, width),
@@ -101,13 +129,12 @@ function top(title, note, list, columns, empty) {
 export function overview(state, act, width) {
   const { monitor, history, status, placement } = state, node = monitor.node;
   const now = history.length > 1 ? rate(history.at(-2), history.at(-1), (m) => (m.node ? m.node.grants : null)) : null;
-  const parts = [];
-  if (node) {
-    parts.push(h("div", { class: "tiles" }, tile("Grants per second", now === null ? "…" : count(now)), tile("Held", count(node.holds)),
-      tile("Waiting requests", count(node.waits)), tile("Names in use", count(node.names)), tile("Sessions", count(node.sessions))));
-  }
+  // Only the leader's counts are current.
+  const leader = status.nodes.find((n) => n.node_id === status.verdict.leader_id), figure = (key) => (leader ? count(leader[key]) : "unknown");
+  const parts = [h("div", { class: "tiles" }, node && tile("Grants per second", now === null ? "…" : count(now)), tile("Held", figure("holds")),
+    tile("Waiting requests", figure("waits")), tile("Names in use", figure("names")), tile("Sessions", figure("sessions"))), nodes(status)];
   parts.push(h("div", { class: "two" }, plots(history, width)));
-  if (node) {
+  if (node && leader) {
     parts.push(h("div", { class: "two" },
       top("Busiest names", "last 30 seconds", node.busiest, [
         ["Name", (n) => name(n.name, act)], ["Acquires per second", (n) => count(n.per_s), "number"]], "No acquires."),
@@ -115,7 +142,6 @@ export function overview(state, act, width) {
         ["Name", (n) => name(n.name, act)], ["Per second", (n) => count(n.per_s), "number"],
         ["Waiters", (n) => count(n.waiters), "number"]], "No contention.")));
   }
-  if (status) parts.push(nodes(status));
   if (placement && placement.table) parts.push(clusters(placement));
   return parts;
 }
@@ -138,63 +164,113 @@ export function names(list, prefix, act) {
     below.length > 0 ? h("div", { class: "folders" }, below.map((folder) =>
       h("button", { class: "tag name", type: "button", click: () => act.prefix(folder) }, folder))) : null,
     table([
-      ["Name", (i) => name(i.name, act)], ["Held by", (i) => (i.holders > 1 ? `${i.client} and ${i.holders - 1} more` : i.client || "–")],
-      ["Held for", (i) => (i.holders ? duration(i.held_for_ms) : "–"), "number"], ["Mode", (i) => mode(i.mode, i.limit)],
+      ["Name", (i) => name(i.name, act)], ["Held by", heldBy], ["Value", value],
+      ["Held for", (i) => (i.holders ? duration(i.held_for_ms) : "–"), "number"],
+      ["Lease left", (i) => (i.lease_left_ms ? duration(i.lease_left_ms) : null), "number"], ["Mode", (i) => mode(i.mode, i.limit)],
       ["Waiting", (i) => count(i.waiters), "number"]], list.items, prefix ? "No locks with this prefix." : "No locks."),
-    list.next_page_token ? h("p", {}, h("button", { type: "button", click: () => act.page(list.next_page_token) }, "Next page")) : null,
+    otherHomes(list), nextPage(list, act),
   ];
 }
 
-const mode = (m, limit) => (m === "COUNTED" ? `counted, ${limit} permits` : (m || "–").toLowerCase());
+const BLOCKS = { MIN_HOLD: "minimum hold", LOCK_DELAY: "lock delay", RESERVED: "reserved for a set" };
+const CAUSES = { SESSION_ENDED: "session ended by an operator", FORCE_RELEASED: "taken by an operator" };
+const inWords = (constant) => (!constant || constant.endsWith("_UNSPECIFIED") ? null : constant.toLowerCase().replaceAll("_", " "));
+const mode = (m, limit) => (m === "COUNTED" && limit ? `counted, ${limit} permits` : inWords(m) || "–");
+const slot = (of) => of.slot ?? null;
+
+function heldBy(item) {
+  if (item.holders > 0) return (item.client || "(no name)") + (item.holders > 1 ? ` and ${item.holders - 1} more` : "");
+  return item.block ? `${item.block.client || "(no name)"} (${BLOCKS[item.block.kind]})` : "–";
+}
+
+const heading = (total, shown, what) => h("h2", {}, `${count(total)} ${what}`, h("small", {}, shown < total ? `showing ${shown}` : ""));
+
+function blocks(d, act) {
+  if (d.block_count === 0) return d.lock_delay_left_ms > 0 ? note(`Lock delay: not granted for another ${duration(d.lock_delay_left_ms)}.`) : null;
+  return [heading(d.block_count, d.blocks.length, "blocking"), table([
+    ["Owner", (b) => b.client || "(no name)"], ["Why", (b) => BLOCKS[b.kind]], ["Its set waits for", (b) => (b.waits_for ? name(b.waits_for, act) : null)],
+    ["Slot", slot, "number"], ["Token", (b) => (b.token ? id(b.token) : null), "number"], ["Time left", (b) => duration(b.left_ms), "number"],
+    ["", (b) => (b.token ? danger("End", () => act.unblock(d.name, b)) : null), "number"]], d.blocks, "")];
+}
 
 export function described(d, act) {
-  return section(h("span", {}, h("span", { class: "name" }, d.name), h("small", {}, mode(d.mode, d.limit))),
-    d.lock_delay_left_ms > 0 ? h("p", { class: "soft" }, `Lock delay: not granted for another ${duration(d.lock_delay_left_ms)}.`) : null,
+  const isFast = d.tier === "FAST";
+  return h("section", { id: "described" },
+    h("h2", {}, id(d.name), h("small", {}, isFast ? "fast lock, without a history" : d.held ? mode(d.mode, d.limit) : "")),
     table([
-      ["Held by", (o) => o.client || "(no name)"], ["Token", (o) => `${o.token}`, "number"], ["Held for", (o) => duration(o.held_for_ms), "number"],
-      ["Lease left", (o) => duration(o.lease_left_ms), "number"],
-      ["", (o) => h("button", { class: "danger", type: "button", click: () => act.force(d.name, o) }, "Force release"), "number"]],
-    d.holders, "Not held."),
-    d.holders.length < d.holder_count ? h("p", { class: "soft" }, `Showing ${d.holders.length} of ${count(d.holder_count)} holders.`) : null,
-    d.waiter_count > 0 ? h("h2", {}, `${count(d.waiter_count)} waiting`, h("small", {}, d.waiters.length < d.waiter_count ? `showing ${d.waiters.length}` : "")) : null,
-    d.waiter_count > 0 ? table([
-      ["Client", (w) => w.client || "(no name)"], ["Waiting for", (w) => duration(w.waiting_for_ms), "number"], ["Mode", (w) => mode(w.mode, 0)]], d.waiters, "") : null);
+      ["Held by", (o) => client(o, act)], ["Value", value], ["Slot", slot, "number"], ["Token", (o) => id(o.token || o.fast_token), "number"],
+      ["Held for", (o) => duration(o.held_for_ms), "number"],
+      ["Lease left", (o) => (o.lease_left_ms ? duration(o.lease_left_ms) + (o.is_lease ? ", no heartbeats" : "") : null), "number"],
+      ["", (o) => (isFast ? null : danger("Force release", () => act.force(d.name, o))), "number"]], d.holders, "Not held."),
+    d.holders.length < d.holder_count ? note(`Showing ${d.holders.length} of ${count(d.holder_count)} holders.`) : null,
+    blocks(d, act),
+    d.waiter_count > 0 ? [heading(d.waiter_count, d.waiters.length, "waiting"), table([
+      ["Client", (w) => client(w, act)], ["Waiting for", (w) => duration(w.waiting_for_ms), "number"], ["Mode", (w) => mode(w.mode, 0)]], d.waiters, "")] : null);
+}
+
+export function pastHolds(past) {
+  return section("History", table([
+    ["Holder", (o) => o.client || "(no name)"], ["Identity", (o) => o.identity || null], ["Value", value], ["Token", (o) => id(o.token), "number"],
+    ["Held for", (o) => duration(o.held_for_ms), "number"], ["Ended", (o) => (inWords(o.cause) ? `${duration(o.ended_ago_ms)} ago` : null), "number"],
+    ["Cause", (o) => CAUSES[o.cause] || inWords(o.cause) || "still held"], ["By", (o) => o.by || null], ["Reason", (o) => o.reason || null]],
+  past.holds, "No holders are recorded."),
+  note((past.more ? "“fencelock history” has more. " : "") +
+    `The record covers releases of the last ${duration(past.complete_for_ms)}, and losses of the last ${duration(past.losses_complete_for_ms)}.`));
+}
+
+export function oldest(list, max, act) {
+  return section(h("span", {}, "Oldest holds", h("small", {}, `strict locks, at most ${max}`)), table([
+    ["Name", (i) => name(i.name, act)], ["Held by", (i) => client(i, act)], ["Held for", (i) => duration(i.for_ms), "number"],
+    ["Token", (i) => id(i.token), "number"], ["Waiting", (i) => count(i.waiters), "number"]], list.items, "No locks are held."), otherHomes(list));
 }
 
 // --- Waits ---
 
-export function cycleText(cycle) {
-  const who = (step) => step.client || step.session_id.slice(0, 8);
+function cycleText(cycle) {
+  const who = (step) => step.client || "(no name)";
   const next = (i) => cycle.steps[(i + 1) % cycle.steps.length];
   return cycle.steps.map((step, i) => `${i === 0 ? who(step) : "who"} waits for ${step.waits_for}, held by ${who(next(i))}`).join(", ");
 }
 
 export function waits(list, act) {
-  const oldest = (n) => Math.max(...n.waiters.map((w) => w.for_ms), 0);
-  const sorted = [...list.names].sort((a, b) => oldest(b) - oldest(a));
-  const who = (requests) => requests.slice(0, 5).map((r) => r.client || r.session_id.slice(0, 8)).join(", ") +
-    (requests.length > 5 ? ` and ${requests.length - 5} more` : "");
+  const longest = (n) => Math.max(...n.waiters.map((w) => w.for_ms), 0);
+  const sorted = [...list.names].sort((a, b) => longest(b) - longest(a));
+  const who = (requests) => h("span", {},
+    requests.slice(0, 5).flatMap((r, i) => [i > 0 ? ", " : "", client(r, act), r.is_reserved ? ` (${BLOCKS.RESERVED})` : ""]),
+    requests.length > 5 ? ` and ${requests.length - 5} more` : "");
   return [
     list.cycles.length > 0 ? section("Deadlocks", h("p", { class: "soft" },
       "These clients wait for each other. A deadlock ends when a wait times out, a lock is released, or you end a session."),
     h("ul", {}, list.cycles.map((c) => h("li", {}, cycleText(c))))) : null,
-    section("Waiting requests", table([
-      ["Name", (n) => name(n.name, act)], ["Held by", (n) => who(n.holders) || "–"],
-      ["Waiting", (n) => who(n.waiters)], ["Longest wait", (n) => duration(oldest(n)), "number"]], sorted, "No waiting requests."),
-    list.more ? h("p", { class: "soft" }, "More requests are waiting than shown.") : null),
+    section(h("span", {}, "Waiting requests", h("small", {}, "strict locks")), table([
+      ["Name", (n) => name(n.name, act)], ["Held by", (n) => (n.holders.length > 0 ? who(n.holders) : "nobody: open the name")],
+      ["Waiting", (n) => who(n.waiters)], ["Longest wait", (n) => duration(longest(n)), "number"]], sorted, "No waiting requests."),
+    list.more ? note("More requests are waiting than shown, and deadlocks may be missing.") : null, otherHomes(list)),
   ];
 }
 
 // --- Sessions ---
 
-export function sessions(list, act) {
+function life(session) {
+  if (!session.is_lease) return `${duration(session.silent_ms)} ago (TTL ${duration(session.ttl_ms)})`;
+  return session.lease_left_ms ? `none: a lease, ${duration(session.lease_left_ms)} left` : "none: a lease";
+}
+
+export function sessions(list, search, act) {
   return [
     table([
-      ["Client", (s) => s.client || "(no name)"], ["Identity", (s) => s.identity || "–"], ["Session", (s) => h("span", { class: "name" }, s.session_id.slice(0, 10) + "…")],
+      ["Client", (s) => client(s, act)], ["Identity", (s) => s.identity || null], ["Session", (s) => id(s.session_id)],
       ["Holds", (s) => count(s.holds), "number"], ["Waits", (s) => count(s.waits), "number"],
-      ["Last heartbeat", (s) => `${duration(s.silent_ms)} ago (TTL ${duration(s.ttl_ms)})`, "number"], ["Age", (s) => duration(s.age_ms), "number"],
-      ["", (s) => h("button", { class: "danger", type: "button", click: () => act.end(s) }, "End"), "number"]],
-    list.sessions, "No open sessions."),
-    list.next_page_token ? h("p", {}, h("button", { type: "button", click: () => act.page(list.next_page_token) }, "Next page")) : null,
+      ["Last heartbeat", life, "number"], ["Age", (s) => duration(s.age_ms), "number"],
+      ["", (s) => danger("End", () => act.end(s)), "number"]], list.sessions, search ? "No open session matches." : "No open sessions."),
+    list.only_own ? note("Without the right “admin”, you see only the sessions of your identity.") : null,
+    otherHomes(list), nextPage(list, act),
   ];
+}
+
+export function sessionLocks(list, act) {
+  return [h("h2", {}, "Locks of this session", h("small", {}, "strict locks: holds, then waits")), table([
+    ["Name", (i) => name(i.name, act)], ["State", (i) => (i.token ? "holds" : "waits")], ["Mode", (i) => i.mode],
+    ["For", (i) => duration(i.for_ms), "number"], ["Token", (i) => (i.token ? id(i.token) : null), "number"],
+    ["Waiting", (i) => count(i.waiters), "number"]], list.items, "None."), nextPage(list, act)];
 }
