@@ -1,6 +1,9 @@
 # Alerts for Prometheus. How to load them: docs/monitoring.md. Adjust the numbers to your load.
 #
 # One Prometheus can watch several clusters. Give each its own `job`, or its own label `cluster` or `namespace`.
+#
+# The links lead to the runbook that the package fencelockd installs. To use a copy on your own web server:
+#   sed -i 's|file:///usr/share/doc/fencelockd|https://wiki.example.com/fencelock|' fencelock.yaml
 groups:
   - name: fencelock
     rules:
@@ -17,7 +20,7 @@ groups:
           description: >-
             Nobody can acquire or release locks. Fewer than a majority of the nodes work together, or Prometheus
             reaches no node.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#no-leader
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#no-leader
 
       # A rolling restart changes the leader a few times, but not for 15 minutes.
       - alert: FencelockLeaderChanges
@@ -28,7 +31,7 @@ groups:
           summary: The leader of cluster {{ $labels.job }} changes often
           description: >-
             The leader changed {{ $value }} times in ten minutes. Each change stops new locks for about a second.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#the-leader-changes-often
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#the-leader-changes-often
 
       # The other nodes say which node is down. If none of them can, Prometheus says which targets do not answer.
       - alert: FencelockNodeDown
@@ -44,7 +47,7 @@ groups:
           description: >-
             {{ if $labels.peer }}No other node reaches it.{{ else }}Prometheus cannot scrape it.{{ end }}
             The cluster works as long as a majority of the nodes is up.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-node-is-down
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-down
 
       - alert: FencelockNodeLostData
         expr: sum by (cluster, namespace, job) (increase(fencelock_greetings_refused_total{reason="lost_data"}[10m])) > 0
@@ -52,7 +55,7 @@ groups:
         annotations:
           summary: A node of cluster {{ $labels.job }} lost its data
           description: A node started with an empty directory. It does not vote. The logs of the other nodes name it.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-node-lost-its-data
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-lost-its-data
 
       # The node stops itself, so it is refused only once.
       - alert: FencelockNodeRolledBack
@@ -63,7 +66,7 @@ groups:
           description: >-
             The directory of a node was restored from an older copy, so the node stopped itself. The logs of the other
             nodes name it.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-node-refuses-its-directory
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-refuses-its-directory
 
       # Not increase(): the series begins with the first such answer.
       - alert: FencelockStatesDiffer
@@ -77,7 +80,7 @@ groups:
           description: >-
             No new locks are granted: two nodes disagree, and a third node that could decide is down. Clients keep the
             locks that they hold.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#states-differ
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#states-differ
 
       - alert: FencelockDiskFull
         expr: fencelock_node_disk_full == 1
@@ -86,7 +89,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full
           description: When a majority of the disks is full, no new locks are granted.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-disk-is-full
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-full
 
       - alert: FencelockDiskSlow
         expr: >-
@@ -99,7 +102,7 @@ groups:
           description: >-
             One in a hundred writes to the log takes longer than {{ $value | humanizeDuration }}. Several slow disks make
             every acquire slow.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-disk-is-slow
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
 
       - alert: FencelockMemoryFull
         expr: fencelock_node_memory_full == 1
@@ -108,7 +111,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has too little memory'
           description: When the leader or a majority has too little memory, no new locks are granted.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#memory-is-full
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#memory-is-full
 
       - alert: FencelockSessionsExpire
         expr: sum by (cluster, namespace, job) (increase(fencelock_holds_ended_total{cause="expired"}[10m])) > 10
@@ -118,7 +121,7 @@ groups:
           description: >-
             {{ printf "%.0f" $value }} locks were lost in ten minutes, because the sessions of their holders expired.
             The holders crashed, were paused, or did not reach the cluster.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#locks-were-lost
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#locks-were-lost
 
       # Wait: while a node is replaced, its zone has one more.
       - alert: FencelockZones
@@ -128,7 +131,7 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} may not survive the loss of a zone
           description: Too many nodes are in one zone, or a node has no zone. `fencelock status` says which.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#too-many-nodes-in-one-zone
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#too-many-nodes-in-one-zone
 
       # Only for prefixes that you set with `metrics_prefix`. Others may have locks that are held for months, as for
       # leader election.
@@ -138,7 +141,7 @@ groups:
         annotations:
           summary: A lock under {{ $labels.prefix }} is held too long
           description: The oldest lock under {{ $labels.prefix }} has been held for {{ $value | humanizeDuration }}.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-lock-is-held-too-long
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-lock-is-held-too-long
 
       - alert: FencelockForcedRelease
         expr: sum by (cluster, namespace, job) (increase(fencelock_holds_ended_total{cause="forced"}[1h])) > 0
@@ -148,7 +151,7 @@ groups:
           description: >-
             {{ printf "%.0f" $value }} locks were released by force in the last hour. `fencelock history` says by whom and
             why.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#an-operator-took-a-lock
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#an-operator-took-a-lock
 
       - alert: FencelockUnknownCredentials
         expr: sum by (cluster, namespace, job) (increase(fencelock_gateway_unknown_credentials_total[10m])) > 10
@@ -158,7 +161,7 @@ groups:
           description: >-
             {{ printf "%.0f" $value }} calls in ten minutes had an unknown or revoked credential. The audit log names the
             addresses.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#clients-are-refused-credential-or-rule
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#clients-are-refused-credential-or-rule
 
       - alert: FencelockConnectionsEvicted
         expr: sum by (cluster, namespace, job, instance) (increase(fencelock_connections_evicted_total[10m])) > 10
@@ -168,7 +171,7 @@ groups:
           description: >-
             It closed {{ printf "%.0f" $value }} connections of unauthenticated clients in ten minutes, to free memory or
             file descriptors.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#connections-are-closed
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#connections-are-closed
 
       - alert: FencelockRedisDown
         expr: min by (cluster, namespace, job, server) (fencelock_fast_server_ready) == 0
@@ -177,7 +180,7 @@ groups:
         annotations:
           summary: Redis server {{ $labels.server }} does not serve fast locks
           description: Clients cannot get fast locks from this server. Strict locks are not affected.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#redis-does-not-serve-fast-locks
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 
       - alert: FencelockMoveOpen
         expr: max by (cluster, namespace, job) (fencelock_placement_moving) == 1
@@ -186,7 +189,7 @@ groups:
         annotations:
           summary: A move of names between clusters stays open
           description: Clients cannot acquire the idle names of this move. Run `fencelock placement sync`.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-move-stays-open
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-move-stays-open
 
       # Lower the number if your certificates are valid for less than two weeks.
       - alert: FencelockCertificateExpires
@@ -197,4 +200,15 @@ groups:
           description: >-
             The certificate "{{ $labels.of }}" expires in {{ $value | humanizeDuration }}. After that, clients and other
             nodes refuse this node.
-          runbook_url: https://github.com/fencelock/fencelock/blob/main/docs/runbook.md#a-certificate-expires-soon
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon
+
+      # Lower the number if your lists are valid for less than two days.
+      - alert: FencelockRevocationListExpires
+        expr: fencelock_revocation_list_expiry_timestamp_seconds - time() < 86400
+        labels: {severity: critical}
+        annotations:
+          summary: A revocation list of {{ $labels.instance }} expires soon
+          description: >-
+            A list in "{{ $labels.of }}" expires in {{ $value | humanizeDuration }}. After that, this node refuses all
+            certificates of that CA.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon

@@ -127,3 +127,13 @@ tests:
           - {labels: '{alertname="FencelockMoveOpen", job="open move"}', value: 1}
           - {labels: '{alertname="FencelockRedisDown", job="redis"}', value: 1}
           - {labels: '{alertname="FencelockCertificateExpires", job="certificate"}', value: 1}
+
+  - name: a revocation list has a day left
+    interval: 1m
+    input_series:
+      - {series: 'fencelock_revocation_list_expiry_timestamp_seconds{job="fencelock", instance="1", of="ca"}', values: '87000x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: [{labels: '{alertname="FencelockRevocationListExpires", job="fencelock", instance="1"}', value: 1}]

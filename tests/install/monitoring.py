@@ -31,7 +31,7 @@ class Files(unittest.TestCase):
         headings = re.findall(r"^## (.*)$", read(ROOT, "docs", "runbook.md"), re.MULTILINE)
         anchors = {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
         alerts = read(FILES, "alerts.yaml")
-        links = re.findall(r"runbook_url: \S+/docs/runbook.md#(\S+)$", alerts, re.MULTILINE)
+        links = re.findall(r"runbook_url: file:///usr/share/doc/fencelockd/runbook.md#(\S+)$", alerts, re.MULTILINE)
         self.assertEqual(len(links), alerts.count("- alert:"))
         self.assertEqual(set(links) - anchors, set())
 
@@ -83,6 +83,8 @@ class Live(unittest.TestCase):
         self.assertLessEqual({label for labels in re.findall(r"\bby \(([^)]*)\)", expression) for label in labels.split(", ")},
                              known, expression)
         for metric, matchers in re.findall(r"\b((?:fencelock|process)_\w+)(?:{([^}]*)})?", expression):
+            if "revocation_list" in metric:  # tests/cluster/oncall.py has such a list
+                continue
             selector = metric + "{" + ",".join(f'{label}!=""' for label in re.findall(r"(\w+)[!=]", matchers) if label != "namespace") + "}"
             wait_for(lambda: self.prometheus.ask(f"count({selector})"), f"{selector}, for {expression}")
 
