@@ -177,7 +177,7 @@ async function aSessionIsEnded(page, sessions) {
   await page.getByRole("button", { name: "End session" }).click();
   await page.locator("tr", { hasText: "settler-eu-2" }).waitFor({ state: "detached", timeout: PATIENCE });
   assert.equal((await sessions.waits[0]).granted, true);
-  await page.locator("#notices .notice").waitFor({ state: "detached", timeout: PATIENCE });
+  await page.locator("#notices .notice", { hasText: "Deadlock" }).waitFor({ state: "detached", timeout: PATIENCE });
 }
 
 async function lostNodesAreReported(page, cluster, own) {

@@ -4,6 +4,7 @@ foreach name, seconds : {
     'cli_run': 20,
     'cli_cluster': 20,
     'http_api': 15,
+    'oncall': 15,
     'revocation': 40,
     'rights': 20,
     'secured': 10,

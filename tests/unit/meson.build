@@ -26,7 +26,7 @@ unit_tests = [
     [['raft_transport'], [], [raft_dep, threads]],
     [['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
     [['gateway_cycles', 'gateway_outcome', 'gateway_router', 'gateway_strict', 'gateway_throttle'], [], [gateway_pure_dep]],
-    [['gateway_files'], [], [gateway_dep]],
+    [['gateway_files', 'gateway_verdict'], [], [gateway_dep]],
     [['gateway_calls', 'gateway_fast', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_dep]],
     [['gateway_node'], ['gateway_rig.c', 'solo_node.c'], [gateway_dep]],
     [['http_server'], [], [http_dep, threads]],

@@ -1,0 +1,217 @@
+"""Outages of a real cluster, as the tool, the dashboard in Chromium and Grafana's queries on a Prometheus show them.
+
+Prints how long each took to say the right thing. Run it with scripts/browser-test."""
+import concurrent.futures
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+import unittest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
+from bed import Bed  # noqa: E402
+from cluster import PATIENCE, ROOT, free_ports, wait_for  # noqa: E402
+from disk_bed import DiskBed, can_have_disks  # noqa: E402
+from prometheus import Prometheus  # noqa: E402
+
+with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
+    PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
+SURVIVES, LAST = "locks survive the next failure", "the next failure stops locks"
+NO_LEADER = "no leader: no locks are granted"
+
+
+def eventually(check):
+    """Returns when the assertions of `check` hold."""
+    end = time.monotonic() + PATIENCE
+    while True:
+        try:
+            check()
+            return time.monotonic()
+        except AssertionError:
+            if time.monotonic() > end:
+                raise
+        time.sleep(0.25)
+
+
+class Rig(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.viewer = cls.enterClassContext(subprocess.Popen(
+            ["node", os.environ["FENCELOCK_VIEWER"]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+
+    def start(self, bed):
+        self.http = {i: f"127.0.0.1:{port}" for i, port in zip(bed.nodes, free_ports(len(bed.nodes)))}
+        bed.own_options = {i: ["--http-listen", address] for i, address in self.http.items()}
+        bed.options += ["--disk-reserve", "4MiB"]
+        self.bed = self.enterContext(bed)
+
+    def browse(self, **command):
+        print(json.dumps(command), file=self.viewer.stdin, flush=True)
+        return json.loads(self.viewer.stdout.readline())
+
+    def open(self, node, page="overview"):
+        self.browse(open=f"http://{self.http[node]}/#{page}")
+
+    def check_page(self, **patterns):
+        for look in self.browse():
+            self.assertEqual((look["errors"], look["fits"]), ([], True))
+            for part, pattern in patterns.items():
+                self.assertRegex(look[part], re.compile(pattern, re.IGNORECASE | re.DOTALL))
+
+    def sees(self, name, **patterns):
+        eventually(lambda: self.check_page(**patterns))
+        self.browse(shoot=name)
+
+    def hold(self, client, name, **more):
+        stub = self.bed.lock(1)
+        session = stub.create_session(600000, client)
+        return session, stub.Acquire(session_id=session, name=name, **more)
+
+
+class Outages(Rig):
+    def start(self, bed):
+        super().start(bed)
+        self.prometheus = self.enterContext(Prometheus(bed.dir, list(self.http.values())))
+        self.hold("settler", "invoice/1")
+        self.open(1)
+        self.expect_health()
+
+    def panel(self, title):
+        query = PANELS[title]["targets"][0]["expr"].replace("$job", "fencelock").replace("$namespace", ".*")
+        return (self.prometheus.get("query", query=query) or {"result": []})["result"]
+
+    def check_grafana(self, verdict, problem):
+        texts = PANELS["Verdict"]["fieldConfig"]["defaults"]["mappings"][0]["options"]
+        self.assertEqual([texts[series["value"][1]]["text"] for series in self.panel("Verdict")], [verdict])
+        self.assertEqual([series["metric"]["problem"] for series in self.panel("Needs an operator")], [problem])
+        self.assertEqual(self.panel("Locks, waiters and sessions") == [], verdict in (NO_LEADER, "no node answers"))
+
+    def check_tool(self, code, summary, problem):
+        done = self.bed.tool("status", "--check", check=False)
+        self.assertIn(summary, done.stdout.partition("\n")[0])
+        self.assertIn(problem, done.stdout)
+        self.assertEqual(done.returncode, code, done.stdout)
+
+    def expect(self, name, code, summary, problem, grafana, **page):
+        page = {"color": ("good", "warn", "bad")[code], "head": summary, "notices": f".*{problem}", **page}
+        checks = {"tool": lambda: self.check_tool(code, summary, problem), "dashboard": lambda: self.check_page(**page),
+                  "Grafana": lambda: self.check_grafana(*grafana)}
+        began = time.monotonic()
+        with concurrent.futures.ThreadPoolExecutor(len(checks)) as pool:
+            ends = zip(checks, pool.map(eventually, checks.values()))
+            print(f"{name}:", ", ".join(f"{view} {end - began:.1f} s" for view, end in ends), flush=True)
+        self.browse(shoot=name)
+
+    def expect_health(self):
+        self.expect("healthy", 0, "3 of 3 voters", "no access rules", (SURVIVES, "nothing"), age="^$")
+
+    def test_nodes_die_one_after_the_other(self):
+        self.start(Bed(3))
+        leader = self.bed.leader()
+        first, second = set(self.bed.nodes) - {leader}
+        self.open(leader)
+        self.sees("start", head=f"cluster bed, node {leader}")
+        self.bed.kill(first)
+        self.expect("follower-dead", 1, f"2 of 3 voters: {LAST}", f"node {first} ", (LAST, "a node is down"))
+        self.open(leader, "names")
+        self.sees("names", main="settler")
+        self.bed.kill(second)
+        self.expect("majority-dead", 2, NO_LEADER, "sees 1 of 3 voters", (NO_LEADER, "a node is down"),
+                    age="s old: .*leader")
+        self.open(leader)
+        self.sees("majority-dead-overview", main=r"Held\s+unknown")
+        self.bed.kill(leader)
+        self.expect("all-dead", 2, "no node answers", "", ("no node answers", "a node is down"),
+                    head="no answer", age="s old")
+
+    def test_the_leader_freezes(self):
+        self.start(Bed(3))
+        leader = self.bed.leader()
+        self.open(leader, "names")
+        self.sees("names", main="settler", color="good")
+        self.bed.stop(leader)
+        frozen = 1, f"2 of 3 voters: {LAST}", f"node {leader} ", (LAST, "a node is down")
+        self.expect("leader-frozen", *frozen, color="bad", head="no answer", notices="another node", age="s old")
+        self.bed.cont(leader)
+        self.expect_health()
+
+    def test_disks_fill(self):
+        self.assertTrue(can_have_disks())
+        self.start(DiskBed(3))
+        self.bed.fill(3)
+        self.expect("disk-full", 1, "3 of 3 voters", "the disk of node 3 is full", (SURVIVES, "a disk is full"))
+        self.bed.fill(2)
+        refusal = "no new locks are granted"
+        self.expect("disks-full", 2, refusal, "the disk of node 2 is full", (refusal, "a disk is full"))
+        self.bed.free(2)
+        self.bed.free(3)
+        self.expect_health()
+
+    def test_redis_is_gone(self):
+        port, = free_ports(1)
+        bed = Bed(3, options=["--redis", f"127.0.0.1:{port}"])
+        redis = self.enterContext(subprocess.Popen(
+            ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""],
+            cwd=bed.dir, stdout=subprocess.DEVNULL))
+        self.addCleanup(redis.kill)
+        self.start(bed)
+        self.hold("warmer", "cache/1", tier="FAST", wait_ms=PATIENCE * 1000, timeout=PATIENCE)
+        self.open(1, "names?tier=FAST")
+        self.browse(click="cache/1")
+        self.sees("fast", main="fast lock, without a history.*warmer")
+        redis.kill()
+        self.expect("redis-gone", 1, "3 of 3 voters", f"127.0.0.1:{port} grants no fast locks",
+                    (SURVIVES, "Redis is down"), age="s old")
+
+    def test_a_move_stays_open(self):
+        self.start(Bed(3))
+        other = self.enterContext(Bed(1))
+        with open(os.path.join(other.dir, "table"), "w") as table:
+            table.write(f"version 0\ncoordinator eu\ncluster eu {self.bed.endpoints()}\n"
+                        f"cluster us {other.endpoints()}\nprefix * eu\nprefix us/ us\n")
+        self.bed.tool("placement", "apply", table.name)
+        moving = self.bed.lock(1).GetPlacement().table.replace("version 1", "version 2") + "next prefix * eu\n"
+        for bed in self.bed, other:
+            bed.lock(1).SetPlacement(table=moving)
+        self.open(1, "sessions")
+        self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync", (SURVIVES, "a move is open"),
+                    main="lacks other clusters: us")
+        for command in "sessions", "waits", "holds":
+            self.assertIn("lacks cluster us", self.bed.tool(command).stderr)
+            self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
+        self.bed.tool("placement", "sync")
+        self.expect_health()
+
+
+class StuckJobs(Rig):
+    def setUp(self):
+        self.start(Bed(1))
+        self.stub = self.bed.lock(1)
+
+    def queue(self, client, **request):
+        session = self.stub.create_session(600000, client)
+        self.addCleanup(self.stub.future("Acquire", 600, session_id=session, wait_ms=500000, **request).cancel)
+        wait_for(lambda: self.stub.ListWaits().names, "the wait")
+
+    def test_two_clicks_lead_to_the_culprit(self):
+        _, grant = self.hold("earlier", "backup/orders")
+        self.stub.ForceRelease(name="backup/orders", token=grant.token, by="ops", reason="<b>host is gone</b>")
+        session, _ = self.hold("culprit", "backup/orders")
+        self.stub.Acquire(session_id=session, name="backup/users")
+        self.queue("my-job", name="backup/orders")
+        self.open(1)
+        self.browse(click="Waits")
+        self.browse(click="culprit")
+        self.sees("session", main=f"{session}.*backup/orders.*backup/users")
+        self.browse(click="backup/orders")
+        self.sees("lock", main="culprit.*my-job.*History.*earlier.*taken by an operator.*<b>host is gone</b>")
+        self.browse(click="Oldest")
+        self.sees("oldest", main="Oldest holds.*backup/orders.*backup/users")
+        self.open(1, "sessions?search=my-")
+        self.sees("search", main="^(?!.*culprit).*my-job.*backup/orders.*waits")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

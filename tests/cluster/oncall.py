@@ -1,0 +1,156 @@
+"""What the tool tells an engineer on call. tests/browser/drill.py has more outages."""
+import json
+import os
+import pathlib
+import random
+import re
+import ssl
+import subprocess
+import tempfile
+import time
+import unittest
+import urllib.request
+
+import grpc
+
+from bed import Bed, Stub
+from certs import Certs
+from cluster import ROOT, TOOL, free_ports, start_on_terminal, wait_for
+
+
+class Case(unittest.TestCase):
+    def start(self, nodes, *options, **more):
+        self.bed = self.enterContext(Bed(nodes, options=["--disk-reserve", "4MiB", *options], **more))
+        self.stub = self.bed.lock(1)
+
+    def json(self, *args):
+        return json.loads(self.bed.tool(*args, "--json").stdout)
+
+    def directory(self):
+        return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+
+class Verdicts(Case):
+    def expect(self, code, summary):
+        def is_shown():
+            done = self.bed.tool("status", "--check", ids=[1], check=False)
+            return (done.returncode, done.stdout.partition("\n")[0]) == (code, f"Cluster bed: {summary}")
+        wait_for(is_shown, summary)
+
+    def test_the_verdict_follows_the_voters(self):
+        self.start(3)
+        self.expect(0, "3 of 3 voters")
+        self.bed.stop(3)
+        self.expect(1, "2 of 3 voters: the next failure stops locks")
+        self.bed.kill(2, 3)
+        self.expect(2, "no leader: no locks are granted")
+        self.assertEqual(self.json("status")["verdict"]["problems"][0]["kind"], "NO_LEADER")
+        top = self.json("top", "--iterations", "1")
+        self.assertEqual((top["verdict"]["level"], top["incomplete"][0]["list"]), ("critical", "all"))
+        queries = [self.bed.start_tool(*args, stderr=subprocess.PIPE)
+                   for args in (["describe", "a"], ["history", "a"], ["ls"], ["sessions"], ["waits"], ["holds"])]
+        for query in queries:
+            self.assertIn("leader", query.communicate()[1], query.args)
+            self.assertEqual(query.returncode, 69)
+        self.bed.kill(1)
+        for flags, code in ([], 69), (["--check"], 2), (["--check", "--local"], 64):
+            self.assertEqual(self.bed.tool("status", "--timeout", "200ms", *flags, check=False).returncode, code)
+
+    def test_a_revocation_list_is_announced_before_it_expires(self):
+        directory = self.directory()
+        certs, (port,) = Certs(str(directory)), free_ports(1)
+        certs.make("first")
+        (directory / "index").touch()
+        (directory / "conf").write_text("[ca]\ndefault_ca = own\n[own]\ndatabase = index\ndefault_md = sha256\n")
+        until = int(time.time()) + 3600
+        begin, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(at)) for at in (until - 7 * 86400, until))
+        command = "openssl ca -config conf -gencrl -cert ca.crt -keyfile ca.key".split()
+        certs.trust(certs.read("ca.crt"), subprocess.check_output(
+            [*command, "-crl_lastupdate", begin, "-crl_nextupdate", end], cwd=directory, text=True))
+        self.start(1, "--http-listen", f"127.0.0.1:{port}", certs=certs)
+        self.assertIn('Warning: the revocation list in "ca" of node 1 expires within', self.bed.tool("status").stdout)
+        context = ssl.create_default_context(cafile=directory / "ca.crt")
+        context.load_cert_chain(directory / "tester.crt", directory / "tester.key")
+        with urllib.request.urlopen(f"https://127.0.0.1:{port}/metrics", context=context) as metrics:
+            self.assertIn(f'\nfencelock_revocation_list_expiry_timestamp_seconds{{of="ca"}} {until}\n',
+                          metrics.read().decode())
+
+    def test_the_unit_hides_nothing_that_the_daemon_needs(self):
+        unit = pathlib.Path(ROOT, "packaging/systemd/fencelockd.service.in").read_text()
+        self.assertNotRegex(unit, "(?m)^ProcSubset=pid")
+        self.assertEqual(re.findall("(?m)^SystemCallFilter=(.*)", unit)[-1], "setrlimit setpriority ioprio_set")
+
+
+class StuckJobs(Case):
+    def hold(self, client, *names):
+        session = self.stub.create_session(600000, client)
+        for name in names:
+            self.stub.Acquire(session_id=session, name=name)
+        return session
+
+    def queue(self, session, name):
+        call = self.stub.future("Acquire", 600, session_id=session, name=name, wait_ms=500000)
+        self.addCleanup(call.cancel)
+        return call
+
+    def test_a_deadlock_is_ended_with_an_id_from_a_narrow_terminal(self):
+        self.start(1)
+        one, two = self.hold("one", "a"), self.hold("two", "b")
+        survivor = self.queue(one, "b")
+        self.queue(two, "a")
+        deadlock, = wait_for(lambda: self.json("waits")["deadlocks"], "the deadlock")
+        self.assertEqual({step["session_id"]: step["waits_for"] for step in deadlock}, {one: "b", two: "a"})
+        self.assertTrue(self.json("top", "--iterations", "1")["has_deadlock"])
+        self.assertEqual([(r["state"], r["name"]) for r in self.json("holds", two)["requests"]],
+                         [("holds", "b"), ("waits", "a")])
+        self.assertEqual([self.json("waits", "--max", n)["more"] for n in "12"], [True, False])
+        self.assertIn("deadlocks may be missing", self.bed.tool("waits", "--max", "1").stderr)
+        process, terminal = start_on_terminal([TOOL, "waits"], self.bed.environment(), columns=40)
+        self.addCleanup(os.close, terminal)
+        process.wait()
+        shown = re.search(r"two +a +(\S+)", os.read(terminal, 4096).decode())[1]
+        self.bed.tool("end-session", shown, "--reason", "deadlock")
+        self.assertTrue(survivor.result().granted)
+        for gone in two, "nonsense", "":
+            self.assertIn("session", self.bed.tool("holds", gone, check=False).stderr)
+
+    def test_the_oldest_holds_and_the_search_cover_all_sessions(self):
+        self.start(1)
+        sessions, chance = [self.hold(f"worker-{i}") for i in range(12)], random.Random(1)
+        names = [f"n/{n}" for n in chance.sample(range(1000), 60)]
+        for name in names:
+            self.stub.Acquire(session_id=chance.choice(sessions), name=name)
+        for n in 1, 7, 59, 60:
+            oldest = self.json("holds", "--max", str(n))
+            self.assertEqual(([r["name"] for r in oldest["requests"]], oldest["more"]), (names[:n], n < 60))
+        self.assertIn("only the oldest 20", self.bed.tool("holds").stderr)
+        for search, found in ("ker-1", [1, 10, 11]), (sessions[5][:12], [5]), ("nobody", []):
+            self.assertCountEqual([s["session_id"] for s in self.json("sessions", "--search", search)["sessions"]],
+                                  [sessions[i] for i in found])
+
+    def test_lists_show_only_what_the_rules_allow(self):
+        self.start(1)
+        unowned = self.hold("early", "team/a", "other/b")
+        directory, stubs = self.directory(), {}
+        for who in "team", "reader":
+            secret = self.bed.tool("credential", who, "--add", str(directory / "credentials")).stdout.strip()
+            stubs[who] = Stub(self.bed.endpoints(), secret)
+            self.addCleanup(stubs[who].close)
+        (directory / "rules").write_text("serial 1\nteam read team/\nreader read *\n")
+        self.bed.terminate(1)
+        self.bed.start(1, "--rules", str(directory / "rules"), "--credentials", str(directory / "credentials"))
+
+        def search():
+            try:
+                return stubs["reader"].ListSessions(search="s_")
+            except grpc.RpcError:
+                return None
+        found = wait_for(search, "the rules")
+        self.assertEqual((list(found.sessions), found.only_own), ([], True))
+        self.assertEqual([item.session_id for item in stubs["reader"].ListHolds().items], ["", ""])
+        self.assertEqual([item.name for item in stubs["team"].ListHolds(session_id=unowned).items], ["team/a"])
+        self.assertRaisesRegex(grpc.RpcError, "PERMISSION_DENIED", stubs["team"].ListHolds)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
