@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "base/error.h"
 #include "gateway/internal.h"
 
@@ -61,6 +62,35 @@ void fl_gateway__not_sent(const struct fl_gateway *gateway, const struct fl_requ
 {
     if (error != FL_E_BUSY || !fl_gateway__redirect(gateway, request, outcome))
         fl_outcome_of_error(outcome, error);
+}
+
+/* An acquire is left to the leader: it may repeat one that was granted. */
+struct fl_outcome *fl_gateway__elsewhere(const struct fl_gateway *gateway,
+                                         const struct fl_request *request)
+{
+    const struct fl_placed_cluster *home = NULL;
+    struct fl_outcome *outcome;
+
+    if (request->type == FL_REQ_RELEASE && request->name.len != 0)
+        home = fl_placement_elsewhere(gateway->placement, gateway->instance, request->name, false);
+    else if (request->type != FL_REQ_ACQUIRE)
+        home = fl_call_home(gateway->placement, gateway->instance, request);
+    if (home == NULL)
+        return NULL;
+    outcome = fl_xalloc(sizeof *outcome);
+    fl_outcome_set_home(outcome, &(struct fl_reply_home){home->name, home->endpoints, home->url});
+    return outcome;
+}
+
+void fl_gateway__prefer_home(const struct fl_outcome *elsewhere, enum fl_request_type type,
+                             struct fl_outcome *failure)
+{
+    bool is_not_held =
+        failure->reason == FL_REASON_SESSION_NOT_FOUND || failure->reason == FL_REASON_STALE_TOKEN;
+
+    if (elsewhere != NULL &&
+        (type == FL_REQ_RELEASE ? is_not_held : failure->reason == FL_REASON_NO_LEADER))
+        failure->status = elsewhere->status;
 }
 
 bool fl_gateway__is_home(const struct fl_gateway *gateway, const struct fl_request *request,

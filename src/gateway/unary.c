@@ -20,8 +20,9 @@ struct fl_unary {
     struct fl_gateway *gateway;
     const struct fl_unary_sink *sink;
     void *ctx;
-    struct fl_caller caller; /* owned */
-    char *order;             /* owned; the start of its line in the audit log; NULL: none */
+    struct fl_caller caller;      /* owned */
+    char *order;                  /* owned; the start of its line in the audit log; NULL: none */
+    struct fl_outcome *elsewhere; /* owned; see fl_gateway__elsewhere() */
     struct fl_session_id session;
     uint64_t request_id;
     uint16_t call_id; /* for ACQUIRE: distinguishes calls for the same request */
@@ -76,6 +77,7 @@ static void unary_free(struct fl_unary *unary)
 {
     fl_caller_deinit(&unary->caller);
     free(unary->order);
+    free(unary->elsewhere);
     free(unary);
 }
 
@@ -215,6 +217,7 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
         if (wants_receipt)
             return;
     } else {
+        fl_gateway__prefer_home(unary->elsewhere, (enum fl_request_type)unary->type, &outcome);
         if (how == FL_ROUTED_NO_LEADER && routed->was_sent)
             unary_undo(unary, true);
         unary_fail(unary, &outcome.status);
@@ -376,6 +379,7 @@ struct fl_unary *fl_unary_start(struct fl_gateway *gateway, enum fl_request_type
         unary->sink = sink;
         unary->ctx = ctx;
         unary->caller = fl_caller_copy(caller);
+        unary->elsewhere = fl_gateway__elsewhere(gateway, &request);
         fill_request(unary, &request, message, &arena);
         unary = unary_start(unary, &request, message);
     }
