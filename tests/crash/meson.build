@@ -20,9 +20,9 @@ test('crash_stories',
         dependencies: [raft_dep, cmocka]),
     suite: 'unit', protocol: 'exitcode', timeout: 120)
 
-test('crash_bugs',
-    executable('crash_bugs', 'crash_bugs.c',
-        include_directories: src_inc,
-        link_with: crash_support,
-        dependencies: store_bugs_dep),
+crash_bugs = executable('crash_bugs', 'crash_bugs.c',
+    include_directories: src_inc,
+    link_with: crash_support,
+    dependencies: store_bugs_dep)
+test('crash_bugs', crash_bugs,
     suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300)

@@ -159,9 +159,8 @@ static bool is_found(enum fl_bug bug, uint64_t seeds_max)
 /* The unit test raft_rules has a story for each rule. This simulator also finds these bugs. */
 static bool is_seen_by_chance(enum fl_bug bug)
 {
-    static const enum fl_bug rules[] = {FL_BUG_RULE_OLD_TERM, FL_BUG_RULE_SPLIT_CHANGE,
-                                        FL_BUG_RULE_STALE_WRITE, FL_BUG_RULE_UNAWARE_VOTER,
-                                        FL_BUG_RULE_SINGLE_VOTER};
+    static const enum fl_bug rules[] = {FL_BUG_RULE_SPLIT_CHANGE, FL_BUG_RULE_STALE_WRITE,
+                                        FL_BUG_RULE_UNAWARE_VOTER, FL_BUG_RULE_SINGLE_VOTER};
 
     for (size_t i = 0; i < FL_ARRAY_LEN(rules); i++)
         if (rules[i] == bug)

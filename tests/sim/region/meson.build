@@ -27,10 +27,9 @@ fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,
     dependencies: region_dep)
 
 # Published failures of other systems, repeated here.
-test('museum',
-    executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_words.c',
-        dependencies: [region_dep, cmocka]),
-    suite: 'sim', protocol: 'exitcode', timeout: 120)
+museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_words.c',
+    dependencies: [region_dep, cmocka])
+test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 
 # Fixed seeds: a failure is always the fault of the change. `make test-all`, `make sim` and `make soak` take fresh ones.
 test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '25', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
@@ -41,7 +40,11 @@ foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
 endforeach
 # The table of seeded bugs: which seed finds each, or which other test.
-test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: operator_sim, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
+bug_finders = [crash_bugs, explore, museum, operator_sim]
+foreach name, program : unit_programs
+    bug_finders += program
+endforeach
+test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
 
 # The same seed gives the same history: twice, and in a build without optimization.
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
