@@ -152,6 +152,8 @@ struct fl_placement_info {
 /* Returns the cluster's copy of the table. Free with fl_placement_info_free(). */
 FL_API int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
                             struct fl_error_info *error);
+/* The longest TTL of the cluster's sessions so far, also before a restore; 0: not known. */
+FL_API uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info);
 FL_API void fl_placement_info_free(struct fl_placement_info *info);
 /* The following calls about placement are for `fencelock placement` of the same release, and can
  * change. */
@@ -188,7 +190,8 @@ FL_API int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id
                               void (*visit)(void *ctx, const char *prefix), void *ctx,
                               struct fl_error_info *error);
 /* Call it before the client's first request. All requests then name this cluster, and any other
- * refuses them with WRONG_CLUSTER: the client follows no restore and no placement table. */
+ * refuses them with WRONG_CLUSTER: the client follows no restore and no placement table.
+ * `cluster_id` 0: any cluster may answer, whatever FENCELOCK_CLUSTER_ID says. */
 FL_API int fl_placement_pin(struct fl_client *client, uint64_t cluster_id,
                             struct fl_error_info *error);
 

@@ -15,6 +15,7 @@ extern char **fl_process_environment __asm__("__environ");
 
 static const char *const variables[] = {
     "FENCELOCK_ENDPOINTS",
+    "FENCELOCK_CLUSTER_ID",
     "FENCELOCK_CREDENTIAL",
     "FENCELOCK_CREDENTIAL_FILE",
     "FENCELOCK_CA",

@@ -18,6 +18,7 @@ base_lib = static_library('fencelock-base', files(
     'lineage.c',
     'log.c',
     'map.c',
+    'old_ttl.c',
     'prefix_search.c',
     'process.c',
     'random.c',

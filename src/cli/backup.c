@@ -149,6 +149,9 @@ static int backup(struct cli_common *common, int argc, char **argv)
 
     if (!cli_parse_and_connect(common, argc, argv, &none, 1, "FILE"))
         return common->exit_code;
+    code = cli_check_one_cluster(common);
+    if (code != 0)
+        return code;
     temporary_path = fl_xcalloc(1, strlen(argv[optind]) + 6);
     sprintf(temporary_path, "%s.part", argv[optind]);
     code = run_backup(&w, argv[optind], temporary_path);

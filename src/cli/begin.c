@@ -54,6 +54,8 @@ const struct cli_command cli_restore = {
             "Options:\n"
             "  --min-token TOKEN          new fencing tokens are also higher than TOKEN\n"
             "  --old-cluster-stopped      what answers at an old address is no old node\n"
+            "  --old-ttl TIME             wait this long for old locks to expire (default:\n"
+            "                             the longest TTL in the backup, at least 10s)\n"
             "  --cluster NAME             another name than the old one makes a test copy\n"
             "\n"
             "All options of fencelockd are accepted: see \"fencelockd --help\".\n"

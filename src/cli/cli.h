@@ -171,6 +171,9 @@ int cli_apply_placement(const struct cli_common *common, const char *text, bool 
 json_t *cli_placement_clusters(const struct cli_common *common);
 /* Prints them in one line. */
 void cli_print_clusters(const json_t *clusters);
+/* For commands about one cluster: the endpoints must not reach several, unless FENCELOCK_CLUSTER_ID
+ * chooses one. Returns the exit code. */
+int cli_check_one_cluster(struct cli_common *common);
 
 /* ---- Tables ---- */
 

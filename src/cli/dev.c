@@ -657,6 +657,7 @@ static void show_last_lines(const struct dev_node *node)
 /* The variables may be set for another cluster. */
 static void set_tls_environment(const struct dev *dev)
 {
+    unsetenv("FENCELOCK_CLUSTER_ID");
     unsetenv("FENCELOCK_SERVER_NAME");
     unsetenv("FENCELOCK_CA");
     unsetenv("FENCELOCK_CERT");

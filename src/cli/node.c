@@ -29,6 +29,7 @@ struct node_command {
     uint32_t wait_ms;
     bool votes, stays_standby; /* neither: the node keeps its role */
     bool is_new;               /* the node was no member before this command */
+    bool may_be_gone;          /* --if-member */
     bool has_line;             /* the terminal shows a progress line */
     struct fl_error_info error;
 };
@@ -252,9 +253,20 @@ static const struct change removal = {request_remove, left_of_removal};
 
 /* --- The commands --- */
 
+/* The leader's refusal begins with the name of the request's field. */
+static void name_node(struct node_command *o)
+{
+    const struct fl_error_info refusal = o->error;
+
+    if (fl_str_has_prefix(fl_str_from(refusal.message), FL_STR("node_id ")))
+        snprintf(o->error.message, sizeof o->error.message, "node %" PRIu64 "%.220s", o->node_id,
+                 refusal.message + strlen("node_id"));
+}
+
 static int print_result(struct node_command *o, int r, const char *done)
 {
     end_progress(o);
+    name_node(o);
     if (r < 0)
         return cli_request_error(o->common, &o->error);
     if (o->common->json)
@@ -287,6 +299,12 @@ static int run_remove(struct node_command *o)
     struct cluster_view view;
     int r = find_member(o, &view);
 
+    if (r == FL_E_NOT_FOUND && o->may_be_gone)
+        return print_result(o, 0, "is not a member: nothing to remove");
+    if (r == FL_E_NOT_FOUND)
+        r = fail_for_node(
+            o, r, o->node_id,
+            "is not a member: see fencelock node ls. To repeat a removal, give --if-member");
     return print_result(o, r == 0 ? apply_change(o, &removal) : r, "was removed: you can stop it");
 }
 
@@ -433,9 +451,12 @@ static bool parse_arguments(struct node_command *o, const struct verb *verb, cha
 static int node(struct cli_common *common, int argc, char **argv)
 {
     struct node_command o = {.common = common, .wait_ms = WAIT_MS_DEFAULT};
-    const struct cli_option options[] = {
-        {"wait", cli_time, &o.wait_ms}, {"standby", cli_flag, &o.stays_standby}, {0}};
+    const struct cli_option options[] = {{"wait", cli_time, &o.wait_ms},
+                                         {"standby", cli_flag, &o.stays_standby},
+                                         {"if-member", cli_flag, &o.may_be_gone},
+                                         {0}};
     const struct verb *verb;
+    int code;
 
     if (!cli_parse(common, argc, argv, options))
         return common->exit_code;
@@ -451,6 +472,9 @@ static int node(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "%s needs %s; IDs start at 1", verb->name, verb->what);
     if (!cli_connect(common, NULL))
         return common->exit_code;
+    code = cli_check_one_cluster(common);
+    if (code != 0)
+        return code;
     o.deadline_ms = fl_boot_ms() + o.wait_ms;
     return verb->run(&o);
 }
@@ -461,7 +485,7 @@ const struct cli_command cli_node = {
     .help = "Usage: fencelock node ls\n"
             "       fencelock node add ID=HOST:PORT [--standby]\n"
             "       fencelock node promote ID\n"
-            "       fencelock node remove ID\n"
+            "       fencelock node remove ID [--if-member]\n"
             "       fencelock node replace ID\n"
             "       fencelock node replace OLD-ID ID=HOST:PORT\n"
             "\n"
@@ -480,6 +504,7 @@ const struct cli_command cli_node = {
             "\n"
             "Options:\n"
             "  --standby                  add the node as a standby, which does not vote\n"
+            "  --if-member                remove: succeed if the node is no member\n"
             "  --wait TIME                how long to wait for the membership change (default "
             "5m)\n" CLI_COMMON_HELP "\n"
             "Examples:\n"

@@ -404,11 +404,12 @@ static const struct verb {
 
 static int placement(struct cli_common *common, int argc, char **argv)
 {
-    struct fl_placement_task task = {.wait_ms = UINT32_MAX};
+    struct fl_placement_task task = {.wait_ms = UINT32_MAX, .old_ttl.ms = UINT32_MAX};
     const struct cli_option options[] = {
         {"wait", cli_time, &task.wait_ms},
         {"protection-may-differ", cli_flag, &task.may_protection_differ},
         {"old-is-stopped", cli_flag, &task.is_old_stopped},
+        {"old-ttl", cli_time, &task.old_ttl.ms},
         {"min-token", cli_u64, &task.min_token, 1, UINT64_MAX},
         {0}};
     const struct verb *verb = NULL;
@@ -424,6 +425,9 @@ static int placement(struct cli_common *common, int argc, char **argv)
             common, "missing or unknown command: use show, apply, move, replace or sync");
     if (verb->run != replace && (task.is_old_stopped || task.min_token != 0))
         return cli_usage_error(common, "--old-is-stopped and --min-token are only for replace");
+    task.old_ttl.is_given = task.old_ttl.ms != UINT32_MAX;
+    if (task.old_ttl.is_given && verb->run != replace && verb->run != apply)
+        return cli_usage_error(common, "--old-ttl is only for replace and apply");
     if (task.wait_ms == UINT32_MAX)
         task.wait_ms = verb->run == sync_all ? SYNC_WAIT_MS : 0;
     n = argc - ++optind;
@@ -452,8 +456,7 @@ const struct cli_command cli_placement = {
             "           share them\n"
             "  replace  after the data of a cluster was lost: enter the cluster that takes its\n"
             "           place, restored from a backup or empty. Give the endpoints of another\n"
-            "           cluster in --endpoints. First stop the old cluster, and wait for the\n"
-            "           longest TTL of your clients\n"
+            "           cluster in --endpoints. First stop the old cluster\n"
             "  sync     complete an interrupted change, and move names that were in use\n"
             "\n"
             "To change the table, edit the output of show and apply it. All clusters must\n"
@@ -462,10 +465,12 @@ const struct cli_command cli_placement = {
             "Options:\n"
             "  --wait TIME                wait for the release of contended names, and move\n"
             "                             them (default 2s for sync, otherwise 0)\n"
-            "  --protection-may-differ    move names although the new cluster has other\n"
-            "                             access rules or strict prefixes for them\n"
+            "  --protection-may-differ    continue although the new cluster has other\n"
+            "                             access rules or strict prefixes\n"
             "  --old-is-stopped           replace: you vouch that silent nodes of the lost\n"
             "                             cluster are stopped for good\n"
+            "  --old-ttl TIME             replace: wait this long for old locks to expire\n"
+            "                             (default: the longest known TTL, at least 10s)\n"
             "  --min-token N              replace: you vouch that no token was above "
             "N\n" CLI_COMMON_HELP "\n"
             "Examples:\n"

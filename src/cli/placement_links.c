@@ -89,6 +89,20 @@ void cli_links_deinit(struct cli_links *links)
     }
 }
 
+/* NULL: see the error. */
+static struct fl_client *pinned_client_new(const char *endpoints, uint64_t instance,
+                                           const struct fl_client_options *options,
+                                           struct fl_error_info *error)
+{
+    struct fl_client *client = NULL;
+
+    if (fl_client_new(endpoints, options, &client, error) == FL_OK &&
+        fl_placement_pin(client, instance, error) == FL_OK)
+        return client;
+    fl_client_free(client);
+    return NULL;
+}
+
 static void add_strict(void *strict, const char *prefix)
 {
     fl_buf_put_str(strict, fl_str_from(prefix));
@@ -98,11 +112,10 @@ static void *run_probe(void *arg)
 {
     struct probe *probe = arg;
     struct fl_client_options options = {.timeout_ms = probe->timeout_ms};
-    struct fl_client *client = NULL;
+    struct fl_client *client = pinned_client_new(probe->endpoint, 0, &options, &probe->error);
 
-    if (fl_client_new(probe->endpoint, &options, &client, &probe->error) == FL_OK &&
-        fl_placement_greet(client, &probe->instance, add_strict, &probe->strict, &probe->error) ==
-            FL_OK)
+    if (client != NULL && fl_placement_greet(client, &probe->instance, add_strict, &probe->strict,
+                                             &probe->error) == FL_OK)
         probe->error.code = FL_OK;
     fl_client_free(client);
     return NULL;
@@ -149,6 +162,32 @@ static size_t count_endpoints(const struct cli_site *site, uint64_t instance)
     return n;
 }
 
+int cli_check_one_cluster(struct cli_common *common)
+{
+    struct cli_links links = {.common = common};
+    struct cli_site *site = site_at(&links, FL_STR(""));
+    const struct probe *first = NULL;
+    int code = 0;
+
+    if (site->n > 1 && fl_str_from(getenv("FENCELOCK_CLUSTER_ID")).len == 0)
+        greet_site(site, HASTY_MS);
+    for (size_t i = 0; i < site->n; i++)
+        if (site->greetings[i].is_unknown)
+            greet_site(site, common->timeout_ms);
+    for (size_t i = 0; i < site->n && code == 0; i++) {
+        const struct probe *probe = &site->probes[i];
+
+        if (first == NULL || first->instance == 0)
+            first = probe;
+        if (probe->instance != 0 && probe->instance != first->instance)
+            code = cli_usage_error(
+                common, "%s and %s belong to different clusters: give the --endpoints of one",
+                first->endpoint, probe->endpoint);
+    }
+    cli_links_deinit(&links);
+    return code;
+}
+
 /* No endpoint answered as the expected cluster. */
 static void explain_absence(const struct cli_site *site, struct fl_error_info *error)
 {
@@ -162,20 +201,6 @@ static void explain_absence(const struct cli_site *site, struct fl_error_info *e
     for (size_t i = 0; i < site->n; i++)
         if (site->probes[i].error.code < 0)
             *error = site->probes[i].error;
-}
-
-/* NULL: see the error. */
-static struct fl_client *pinned_client_new(const char *endpoints, uint64_t instance,
-                                           const struct fl_client_options *options,
-                                           struct fl_error_info *error)
-{
-    struct fl_client *client = NULL;
-
-    if (fl_client_new(endpoints, options, &client, error) == FL_OK &&
-        fl_placement_pin(client, instance, error) == FL_OK)
-        return client;
-    fl_client_free(client);
-    return NULL;
 }
 
 static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *cluster,
@@ -219,11 +244,10 @@ static struct fl_client *client_at(struct cli_links *links, const struct fl_plac
 
     if (cluster->endpoints.len == 0 && cluster->instance == 0)
         return links->common->client;
+    if (cluster->instance == 0 && site->any == NULL)
+        site->any = pinned_client_new(site->endpoints, 0, &options, error);
     if (cluster->instance == 0)
-        return site->any != NULL ||
-                       fl_client_new(site->endpoints, &options, &site->any, error) == FL_OK
-                   ? site->any
-                   : NULL;
+        return site->any;
     if (site->ours == NULL || site->instance != cluster->instance)
         connect_ours(site, cluster, &options, error);
     return site->ours;
@@ -253,6 +277,7 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
     ret_copy->instance = strtoull(info->cluster_id, NULL, 16);
     ret_copy->token = info->token;
     ret_copy->version_min = info->version_min;
+    ret_copy->longest_ttl_ms = fl_placement_longest_ttl_ms(info);
     fl_placement_info_free(info);
     return FL_OK;
 }
@@ -380,8 +405,12 @@ static uint64_t wall_ms(void *ctx)
 
 static void sleep_ms(void *ctx, uint32_t ms)
 {
-    (void)ctx;
+    const struct cli_links *links = ctx;
+
+    fflush(stdout);
     (void)poll(NULL, 0, (int)ms);
+    for (struct cli_site *site = links->sites; site != NULL; site = site->next)
+        site->greeted_ms = 0; /* silent endpoints may answer by now */
 }
 
 const struct fl_placement_ops cli_placement_ops = {get,   set,     seal,     list, protection,

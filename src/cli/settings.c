@@ -26,6 +26,7 @@ static const struct setting {
     unsigned traits;
 } settings[] = {
     {"endpoints", "FENCELOCK_ENDPOINTS", FL_CONF_LIST, ANY_CLUSTER},
+    {"cluster_id", "FENCELOCK_CLUSTER_ID", FL_CONF_SINGLE},
     {"credential_file", "FENCELOCK_CREDENTIAL_FILE", FL_CONF_SINGLE, IS_PATH},
     {"redis", "FENCELOCK_REDIS", FL_CONF_PAIRS},
     {"redis_sentinels", "FENCELOCK_REDIS_SENTINELS", FL_CONF_PAIRS},

@@ -545,6 +545,11 @@ int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
     return FL_OK;
 }
 
+uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
+{
+    return info != NULL ? ((const struct placement_box *)info)->response->longest_ttl_ms : 0;
+}
+
 void fl_placement_info_free(struct fl_placement_info *info)
 {
     struct placement_box *box = (struct placement_box *)info;
@@ -650,10 +655,8 @@ int fl_placement_pin(struct fl_client *client, uint64_t cluster_id, struct fl_er
 {
     if (client == NULL)
         return fl_error_set_null(error, "client");
-    if (cluster_id == 0)
-        return fl_error_set_invalid(error, "cluster_id", "cluster_id must not be 0");
     client->routing.configured->instance = cluster_id;
-    client->routing.is_pinned = true;
+    client->routing.is_pinned = cluster_id != 0;
     return FL_OK;
 }
 

@@ -256,8 +256,8 @@ static int start(struct fl_client *client, const char *endpoints, struct fl_erro
     client->routing_timer = FL_TIMER_INIT(NULL);
     r = fl_cluster__new(client, endpoints, &client->configured, error);
     client->latest = client->configured;
-    if (r == 0 && fl_home__init(client) < 0)
-        r = fl_error_set_nomem(error);
+    if (r == 0)
+        r = fl_home__init(client, error);
     if (r == 0 && (client->on_lost != NULL || client->on_state != NULL) &&
         fl_client__need_callbacks(client) < 0)
         r = fl_error_set_nomem(error);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
+#include "base/value.h"
 #include "client/call.h"
 #include "client/clock.h"
 #include "client/cluster.h"
@@ -88,7 +89,21 @@ static void on_timer(struct fl_timer *timer, uint64_t now_ms)
     fl_routing_tick(&FL_CONTAINER_OF(timer, struct fl_client, routing_timer)->routing, now_ms);
 }
 
-int fl_home__init(struct fl_client *client)
+static int expect_cluster(struct fl_target *target, struct fl_error_info *error)
+{
+    const char *text = fl_client__setting(NULL, "FENCELOCK_CLUSTER_ID");
+    struct fl_lineage named;
+
+    if (text == NULL)
+        return FL_OK;
+    named = fl_lineage_parse(fl_value_trim(fl_str_from(text)));
+    if (named.n != 1)
+        return fl_error_set_invalid(error, "FENCELOCK_CLUSTER_ID", "must be 16 hexadecimal digits");
+    target->instance = named.ids[0];
+    return FL_OK;
+}
+
+int fl_home__init(struct fl_client *client, struct fl_error_info *error)
 {
     static const struct fl_routing_effects effects = {.add_target = add_target,
                                                       .set_endpoints = set_endpoints,
@@ -99,7 +114,9 @@ int fl_home__init(struct fl_client *client)
     fl_routing_init(&client->routing, &client->configured->target, client->timeout_ms,
                     fl_random_u64(&client->random), &effects, client);
     client->routing_timer = FL_TIMER_INIT(on_timer);
-    return fl_timer_set(client->loop, &client->routing_timer, UINT64_MAX);
+    if (fl_timer_set(client->loop, &client->routing_timer, UINT64_MAX) < 0)
+        return fl_error_set_nomem(error);
+    return expect_cluster(&client->configured->target, error);
 }
 
 struct fl_cluster *fl_home__of(const struct fl_client *client, const char *name)

@@ -14,8 +14,8 @@ struct fl_home_list {
     size_t n;
 };
 
-/* After the configured cluster was added. FL_E_NOMEM. */
-int fl_home__init(struct fl_client *client);
+/* After the configured cluster was added. FL_E_NOMEM; FL_E_INVALID: FENCELOCK_CLUSTER_ID. */
+int fl_home__init(struct fl_client *client, struct fl_error_info *error);
 
 /* `name` NULL: the configured cluster. */
 struct fl_cluster *fl_home__of(const struct fl_client *client, const char *name);

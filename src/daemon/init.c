@@ -13,8 +13,8 @@
 static int refuse_claimed(const struct fl_probed *node)
 {
     fprintf(stderr,
-            "fencelock init: node %" PRIu64
-            " at %s lost its data, and members of its cluster have greeted it: a second cluster "
+            "fencelock init: node %" PRIu64 " at %s lost its data, and members of its cluster have "
+            "greeted it, or it has a cluster_id: a second cluster "
             "would grant the same locks. Run `fencelock node replace %" PRIu64
             "` at that cluster, or `fencelock restore` if its majority is lost. If you have "
             "deleted that cluster since, restart this node first\n",

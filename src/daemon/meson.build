@@ -13,6 +13,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'reload.c',
     'rivals.c',
     'settings.c',
+    'standing.c',
 ),
     include_directories: src_inc,
     dependencies: [convert_dep, raft_dep, gateway_dep, http_dep])

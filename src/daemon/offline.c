@@ -1,6 +1,7 @@
 #include "daemon/offline.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +34,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .address = fl_options_peer(o, o->node_id),
         .token_floor = o->min_token,
         .now_ms = fl_wall_ms(),
+        .old_ttl = o->old_ttl,
     };
 }
 
@@ -154,6 +156,21 @@ static int check_stopped(const struct fl_settings *settings, const struct fl_res
     return r;
 }
 
+/* Asks again afterwards: a supervisor may have restarted the old nodes. */
+static int outwait_holders(const struct fl_settings *settings, const struct fl_restore *restore,
+                           const struct fl_restore_source *source, struct fl_store_fault *fault)
+{
+    int r = fl_restore_check(restore, source, fault);
+    int wait_ms = r < 0 ? r : fl_restore_wait_ms(restore, source, fault->text);
+
+    if (wait_ms <= 0)
+        return wait_ms;
+    puts(fault->text);
+    fflush(stdout);
+    (void)poll(NULL, 0, wait_ms); /* no signal handler returns */
+    return check_stopped(settings, restore, source, fault);
+}
+
 int fl_offline_restore(const struct fl_settings *settings)
 {
     struct fl_restore restore = describe_node(&settings->options, settings->options.restore);
@@ -168,14 +185,13 @@ int fl_offline_restore(const struct fl_settings *settings)
         fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
     r = check_stopped(settings, &restore, &source, &fault);
+    if (r == FL_OK)
+        r = outwait_holders(settings, &restore, &source, &fault);
     restore.now_ms = fl_wall_ms(); /* the old cluster may have granted until the check */
     if (r == FL_OK)
         r = fl_restore_create(&restore, &source, fault.text);
     if (r == FL_OK)
         print_next_steps(&restore, fl_machine_token(source.machine));
-    if (r == FL_OK && !fl_restore_is_copy(&restore, &source))
-        printf("Before you start it, the old cluster must have been stopped for the longest TTL\n"
-               "of your clients. Until then, they may still trust their old locks.\n");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source))
         printf("The old cluster was not named \"%s\", so this is a separate copy. It has no "
                "placement\n"

@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/endpoint.h"
+#include "base/lineage.h"
 #include "base/log.h"
 #include "base/str.h"
 #include "base/value.h"
@@ -48,6 +49,20 @@ static bool set_small_number(struct fl_options *o, const struct row *row, const 
         return false;
     *(uint32_t *)field_of(o, row) = (uint32_t)number;
     return true;
+}
+
+static bool set_old_ttl(struct fl_options *o, const struct row *row, const char *value)
+{
+    o->old_ttl.is_given = true;
+    return set_small_number(o, row, value);
+}
+
+static bool set_cluster_id(struct fl_options *o, const struct row *row, const char *value)
+{
+    struct fl_lineage named = fl_lineage_parse(fl_str_from(value));
+
+    *(uint64_t *)field_of(o, row) = named.n == 1 ? named.ids[0] : 0;
+    return named.n == 1 || *value == '\0';
 }
 
 static bool set_flag(struct fl_options *o, const struct row *row, const char *value)
@@ -369,6 +384,8 @@ static const struct row rows[] = {
      "accept gateways with this name in their certificate (not needed for nodes)"},
     {"gateway-names", add_gateway_name, 0, 0, 0, LIST | COMMAS, "NAME,...", NULL, GATEWAY_NAME,
      "the same as several --gateway-name"},
+    {"cluster-id", set_cluster_id, AT(cluster_id), 0, 0, 0, "ID", NULL, "16 hexadecimal digits",
+     "the ID of the existing cluster: form no new one, and refuse the directory of another"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
      "at start, form a new cluster if all peers have empty directories, like `fencelock init`"},
     {"bootstrap-wait", set_small_number, AT(bootstrap_wait_ms), 0, 60000, TIME, "TIME", "1500",
@@ -384,6 +401,8 @@ static const struct row rows[] = {
      "with --restore: start new tokens above T, the highest one in use"},
     {"old-cluster-stopped", set_flag, AT(old_cluster_stopped), 0, 0, FLAG, NULL, "no", "yes or no",
      "with --restore: you vouch that what answers at an old address grants none of these locks"},
+    {"old-ttl", set_old_ttl, AT(old_ttl.ms), 0, 3600000, TIME, "TIME", NULL, "a time up to 1h",
+     "with --restore: wait this long for old locks to expire, not the longest TTL in the backup"},
     {"check-backup", set_path, AT(check_backup), 0, 0, PATH, "FILE", NULL, A_PATH,
      "check whether a backup is valid, and exit"},
     {"gateway", set_flag, AT(gateway), 0, 0, FLAG, NULL, "no", "yes or no",

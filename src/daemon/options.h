@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/old_ttl.h"
 #include "base/text.h"
 #include "net/peer_tls.h"
 #include "node/meter.h"
@@ -24,6 +25,8 @@ struct fl_options {
     char *restore, *check_backup; /* a backup file to process instead of serving */
     uint64_t min_token;
     bool old_cluster_stopped;
+    struct fl_old_ttl old_ttl;
+    uint64_t cluster_id; /* 0: any */
     char *directory, *cluster, *listen, *peer_listen;
     char *zone;        /* empty or NULL: none */
     char *http_listen; /* NULL: no HTTP port */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -17,6 +18,7 @@
 #include "daemon/notify.h"
 #include "daemon/reload.h"
 #include "daemon/rivals.h"
+#include "daemon/standing.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
 #include "net/dialer.h"
@@ -80,6 +82,7 @@ struct process {
     struct fl_certificates certificates;
     struct fl_loop *loop;     /* for the node and signals */
     struct fl_driver *driver; /* of the node; NULL: only a gateway */
+    struct fl_standing_check *standing;
     uint64_t link;
     struct gateway_thread gateway;
     struct fl_mailbox *from_gateway; /* frames from the gateway in this process */
@@ -521,6 +524,17 @@ static void node_receive_from_gateway(void *ctx, const uint8_t *data, size_t len
     fl_driver_link_receive(p->driver, p->link, data, len);
 }
 
+static int check_cluster_id(const struct fl_options *o, uint64_t instance, char *why)
+{
+    if (o->cluster_id == 0 || instance == 0 || instance == o->cluster_id)
+        return FL_OK;
+    snprintf(why, WHY_BYTES,
+             "%.300s belongs to cluster %016llx, but cluster_id is %016llx: mount the right disk, "
+             "or after a restore set the new ID",
+             o->directory, (unsigned long long)instance, (unsigned long long)o->cluster_id);
+    return FL_E_WRONG_PEER;
+}
+
 static int start_member(struct process *p, char *why)
 {
     const struct fl_options *o = p->options;
@@ -539,6 +553,7 @@ static int start_member(struct process *p, char *why)
                 .snapshot_bytes = o->snapshot_bytes,
                 .store = {.reserve_bytes = o->disk_reserve, .segment_bytes = o->disk_reserve / 4},
                 .bootstrap = o->bootstrap,
+                .instance = o->cluster_id,
                 .lone_listen_ms = o->bootstrap_wait_ms,
                 .version = FL_VERSION,
                 .meter_prefixes = (const char *const *)o->metrics_prefixes,
@@ -554,9 +569,10 @@ static int start_member(struct process *p, char *why)
     for (unsigned i = 0; i < o->n_peers; i++)
         peers[i] = (struct fl_member_peer){o->peers[i].id, o->peers[i].address};
     r = fl_driver_new(p->loop, &config, &p->driver, why);
-    if (r == FL_OK)
-        set_node_options(fl_driver_node(p->driver), o);
-    return r;
+    if (r < 0)
+        return r;
+    set_node_options(fl_driver_node(p->driver), o);
+    return check_cluster_id(o, fl_driver_instance(p->driver), why);
 }
 
 /* --- Stopping: first the clients, then the node --- */
@@ -600,6 +616,7 @@ static void on_signal(uv_signal_t *handle, int number)
     p->is_stopping = true;
     fl_notify("STOPPING=1");
     fl_timer_clear(p->loop, &p->watchdog);
+    fl_standing_check_free(p->standing);
     fl_reload_stop(&p->reload);
     fl_certificates_stop(&p->certificates);
     fl_info("daemon", "stopping: notifying clients and transferring leadership");
@@ -671,6 +688,7 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     FL_REQUIRE(p.loop != NULL);
     fl_certificates_init(&p.certificates, settings);
     p.gateway.options = options;
+    p.gateway.instance = options->cluster_id;
     p.gateway.certificates = &p.certificates;
     if (!options->gateway)
         r = start_member(&p, why);
@@ -695,6 +713,10 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
         p.gateway.to_node = FL_OUTBOX_INIT(p.gateway.loop, p.from_gateway);
         p.to_gateway = FL_OUTBOX_INIT(p.loop, p.gateway.from_node);
         p.link = fl_driver_link_open(p.driver, node_send_to_gateway, &p);
+        p.standing = fl_standing_check_new(p.loop, p.driver,
+                                           fl_certificates_clients(&p.certificates) != NULL
+                                               ? p.certificates.peers.terms.tls
+                                               : NULL);
     }
     FL_REQUIRE(pthread_create(&p.gateway.pthread, NULL, run_gateway, &p.gateway) == 0);
     fl_settings_warn(settings);

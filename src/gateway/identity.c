@@ -4,6 +4,13 @@
 
 #include "gateway/internal.h"
 
+static bool knows_as_absent(const struct fl_gateway *gateway, uint64_t instance)
+{
+    return gateway->placement != NULL &&
+           fl_placement_find(gateway->placement, gateway->instance) >= 0 &&
+           fl_placement_find(gateway->placement, instance) < 0;
+}
+
 bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,
                             struct fl_outcome *outcome)
 {
@@ -24,6 +31,8 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                                 ? ", which was restored from it: open a new session there"
                                 : ", whose tokens may be lower: check the endpoints. If you "
                                   "created a new cluster on purpose, restart this client");
+    if (named.n != 0 && knows_as_absent(gateway, named.ids[0]))
+        outcome->status.field = FL_FIELD_NOT_PLACED;
     return false;
 }
 

@@ -8,6 +8,9 @@
 
 struct fl_gateway;
 
+/* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one. */
+#define FL_FIELD_NOT_PLACED "placement"
+
 /* `expected` is the header fencelock-cluster; empty: any cluster. Call it before the check of the
  * credential, which another cluster may not know. False: `outcome` has the error. */
 bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,

@@ -18,6 +18,7 @@
 #ifndef FL_PLACEMENT_DRIVER_H
 #define FL_PLACEMENT_DRIVER_H
 
+#include "base/old_ttl.h"
 #include "placement/placement.h"
 
 /* What one cluster has. */
@@ -26,6 +27,7 @@ struct fl_placement_copy {
     uint64_t instance;    /* the cluster's ID */
     uint64_t token;       /* its token counter */
     uint64_t version_min; /* it refuses lower versions; 0: no limit */
+    uint32_t longest_ttl_ms;
 };
 
 /* Who is at one endpoint. */
@@ -88,6 +90,7 @@ struct fl_placement_task {
     /* What the operator vouches for. */
     bool is_old_stopped; /* silent endpoints of a lost cluster have no running node */
     bool may_protection_differ;
+    struct fl_old_ttl old_ttl;
     uint64_t min_token; /* no lost cluster granted a higher token; 0: see base/token_line.h */
 };
 

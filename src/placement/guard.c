@@ -309,3 +309,45 @@ int fl_driver__check_protection(const struct driver *d, const struct fl_placemen
         fl_placement_compare(from, &from->now, d->wanted, &d->wanted->now, check_prefix, &c);
     return c.result;
 }
+
+/* NULL: nothing. Rules may differ between clusters, so only their absence counts. */
+static const char *lack_of_heir(const struct driver *d, unsigned index,
+                                const struct fl_protection *heir, const struct fl_protection *model)
+{
+    struct fl_reader r = fl_reader_from(model->strict.data, model->strict.len);
+
+    if (strcmp(heir->rules, "none") == 0 && model->rules[0] != '\0' &&
+        strcmp(model->rules, "none") != 0)
+        return "access rules";
+    while (fl_reader_left(&r) != 0) {
+        struct fl_str strict = fl_reader_str(&r, SIZE_MAX);
+
+        if ((fl_placement_homes_of_line(&d->table->now, strict) >> index & 1) != 0 &&
+            !is_strict(heir, strict))
+            return "strict prefixes";
+    }
+    return NULL;
+}
+
+int fl_driver__check_heir(const struct driver *d, unsigned index,
+                          const struct fl_placed_cluster *heir,
+                          const struct fl_placed_cluster *model)
+{
+    struct fl_protection before = {.strict = FL_BUF_INIT}, after = {.strict = FL_BUF_INIT};
+    const struct protection_check c = {.d = d, .prefix = FL_STR("")};
+    const char *lack;
+    int r = read_protection(&c, model, &before);
+
+    if (r == FL_OK)
+        r = read_protection(&c, heir, &after);
+    lack = r == FL_OK ? lack_of_heir(d, index, &after, &before) : NULL;
+    if (lack != NULL)
+        r = fl_driver__fail(
+            d, FL_E_CONFLICT,
+            "the new cluster %.*s lacks the %s that %.*s has: configure it like the "
+            "lost one, or give --protection-may-differ; nothing was changed",
+            FL_STR_ARGS(heir->name), lack, FL_STR_ARGS(model->name));
+    fl_buf_deinit(&before.strict);
+    fl_buf_deinit(&after.strict);
+    return r;
+}

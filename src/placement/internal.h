@@ -24,6 +24,7 @@ struct cluster_state {
     struct fl_placement *table; /* owned; NULL: none */
     uint64_t version;           /* of the table; 0: none */
     uint64_t instance, token, version_min;
+    uint32_t longest_ttl_ms;
 };
 
 static inline const struct fl_placed_cluster *coordinator(const struct fl_placement *table)
@@ -72,6 +73,11 @@ int fl_driver__find_first_home(const struct driver *d, const struct found *found
 /* The names that move from their homes in `from` keep their access rules and strict prefixes. */
 int fl_driver__check_protection(const struct driver *d, const struct fl_placement *from,
                                 const struct found *found);
+/* The same for `heir`, which takes the place `index` in the table. A lost cluster cannot be asked,
+ * so `model`, a remaining one, stands for it. */
+int fl_driver__check_heir(const struct driver *d, unsigned index,
+                          const struct fl_placed_cluster *heir,
+                          const struct fl_placed_cluster *model);
 /* No endpoint of the cluster may answer as that cluster. */
 int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster *lost);
 

@@ -18,7 +18,7 @@ struct replacement {
     bool has_coordinator;
     /* Who answers now for each cluster of the table. */
     struct fl_placed_cluster present[FL_PLACEMENT_CLUSTERS_MAX];
-    uint64_t token, version_min; /* the highest that were read */
+    uint64_t token, version_min, ttl_ms; /* the highest that were read */
     uint64_t coordinator_version;
     uint64_t floor;
 };
@@ -64,6 +64,7 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
             d->why, FL_STR_ARGS(present->name));
     }
     rep->token = max_of(rep->token, ret_state->token);
+    rep->ttl_ms = max_of(rep->ttl_ms, ret_state->longest_ttl_ms);
     rep->version_min = max_of(rep->version_min, ret_state->version_min);
     if (i == d->table->coordinator)
         rep->coordinator_version = ret_state->version;
@@ -143,6 +144,58 @@ static int find_floor(const struct driver *d, struct replacement *rep)
 {
     return fl_token_floor(d->ops->wall_ms(d->ctx), max_of(rep->token, d->table->floor),
                           d->task->min_token, &rep->floor, d->why, FL_PLACEMENT_WHY_BYTES);
+}
+
+/* Whether this command gives the place to another cluster. */
+static bool is_heir(const struct driver *d, const struct replacement *rep, unsigned i)
+{
+    return find_named(rep, d->table->clusters[i].name) != NULL &&
+           rep->present[i].instance != d->table->clusters[i].instance;
+}
+
+/* The model is the coordinator, if that remains: no other cluster needs to answer then. */
+static int check_protection(const struct driver *d, const struct replacement *rep, unsigned heir)
+{
+    for (unsigned i = 0; i < d->table->n_clusters && !d->task->may_protection_differ; i++) {
+        unsigned at = (d->table->coordinator + i) % d->table->n_clusters;
+        struct fl_placed_cluster model =
+            rep->has_coordinator ? rep->present[at] : fl_driver__cluster(d, at);
+
+        if (model.instance == d->table->clusters[at].instance)
+            return fl_driver__check_heir(d, heir, &rep->present[heir], &model);
+    }
+    return FL_OK;
+}
+
+/* Surveys again afterwards: a supervisor may have restarted the old nodes. */
+static int outwait_holders(struct driver *d, struct replacement *rep)
+{
+    int wait_ms =
+        fl_old_ttl_wait_ms(d->task->old_ttl, (uint32_t)rep->ttl_ms, d->why, FL_PLACEMENT_WHY_BYTES);
+
+    if (wait_ms <= 0)
+        return wait_ms;
+    fl_driver__say(d, "%s", d->why);
+    d->ops->sleep(d->ctx, (uint32_t)wait_ms);
+    return survey(d, rep);
+}
+
+/* All refusals come before the wait. */
+static int prepare_heirs(struct driver *d, struct replacement *rep)
+{
+    bool has_heir = false;
+    int r = FL_OK;
+
+    for (unsigned i = 0; i < d->table->n_clusters && r == FL_OK; i++) {
+        if (!is_heir(d, rep, i))
+            continue;
+        has_heir = true;
+        r = check_protection(d, rep, i);
+    }
+    if (r < 0 || !has_heir)
+        return r;
+    r = find_floor(d, rep);
+    return r < 0 ? r : outwait_holders(d, rep);
 }
 
 /* --- Writing --- */
@@ -273,6 +326,7 @@ static int find_table(struct driver *d, struct replacement *rep)
     int r = fl_driver__get(d, &(struct fl_placed_cluster){.endpoints = d->endpoints}, &state);
     const struct fl_placed_cluster *new_coordinator;
 
+    rep->ttl_ms = state.longest_ttl_ms;
     d->table = state.table;
     if (d->table == NULL)
         return r;
@@ -303,6 +357,8 @@ int fl_driver__replace(struct driver *d, const struct fl_placed_cluster *cluster
             d, FL_E_NOT_FOUND,
             "this cluster has no placement table: give another one in --endpoints");
     r = survey(d, &rep);
+    if (r == FL_OK)
+        r = prepare_heirs(d, &rep);
     if (r == FL_OK && !is_entered(d, &rep))
         r = enter(d, &rep);
     return r < 0 ? r : spread(d, &rep);

@@ -63,8 +63,10 @@ int fl_driver__get(const struct driver *d, const struct fl_placed_cluster *clust
     char why[256] = "it does not answer";
     int r = fl_driver__result(d, cluster, d->ops->get(d->ctx, cluster, &copy, why), why);
 
-    *ret_state = (struct cluster_state){
-        .instance = copy.instance, .token = copy.token, .version_min = copy.version_min};
+    *ret_state = (struct cluster_state){.instance = copy.instance,
+                                        .token = copy.token,
+                                        .version_min = copy.version_min,
+                                        .longest_ttl_ms = copy.longest_ttl_ms};
     if (r == FL_OK && copy.table.len != 0) {
         r = fl_placement_parse(fl_buf_str(&copy.table), &ret_state->table, why);
         if (r < 0)

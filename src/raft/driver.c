@@ -877,6 +877,7 @@ int fl_driver_new(struct fl_loop *loop, const struct fl_driver_config *user_conf
         return r;
     }
     wake(d);
+    follow_instance(d);
     *ret_driver = d;
     return FL_OK;
 }

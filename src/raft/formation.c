@@ -82,6 +82,17 @@ void fl_formation_claim(struct fl_formation *f, uint64_t now_ms, const struct fl
         (unsigned long long)fl_server_node(theirs->to));
 }
 
+void fl_formation_forbid(struct fl_formation *f, uint64_t instance)
+{
+    f->claim = 1;
+    f->forms = false;
+    fl_warn(
+        "member",
+        "this node forms no cluster, because cluster_id is %016llx. Check that the right disk "
+        "is mounted; if so, run `fencelock node add` or `replace` at that cluster, or restore it",
+        (unsigned long long)instance);
+}
+
 uint64_t fl_formation_claimant(const struct fl_formation *f, uint64_t now_ms)
 {
     return now_ms < f->claimed_ms + FL_FORMATION_LISTEN_MS ? f->claimant : 0;

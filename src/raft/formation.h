@@ -57,4 +57,7 @@ uint64_t fl_formation_result(struct fl_formation *formation,
 /* The cluster ID for these servers, in the order of their nodes; never 0. */
 uint64_t fl_formation_instance(const struct fl_member_info *members, unsigned n);
 
+/* The configuration says that the node's cluster exists: this counts as a member's claim. */
+void fl_formation_forbid(struct fl_formation *f, uint64_t instance);
+
 #endif

@@ -75,6 +75,7 @@ struct fl_member_config {
     /* True: form a new cluster if the directories of all peers are empty (raft/formation.h). False:
      * do so on request only; a node with an empty directory also waits until a cluster adds it. */
     bool bootstrap;
+    uint64_t instance; /* its cluster exists and has this ID, so it forms none; 0: not known */
     /* With `bootstrap` and no other peer to ask: how long to listen for members first. */
     unsigned lone_listen_ms;
     unsigned election_timeout_ms; /* 0: 500 */

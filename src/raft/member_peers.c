@@ -209,6 +209,8 @@ void fl_member__look_for_cluster(struct fl_member *m, const struct fl_member_con
     fl_formation_init(&m->formation, config->peers, config->n_peers, m->server,
                       config->bootstrap && !is_lone);
     m->formation.is_asked = is_lone;
+    if (config->instance != 0)
+        fl_formation_forbid(&m->formation, config->instance);
     m->listens_until_ms = m->now_ms + (is_lone ? config->lone_listen_ms : FL_FORMATION_LISTEN_MS);
     if (m->formation.forms)
         dial_listed(m);

@@ -36,6 +36,19 @@ int fl_restore_fill(const struct fl_restore *restore, const struct fl_machine *m
     return fl_restore_write(&config, restore->address, machine, term, why);
 }
 
+int fl_restore_check(const struct fl_restore *restore, const struct fl_restore_source *source,
+                     struct fl_store_fault *fault)
+{
+    struct fl_target target;
+    uint64_t floor;
+    int r = fl_target_init(&target, restore->directory, FL_MARKER_RESTORING, fault);
+
+    fl_target_deinit(&target);
+    return r < 0 ? r
+                 : fl_restore_floor(restore, source->machine, source->made_at_ms, &floor,
+                                    fault->text);
+}
+
 int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
     struct fl_store_fault fault;

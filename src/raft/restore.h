@@ -20,6 +20,10 @@ bool fl_restore_reads_directory(const struct fl_restore *restore);
 int fl_restore_read(const struct fl_restore *restore, struct fl_restore_source *ret_source,
                     char *why);
 
+/* Finds an unusable directory or token floor, before the wait for old holders. Changes nothing. */
+int fl_restore_check(const struct fl_restore *restore, const struct fl_restore_source *source,
+                     struct fl_store_fault *fault);
+
 /* Turns the source into the state of the new cluster, and writes its directory. A refusal changes
  * no file. After an interruption no node starts there, until a repeated call has completed it. */
 int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source *source,

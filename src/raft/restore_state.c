@@ -82,6 +82,17 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     return FL_OK;
 }
 
+int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
+                       char *text)
+{
+    /* With a table, nothing is granted before `placement replace`, which waits. */
+    if (!restore->old_ttl.is_given &&
+        (fl_restore_is_copy(restore, source) || fl_machine_placement(source->machine) != NULL))
+        return 0;
+    return fl_old_ttl_wait_ms(restore->old_ttl, fl_machine_longest_ttl_ms(source->machine), text,
+                              WHY_BYTES);
+}
+
 uint64_t fl_restore_term(uint64_t term)
 {
     return term + TERM_JUMP;

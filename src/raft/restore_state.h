@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 
+#include "base/old_ttl.h"
 #include "core/machine.h"
 #include "raft/store.h"
 
@@ -18,6 +19,7 @@ struct fl_restore {
     const char *address;  /* the address of its peer port for other nodes */
     uint64_t token_floor; /* --min-token; 0: none */
     uint64_t now_ms;      /* wall clock */
+    struct fl_old_ttl old_ttl;
     /* Reads the backup's state; NULL: fl_machine_load(). */
     int (*load)(const uint64_t hash_key[2], fl_machine_source read, void *ctx,
                 struct fl_machine **ret_machine);
@@ -40,6 +42,10 @@ bool fl_restore_is_copy(const struct fl_restore *restore, const struct fl_restor
 /* fl_token_floor() for a state of that time. `why` has 512 bytes. */
 int fl_restore_floor(const struct fl_restore *restore, const struct fl_machine *machine,
                      uint64_t made_at_ms, uint64_t *ret_floor, char *why);
+
+/* fl_old_ttl_wait_ms() for this restore. `text` has 512 bytes. */
+int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
+                       char *text);
 
 /* Turns the machine and the term of `source` into those of the new cluster, or refuses. */
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,

@@ -8,6 +8,9 @@
 #include "raft/store_files.h"
 #include "raft/stored_state.h"
 
+/* The store prepares space for new entries, and none are written. */
+#define UNUSED_BYTES 8192
+
 static int read_identity(struct fl_store_config *config, struct fl_store_fault *fault)
 {
     uint8_t block[FL_IDENTITY_SIZE];
@@ -90,7 +93,11 @@ static int load_snapshot(struct fl_store *store, const struct fl_snapshot *snaps
 int fl_survivor_read(struct fl_disk *disk, const char *directory, const uint64_t hash_key[2],
                      struct fl_restore_source *source, struct fl_store_fault *fault)
 {
-    struct fl_store_config config = {.directory = directory, .disk = disk, .synchronous = true};
+    struct fl_store_config config = {.directory = directory,
+                                     .disk = disk,
+                                     .synchronous = true,
+                                     .segment_bytes = UNUSED_BYTES,
+                                     .reserve_bytes = UNUSED_BYTES};
     struct fl_store_recovered found;
     struct fl_store *store;
     int r = read_identity(&config, fault);

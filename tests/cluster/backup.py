@@ -34,7 +34,7 @@ def backup(bed, name="backup"):
 def restore(bed, path, *more):
     """Into node 1 of a bed that has not begun."""
     return run(TOOL, "restore", path, "--node-id", "1", "--dir", os.path.join(bed.nodes[1].dir, "data"), "--cluster",
-               "bed", "--peer", f"1=127.0.0.1:{bed.peer_ports[1]}", *more)
+               "bed", "--peer", f"1=127.0.0.1:{bed.peer_ports[1]}", "--old-ttl", "0", *more)
 
 
 class Restored:
@@ -123,7 +123,7 @@ class Backups(unittest.TestCase):
                 with Restored(path) as new:
                     session = Session(new)
                     self.assertEqual(error_of(lambda: session.acquire(name))[1], "WRONG_HOME")
-                    beds[other].tool("placement", "replace", lost, new.endpoints(), "--endpoints", beds[other].endpoints())
+                    beds[other].tool("placement", "replace", lost, new.endpoints(), "--old-ttl", "0", "--endpoints", beds[other].endpoints())
                     got = session.acquire(name)
                     self.assertGreater(got.token, token)
                     session.release(name, got.token)

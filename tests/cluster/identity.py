@@ -48,7 +48,7 @@ class Site:
 
     def restore(self, backup):
         self.dir = tempfile.mkdtemp(dir=self.root)
-        self.tool("restore", backup, "--node-id", "1", "--dir", self.dir, "--peer", f"1={self.peer}")
+        self.tool("restore", backup, "--node-id", "1", "--dir", self.dir, "--peer", f"1={self.peer}", "--old-ttl", "0")
         return self.start()
 
     def kill(self):
@@ -169,7 +169,7 @@ class Identity(unittest.TestCase):
         us.kill()
         election = self.enterContext(client.election("us/job", on_error=lambda *_: None))
         us.create()
-        self.eu.tool("placement", "replace", "us", new.restore(backup).grpc)
+        self.eu.tool("placement", "replace", "us", new.restore(backup).grpc, "--old-ttl", "0")
         wait_for(election.is_leader, "the election")
         self.assertGreater(election.token, before)
         watch.expect(token=election.token)

@@ -11,7 +11,7 @@ import unittest
 
 from backup import Restored, backup
 from bed import Bed, Session, error_of, lock_pb2
-from cluster import BIN, PATIENCE, Cluster, Proxy, wait_for
+from cluster import BIN, PATIENCE, TOOL, Cluster, Proxy, wait_for
 
 ROOT = pathlib.Path(__file__).parents[2]
 PAGE = (ROOT / "docs/placement.md").read_text()
@@ -163,7 +163,7 @@ class Procedures(Operator):
         self.assertGreater(token(ap, "us/job"), last)
         lasts = {name: self.lose_and_restore(name) for name in ("us", "eu")}
         self.refuse("replace eu eu-1:3362 --endpoints ap-1:3362", "If us is lost too", *self.beds.values())
-        self.do(two)
+        self.do(f"{two} --old-ttl 0")
         for name, last in lasts.items():
             self.assertGreater(token(ap, f"{name}/job"), last)
 
@@ -173,7 +173,7 @@ class Procedures(Operator):
         table = self.do("fencelock placement show")
         last = self.lose_and_restore("eu")
         (self.dir / "FILE").write_text(table.replace(eu.endpoints(), self.beds["eu"].endpoints()))
-        self.do("fencelock placement apply FILE")
+        self.do("fencelock placement apply FILE --old-ttl 0")
         self.assertGreater(token(us, "eu/job"), last)
 
 
@@ -206,7 +206,11 @@ class Mistakes(Operator):
     def test_a_cluster_without_a_leader_is_not_lost(self):
         eu, us, new = self.start("eu"), self.start("us", nodes=3), self.start("new")
         self.create()
+        wait_for(lambda: error_of(lambda: us.lock(1).Release(session_id="s_" + "1" * 32, name="job", token=1))[1]
+                 == "WRONG_HOME", "a release to name the home")
         us.kill(2), us.kill(3)
+        wait_for(lambda: error_of(lambda: us.lock(1).Describe(name="us/job"))[1] == "NO_LEADER", "no leader")
+        self.assertEqual(error_of(lambda: us.lock(1).Describe(name="job"))[1], "WRONG_HOME")
         self.refuse("replace us new-1:3362 --old-is-stopped", "still answers", eu, new)
         self.refuse("replace us eu-1:3362", "is the cluster eu", eu, new)
 
@@ -218,7 +222,7 @@ class Mistakes(Operator):
             holder = self.hold(old, f"{lost}/job", "--ttl", "10m")
             holder.stdout.readline()
             old.nodes[1].process.send_signal(signal.SIGSTOP)
-            replace = f"replace {lost} new-1:3362 --endpoints {other}-1:3362"
+            replace = f"replace {lost} new-1:3362 --endpoints {other}-1:3362 --old-ttl 0"
             self.refuse(replace, "--old-is-stopped", *others)
             self.refuse(f"{replace} --old-is-stopped --min-token {2**53 - 1}", "too few tokens", *others)
             self.do(f"fencelock placement {replace} --old-is-stopped --min-token {2**52}")
@@ -226,6 +230,97 @@ class Mistakes(Operator):
             self.assertIn("grants nothing from now on", self.shell("fencelock placement sync", old.endpoints()).stdout)
             self.assertNotEqual(holder.wait(PATIENCE), 0)
             self.assertGreater(token(old, f"{lost}/job"), 2**52)
+
+    def test_restore_and_replace_wait_for_the_longest_ttl_ever(self):
+        eu, us = self.start("eu"), self.start("us")
+        wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
+        us.tool("run", "us/job", "--ttl", "40m", "--", "true")
+        os.rename(backup(us)[0], self.dir / "alone.flb")
+        self.create()
+        self.lose_and_restore("us")
+        before = state(eu)
+        for line in (f"restore alone.flb --cluster bed --node-id 1 --dir new --peer 1=127.0.0.1:{us.peer_ports[1]}",
+                     "placement replace us us-1:3362 --endpoints eu-1:3362"):
+            with subprocess.Popen([os.path.abspath(TOOL), *self.localize(line).split()], cwd=self.dir, text=True,
+                                  stdout=subprocess.PIPE) as command:
+                try:
+                    self.assertIn("Waiting 2400 s", command.stdout.readline())
+                    self.assertRaises(subprocess.TimeoutExpired, command.wait, 0.5)
+                finally:
+                    command.kill()
+        self.assertEqual(state(eu), before)
+        self.assertFalse((self.dir / "new").exists())
+        self.refuse("replace us us-1:3362 --old-ttl 2h", "2.0 hours", eu)
+
+    def test_replace_notices_a_cluster_that_returns_while_it_waits(self):
+        eu, us, new = self.start("eu"), self.start("us"), self.start("new")
+        self.create()
+        us.kill(1)
+        replace = self.enterContext(eu.start_tool("placement", "replace", "us", new.endpoints(), "--old-ttl", "3s",
+                                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.addCleanup(replace.kill)
+        self.assertIn("Waiting", replace.stdout.readline())
+        replace.send_signal(signal.SIGSTOP)
+        us.start(1), us.leader()
+        replace.send_signal(signal.SIGCONT)
+        self.assertIn("still answers", replace.communicate(timeout=PATIENCE)[1])
+
+    def test_a_restarted_cluster_grants_unless_another_knows_it_as_replaced(self):
+        eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
+        self.create()
+        eu.kill(1), us.kill(1), us.start(1)
+        token(us, "us/job")
+        eu.start(1), eu.leader(), us.kill(1)
+        self.do("fencelock placement replace us new-1:3362 --old-ttl 0")
+        us.start(1)
+        run = "fencelock run us/job --wait 1m -- true"
+        if self.shell(run, us.endpoints()).returncode == 0:  # only if eu was too slow
+            self.assertEqual(us.log(1).count("cannot tell whether"), 2)
+        wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
+        self.assertIn("was replaced", self.shell(run, us.endpoints()).stderr)
+        token(eu, "us/job")
+
+    def test_replace_keeps_rules_and_strict_prefixes(self):
+        (self.dir / "rules").write_text("serial 1\nanonymous all *\n")
+        rules, strict = ("--rules", str(self.dir / "rules")), ("--strict-prefix", "us/pay/")
+        eu, us = self.start("eu", *rules, *strict), self.start("us", *rules, *strict)
+        self.create()
+        us.kill(1)
+        self.refuse("replace us new-1:3362", "lacks the access rules", eu, self.start("new", *strict))
+        self.refuse("replace us new-1:3362", "lacks the strict prefixes", eu, self.start("new", *rules))
+        self.do("fencelock placement replace us new-1:3362 --old-ttl 0 --protection-may-differ")
+
+    def test_a_cluster_id_chooses_one_cluster(self):
+        eu, us = self.start("eu"), self.start("us")
+        both, us_id = f"{eu.endpoints()},{us.endpoints()}", us.lock(1).GetPlacement().cluster_id
+        expect = f"FENCELOCK_CLUSTER_ID={us_id} fencelock"
+        for command in "node ls", "backup file":
+            self.assertIn("different clusters", self.shell(f"fencelock {command}", both).stderr)
+        self.assertIn(f":{us.peer_ports[1]} ", self.do(f"{expect} node ls", both))
+        self.assertIn(f"expected cluster {us_id}", self.shell(f"{expect} run job --wait 0 -- true").stderr)
+        self.assertIn("16 hexadecimal", self.shell("FENCELOCK_CLUSTER_ID=us fencelock node ls").stderr)
+        self.write_table()
+        self.do(f"{expect} placement apply FILE && {expect} run job -- true", both)
+
+    def test_a_node_with_a_cluster_id_begins_no_other_cluster(self):
+        eu = self.start("eu")
+        eu_id, data = eu.lock(1).GetPlacement().cluster_id, f"{eu.nodes[1].dir}/data"
+        eu.kill(1)
+        eu.spawn(1, "--cluster-id", "1" * 16)
+        eu.nodes[1].process.communicate(timeout=PATIENCE)
+        self.assertIn(f"belongs to cluster {eu_id}, but", eu.log(1))
+        eu.start(1, "--cluster-id", eu_id)
+        token(eu, "job")
+        eu.kill(1)
+        os.rename(data, f"{data}.lost")
+        eu.start(1, "--cluster-id", eu_id, "--bootstrap")
+        init = self.shell(f"fencelock init --cluster bed --peer 1=127.0.0.1:{eu.peer_ports[1]}")
+        self.assertIn("cluster_id", init.stderr)
+
+    def test_a_removal_can_be_repeated_and_names_its_node(self):
+        self.start("eu")
+        self.assertIn("nothing to remove", self.do("fencelock node remove 2 --if-member"))
+        self.assertIn("node 1 ", self.shell("fencelock node remove 1").stderr)
 
     def test_a_move_keeps_rules_and_strict_prefixes(self):
         (self.dir / "us").write_text("serial 1\nanonymous all *\n")

@@ -486,8 +486,14 @@ static uint64_t wall_ms(void *ctx)
     return ((const struct run *)ctx)->wall_ms;
 }
 
-static const struct fl_placement_ops ops = {get,        set,   seal,    list,
-                                            protection, greet, wall_ms, .say = say};
+/* Here, the leases of a cluster end with its loss. */
+static void sleep_ms(void *ctx, uint32_t ms)
+{
+    (void)ctx, (void)ms;
+}
+
+static const struct fl_placement_ops ops = {get,   set,     seal,     list, protection,
+                                            greet, wall_ms, sleep_ms, say};
 static const struct fl_str endpoints[CLUSTERS] = {{"c0:1", 4}, {"c1:1", 4}, {"c2:1", 4}};
 
 static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEMENT_WHY_BYTES])

@@ -79,7 +79,7 @@ class StoredData(unittest.TestCase):
             with self.subTest(release=commit), stored.stopped_bed(1) as bed:
                 facts = stored.unpack(commit, f"{bed.dir}/old")
                 self.assertIn("is valid", self.succeed(DAEMON, "--check-backup", f"{bed.dir}/old/backup.flb"))
-                self.succeed(TOOL, "restore", f"{bed.dir}/old/backup.flb", *stored.as_first_node(bed))
+                self.succeed(TOOL, "restore", f"{bed.dir}/old/backup.flb", "--old-ttl=0", *stored.as_first_node(bed))
                 bed.start(1)
                 stub = bed.lock(bed.leader())
                 names = [f"snapshot/{name}" for name in ("exclusive", "shared", "counted", "delayed")]

@@ -31,6 +31,7 @@
 #define CLUSTERS     4 /* and a spare one */
 #define BACKUPS      2
 #define CLIENTS      3
+#define TTL_MS       1000
 #define NAMES        6
 #define STEPS        60
 #define VERSIONS_MAX 400
@@ -73,6 +74,7 @@ struct world {
         fl_token token;
     } holds[NAMES];
     fl_token highest[NAMES];
+    uint64_t trusted_until_ms[NAMES]; /* by a holder whose cluster is lost */
     struct version {
         uint64_t number;
         struct fl_buf text; /* owned */
@@ -145,6 +147,8 @@ static void check_grant(struct world *w, unsigned cluster, const struct fl_effec
           (unsigned long long)effect->token);
     if (hold->cluster != 0)
         broken(w, "P1: two clusters have granted a name");
+    if (w->wall_ms < w->trusted_until_ms[name])
+        broken(w, "P1: the holder at a lost cluster still trusts its lock");
     if (effect->token <= w->highest[name])
         broken(w, "P3: the tokens of a name do not rise");
     for (size_t i = 0; i < w->n_requests; i++)
@@ -226,7 +230,7 @@ static void open_session(struct world *w, unsigned at, unsigned client)
           &(struct fl_command){.type = FL_CMD_OPEN_SESSION,
                                .session = cluster->sessions[client],
                                .client = FL_STR("worker"),
-                               .ttl_ms = 1000,
+                               .ttl_ms = TTL_MS,
                                .lock_delay_ms = below(w, 2) * 500});
 }
 
@@ -353,7 +357,7 @@ static uint32_t members(const struct world *w)
     return mask;
 }
 
-/* All its nodes are lost. The operator waits until all leases have ended, and then restores a
+/* All its nodes are lost. The operator at once restores a
  * backup as fl_restore_state() does, or starts an empty cluster, at the old address or a new one.
  */
 static void lose(struct world *w, unsigned at)
@@ -368,8 +372,10 @@ static void lose(struct world *w, unsigned at)
         return;
     trace(w, "cluster %u is lost", at);
     for (unsigned name = 0; name < NAMES; name++)
-        if (w->holds[name].cluster == at + 1)
+        if (w->holds[name].cluster == at + 1) {
             w->holds[name].cluster = 0;
+            w->trusted_until_ms[name] = w->wall_ms + TTL_MS;
+        }
     fl_machine_free(cluster->m);
     cluster->m = backup != NULL ? reload(backup, key) : fl_machine_new(key);
     cluster->index = fl_machine_index(cluster->m) + 1000000;

@@ -2,7 +2,7 @@
  * wrong addresses and with any backup, while hosts stop, lose disks and are cut off. The lock never
  * has two holders, tokens rise, and in the end documented commands bring back five voters.
  *
- * The operator is right only about what no node can know: that the old cluster has stopped before
+ * The operator is right only about what no node can know: that the old majority has stopped before
  * a restore, and that there is no cluster if none of its members can reach the nodes of an `init`.
  *
  *     operator-sim FIRST COUNT   runs these seeds; a single one prints the logs
@@ -108,12 +108,27 @@ static void back_up(struct shift *shift, const struct host *host)
         (struct backup){mem_disk_copy(host->disk), site_wall_ms(&shift->site)};
 }
 
+static bool is_minority(const struct host *host)
+{
+    struct fl_member_list list;
+    unsigned voters = 0;
+
+    if (host->member == NULL)
+        return false;
+    list = fl_member_list_of(host->member->engine);
+    for (unsigned i = 0; i < list.n; i++)
+        voters += list.at[i].role == FL_MEMBER_VOTER;
+    return voters > 1;
+}
+
+/* At once after the loss, and one old node may keep running. */
 static void restore(struct shift *shift, struct host *host, const struct backup *backup)
 {
     struct fl_restore node = {.cluster = SITE_NAME, .address = site_addresses[host->id]};
     struct fl_restore_source source = {.made_at_ms = backup->made_at_ms};
     struct mem_disk *disk = mem_disk_copy(backup->disk);
     struct site *site = &shift->site;
+    unsigned forgotten = draw(site, 1, SITE_HOSTS);
     struct fl_store_config config;
     struct fl_store_fault fault;
     int r = fl_survivor_read(&disk->disk, MEM_DIRECTORY, site_hash_key, &source, &fault);
@@ -123,8 +138,9 @@ static void restore(struct shift *shift, struct host *host, const struct backup 
     if (r < 0)
         return;
     for (unsigned id = 1; id <= SITE_HOSTS; id++)
-        host_wipe(&site->hosts[id]);
-    site_run(site, SITE_TTL_MS);
+        if (id != forgotten || id == host->id || !is_minority(&site->hosts[id]))
+            host_wipe(&site->hosts[id]);
+    site_run(site, (uint64_t)fl_restore_wait_ms(&node, &source, fault.text));
     node.now_ms = site_wall_ms(site);
     config = host_store_config(host);
     site_require(site,

@@ -1,0 +1,21 @@
+/* The holders of a lost cluster trust their locks until their TTL ends. So `restore` and `placement
+ * replace` wait, between their proof that the cluster has stopped and their first change. */
+#ifndef FL_BASE_OLD_TTL_H
+#define FL_BASE_OLD_TTL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* --old-ttl: the operator's word that no old holder trusts a lock for longer, from now on. */
+struct fl_old_ttl {
+    bool is_given;
+    uint32_t ms;
+};
+
+/* Returns the milliseconds to wait. `known_ms` is the longest TTL that the caller found. `text` is
+ * for the operator, in both cases.
+ *   FL_E_INVALID  too long for a command to wait */
+int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text, size_t text_size);
+
+#endif

@@ -1,0 +1,185 @@
+#include "daemon/standing.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "gateway/identity.h"
+#include "placement/placement.h"
+#include "rpc/channel.h"
+
+#define TICK_MS      100
+#define ASK_EVERY_MS 10000
+/* The first acquires wait for the answers, and a gateway gives up after two seconds. */
+#define ANSWER_MS  1500
+#define CONNECT_MS 700
+
+/* To one cluster: a call that expects ours. The refusal says whether its table has our ID, and
+ * needs no credential. */
+struct question {
+    struct fl_standing_check *check;
+    struct fl_rpc_channel *channel; /* owned; NULL: not asked */
+    uint64_t instance;
+    uint64_t version; /* of its table; 0: unknown */
+};
+
+struct fl_standing_check {
+    struct fl_loop *loop;
+    struct fl_driver *driver;
+    struct fl_tls *tls;
+    struct fl_timer timer;
+    struct question questions[FL_PLACEMENT_CLUSTERS_MAX];
+    unsigned n_open;
+    bool lacks_answer; /* there are other clusters, and none has answered */
+    uint64_t ask_at_ms;
+    uint64_t absent_from; /* the newest version that is known to lack this cluster */
+    enum fl_standing standing;
+};
+
+/* --- Questions --- */
+
+static uint64_t own_instance(void *ctx)
+{
+    const struct question *question = ctx;
+
+    return fl_driver_instance(question->check->driver);
+}
+
+/* A stranger at that address has the table of another service. */
+static bool on_cluster(void *ctx, const struct fl_lineage *cluster, uint64_t version)
+{
+    struct question *question = ctx;
+
+    question->version = fl_lineage_has(cluster, question->instance) ? version : 0;
+    return true;
+}
+
+static void ignore_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data,
+                           size_t len)
+{
+    (void)call, (void)ctx, (void)data, (void)len;
+}
+
+static void on_answer(struct fl_rpc_client_call *call, void *ctx,
+                      const struct fl_rpc_status *status, bool was_sent)
+{
+    const struct question *question = ctx;
+    struct fl_standing_check *check = question->check;
+
+    (void)call, (void)was_sent;
+    check->n_open--;
+    check->lacks_answer = check->lacks_answer && question->version == 0;
+    if (fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_NOT_PLACED)) &&
+        question->version > check->absent_from)
+        check->absent_from = question->version;
+}
+
+static void ask(struct fl_standing_check *check, struct question *question,
+                const struct fl_placed_cluster *cluster)
+{
+    static const struct fl_rpc_call_handler handler = {.on_message = ignore_message,
+                                                       .on_done = on_answer};
+    char endpoints[FL_PLACEMENT_ENDPOINTS_MAX + 1], why[256];
+    const struct fl_rpc_channel_config config = {.endpoints = endpoints,
+                                                 .connect_timeout_ms = CONNECT_MS,
+                                                 .tls = check->tls,
+                                                 .expected_cluster = own_instance,
+                                                 .accepts_cluster = on_cluster,
+                                                 .random_seed = check->ask_at_ms,
+                                                 .ctx = question};
+    struct fl_rpc_client_call *call;
+    uint8_t *request;
+
+    *question = (struct question){.check = check, .instance = cluster->instance};
+    snprintf(endpoints, sizeof endpoints, "%.*s", FL_STR_ARGS(cluster->endpoints));
+    if (fl_rpc_channel_new(check->loop, &config, &question->channel, why) < 0)
+        return;
+    call = fl_rpc_channel_call(question->channel, "/fencelock.v1.LockService/GetFastTier",
+                               ANSWER_MS, false, &handler, question);
+    if (call == NULL)
+        return;
+    check->n_open++;
+    request = fl_rpc_message_new(0);
+    if (request != NULL)
+        (void)fl_rpc_client_call_send(call, request, 0);
+    fl_rpc_client_call_half_close(call);
+}
+
+static void hang_up(struct fl_standing_check *check)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(check->questions); i++) {
+        if (check->questions[i].channel != NULL)
+            fl_rpc_channel_free(check->questions[i].channel);
+        check->questions[i].channel = NULL;
+    }
+}
+
+/* --- The result --- */
+
+static void set_standing(struct fl_standing_check *check, enum fl_standing standing)
+{
+    if (standing == FL_STANDING_REPLACED && check->standing != standing)
+        fl_error("daemon",
+                 "this cluster was replaced or removed: version %" PRIu64
+                 " of the placement table lacks it. It refuses all acquires: stop its nodes",
+                 check->absent_from);
+    if (check->standing == FL_STANDING_UNCHECKED && check->lacks_answer)
+        fl_warn("daemon", "cannot tell whether this cluster was replaced: no other cluster of the "
+                          "placement table answers. Granting its names, and asking again");
+    check->standing = standing;
+    fl_node_set_standing(fl_driver_node(check->driver), standing);
+}
+
+static void on_tick(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_standing_check *check = FL_CONTAINER_OF(timer, struct fl_standing_check, timer);
+    const struct fl_placement *table =
+        fl_machine_placement(fl_node_machine(fl_driver_node(check->driver)));
+    int self = table != NULL ? fl_placement_find(table, fl_driver_instance(check->driver)) : -1;
+
+    FL_REQUIRE(fl_timer_set(check->loop, timer, now_ms + TICK_MS) == FL_OK);
+    if (check->n_open == 0)
+        hang_up(check);
+    if (self < 0)
+        return;
+    if (check->n_open == 0 && now_ms >= check->ask_at_ms) {
+        check->ask_at_ms = now_ms + ASK_EVERY_MS;
+        check->lacks_answer = table->n_clusters > 1;
+        for (unsigned i = 0; i < table->n_clusters; i++)
+            if (i != (unsigned)self)
+                ask(check, &check->questions[i], &table->clusters[i]);
+    }
+    if (check->absent_from > table->version)
+        set_standing(check, FL_STANDING_REPLACED);
+    else if (check->n_open == 0)
+        set_standing(check, FL_STANDING_GOOD);
+}
+
+struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_driver *driver,
+                                                struct fl_tls *tls)
+{
+    struct fl_standing_check *check = fl_xalloc(sizeof *check);
+    uint64_t now_ms = fl_loop_update_now_ms(loop);
+
+    *check = (struct fl_standing_check){
+        .loop = loop, .driver = driver, .tls = tls, .timer = FL_TIMER_INIT(on_tick)};
+    if (fl_driver_instance(driver) != 0)
+        set_standing(check, FL_STANDING_UNCHECKED);
+    else /* an empty directory has no outdated table */
+        check->ask_at_ms = now_ms + ASK_EVERY_MS;
+    on_tick(&check->timer, now_ms);
+    return check;
+}
+
+void fl_standing_check_free(struct fl_standing_check *check)
+{
+    if (check == NULL)
+        return;
+    fl_timer_clear(check->loop, &check->timer);
+    hang_up(check);
+    free(check);
+}

@@ -1,0 +1,19 @@
+/* A cluster that was replaced while it was down still finds itself in its placement table. So each
+ * node asks the other clusters of that table: before its first grant, and then regularly.
+ *
+ * Only proof stops a cluster: a known cluster has a newer table without it. Silence does not,
+ * because a region that is cut off must keep granting its names. */
+#ifndef FL_DAEMON_STANDING_H
+#define FL_DAEMON_STANDING_H
+
+#include "net/tls.h"
+#include "raft/driver.h"
+
+struct fl_standing_check;
+
+/* On the driver's loop. All arguments are borrowed. `tls` NULL: without TLS. */
+struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_driver *driver,
+                                                struct fl_tls *tls);
+void fl_standing_check_free(struct fl_standing_check *check); /* NULL is fine */
+
+#endif
