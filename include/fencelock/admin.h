@@ -81,7 +81,8 @@ struct fl_past_hold {
     uint64_t held_for_ms, ended_ago_ms;
     const char *cause;       /* why the hold ended; empty: the lock is still held */
     const char *by, *reason; /* if an operator ended it */
-    uint64_t reserved[4];
+    const char *value;       /* empty: none */
+    uint64_t reserved[3];
 };
 struct fl_history {
     struct fl_past_hold *holds; /* current holds, then past ones, latest end first */
@@ -108,6 +109,10 @@ FL_API int fl_end_session(struct fl_client *client, const char *session_id, cons
  * a later holder: FL_E_STALE. `reason` is required, and the holder is notified. */
 FL_API int fl_force_release(struct fl_client *client, const char *name, uint64_t token,
                             const char *by, const char *reason, struct fl_error_info *error);
+/* The same, and says whether the hold was a lease, whose holder is not notified. */
+FL_API int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t token,
+                                 const char *by, const char *reason, bool *ret_was_lease,
+                                 struct fl_error_info *error);
 /* Releases a lock of another session of the same owner, for scripts that stored the session's ID
  * and the lock's token. */
 FL_API int fl_release_by_token(struct fl_client *client, const char *session_id, const char *name,
@@ -221,6 +226,9 @@ struct fl_watch_event {
     uint64_t token, index;
     int mode; /* enum fl_lock_mode */
 };
+/* The value of a present or granted hold; empty: none. Pass the callback's pointer, not that of a
+ * copy. */
+FL_API const char *fl_watch_event_value(const struct fl_watch_event *event);
 /* Watches a name, or all names with a prefix. Calls `on_event` on the calling thread. Returns 0
  * when `on_event` returns false, or an error when there is no connection for timeout_ms. After a
  * reconnect the watch resumes without a gap. If `on_event` falls so far behind that the server no

@@ -37,7 +37,8 @@ struct fl_election_options {
     };
     void *ctx;
     uint32_t max_hold_ms; /* as in fl_acquire_options, with fl_election_progress() */
-    uint64_t reserved[8];
+    const char *value;    /* published while this process leads, such as its address; NULL: none */
+    uint64_t reserved[7];
 };
 
 /* Makes this process a candidate until fl_election_free(). Others see the client's name. Closing
@@ -80,6 +81,20 @@ FL_API int fl_election_observe_async(struct fl_client *client, const char *name,
                                      void (*on_leader)(void *ctx, const char *leader,
                                                        uint64_t token),
                                      fl_done_callback done, void *ctx, struct fl_error_info *error);
+
+struct fl_leader {
+    const char *client, *value; /* `value` is empty if the leader publishes none */
+    uint64_t token;
+    uint64_t reserved[4];
+};
+/* The same two calls with the leader's value. `leader` is valid during the call; NULL: no leader.
+ */
+FL_API int fl_observe_leader(struct fl_client *client, const char *name,
+                             bool (*on_leader)(void *ctx, const struct fl_leader *leader),
+                             void *ctx, struct fl_error_info *error);
+FL_API int fl_observe_leader_async(struct fl_client *client, const char *name,
+                                   void (*on_leader)(void *ctx, const struct fl_leader *leader),
+                                   fl_done_callback done, void *ctx, struct fl_error_info *error);
 
 #ifdef __cplusplus
 }

@@ -112,4 +112,21 @@ static inline int fl_pq_check_shared(PGconn *db, const char *resource, uint64_t 
                         error);
 }
 
+static inline int fl_pq__step(void *db, const char *resource, uint64_t token, bool is_shared,
+                              struct fl_error_info *error)
+{
+    if (is_shared)
+        return fl_pq_check_shared((PGconn *)db, resource, token, error);
+    return fl_pq__check((PGconn *)db, "SELECT fencelock.claim($1, $2::bigint)", resource, token,
+                        error);
+}
+
+/* Fences any strict lock: each name by its mode, and slots (fl_lock_fence()). Call it first in each
+ * transaction. With a shared or counted name, call it again before COMMIT: the first claim of a
+ * resource does not wait for readers. */
+static inline int fl_pq_fence(PGconn *db, const struct fl_lock *lock, struct fl_error_info *error)
+{
+    return fl_lock_fence(lock, fl_pq__step, db, error);
+}
+
 #endif

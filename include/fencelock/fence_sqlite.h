@@ -49,7 +49,11 @@ static inline int fl_sqlite__insert(sqlite3 *db, const char *sql, const char *re
         r = sqlite3_bind_int64(statement, 2, (sqlite3_int64)token);
     if (r == SQLITE_OK)
         r = sqlite3_step(statement);
-    if (r != SQLITE_DONE) {
+    if (r == SQLITE_ROW) { /* of a shared check */
+        error->code = FL_E_STALE;
+        snprintf(error->message, sizeof error->message,
+                 "fencelock: stale token: a higher one has been seen; acquire the lock again");
+    } else if (r != SQLITE_DONE) {
         error->code = fl_sqlite__code(r, sqlite3_errmsg(db));
         snprintf(error->message, sizeof error->message, "%s", sqlite3_errmsg(db));
     }
@@ -72,12 +76,10 @@ static inline int fl_sqlite_claim(sqlite3 *db, const char *resource, uint64_t to
     return r;
 }
 
-/* For later transactions of the same holder. */
-static inline int fl_sqlite_check(sqlite3 *db, const char *resource, uint64_t token,
-                                  struct fl_error_info *error)
+static inline int fl_sqlite__check(sqlite3 *db, const char *sql, const char *resource,
+                                   uint64_t token, struct fl_error_info *error)
 {
-    int r =
-        fl_sqlite__insert(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token, error);
+    int r = fl_sqlite__insert(db, sql, resource, token, error);
 
     if (r != 0 || !sqlite3_get_autocommit(db))
         return r;
@@ -88,6 +90,32 @@ static inline int fl_sqlite_check(sqlite3 *db, const char *resource, uint64_t to
                  "a check outside a transaction protects nothing: run BEGIN IMMEDIATE first");
     }
     return FL_E_INVALID;
+}
+
+/* For later transactions of the same holder. */
+static inline int fl_sqlite_check(sqlite3 *db, const char *resource, uint64_t token,
+                                  struct fl_error_info *error)
+{
+    return fl_sqlite__check(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token,
+                            error);
+}
+
+static inline int fl_sqlite__step(void *db, const char *resource, uint64_t token, bool is_shared,
+                                  struct fl_error_info *error)
+{
+    const char *sql = is_shared ? "SELECT 1 FROM fencelock_fence "
+                                  "WHERE resource IN (?1, CAST(?1 AS BLOB)) AND token > ?2"
+                                : "INSERT INTO fencelock_claim VALUES (?, ?)";
+
+    return fl_sqlite__check((sqlite3 *)db, sql, resource, token, error);
+}
+
+/* Fences any strict lock: each name by its mode, and slots (fl_lock_fence()). Call it first in each
+ * transaction. */
+static inline int fl_sqlite_fence(sqlite3 *db, const struct fl_lock *lock,
+                                  struct fl_error_info *error)
+{
+    return fl_lock_fence(lock, fl_sqlite__step, db, error);
 }
 
 #endif

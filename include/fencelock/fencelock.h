@@ -103,6 +103,7 @@ enum fl_error {
     FL_E_FORKED = -29,       /* the client belongs to the parent process */
     FL_E_CREDENTIAL = -30,   /* the credential is missing, unknown or expired */
     FL_E_TLS = -31,          /* a certificate was refused, or only one side uses TLS */
+    FL_E_SUPERSEDED = -32,   /* newest_only: a later request took the place of this one */
 };
 #endif
 
@@ -115,6 +116,20 @@ struct fl_fast_token {
     uint64_t value;
 };
 
+/* The slot of a lock that is not counted, and of any lock of release 0.1.0. */
+#define FL_NO_SLOT (-1)
+
+/* Why a client excludes others from a name. */
+enum fl_hold_kind {
+    FL_HOLD_SESSION = 0,    /* it holds the lock, and sends heartbeats */
+    FL_HOLD_LEASE = 1,      /* it holds the lock until a deadline */
+    FL_HOLD_RESERVED = 2,   /* its set waits for another name; there is no token yet */
+    FL_HOLD_MIN_HOLD = 3,   /* it held the lock, and min_hold_ms has not passed */
+    FL_HOLD_LOCK_DELAY = 4, /* its session expired, and lock_delay_ms has not passed */
+};
+/* The constant without FL_HOLD_, in lower case: "min_hold". Empty for other values. */
+FL_API const char *fl_hold_kind_name(int kind);
+
 struct fl_holder {
     char client[129]; /* the client's name, as the client chose it; empty: unknown */
     uint64_t token;   /* 0 on the fast tier */
@@ -122,7 +137,13 @@ struct fl_holder {
     uint64_t lease_left_ms;          /* until the session expires without a heartbeat; 0: unknown */
     int mode;                        /* enum fl_lock_mode */
     struct fl_fast_token fast_token; /* fast tier only */
-    uint64_t reserved[4];
+    /* NULL: none. In an error, it is valid during the callback, or until the calling thread's next
+     * fl_acquire() or fl_acquire_all(). */
+    const char *value;
+    const char *waits_for; /* FL_HOLD_RESERVED, in a description: that name; else NULL */
+    int32_t slot;          /* FL_COUNTED: see fl_lock_slot() */
+    int kind;              /* enum fl_hold_kind */
+    uint64_t reserved[1];
 };
 
 /* Why a call failed. Programs use `code`, `reason` and `field`; people read `message`. */
@@ -164,6 +185,7 @@ enum fl_lost_cause {
     FL_LOST_CLOSED = 10,         /* fl_close_session() was called with this session's ID */
     FL_LOST_CLIENT_CLOSED = 11,  /* this program closed the client while it held the lock */
     FL_LOST_FORKED = 12,         /* the lock belongs to the parent process; no callback runs */
+    FL_LOST_LEASE_ENDED = 13,    /* lease_ms: the time is over, or somebody has ended the lease */
 };
 FL_API const char *fl_lost_cause_text(enum fl_lost_cause cause);
 /* The constant without FL_LOST_, in lower case: "force_release". Empty for other values. */
@@ -299,14 +321,41 @@ struct fl_acquire_options {
     void *ctx;                /* for on_lost, on_waiter and on_wait_error */
     enum fl_lock_tier tier;   /* default: FL_STRICT */
     uint32_t min_hold_ms; /* nobody else can acquire the name for this time after the grant, even
-                           * if the lock is released or lost; at most 600,000; FL_STRICT only */
+                           * if the lock is released or lost; at most 30 days; FL_STRICT only */
     /* Another request waits for this lock. A hint to finish early: it runs at most once, only for
      * strict locks, and can be missed during a reconnect. */
     void (*on_waiter)(void *ctx, struct fl_lock *lock);
     /* The wait continues although the cluster cannot answer. Runs after about timeout_ms, and again
      * when the error code changes. NULL: FL_WAIT_FOREVER writes the error to standard error. */
     void (*on_wait_error)(void *ctx, const struct fl_error_info *error);
-    uint64_t reserved[5];
+
+    /* The rest is for FL_STRICT only (docs/locks.md). A cluster with a node or gateway of release
+     * 0.1.0 refuses it: FL_E_UNSUPPORTED or FL_E_INVALID. */
+
+    /* Up to 1,024 bytes of UTF-8, which others see with the hold. NULL or "": none. */
+    const char *value;
+    /* With lease_ms: an ID from fl_lease_new_id(), so that another process can repeat the call;
+     * NULL: the library chooses. Without lease_ms: acquires nothing, but returns the existing lease
+     * with this ID and name, or FL_E_LOST. */
+    const char *lease_id;
+    /* 1,000 to 30 days: holds the lock for this time without heartbeats. Only fl_release() ends it
+     * earlier: it outlasts fl_lock_free(), the client and the process. on_lost reports the
+     * deadline; only fl_extend() and fl_release() notice that somebody else has ended the lease. */
+    uint32_t lease_ms;
+    /* Ends the name's earlier waits that have this option with FL_E_SUPERSEDED. Such a wait never
+     * joins a queue twice: it lasts at most a day, and fails if its session ends or its name moves.
+     */
+    bool newest_only;
+    uint64_t reserved[2];
+};
+
+/* One name of a set. */
+struct fl_set_member {
+    const char *name;
+    enum fl_lock_mode mode; /* default: `mode` and `limit` of the options */
+    uint32_t limit;
+    int32_t slot; /* only in results: see fl_lock_slot() */
+    uint32_t reserved[3];
 };
 
 /* Acquires a lock. Waits in the name's FIFO queue for up to wait_ms. `options` may be NULL:
@@ -322,16 +371,38 @@ struct fl_acquire_options {
 FL_API FL_MUST_CHECK int fl_acquire(struct fl_client *client, const char *name,
                                     const struct fl_acquire_options *options,
                                     struct fl_lock **ret_lock, struct fl_error_info *error);
+/* Acquires 1 to 64 different names of one cluster, all or none, as one lock with one token. Sets
+ * cannot deadlock with each other. If an operator releases one name, the lock is lost, and its
+ * other names stay held until fl_release() or fl_lock_free(). Otherwise as fl_acquire(). */
+FL_API FL_MUST_CHECK int fl_acquire_all(struct fl_client *client,
+                                        const struct fl_set_member *members, size_t n_members,
+                                        const struct fl_acquire_options *options,
+                                        struct fl_lock **ret_lock, struct fl_error_info *error);
 /* Releases a lock. The caller must still call fl_lock_free().
  *   0                 released, now or by an earlier call
  *   FL_E_LOST, FL_E_STALE, FL_E_SESSION_GONE  the lock was already lost: writes since then were not
  *                     protected
  *   FL_E_UNREACHABLE, FL_E_NO_LEADER  no answer: the library retries in the background while the
- *                     session lives; calling again is safe */
+ *                     session lives, but not for a lease; calling again is safe */
 FL_API int fl_release(struct fl_lock *lock, struct fl_error_info *error);
-/* Frees the lock object. If the lock is still held, it is released in the background. NULL is
- * allowed. */
+/* Frees the lock object. If the lock is still held, it is released in the background, unless it is
+ * a lease. NULL is allowed. */
 FL_API void fl_lock_free(struct fl_lock *lock);
+
+/* Makes a lease last for at least `lease_ms` from now; never shortens it. 0 only asks whether the
+ * lease still exists. FL_E_LOST: it has ended. FL_E_INVALID: the lock is not a lease. */
+FL_API int fl_extend(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error);
+/* Ends a lease without its lock object, also one that still waits. `name` is any of its names.
+ * FL_E_LOST: it had ended in another way, or never existed. */
+FL_API int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
+                            struct fl_error_info *error);
+/* With this ID, any process of the same identity can extend and release the lease. Empty: the lock
+ * is not a lease. Valid until fl_lock_free(). */
+FL_API const char *fl_lock_lease_id(const struct fl_lock *lock);
+#define FL_LEASE_ID_SIZE 40
+/* Writes a random ID for fl_acquire_options.lease_id. FL_E_INTERNAL: the system has no randomness.
+ */
+FL_API FL_MUST_CHECK int fl_lease_new_id(char out[FL_LEASE_ID_SIZE]);
 
 /* Returns true if the lease lasts for at least another `need_ms`. Does no I/O and takes no mutex,
  * so call it before each step. Always false once the lock is lost or released. */
@@ -347,8 +418,22 @@ FL_API uint64_t fl_lock_token(const struct fl_lock *lock);
 FL_API struct fl_fast_token fl_lock_fast_token(const struct fl_lock *lock);
 /* Why the lock was lost; 0: it is held, or was released. Does no I/O. */
 FL_API enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock);
-/* Valid until fl_lock_free(). */
+/* Of a set: the name that was given first. Valid until fl_lock_free(). */
 FL_API const char *fl_lock_name(const struct fl_lock *lock);
+/* The names of any lock in byte order, from index 0; NULL after the last. Valid until
+ * fl_lock_free(). */
+FL_API const struct fl_set_member *fl_lock_member(const struct fl_lock *lock, size_t index);
+/* Which permit of a counted lock this is, from 0 to limit - 1: no other holder has the same. Of a
+ * set: that of fl_lock_name(), else of its first counted name. Otherwise FL_NO_SLOT. */
+FL_API int32_t fl_lock_slot(const struct fl_lock *lock);
+/* Calls `step` for each statement that fences this lock in a store, in an order that cannot
+ * deadlock: a claim for an exclusive name, a shared check for a shared one, and for a counted one a
+ * shared check and a claim of "NAME\x1fSLOT". Stops at a result other than 0, and returns it.
+ * FL_E_LOST; FL_E_INVALID: a fast lock; FL_E_UNSUPPORTED: a counted lock without a slot. */
+FL_API int fl_lock_fence(const struct fl_lock *lock,
+                         int (*step)(void *ctx, const char *resource, uint64_t token,
+                                     bool is_shared, struct fl_error_info *error),
+                         void *ctx, struct fl_error_info *error);
 /* Reports that the work under the lock makes progress: max_hold_ms starts again. */
 FL_API void fl_lock_progress(struct fl_lock *lock);
 /* Gives the work time to stop: a closing client reports the loss, but keeps its session until this
@@ -378,6 +463,12 @@ typedef void (*fl_done_callback)(void *ctx, int code, void *result,
 FL_API int fl_acquire_async(struct fl_client *client, const char *name,
                             const struct fl_acquire_options *options, fl_acquired_callback done,
                             void *ctx, struct fl_error_info *error);
+FL_API int fl_acquire_all_async(struct fl_client *client, const struct fl_set_member *members,
+                                size_t n_members, const struct fl_acquire_options *options,
+                                fl_acquired_callback done, void *ctx, struct fl_error_info *error);
+/* Free the lock in or after `done`, not before. */
+FL_API int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done,
+                           void *ctx, struct fl_error_info *error);
 /* Cancels the acquires of this client that were started with `ctx`. Their callbacks still run: with
  * FL_E_CLOSED, or with the lock if it was granted first. */
 FL_API void fl_acquire_cancel(struct fl_client *client, const void *ctx);
@@ -454,6 +545,11 @@ FL_API int fl_describe_fast(struct fl_client *client, const char *name, struct f
 FL_API int fl_describe_async(struct fl_client *client, const char *name, enum fl_lock_tier tier,
                              uint32_t waiters_max, fl_done_callback done, void *ctx,
                              struct fl_error_info *error);
+/* Those who exclude others without holding the lock: reservations of sets, minimum holds and lock
+ * delays; the oldest 100. From index 0; NULL after the last. `lease_left_ms` is the rest of a
+ * delay. */
+FL_API const struct fl_holder *fl_description_blocker(const struct fl_description *description,
+                                                      size_t index);
 FL_API void fl_description_free(struct fl_description *description);
 
 struct fl_list_item {
@@ -464,7 +560,11 @@ struct fl_list_item {
     uint64_t token;     /* 0 on the fast tier */
     uint64_t held_for_ms;
     struct fl_fast_token fast_token; /* fast tier only */
-    uint64_t reserved[4];
+    const char *value;               /* of the oldest holder; empty: none */
+    int kind;                        /* enum fl_hold_kind, of `client` */
+    uint32_t blockers;               /* without a holder, `client` and `token` are of the oldest */
+    uint64_t left_ms;                /* of its lease or delay; 0: FL_HOLD_SESSION */
+    uint64_t reserved[1];
 };
 struct fl_listing {
     struct fl_list_item *items;

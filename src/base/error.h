@@ -37,7 +37,8 @@
     X(CONFLICT, -28, "in use in another mode")                                                     \
     X(FORKED, -29, "used after fork()")                                                            \
     X(CREDENTIAL, -30, "credential rejected")                                                      \
-    X(TLS, -31, "TLS error")
+    X(TLS, -31, "TLS error")                                                                       \
+    X(SUPERSEDED, -32, "superseded by a newer request")
 
 enum fl_error {
     FL_OK = 0,

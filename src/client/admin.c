@@ -314,6 +314,7 @@ static struct fl_history *history_from(Fencelock__V1__HistoryResponse *response)
                                               .held_for_ms = hold->held_for_ms,
                                               .ended_ago_ms = hold->ended_ago_ms,
                                               .cause = fl_wire_cause_text(hold->cause),
+                                              .value = hold->value,
                                               .by = hold->by,
                                               .reason = hold->reason};
     }
@@ -437,13 +438,30 @@ int fl_end_session(struct fl_client *client, const char *session_id, const char 
 int fl_force_release(struct fl_client *client, const char *name, uint64_t token, const char *by,
                      const char *reason, struct fl_error_info *error)
 {
-    Fencelock__V1__ForceReleaseRequest request = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
+    bool was_lease;
 
+    return fl_force_release_hold(client, name, token, by, reason, &was_lease, error);
+}
+
+int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t token,
+                          const char *by, const char *reason, bool *ret_was_lease,
+                          struct fl_error_info *error)
+{
+    Fencelock__V1__ForceReleaseRequest request = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
+    Fencelock__V1__ForceReleaseResponse *response;
+    int r;
+
+    if (ret_was_lease == NULL)
+        return fl_error_set_null(error, "ret_was_lease");
     request.name = text_or_empty(name);
     request.token = token;
     request.by = text_or_empty(by);
     request.reason = text_or_empty(reason);
-    return order(client, PATH "ForceRelease", false, &request.base, error);
+    response = fl_call__unary(client, PATH "ForceRelease", false, &request.base,
+                              &fencelock__v1__force_release_response__descriptor, &r, error);
+    *ret_was_lease = response != NULL && response->was_lease;
+    fl_unpacked_free(response);
+    return r;
 }
 
 int fl_release_by_token(struct fl_client *client, const char *session_id, const char *name,

@@ -111,6 +111,8 @@ static int attempt(struct fl_call *unary)
     unsigned left_ms =
         now_ms < unary->route.give_up_ms ? (unsigned)(unary->route.give_up_ms - now_ms) : 1;
 
+    if (unary->prepare != NULL)
+        unary->prepare(unary);
     unary->has_response = false;
     unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, unary->request,
                                 unary->reads_table ? &table_handler : &handler, unary);

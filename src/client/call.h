@@ -13,6 +13,8 @@ struct fl_call {
     bool is_repeatable;
     bool reads_table;    /* any cluster may answer */
     uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
+    /* Runs before each attempt, and may change the request and `route.name`. May be NULL. */
+    void (*prepare)(struct fl_call *call);
     /* Runs once, and may free or reuse the call. Owns `response`. `error` NULL: success. */
     void (*done)(struct fl_call *call, void *response, const struct fl_error_info *error);
 

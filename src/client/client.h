@@ -23,6 +23,7 @@
 #include "rpc/channel.h"
 
 struct fl_cluster;
+struct fl_lease;
 
 /* An operation for the loop thread. It is on the stack of a caller that waits for it, or frees
  * itself in `finished`. */
@@ -116,11 +117,13 @@ struct fl_lock {
     struct fl_client *client;
     struct fl_cluster *cluster; /* which grants the lock */
     struct fl_client_request request;
-    struct fl_fast_hold fast; /* used instead of `request` if is_direct */
-    bool wants_fast;          /* also if a cluster without Redis granted a strict lock */
-    bool is_direct;           /* the client connects to Redis for this lock */
-    unsigned lease_session;   /* cluster->lease_session at the grant */
-    atomic_bool is_over;      /* lost, or released */
+    struct fl_set_member only_member; /* of `request`, unless it is a set */
+    struct fl_lease *lease;           /* owned; NULL: the lock is not a lease */
+    struct fl_fast_hold fast;         /* used instead of `request` if is_direct */
+    bool wants_fast;                  /* also if a cluster without Redis granted a strict lock */
+    bool is_direct;                   /* the client connects to Redis for this lock */
+    unsigned lease_session;           /* cluster->lease_session at the grant */
+    atomic_bool is_over;              /* lost, or released */
     uint32_t max_hold_ms;
     _Atomic uint64_t progress_ms;
     atomic_bool has_owner; /* the application received the grant, and has not released or freed the
@@ -147,7 +150,8 @@ struct fl_lock {
     struct fl_callback lost_callback, waiter_callback;
     _Atomic enum fl_lost_cause lost_cause;
     char *lost_by, *lost_reason; /* NULL: none, or out of memory */
-    char name[];
+    char *holder_value;          /* of the refusal; NULL: none */
+    char name[];                 /* followed by the strings of request.terms */
 };
 
 bool fl_client__is_usable(const struct fl_client *client);
@@ -205,6 +209,8 @@ void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error);
 void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *by,
                    const char *reason);
 void fl_lock__ended(struct fl_lock *lock);
+/* Fills `error` with the result of a release after the lock has ended. */
+void fl_lock__end_error(const struct fl_lock *lock, struct fl_error_info *error);
 /* Acquires the lock on the session stream. */
 void fl_lock__acquire_in_session(struct fl_lock *lock);
 /* Sends a new request for the lock to its home. */

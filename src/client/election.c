@@ -31,7 +31,7 @@ struct fl_election {
     struct fl_callback pause_callback, end_callback;
     fl_done_callback resigned, closed;
     void *resigned_ctx, *closed_ctx;
-    char name[];
+    char name[]; /* followed by the value */
 };
 
 static void next_round(struct fl_election *e);
@@ -186,6 +186,7 @@ static int send_request(struct fl_election *e, struct fl_error_info *error)
 {
     const struct fl_acquire_options options = {.wait_ms = FL_WAIT_FOREVER,
                                                .max_hold_ms = e->options.max_hold_ms,
+                                               .value = e->options.value,
                                                .on_lost = on_lost,
                                                .on_wait_error = report_error,
                                                .ctx = e};
@@ -284,6 +285,7 @@ int fl_election_new(struct fl_client *client, const char *name,
                     struct fl_error_info *error)
 {
     static const struct fl_election_options defaults;
+    const char *value;
     struct fl_election *e;
     int r;
 
@@ -301,13 +303,15 @@ int fl_election_new(struct fl_client *client, const char *name,
         if (options->reserved[i] != 0)
             return fl_error_set_invalid(error, "reserved",
                                         "must be zero: initialize the options with {0}");
-    e = calloc(1, sizeof *e + strlen(name) + 1);
+    value = options->value != NULL ? options->value : "";
+    e = calloc(1, sizeof *e + strlen(name) + strlen(value) + 2);
     if (e == NULL)
         return fl_error_set_nomem(error);
     strcpy(e->name, name);
     e->client = client;
     fl_client__ref(client);
     e->options = *options;
+    e->options.value = strcpy(e->name + strlen(name) + 1, value);
     e->pause = FL_TIMER_INIT(pause_over);
     e->pause_callback.run = on_pause_ended;
     e->end_callback.run = run_end;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/str.h"
 
 int fl_error_set(struct fl_error_info *error, int code, const char *reason, const char *format, ...)
 {
@@ -56,19 +57,32 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                        const struct fl_holder *holder)
 {
     const char *reason = code == FL_E_HELD ? "HELD" : "TIMED_OUT";
+    const char *client = holder->client[0] != '\0' ? holder->client : "another session";
     uint64_t token = holder->token != 0 ? holder->token : holder->fast_token.value;
+    char value[160];
 
-    if (token == 0)
+    fl_str_escape(fl_str_from(holder->value), value, sizeof value);
+    if (holder->kind == FL_HOLD_RESERVED)
+        fl_error_set(error, code, reason, "%s is reserved by %s, whose set waits for another name",
+                     name, client);
+    else if (holder->kind == FL_HOLD_MIN_HOLD || holder->kind == FL_HOLD_LOCK_DELAY)
+        fl_error_set(error, code, reason, "%s is blocked for another %" PRIu64 " s by the %s of %s",
+                     name, (holder->lease_left_ms + 999) / 1000,
+                     holder->kind == FL_HOLD_MIN_HOLD ? "minimum hold" : "lock delay", client);
+    else if (token == 0) /* release 0.1.0 does not say which */
         fl_error_set(error, code, reason,
                      "%s is not free: the minimum hold or lock delay of its last holder has not "
                      "ended, or other clients are waiting",
                      name);
     else
         fl_error_set(error, code, reason,
-                     "%s has been held by %s for %" PRIu64 " ms (token %" PRIu64 ")", name,
-                     holder->client[0] != '\0' ? holder->client : "another session",
-                     holder->held_for_ms, token);
+                     "%s has been held by %s for %" PRIu64 " ms (token %" PRIu64 "%s)%s%s", name,
+                     client, holder->held_for_ms, token,
+                     holder->kind == FL_HOLD_LEASE ? ", a lease" : "", value[0] != '\0' ? ": " : "",
+                     value);
     error->holder = *holder;
+    if (holder->mode != FL_COUNTED)
+        error->holder.slot = FL_NO_SLOT;
 }
 
 void fl_error_copy_text(char *to, size_t size, const char *from)
@@ -110,6 +124,7 @@ static const struct {
     [FL_LOST_CLIENT_CLOSED] = {"client_closed", "the client was closed while it held the lock"},
     [FL_LOST_FORKED] = {"forked",
                         "the lock was acquired before fork(), and belongs to the parent process"},
+    [FL_LOST_LEASE_ENDED] = {"lease_ended", "the lease has run out, or somebody has ended it"},
 };
 
 const char *fl_lost_cause_text(enum fl_lost_cause cause)
@@ -120,4 +135,11 @@ const char *fl_lost_cause_text(enum fl_lost_cause cause)
 const char *fl_lost_cause_name(enum fl_lost_cause cause)
 {
     return causes[(size_t)cause < FL_ARRAY_LEN(causes) ? cause : 0].name;
+}
+
+const char *fl_hold_kind_name(int kind)
+{
+    static const char *const names[] = {"session", "lease", "reserved", "min_hold", "lock_delay"};
+
+    return (size_t)kind < FL_ARRAY_LEN(names) ? names[kind] : "";
 }

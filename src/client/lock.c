@@ -3,17 +3,15 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/str.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/cluster.h"
 #include "client/error_info.h"
 #include "client/job.h"
+#include "client/lease.h"
+#include "client/request.h"
 
-#define NAME_BYTES_MAX  512
-#define MIN_HOLD_MS_MAX 600000u
-#define LIMIT_MAX       1000000u
-#define BLOCKED_MS      500u
+#define BLOCKED_MS 500u
 
 void fl_lock__unref(struct fl_lock *lock)
 {
@@ -23,7 +21,8 @@ void fl_lock__unref(struct fl_lock *lock)
         return;
     free(lock->lost_by);
     free(lock->lost_reason);
-    free(lock);
+    free(lock->holder_value);
+    fl_request__free_lock(lock);
     fl_client__unref(client);
 }
 
@@ -46,8 +45,16 @@ void fl_lock__refused(struct fl_lock *lock, const struct fl_error_info *error)
 
     if (!lock->is_direct)
         fl_cluster__add_connect_error(lock->cluster, &fuller);
-    if (lock->acquire_op != NULL && !fl_wait__continues(lock, &fuller))
-        answer_acquire(lock, &fuller);
+    if (lock->acquire_op == NULL || fl_wait__continues(lock, &fuller))
+        return;
+    if (fl_request_is_too_new(&lock->request, error))
+        fl_error_set(
+            &fuller, FL_E_UNSUPPORTED, "UNSUPPORTED",
+            "this endpoint runs release 0.1.0, which lacks sets, leases, values, newest-only and "
+            "minimum holds above 10 minutes: upgrade all nodes and gateways");
+    if (fuller.holder.value != NULL)
+        fuller.holder.value = lock->holder_value = strdup(fuller.holder.value);
+    answer_acquire(lock, &fuller);
 }
 
 static void answer_releases(struct fl_lock *lock, const struct fl_error_info *error)
@@ -59,8 +66,7 @@ static void answer_releases(struct fl_lock *lock, const struct fl_error_info *er
     }
 }
 
-/* The result of a release after the lock has ended. */
-static void set_end_error(const struct fl_lock *lock, struct fl_error_info *error)
+void fl_lock__end_error(const struct fl_lock *lock, struct fl_error_info *error)
 {
     fl_error_set(error, lock->end_code, lock->end_code != 0 ? "LOST" : NULL, "%s: %s", lock->name,
                  lock->end_code == FL_E_LOST ? fl_lost_cause_text(lock->lost_cause)
@@ -143,7 +149,7 @@ void fl_lock__ended(struct fl_lock *lock)
     fl_list_remove(&lock->link);
     fl_timer_clear(lock->client->loop, &lock->hold_timer);
     atomic_store(&lock->is_over, true);
-    set_end_error(lock, &error);
+    fl_lock__end_error(lock, &error);
     answer_releases(lock, &error);
     fl_lock__unref(lock);
 }
@@ -170,8 +176,8 @@ void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error)
 {
     struct fl_error_info lost;
 
-    if (lock->lost_cause == FL_LOST_NO_PROGRESS) { /* released by check_progress() */
-        set_end_error(lock, &lost);
+    if (lock->lost_cause == FL_LOST_NO_PROGRESS || lock->request.is_broken) { /* lost before */
+        fl_lock__end_error(lock, &lost);
         error = &lost;
     }
     if (error->code != FL_E_UNREACHABLE) {
@@ -193,7 +199,7 @@ static void limit_route(struct fl_lock *lock)
 static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
 {
     limit_route(lock);
-    if (!fl_routing_is_wrong_home(error) ||
+    if (!fl_routing_is_wrong_home(error) || fl_wait__queues_once(lock) ||
         !fl_home__retry(lock->cluster, &lock->route, error, true))
         fl_lock__refused(lock, error);
 }
@@ -299,7 +305,9 @@ static void acquire_at(struct fl_client_route *route, struct fl_target *target)
             request->wait_until_ms > now_ms ? (uint32_t)(request->wait_until_ms - now_ms) : 1;
     }
     lock->cluster = fl_cluster__of(target);
-    if (request->tier == FL_FAST)
+    if (lock->lease != NULL)
+        fl_lease__acquire(lock);
+    else if (request->tier == FL_FAST)
         fl_direct__acquire(lock);
     else
         fl_lock__acquire_in_session(lock);
@@ -336,6 +344,8 @@ static void cancel_acquire(struct fl_op *op, struct fl_client *client,
     fl_list_remove(&lock->route.link);
     if (lock->long_wait.is_paused || (is_outside_session && !lock->is_direct))
         fl_lock__ended(lock);
+    else if (lock->lease != NULL)
+        fl_lease__cancel(lock, error);
     else if (is_outside_session)
         fl_direct__forget(lock);
     else if (!lock->is_direct) /* else Redis has refused, and the request ends by itself */
@@ -350,6 +360,10 @@ bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)
     {
         struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
 
+        if (lock->lease != NULL) {
+            fl_lease__detach(lock);
+            continue;
+        }
         if (!is_held(lock))
             continue;
         if (releaser != NULL && pthread_equal(*releaser, lock->requester)) {
@@ -378,7 +392,7 @@ static void start_acquire(struct fl_op *op, struct fl_client *client)
     lock->acquire_op = op;
     fl_routing_follow(&client->routing, &lock->follower);
     atomic_fetch_add(&lock->refs, 1); /* of the session, until FL_SESSION_FX_DONE */
-    fl_lock__request(lock);           /* last, since it may free the lock */
+    fl_wait__start(lock);             /* last, since it may free the lock */
 }
 
 static void start_release(struct fl_op *op, struct fl_client *client)
@@ -386,83 +400,36 @@ static void start_release(struct fl_op *op, struct fl_client *client)
     struct fl_lock *lock = op->lock;
     struct fl_error_info error;
 
+    if (lock->lease != NULL) {
+        fl_lease__release(lock, op);
+        return;
+    }
     if (needs_release(lock)) {
         fl_list_append(&lock->release_ops, &op->link);
         send_release(lock);
         return;
     }
-    set_end_error(lock, &error);
+    fl_lock__end_error(lock, &error);
     fl_client__finish(client, op, error.code != 0 ? &error : NULL);
 }
 
 static void start_free(struct fl_op *op, struct fl_client *client)
 {
     (void)client;
-    if (is_held(op->lock))
+    if (op->lock->lease != NULL)
+        fl_lease__detach(op->lock);
+    else if (is_held(op->lock))
         send_release(op->lock);
     fl_lock__unref(op->lock);
 }
 
 /* ---- Callers ---- */
 
-static int check_name(const char *name, struct fl_error_info *error)
+static void init_lock(struct fl_lock *lock, struct fl_client *client,
+                      const struct fl_acquire_options *options)
 {
-    struct fl_str text = fl_str_from(name);
-
-    if (text.len == 0)
-        return fl_error_set_invalid(error, "name", "is empty");
-    if (text.len > NAME_BYTES_MAX)
-        return fl_error_set_invalid(error, "name", "is longer than 512 bytes");
-    if (!fl_str_is_utf8(text))
-        return fl_error_set_invalid(error, "name", "is not valid UTF-8");
-    if (fl_str_has_control(text))
-        return fl_error_set_invalid(error, "name", "has a control character");
-    return FL_OK;
-}
-
-static int check_options(const struct fl_acquire_options *options, struct fl_error_info *error)
-{
-    if (options->mode > FL_COUNTED)
-        return fl_error_set_invalid(error, "mode", "must be exclusive, shared or counted");
-    if (options->mode == FL_COUNTED && (options->limit == 0 || options->limit > LIMIT_MAX))
-        return fl_error_set_invalid(error, "limit", "must be between 1 and 1,000,000");
-    if (options->mode != FL_COUNTED && options->limit != 0)
-        return fl_error_set_invalid(error, "limit", "can be set only for counted locks");
-    if (options->tier != FL_STRICT && options->tier != FL_FAST)
-        return fl_error_set_invalid(error, "tier", "must be strict or fast");
-    if (options->tier == FL_FAST && options->mode > FL_EXCLUSIVE)
-        return fl_error_set_invalid(error, "mode", "must be exclusive on the fast tier");
-    if (options->wait_ms > FL_REQUEST_WAIT_MS_MAX && options->wait_ms != FL_WAIT_FOREVER)
-        return fl_error_set_invalid(error, "wait_ms", "must be at most a day, or without a limit");
-    if (options->min_hold_ms > MIN_HOLD_MS_MAX)
-        return fl_error_set_invalid(error, "min_hold_ms", "must be at most 600,000");
-    if (options->min_hold_ms != 0 && options->tier == FL_FAST)
-        return fl_error_set_invalid(error, "min_hold_ms", "can be set only on the strict tier");
-    for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
-        if (options->reserved[i] != 0)
-            return fl_error_set_invalid(error, "reserved",
-                                        "must be zero: initialize the options with {0}");
-    return FL_OK;
-}
-
-static struct fl_lock *new_lock(struct fl_client *client, const char *name,
-                                const struct fl_acquire_options *options)
-{
-    size_t size = strlen(name) + 1;
-    struct fl_lock *lock = calloc(1, sizeof *lock + size);
-
-    if (lock == NULL)
-        return NULL;
-    memcpy(lock->name, name, size);
     lock->client = client;
     lock->cluster = client->configured;
-    lock->request =
-        (struct fl_client_request){.name = lock->name,
-                                   .mode = options->mode != 0 ? (int)options->mode : FL_EXCLUSIVE,
-                                   .tier = options->tier,
-                                   .limit = options->limit,
-                                   .wait_ms = options->wait_ms,
-                                   .min_hold_ms = options->min_hold_ms};
     lock->wants_fast = options->tier == FL_FAST;
     lock->max_hold_ms = options->max_hold_ms;
     lock->hold_timer = FL_TIMER_INIT(check_progress);
@@ -481,11 +448,10 @@ static struct fl_lock *new_lock(struct fl_client *client, const char *name,
     lock->follower.reroute = reroute_acquire;
     fl_list_init(&lock->follower.link);
     fl_client__ref(client);
-    return lock;
 }
 
 /* Checks the arguments and creates the lock. */
-static int prepare(struct fl_client *client, const char *name,
+static int prepare(struct fl_client *client, const struct fl_set_member *members, size_t n_members,
                    const struct fl_acquire_options *options, struct fl_lock **ret_lock,
                    struct fl_error_info *error)
 {
@@ -494,18 +460,16 @@ static int prepare(struct fl_client *client, const char *name,
 
     if (options == NULL)
         options = &defaults;
-    if (r == 0)
-        r = check_name(name, error);
-    if (r == 0)
-        r = check_options(options, error);
     if (r < 0)
         return r;
     if ((options->on_lost != NULL || options->on_waiter != NULL ||
          options->on_wait_error != NULL) &&
         fl_client__need_callbacks(client) < 0)
         return fl_error_set_nomem(error);
-    *ret_lock = new_lock(client, name, options);
-    return *ret_lock != NULL ? FL_OK : fl_error_set_nomem(error);
+    *ret_lock = fl_request__new_lock(members, n_members, options, &r, error);
+    if (*ret_lock != NULL)
+        init_lock(*ret_lock, client, options);
+    return r;
 }
 
 /* Makes the application the owner, unless the lock was lost since the grant: this thread may run
@@ -529,8 +493,27 @@ static int deliver_grant(struct fl_lock *lock, struct fl_error_info *error)
     return r;
 }
 
+/* An error has no room for the value, and outlives the refused lock. */
+static void keep_holder_value(struct fl_error_info *error)
+{
+    static _Thread_local char value[FL_TERMS_VALUE_MAX + 1];
+
+    if (error == NULL || error->holder.value == NULL)
+        return;
+    fl_error_copy_text(value, sizeof value, error->holder.value);
+    error->holder.value = value;
+}
+
 int fl_acquire(struct fl_client *client, const char *name, const struct fl_acquire_options *options,
                struct fl_lock **ret_lock, struct fl_error_info *error)
+{
+    return fl_acquire_all(client, &(struct fl_set_member){.name = name}, 1, options, ret_lock,
+                          error);
+}
+
+int fl_acquire_all(struct fl_client *client, const struct fl_set_member *members, size_t n_members,
+                   const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                   struct fl_error_info *error)
 {
     struct fl_op op = {.start = start_acquire, .cancel = cancel_acquire, .error = error};
     int r;
@@ -538,11 +521,12 @@ int fl_acquire(struct fl_client *client, const char *name, const struct fl_acqui
     if (ret_lock == NULL)
         return fl_error_set_null(error, "ret_lock");
     *ret_lock = NULL;
-    r = prepare(client, name, options, &op.lock, error);
+    r = prepare(client, members, n_members, options, &op.lock, error);
     if (r < 0)
         return r;
     r = fl_client__run(client, &op);
     if (r < 0) {
+        keep_holder_value(error);
         fl_lock__unref(op.lock);
         return r;
     }
@@ -557,7 +541,7 @@ static int prefer_loss(const struct fl_lock *lock, int code, struct fl_error_inf
 {
     if (code != FL_E_CLOSED || lock->lost_cause == 0)
         return code;
-    set_end_error(lock, error);
+    fl_lock__end_error(lock, error);
     return FL_E_LOST;
 }
 
@@ -581,22 +565,32 @@ void fl_lock_free(struct fl_lock *lock)
         return;
     atomic_store(&lock->has_owner, false);
     lock->free_op = (struct fl_op){.start = start_free, .lock = lock};
-    if (atomic_load(&lock->is_over) || fl_client__post(lock->client, &lock->free_op) < 0)
+    /* A lost set may still hold names. */
+    if ((atomic_load(&lock->is_over) && lock->request.n_members == 1) ||
+        fl_client__post(lock->client, &lock->free_op) < 0)
         fl_lock__unref(lock);
+}
+
+static uint64_t trusted_until_ms(const struct fl_lock *lock)
+{
+    uint64_t until_ms;
+
+    if (lock->lease != NULL)
+        return fl_lease__until_ms(lock);
+    if (lock->is_direct)
+        return atomic_load(&lock->fast.until_ms);
+    until_ms = atomic_load(&lock->cluster->lease_until_ms);
+    return atomic_load(&lock->cluster->lease_session) == lock->lease_session ? until_ms : 0;
 }
 
 uint64_t fl_lock_remaining_ms(const struct fl_lock *lock)
 {
-    const struct fl_cluster *cluster;
     uint64_t until_ms, now_ms;
 
     if (lock == NULL || atomic_load(&lock->is_over) || !atomic_load(&lock->has_owner) ||
         !fl_client__is_usable(lock->client))
         return 0;
-    cluster = lock->cluster;
-    until_ms = atomic_load(lock->is_direct ? &lock->fast.until_ms : &cluster->lease_until_ms);
-    if (!lock->is_direct && atomic_load(&cluster->lease_session) != lock->lease_session)
-        return 0;
+    until_ms = trusted_until_ms(lock);
     now_ms = fl_client_now_ms();
     return until_ms > now_ms ? until_ms - now_ms : 0;
 }
@@ -628,7 +622,9 @@ enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock)
         return FL_LOST_FORKED;
     /* After a pause of the process, this thread can run before the loop thread. */
     has_expired = !fl_lock_valid(lock, 0) && atomic_load(&lock->has_owner);
-    return lock->lost_cause == 0 && has_expired ? FL_LOST_LEASE : lock->lost_cause;
+    if (lock->lost_cause != 0 || !has_expired)
+        return lock->lost_cause;
+    return lock->lease != NULL ? FL_LOST_LEASE_ENDED : FL_LOST_LEASE;
 }
 
 void fl_lock_progress(struct fl_lock *lock)
@@ -657,10 +653,12 @@ static void run_acquired(void *ctx, int code, void *result, const struct fl_erro
     struct fl_lock *lock = async->job.op.lock;
 
     (void)result, (void)error;
-    if (code == 0)
-        code = deliver_grant(lock, &async->job.error);
-    else
-        fl_lock__unref(lock);
+    if (code < 0) {
+        async->acquired(async->ctx, code, NULL, &async->job.error);
+        fl_lock__unref(lock); /* last: it has the holder's value */
+        return;
+    }
+    code = deliver_grant(lock, &async->job.error);
     async->acquired(async->ctx, code, code == 0 ? lock : NULL, &async->job.error);
 }
 
@@ -676,10 +674,18 @@ int fl_acquire_async(struct fl_client *client, const char *name,
                      const struct fl_acquire_options *options, fl_acquired_callback done, void *ctx,
                      struct fl_error_info *error)
 {
+    return fl_acquire_all_async(client, &(struct fl_set_member){.name = name}, 1, options, done,
+                                ctx, error);
+}
+
+int fl_acquire_all_async(struct fl_client *client, const struct fl_set_member *members,
+                         size_t n_members, const struct fl_acquire_options *options,
+                         fl_acquired_callback done, void *ctx, struct fl_error_info *error)
+{
     struct fl_op op = {
         .start = start_acquire, .cancel = cancel_acquire, .key = ctx, .has_key = true};
     struct async *async;
-    int r = done != NULL ? prepare(client, name, options, &op.lock, error)
+    int r = done != NULL ? prepare(client, members, n_members, options, &op.lock, error)
                          : fl_error_set_null(error, "done");
 
     if (r < 0)

@@ -24,6 +24,36 @@ static void copy_waiter(struct fl_waiter *to, const Fencelock__V1__DescribeRespo
     to->mode = (int)from->mode;
 }
 
+/* The pointers in holders and blockers are borrowed from the pages. */
+struct description_box {
+    struct fl_description description;
+    struct fl_holder *blockers;
+    size_t n_blockers;
+    void **pages;
+    size_t n_pages;
+};
+
+/* Takes ownership of the page. False: out of memory. */
+static bool keep_page(struct description_box *box, Fencelock__V1__DescribeResponse *page)
+{
+    void **pages = box != NULL
+                       ? (void **)realloc((void *)box->pages, (box->n_pages + 1) * sizeof *pages)
+                       : NULL;
+
+    if (pages == NULL) {
+        fl_unpacked_free(page);
+        return false;
+    }
+    box->pages = pages;
+    pages[box->n_pages++] = page;
+    if (box->n_pages > 1 || page->n_blocks == 0)
+        return true;
+    box->blockers = calloc(page->n_blocks, sizeof *box->blockers);
+    for (; box->blockers != NULL && box->n_blockers < page->n_blocks; box->n_blockers++)
+        fl_wire_block(&box->blockers[box->n_blockers], page->blocks[box->n_blockers]);
+    return box->blockers != NULL;
+}
+
 /* The last page decides the fields of the lock itself. False: out of memory. */
 static bool add_page(struct fl_description *d, const Fencelock__V1__DescribeResponse *page,
                      uint32_t waiters_max)
@@ -58,8 +88,7 @@ struct describe_query {
     struct fl_query query;
     Fencelock__V1__DescribeRequest request;
     uint32_t waiters_max;
-    struct fl_description *description;
-    Fencelock__V1__DescribeResponse *page; /* `request` uses its page token */
+    struct description_box *box;
     char name[];
 };
 
@@ -67,24 +96,22 @@ struct describe_query {
 static void on_described(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct describe_query *q = FL_CONTAINER_OF(call, struct describe_query, query.call);
+    Fencelock__V1__DescribeResponse *page = response;
 
-    fl_unpacked_free(q->page);
-    q->page = response;
-    if (q->description == NULL)
-        q->description = calloc(1, sizeof *q->description);
-    if (error != NULL || q->description == NULL ||
-        !add_page(q->description, q->page, q->waiters_max)) {
-        fl_description_free(q->description);
-        q->description = NULL;
-    } else if (q->page->next_page_token[0] != '\0' &&
-               (q->page->n_waiters == 0 || q->description->n_waiters < q->waiters_max)) {
-        q->request.page_token = q->page->next_page_token;
+    if (q->box == NULL)
+        q->box = calloc(1, sizeof *q->box);
+    if (error != NULL || !keep_page(q->box, page) ||
+        !add_page(&q->box->description, page, q->waiters_max)) {
+        fl_description_free((struct fl_description *)q->box);
+        q->box = NULL;
+    } else if (page->next_page_token[0] != '\0' &&
+               (page->n_waiters == 0 || q->box->description.n_waiters < q->waiters_max)) {
+        q->request.page_token = page->next_page_token;
         q->request.page_size = LATER_PAGE_SIZE;
         fl_call__start(call->client, call);
         return;
     }
-    fl_unpacked_free(q->page);
-    fl_query__finish(call, q->description, error);
+    fl_query__finish(call, q->box, error);
 }
 
 static Fencelock__V1__Tier tier_of_query(enum fl_lock_tier tier)
@@ -143,10 +170,24 @@ int fl_describe_async(struct fl_client *client, const char *name, enum fl_lock_t
     return fl_job__start(client, new_describe(name, tier, false, waiters_max), done, ctx, error);
 }
 
+const struct fl_holder *fl_description_blocker(const struct fl_description *description,
+                                               size_t index)
+{
+    const struct description_box *box = (const struct description_box *)description;
+
+    return box != NULL && index < box->n_blockers ? &box->blockers[index] : NULL;
+}
+
 void fl_description_free(struct fl_description *description)
 {
+    struct description_box *box = (struct description_box *)description;
+
     if (description == NULL)
         return;
+    for (size_t i = 0; i < box->n_pages; i++)
+        fl_unpacked_free(box->pages[i]);
+    free((void *)box->pages);
+    free(box->blockers);
     free(description->holders);
     free(description->waiters);
     free(description);
@@ -205,15 +246,30 @@ struct listing_box {
 
 static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *item)
 {
-    return (struct fl_list_item){.name = item->name,
-                                 .mode = (int)item->mode,
-                                 .limit = item->limit,
-                                 .holders = item->holders,
-                                 .waiters = item->waiters,
-                                 .client = item->client,
-                                 .token = item->token,
-                                 .held_for_ms = item->held_for_ms,
-                                 .fast_token.value = item->fast_token};
+    struct fl_list_item to = {.name = item->name,
+                              .mode = (int)item->mode,
+                              .limit = item->limit,
+                              .holders = item->holders,
+                              .waiters = item->waiters,
+                              .client = item->client,
+                              .token = item->token,
+                              .held_for_ms = item->held_for_ms,
+                              .fast_token.value = item->fast_token,
+                              .value = item->value,
+                              .kind = item->lease_left_ms != 0 ? FL_HOLD_LEASE : FL_HOLD_SESSION,
+                              .blockers = item->blocks,
+                              .left_ms = item->lease_left_ms};
+    struct fl_holder blocker;
+
+    if (item->holders == 0 && item->block != NULL) {
+        fl_wire_block(&blocker, item->block);
+        to.client = item->block->client;
+        to.token = blocker.token;
+        to.mode = blocker.mode;
+        to.kind = blocker.kind;
+        to.left_ms = blocker.lease_left_ms;
+    }
+    return to;
 }
 
 /* Takes ownership of the response. NULL: out of memory. */

@@ -6,8 +6,11 @@
 #include <fencelock/election.h>
 
 struct observer {
-    bool (*on_leader)(void *ctx, const char *leader, uint64_t token);
-    void (*on_leader_async)(void *ctx, const char *leader, uint64_t token);
+    /* One of these four is set. */
+    bool (*on_name)(void *ctx, const char *leader, uint64_t token);
+    void (*on_name_async)(void *ctx, const char *leader, uint64_t token);
+    bool (*on_leader)(void *ctx, const struct fl_leader *leader);
+    void (*on_leader_async)(void *ctx, const struct fl_leader *leader);
     fl_done_callback done;
     void *ctx;
     uint64_t token; /* of the last reported leader; 0: none */
@@ -16,16 +19,24 @@ struct observer {
 };
 
 /* False: stop observing. */
-static bool report_leader(struct observer *o, const char *leader, uint64_t token)
+static bool report_leader(struct observer *o, const struct fl_leader *leader)
 {
+    const char *name = leader != NULL ? leader->client : NULL;
+    uint64_t token = leader != NULL ? leader->token : 0;
+
     o->is_current = true;
     if (o->has_reported && o->token == token)
         return true;
     o->has_reported = true;
     o->token = token;
     if (o->on_leader != NULL)
-        return o->on_leader(o->ctx, leader, token);
-    o->on_leader_async(o->ctx, leader, token);
+        return o->on_leader(o->ctx, leader);
+    if (o->on_name != NULL)
+        return o->on_name(o->ctx, name, token);
+    if (o->on_leader_async != NULL)
+        o->on_leader_async(o->ctx, leader);
+    else
+        o->on_name_async(o->ctx, name, token);
     return true;
 }
 
@@ -36,20 +47,33 @@ static bool on_event(void *ctx, const struct fl_watch_event *event)
     switch (event->kind) {
     case FL_WATCH_PRESENT:
     case FL_WATCH_GRANTED:
-        return report_leader(o, event->client, event->token);
+        return report_leader(o, &(struct fl_leader){.client = event->client,
+                                                    .value = fl_watch_event_value(event),
+                                                    .token = event->token});
     case FL_WATCH_ENDED: /* ignore the end of an earlier leader */
-        return o->token != event->token || report_leader(o, NULL, 0);
+        return o->token != event->token || report_leader(o, NULL);
     case FL_WATCH_RESTARTED:
         o->is_current = false;
         return true;
     default: /* FL_WATCH_CAUGHT_UP */
-        return o->is_current || report_leader(o, NULL, 0);
+        return o->is_current || report_leader(o, NULL);
     }
 }
 
 int fl_election_observe(struct fl_client *client, const char *name,
                         bool (*on_leader)(void *ctx, const char *leader, uint64_t token), void *ctx,
                         struct fl_error_info *error)
+{
+    struct observer observer = {.on_name = on_leader, .ctx = ctx};
+
+    if (on_leader == NULL)
+        return fl_error_set_null(error, "on_leader");
+    return fl_watch__run(client, name, on_event, &observer, error);
+}
+
+int fl_observe_leader(struct fl_client *client, const char *name,
+                      bool (*on_leader)(void *ctx, const struct fl_leader *leader), void *ctx,
+                      struct fl_error_info *error)
 {
     struct observer observer = {.on_leader = on_leader, .ctx = ctx};
 
@@ -71,21 +95,40 @@ static void on_watch_done(void *ctx, int code, void *result, const struct fl_err
     free(o);
 }
 
-int fl_election_observe_async(struct fl_client *client, const char *name,
-                              void (*on_leader)(void *ctx, const char *leader, uint64_t token),
-                              fl_done_callback done, void *ctx, struct fl_error_info *error)
+static int start_observer(struct fl_client *client, const char *name, struct observer observer,
+                          struct fl_error_info *error)
 {
     struct observer *o;
     int r;
 
-    if (on_leader == NULL || done == NULL)
-        return fl_error_set_null(error, done == NULL ? "done" : "on_leader");
+    if (observer.done == NULL)
+        return fl_error_set_null(error, "done");
+    if (observer.on_name_async == NULL && observer.on_leader_async == NULL)
+        return fl_error_set_null(error, "on_leader");
     o = malloc(sizeof *o);
     if (o == NULL)
         return fl_error_set_nomem(error);
-    *o = (struct observer){.on_leader_async = on_leader, .done = done, .ctx = ctx};
-    r = fl_watch__start(client, name, false, on_async_event, on_watch_done, o, ctx, error);
+    *o = observer;
+    r = fl_watch__start(client, name, false, on_async_event, on_watch_done, o, o->ctx, error);
     if (r < 0)
         free(o);
     return r;
+}
+
+int fl_election_observe_async(struct fl_client *client, const char *name,
+                              void (*on_leader)(void *ctx, const char *leader, uint64_t token),
+                              fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    return start_observer(client, name,
+                          (struct observer){.on_name_async = on_leader, .done = done, .ctx = ctx},
+                          error);
+}
+
+int fl_observe_leader_async(struct fl_client *client, const char *name,
+                            void (*on_leader)(void *ctx, const struct fl_leader *leader),
+                            fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    return start_observer(client, name,
+                          (struct observer){.on_leader_async = on_leader, .done = done, .ctx = ctx},
+                          error);
 }

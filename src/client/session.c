@@ -235,27 +235,58 @@ static void cancel_all(struct fl_session *s)
 
 /* --- Requests: what the server answers --- */
 
-static void set_refusal_error(const struct fl_client_request *request,
-                              const struct fl_session_event *event, struct fl_error_info *error)
+void fl_request_refusal(const struct fl_client_request *request,
+                        const struct fl_session_event *event, struct fl_error_info *error)
 {
     static const struct fl_holder unknown;
 
     if (event->is_cancelled)
         fl_error_set(error, FL_E_CLOSED, "CANCELLED", "the wait for the lock was cancelled");
+    else if (event->is_superseded)
+        fl_error_set(error, FL_E_SUPERSEDED, "SUPERSEDED",
+                     "the wait for %s was superseded by a newer request", request->name);
     else
-        fl_error_set_held(error, request->name, request->wait_ms == 0 ? FL_E_HELD : FL_E_TIMEOUT,
+        fl_error_set_held(error, event->name != NULL ? event->name : request->name,
+                          request->wait_ms == 0 ? FL_E_HELD : FL_E_TIMEOUT,
                           event->holder != NULL ? event->holder : &unknown);
+}
+
+/* Such a gateway ignores the terms, and misses the name or the session that they replace. */
+bool fl_request_is_too_new(const struct fl_client_request *request,
+                           const struct fl_error_info *error)
+{
+    return error->code == FL_E_INVALID && fl_terms_beyond_basic(&request->terms) != NULL &&
+           (strcmp(error->field, "name") == 0 || strcmp(error->field, "session_id") == 0);
+}
+
+void fl_request_note_grant(struct fl_client_request *request, const struct fl_session_event *event)
+{
+    request->token = event->token;
+    request->tier = event->tier; /* strict, if the cluster has no fast tier */
+    for (unsigned i = 0; event->slots != NULL && i < request->n_members; i++)
+        request->members[i].slot = event->slots[i];
+}
+
+/* Nobody has worked under this grant, so it must leave no minimum hold. The release follows,
+ * because a cancel has no answer, and release 0.1.0 withdraws nothing. */
+static void return_grant(struct fl_session *s, struct fl_client_request *request, uint64_t now_ms)
+{
+    if (request->terms.min_hold_ms != 0 && s->stream == FL_STREAM_UP)
+        emit_effect(s, &(struct fl_session_effect){.type = FL_SESSION_FX_SEND_CANCEL,
+                                                   .request_id = request->id,
+                                                   .withdraws = true});
+    begin_release(s, request, now_ms);
 }
 
 static void granted(struct fl_session *s, struct fl_client_request *request,
                     const struct fl_session_event *event)
 {
-    request->token = event->token;
-    request->tier = event->tier; /* strict, if the cluster has no fast tier */
+    fl_request_note_grant(request, event);
     if (request->state == FL_REQUEST_CANCELLING) {
-        begin_release(s, request, event->now_ms);
+        return_grant(s, request, event->now_ms);
         return;
     }
+    request->n_seen = request->n_members;
     move_to(&s->held, request, FL_REQUEST_HELD);
     request->seen_in_round = s->resume_round; /* its page may have arrived before the grant */
     emit_request_effect(s, FL_SESSION_FX_GRANTED, request, NULL);
@@ -274,7 +305,7 @@ static void acquired(struct fl_session *s, const struct fl_session_event *event)
     } else if (request->state == FL_REQUEST_CANCELLING) {
         finish(s, request);
     } else {
-        set_refusal_error(request, event, &error);
+        fl_request_refusal(request, event, &error);
         answer_and_finish(s, FL_SESSION_FX_REFUSED, request, &error);
     }
 }
@@ -312,6 +343,29 @@ static void report_lost(struct fl_session *s, struct fl_client_request *request,
     finish(s, request);
 }
 
+/* The work may still use the other names, so they stay held until the owner releases the set. */
+static void break_set(struct fl_session *s, struct fl_client_request *request,
+                      struct fl_session_effect loss)
+{
+    if (request->is_broken)
+        return;
+    request->is_broken = true;
+    loss.type = FL_SESSION_FX_LOST;
+    loss.request = request;
+    emit_effect(s, &loss);
+}
+
+/* The loss has overtaken the grant: no owner will release the other names. */
+static void return_broken_set(struct fl_session *s, struct fl_client_request *request,
+                              const struct fl_session_event *event,
+                              const struct fl_error_info *error)
+{
+    if (request->state == FL_REQUEST_WAITING)
+        emit_request_effect(s, FL_SESSION_FX_REFUSED, request, error);
+    request->token = event->token;
+    return_grant(s, request, event->now_ms);
+}
+
 static void lost(struct fl_session *s, const struct fl_session_event *event)
 {
     struct fl_session_effect loss = {
@@ -323,6 +377,13 @@ static void lost(struct fl_session *s, const struct fl_session_event *event)
         return;
     fl_error_set(&error, FL_E_LOST, "LOST", "lock %s was lost: %s", request->name,
                  fl_lost_cause_text(event->cause));
+    if (request->n_members > 1) {
+        if (request->token != 0)
+            break_set(s, request, loss);
+        else
+            return_broken_set(s, request, event, &error);
+        return;
+    }
     switch (request->state) {
     case FL_REQUEST_HELD:
         report_lost(s, request, &loss);
@@ -415,6 +476,12 @@ static void mark_all_unsent(struct fl_session *s)
     request_of(link)->is_sent = false;
 }
 
+static void mark_seen(const struct fl_session *s, struct fl_client_request *request)
+{
+    request->n_seen = request->seen_in_round == s->resume_round ? request->n_seen + 1 : 1;
+    request->seen_in_round = s->resume_round;
+}
+
 /* Marks requests that the server reports. Releases those that this client has cancelled: the cancel
  * was lost. Ignores requests of other programs that share the session. */
 static void mark_known(struct fl_session *s, const struct fl_session_known *known, size_t n)
@@ -423,7 +490,7 @@ static void mark_known(struct fl_session *s, const struct fl_session_known *know
         struct fl_client_request *request = find(s, known[i].request_id);
 
         if (request != NULL)
-            request->seen_in_round = s->resume_round;
+            mark_seen(s, request);
         else if (known[i].request_id <= s->first_request_id ||
                  known[i].request_id > s->last_request_id)
             continue;
@@ -467,6 +534,8 @@ static void reconcile(struct fl_session *s, const struct fl_session_event *event
     {
         if (request_of(link)->seen_in_round != s->resume_round)
             report_lost(s, request_of(link), &loss);
+        else if (request_of(link)->n_seen < request_of(link)->n_members)
+            break_set(s, request_of(link), loss);
     }
 }
 
@@ -806,6 +875,21 @@ static void stream_failed(struct fl_session *s, const struct fl_session_event *e
         emit_effect(s, &move_on); /* this gateway answers, but with an error */
 }
 
+/* After a reconnect, an older gateway can refuse a request that already waits in the cluster. The
+ * next resume lists that request, and mark_known() ends it. */
+static void request_failed(struct fl_session *s, const struct fl_session_event *event)
+{
+    const struct fl_client_request *request = find(s, event->request_id);
+    bool may_be_left =
+        request != NULL && request->is_repeated && fl_request_is_too_new(request, event->error);
+
+    refused_by_error(s, event);
+    if (may_be_left) {
+        drop_stream(s, true, "it runs an older release");
+        on_stream_closed(s, event->now_ms);
+    }
+}
+
 static void close_session(struct fl_session *s, const struct fl_session_event *event)
 {
     s->is_closing = true;
@@ -879,7 +963,7 @@ static void deliver(struct fl_session *s, const struct fl_session_event *event)
         if (event->error->code == FL_E_SESSION_GONE)
             end_session(s, event, FL_LOST_EXPIRED, s->is_closing);
         else
-            refused_by_error(s, event);
+            request_failed(s, event);
         break;
     case FL_SESSION_EV_DOWN:
         stream_failed(s, event);

@@ -26,6 +26,7 @@
 #include "base/error.h"
 #include "base/list.h"
 #include "base/random.h"
+#include "base/terms.h"
 
 #include <fencelock/fencelock.h>
 
@@ -41,14 +42,18 @@ enum fl_client_request_state {
     FL_REQUEST_DONE,
 };
 
-/* One Acquire, from the request to the end of the lock. The owner sets name, mode, tier, limit,
- * wait_ms and min_hold_ms. The session borrows it from FL_SESSION_EV_ACQUIRE until
- * FL_SESSION_FX_DONE. */
+/* One Acquire, from the request to the end of the lock. The owner sets the first group of fields.
+ * The session borrows it from FL_SESSION_EV_ACQUIRE until FL_SESSION_FX_DONE. */
 struct fl_client_request {
     const char *name;
     int mode;
     enum fl_lock_tier tier; /* requested, then granted */
-    uint32_t limit, wait_ms, min_hold_ms;
+    uint32_t limit, wait_ms;
+    struct fl_terms terms; /* `value` ends with a zero byte */
+    /* All names in byte order; the grant sets their slots. May be empty for a lock without terms.
+     */
+    struct fl_set_member *members;
+    unsigned n_members;
 
     uint64_t id, token;
     enum fl_client_request_state state;
@@ -58,6 +63,8 @@ struct fl_client_request {
     bool was_sent;          /* on any stream */
     bool is_repeated;       /* sent more than once */
     uint32_t seen_in_round; /* of fl_session.resume_round */
+    unsigned n_seen;        /* of its names, in that round */
+    bool is_broken;         /* a set has lost a name; the others are held until its release */
     struct fl_list link;    /* in unanswered or held */
     struct fl_list bucket;  /* by id */
 };
@@ -72,7 +79,8 @@ enum fl_session_event_type {
     FL_SESSION_EV_OPENED,   /* session_id, ttl_ms, known, page, next_page; also after each change of
                                the   leader, and for each further page */
     FL_SESSION_EV_ACK,      /* seq */
-    FL_SESSION_EV_ACQUIRED, /* request_id, is_granted, token, tier, is_cancelled, holder */
+    FL_SESSION_EV_ACQUIRED, /* request_id, is_granted, token, tier, slots, is_cancelled,
+                               is_superseded, name, holder */
     FL_SESSION_EV_RELEASED, /* request_id */
     FL_SESSION_EV_LOST,     /* request_id, token, cause, by, reason */
     FL_SESSION_EV_ENDED,    /* the server ended the session: cause, by, reason */
@@ -99,7 +107,9 @@ struct fl_session_event {
     const char *page, *next_page; /* of `known`; empty or NULL: the first, the last page */
     uint64_t seq, request_id, token;
     enum fl_lock_tier tier;
-    bool is_granted, is_cancelled;
+    bool is_granted, is_cancelled, is_superseded;
+    const int32_t *slots;           /* FL_TERMS_PARTS_MAX, in the order of the members; or NULL */
+    const char *name;               /* of `holder`; NULL: that of the request */
     const struct fl_holder *holder; /* or NULL */
     enum fl_lost_cause cause;
     const char *by, *reason; /* or NULL */
@@ -115,7 +125,7 @@ enum fl_session_effect_type {
     FL_SESSION_FX_SEND_HEARTBEAT, /* seq */
     FL_SESSION_FX_SEND_ACQUIRE,   /* request; wait_ms: the rest of its wait */
     FL_SESSION_FX_SEND_RELEASE,   /* request_id, name, token, tier */
-    FL_SESSION_FX_SEND_CANCEL,    /* request_id, tier */
+    FL_SESSION_FX_SEND_CANCEL,    /* request_id, tier, withdraws */
     FL_SESSION_FX_SEND_MORE,      /* page */
     FL_SESSION_FX_SEND_CLOSE,     /* then half-close the stream */
     /* The owner. */
@@ -136,7 +146,7 @@ struct fl_session_effect {
     const char *session_id, *name, *page;
     uint64_t seq, request_id, token, until_ms;
     uint32_t wait_ms;
-    bool move_on;
+    bool move_on, withdraws;
     enum fl_lost_cause cause;
     const char *by, *reason; /* never NULL */
     const struct fl_error_info *error;
@@ -189,6 +199,14 @@ void fl_session_step(struct fl_session *session, const struct fl_session_event *
 /* Takes back a waiting request that was never sent, without any effect. False: the cluster may have
  * it, and it ends with an answer or with the session. */
 bool fl_session_withdraw(struct fl_client_request *request);
+/* For an FL_SESSION_EV_ACQUIRED, also outside a session: stores the grant, or explains the refusal.
+ */
+void fl_request_note_grant(struct fl_client_request *request, const struct fl_session_event *event);
+void fl_request_refusal(const struct fl_client_request *request,
+                        const struct fl_session_event *event, struct fl_error_info *error);
+/* Whether the error means that a gateway of release 0.1.0 does not know the request's terms. */
+bool fl_request_is_too_new(const struct fl_client_request *request,
+                           const struct fl_error_info *error);
 /* When the next tick is due; UINT64_MAX: none is. */
 uint64_t fl_session_next_ms(const struct fl_session *session);
 /* Why a needed stream is missing; NULL: there is a stream, or no attempt has failed yet. */

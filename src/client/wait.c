@@ -7,6 +7,7 @@
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/cluster.h"
+#include "client/lease.h"
 
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 200
@@ -56,6 +57,8 @@ static void check_connection(struct fl_lock *lock)
 {
     struct fl_error_info error = lock->cluster->connection_error;
 
+    if (lock->lease != NULL)
+        fl_lease__connection_error(lock, &error);
     if (lock->is_direct)
         fl_direct__connection_error(lock, &error);
     else
@@ -71,7 +74,7 @@ static void limit_request(struct fl_lock *lock, uint64_t now_ms)
     uint64_t left_ms = lock->long_wait.until_ms > now_ms ? lock->long_wait.until_ms - now_ms : 1;
 
     lock->request.wait_ms =
-        left_ms < FL_REQUEST_WAIT_MS_MAX ? (uint32_t)left_ms : FL_REQUEST_WAIT_MS_MAX;
+        left_ms < FL_TERMS_WAIT_MS_MAX ? (uint32_t)left_ms : FL_TERMS_WAIT_MS_MAX;
 }
 
 /* Only the first call can fail: the timer keeps its place until fl_wait__end(). */
@@ -109,10 +112,59 @@ int fl_wait__begin(struct fl_lock *lock)
     return set_timer(lock, lock->client->timeout_ms);
 }
 
+bool fl_wait__queues_once(const struct fl_lock *lock)
+{
+    return lock->request.terms.newest_only && lock->request.wait_ms != 0;
+}
+
+struct home_search {
+    struct fl_query query;
+    struct fl_lock *lock;
+};
+
+static void on_home_found(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    struct home_search *search = FL_CONTAINER_OF(call, struct home_search, query.call);
+    const Fencelock__V1__GetPlacementResponse *placement = response;
+    struct fl_long_wait *wait = &search->lock->long_wait;
+
+    fl_list_remove(&search->query.job.op.link);
+    if (error == NULL)
+        (void)fl_home__learn(call->cluster, placement->cluster_id, placement->table);
+    if (wait->is_paused && !atomic_load(&wait->is_over))
+        on_timer(&wait->timer, fl_client_now_ms());
+    fl_unpacked_free(response);
+    fl_lock__unref(search->lock);
+    free(search);
+}
+
+/* WRONG_HOME does not say whether the request has waited there. So a wait that queues once cannot
+ * follow it, and reads the table first. Without an answer, it uses the table that the client has.
+ */
+void fl_wait__start(struct fl_lock *lock)
+{
+    struct home_search *search = fl_wait__queues_once(lock) ? calloc(1, sizeof *search) : NULL;
+
+    if (search == NULL) {
+        fl_lock__request(lock);
+        return;
+    }
+    search->lock = lock;
+    search->query.job.op.cancel = fl_query__cancel;
+    search->query.call.done = on_home_found;
+    fl_list_append(&lock->client->running, &search->query.job.op.link);
+    atomic_fetch_add(&lock->refs, 1);
+    lock->long_wait.is_paused = true;
+    (void)set_timer(lock, lock->request.wait_ms);
+    fl_home__read(fl_home__source(lock->client), &search->query.call);
+}
+
 bool fl_wait__continues(struct fl_lock *lock, const struct fl_error_info *error)
 {
     enum fl_lost_cause cause = lock->cluster->session.end_cause;
 
+    if (fl_wait__queues_once(lock))
+        return false;
     if (error->code == FL_E_SESSION_GONE) /* not if somebody ended the session on purpose */
         return (cause == FL_LOST_LEASE || cause == FL_LOST_EXPIRED) &&
                fl_client_now_ms() < lock->long_wait.until_ms;

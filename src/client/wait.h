@@ -8,8 +8,6 @@
 #include "client/error_info.h"
 #include "net/loop.h"
 
-#define FL_REQUEST_WAIT_MS_MAX 86400000U
-
 struct fl_lock;
 
 struct fl_long_wait {
@@ -24,6 +22,10 @@ struct fl_long_wait {
 
 /* Before the first request, whose wait_ms it limits. FL_E_NOMEM. */
 int fl_wait__begin(struct fl_lock *lock);
+/* A wait with newest_only: in a second queue, it would supersede requests that are newer. */
+bool fl_wait__queues_once(const struct fl_lock *lock);
+/* Calls fl_lock__request() for the first time, now or later. */
+void fl_wait__start(struct fl_lock *lock);
 /* The request was refused. True: another request follows, after fl_wait__pause(). */
 bool fl_wait__continues(struct fl_lock *lock, const struct fl_error_info *error);
 /* The refused request has ended. Calls fl_lock__request() later. */

@@ -19,6 +19,7 @@ struct item {
     struct fl_callback callback; /* queued in the client, or in watch.items */
     struct watch *watch;
     Fencelock__V1__WatchResponse *response; /* NULL: FL_WATCH_RESTARTED */
+    struct fl_watch_event event;
 };
 
 /* The watch of one cluster. */
@@ -446,7 +447,7 @@ void fl_watch_pause(struct fl_client *client, const void *ctx, bool is_paused)
 }
 
 /* Removes the item from the backlog. The event is valid until free_item(). */
-static struct fl_watch_event take_event(const struct item *item)
+static const struct fl_watch_event *take_event(struct item *item)
 {
     const Fencelock__V1__WatchResponse *response = item->response;
     struct watch *watch = item->watch;
@@ -459,15 +460,24 @@ static struct fl_watch_event take_event(const struct item *item)
     if (resumes)
         update_flow(watch->client, watch->job.op.key, NULL);
     if (response == NULL)
-        return (struct fl_watch_event){
+        item->event = (struct fl_watch_event){
             .kind = FL_WATCH_RESTARTED, .name = "", .client = "", .cause = ""};
-    return (struct fl_watch_event){.kind = (int)response->kind,
-                                   .name = response->name,
-                                   .client = response->client,
-                                   .cause = fl_wire_cause_text(response->cause),
-                                   .token = response->token,
-                                   .index = response->index,
-                                   .mode = (int)response->mode};
+    else
+        item->event = (struct fl_watch_event){.kind = (int)response->kind,
+                                              .name = response->name,
+                                              .client = response->client,
+                                              .cause = fl_wire_cause_text(response->cause),
+                                              .token = response->token,
+                                              .index = response->index,
+                                              .mode = (int)response->mode};
+    return &item->event;
+}
+
+const char *fl_watch_event_value(const struct fl_watch_event *event)
+{
+    if (event == NULL || event->kind == FL_WATCH_RESTARTED)
+        return "";
+    return FL_CONTAINER_OF(event, struct item, event)->response->value;
 }
 
 static void free_item(struct item *item)
@@ -479,9 +489,8 @@ static void free_item(struct item *item)
 static void run_item(struct fl_callback *callback)
 {
     struct item *item = FL_CONTAINER_OF(callback, struct item, callback);
-    struct fl_watch_event event = take_event(item);
 
-    item->watch->on_event(item->watch->job.ctx, &event);
+    item->watch->on_event(item->watch->job.ctx, take_event(item));
     free_item(item);
 }
 
@@ -563,9 +572,9 @@ static int deliver_events(struct watch *watch,
     struct item *item;
 
     while ((item = next_item(watch)) != NULL) {
-        struct fl_watch_event event = take_event(item);
+        const struct fl_watch_event *event = take_event(item);
 
-        if (continues && !on_event(ctx, &event)) {
+        if (continues && !on_event(ctx, event)) {
             continues = false;
             fl_cancel(watch->client, watch->job.op.key);
         }

@@ -61,14 +61,37 @@ void fl_unpacked_free(void *message)
     protobuf_c_message_free_unpacked(message, &allocator);
 }
 
+static const char *text_or_null(const char *text)
+{
+    return text[0] != '\0' ? text : NULL;
+}
+
 void fl_wire_holder(struct fl_holder *to, const Fencelock__V1__Holder *from)
 {
+    *to = (struct fl_holder){.token = from->token,
+                             .fast_token.value = from->fast_token,
+                             .held_for_ms = from->held_for_ms,
+                             .lease_left_ms = from->lease_left_ms,
+                             .mode = (int)from->mode,
+                             .value = text_or_null(from->value),
+                             .slot = FL_WIRE_SLOT(from),
+                             .kind = from->is_lease ? FL_HOLD_LEASE : FL_HOLD_SESSION};
     fl_error_copy_text(to->client, sizeof to->client, from->client);
-    to->token = from->token;
-    to->fast_token.value = from->fast_token;
-    to->held_for_ms = from->held_for_ms;
-    to->lease_left_ms = from->lease_left_ms;
-    to->mode = (int)from->mode;
+}
+
+void fl_wire_block(struct fl_holder *to, const Fencelock__V1__Block *from)
+{
+    *to = (struct fl_holder){.token = from->token,
+                             .lease_left_ms = from->left_ms,
+                             .mode = (int)from->mode,
+                             .waits_for = text_or_null(from->waits_for),
+                             .slot = FL_WIRE_SLOT(from),
+                             .kind = FL_HOLD_LOCK_DELAY};
+    if (from->kind == FENCELOCK__V1__BLOCK__KIND__MIN_HOLD)
+        to->kind = FL_HOLD_MIN_HOLD;
+    else if (from->kind == FENCELOCK__V1__BLOCK__KIND__RESERVED)
+        to->kind = FL_HOLD_RESERVED;
+    fl_error_copy_text(to->client, sizeof to->client, from->client);
 }
 
 /* --- The session's stream --- */
@@ -102,26 +125,63 @@ static Fencelock__V1__Tier tier_of(enum fl_lock_tier tier)
     return tier == FL_FAST ? FENCELOCK__V1__TIER__FAST : FENCELOCK__V1__TIER__STRICT;
 }
 
+static void list_members(struct fl_wire_acquire *to, const struct fl_client_request *request)
+{
+    for (unsigned i = 0; i < request->n_members; i++) {
+        Fencelock__V1__AcquireRequest__Part *part = &to->parts[i];
+
+        fencelock__v1__acquire_request__part__init(part);
+        part->name = (char *)request->members[i].name;
+        part->mode = (Fencelock__V1__Mode)request->members[i].mode;
+        part->limit = request->members[i].limit;
+        if (part->limit != 0)
+            part->has_limit_case = FENCELOCK__V1__ACQUIRE_REQUEST__PART__HAS_LIMIT_LIMIT;
+        to->list[i] = part;
+    }
+    to->message.locks = to->list;
+    to->message.n_locks = request->n_members;
+}
+
+void fl_wire_acquire(struct fl_wire_acquire *to, const struct fl_client_request *request,
+                     uint32_t wait_ms)
+{
+    Fencelock__V1__AcquireRequest *acquire = &to->message;
+    const struct fl_terms *terms = &request->terms;
+
+    fencelock__v1__acquire_request__init(acquire);
+    /* A gateway of release 0.1.0 would ignore new terms, but refuses a request without `name`. */
+    if (fl_terms_beyond_basic(terms) != NULL) {
+        list_members(to, request);
+    } else {
+        acquire->name = (char *)request->name;
+        acquire->mode = (Fencelock__V1__Mode)request->mode;
+        acquire->limit = request->limit;
+        if (request->mode == FL_COUNTED)
+            acquire->has_limit_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LIMIT_LIMIT;
+    }
+    acquire->tier = tier_of(request->tier);
+    acquire->has_wait_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS_WAIT_MS;
+    acquire->wait_ms = wait_ms;
+    acquire->min_hold_ms = terms->min_hold_ms;
+    acquire->newest_only = terms->newest_only;
+    if (terms->value.len != 0)
+        acquire->value = (char *)terms->value.data;
+    acquire->lease_ms = terms->lease_ms;
+    if (terms->lease_ms != 0)
+        acquire->has_lease_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LEASE_MS_LEASE_MS;
+}
+
 static int pack_acquire(const struct fl_session_effect *effect, uint8_t **ret_message,
                         size_t *ret_len)
 {
-    Fencelock__V1__AcquireRequest acquire = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
     request_t request = FENCELOCK__V1__OPEN_SESSION_REQUEST__INIT;
+    struct fl_wire_acquire acquire;
 
-    acquire.name = (char *)effect->name;
-    acquire.tier = tier_of(effect->request->tier);
-    acquire.mode = (Fencelock__V1__Mode)effect->request->mode;
-    if (effect->request->mode == FL_COUNTED) {
-        acquire.has_limit_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LIMIT_LIMIT;
-        acquire.limit = effect->request->limit;
-    }
-    acquire.has_wait_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS_WAIT_MS;
-    acquire.wait_ms = effect->wait_ms;
-    acquire.min_hold_ms = effect->request->min_hold_ms;
-    acquire.has_request_id_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID;
-    acquire.request_id = effect->request_id;
+    fl_wire_acquire(&acquire, effect->request, effect->wait_ms);
+    acquire.message.has_request_id_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID;
+    acquire.message.request_id = effect->request_id;
     request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_ACQUIRE;
-    request.acquire = &acquire;
+    request.acquire = &acquire.message;
     return pack(&request, ret_message, ret_len);
 }
 
@@ -181,6 +241,7 @@ int fl_wire_pack(const struct fl_session_effect *effect, const struct fl_wire_op
         break;
     case FL_SESSION_FX_SEND_CANCEL:
         cancel.request_id = effect->request_id;
+        cancel.withdraw = effect->withdraws;
         cancel.tier = tier_of(effect->tier);
         request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_CANCEL;
         request.cancel = &cancel;
@@ -238,28 +299,48 @@ static int deliver_opened(struct fl_session *session, uint64_t now_ms,
     return FL_OK;
 }
 
+int fl_wire_answer(struct fl_wire_answer *to, const Fencelock__V1__AcquireResponse *response)
+{
+    struct fl_session_event *event = &to->event;
+
+    *event = (struct fl_session_event){.type = FL_SESSION_EV_ACQUIRED};
+    if (response == NULL)
+        return FL_OK;
+    event->is_granted = response->granted;
+    event->token = either(response->token, response->fast_token);
+    event->tier = tier_of_token(response->token);
+    event->is_cancelled = response->cause == FENCELOCK__V1__CAUSE__CANCELLED;
+    event->is_superseded = response->cause == FENCELOCK__V1__CAUSE__SUPERSEDED;
+    event->name = text_or_null(response->busy_name);
+    if (response->n_locks != 0 || FL_WIRE_SLOT(response) != FL_NO_SLOT) {
+        for (size_t i = 0; i < FL_TERMS_PARTS_MAX; i++)
+            to->slots[i] =
+                i < response->n_locks ? FL_WIRE_SLOT(response->locks[i]) : FL_WIRE_SLOT(response);
+        event->slots = to->slots;
+    }
+    if (response->holder != NULL) {
+        fl_wire_holder(&to->holder, response->holder);
+        event->holder = &to->holder;
+    } else if (response->block != NULL) {
+        fl_wire_block(&to->holder, response->block);
+        to->holder.token = 0; /* programs take a token for a holder */
+        to->holder.waits_for = NULL;
+        event->holder = &to->holder;
+    }
+    return event->is_granted && event->token == 0 ? FL_E_PROTOCOL : FL_OK; /* a token is never 0 */
+}
+
 static int deliver_acquired(struct fl_session *session, uint64_t now_ms,
                             const Fencelock__V1__OpenSessionResponse__Acquired *acquired)
 {
-    const Fencelock__V1__AcquireResponse *response = acquired->response;
-    struct fl_session_event event = {
-        .type = FL_SESSION_EV_ACQUIRED, .now_ms = now_ms, .request_id = acquired->request_id};
-    struct fl_holder holder = {0};
+    struct fl_wire_answer answer;
+    int r = fl_wire_answer(&answer, acquired->response);
 
-    if (response != NULL) {
-        event.is_granted = response->granted;
-        event.token = either(response->token, response->fast_token);
-        event.tier = tier_of_token(response->token);
-        event.is_cancelled = response->cause == FENCELOCK__V1__CAUSE__CANCELLED;
-        if (event.is_granted && event.token == 0)
-            return FL_E_PROTOCOL; /* a token is never 0 */
-        if (response->holder != NULL) {
-            fl_wire_holder(&holder, response->holder);
-            event.holder = &holder;
-        }
-    }
-    fl_session_step(session, &event);
-    return FL_OK;
+    answer.event.now_ms = now_ms;
+    answer.event.request_id = acquired->request_id;
+    if (r == FL_OK)
+        fl_session_step(session, &answer.event);
+    return r;
 }
 
 const char *fl_wire_cause_text(Fencelock__V1__Cause cause)
@@ -399,6 +480,8 @@ static int code_of(const struct fl_rpc_status *status)
     case FL_RPC_OUT_OF_RANGE:
         return FL_E_INVALID;
     case FL_RPC_NOT_FOUND:
+        if (has_reason(status, "LEASE_NOT_FOUND"))
+            return FL_E_LOST;
         return has_reason(status, "SESSION_NOT_FOUND") ? FL_E_SESSION_GONE : FL_E_NOT_FOUND;
     case FL_RPC_PERMISSION_DENIED:
         return FL_E_DENIED;

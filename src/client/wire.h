@@ -16,7 +16,29 @@ void *fl_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *data, siz
                 int *ret_code, struct fl_error_info *error);
 void fl_unpacked_free(void *message); /* NULL is fine */
 
+/* The pointers in `to` are borrowed from the message. */
 void fl_wire_holder(struct fl_holder *to, const Fencelock__V1__Holder *from);
+void fl_wire_block(struct fl_holder *to, const Fencelock__V1__Block *from);
+/* The optional field `slot` of any message. */
+#define FL_WIRE_SLOT(message)                                                                      \
+    ((message)->has_slot_case != 0 ? (int32_t)(message)->slot : FL_NO_SLOT)
+
+/* An AcquireRequest with room for its names. It borrows from the client's request. */
+struct fl_wire_acquire {
+    Fencelock__V1__AcquireRequest message;
+    Fencelock__V1__AcquireRequest__Part parts[FL_TERMS_PARTS_MAX], *list[FL_TERMS_PARTS_MAX];
+};
+void fl_wire_acquire(struct fl_wire_acquire *to, const struct fl_client_request *request,
+                     uint32_t wait_ms);
+
+/* An AcquireResponse as an event, which borrows from the response. */
+struct fl_wire_answer {
+    struct fl_session_event event;
+    struct fl_holder holder;
+    int32_t slots[FL_TERMS_PARTS_MAX];
+};
+/* `response` may be NULL. FL_E_PROTOCOL. */
+int fl_wire_answer(struct fl_wire_answer *to, const Fencelock__V1__AcquireResponse *response);
 
 struct fl_wire_options {
     const char *name; /* of the client */

@@ -66,7 +66,7 @@ static void hear_stream(struct sim *sim, const struct fl_session_effect *fx)
         say(sim, "more %s\n", fx->page);
         break;
     case FL_SESSION_FX_SEND_CANCEL:
-        say(sim, "cancel\n");
+        say(sim, "%s\n", fx->withdraws ? "withdraw" : "cancel");
         break;
     case FL_SESSION_FX_SEND_CLOSE:
         say(sim, "close\n");
@@ -811,6 +811,67 @@ TEST_WITH(no_acquire_is_sent_before_the_retry_time, struct sim *sim)
     sim->now += 40;
     acquire(sim, "O", 0);
     expect(sim, "acquire O wait 0\n");
+}
+
+/* The set of "A" and "B" waits in an open session. */
+static struct fl_client_request *waiting_set(struct sim *sim)
+{
+    struct fl_client_request *request = acquire(sim, "A", 60000);
+
+    request->n_members = 2;
+    request->terms.also = FL_STR("B");
+    opened(sim, NULL, 0);
+    expect(sim, "open\nacquire A wait 60000\n");
+    return request;
+}
+
+TEST_WITH(a_resume_notices_that_a_set_lacks_a_name, struct sim *sim)
+{
+    struct fl_client_request *set = waiting_set(sim);
+    const struct fl_session_known known[] = {{set->id, 7, "A"}, {set->id, 7, "B"}};
+
+    granted(sim, set, 7);
+    opened(sim, known, 2);
+    expect(sim, "A granted 7\n");
+    opened(sim, known, 1);
+    opened(sim, known, 1);
+    expect(sim, "A lost: the lock was lost while the client was disconnected\n");
+    release(sim, set);
+    expect(sim, "release A 7\n");
+}
+
+TEST_WITH(a_set_that_is_lost_before_its_grant_arrives_is_released, struct sim *sim)
+{
+    uint64_t id = waiting_set(sim)->id;
+
+    step(sim, (struct fl_session_event){.type = FL_SESSION_EV_LOST, .request_id = id, .token = 7});
+    expect(sim, "A refused -20\nrelease A 7\n");
+}
+
+TEST_WITH(a_grant_after_a_cancel_leaves_no_minimum_hold, struct sim *sim)
+{
+    struct fl_client_request *set = waiting_set(sim);
+
+    set->terms.min_hold_ms = 60000;
+    step(sim, (struct fl_session_event){.type = FL_SESSION_EV_CANCEL, .request = set});
+    granted(sim, set, 7);
+    expect(sim, "A refused -14\ncancel\nwithdraw\nrelease A 7\n");
+}
+
+TEST_WITH(a_queued_set_that_an_older_gateway_refuses_is_cancelled, struct sim *sim)
+{
+    const struct fl_error_info unknown = {.code = FL_E_INVALID, .field = "name"};
+    const struct fl_session_known wait = {.request_id = waiting_set(sim)->id, .name = "A"};
+
+    down(sim, FL_E_UNREACHABLE, NULL);
+    until(sim, 1200);
+    opened(sim, &wait, 1);
+    expect(sim, "resume s_1\nheartbeat 1\nacquire A wait 59800\n");
+    step(sim, (struct fl_session_event){
+                  .type = FL_SESSION_EV_ERROR, .request_id = wait.request_id, .error = &unknown});
+    until(sim, 1400);
+    opened(sim, &wait, 1);
+    expect(sim, "A refused -2\ndrop, move on\nresume s_1\ncancel\nheartbeat 2\n");
 }
 
 SEEDED_BUGS(FL_BUG_CLIENT_BELIEF_FROM_RECEIPT, FL_BUG_CLIENT_ANY_ACK_COUNTS,

@@ -1,0 +1,216 @@
+#include "client/request.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "client/lease.h"
+
+#define PART_HEAD_MAX 30 /* three varints */
+
+static struct fl_part part_of(const struct fl_set_member *member,
+                              const struct fl_acquire_options *options)
+{
+    struct fl_part part = {fl_str_from(member->name), member->mode, member->limit};
+
+    if (part.mode == 0 && part.limit == 0) {
+        part.mode = options->mode;
+        part.limit = options->limit;
+    }
+    if (part.mode == 0)
+        part.mode = FL_EXCLUSIVE;
+    return part;
+}
+
+/* Allocates first, because a buffer that cannot grow ends the process. False: out of memory. */
+static bool put_parts(struct fl_buf *also, const struct fl_set_member *members, size_t n,
+                      const struct fl_acquire_options *options)
+{
+    if (n == 0)
+        return true;
+    for (size_t i = 0; i < n; i++)
+        also->capacity += fl_str_from(members[i].name).len + PART_HEAD_MAX;
+    also->data = malloc(also->capacity);
+    for (size_t i = 0; also->data != NULL && i < n; i++)
+        fl_part_put(also, part_of(&members[i], options));
+    return also->data != NULL;
+}
+
+static bool is_lease(const struct fl_acquire_options *options)
+{
+    return options->lease_ms != 0 || options->lease_id != NULL;
+}
+
+static bool uses_reserved(const struct fl_set_member *members, size_t n,
+                          const struct fl_acquire_options *options)
+{
+    uint64_t bits = 0;
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
+        bits |= options->reserved[i];
+    for (size_t i = 0; i < n; i++)
+        for (size_t j = 0; j < FL_ARRAY_LEN(members->reserved); j++)
+            bits |= members[i].reserved[j];
+    return bits != 0;
+}
+
+/* Only what the servers never see: fl_terms_fault() has the other rules. */
+static int check_arguments(const struct fl_set_member *members, size_t n,
+                           const struct fl_acquire_options *options, struct fl_error_info *error)
+{
+    if (members == NULL || n == 0 || n > FL_TERMS_PARTS_MAX)
+        return fl_error_set_invalid(error, "names", "must list 1 to 64 locks");
+    if (uses_reserved(members, n, options))
+        return fl_error_set_invalid(error, "reserved",
+                                    "must be zero: initialize the options with {0}");
+    if (options->tier != FL_STRICT && options->tier != FL_FAST)
+        return fl_error_set_invalid(error, "tier", "must be strict or fast");
+    if (options->newest_only && options->wait_ms == FL_WAIT_FOREVER)
+        return fl_error_set_invalid(error, "wait_ms", "must be at most a day with newest_only");
+    if (is_lease(options) && options->max_hold_ms != 0)
+        return fl_error_set_invalid(
+            error, "max_hold_ms", "is not valid for a lease: take a shorter lease, and extend it");
+    if (options->lease_id == NULL)
+        return FL_OK;
+    if (options->lease_id[0] == '\0' || strlen(options->lease_id) >= FL_LEASE_ID_SIZE)
+        return fl_error_set_invalid(error, "lease_id", "must be 32 hexadecimal digits or a UUID");
+    if (options->tier == FL_FAST)
+        return fl_error_set_invalid(error, "lease_id", "is only valid for tier STRICT");
+    return FL_OK;
+}
+
+static int check_terms(struct fl_part first, const struct fl_terms *terms,
+                       const struct fl_acquire_options *options, struct fl_error_info *error)
+{
+    uint32_t wait_ms = options->wait_ms != FL_WAIT_FOREVER ? options->wait_ms : 0;
+    const char *why, *field = fl_terms_fault(first, wait_ms, terms, options->tier == FL_FAST, &why);
+
+    if (field == NULL)
+        return FL_OK;
+    /* The libraries have no argument `locks`. */
+    if (strchr(field, '.') != NULL)
+        field = strchr(field, '.') + 1;
+    return fl_error_set_invalid(error, strcmp(field, "locks") == 0 ? "names" : field, why);
+}
+
+/* Copies the text and a zero byte to *at, and advances *at. */
+static struct fl_str copy_text(char **at, struct fl_str text)
+{
+    char *copy = *at;
+
+    if (text.len != 0)
+        memcpy(copy, text.data, text.len);
+    copy[text.len] = '\0';
+    *at += text.len + 1;
+    return (struct fl_str){copy, text.len};
+}
+
+static struct fl_lock *allocate_lock(struct fl_part first, const struct fl_terms *terms,
+                                     const struct fl_acquire_options *options)
+{
+    struct fl_lock *lock =
+        calloc(1, sizeof *lock + first.name.len + terms->value.len + terms->also.len + 3);
+    struct fl_part parts[FL_TERMS_PARTS_MAX];
+    char *at;
+
+    if (lock == NULL)
+        return NULL;
+    at = lock->name;
+    lock->request = (struct fl_client_request){.name = copy_text(&at, first.name).data,
+                                               .mode = (int)first.mode,
+                                               .tier = options->tier,
+                                               .limit = first.limit,
+                                               .wait_ms = options->wait_ms,
+                                               .terms = *terms};
+    lock->request.terms.value = copy_text(&at, terms->value);
+    lock->request.terms.also = copy_text(&at, terms->also);
+    if (fl_request__set_members(lock, parts, fl_parts_sort(first, terms->also, parts)) == FL_OK &&
+        (!is_lease(options) || fl_lease__attach(lock, options->lease_id) == FL_OK))
+        return lock;
+    fl_request__free_lock(lock);
+    return NULL;
+}
+
+struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t n_members,
+                                     const struct fl_acquire_options *options, int *ret_code,
+                                     struct fl_error_info *error)
+{
+    struct fl_terms terms = {.min_hold_ms = options->min_hold_ms,
+                             .lease_ms = options->lease_ms,
+                             .newest_only = options->newest_only,
+                             .value = fl_str_from(options->value)};
+    struct fl_buf also = {0};
+    struct fl_lock *lock = NULL;
+    struct fl_part first;
+
+    *ret_code = check_arguments(members, n_members, options, error);
+    if (*ret_code < 0)
+        return NULL;
+    first = part_of(&members[0], options);
+    if (!put_parts(&also, members + 1, n_members - 1, options)) {
+        *ret_code = fl_error_set_nomem(error);
+        return NULL;
+    }
+    terms.also = (struct fl_str){(const char *)also.data, also.len};
+    *ret_code = check_terms(first, &terms, options, error);
+    if (*ret_code == FL_OK) {
+        lock = allocate_lock(first, &terms, options);
+        *ret_code = lock != NULL ? FL_OK : fl_error_set_nomem(error);
+    }
+    fl_buf_deinit(&also);
+    return lock;
+}
+
+static void free_members(struct fl_lock *lock)
+{
+    if (lock->request.n_members > 1)
+        free(lock->request.members);
+}
+
+void fl_request__free_lock(struct fl_lock *lock)
+{
+    free_members(lock);
+    free(lock->lease);
+    free(lock);
+}
+
+int fl_request__set_members(struct fl_lock *lock, const struct fl_part *parts, unsigned n)
+{
+    size_t size = n * sizeof(struct fl_set_member);
+    struct fl_set_member *members;
+    char *at;
+
+    for (unsigned i = 0; i < n; i++)
+        size += parts[i].name.len + 1;
+    members = n > 1 ? malloc(size) : &lock->only_member;
+    if (members == NULL)
+        return FL_E_NOMEM;
+    at = (char *)(members + n);
+    for (unsigned i = 0; i < n; i++)
+        members[i] =
+            (struct fl_set_member){.name = n > 1 ? copy_text(&at, parts[i].name).data : lock->name,
+                                   .mode = parts[i].mode,
+                                   .limit = parts[i].limit,
+                                   .slot = FL_NO_SLOT};
+    free_members(lock);
+    lock->request.members = members;
+    lock->request.n_members = n;
+    return FL_OK;
+}
+
+const struct fl_set_member *fl_lock_member(const struct fl_lock *lock, size_t index)
+{
+    return lock != NULL && index < lock->request.n_members ? &lock->request.members[index] : NULL;
+}
+
+int32_t fl_lock_slot(const struct fl_lock *lock)
+{
+    const struct fl_set_member *member;
+    int32_t slot = FL_NO_SLOT;
+
+    for (size_t i = 0; (member = fl_lock_member(lock, i)) != NULL; i++)
+        if (member->slot != FL_NO_SLOT &&
+            (slot == FL_NO_SLOT || strcmp(member->name, lock->name) == 0))
+            slot = member->slot;
+    return slot;
+}
