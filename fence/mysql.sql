@@ -317,6 +317,22 @@ BEGIN
     END IF;
 END //
 
+-- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
+-- claim. No lock name has the byte between the name and the slot.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_slot */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_slot(
+    the_resource VARBINARY(512), the_slot BIGINT, new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_key BLOB DEFAULT CONCAT(the_resource, X'1F', the_slot);
+
+    IF the_key IS NULL OR the_slot < 0 OR LENGTH(the_key) > 512 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
+    END IF;
+    CALL fencelock_check_shared(the_resource, new_token);
+    CALL fencelock_claim(the_key, new_token);
+END //
+
 DELIMITER ;
 
 CALL fencelock_restore_grants();

@@ -137,6 +137,19 @@ BEGIN
 END
 $$;
 
+-- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
+-- claim. No lock name has the character between the name and the slot.
+CREATE OR REPLACE FUNCTION fencelock.claim_slot(resource text, slot bigint, token bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF slot IS NULL OR slot < 0 THEN
+        RAISE EXCEPTION 'fencelock: claim_slot() needs a slot from 0' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    PERFORM fencelock.check_shared(resource, token);
+    PERFORM fencelock.claim(resource || chr(31) || slot, token);
+END
+$$;
+
 -- Fails with FL003 unless this transaction has claimed or checked the resource.
 CREATE OR REPLACE FUNCTION fencelock.demand(resource text) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

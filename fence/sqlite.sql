@@ -61,4 +61,18 @@ BEGIN
             AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB)));
 END;
 
+-- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
+-- claim. No lock name has the character between the name and the slot.
+CREATE VIEW IF NOT EXISTS fencelock_claim_slot (resource, slot, token) AS SELECT NULL, NULL, NULL WHERE 0;
+DROP TRIGGER IF EXISTS fencelock_claim_slot_insert;
+CREATE TRIGGER fencelock_claim_slot_insert INSTEAD OF INSERT ON fencelock_claim_slot
+BEGIN
+    SELECT RAISE(ABORT, 'fencelock: the claim of a slot needs a slot from 0')
+        WHERE NEW.slot IS NULL OR CAST(NEW.slot AS INTEGER) != NEW.slot OR CAST(NEW.slot AS INTEGER) < 0;
+    SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
+        FROM fencelock_fence WHERE token > NEW.token
+            AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB));
+    INSERT INTO fencelock_claim VALUES (NEW.resource || char(31) || CAST(NEW.slot AS INTEGER), NEW.token);
+END;
+
 RELEASE fencelock_load;

@@ -21,15 +21,15 @@
 #include "cli/cli.h"
 #include "cli/exit_watch.h"
 #include "cli/keeper.h"
+#include "cli/lease.h"
 
-#define TTL_MS_DEFAULT 10000u
 /* inotify does not report deleted files on network file systems: check this often. */
 #define POLL_MS 2000
 
 struct keeper {
     struct cli_common *common;
     const char *name, *path;
-    struct fl_acquire_options acquire;
+    struct lock_request request;
     struct fl_client_options client_options;
     int file, report;
     pid_t while_pid; /* 0: no such process */
@@ -46,7 +46,9 @@ struct keeper {
 struct report {
     int exit_code; /* 0: granted */
     struct keeper_record record;
+    int32_t slot;
     struct fl_error_info error;
+    char holder_value[FL_TERMS_VALUE_MAX + 1]; /* of `error` */
 };
 
 /* ---- The keeper ---- */
@@ -72,6 +74,9 @@ static void on_lock_lost(void *ctx, struct fl_lock *lock, enum fl_lost_cause cau
     (void)lock, (void)by, (void)reason;
     if (cause == FL_LOST_CLOSED)
         k->is_released = true;
+    else if (k->request.n_also != 0 &&
+             (cause == FL_LOST_FORCE_RELEASE || cause == FL_LOST_SESSION_UNKNOWN))
+        keeper_write_lost(k->file, fl_lost_cause_text(cause)); /* the work keeps its other names */
     else
         snprintf(k->lost, sizeof k->lost, "%s", fl_lost_cause_text(cause));
 }
@@ -99,6 +104,7 @@ static bool record_lock(const struct keeper *k, struct keeper_record *ret_record
                                          .pid = getpid()};
     snprintf(ret_record->name, sizeof ret_record->name, "%s", k->name);
     fl_client_session_id(k->client, ret_record->session);
+    cli_format_slots(&k->request, k->lock, &ret_record->slots);
     return keeper_write(k->file, ret_record);
 }
 
@@ -166,8 +172,7 @@ static void run_keeper(struct keeper *k)
     k->client_options.ctx = k;
     k->client_options.timeout_ms = k->common->timeout_ms;
     if (fl_client_new(k->common->endpoints, &k->client_options, &k->client, &k->error) == 0 &&
-        cli_acquire_lock(k->client, k->name, &k->acquire, dispatch_or_exit, k, &k->lock,
-                         &k->error) == 0) {
+        cli_acquire_lock(k->client, &k->request, dispatch_or_exit, k, &k->lock, &k->error) == 0) {
         if (record_lock(k, &report.record))
             report.exit_code = 0;
         else
@@ -175,6 +180,8 @@ static void run_keeper(struct keeper *k)
                      strerror(errno));
     }
     report.error = k->error;
+    report.slot = fl_lock_slot(k->lock);
+    memcpy(report.holder_value, k->request.holder_value, sizeof report.holder_value);
     if (report.exit_code != 0)
         unlink(k->path);
     send_report(k, &report);
@@ -205,30 +212,61 @@ static int print_report(const struct keeper *k, const struct report *report)
         return exit_code != 0 ? exit_code : report->exit_code;
     }
     if (k->common->json)
-        cli_print_json(json_pack("{s:s, s:s, s:o*, s:o*, s:I, s:s}", "name", record->name,
+        cli_print_json(json_pack("{s:s, s:s, s:o*, s:o*, s:I, s:s, s:o*}", "name", record->name,
                                  "session", record->session, "token", token_json(record->token),
                                  "fast_token", token_json(record->fast_token), "keeper",
-                                 (json_int_t)record->pid, "file", k->path));
+                                 (json_int_t)record->pid, "file", k->path, "slot",
+                                 cli_slot_json(report->slot)));
     else
         printf("%stoken %" PRIu64 "\n", is_fast ? "fast " : "", token);
     return 0;
 }
 
+/* Returns the exit code. */
+static int open_file(struct keeper *k)
+{
+    k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    if (k->file < 0)
+        return cli_error("%s: %s", k->path, strerror(errno));
+    if (keeper_lock(k->file))
+        return cli_check_earlier_lease(k->common, &k->request, k->path, k->file);
+    if (errno != EAGAIN && errno != EACCES)
+        return cli_error("cannot lock the file %s: %s. Use a file system with file locks", k->path,
+                         strerror(errno));
+    return cli_error("the file %s already stores another lock: release that lock first", k->path);
+}
+
+static int start_lease(struct keeper *k)
+{
+    int exit_code;
+
+    if (k->while_pid != 0 || k->client_options.ttl_ms != 0)
+        return cli_usage_error(
+            k->common,
+            "--lease cannot be combined with --while-pid or --ttl: no process renews a lease");
+    exit_code = open_file(k);
+    if (exit_code != 0)
+        return exit_code;
+    k->client_options.dispatch = true;
+    if (!cli_connect(k->common, &k->client_options))
+        return k->common->exit_code;
+    return cli_acquire_lease(k->common, &k->request, k->path, k->file);
+}
+
 static int start_keeper(struct keeper *k)
 {
     struct report report;
-    int pipe_ends[2];
+    int pipe_ends[2], exit_code;
     pid_t pid;
 
     k->process = EXIT_WATCH_NONE;
     if (k->while_pid != 0 && !exit_watch_open(&k->process, k->while_pid))
         return cli_error("--while-pid: %s", strerror(errno));
-    k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-    if (k->file < 0 || pipe2(pipe_ends, O_CLOEXEC) < 0)
-        return cli_error("%s: %s", k->path, strerror(errno));
-    if (!keeper_lock(k->file))
-        return cli_error("the file %s already stores another lock: release that lock first",
-                         k->path);
+    exit_code = open_file(k);
+    if (exit_code != 0)
+        return exit_code;
+    if (pipe2(pipe_ends, O_CLOEXEC) < 0)
+        return cli_error("cannot start: %s", strerror(errno));
     fflush(NULL);
     pid = fork();
     if (pid == 0) {
@@ -239,16 +277,20 @@ static int start_keeper(struct keeper *k)
     close(pipe_ends[1]);
     if (pid < 0 || read(pipe_ends[0], &report, sizeof report) != sizeof report)
         return cli_error("the background process ended before it acquired the lock. Try again");
+    if (report.error.holder.value != NULL)
+        report.error.holder.value = report.holder_value;
     return print_report(k, &report);
 }
 
 static int acquire(struct cli_common *common, int argc, char **argv)
 {
-    struct keeper keeper = {.common = common, .client_options = {.ttl_ms = TTL_MS_DEFAULT}};
-    const struct cli_option options[] = {{"hold-session", cli_path, &keeper.path},
-                                         {"while-pid", cli_u32, &keeper.while_pid, 1, INT32_MAX},
-                                         CLI_LOCK_OPTIONS(&keeper.acquire, &keeper.client_options),
-                                         {0}};
+    struct keeper keeper = {.common = common};
+    const struct cli_option options[] = {
+        {"hold-session", cli_path, &keeper.path},
+        {"while-pid", cli_u32, &keeper.while_pid, 1, INT32_MAX},
+        {"lease", cli_lease_time, &keeper.request.options.lease_ms},
+        CLI_LOCK_OPTIONS(&keeper.request, &keeper.client_options),
+        {0}};
     char directory[PATH_MAX], absolute[PATH_MAX];
 
     if (!cli_parse(common, argc, argv, options) ||
@@ -265,44 +307,53 @@ static int acquire(struct cli_common *common, int argc, char **argv)
             return cli_usage_error(common, "path too long: %s", FL_PATH_SHOWN(keeper.path));
         keeper.path = absolute;
     }
-    keeper.name = argv[optind];
-    return start_keeper(&keeper);
+    keeper.name = keeper.request.members[0].name = argv[optind];
+    return keeper.request.options.lease_ms != 0 ? start_lease(&keeper) : start_keeper(&keeper);
 }
 
 const struct cli_command cli_acquire = {
     .name = "acquire",
     .summary = "acquire a lock and hold it until \"fencelock release\"",
-    .help = "Usage: fencelock acquire NAME --hold-session FILE [OPTIONS]\n"
-            "\n"
-            "Acquires the lock NAME, prints its fencing token, and exits. A background\n"
-            "process holds the lock until \"fencelock release FILE\".\n"
-            "\n"
-            "FILE has the lines FENCELOCK_TOKEN, FENCELOCK_SESSION and FENCELOCK_NAME, for\n"
-            "shells and for systemd's EnvironmentFile. With FILE, any host or container can\n"
-            "release the lock. FENCELOCK_KEEPER is the ID of the background process.\n"
-            "\n"
-            "Use \"fencelock run\" where you can: \"fencelock acquire\" does not stop your work\n"
-            "when the lock is lost. It only adds a line FENCELOCK_LOST to FILE. If the\n"
-            "background process is killed, or the process of --while-pid exits, the lock\n"
-            "expires after --ttl.\n"
-            "\n"
-            "Options:\n"
-            "  --hold-session FILE        file for the session and the token (required)\n"
-            "  --while-pid PID            hold the lock only while process PID "
-            "runs\n" CLI_LOCK_HELP CLI_COMMON_HELP "\n"
-            "Examples:\n"
-            "  fencelock acquire db-primary --wait 1m --hold-session /run/db.lock\n"
-            "  . /run/db.lock; psql -v token=$FENCELOCK_TOKEN -f promote.sql\n"
-            "  fencelock release /run/db.lock\n"
-            "\n"
-            "For one systemd service, see \"fencelock run --help\". Several services that share\n"
-            "a lock have BindsTo=db-lock.service and After=db-lock.service. This is\n"
-            "db-lock.service:\n"
-            "  [Unit]\n"
-            "  StopWhenUnneeded=yes\n"
-            "  [Service]\n"
-            "  Type=forking\n"
-            "  ExecStart=fencelock acquire db --wait 1m --hold-session /run/db.lock\n"
-            "  ExecStop=fencelock release /run/db.lock\n",
+    .help =
+        "Usage: fencelock acquire NAME --hold-session FILE [OPTIONS]\n"
+        "\n"
+        "Acquires the lock NAME, prints its fencing token, and exits. A background\n"
+        "process holds the lock until \"fencelock release FILE\".\n"
+        "\n"
+        "FILE has the lines FENCELOCK_TOKEN, FENCELOCK_SESSION and FENCELOCK_NAME, for\n"
+        "shells and for systemd's EnvironmentFile. With FILE, any host or container can\n"
+        "release the lock. FENCELOCK_KEEPER is the ID of the background process.\n"
+        "With --limit, FENCELOCK_SLOT is the number of the permit, from 0.\n"
+        "\n"
+        "Use \"fencelock run\" where you can: \"fencelock acquire\" does not stop your work\n"
+        "when the lock is lost. It only adds a line FENCELOCK_LOST to FILE. If the\n"
+        "background process is killed, or the process of --while-pid exits, the lock\n"
+        "expires after --ttl. If a set loses one name, the process keeps the others.\n"
+        "\n"
+        "With --lease, no process stays behind: the lock is held until TIME is over or it\n"
+        "is released. FILE then has FENCELOCK_LEASE_ID instead of a session. Only\n"
+        "\"fencelock extend FILE\" and the release notice a loss. If no answer arrives,\n"
+        "repeat the command with the same FILE.\n"
+        "\n"
+        "Options:\n"
+        "  --hold-session FILE        file for the session and the token (required)\n"
+        "  --lease TIME               hold the lock for TIME without heartbeats, 1s to 30d\n"
+        "  --while-pid PID            hold the lock only while process PID "
+        "runs\n" CLI_LOCK_HELP CLI_COMMON_HELP "\n"
+        "Examples:\n"
+        "  fencelock acquire db-primary --wait 1m --hold-session /run/db.lock\n"
+        "  . /run/db.lock; psql -v token=$FENCELOCK_TOKEN -f promote.sql\n"
+        "  fencelock release /run/db.lock\n"
+        "  fencelock acquire deploy/prod --lease 2d --value OPS-412 --hold-session freeze.lock\n"
+        "\n"
+        "For one systemd service, see \"fencelock run --help\". Several services that share\n"
+        "a lock have BindsTo=db-lock.service and After=db-lock.service. This is\n"
+        "db-lock.service:\n"
+        "  [Unit]\n"
+        "  StopWhenUnneeded=yes\n"
+        "  [Service]\n"
+        "  Type=forking\n"
+        "  ExecStart=fencelock acquire db --wait 1m --hold-session /run/db.lock\n"
+        "  ExecStop=fencelock release /run/db.lock\n",
     .run = acquire,
 };

@@ -36,11 +36,11 @@ struct cli_command {
     int (*run)(struct cli_common *common, int argc, char **argv);
     bool is_local; /* uses no existing cluster, and so no client.conf */
 };
-extern const struct cli_command cli_run, cli_acquire, cli_release, cli_describe, cli_history,
-    cli_ls, cli_sessions, cli_waits, cli_holds, cli_status, cli_watch, cli_force_release,
-    cli_end_session, cli_transfer_leader, cli_top, cli_bench, cli_dev, cli_test_node, cli_node,
-    cli_backup, cli_restore, cli_convert, cli_init, cli_cert, cli_credential, cli_placement,
-    cli_fence;
+extern const struct cli_command cli_run, cli_acquire, cli_extend, cli_release, cli_describe,
+    cli_history, cli_ls, cli_sessions, cli_waits, cli_holds, cli_status, cli_watch,
+    cli_force_release, cli_end_session, cli_transfer_leader, cli_top, cli_bench, cli_dev,
+    cli_test_node, cli_node, cli_backup, cli_restore, cli_convert, cli_init, cli_cert,
+    cli_credential, cli_placement, cli_fence;
 
 /* Created by main(), which also frees the client. */
 struct cli_common {
@@ -74,7 +74,8 @@ cli_parse_value cli_path; /* const char *, without final slashes */
 cli_parse_value cli_time; /* uint32_t, in milliseconds */
 cli_parse_value cli_u32;
 cli_parse_value cli_u64;
-cli_parse_value cli_tier; /* enum fl_lock_tier */
+cli_parse_value cli_tier;              /* enum fl_lock_tier */
+cli_parse_value cli_shared, cli_limit; /* struct fl_acquire_options */
 
 /* Parses the options of the command and the common ones, and reads client.conf. True: the arguments
  * begin at argv[optind]. False: common->exit_code is set. */
@@ -102,24 +103,6 @@ void cli_warn(struct fl_warnings *warnings);
     "\n"                                                                                           \
     "TIME is a number with a unit: 500ms, 30s, 1.5m, 1h30m or 2d.\n"
 
-/* Options of commands that acquire a lock, for struct fl_acquire_options and fl_client_options. */
-#define CLI_LOCK_OPTIONS(acquire, client)                                                          \
-    {"wait", cli_time, &(acquire)->wait_ms}, {"shared", cli_shared, (acquire)},                    \
-        {"limit", cli_limit, (acquire), 1, 1000000}, {"tier", cli_tier, &(acquire)->tier},         \
-        {"ttl", cli_time, &(client)->ttl_ms},                                                      \
-    {                                                                                              \
-        "client-name", cli_text, &(client)->name                                                   \
-    }
-cli_parse_value cli_shared, cli_limit;
-#define CLI_LOCK_HELP                                                                              \
-    "  --wait TIME                wait up to TIME for the lock (default: do not wait)\n"           \
-    "  --shared                   share the lock with other --shared holders\n"                    \
-    "  --limit N                  acquire one of N permits\n"                                      \
-    "  --tier strict|fast         fast: a lock in Redis, for work where a rare second\n"           \
-    "                             holder does no harm (default strict)\n"                          \
-    "  --ttl TIME                 lock expires TIME after a host crash (default 10s)\n"            \
-    "  --client-name TEXT         client name that others see (default HOST/PID)\n"
-
 /* ---- Values ---- */
 
 /* As fl_value_time(), with seconds without a unit. False: invalid, or too long. */
@@ -131,6 +114,8 @@ bool cli_parse_prefix(struct cli_common *common, char *text);
 /* "2 d 3 h", "12 s", "340 ms"; `out` has 32 bytes. */
 const char *cli_format_duration(uint64_t ms, char *out);
 const char *cli_mode_text(int mode);
+/* NULL for FL_NO_SLOT. */
+json_t *cli_slot_json(int32_t slot);
 
 /* ---- Talking to the cluster ---- */
 
@@ -138,12 +123,6 @@ const char *cli_mode_text(int mode);
 bool cli_connect(struct cli_common *common, const struct fl_client_options *options);
 /* When the lease ends, in fl_boot_ms(); 0: it has ended. */
 uint64_t cli_lease_until_ms(const struct fl_lock *lock);
-/* Acquires a lock; retries if the cluster is overloaded. `client` has the option `dispatch`. Calls
- * `wait` until the answer arrives: `wait` dispatches callbacks, at most until the given time
- * (fl_boot_ms()). It may call fl_client_free(), which leaves the queue, and end the process. */
-int cli_acquire_lock(struct fl_client *client, const char *name, struct fl_acquire_options *acquire,
-                     void (*wait)(void *ctx, uint64_t until_ms), void *ctx,
-                     struct fl_lock **ret_lock, struct fl_error_info *error);
 /* Prints the error and what to do. Returns the exit code. */
 int cli_request_error(const struct cli_common *common, const struct fl_error_info *error);
 /* "USER@HOST", for the audit log. */
@@ -187,5 +166,8 @@ struct cli_column {
  * object with an "error" shows only its first cell and the error. */
 void cli_print_table(const json_t *rows, const struct cli_column *columns, size_t n_columns);
 #define CLI_PRINT_TABLE(rows, columns) cli_print_table(rows, columns, FL_ARRAY_LEN(columns))
+/* After the first `n_fixed` columns, leaves out those whose key no row has. */
+void cli_print_sparse_table(const json_t *rows, const struct cli_column *columns, size_t n_columns,
+                            size_t n_fixed);
 
 #endif

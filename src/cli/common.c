@@ -320,6 +320,11 @@ const char *cli_mode_text(int mode)
     }
 }
 
+json_t *cli_slot_json(int32_t slot)
+{
+    return slot != FL_NO_SLOT ? json_integer(slot) : NULL;
+}
+
 uint64_t cli_lease_until_ms(const struct fl_lock *lock)
 {
     /* Read first: if the process is stopped in between, the result is too early, never too late. */
@@ -356,6 +361,7 @@ static int exit_code_of(int code)
         return CLI_EXIT_UNREACHABLE;
     case FL_E_HELD:
     case FL_E_TIMEOUT:
+    case FL_E_SUPERSEDED:
         return CLI_EXIT_NOT_GRANTED;
     case FL_E_LOST:
     case FL_E_STALE:
@@ -374,6 +380,8 @@ static const char *advice_for(const struct fl_error_info *error)
 {
     if (strncmp(error->reason, "REDIS_", 6) == 0 || strcmp(error->reason, "FAST_TIER_FAILED") == 0)
         return "";
+    if (strcmp(error->reason, "SET_SPLIT") == 0)
+        return "To see which cluster grants which names, run fencelock placement show.";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
     if (strcmp(error->reason, "WRONG_CLUSTER") == 0)
@@ -412,58 +420,6 @@ static const char *advice_for(const struct fl_error_info *error)
     }
 }
 
-/* The pause before the next try after the cluster was overloaded; subtracts it from the wait time.
- * 0: do not try again. */
-static uint32_t retry_pause_ms(const struct fl_error_info *error,
-                               struct fl_acquire_options *acquire)
-{
-    /* Random, so that not all refused clients retry at the same time. */
-    uint32_t pause_ms = error->retry_after_ms + (uint32_t)(fl_monotonic_us() % 100);
-
-    if (error->code != FL_E_LIMITED || error->retry_after_ms == 0 || pause_ms >= acquire->wait_ms)
-        return 0;
-    acquire->wait_ms -= pause_ms;
-    return pause_ms;
-}
-
-struct answer {
-    bool has_arrived;
-    struct fl_lock **ret_lock;
-    struct fl_error_info *error;
-};
-
-static void on_answer(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *error)
-{
-    struct answer *answer = ctx;
-
-    (void)code;
-    answer->has_arrived = true;
-    *answer->ret_lock = lock;
-    *answer->error = *error;
-}
-
-int cli_acquire_lock(struct fl_client *client, const char *name, struct fl_acquire_options *acquire,
-                     void (*wait)(void *ctx, uint64_t until_ms), void *ctx,
-                     struct fl_lock **ret_lock, struct fl_error_info *error)
-{
-    uint32_t pause_ms;
-
-    do {
-        struct answer answer = {.ret_lock = ret_lock, .error = error};
-        uint64_t until_ms;
-
-        if (fl_acquire_async(client, name, acquire, on_answer, &answer, error) < 0)
-            break;
-        while (!answer.has_arrived)
-            wait(ctx, UINT64_MAX);
-        pause_ms = retry_pause_ms(error, acquire);
-        until_ms = fl_boot_ms() + pause_ms;
-        while (fl_boot_ms() < until_ms)
-            wait(ctx, until_ms);
-    } while (pause_ms != 0);
-    return error->code;
-}
-
 int cli_request_error(const struct cli_common *common, const struct fl_error_info *error)
 {
     const char *advice = advice_for(error);
@@ -476,7 +432,8 @@ int cli_request_error(const struct cli_common *common, const struct fl_error_inf
 
         if (error->holder.token != 0 || error->holder.fast_token.value != 0)
             json_object_set_new(document, "holder",
-                                json_pack("{s:s, s:I, s:I, s:I}", "client", error->holder.client,
+                                json_pack("{s:s, s:s*, s:I, s:I, s:I}", "client",
+                                          error->holder.client, "value", error->holder.value,
                                           "token", (json_int_t)error->holder.token, "fast_token",
                                           (json_int_t)error->holder.fast_token.value, "held_for_ms",
                                           (json_int_t)error->holder.held_for_ms));

@@ -2,19 +2,43 @@
 
 #include "cli/cli.h"
 
+#define BLOCKERS_MAX 100 /* in a description */
+
+static json_t *holder_json(const struct fl_holder *h)
+{
+    return json_pack("{s:s, s:I, s:I, s:s, s:I, s:I, s:s*, s:o*, s:s*}", "client", h->client,
+                     "token", (json_int_t)h->token, "fast_token", (json_int_t)h->fast_token.value,
+                     "mode", cli_mode_text(h->mode), "held_for_ms", (json_int_t)h->held_for_ms,
+                     "lease_left_ms", (json_int_t)h->lease_left_ms, "kind",
+                     h->kind != FL_HOLD_SESSION ? fl_hold_kind_name(h->kind) : NULL, "slot",
+                     cli_slot_json(h->slot), "value", h->value);
+}
+
 static json_t *holders_json(const struct fl_description *d)
 {
     json_t *holders = json_array();
 
     for (size_t i = 0; i < d->n_holders; i++)
-        json_array_append_new(
-            holders, json_pack("{s:s, s:I, s:I, s:s, s:I, s:I}", "client", d->holders[i].client,
-                               "token", (json_int_t)d->holders[i].token, "fast_token",
-                               (json_int_t)d->holders[i].fast_token.value, "mode",
-                               cli_mode_text(d->holders[i].mode), "held_for_ms",
-                               (json_int_t)d->holders[i].held_for_ms, "lease_left_ms",
-                               (json_int_t)d->holders[i].lease_left_ms));
+        json_array_append_new(holders, holder_json(&d->holders[i]));
     return holders;
+}
+
+static json_t *blocker_json(const struct fl_holder *b)
+{
+    return json_pack("{s:s, s:s, s:s, s:I, s:o*, s:o*, s:s*}", "client", b->client, "kind",
+                     fl_hold_kind_name(b->kind), "mode", cli_mode_text(b->mode), "left_ms",
+                     (json_int_t)b->lease_left_ms, "token",
+                     b->token != 0 ? json_integer((json_int_t)b->token) : NULL, "slot",
+                     cli_slot_json(b->slot), "waits_for", b->waits_for);
+}
+
+static json_t *blockers_json(const struct fl_description *d)
+{
+    json_t *blockers = json_array();
+
+    for (size_t i = 0; fl_description_blocker(d, i) != NULL; i++)
+        json_array_append_new(blockers, blocker_json(fl_description_blocker(d, i)));
+    return blockers;
 }
 
 static json_t *waiters_json(const struct fl_description *d)
@@ -31,12 +55,25 @@ static json_t *waiters_json(const struct fl_description *d)
 
 static json_t *description_json(const char *name, const struct fl_description *d)
 {
-    return json_pack("{s:s, s:b, s:s, s:i, s:o, s:i, s:o, s:I, s:I, s:I}", "name", name, "held",
-                     (int)d->is_held, "mode", cli_mode_text(d->mode), "limit", (int)d->limit,
-                     "holders", holders_json(d), "waiter_count", (int)d->waiter_count, "waiters",
-                     waiters_json(d), "lock_delay_left_ms", (json_int_t)d->lock_delay_left_ms,
-                     "closed_for_ms", (json_int_t)d->lock_delay_left_ms, "log_index",
-                     (json_int_t)d->log_index);
+    return json_pack("{s:s, s:b, s:s, s:i, s:o, s:i, s:o, s:I, s:I, s:I, s:o}", "name", name,
+                     "held", (int)d->is_held, "mode", cli_mode_text(d->mode), "limit",
+                     (int)d->limit, "holders", holders_json(d), "waiter_count",
+                     (int)d->waiter_count, "waiters", waiters_json(d), "lock_delay_left_ms",
+                     (json_int_t)d->lock_delay_left_ms, "closed_for_ms",
+                     (json_int_t)d->lock_delay_left_ms, "log_index", (json_int_t)d->log_index,
+                     "blockers", blockers_json(d));
+}
+
+static void print_blockers(const json_t *blockers)
+{
+    static const struct cli_column columns[] = {
+        {"BLOCKED BY", "client"}, {"KIND", "kind"}, {"MODE", "mode"},          {"LEFT", "left_ms"},
+        {"TOKEN", "token"},       {"SLOT", "slot"}, {"WAITS FOR", "waits_for"}};
+
+    putchar('\n');
+    cli_print_sparse_table(blockers, columns, FL_ARRAY_LEN(columns), 4);
+    if (json_array_size(blockers) == BLOCKERS_MAX)
+        printf("These are the oldest %d; there may be more.\n", BLOCKERS_MAX);
 }
 
 static void print_text(const struct fl_description *d, const json_t *json)
@@ -44,29 +81,35 @@ static void print_text(const struct fl_description *d, const json_t *json)
     static const struct cli_column holders[] = {{"HOLDER", "client"},
                                                 {"TOKEN", "token"},
                                                 {"HELD FOR", "held_for_ms"},
-                                                {"LEASE LEFT", "lease_left_ms"}};
+                                                {"LEASE LEFT", "lease_left_ms"},
+                                                {"KIND", "kind"},
+                                                {"SLOT", "slot"},
+                                                {"VALUE", "value"}};
     static const struct cli_column waiters[] = {
         {"WAITER", "client"}, {"WAITING FOR", "waiting_for_ms"}, {"MODE", "mode"}};
+    bool is_blocked = fl_description_blocker(d, 0) != NULL;
     char closed[32];
 
-    if (d->lock_delay_left_ms > 0)
+    if (d->lock_delay_left_ms > 0 && !is_blocked)
         printf("no new holder for %s (lock-delay)\n",
                cli_format_duration(d->lock_delay_left_ms, closed));
     if (!d->is_held) {
-        puts("free");
+        puts(is_blocked ? "not held, but blocked" : "free");
     } else {
         printf("%s", cli_mode_text(d->mode));
         if (d->mode == FL_COUNTED)
             printf(", %zu of %u permits taken", d->n_holders, (unsigned)d->limit);
         printf(", %u waiting\n\n", (unsigned)d->waiter_count);
-        CLI_PRINT_TABLE(json_object_get(json, "holders"), holders);
+        cli_print_sparse_table(json_object_get(json, "holders"), holders, FL_ARRAY_LEN(holders), 4);
     }
+    if (is_blocked)
+        print_blockers(json_object_get(json, "blockers"));
     if (d->n_waiters == 0)
         return;
     putchar('\n');
     CLI_PRINT_TABLE(json_object_get(json, "waiters"), waiters);
     if (d->waiter_count > d->n_waiters)
-        printf("and %u more\n", (unsigned)(d->waiter_count - d->n_waiters));
+        printf("and %u more: use --waiters\n", (unsigned)(d->waiter_count - d->n_waiters));
 }
 
 static int describe(struct cli_common *common, int argc, char **argv)
@@ -106,7 +149,8 @@ const struct cli_command cli_describe = {
     .help = "Usage: fencelock describe NAME [OPTIONS]\n"
             "\n"
             "Shows the holders of the lock NAME with their fencing tokens, and the first\n"
-            "waiters.\n"
+            "waiters. Also shows who blocks it without holding it: a minimum hold, a lock\n"
+            "delay, or a set that has reserved NAME and waits for another name.\n"
             "\n"
             "Options:\n"
             "  --waiters N                show at most N waiters, up to 1000 (default 10)\n"

@@ -5,8 +5,9 @@
 #include "cli/cli.h"
 
 static const struct cli_column columns[] = {
-    {"FROM", "from"},         {"UNTIL", "until"}, {"TOKEN", "token"}, {"HOLDER", "client"},
-    {"IDENTITY", "identity"}, {"CAUSE", "cause"}, {"BY", "by"},       {"REASON", "reason"},
+    {"FROM", "from"},     {"UNTIL", "until"},       {"TOKEN", "token"},
+    {"HOLDER", "client"}, {"IDENTITY", "identity"}, {"CAUSE", "cause"},
+    {"BY", "by"},         {"REASON", "reason"},     {"VALUE", "value"},
 };
 
 /* The cluster sends ages, since wall clocks differ. The format is that of the logs, to search for.
@@ -25,13 +26,13 @@ static json_t *hold_json(const struct fl_past_hold *hold)
 {
     bool is_held = hold->cause[0] == '\0';
 
-    return json_pack("{s:o, s:o, s:I, s:I, s:s, s:s, s:s, s:s, s:s, s:s}", "from",
+    return json_pack("{s:o, s:o, s:I, s:I, s:s, s:s, s:s, s:s, s:s, s:s, s:s*}", "from",
                      time_json(hold->ended_ago_ms + hold->held_for_ms), "until",
                      is_held ? json_string("") : time_json(hold->ended_ago_ms), "held_for_ms",
                      (json_int_t)hold->held_for_ms, "token", (json_int_t)hold->token, "mode",
                      cli_mode_text(hold->mode), "client", hold->client, "identity", hold->identity,
                      "cause", is_held ? "still held" : hold->cause, "by", hold->by, "reason",
-                     hold->reason);
+                     hold->reason, "value", hold->value[0] != '\0' ? hold->value : NULL);
 }
 
 static json_t *history_json(const char *name, const struct fl_history *history)
@@ -50,7 +51,7 @@ static void print_text(const json_t *json)
     const json_t *holds = json_object_get(json, "holds");
 
     if (json_array_size(holds) != 0)
-        CLI_PRINT_TABLE(holds, columns);
+        cli_print_sparse_table(holds, columns, FL_ARRAY_LEN(columns), FL_ARRAY_LEN(columns) - 1);
     else
         puts("No holders are recorded.");
     if (json_is_true(json_object_get(json, "more")))

@@ -1,5 +1,6 @@
 #include "cli/keeper.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -28,9 +29,12 @@ static void unquote(const char *from, char *out, size_t size)
 {
     size_t n = 0;
 
-    for (bool is_quoted = false; *from != '\0' && *from != '\n' && n + 1 < size; from++) {
+    for (bool is_quoted = false; *from != '\0' && *from != '\n' && *from != '\r' && n + 1 < size;
+         from++) {
         if (*from == '\'')
             is_quoted = !is_quoted;
+        else if (!is_quoted && (*from == ' ' || *from == '\t'))
+            break;
         else if (is_quoted || *from != '\\')
             out[n++] = *from;
         else if (*++from != '\0')
@@ -41,25 +45,57 @@ static void unquote(const char *from, char *out, size_t size)
     out[n] = '\0';
 }
 
-bool keeper_write(int file, const struct keeper_record *record)
+static void print_grant(FILE *to, const struct keeper_record *record)
 {
-    char text[4096] = "";
-    FILE *to = fmemopen(text, sizeof text, "w");
-    size_t size;
-
-    if (to == NULL)
-        return false;
     if (record->token != 0)
         fprintf(to, "FENCELOCK_TOKEN=%" PRIu64 "\n", record->token);
     if (record->fast_token != 0)
         fprintf(to, "FENCELOCK_FAST_TOKEN=%" PRIu64 "\n", record->fast_token);
+    if (record->slots.first[0] != '\0')
+        fprintf(to, "FENCELOCK_SLOT=%s\nFENCELOCK_SLOTS='%s'\n", record->slots.first,
+                record->slots.all);
+}
+
+static void print_kept(FILE *to, const struct keeper_record *record)
+{
+    print_grant(to, record);
     fprintf(to, "FENCELOCK_SESSION=%s\nFENCELOCK_KEEPER=%ld\nFENCELOCK_NAME=", record->session,
             record->pid);
     print_quoted(to, record->name);
-    if (fclose(to) != 0)
+}
+
+static void print_lease(FILE *to, const struct keeper_record *record)
+{
+    fprintf(to, "FENCELOCK_LEASE_ID=%s\nFENCELOCK_NAME=", record->lease_id);
+    print_quoted(to, record->name);
+}
+
+/* With one write, so that no reader sees half a line. */
+static bool append_lines(int file, void (*print)(FILE *to, const struct keeper_record *record),
+                         const struct keeper_record *record)
+{
+    char text[4096] = "";
+    FILE *to = fmemopen(text, sizeof text, "w");
+
+    if (to == NULL)
         return false;
-    size = strlen(text);
-    return ftruncate(file, 0) == 0 && pwrite(file, text, size, 0) == (ssize_t)size;
+    print(to, record);
+    return fclose(to) == 0 && write(file, text, strlen(text)) == (ssize_t)strlen(text);
+}
+
+bool keeper_write(int file, const struct keeper_record *record)
+{
+    return ftruncate(file, 0) == 0 && append_lines(file, print_kept, record);
+}
+
+bool keeper_write_lease(int file, const struct keeper_record *record)
+{
+    return ftruncate(file, 0) == 0 && append_lines(file, print_lease, record) && fsync(file) == 0;
+}
+
+bool keeper_add_grant(int file, const struct keeper_record *record)
+{
+    return append_lines(file, print_grant, record) && fsync(file) == 0;
 }
 
 void keeper_write_lost(int file, const char *why)
@@ -99,9 +135,11 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         size_t length = strcspn(line, "\n");
 
         next = line + length + (line[length] == '\n');
+        line += strspn(line, " \t\xef\xbb\xbf"); /* also a byte order mark */
         sscanf(line, "FENCELOCK_TOKEN=%" SCNu64, &ret_record->token);
         sscanf(line, "FENCELOCK_FAST_TOKEN=%" SCNu64, &ret_record->fast_token);
-        sscanf(line, "FENCELOCK_SESSION=%39[^\n]", ret_record->session);
+        sscanf(line, "FENCELOCK_SESSION=%39[^\r\n]", ret_record->session);
+        sscanf(line, "FENCELOCK_LEASE_ID=%39[^ \t\r\n]", ret_record->lease_id);
         sscanf(line, "FENCELOCK_KEEPER=%ld", &ret_record->pid);
         ret_record->release_requests += strncmp(line, REQUEST, strlen(REQUEST)) == 0;
         if (strncmp(line, CONFIRMATION, strlen(CONFIRMATION)) == 0)
@@ -111,7 +149,27 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         if (strncmp(line, "FENCELOCK_LOST=", 15) == 0)
             unquote(line + 15, ret_record->lost, sizeof ret_record->lost);
     }
-    return ret_record->name[0] != '\0' && (ret_record->token != 0 || ret_record->fast_token != 0);
+    return ret_record->name[0] != '\0' && (ret_record->token != 0 || ret_record->fast_token != 0 ||
+                                           ret_record->lease_id[0] != '\0');
+}
+
+int keeper_open(const char *path, struct keeper_record *ret_record)
+{
+    int file = open(path, O_RDWR | O_APPEND | O_CLOEXEC), error = errno;
+    bool is_writable = file >= 0;
+
+    if (!is_writable) /* a later CI job may get a read-only copy, which is enough for a lease */
+        file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file >= 0 && keeper_read(file, ret_record) &&
+        (is_writable || ret_record->lease_id[0] != '\0'))
+        return file;
+    if (is_writable)
+        cli_error("%s was not written by \"fencelock acquire\"", path);
+    else
+        cli_error("%s: %s", path, strerror(error));
+    if (file >= 0)
+        close(file);
+    return -1;
 }
 
 bool keeper_lock(int file)

@@ -2,23 +2,32 @@
  * systemd's EnvironmentFile. It is enough to release the lock from any host.
  *
  * The keeper process holds a write lock on the file (OFD: it belongs to the open file, and testing
- * it needs no PID), and ends when the file is removed. */
+ * it needs no PID), and ends when the file is removed.
+ *
+ * A lease has no keeper. Its ID is written before the request, and its token is appended. */
 #ifndef FL_CLI_KEEPER_H
 #define FL_CLI_KEEPER_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cli/lock_request.h"
+
 struct keeper_record {
     char name[513], session[40];
-    uint64_t token, fast_token; /* 0: none */
-    long pid;                   /* of the keeper; valid only in its PID namespace */
-    char lost[128];             /* why the lock was lost; empty: it is held */
+    char lease_id[FL_LEASE_ID_SIZE]; /* empty: not a lease */
+    struct slot_texts slots;         /* only written */
+    uint64_t token, fast_token;      /* 0: none */
+    long pid;                        /* of the keeper; valid only in its PID namespace */
+    char lost[128];                  /* why the lock was lost; empty: it is held */
     unsigned release_requests;
     bool is_released; /* by the keeper, on such a request */
 };
 
 bool keeper_write(int file, const struct keeper_record *record);
+/* Both return when the lines are on the disk. */
+bool keeper_write_lease(int file, const struct keeper_record *record);
+bool keeper_add_grant(int file, const struct keeper_record *record);
 /* Adds a line to the file, which both sides open with O_APPEND. */
 void keeper_write_lost(int file, const char *why);
 /* Asks the keeper to release a strict lock through its own connection. */
@@ -28,7 +37,9 @@ void keeper_confirm_release(int file);
 bool keeper_stop_earlier(int file, const struct keeper_record *record);
 /* False: no lock is recorded in the file. */
 bool keeper_read(int file, struct keeper_record *ret_record);
-/* False: another process has locked the file. */
+/* Opens and reads the file of a command. -1: a usage error, which is reported. */
+int keeper_open(const char *path, struct keeper_record *ret_record);
+/* False: errno is EAGAIN or EACCES if another process has locked the file. */
 bool keeper_lock(int file);
 
 #endif

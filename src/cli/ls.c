@@ -1,25 +1,38 @@
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
 #include "cli/cli.h"
 
-#define PAGE_SIZE 1000
+#define PAGE_SIZE     1000
+#define FIXED_COLUMNS 7
 
 static const struct cli_column columns[] = {
-    {"NAME", "name"},       {"MODE", "mode"},   {"HOLDERS", "holders"},
-    {"WAITERS", "waiters"}, {"TOKEN", "token"}, {"HELD FOR", "held_for_ms"},
-    {"HOLDER", "client"},
+    {"NAME", "name"},         {"MODE", "mode"},   {"HOLDERS", "holders"},
+    {"WAITERS", "waiters"},   {"TOKEN", "token"}, {"HELD FOR", "held_for_ms"},
+    {"HOLDER", "client"},     {"KIND", "kind"},   {"LEFT", "left_ms"},
+    {"BLOCKERS", "blockers"}, {"VALUE", "value"},
 };
 
 static json_t *item_json(const struct fl_list_item *item)
 {
-    return json_pack("{s:s, s:s, s:i, s:i, s:i, s:s, s:I, s:I, s:I}", "name", item->name, "mode",
-                     cli_mode_text(item->mode), "limit", (int)item->limit, "holders",
-                     (int)item->holders, "waiters", (int)item->waiters, "client", item->client,
-                     "token", (json_int_t)item->token, "fast_token",
-                     (json_int_t)item->fast_token.value, "held_for_ms",
-                     (json_int_t)item->held_for_ms);
+    json_t *json =
+        json_pack("{s:s, s:s, s:i, s:i, s:i, s:s, s:I, s:I, s:I}", "name", item->name, "mode",
+                  cli_mode_text(item->mode), "limit", (int)item->limit, "holders",
+                  (int)item->holders, "waiters", (int)item->waiters, "client", item->client,
+                  "token", (json_int_t)item->token, "fast_token",
+                  (json_int_t)item->fast_token.value, "held_for_ms", (json_int_t)item->held_for_ms);
+
+    if (item->kind != FL_HOLD_SESSION) {
+        json_object_set_new(json, "kind", json_string(fl_hold_kind_name(item->kind)));
+        json_object_set_new(json, "left_ms", json_integer((json_int_t)item->left_ms));
+    }
+    if (item->blockers != 0)
+        json_object_set_new(json, "blockers", json_integer(item->blockers));
+    if (item->value[0] != '\0')
+        json_object_set_new(json, "value", json_string(item->value));
+    return json;
 }
 
 /* Adds all pages to the array, up to `max` names. */
@@ -57,6 +70,7 @@ static int ls(struct cli_common *common, int argc, char **argv)
     const char *prefix = "";
     struct fl_error_info error;
     json_t *array;
+    bool has_more;
 
     if (!cli_parse(common, argc, argv, options) ||
         (optind < argc && !cli_parse_prefix(common, argv[optind])))
@@ -66,13 +80,16 @@ static int ls(struct cli_common *common, int argc, char **argv)
     if (!cli_check_arguments(common, argc, argv, 0, NULL) || !cli_connect(common, NULL))
         return common->exit_code;
     array = json_array();
-    common->exit_code = collect(common->client, tier, prefix, max, array, &error) < 0
+    common->exit_code = collect(common->client, tier, prefix, max + 1, array, &error) < 0
                             ? cli_request_error(common, &error)
                             : 0;
+    has_more = json_array_remove(array, max) == 0;
     if (common->exit_code == 0 && common->json)
-        cli_print_json(json_pack("{s:O}", "names", array));
+        cli_print_json(json_pack("{s:O, s:b}", "names", array, "more", (int)has_more));
     else if (common->exit_code == 0)
-        CLI_PRINT_TABLE(array, columns);
+        cli_print_sparse_table(array, columns, FL_ARRAY_LEN(columns), FIXED_COLUMNS);
+    if (has_more)
+        cli_error("there are more than these %" PRIu64 " locks: use --max or a longer prefix", max);
     json_decref(array);
     return common->exit_code;
 }
@@ -82,7 +99,8 @@ const struct cli_command cli_ls = {
     .summary = "list locks that are held or waited for",
     .help = "Usage: fencelock ls [PREFIX] [OPTIONS]\n"
             "\n"
-            "Lists the locks whose names begin with PREFIX and that have holders or waiters.\n"
+            "Lists the locks whose names begin with PREFIX and that have holders or waiters,\n"
+            "or that a minimum hold, a lock delay or a waiting set blocks (KIND).\n"
             "\n"
             "Options:\n"
             "  --max N                    show at most N locks (default 1000)\n"

@@ -20,6 +20,8 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'history.c',
     'holds.c',
     'keeper.c',
+    'lease.c',
+    'lock_request.c',
     'ls.c',
     'node.c',
     'orders.c',

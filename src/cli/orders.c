@@ -25,6 +25,7 @@ static int force_release(struct cli_common *common, int argc, char **argv)
     char operator_name[OPERATOR_SIZE];
     const char *by = cli_operator_name(operator_name, sizeof operator_name), *reason = "";
     uint64_t token = 0;
+    bool was_lease;
     const struct cli_option options[] = {{"token", cli_u64, &token, 1, CLI_TOKEN_MAX},
                                          {"reason", cli_text, &reason},
                                          {"by", cli_text, &by},
@@ -42,7 +43,10 @@ static int force_release(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "missing --reason: it is shown to the holder");
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    r = fl_force_release(common->client, argv[optind], token, by, reason, &error);
+    r = fl_force_release_hold(common->client, argv[optind], token, by, reason, &was_lease, &error);
+    if (was_lease)
+        cli_error("warning: this was a lease. Its holder is not told, and relies on the lock until "
+                  "the deadline");
     return print_result(
         common, r, &error,
         "Released. The former holder may still be writing: only fencing tokens stop it.");
@@ -55,7 +59,10 @@ const struct cli_command cli_force_release = {
             "\n"
             "Releases the lock NAME of another client. The next waiter gets the lock. The\n"
             "former holder is notified, but can still be writing: only a store that checks\n"
-            "fencing tokens rejects these writes.\n"
+            "fencing tokens rejects these writes. The holder of a lease is not notified. A set\n"
+            "keeps its other names until its holder releases them.\n"
+            "\n"
+            "Also ends a minimum hold or lock delay, by the token of the hold that left it.\n"
             "\n"
             "Options:\n"
             "  --token TOKEN              fencing token of the holder, from \"fencelock\n"

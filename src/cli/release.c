@@ -1,12 +1,11 @@
 /* `fencelock release`: releases the lock of `fencelock acquire`, or the locks of a session. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cli/cli.h"
 #include "cli/keeper.h"
+#include "cli/lease.h"
 
 static bool is_lost(int code)
 {
@@ -91,17 +90,13 @@ static int release_fast(struct cli_common *common, const char *path, int file,
 
 static int release_file(struct cli_common *common, const char *path)
 {
-    int file = open(path, O_RDWR | O_APPEND | O_CLOEXEC);
     struct keeper_record record;
+    int file = keeper_open(path, &record);
 
-    if (file < 0) {
-        cli_error("%s: %s", path, strerror(errno));
+    if (file < 0)
         return CLI_EXIT_USAGE;
-    }
-    if (!keeper_read(file, &record)) {
-        cli_error("%s was not written by \"fencelock acquire\"", path);
-        return CLI_EXIT_USAGE;
-    }
+    if (record.lease_id[0] != '\0')
+        return cli_release_lease(common, path, &record);
     if (record.is_released || record.lost[0] != '\0') {
         unlink(path);
         return record.is_released ? 0 : report_lost(&record);
@@ -115,9 +110,10 @@ static int release_file(struct cli_common *common, const char *path)
 
 static int release(struct cli_common *common, int argc, char **argv)
 {
-    const char *session = NULL, *name = NULL;
+    const char *session = NULL, *name = NULL, *lease_id = NULL;
     uint64_t token = 0;
     const struct cli_option options[] = {{"session", cli_text, &session},
+                                         {"lease-id", cli_text, &lease_id},
                                          {"name", cli_text, &name},
                                          {"token", cli_u64, &token, 1, CLI_TOKEN_MAX},
                                          {0}};
@@ -126,20 +122,26 @@ static int release(struct cli_common *common, int argc, char **argv)
 
     if (!cli_parse(common, argc, argv, options))
         return common->exit_code;
-    if (session == NULL && name == NULL && token == 0) {
+    if (session == NULL && name == NULL && token == 0 && lease_id == NULL) {
         if (!cli_check_arguments(common, argc, argv, 1, "FILE (or --session, --name and --token)"))
             return common->exit_code;
         return release_file(common, argv[optind]);
     }
     if (!cli_check_arguments(common, argc, argv, 0, NULL))
         return common->exit_code;
-    if (session == NULL || (name == NULL) != (token == 0))
+    if (lease_id != NULL && (name == NULL || session != NULL || token != 0))
+        return cli_usage_error(common,
+                               "use --lease-id with --name, and without --session or --token");
+    if (lease_id == NULL && (session == NULL || (name == NULL) != (token == 0)))
         return cli_usage_error(common,
                                "use --session alone, or --session, --name and --token together");
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    r = name != NULL ? fl_release_by_token(common->client, session, name, token, &error)
-                     : fl_close_session(common->client, session, &error);
+    if (lease_id != NULL)
+        r = fl_release_lease(common->client, name, lease_id, &error);
+    else
+        r = name != NULL ? fl_release_by_token(common->client, session, name, token, &error)
+                         : fl_close_session(common->client, session, &error);
     return r < 0 ? cli_request_error(common, &error) : 0;
 }
 
@@ -148,6 +150,7 @@ const struct cli_command cli_release = {
     .summary = "release a lock from \"fencelock acquire\"",
     .help = "Usage: fencelock release FILE [OPTIONS]\n"
             "       fencelock release --session ID [--name NAME --token TOKEN] [OPTIONS]\n"
+            "       fencelock release --lease-id ID --name NAME [OPTIONS]\n"
             "\n"
             "Releases the lock of \"fencelock acquire --hold-session FILE\" and deletes FILE.\n"
             "Any host or container can do this, even if the background process was killed. If\n"
@@ -158,6 +161,7 @@ const struct cli_command cli_release = {
             "\n"
             "Options:\n"
             "  --session ID               session ID\n"
+            "  --lease-id ID              ID of a lease\n"
             "  --name NAME                lock to release\n"
             "  --token TOKEN              fencing token of the lock\n" CLI_COMMON_HELP "\n"
             "Exit code 76: the lock was lost earlier, so recent writes were not protected.\n"

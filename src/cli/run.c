@@ -17,11 +17,10 @@
 #include "cli/descendants.h"
 #include "cli/supervisor.h"
 
-#define TTL_MS_DEFAULT  10000u
-#define TTL_MS_MIN      1000u
-#define TTL_MS_MAX      3600000u
-#define GRACE_MS_MAX    2000u   /* the default is ttl / 5, at most this */
-#define AT_LEAST_MS_MAX 600000u /* the maximum lock-delay */
+#define TTL_MS_DEFAULT 10000u
+#define TTL_MS_MIN     1000u
+#define TTL_MS_MAX     3600000u
+#define GRACE_MS_MAX   2000u /* the default is ttl / 5, at most this */
 
 struct main_process {
     const struct run_options *options;
@@ -254,11 +253,6 @@ static int check_times(struct run_options *run)
 {
     uint32_t ttl_ms = run->client.ttl_ms;
 
-    if (run->acquire.min_hold_ms > AT_LEAST_MS_MAX)
-        return cli_usage_error(run->common, "--at-least must be at most 10m");
-    if (run->acquire.min_hold_ms != 0 && (run->acquire.mode != 0 || run->acquire.tier == FL_FAST))
-        return cli_usage_error(
-            run->common, "--at-least cannot be combined with --shared, --limit or --tier fast");
     if (ttl_ms < TTL_MS_MIN || ttl_ms > TTL_MS_MAX)
         return cli_usage_error(run->common, "--ttl must be between 1s and 1h");
     if (run->grace_ms == UINT32_MAX)
@@ -297,12 +291,11 @@ static int run(struct cli_common *common, int argc, char **argv)
     const struct cli_option options[] = {
         {"grace", cli_time, &run.grace_ms},
         {"leftovers", parse_leftovers, &run.leftovers},
-        {"at-least", cli_time, &run.acquire.min_hold_ms},
         {"quiet", cli_flag, &run.is_quiet},
         {"lost-exit-code", cli_u32, &run.lost_exit, 0, 255},
         {"unreachable-exit-code", cli_u32, &run.unreachable_exit, 0, 255},
         {"conflict-exit-code", cli_u32, &run.not_granted_exit, 0, 255},
-        CLI_LOCK_OPTIONS(&run.acquire, &run.client),
+        CLI_LOCK_OPTIONS(&run.request, &run.client),
         {0}};
     int end;
 
@@ -315,6 +308,7 @@ static int run(struct cli_common *common, int argc, char **argv)
     if (!cli_parse(common, end, argv, options) || !parse_arguments(&run, end, argc, argv) ||
         check_times(&run) != -1)
         return common->exit_code;
+    run.request.members[0].name = run.name;
     return run_main_process(&run);
 }
 
@@ -333,6 +327,8 @@ const struct cli_command cli_run = {
         "  FENCELOCK_TOKEN       fencing token: send it with every write to protected data\n"
         "  FENCELOCK_FAST_TOKEN  with --tier fast: the token, instead of FENCELOCK_TOKEN\n"
         "  FENCELOCK_NAME        name of the lock\n"
+        "  FENCELOCK_SLOT        with --limit N: which permit, from 0 to N - 1\n"
+        "  FENCELOCK_SLOTS       the slots of --limit and each --also-limit, with spaces\n"
         "  FENCELOCK_SESSION     session ID\n"
         "  FENCELOCK_LEASE_MS    milliseconds left on the lease when COMMAND started\n"
         "\n"
@@ -347,8 +343,6 @@ const struct cli_command cli_run = {
         "                             wait: hold the lock until they exit (default);\n"
         "                             stop: stop them;\n"
         "                             leave: release the lock and let them run\n"
-        "  --at-least TIME            hold the lock at least TIME, even after a crash:\n"
-        "                             for cron jobs on several hosts (at most 10m)\n"
         "  --quiet                    print nothing if the lock is not granted\n"
         "  --conflict-exit-code N     exit code if the lock is not granted (default 75)\n"
         "  --lost-exit-code N         exit code if the lock is lost (default 76)\n"
@@ -362,7 +356,9 @@ const struct cli_command cli_run = {
         "\n"
         "Examples:\n"
         "  fencelock run nightly-report --wait 5m -- ./report.sh\n"
-        "  fencelock run gpu --limit 4 --wait 1h -- python3 train.py\n"
+        "  fencelock run gpu --limit 4 -- sh -c 'CUDA_VISIBLE_DEVICES=$FENCELOCK_SLOT ./train'\n"
+        "  fencelock run account/7 --also account/9 --wait 5s -- ./transfer\n"
+        "  fencelock run deploy/prod --wait 1h --newest-only -- ./deploy\n"
         "  fencelock run payout/INV-55102 -- sh -c 'psql -v token=$FENCELOCK_TOKEN -f pay.sql'\n"
         "In a systemd unit:\n"
         "  [Service]\n"

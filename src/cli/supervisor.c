@@ -29,6 +29,7 @@
 struct command_start {
     uint64_t token, fast_token; /* 0: none */
     uint64_t lease_ms;
+    struct slot_texts slots;
     char session[40];
 };
 
@@ -86,37 +87,43 @@ static bool is_outer_token(uint64_t token)
 }
 
 /* A script under a lock that requests the same lock again would wait forever. */
-static bool is_held_by_outer_run(const struct supervisor *s)
+static bool is_held_by_outer_run(const struct supervisor *s, const struct fl_set_member *member)
 {
-    const struct fl_acquire_options *acquire = &s->options->acquire;
-    enum fl_lock_mode mode = acquire->mode;
+    const struct fl_acquire_options *acquire = &s->options->request.options;
+    enum fl_lock_mode mode = member->mode != 0 ? member->mode : acquire->mode;
+    uint32_t limit = member->mode != 0 ? member->limit : acquire->limit;
     struct fl_description *description;
     uint32_t n = 0;
     bool excludes_us = mode == 0 || mode == FL_EXCLUSIVE;
 
     if (getenv(TOKENS_VARIABLE) == NULL || acquire->tier == FL_FAST ||
-        fl_describe(s->client, s->options->name, false, 1, &description, NULL) < 0)
+        fl_describe(s->client, member->name, false, 1, &description, NULL) < 0)
         return false;
     excludes_us |= description->mode == FL_EXCLUSIVE;
     for (size_t i = 0; i < description->n_holders; i++)
         n += is_outer_token(description->holders[i].token);
     fl_description_free(description);
-    return n > 0 && (excludes_us || (mode == FL_COUNTED && n >= acquire->limit));
+    return n > 0 && (excludes_us || (mode == FL_COUNTED && n >= limit));
 }
 
 /* ---- The command ---- */
 
-/* 0: removes the variable, which an outer `fencelock run` may have set. */
+/* Empty: removes the variable, which an outer `fencelock run` may have set. */
+static void set_text(const char *key, const char *text)
+{
+    if (text[0] == '\0')
+        unsetenv(key);
+    else
+        setenv(key, text, 1);
+}
+
+/* 0: removes it. */
 static void set_number(const char *key, uint64_t value)
 {
     char text[24];
 
-    if (value == 0) {
-        unsetenv(key);
-        return;
-    }
     snprintf(text, sizeof text, "%" PRIu64, value);
-    setenv(key, text, 1);
+    set_text(key, value != 0 ? text : "");
 }
 
 /* Waits until the lock is granted, then executes the command. Forked before the client library
@@ -134,6 +141,8 @@ static noreturn void become_command(const struct run_options *options, pid_t sup
     set_number("FENCELOCK_TOKEN", message.token);
     set_number("FENCELOCK_FAST_TOKEN", message.fast_token);
     set_number("FENCELOCK_LEASE_MS", message.lease_ms);
+    set_text("FENCELOCK_SLOT", message.slots.first);
+    set_text("FENCELOCK_SLOTS", message.slots.all);
     if (message.token != 0)
         add_token(message.token);
     sigprocmask(SIG_SETMASK, &options->command_mask, NULL);
@@ -169,6 +178,7 @@ static void start_command(struct supervisor *s)
                                     .lease_ms = fl_lock_remaining_ms(s->lock)};
 
     fl_client_session_id(s->client, message.session);
+    cli_format_slots(&s->options->request, s->lock, &message.slots);
     if (write(s->start, &message, sizeof message) != sizeof message)
         cli_error("the command did not start: its process was killed first. Try again");
     close(s->start);
@@ -332,7 +342,8 @@ static void handle_events_before_start(void *ctx, uint64_t until_ms)
 
 static noreturn void exit_not_granted(struct supervisor *s, const struct fl_error_info *error)
 {
-    bool is_held = error->code == FL_E_HELD || error->code == FL_E_TIMEOUT;
+    bool is_held =
+        error->code == FL_E_HELD || error->code == FL_E_TIMEOUT || error->code == FL_E_SUPERSEDED;
     int exit_code = is_held && s->options->is_quiet ? CLI_EXIT_NOT_GRANTED
                                                     : cli_request_error(s->options->common, error);
 
@@ -345,17 +356,18 @@ static noreturn void exit_not_granted(struct supervisor *s, const struct fl_erro
 
 static void acquire(struct supervisor *s)
 {
-    struct fl_acquire_options options = s->options->acquire;
+    struct lock_request request = s->options->request;
     struct fl_error_info error;
 
-    if (is_held_by_outer_run(s)) {
+    for (size_t i = 0; i <= request.n_also; i++) {
+        if (!is_held_by_outer_run(s, &request.members[i]))
+            continue;
         cli_error("%s is already held by an outer \"fencelock run\": remove the inner one, or "
                   "use another name",
-                  s->options->name);
+                  request.members[i].name);
         close_session_and_exit(s, EXIT_STATUS(CLI_EXIT_USAGE));
     }
-    if (cli_acquire_lock(s->client, s->options->name, &options, handle_events_before_start, s,
-                         &s->lock, &error) < 0)
+    if (cli_acquire_lock(s->client, &request, handle_events_before_start, s, &s->lock, &error) < 0)
         exit_not_granted(s, &error);
 }
 

@@ -20,7 +20,7 @@
 #include <stdint.h>
 #include <stdnoreturn.h>
 
-#include "cli/cli.h"
+#include "cli/lock_request.h"
 
 /* What to do with child processes that still run when the command exits. */
 enum leftovers {
@@ -33,7 +33,7 @@ struct run_options {
     struct cli_common *common;
     const char *name;
     char **command; /* ends in NULL */
-    struct fl_acquire_options acquire;
+    struct lock_request request;
     struct fl_client_options client;
     uint32_t grace_ms;
     enum leftovers leftovers;

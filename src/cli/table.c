@@ -164,3 +164,29 @@ void cli_print_table(const json_t *rows, const struct cli_column *columns, size_
     free(table.cells);
     free(widths);
 }
+
+void cli_print_sparse_table(const json_t *rows, const struct cli_column *columns, size_t n_columns,
+                            size_t n_fixed)
+{
+    struct cli_column *used = fl_xcalloc(n_columns, sizeof *used);
+    json_t *filled = json_deep_copy(rows);
+    size_t n_used = 0;
+
+    for (size_t c = 0; c < n_columns; c++) {
+        bool is_used = c < n_fixed;
+
+        for (size_t i = 0; i < json_array_size(filled); i++) {
+            json_t *row = json_array_get(filled, i);
+
+            if (json_object_get(row, columns[c].key) != NULL)
+                is_used = true;
+            else
+                json_object_set_new(row, columns[c].key, json_string("-"));
+        }
+        if (is_used)
+            used[n_used++] = columns[c];
+    }
+    cli_print_table(filled, used, n_used);
+    json_decref(filled);
+    free(used);
+}

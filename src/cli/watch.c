@@ -24,18 +24,22 @@ static const char *kind_text(int kind)
 static bool print_event(void *ctx, const struct fl_watch_event *event)
 {
     const struct cli_common *common = ctx;
-    char name[2100], client[600];
+    const char *value = fl_watch_event_value(event);
+    const char *detail = event->cause[0] != '\0' ? event->cause : value;
+    char name[2100], client[600], shown[4200];
 
     if (common->json) {
-        cli_print_json(json_pack(
-            "{s:s, s:s, s:s, s:I, s:I, s:s, s:s}", "kind", kind_text(event->kind), "name",
-            event->name, "client", event->client, "token", (json_int_t)event->token, "index",
-            (json_int_t)event->index, "mode", cli_mode_text(event->mode), "cause", event->cause));
+        cli_print_json(json_pack("{s:s, s:s, s:s, s:I, s:I, s:s, s:s, s:s*}", "kind",
+                                 kind_text(event->kind), "name", event->name, "client",
+                                 event->client, "token", (json_int_t)event->token, "index",
+                                 (json_int_t)event->index, "mode", cli_mode_text(event->mode),
+                                 "cause", event->cause, "value", value[0] != '\0' ? value : NULL));
     } else if (event->kind != FL_WATCH_CAUGHT_UP) {
         printf("%-8s %s  token %" PRIu64 "  %s%s%s\n", kind_text(event->kind),
                fl_str_escape(fl_str_from(event->name), name, sizeof name), event->token,
                fl_str_escape(fl_str_from(event->client), client, sizeof client),
-               event->cause[0] != '\0' ? "  " : "", event->cause);
+               detail[0] != '\0' ? "  " : "",
+               fl_str_escape(fl_str_from(detail), shown, sizeof shown));
     }
     fflush(stdout);
     return !ferror(stdout);

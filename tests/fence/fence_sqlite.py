@@ -41,6 +41,17 @@ class FenceTest(unittest.TestCase):
     def paid(self):
         return self.db.execute("SELECT paid FROM ledger").fetchone()[0]
 
+    def test_each_slot_has_its_own_token_until_an_exclusive_claim(self):
+        claim = "INSERT INTO fencelock_claim_slot VALUES ('inv', ?, ?)"
+        self.db.executemany(claim, [(1, 5), ("0", 4), (0.0, 6), (1, 5)])
+        self.assertEqual(self.db.execute("SELECT resource, token FROM fencelock_fence").fetchall(),
+                         [("inv\x1f0", 6), ("inv\x1f1", 5)])
+        self.assertRaisesRegex(sqlite3.IntegrityError, "stale token", self.db.execute, claim, (0, 4))
+        for slot in -1, None, "":
+            self.assertRaisesRegex(sqlite3.IntegrityError, "a slot from 0", self.db.execute, claim, (slot, 9))
+        self.pay(7)
+        self.assertRaisesRegex(sqlite3.IntegrityError, "stale token", self.db.execute, claim, (0, 6))
+
     def test_a_stale_writer_is_refused_and_changes_nothing(self):
         self.pay(2)
         with self.assertRaisesRegex(sqlite3.IntegrityError, "fencelock: stale token"):

@@ -136,6 +136,16 @@ class SqlFence:
         old.close()
         new.close()
 
+    def test_each_slot_has_its_own_token_until_an_exclusive_claim(self):
+        for slot_and_token in "1, 5", "0, 4", "0, 6", "1, 5":
+            self.server.sql(self.call("claim_slot", slot_and_token))
+        self.assertIn(self.stale, self.try_call("claim_slot", "0, 4").stderr)
+        self.assertIn(self.stale, self.server.sql(self.call("claim", 5).replace("',", "\x1f0',"), check=False).stderr)
+        for slot in "-1", "NULL":
+            self.assertIn("a slot from 0", self.try_call("claim_slot", f"{slot}, 9").stderr)
+        self.server.sql(self.call("claim", 7))
+        self.assertIn(self.stale, self.try_call("claim_slot", "0, 6").stderr)
+
     def test_shared_holders_do_not_reject_each_other(self):
         for token in (5, 4, 6):
             self.server.sql(self.call("check_shared", token))

@@ -1,0 +1,20 @@
+/* Leases in the tool: `acquire --lease`, `extend`, and their part of `release`. All functions
+ * report their errors, and return an exit code. */
+#ifndef FL_CLI_LEASE_H
+#define FL_CLI_LEASE_H
+
+#include "cli/keeper.h"
+
+cli_parse_value cli_lease_time; /* uint32_t, in milliseconds */
+
+/* Before `file` is overwritten: fails if it has the only ID of a lease that may still be held.
+ * Passes if `request` repeats an acquire that got no answer. Leaves no client open. */
+int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
+                            const char *path, int file);
+/* Needs common->client with the option `dispatch`. */
+int cli_acquire_lease(struct cli_common *common, struct lock_request *request, const char *path,
+                      int file);
+int cli_release_lease(struct cli_common *common, const char *path,
+                      const struct keeper_record *record);
+
+#endif

@@ -1,0 +1,135 @@
+#include "cli/lock_request.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+
+static void add_member(struct cli_common *common, const struct cli_option *option, char *name,
+                       struct fl_set_member member)
+{
+    struct lock_request *request = option->value;
+
+    cli_text(common, &(struct cli_option){option->name, .value = (void *)&member.name}, name);
+    if (request->n_also + 1 == FL_TERMS_PARTS_MAX)
+        cli_usage_error(common, "--%s: a set has at most %d names", option->name,
+                        FL_TERMS_PARTS_MAX);
+    else
+        request->members[++request->n_also] = member;
+}
+
+void cli_also(struct cli_common *common, const struct cli_option *option, char *text)
+{
+    add_member(common, option, text, (struct fl_set_member){.mode = FL_EXCLUSIVE});
+}
+
+void cli_also_shared(struct cli_common *common, const struct cli_option *option, char *text)
+{
+    add_member(common, option, text, (struct fl_set_member){.mode = FL_SHARED});
+}
+
+void cli_also_limit(struct cli_common *common, const struct cli_option *option, char *text)
+{
+    struct fl_set_member member = {.mode = FL_COUNTED};
+    struct cli_option limit = *option;
+    char *sign = strrchr(text, '=');
+
+    if (sign == NULL) {
+        cli_usage_error(common, "--also-limit: invalid value \"%s\": must be NAME=N, as in gpu=4",
+                        text);
+        return;
+    }
+    *sign = '\0';
+    limit.value = &member.limit;
+    cli_u32(common, &limit, sign + 1);
+    add_member(common, option, text, member);
+}
+
+/* The pause before the next try after the cluster was overloaded; subtracts it from the wait time.
+ * 0: do not try again. */
+static uint32_t retry_pause_ms(const struct fl_error_info *error,
+                               struct fl_acquire_options *acquire)
+{
+    /* Random, so that not all refused clients retry at the same time. */
+    uint32_t pause_ms = error->retry_after_ms + (uint32_t)(fl_monotonic_us() % 100);
+
+    if (acquire->newest_only) /* a later try could supersede a newer request */
+        return 0;
+    if (error->code != FL_E_LIMITED || error->retry_after_ms == 0 || pause_ms >= acquire->wait_ms)
+        return 0;
+    acquire->wait_ms -= pause_ms;
+    return pause_ms;
+}
+
+struct answer {
+    bool has_arrived;
+    struct lock_request *request;
+    struct fl_lock **ret_lock;
+    struct fl_error_info *error;
+};
+
+static void on_answer(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *error)
+{
+    struct answer *answer = ctx;
+
+    (void)code;
+    answer->has_arrived = true;
+    *answer->ret_lock = lock;
+    *answer->error = *error;
+    if (error->holder.value == NULL)
+        return;
+    snprintf(answer->request->holder_value, sizeof answer->request->holder_value, "%s",
+             error->holder.value);
+    answer->error->holder.value = answer->request->holder_value;
+}
+
+int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
+                     void (*wait)(void *ctx, uint64_t until_ms), void *ctx,
+                     struct fl_lock **ret_lock, struct fl_error_info *error)
+{
+    uint32_t pause_ms;
+
+    do {
+        struct answer answer = {.request = request, .ret_lock = ret_lock, .error = error};
+        uint64_t until_ms;
+
+        if (fl_acquire_all_async(client, request->members, request->n_also + 1, &request->options,
+                                 on_answer, &answer, error) < 0)
+            break;
+        while (!answer.has_arrived)
+            wait(ctx, UINT64_MAX);
+        pause_ms = retry_pause_ms(error, &request->options);
+        until_ms = fl_boot_ms() + pause_ms;
+        while (fl_boot_ms() < until_ms)
+            wait(ctx, until_ms);
+    } while (pause_ms != 0);
+    return error->code;
+}
+
+static int32_t slot_of(const struct fl_lock *lock, const char *name)
+{
+    const struct fl_set_member *member;
+
+    for (size_t i = 0; (member = fl_lock_member(lock, i)) != NULL; i++)
+        if (strcmp(member->name, name) == 0)
+            return member->slot;
+    return FL_NO_SLOT;
+}
+
+void cli_format_slots(const struct lock_request *request, const struct fl_lock *lock,
+                      struct slot_texts *ret_texts)
+{
+    *ret_texts = (struct slot_texts){0};
+    for (size_t i = 0; i <= request->n_also; i++) {
+        int32_t slot = slot_of(lock, request->members[i].name);
+        size_t len = strlen(ret_texts->all);
+
+        if (slot == FL_NO_SLOT)
+            continue;
+        if (len == 0)
+            snprintf(ret_texts->first, sizeof ret_texts->first, "%" PRId32, slot);
+        snprintf(ret_texts->all + len, sizeof ret_texts->all - len, "%s%" PRId32,
+                 len != 0 ? " " : "", slot);
+    }
+}
