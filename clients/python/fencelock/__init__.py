@@ -11,22 +11,25 @@ still hold it: pass `lock.token` to every write, and let the store refuse lower 
 All times are seconds or a timedelta. All classes can be used from several threads.
 """
 from ._arguments import Path as Path  # noqa: F401
-from ._client import Client, idempotency_key
+from ._client import Client, idempotency_key, new_lease_id
 from ._decorator import current_lock
 from ._election import Election
 from ._errors import ClientClosed, Error, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable
+from ._errors import Superseded
 from ._fence import FenceError, FenceWarning
 from ._fenced import fenced
 from ._lock import Lock
 from ._values import MODES as MODES  # noqa: F401
-from ._values import Description, Event, History, Holder, Leader, LostCause, NameInfo, PastHold, Waiter
+from ._values import Description, Event, History, Holder, Leader, LostCause, Member, NameInfo, PastHold, Waiter
 from ._watch import Watch
 from . import _exit, aio, dynamodb, mongodb, postgresql, s3, testing  # noqa: F401
 
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",
-           "InvalidArgument", "ClientClosed", "FenceError", "FenceWarning", "current_lock", "fenced", "idempotency_key"]
+           "InvalidArgument", "ClientClosed", "FenceError", "FenceWarning", "current_lock", "fenced", "idempotency_key",
+           "Member", "Superseded", "new_lease_id"]
 
 _exit.install()
-for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError):
+for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError,
+               Superseded):
     _error.__module__ = __name__  # for tracebacks, and for task queues that store errors by name

@@ -5,10 +5,11 @@ import math
 import operator
 import os
 from datetime import timedelta
-from typing import Any, Iterable, Optional, Union
+from typing import Any, Iterable, Optional, Tuple, Union
 
 from . import _native
 from ._errors import InvalidArgument, InvalidType
+from ._values import MODES, Member
 
 Path = Union[str, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
@@ -79,3 +80,27 @@ def milliseconds(value: Seconds, field: str) -> int:
 
 def wait_milliseconds(value: Optional[Seconds]) -> int:
     return _native.WAIT_FOREVER if value is None or value in (math.inf, timedelta.max) else milliseconds(value, "wait")
+
+
+def lease_milliseconds(value: Optional[Seconds]) -> int:
+    """C reads 0 as no lease: that lock would end with the process."""
+    return 0 if value is None else max(milliseconds(value, "lease"), 1)
+
+
+def member_list(names: object, shared: bool, permits: int) -> Tuple[Member, ...]:
+    """A string would be a set of letters, and a dictionary would lose its values."""
+    if isinstance(names, (str, bytes, dict)) or not isinstance(names, Iterable):
+        raise wrong_type(names, "names", "a list of strings or of fencelock.Member")
+    members = tuple(name if isinstance(name, Member) else Member(name, shared, permits) for name in names)
+    if not members:
+        raise InvalidArgument("names is empty", field="names")
+    return members
+
+
+def native_members(members: Tuple[Member, ...]) -> Any:
+    array = (_native.SetMember * len(members))()
+    for native, member in zip(array, members):
+        flag(member.shared, "shared")
+        native.name, native.limit = text(member.name, "name"), count(member.permits, "permits")
+        native.mode = next(number for number, mode in MODES.items() if mode == member.mode)
+    return array

@@ -51,6 +51,7 @@ class Call:
         self.result.pointer.value = result
         if code < 0:
             self.info = ErrorInfo.from_buffer_copy(error.contents)
+            self.info.holder.value = error.contents.holder.value  # C keeps it only during the callback
         self.finish()
 
     def on_released(self, _lock: int, code: int, error: Any) -> None:

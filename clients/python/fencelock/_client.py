@@ -8,6 +8,7 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 
 from . import _native, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
+from ._arguments import lease_milliseconds, member_list
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
 from ._election import Election
@@ -16,7 +17,7 @@ from ._listeners import check_listeners
 from ._lock import Lock
 from ._native import lib
 from ._users import caller, thread
-from ._values import Description, Event, History, Leader, LostCause, NameInfo
+from ._values import Description, Event, History, Leader, LostCause, Member, NameInfo
 from ._waiting import Steps, run
 from ._watch import Watch
 
@@ -83,7 +84,8 @@ class Client:
     def lock(self, name: str, *, wait: Optional[Seconds] = 0, shared: bool = False, permits: int = 0,
              fast: bool = False, max_hold: Seconds = 0, min_hold: Seconds = 0,
              on_lost: Optional[Callable[[LostCause], object]] = None,
-             on_waiter: Optional[Callable[[], object]] = None) -> Lock:
+             on_waiter: Optional[Callable[[], object]] = None, value: Optional[str] = None,
+             lease: Optional[Seconds] = None, lease_id: Optional[str] = None, newest_only: bool = False) -> Lock:
         """A lock, not acquired yet: use it with `with` or as a decorator, or call acquire().
 
         wait       how long to wait in the queue; 0: do not wait; at most a day; math.inf or None: no limit
@@ -91,16 +93,32 @@ class Client:
         permits    a semaphore with this many holders; the first holder sets the number
         fast       the fast tier, on Redis: for work that is only wasted when two clients do it
         max_hold   release the lock when progress() is not called for this time
-        min_hold   nobody else can acquire the name for this time after the grant, at most 600
+        min_hold   nobody else can acquire the name for this time after the grant, at most 30 days
         on_lost    called with the cause if the lock is lost
         on_waiter  called once if another request waits for this strict lock: a hint to finish early
+        value      up to 1,024 bytes of text that others see with the hold
+        lease      hold it for this time without heartbeats, 1 second to 30 days: it outlasts the client and the
+                   process, until release() or the end of `with`
+        lease_id   alone: acquire() returns that existing lease, or raises LockLost. With `lease`: an ID from
+                   new_lease_id(), so that another process can repeat the call
+        newest_only  earlier waits with this option raise Superseded
         """
         check_listeners(on_lost=on_lost, on_waiter=on_waiter)
         options = _native.AcquireOptions(
             mode=3 if permits else 2 if flag(shared, "shared") else 1, limit=count(permits, "permits"),
             tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
-            min_hold_ms=milliseconds(min_hold, "min_hold"))
+            min_hold_ms=milliseconds(min_hold, "min_hold"), value=optional_text(value, "value"),
+            lease_ms=lease_milliseconds(lease), lease_id=optional_text(lease_id, "lease_id"),
+            newest_only=flag(newest_only, "newest_only"))
         return Lock(self, name, wait, options, on_lost, on_waiter)
+
+    def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
+        """One lock on up to 64 names: all or none, with one token. Such locks cannot deadlock with each other. Takes
+        the options of lock(). `shared` and `permits` apply to each string; a Member has its own."""
+        members = member_list(names, options.get("shared", False), options.get("permits", 0))
+        lock = self.lock(members[0].name, **options)
+        lock._members = members
+        return lock
 
     def locked(self, name: str, **options: Any) -> Callable[[F], F]:
         """A decorator: each call runs under a lock, which current_lock() returns. str.format() puts the call's
@@ -123,12 +141,14 @@ class Client:
 
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
-                 on_error: Optional[Callable[[Error], object]] = None) -> Election:
+                 on_error: Optional[Callable[[Error], object]] = None, value: Optional[str] = None) -> Election:
         """Makes this process a candidate until the election is closed. The listeners run in order. They get the token,
         the cause, and the error of each failed attempt. Without on_error, errors go to the logger "fencelock".
-        on_deposed runs once for each loss, after on_elected: work inside on_elected must check is_leader()."""
+        on_deposed runs once for each loss, after on_elected: work inside on_elected must check is_leader().
+        Observers see the leader's `value`, such as its address."""
         check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error)
-        return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error)
+        return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error,
+                        optional_text(value, "value"))
 
     def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Description:
         """All holders of a name, and at most `waiters` waiters."""
@@ -151,7 +171,7 @@ class Client:
 
     def observe(self, name: str) -> Watch[Optional[Leader]]:
         """The leader of an election, now and after each change; None: there is no leader."""
-        return Watch(self._connect(), lib.fl_election_observe_async, text(name, "name"), _native.on_leader)
+        return Watch(self._connect(), lib.fl_observe_leader_async, text(name, "name"), _native.on_leader)
 
     @property
     def _is_closed(self) -> bool:
@@ -186,6 +206,14 @@ class Client:
         return self._connect().query(
             lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
             read=_values.history_at, free=lib.fl_history_free)
+
+
+def new_lease_id() -> str:
+    """For Client.lock(): store it first, so that a lease whose answer is lost can still be found."""
+    out = ctypes.create_string_buffer(_native.LEASE_ID_SIZE)
+    if lib.fl_lease_new_id(out) < 0:
+        raise Error("cannot make a lease ID: the system provides no random numbers")
+    return bytes(out.value).decode()
 
 
 def idempotency_key(name: str, work_item: str) -> str:

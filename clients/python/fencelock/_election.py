@@ -28,10 +28,10 @@ class Election:
     """Made by Client.election(). Ends with close(), with `with`, or with the client; not when nothing refers to it."""
 
     def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
-                 on_error: Listener = None):
+                 on_error: Listener = None, value: Optional[bytes] = None):
         self.name = name
         self._candidate = _Candidate(client._connect(), name, on_elected, on_deposed, on_error)
-        self._candidate.join(text(name, "name"), max_hold_ms)
+        self._candidate.join(text(name, "name"), max_hold_ms, value)
 
     def is_leader(self, need: Seconds = 0) -> bool:
         """Whether this process is the leader for at least another `need` seconds. Sends nothing."""
@@ -147,9 +147,10 @@ class _Candidate(Call):
         self._scheduler = _schedulers.current()
         self._latest = _Leadership(name, self._listeners, self._scheduler, on_deposed)
 
-    def join(self, name: bytes, max_hold_ms: int) -> None:
+    def join(self, name: bytes, max_hold_ms: int, value: Optional[bytes]) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
-                                          on_error=_native.on_error, ctx=self.number, max_hold_ms=max_hold_ms)
+                                          on_error=_native.on_error, ctx=self.number, max_hold_ms=max_hold_ms,
+                                          value=value)
         made, info = byref(self.target.pointer), ErrorInfo()
         _native.handlers[self.number] = self
         if lib.fl_election_new(self._connection.handle, name, byref(options), made, byref(info)) < 0:

@@ -36,6 +36,12 @@ class LockTimeout(Error):
         self.holder = holder
 
 
+class Superseded(Error):
+    """A later request with newest_only took the place of this one. Do not retry: the older work would run last."""
+
+    code, reason = -32, "SUPERSEDED"
+
+
 class LockLost(Error):
     """The lock is no longer held. Another client may hold it. `cause` says why, if that is known."""
 
@@ -81,7 +87,7 @@ class ClientClosed(Error, ValueError):
 _CLASSES: Dict[int, Type[Error]] = {
     -2: InvalidArgument, -8: Unavailable, CLOSED: ClientClosed, -15: LockTimeout, -16: Unavailable,
     -17: PermissionDenied, -19: LockLost, -20: LockLost, -21: LockLost, -25: LockTimeout, -26: Unavailable,
-    -27: Unavailable, -30: PermissionDenied, -31: PermissionDenied}
+    -27: Unavailable, -30: PermissionDenied, -31: PermissionDenied, -32: Superseded}
 
 
 def error_from(info: _native.ErrorInfo) -> Error:

@@ -6,6 +6,10 @@ from dataclasses import dataclass
 from typing import Any, Callable, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
 
 from ._errors import Error, InvalidArgument, LockLost
+from ._lock import Lock
+
+_SLOT_SEPARATOR = "\x1f"  # no lock name has a control character
+_MYSQL_RESOURCE_MAX = 512
 
 
 class FenceError(Error):
@@ -54,10 +58,10 @@ def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> L
         raise InvalidArgument("the list of locks is empty", field="lock")
     if resource is not None and not (isinstance(resource, str) and resource and len(locks) == 1):
         raise InvalidArgument("resource must be a string that is not empty, for a single lock", field="resource")
-    return sorted(_claim_of(each, resource) for each in locks)
+    return sorted(claim for each in locks for claim in _claims_of_lock(each, resource))
 
 
-def _claim_of(lock: Any, resource: Optional[str]) -> Claim:
+def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
     name, token = getattr(lock, "name", None), getattr(lock, "token", None)
     if not isinstance(name, str) or not isinstance(token, int):
         raise TypeError(f"lock must have a name and an integer token, which this {type(lock).__name__} has not")
@@ -67,11 +71,29 @@ def _claim_of(lock: Any, resource: Optional[str]) -> Claim:
         raise LockLost(f"{name}: this process is not the leader")
     if not 0 < token < 2**63:
         raise InvalidArgument(f"{name}: {token} is no fencing token; use a strict lock, not a fast one", field="lock")
-    mode = getattr(lock, "mode", "exclusive")
-    if mode == "counted" and resource in (None, name):
+    members = members_of(lock)
+    if resource is not None:
+        members = [member for member in members if member.name == resource] or members
+        if len({getattr(member, "mode", "exclusive") for member in members}) > 1:
+            raise InvalidArgument(f"{name}: this set has several modes, so it cannot fence {resource} as a whole",
+                                  field="resource")
+        members = members[:1]
+    return [claim for member in members for claim in _claims_of_name(member, token, resource)]
+
+
+def members_of(lock: Grant) -> Sequence[Any]:
+    """Each has a name, and perhaps a mode and a slot."""
+    return lock.members if isinstance(lock, Lock) else [lock]
+
+
+def _claims_of_name(member: Any, token: int, resource: Optional[str]) -> List[Claim]:
+    name, mode, slot = member.name, getattr(member, "mode", "exclusive"), getattr(member, "slot", None)
+    if mode != "counted" or resource not in (None, name):
+        return [Claim(resource or name, token, mode == "shared")]
+    if slot is None or resource is not None:
         raise InvalidArgument(f"{name}: holders of a counted lock would refuse each other; pass a resource that only "
                               "this holder writes", field="resource")
-    return Claim(resource or name, token, mode == "shared")
+    return [Claim(name, token, is_shared=True), Claim(f"{name}{_SLOT_SEPARATOR}{slot:d}", token)]
 
 
 @dataclass(frozen=True)
@@ -89,6 +111,8 @@ class Store:
     def statement(self, claim: Claim, placeholder: str) -> Tuple[str, str]:
         """The SQL, and the value of its one parameter."""
         sql = (self.check_shared if claim.is_shared else self.claim).format(resource=placeholder, token=claim.token)
+        if self is MYSQL and _SLOT_SEPARATOR in claim.resource and len(claim.resource.encode()) > _MYSQL_RESOURCE_MAX:
+            raise InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", field="lock")
         # MySQL compares bytes, which must not depend on the character set of a holder's connection.
         return sql, claim.resource.encode().hex() if self is MYSQL else claim.resource
 

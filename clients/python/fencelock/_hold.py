@@ -6,13 +6,14 @@ from ctypes import byref
 from typing import Any, Optional, Tuple
 
 from . import _native
+from ._arguments import native_members, text
 from ._call import Call
 from ._connection import Connection
 from ._errors import LockLost, error_from
 from ._listeners import Listener, Listeners, log
 from ._native import lib
 from ._schedulers import Job
-from ._values import LostCause, decode, lost_cause
+from ._values import LostCause, Member, decode, lost_cause
 from ._waiting import Steps
 
 
@@ -31,13 +32,29 @@ class Hold(Call):
         self._losses, self._notices = Listeners(name), Listeners(name)  # a slow on_waiter does not delay on_lost
         self._cause: Optional[LostCause] = None
         self._is_abandoned = False
+        self.is_lease = False
+        self._outlasts_abandon = False
 
-    def acquire(self, name: bytes, options: _native.AcquireOptions) -> Steps[None]:
+    def acquire(self, members: Tuple[Member, ...], options: _native.AcquireOptions) -> Steps[None]:
+        """`members` is empty for a single name."""
+        self.is_lease = bool(options.lease_ms or options.lease_id)
+        self._outlasts_abandon = bool(options.lease_id)  # another process may be working under that lease
         options.ctx, options.on_lost = self.number, _native.on_lost
         options.on_waiter, options.on_wait_error = _native.on_waiter, _native.on_wait_error
-        self.start(lib.fl_acquire_async, name, byref(options))
+        if members:
+            self.start(lib.fl_acquire_all_async, native_members(members), len(members), byref(options))
+        else:
+            self.start(lib.fl_acquire_async, text(self.name, "name"), byref(options))
         yield self.done
         self.check()
+
+    def extend(self, lease_ms: int) -> Steps[None]:
+        call = Call(self.result)
+        call.start(lib.fl_extend_async, lease_ms)
+        yield call.done
+        if call.info.code < 0 and self.cause is not None:
+            raise self.lost()
+        call.check()
 
     def release(self) -> Steps[None]:
         if sys.is_finalizing():  # in a destructor; callbacks have stopped
@@ -45,23 +62,36 @@ class Hold(Call):
             return
         cause = self.cause
         call = self._start_release()
-        if cause is None or cause.name == "no_progress":  # after other losses, no answer frees the name sooner
+        # After other losses, no answer frees a name sooner.
+        if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call.done
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
             raise self.lost(cause, otherwise="the lock was lost before its release")
+        if self.is_lease:  # nothing retries in the background
+            call.check()
+
+    @property
+    def _outlasts_loss(self) -> bool:
+        return self.is_lease or bool(lib.fl_lock_member(self.result, 1))
 
     def abandon(self) -> None:
         """Ends the wait or releases the lock, without waiting. Safe to repeat."""
         self._is_abandoned = True
         if not self.result.pointer:
             self.cancel()
+        elif self._outlasts_abandon:
+            self.forget()
         elif self.number in _native.handlers:
             self._start_release()
+
+    def forget(self) -> None:
+        """No listener runs from now on."""
+        _native.handlers.pop(self.number, None)
 
     def _start_release(self) -> Call:
         call = Call(self.result)
         call.start_plain(lib.fl_release_async, _native.on_released)
-        _native.handlers.pop(self.number, None)
+        self.forget()
         return call
 
     @property
@@ -88,16 +118,16 @@ class Hold(Call):
 
     def finish(self) -> None:
         if not self.result.pointer:
-            _native.handlers.pop(self.number, None)
+            self.forget()
         elif self._is_abandoned:
-            self._start_release()
+            self.abandon()
         self.done.set()
 
     def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
         if self.worker_ids and self.connection.closer_id not in self.worker_ids:
             lib.fl_lock_delay_close(self.result)
         self._cause = lost_cause(cause, decode(by), decode(reason))
-        _native.handlers.pop(self.number, None)
+        self.forget()
         if self.interrupt is not None:
             self.interrupt()
         self._losses.call(self.lost_listener, self._cause)

@@ -7,19 +7,19 @@ import inspect
 import sys
 import warnings
 from types import FrameType
-from typing import TYPE_CHECKING, Callable, Optional, TypeVar
+from typing import TYPE_CHECKING, Callable, Optional, Tuple, TypeVar
 
 from . import _native
-from ._arguments import Seconds, seconds, text, wait_milliseconds
+from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
 from ._decorator import F, decorate, refuse_template
-from ._errors import LockLost
+from ._errors import Error, LockLost
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
 from ._origin import Origin, reentry
 from ._users import User, Users, thread
-from ._values import MODES, LostCause
+from ._values import MODES, LostCause, Member, decode, members_of, slot_from
 from ._waiting import Steps, run, run_async
 
 if TYPE_CHECKING:
@@ -37,6 +37,7 @@ class Lock(_native.Finalized):
         self.name = name
         self._client, self._wait, self._options = client, wait, options
         self._on_lost, self._on_waiter = on_lost, on_waiter
+        self._members: Tuple[Member, ...] = ()  # of Client.lock_all()
         self._users = Users()
         self._finalize = functools.partial(list, map(_report_dropped, self._users.all))
 
@@ -53,8 +54,12 @@ class Lock(_native.Finalized):
 
     def release(self) -> None:
         """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
-        answer, the release is retried in the background."""
+        answer, the release is retried in the background; a lease raises Unavailable instead."""
         run(self._release())
+
+    def extend(self, lease: Seconds) -> None:
+        """Makes a lease last for at least this time from now; never shortens it. Raises LockLost if it has ended."""
+        run(self._extend(lease))
 
     def __enter__(self: L) -> L:
         user = User(self._users)
@@ -114,8 +119,27 @@ class Lock(_native.Finalized):
 
     @property
     def mode(self) -> str:
-        """One of "exclusive", "shared" and "counted"."""
-        return MODES[self._options.mode]
+        """One of "exclusive", "shared" and "counted". Of a set: the mode of `name`, its first name."""
+        members = self.members
+        return next((member for member in members if member.name == self.name), members[0]).mode
+
+    @property
+    def members(self) -> Tuple[Member, ...]:
+        """All names. While the lock is held, they are in byte order, and have their slots."""
+        if hold := self._hold():
+            return members_of(hold.result)
+        return self._members or (Member(self.name, MODES[self._options.mode] == "shared", self._options.limit),)
+
+    @property
+    def slot(self) -> Optional[int]:
+        """Which permit of a counted lock this is, from 0: no other holder has the same. None for other locks, and with
+        servers of release 0.1.0."""
+        return slot_from(lib.fl_lock_slot(self._own_hold().result))
+
+    @property
+    def lease_id(self) -> str:
+        """For Client.lock() in another process. Empty if the lock is not a lease."""
+        return decode(lib.fl_lock_lease_id(self._own_hold().result))
 
     @property
     def tier(self) -> str:
@@ -189,14 +213,18 @@ class Lock(_native.Finalized):
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
         user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
-        user.hold.is_released_at_exit = not getattr(user.thread, "daemon", False)
-        yield from user.hold.acquire(text(self.name, "name"), options)
+        user.hold.is_released_at_exit = not (options.lease_ms or options.lease_id or
+                                             getattr(user.thread, "daemon", False))
+        yield from user.hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
         if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`
             paused.hold = user.hold
             _guard_body(paused)
         else:
             self._users.all.append(user)
+
+    def _extend(self, lease: Seconds) -> Steps[None]:
+        return self._own_hold().extend(milliseconds(lease, "lease"))
 
     def _release(self) -> Steps[None]:
         user = self._users.current()
@@ -214,6 +242,11 @@ class Lock(_native.Finalized):
             user.turn.has_failed = True
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
                 raise  # else the holder itself has released the lock, with close()
+        except Error:  # a lease was not released: the caller can try again
+            user.hold = hold
+            if not user.is_inside:
+                self._users.all.append(user)
+            raise
         finally:
             hold.abandon()
 
@@ -236,6 +269,10 @@ class Lock(_native.Finalized):
             user.turn.has_failed = True
             if not has_failed:
                 raise
+        except Error as error:
+            if not has_failed:
+                raise
+            log.warning("the lease on %s stays until its deadline: %s", self.name, error)
 
     def _dismiss(self, user: Optional[User]) -> None:
         if user is None:
@@ -265,6 +302,10 @@ def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_final
         return
     if user.is_statement:  # `with` refers to its lock, so a signal handler raised at the start of __exit__()
         hold.abandon()
+        return
+    if hold.is_lease:  # it is meant to outlast its object
+        if hold.lost_listener is None:
+            hold.forget()
         return
     hold.lost_listener = hold.lost_listener or functools.partial(_log_loss, hold.name)
     warnings.warn(f"the lock on {hold.name} was dropped without release(): it stays held until its client is closed",

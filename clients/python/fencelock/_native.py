@@ -8,6 +8,7 @@ from ctypes import POINTER, Structure, c_bool, c_char, c_char_p, c_int, c_size_t
 from typing import Any, Dict
 
 WAIT_FOREVER = 2 ** 32 - 1
+LEASE_ID_SIZE = 40
 
 
 class FastToken(Structure):
@@ -16,7 +17,8 @@ class FastToken(Structure):
 
 class Holder(Structure):
     _fields_ = [("client", c_char * 129), ("token", c_uint64), ("held_for_ms", c_uint64), ("lease_left_ms", c_uint64),
-                ("mode", c_int), ("fast_token", FastToken), ("reserved", c_uint64 * 4)]
+                ("mode", c_int), ("fast_token", FastToken), ("value", c_char_p), ("waits_for", c_char_p),
+                ("slot", c_int), ("kind", c_int), ("reserved", c_uint64 * 1)]
 
 
 class ErrorInfo(Structure):
@@ -39,12 +41,21 @@ class ClientOptions(Structure):
 class AcquireOptions(Structure):
     _fields_ = [("mode", c_int), ("limit", c_uint32), ("wait_ms", c_uint32), ("max_hold_ms", c_uint32),
                 ("on_lost", c_void_p), ("ctx", c_void_p), ("tier", c_int), ("min_hold_ms", c_uint32),
-                ("on_waiter", c_void_p), ("on_wait_error", c_void_p), ("reserved", c_uint64 * 5)]
+                ("on_waiter", c_void_p), ("on_wait_error", c_void_p), ("value", c_char_p), ("lease_id", c_char_p),
+                ("lease_ms", c_uint32), ("newest_only", c_bool), ("reserved", c_uint64 * 2)]
+
+
+class SetMember(Structure):
+    _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("slot", c_int), ("reserved", c_uint32 * 3)]
 
 
 class ElectionOptions(Structure):
     _fields_ = [("on_elected", c_void_p), ("on_deposed", c_void_p), ("on_error", c_void_p), ("ctx", c_void_p),
-                ("max_hold_ms", c_uint32), ("reserved", c_uint64 * 8)]
+                ("max_hold_ms", c_uint32), ("value", c_char_p), ("reserved", c_uint64 * 7)]
+
+
+class Leader(Structure):
+    _fields_ = [("client", c_char_p), ("value", c_char_p), ("token", c_uint64), ("reserved", c_uint64 * 4)]
 
 
 class Waiter(Structure):
@@ -60,7 +71,8 @@ class Description(Structure):
 class ListItem(Structure):
     _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("holders", c_uint32),
                 ("waiters", c_uint32), ("client", c_char_p), ("token", c_uint64), ("held_for_ms", c_uint64),
-                ("fast_token", FastToken), ("reserved", c_uint64 * 4)]
+                ("fast_token", FastToken), ("value", c_char_p), ("kind", c_int), ("blockers", c_uint32),
+                ("left_ms", c_uint64), ("reserved", c_uint64 * 1)]
 
 
 class Listing(Structure):
@@ -70,7 +82,7 @@ class Listing(Structure):
 class PastHold(Structure):
     _fields_ = [("client", c_char_p), ("identity", c_char_p), ("token", c_uint64), ("mode", c_int),
                 ("held_for_ms", c_uint64), ("ended_ago_ms", c_uint64), ("cause", c_char_p), ("by", c_char_p),
-                ("reason", c_char_p), ("reserved", c_uint64 * 4)]
+                ("reason", c_char_p), ("value", c_char_p), ("reserved", c_uint64 * 3)]
 
 
 class History(Structure):
@@ -95,6 +107,12 @@ _FUNCTIONS = {
     "fl_client_state": (c_int, [_HANDLE, _ERROR]),
     "fl_cancel": (None, [_HANDLE, c_void_p]),
     "fl_acquire_async": (c_int, [_HANDLE, c_char_p, POINTER(AcquireOptions), *_DONE, _ERROR]),
+    "fl_acquire_all_async": (c_int, [_HANDLE, POINTER(SetMember), c_size_t, POINTER(AcquireOptions), *_DONE, _ERROR]),
+    "fl_extend_async": (c_int, [_HANDLE, c_uint32, *_DONE, _ERROR]),
+    "fl_lease_new_id": (c_int, [c_char_p]),
+    "fl_lock_lease_id": (c_char_p, [_HANDLE]),
+    "fl_lock_member": (POINTER(SetMember), [_HANDLE, c_size_t]),
+    "fl_lock_slot": (c_int, [_HANDLE]),
     "fl_release": (c_int, [_HANDLE, _ERROR]),
     "fl_release_async": (c_int, [_HANDLE, *_DONE]),
     "fl_lock_free": (None, [_HANDLE]),
@@ -106,12 +124,15 @@ _FUNCTIONS = {
     "fl_lock_progress": (None, [_HANDLE]),
     "fl_idempotency_key": (c_int, [c_char_p, c_char_p, c_char_p, c_size_t]),
     "fl_describe_async": (c_int, [_HANDLE, c_char_p, c_int, c_uint32, *_DONE, _ERROR]),
+    "fl_description_blocker": (POINTER(Holder), [_HANDLE, c_size_t]),
+    "fl_hold_kind_name": (c_char_p, [c_int]),
     "fl_description_free": (None, [_HANDLE]),
     "fl_list_names_async": (c_int, [_HANDLE, c_char_p, c_int, c_char_p, c_uint32, *_DONE, _ERROR]),
     "fl_listing_free": (None, [_HANDLE]),
     "fl_history_async": (c_int, [_HANDLE, c_char_p, c_uint64, c_uint32, *_DONE, _ERROR]),
     "fl_history_free": (None, [_HANDLE]),
     "fl_watch_async": (c_int, [_HANDLE, c_char_p, c_bool, _CALLBACK, *_DONE, _ERROR]),
+    "fl_watch_event_value": (c_char_p, [POINTER(WatchEvent)]),
     "fl_watch_pause": (None, [_HANDLE, c_void_p, c_bool]),
     "fl_election_new": (c_int, [_HANDLE, c_char_p, POINTER(ElectionOptions), POINTER(c_void_p), _ERROR]),
     "fl_election_close_async": (c_int, [_HANDLE, *_DONE]),
@@ -120,7 +141,7 @@ _FUNCTIONS = {
     "fl_election_token": (c_uint64, [_HANDLE]),
     "fl_election_progress": (None, [_HANDLE]),
     "fl_election_resign_async": (c_int, [_HANDLE, *_DONE]),
-    "fl_election_observe_async": (c_int, [_HANDLE, c_char_p, _CALLBACK, *_DONE, _ERROR]),
+    "fl_observe_leader_async": (c_int, [_HANDLE, c_char_p, _CALLBACK, *_DONE, _ERROR]),
 }
 
 
@@ -160,7 +181,7 @@ on_waiter = _callback("on_waiter", _HANDLE)
 on_wait_error = _callback("on_wait_error", _ERROR)
 on_state = _callback("on_state", c_int, _ERROR)
 on_event = _callback("on_event", POINTER(WatchEvent))
-on_leader = _callback("on_leader", c_char_p, c_uint64)
+on_leader = _callback("on_leader", POINTER(Leader))
 on_elected = _callback("on_elected", _HANDLE, c_uint64)
 on_deposed = _callback("on_deposed", _HANDLE, c_int)
 on_error = _callback("on_error", _HANDLE, _ERROR)

@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 import inspect
-from typing import Any, Mapping, Optional
+from typing import Any, List, Mapping, Optional
 
 from ._errors import InvalidArgument
 from ._fence import Claim, FenceError, Grant, claims_of
@@ -10,12 +10,22 @@ from ._fence import Claim, FenceError, Grant, claims_of
 TOKEN = "fencelock_token"
 
 
-def writer_claim(lock: Grant, resource: Optional[str]) -> Claim:
-    (claim,) = claims_of(lock, resource)
-    if claim.is_shared:
-        raise InvalidArgument(f"{claim.resource}: holders of a shared lock would refuse each other; lock exclusively",
-                              field="lock")
+def writer_claim(lock: Grant, resource: str) -> Claim:
+    (claim,) = writer_claims(lock, resource)
     return claim
+
+
+def writer_claims(lock: Grant, resource: Optional[str]) -> List[Claim]:
+    """These stores have no shared check."""
+    claims = claims_of(lock, resource)
+    for claim in claims:
+        if claim.is_shared and getattr(lock, "mode", "") == "counted":
+            raise InvalidArgument(f"{claim.resource}: holders of a counted lock would refuse each other; pass a "
+                                  "resource with lock.slot in its name", field="resource")
+        if claim.is_shared:
+            raise InvalidArgument(f"{claim.resource}: holders of a shared lock would refuse each other; lock "
+                                  "exclusively", field="lock")
+    return claims
 
 
 def confirm_claim(lock: Grant, claim: Claim) -> None:

@@ -1,8 +1,9 @@
 """What queries, watches and listeners receive, and how it is copied from C."""
 from __future__ import annotations
 
+import itertools
 from dataclasses import dataclass, field
-from typing import List, Optional, Tuple
+from typing import Any, List, Optional, Tuple
 
 from . import _native
 from ._native import lib
@@ -32,11 +33,30 @@ class Holder:
     held_for: float
     lease_left: float  # until the session expires without a heartbeat; 0: unknown
     mode: str  # "exclusive", "shared" or "counted"
+    value: str = ""
+    slot: Optional[int] = None  # of a counted lock
+    kind: str = "session"  # or "lease"; of a blocker: "reserved", "min_hold" or "lock_delay"
+    waits_for: str = ""  # "reserved": the name for which its set waits
 
     @staticmethod
     def _from(h: _native.Holder) -> Holder:
         return Holder(decode(h.client), h.token or h.fast_token.value, h.held_for_ms / 1000, h.lease_left_ms / 1000,
-                      MODES[h.mode])
+                      MODES[h.mode], decode(h.value), slot_from(h.slot), decode(lib.fl_hold_kind_name(h.kind)),
+                      decode(h.waits_for))
+
+
+@dataclass(frozen=True)
+class Member:
+    """One name of a set, for Client.lock_all() and in Lock.members."""
+
+    name: str
+    shared: bool = False
+    permits: int = 0
+    slot: Optional[int] = None  # once a counted name is granted
+
+    @property
+    def mode(self) -> str:
+        return "counted" if self.permits else "shared" if self.shared else "exclusive"
 
 
 @dataclass(frozen=True)
@@ -53,6 +73,7 @@ class Description:
     waiter_count: int = 0
     limit: int = 0  # permits of a counted lock
     lock_delay_left: float = 0  # nobody can acquire the name before
+    blockers: List[Holder] = field(default_factory=list)  # they exclude others without holding the lock
 
 
 @dataclass(frozen=True)
@@ -64,6 +85,8 @@ class NameInfo:
     client: str  # of the oldest holder
     token: int
     held_for: float
+    value: str = ""
+    kind: str = "session"  # as in Holder
 
 
 @dataclass(frozen=True)
@@ -77,6 +100,7 @@ class PastHold:
     cause: str  # why the hold ended; empty: the lock is still held
     by: str  # if an operator ended it
     reason: str
+    value: str = ""
 
 
 @dataclass(frozen=True)
@@ -99,16 +123,36 @@ class Event:
     mode: str
     cause: str  # of "ended"
     index: int  # in the cluster's log
+    value: str = ""
 
 
 @dataclass(frozen=True)
 class Leader:
     client: str
     token: int
+    value: str = ""
 
 
 def decode(text: Optional[bytes]) -> str:
     return (text or b"").decode(errors="replace")
+
+
+def slot_from(number: int) -> Optional[int]:
+    return number if number >= 0 else None
+
+
+def _items(function: Any, owner: object) -> List[Any]:
+    """For a function that takes an index, and returns NULL after the last item."""
+    return [item.contents for item in itertools.takewhile(bool, (function(owner, i) for i in itertools.count()))]
+
+
+def members_of(lock: _native.Handle) -> Tuple[Member, ...]:
+    return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit, slot_from(m.slot))
+                 for m in _items(lib.fl_lock_member, lock))
+
+
+def leader_from(leader: _native.Leader) -> Leader:
+    return Leader(decode(leader.client), leader.token, decode(leader.value))
 
 
 def lost_cause(number: int, by: str = "", reason: str = "") -> LostCause:
@@ -118,27 +162,29 @@ def lost_cause(number: int, by: str = "", reason: str = "") -> LostCause:
 
 def event_from(e: _native.WatchEvent) -> Event:
     return Event(_EVENT_KINDS.get(e.kind, ""), decode(e.name), decode(e.client), e.token, MODES[e.mode],
-                 decode(e.cause), e.index)
+                 decode(e.cause), e.index, decode(lib.fl_watch_event_value(e)))
 
 
 def description_at(address: int) -> Description:
     d = _native.Description.from_address(address)
     waiters = [Waiter(decode(w.client), w.waiting_for_ms / 1000, MODES[w.mode]) for w in d.waiters[:d.n_waiters]]
     return Description([Holder._from(h) for h in d.holders[:d.n_holders]], waiters, d.waiter_count, d.limit,
-                       d.lock_delay_left_ms / 1000)
+                       d.lock_delay_left_ms / 1000,
+                       [Holder._from(h) for h in _items(lib.fl_description_blocker, address)])
 
 
 def listing_at(address: int) -> Tuple[List[NameInfo], Optional[bytes]]:
     """The names, and the next page."""
     listing = _native.Listing.from_address(address)
     names = [NameInfo(decode(i.name), MODES[i.mode], i.holders, i.waiters, decode(i.client),
-                      i.token or i.fast_token.value, i.held_for_ms / 1000) for i in listing.items[:listing.n_items]]
+                      i.token or i.fast_token.value, i.held_for_ms / 1000, decode(i.value),
+                      decode(lib.fl_hold_kind_name(i.kind))) for i in listing.items[:listing.n_items]]
     return names, listing.next_page or None
 
 
 def history_at(address: int) -> History:
     history = _native.History.from_address(address)
     holds = [PastHold(decode(h.client), decode(h.identity), h.token, MODES[h.mode], h.held_for_ms / 1000,
-                      h.ended_ago_ms / 1000, decode(h.cause), decode(h.by), decode(h.reason))
+                      h.ended_ago_ms / 1000, decode(h.cause), decode(h.by), decode(h.reason), decode(h.value))
              for h in history.holds[:history.n_holds]]
     return History(holds, history.more, history.complete_for_ms / 1000, history.losses_complete_for_ms / 1000)

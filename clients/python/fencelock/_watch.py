@@ -3,13 +3,13 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from typing import Any, Callable, Deque, Generic, List, Optional
+from typing import Any, Callable, Deque, Generic, List
 
 from ._call import Call
 from ._connection import Connection
 from ._errors import forked
 from ._native import lib
-from ._values import Leader, decode, event_from
+from ._values import event_from, leader_from
 from ._waiting import Flag, Steps, T, run, run_async
 
 # With a slow reader, the library stops reading from the server at this many unread items.
@@ -103,8 +103,8 @@ class _Stream(Call):
     def on_event(self, event: Any) -> None:
         self._add(event_from(event.contents))
 
-    def on_leader(self, client: Optional[bytes], token: int) -> None:
-        self._add(None if client is None else Leader(decode(client), token))
+    def on_leader(self, leader: Any) -> None:
+        self._add(leader_from(leader.contents) if leader else None)
 
     def _add(self, item: object) -> None:
         self._items.append(item)

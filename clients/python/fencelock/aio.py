@@ -12,14 +12,14 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
-from typing import Any, Coroutine, List, NoReturn, Optional
+from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
 
 from . import _client, _lock
 from ._arguments import Seconds
 from ._decorator import F
 from ._origin import Origin
 from ._users import User
-from ._values import Description, History, NameInfo
+from ._values import Description, History, Member, NameInfo
 from ._waiting import run_async
 
 __all__ = ["Client", "Lock"]
@@ -42,6 +42,9 @@ class Client(_client.Client):
         """Takes the arguments of fencelock.Client.lock()."""
         made = super().lock(name, **options)
         return Lock(self, name, made._wait, made._options, made._on_lost, made._on_waiter)
+
+    def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
+        return cast(Lock, super().lock_all(names, **options))
 
     async def describe(self, name: str, **options: Any) -> Description:  # type: ignore[override]
         return await run_async(self._describe(name, **options))
@@ -80,6 +83,9 @@ class Lock(_lock.Lock):
 
     async def release(self) -> None:  # type: ignore[override]
         await run_async(self._release())
+
+    async def extend(self, lease: Seconds) -> None:  # type: ignore[override]
+        await run_async(self._extend(lease))
 
     async def _acquire_for(self, user: User, wait: Optional[Seconds]) -> Lock:
         try:

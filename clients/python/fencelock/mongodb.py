@@ -13,7 +13,7 @@ from typing import Any, Dict, Iterator, Mapping, Optional
 
 from ._errors import Error, InvalidArgument
 from ._fence import Claim, FenceError, Grant
-from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim
+from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim, writer_claims
 
 __all__ = ["claim", "update", "replace", "delete", "claim_resource", "check_resource"]
 
@@ -54,17 +54,17 @@ def delete(collection: Any, lock: Grant, document_id: Any) -> None:
 
 def claim_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
     """Call it in the session's transaction, before the first read. After LockLost, the transaction cannot commit.
-    `resource` is the lock's name by default."""
+    `resource` is each of the lock's names by default."""
     with _fences(database, session) as fences:
-        own = writer_claim(lock, resource)
-        _claim(fences, own, own.resource, session)
+        for own in writer_claims(lock, resource):
+            _claim(fences, own, own.resource, session)
 
 
 def check_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
     """For later transactions of the same holder."""
     with _fences(database, session) as fences:
-        own = writer_claim(lock, resource)
-        _update(fences, own, own.resource, _CHANGE, session)
+        for own in writer_claims(lock, resource):
+            _update(fences, own, own.resource, _CHANGE, session)
 
 
 def _document_claim(collection: Any, lock: Grant, document_id: Any) -> Claim:

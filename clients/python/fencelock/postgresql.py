@@ -13,7 +13,7 @@ import inspect
 import warnings
 from typing import Any
 
-from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant
+from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant, claims_of, members_of
 
 __all__ = ["claim", "check"]
 
@@ -38,13 +38,19 @@ def check(cursor: Any, lock: Grant) -> None:
 
 
 def _call(cursor: Any, statement: str, lock: Grant) -> None:
+    """A single name is claimed in any mode: programs rely on that."""
+    for own in claims_of(lock, None) if len(members_of(lock)) > 1 else [Claim(lock.name, lock.token)]:
+        _send(cursor, "SELECT fencelock.check_shared(%s, %s)" if own.is_shared else statement, own)
+
+
+def _send(cursor: Any, statement: str, own: Claim) -> None:
     try:
-        result = cursor.execute(statement, (lock.name, lock.token))
+        result = cursor.execute(statement, (own.resource, own.token))
         if not inspect.isawaitable(result):
             _await_pipeline(cursor)
     except Exception as error:
         if POSTGRESQL.reports(error, POSTGRESQL.stale):
-            raise Claim(lock.name, lock.token).lost() from error
+            raise own.lost() from error
         raise
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):

@@ -15,6 +15,7 @@
 
 #define COMMANDS_MAX 100000
 #define FIELDS_MAX   16
+#define MEMBERS_MAX  100
 #define U64          "%" PRIu64
 
 /* A command, and the object that it creates. */
@@ -90,6 +91,8 @@ static const char *type_of(const struct fl_error_info *e)
     case FL_E_CREDENTIAL:
     case FL_E_TLS:
         return "PermissionDenied";
+    case FL_E_SUPERSEDED:
+        return "Superseded";
     case FL_E_INVALID:
         return "InvalidArgument";
     default:
@@ -102,11 +105,18 @@ static uint64_t either(uint64_t token, struct fl_fast_token fast)
     return token != 0 ? token : fast.value;
 }
 
+static const char *or_empty(const char *value)
+{
+    return value != NULL ? value : "";
+}
+
 static void say_error(const struct command *c, const char *kind, const struct fl_error_info *e)
 {
-    say(c, "%s\ttype=%s\tmessage=%s\tfield=%s\tholder=%s\tholder_token=" U64 "\tcause=%s", kind,
-        type_of(e), e->message, e->field, e->holder.client,
-        either(e->holder.token, e->holder.fast_token),
+    say(c,
+        "%s\ttype=%s\tmessage=%s\tfield=%s\tholder=%s\tholder_token=" U64
+        "\tholder_value=%s\tcause=%s",
+        kind, type_of(e), e->message, e->field, e->holder.client,
+        either(e->holder.token, e->holder.fast_token), or_empty(e->holder.value),
         fl_lost_cause_name(fl_lock_lost_cause(c->of != NULL ? c->of->lock : NULL)));
 }
 
@@ -202,10 +212,35 @@ static void on_waiter(void *ctx, struct fl_lock *lock)
 
 static void on_acquired(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *e)
 {
+    const struct fl_set_member *m;
+
     ((struct command *)ctx)->lock = lock;
-    if (!failed(ctx, code, e))
-        say(ctx, "ok\tname=%s\ttoken=" U64 "\tfast_token=" U64, fl_lock_name(lock),
-            fl_lock_token(lock), fl_lock_fast_token(lock).value);
+    if (failed(ctx, code, e))
+        return;
+    for (size_t i = 0; (m = fl_lock_member(lock, i)) != NULL; i++)
+        say(ctx, "member\tname=%s\tmode=%s\tslot=%d", m->name, modes[m->mode], m->slot);
+    say(ctx, "ok\tname=%s\ttoken=" U64 "\tfast_token=" U64 "\tslot=%d\tlease_id=%s",
+        fl_lock_name(lock), fl_lock_token(lock), fl_lock_fast_token(lock).value, fl_lock_slot(lock),
+        fl_lock_lease_id(lock));
+}
+
+static int acquire_set(struct command *c, const struct fl_acquire_options *options)
+{
+    struct fl_set_member members[MEMBERS_MAX];
+    char *rest = (char *)text(c, "names");
+    size_t n = 0;
+
+    for (; rest != NULL && rest[0] != '\0' && n < MEMBERS_MAX; n++) {
+        const char *mode = strsep(&rest, ":");
+
+        members[n] =
+            (struct fl_set_member){.name = strsep(&rest, ","),
+                                   .mode = strcmp(mode, "shared") == 0 ? FL_SHARED : FL_EXCLUSIVE,
+                                   .limit = (uint32_t)strtoul(mode, NULL, 10)};
+        if (members[n].limit != 0)
+            members[n].mode = FL_COUNTED;
+    }
+    return fl_acquire_all_async(c->of->client, members, n, options, on_acquired, c, &error);
 }
 
 static int do_acquire(struct command *c)
@@ -216,6 +251,10 @@ static int do_acquire(struct command *c)
                                          .max_hold_ms = number(c, "max_hold"),
                                          .min_hold_ms = number(c, "min_hold"),
                                          .tier = tier(c),
+                                         .value = text(c, "value"),
+                                         .lease_ms = number(c, "lease"),
+                                         .lease_id = text(c, "lease_id"),
+                                         .newest_only = number(c, "newest_only"),
                                          .on_lost = on_lost,
                                          .on_waiter = on_waiter,
                                          .ctx = c};
@@ -224,7 +263,22 @@ static int do_acquire(struct command *c)
         return say(c, "error\ttype=Unsupported");
     if (options.limit != 0)
         options.mode = FL_COUNTED;
+    if (text(c, "names") != NULL)
+        return acquire_set(c, &options);
     return fl_acquire_async(c->of->client, text(c, "name"), &options, on_acquired, c, &error);
+}
+
+static int do_extend(struct command *c)
+{
+    return fl_extend_async(c->of->lock, number(c, "lease"), on_done, c, &error);
+}
+
+static int do_lease_id(struct command *c)
+{
+    char id[FL_LEASE_ID_SIZE];
+    int r = fl_lease_new_id(id);
+
+    return r < 0 ? r : say(c, "ok\tlease_id=%s", id);
 }
 
 static int do_check(struct command *c)
@@ -266,6 +320,16 @@ static int do_key(struct command *c)
 
 /* ---- Queries ---- */
 
+static void say_holder(const struct command *c, const char *event, const struct fl_holder *h)
+{
+    say(c,
+        "%s\tclient=%s\ttoken=" U64 "\tmode=%s\theld_for=" U64 "\tlease_left=" U64
+        "\tvalue=%s\tslot=%d\tkind=%s\twaits_for=%s",
+        event, h->client, either(h->token, h->fast_token), modes[h->mode], h->held_for_ms,
+        h->lease_left_ms, or_empty(h->value), h->slot, fl_hold_kind_name(h->kind),
+        or_empty(h->waits_for));
+}
+
 static void on_described(void *ctx, int code, void *result, const struct fl_error_info *e)
 {
     struct fl_description *d = result;
@@ -273,9 +337,9 @@ static void on_described(void *ctx, int code, void *result, const struct fl_erro
     if (failed(ctx, code, e))
         return;
     for (const struct fl_holder *h = d->holders; h < d->holders + d->n_holders; h++)
-        say(ctx, "holder\tclient=%s\ttoken=" U64 "\tmode=%s\theld_for=" U64 "\tlease_left=" U64,
-            h->client, either(h->token, h->fast_token), modes[h->mode], h->held_for_ms,
-            h->lease_left_ms);
+        say_holder(ctx, "holder", h);
+    for (size_t i = 0; fl_description_blocker(d, i) != NULL; i++)
+        say_holder(ctx, "blocker", fl_description_blocker(d, i));
     for (const struct fl_waiter *w = d->waiters; w < d->waiters + d->n_waiters; w++)
         say(ctx, "waiter\tclient=%s\tmode=%s\twaiting_for=" U64, w->client, modes[w->mode],
             w->waiting_for_ms);
@@ -300,9 +364,9 @@ static void on_listed(void *ctx, int code, void *result, const struct fl_error_i
     for (const struct fl_list_item *i = page->items; i < page->items + page->n_items; i++)
         say(ctx,
             "name\tname=%s\tmode=%s\tholders=%u\twaiters=%u\tclient=%s\ttoken=" U64
-            "\theld_for=" U64,
+            "\theld_for=" U64 "\tvalue=%s\tkind=%s",
             i->name, modes[i->mode], i->holders, i->waiters, i->client,
-            either(i->token, i->fast_token), i->held_for_ms);
+            either(i->token, i->fast_token), i->held_for_ms, i->value, fl_hold_kind_name(i->kind));
     if (page->next_page[0] == '\0')
         say(ctx, "ok");
     else
@@ -330,9 +394,9 @@ static void on_history(void *ctx, int code, void *result, const struct fl_error_
     for (const struct fl_past_hold *h = found->holds; h < found->holds + found->n_holds; h++)
         say(ctx,
             "hold\tclient=%s\tidentity=%s\ttoken=" U64 "\tmode=%s\theld_for=" U64 "\tended_ago=" U64
-            "\tcause=%s\tby=%s\treason=%s",
+            "\tcause=%s\tby=%s\treason=%s\tvalue=%s",
             h->client, h->identity, h->token, modes[h->mode], h->held_for_ms, h->ended_ago_ms,
-            h->cause, h->by, h->reason);
+            h->cause, h->by, h->reason, h->value);
     say(ctx, "ok\tmore=%d", found->more);
     fl_history_free(found);
 }
@@ -348,9 +412,9 @@ static void on_event(void *ctx, const struct fl_watch_event *event)
     static const char *const kinds[] = {"",      "present",   "granted",
                                         "ended", "caught_up", "restarted"};
 
-    say(ctx, "event\tkind=%s\tname=%s\tclient=%s\ttoken=" U64 "\tmode=%s\tcause=%s",
+    say(ctx, "event\tkind=%s\tname=%s\tclient=%s\ttoken=" U64 "\tmode=%s\tcause=%s\tvalue=%s",
         kinds[event->kind], event->name, event->client, event->token, modes[event->mode],
-        event->cause);
+        event->cause, fl_watch_event_value(event));
 }
 
 static int do_watch(struct command *c)
@@ -361,14 +425,18 @@ static int do_watch(struct command *c)
 
 /* ---- Elections ---- */
 
-static void on_leader(void *ctx, const char *leader, uint64_t token)
+static void on_leader(void *ctx, const struct fl_leader *leader)
 {
-    say(ctx, "leader\tclient=%s\ttoken=" U64, leader != NULL ? leader : "", token);
+    if (leader == NULL)
+        say(ctx, "leader");
+    else
+        say(ctx, "leader\tclient=%s\ttoken=" U64 "\tvalue=%s", leader->client, leader->token,
+            leader->value);
 }
 
 static int do_observe(struct command *c)
 {
-    return fl_election_observe_async(c->of->client, text(c, "name"), on_leader, on_done, c, &error);
+    return fl_observe_leader_async(c->of->client, text(c, "name"), on_leader, on_done, c, &error);
 }
 
 static void on_elected(void *ctx, struct fl_election *election, uint64_t token)
@@ -395,6 +463,7 @@ static int do_elect(struct command *c)
                                                 .on_deposed = on_deposed,
                                                 .on_error = number(c, "listen") ? on_failed : NULL,
                                                 .ctx = c,
+                                                .value = text(c, "value"),
                                                 .max_hold_ms = number(c, "max_hold")};
     int r = fl_election_new(c->of->client, text(c, "name"), &options, &c->election, &error);
 
@@ -459,7 +528,8 @@ static const struct {
     {"names", do_names},       {"history", do_history},   {"watch", do_watch},
     {"observe", do_observe},   {"elect", do_elect},       {"leads", do_leads},
     {"resign", do_resign},     {"node", do_node},         {"hold", do_node_command},
-    {"free", do_node_command}, {"lose", do_node_command},
+    {"free", do_node_command}, {"lose", do_node_command}, {"extend", do_extend},
+    {"lease_id", do_lease_id},
 };
 
 static void start_command(const char *line)
@@ -484,7 +554,7 @@ static void start_command(const char *line)
 int main(void)
 {
     struct epoll_event ready = {.events = EPOLLIN};
-    char line[4096];
+    char line[16384];
 
     setbuf(stdin, NULL); /* epoll does not see a buffer */
     poller = epoll_create1(EPOLL_CLOEXEC);

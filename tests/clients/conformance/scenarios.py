@@ -6,6 +6,7 @@ import os
 import signal
 import time
 
+import kinds
 from runner import MINUTE, Redis, main
 
 SCENARIOS = []
@@ -156,7 +157,7 @@ def wrong_arguments_are_named(s):
         for name in "", "app/" + "x" * 600, "app/\x01":
             client(verb, name=name).fails("InvalidArgument", field="name")
     s.acquire(client, fast=1, shared=1).fails("InvalidArgument", field="mode")
-    s.acquire(client, min_hold=11 * MINUTE).fails("InvalidArgument", field="min_hold_ms")
+    s.acquire(client, min_hold=31 * kinds.DAY).fails("InvalidArgument", field="min_hold_ms")
     s.interpreter("client", endpoints=s.service.endpoints, ttl=5).fails("InvalidArgument", field="ttl_ms")
     s.interpreter("client", endpoints="127.0.0.1:port").fails("InvalidArgument", field="endpoints")
 
@@ -428,4 +429,4 @@ def a_throw_away_node_makes_locks_busy_and_lost(s):
     s.acquire(s.client(**plain, timeout=300)).fails("Unavailable")
 
 
-main(SCENARIOS)
+main(SCENARIOS + kinds.SCENARIOS)

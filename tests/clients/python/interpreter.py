@@ -12,10 +12,10 @@ import threading
 import fencelock
 
 IS_ASYNC = sys.argv[1] == "asyncio"
-TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for"}
-NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen"}
+TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for", "lease"}
+NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen", "newest_only"}
 ERRORS = (fencelock.LockTimeout, fencelock.LockLost, fencelock.InvalidArgument, fencelock.Unavailable,
-          fencelock.PermissionDenied)
+          fencelock.PermissionDenied, fencelock.Superseded)
 objects, cancels = {}, {}
 
 
@@ -25,7 +25,14 @@ def decode(key, value):
     return int(value) if key in NUMBERS else value
 
 
+def member_from(text):
+    mode, name = text.split(":", 1)
+    return fencelock.Member(name, shared=mode == "shared", permits=int(mode) if mode.isdigit() else 0)
+
+
 def encode(value):
+    if value is None:
+        return -1
     return round(value * 1000) if isinstance(value, float) else int(value) if isinstance(value, bool) else value
 
 
@@ -35,7 +42,7 @@ def fields_of(error):
     fields = {"type": next((kind.__name__ for kind in ERRORS if isinstance(error, kind)), "Error"), "message": error,
               "field": getattr(error, "field", "")}
     if getattr(error, "holder", None):
-        fields.update(holder=error.holder.client, holder_token=error.holder.token)
+        fields.update(holder=error.holder.client, holder_token=error.holder.token, holder_value=error.holder.value)
     if getattr(error, "cause", None):
         fields.update(cause=error.cause.name)
     return fields
@@ -79,13 +86,26 @@ class Command:
     def close(self):
         return self.of.aclose() if IS_ASYNC and hasattr(self.of, "aclose") else self.of.close()
 
-    async def acquire(self, name="", cancelled=False, **options):
-        lock = self.of.lock(name, **options, on_waiter=lambda: self.say("waiter"),
-                            on_lost=lambda cause: self.say("lost", cause=cause.name, by=cause.by, reason=cause.reason))
+    async def acquire(self, name="", names=None, cancelled=False, **options):
+        options.update(on_waiter=lambda: self.say("waiter"),
+                       on_lost=lambda cause: self.say("lost", cause=cause.name, by=cause.by, reason=cause.reason))
+        if names is None:
+            lock = self.of.lock(name, **options)
+        else:
+            lock = self.of.lock_all([member_from(text) for text in names.split(",") if text], **options)
         if cancelled:
             self.cancel(self.id)
         objects[self.id] = await result(lock.acquire())
-        return {"name": lock.name, "token": lock.token, "fast_token": lock.fast_token}
+        for member in lock.members:
+            self.say("member", name=member.name, mode=member.mode, slot=member.slot)
+        return {"name": lock.name, "token": lock.token, "fast_token": lock.fast_token, "slot": lock.slot,
+                "lease_id": lock.lease_id}
+
+    def extend(self, lease):
+        return self.of.extend(lease)
+
+    def lease_id(self):
+        return {"lease_id": fencelock.new_lease_id()}
 
     def cancel(self, command=None):
         if (command or self.of_id) not in cancels:
@@ -109,6 +129,7 @@ class Command:
     async def describe(self, name="", **options):
         found = await result(self.of.describe(name, **options))
         self.say_each("holder", found.holders)
+        self.say_each("blocker", found.blockers)
         self.say_each("waiter", found.waiters)
         return {"waiter_count": found.waiter_count, "limit": found.limit, "lock_delay_left": found.lock_delay_left}
 

@@ -134,10 +134,30 @@ class Cases:
         pool = self.name + "/gpu"
         self.lock("early", "counted", pool)
         token = self.lock("late", "counted", pool)
-        self.expect("invalid resource", "fenced", "early", "")
         self.expect("invalid resource", "fenced", "early", pool)
         self.assertEqual([self.pay("late", 2, "gpu/2"), self.pay("early", 1, "gpu/1")], ["ok", "ok"])
         self.assert_highest("gpu/2", token)
+
+    def test_counted_holders_claim_their_slots_and_check_the_name(self):
+        pool = self.name + "/gpu"
+        self.lock("early", "counted", pool)
+        token = self.lock("late", "counted", pool)
+        self.assertEqual([self.pay("late", 2), self.pay("early", 1)], ["ok", "ok"])
+        self.database.claim(pool + "\x1f0", token + 1)
+        self.expect("lost", "fenced", "early", "")
+        self.assertEqual(self.pay("late", 3), "ok")
+        self.database.claim(pool, token + 2)
+        self.expect("lost", "fenced", "late", "")
+
+    def test_each_name_of_a_set_is_fenced_by_its_mode(self):
+        name = self.name + "/set"
+        token = self.lock("set", "set", name)
+        self.assertEqual(self.pay("set", 1), "ok")
+        self.assert_highest(name + "/written", token)
+        self.database.claim(name + "/read", token - 1)
+        self.expect("invalid resource", "fenced", "set", "other")
+        self.database.claim(name + "/read", token + 1)
+        self.expect("lost", "fenced", "set", "")
 
     def test_each_of_several_locks_is_claimed(self):
         token = self.lock("b", name=self.name + "/other")

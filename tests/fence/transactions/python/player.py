@@ -57,7 +57,11 @@ class Player:
     def lock(self, key, name, mode):
         if key not in self.clients:
             self.clients[key] = fencelock.Client(ttl=600, timeout=60)
-        self.locks[key] = self.clients[key].lock(name, wait=60, **MODES[mode]).acquire()
+        if mode == "set":
+            lock = self.clients[key].lock_all([f"{name}/written", fencelock.Member(f"{name}/read", shared=True)])
+        else:
+            lock = self.clients[key].lock(name, **MODES[mode])
+        self.locks[key] = lock.acquire(wait=60)
         return self.locks[key].token
 
     def grant(self, key, name, token):

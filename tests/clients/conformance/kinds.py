@@ -1,0 +1,254 @@
+"""The scenarios for sets, leases, values, slots and newest-only (docs/locks.md). scenarios.py runs them."""
+import time
+
+from runner import MINUTE
+
+SCENARIOS = []
+scenario = SCENARIOS.append
+HOUR = 60 * MINUTE
+DAY = 24 * HOUR
+NO_SLOT = -1
+VALUE = ("größe 🔒 '\"<b>%s\\=" + "x" * 1024).encode()[:1024].decode()
+
+
+def acquire_set(s, client, *members, **options):
+    """A member is MODE:SUFFIX, for a name that begins with that of the scene."""
+    return s.acquire(client, name=None, names=",".join(m.replace(":", f":{s.name}") for m in members), **options)
+
+
+def names_in_use(s, client):
+    return [found["name"][len(s.name):] for found in client("names", prefix=s.name).ok().received("name")]
+
+
+def members_of(s, lock):
+    return [(m["name"][len(s.name):], m["mode"], m.number("slot")) for m in lock.ok().received("member")]
+
+
+def await_waiter(s, client, suffix):
+    s.wait_for(lambda: client("describe", name=s.name + suffix).ok().result.number("waiter_count"), "the waiter")
+
+
+# ---- Leases ----
+
+@scenario
+def a_lease_is_lost_for_its_holder_before_another_client_gets_it(s):
+    lease = s.acquire(s.client(), lease=8000).ok()
+    assert s.acquire(s.client(), wait=MINUTE).token > lease.token
+    lease("check", need=0).fails("LockLost", cause="lease_ended")
+    lease.next("lost").has(cause="lease_ended")
+    lease("extend", lease=HOUR).fails("LockLost")
+    lease("release").fails("LockLost")
+
+
+@scenario
+def a_lease_starts_at_its_grant(s):
+    other = s.client()
+    blocker, lease = s.acquire(other).ok(), s.acquire(s.client(), lease=30_000, wait="forever")
+    s.await_waiters(other, 1)
+    time.sleep(4)
+    released_at = time.monotonic()
+    blocker("release").ok()
+    remaining = lease.ok()("check", need=0).ok().result.number("remaining")
+    assert 28_000 - 2000 * (time.monotonic() - released_at) < remaining < 30_000, remaining
+
+
+@scenario
+def a_lease_outlasts_its_client_and_another_one_continues_it(s):
+    first, second = s.client(name="job-1"), s.client()
+    lease = acquire_set(s, first, "exclusive:", "2:/b", lease=HOUR).ok()
+    lease_id = lease.result["lease_id"]
+    first("state").ok(state="idle")
+    first("close").ok()
+    lease("check", need=0).ok(remaining=range(50 * MINUTE, 59 * MINUTE))
+    lease("drop").ok()
+    second("describe", name=s.name).ok().next("holder").has(client="job-1", kind="lease", token=lease.token)
+    stranger = s.client(credential=None, **s.service.certificate)
+    assert s.acquire(stranger, lease_id=lease_id).answer()["type"] in ("PermissionDenied", "LockLost")
+    s.acquire(second, name=f"{s.name}/other", lease_id=lease_id).fails("InvalidArgument", field="lease_id")
+    found = s.acquire(second, lease_id=lease_id).ok(token=lease.token, lease_id=lease_id)
+    assert members_of(s, found) == [("", "exclusive", NO_SLOT), ("/b", "counted", 0)]
+    for length in 30 * DAY, 1000:
+        found("extend", lease=length).ok()
+        found("check", need=0).ok(remaining=range(29 * DAY, 30 * DAY))
+    found("release").ok()
+    assert names_in_use(s, second) == [] and lease.received("lost") == []
+    s.acquire(second, lease_id=lease_id).fails("LockLost")
+
+
+@scenario
+def a_lease_with_a_given_id_is_granted_once(s):
+    client, lease_id = s.client(), s.interpreter("lease_id").ok().result["lease_id"]
+    s.acquire(client, lease_id=lease_id).fails("LockLost")
+    lease = s.acquire(client, lease=HOUR, lease_id=lease_id).ok(lease_id=lease_id)
+    s.acquire(client, lease=HOUR, lease_id=lease_id).ok(token=lease.token)
+    s.acquire(client, lease=HOUR).fails("LockTimeout", holder_token=lease.token)
+    lease("release").ok()
+    s.acquire(client, lease=HOUR, lease_id=lease_id).fails("LockLost")
+
+
+@scenario
+def an_extension_or_a_release_notices_the_loss_of_a_lease(s):
+    for verb, arguments in ("extend", {"lease": HOUR}), ("release", {}):
+        lease = s.acquire(s.client(), lease=HOUR).ok()
+        s.force_release(lease.token)
+        lease(verb, **arguments).fails("LockLost", cause="lease_ended")
+        lease("check", need=0).fails("LockLost")
+
+
+@scenario
+def a_waiting_lease_ends_with_its_client(s):
+    client, other = s.client(), s.client()
+    s.acquire(other).ok()
+    wait = s.acquire(client, lease=HOUR, wait=HOUR)
+    s.await_waiters(other, 1)
+    client("close").ok()
+    assert "type" in wait.answer()
+    s.await_waiters(other, 0)
+
+
+@scenario
+def a_lease_that_was_not_released_says_so(s):
+    client = s.client()
+    lease = s.acquire(client, lease=HOUR).ok()
+    client("close").ok()
+    assert lease("release").answer().get("type") == "Error"
+    assert names_in_use(s, s.client()) == [""]
+
+
+# ---- Sets ----
+
+@scenario
+def a_set_has_one_token_and_a_mode_for_each_name(s):
+    client = s.client()
+    s.acquire(client, name=f"{s.name}/b", permits=4).ok(slot=0)
+    lock = acquire_set(s, client, "shared:/c", "4:/b", "exclusive:/a").ok(name=f"{s.name}/c", slot=1, lease_id="")
+    assert members_of(s, lock) == [("/a", "exclusive", NO_SLOT), ("/b", "counted", 1), ("/c", "shared", NO_SLOT)]
+    for suffix, mode in ("/a", "exclusive"), ("/c", "shared"):
+        client("describe", name=s.name + suffix).ok().next("holder").has(token=lock.token, mode=mode)
+    lock("release").ok()
+    assert names_in_use(s, client) == ["/b"]
+
+
+@scenario
+def a_set_gets_all_names_or_none(s):
+    client, other = s.client(name="mover"), s.client(name="blocker")
+    blocker = s.acquire(other, name=f"{s.name}/b").ok()
+    for wait in 0, 200:
+        refused = acquire_set(s, client, "exclusive:/a", "exclusive:/b", wait=wait)
+        refused.fails("LockTimeout", f"{s.name}/b", holder="blocker")
+        assert names_in_use(s, other) == ["/b"]
+    first = acquire_set(s, client, "exclusive:/b", "exclusive:/a", wait=MINUTE)
+    await_waiter(s, other, "/b")
+    reserved = other("describe", name=f"{s.name}/a").ok()
+    reserved.next("blocker").has(kind="reserved", client="mover", token=0, waits_for=f"{s.name}/b")
+    assert reserved.received("holder") == []
+    s.acquire(other, name=f"{s.name}/a").fails("LockTimeout", "reserved by mover")
+    second = acquire_set(s, other, "exclusive:/a", "exclusive:/b", wait=MINUTE)
+    blocker("release").ok()
+    first.ok()("release").ok()
+    assert second.token > first.token > blocker.token
+
+
+@scenario
+def a_lost_set_keeps_its_other_names_until_its_release(s):
+    client = s.client()
+    lock = acquire_set(s, client, "exclusive:", "exclusive:/b").ok()
+    s.force_release(lock.token)
+    lock.next("lost").has(cause="force_release", by="oncall")
+    lock("check", need=0).fails("LockLost")
+    s.acquire(client).ok()
+    s.acquire(client, name=f"{s.name}/b").fails("LockTimeout", holder_token=lock.token)
+    lock("release").fails("LockLost", cause="force_release")
+    s.wait_for(lambda: names_in_use(s, client) == [""], "the release")
+
+
+# ---- Values, slots, newest only ----
+
+@scenario
+def others_see_the_value_of_a_hold(s):
+    client = s.client()
+    watch = client("watch", name=s.name)
+    watch.next("event").has(kind="caught_up")
+    lock = s.acquire(client, value=VALUE).ok()
+    watch.next("event").has(kind="granted", value=VALUE)
+    for lease in None, HOUR:
+        s.acquire(client, lease=lease).fails("LockTimeout", holder_value=VALUE)
+    client("describe", name=s.name).ok().next("holder").has(value=VALUE, kind="session", slot=NO_SLOT)
+    client("names", prefix=s.name).ok().next("name").has(value=VALUE, kind="session")
+    lock("release").ok()
+    s.acquire(client).ok(slot=NO_SLOT)
+    assert [hold.get("value", "") for hold in client("history", name=s.name).ok().received("hold")] == ["", VALUE]
+
+
+@scenario
+def observers_get_the_value_of_each_leader(s):
+    client = s.client()
+    election = client("elect", name=s.name, value="10.0.0.1:80").ok()
+    election.next("elected")
+    observer = client("observe", name=s.name)
+    observer.next("leader").has(value="10.0.0.1:80")
+    election("resign").ok()
+    token = election.next("elected").number("token")
+    while not (leader := observer.next("leader")).number("token"):
+        pass
+    leader.has(token=token, value="10.0.0.1:80")
+
+
+@scenario
+def a_permit_gets_the_lowest_slot_that_is_free(s):
+    client = s.client(name="trainer")
+    locks = [s.acquire(client, permits=3, min_hold=DAY if slot == 0 else 0).ok(slot=slot) for slot in range(3)]
+    for lock in locks[:2]:
+        lock("release").ok()
+    s.acquire(client, permits=3, lease=HOUR).ok(slot=1)
+    found = client("describe", name=s.name).ok()
+    assert [holder.number("slot") for holder in found.received("holder")] == [2, 1]
+    found.next("blocker").has(kind="min_hold", client="trainer", slot=0, token=locks[0].token,
+                              lease_left=range(23 * HOUR, 25 * HOUR))
+
+
+@scenario
+def only_the_newest_waiter_stays(s):
+    client = s.client()
+    holder = s.acquire(client, newest_only=1).ok()
+    old = s.acquire(client, newest_only=1, wait=HOUR)
+    s.await_waiters(client, 1)
+    plain = s.acquire(client, wait=HOUR)
+    s.await_waiters(client, 2)
+    for lease in HOUR, None:
+        new = s.acquire(client, newest_only=1, wait=HOUR, lease=lease)
+        old.fails("Superseded")
+        old = new
+    s.acquire(client, newest_only=1).fails("LockTimeout")
+    holder("release").ok()
+    plain.ok()("release").ok()
+    assert new.token > plain.token
+
+
+@scenario
+def a_wait_for_the_newest_only_is_not_sent_in_another_session(s):
+    proxy, other = s.proxy(), s.client()
+    s.acquire(other).ok()
+    wait = s.acquire(s.client(endpoints=proxy.endpoint, ttl=10_000), newest_only=1, wait=HOUR)
+    s.await_waiters(other, 1)
+    proxy.is_cut = True
+    wait.fails("LockLost")
+    proxy.is_cut = False
+
+
+@scenario
+def a_request_without_a_meaning_is_refused_and_holds_nothing(s):
+    client = s.client()
+    many = [f"exclusive:/{i}" for i in range(65)]
+    for members in [], ["exclusive:/a", "shared:/a"], many:
+        acquire_set(s, client, *members).fails("InvalidArgument", field="names")
+    acquire_set(s, client, *many[:2], fast=1).fails("InvalidArgument", field="names")
+    acquire_set(s, client, *many[:2], newest_only=1).fails("InvalidArgument", field="newest_only")
+    for field, options in [("value", {"value": VALUE + "x"}), ("value", {"value": "x", "fast": 1}),
+                           ("lease_ms", {"lease": 999}), ("lease_ms", {"lease": 31 * DAY}),
+                           ("lease_ms", {"lease": HOUR, "fast": 1}), ("max_hold_ms", {"lease": HOUR, "max_hold": 5}),
+                           ("lease_id", {"lease": HOUR, "lease_id": "mine"}), ("lease_id", {"lease_id": ""}),
+                           ("wait_ms", {"newest_only": 1, "wait": "forever"})]:
+        s.acquire(client, **options).fails("InvalidArgument", field=field)
+    assert names_in_use(s, client) == []
+    acquire_set(s, client, *many[:64]).ok()("extend", lease=HOUR).fails("InvalidArgument", field="lock")
