@@ -4,6 +4,12 @@ fast_pure = files(
     'prefix_list.c',
     'shards.c',
     'tier.c',
+    'tier_check.c',
+    'tier_conns.c',
+    'tier_holds.c',
+    'tier_queues.c',
+    'tier_replies.c',
+    'tier_strict.c',
 )
 fast_scripts = custom_target('fast-scripts',
     input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/look.lua', 'lua/guard.lua',

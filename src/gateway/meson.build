@@ -46,7 +46,14 @@ gateway_callers = files(
     'verdict.c',
     'watch.c',
 )
-gateway_served = gateway_callers + files('fast_link.c')
+gateway_served = gateway_callers + files(
+    'fast_claims.c',
+    'fast_link.c',
+    'fast_locks.c',
+    'fast_queries.c',
+    'fast_quotas.c',
+    'fast_sessions.c',
+)
 gateway_lib = static_library('fencelock-gateway', [gateway_served, descriptors],
     include_directories: src_inc,
     dependencies: [gateway_pure_dep, rpc_dep, fast_dep, openssl])

@@ -1,0 +1,211 @@
+/* When to open and close the connections to each server. */
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "fast/tier_internal.h"
+
+/* Reconnects soon after the first failure, which may be a restart, then with a random backoff. */
+#define BACKOFF_MS_FIRST 50
+#define BACKOFF_MS_MAX   1000
+/* Response timeout: a part of the ttl, so that a renewal has time for another attempt. Doubles with
+ * each failure, because immediate reconnects would slow down a busy server further. */
+#define RESPONSE_TIMEOUT_PART   3
+#define RESPONSE_TIMEOUT_MS_MAX 5000
+
+static bool is_waiting(const struct fl_tier *tier, const struct fl_fast_hold *hold)
+{
+    (void)tier;
+    return hold->state == FL_FAST_WAITING;
+}
+
+static void refuse_unanswered(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    char text[384];
+
+    fl_tier__no_answer_text(tier, hold, text, sizeof text);
+    fl_tier__refuse_as(tier, hold, state_of(tier, hold)->why_code, text, now_ms);
+}
+
+static bool is_wanted(const struct fl_tier_shard *shard, enum fl_fast_conn conn)
+{
+    if (conn == FL_FAST_CONN_EVENTS)
+        return !fl_list_is_empty(&shard->queues);
+    return !fl_list_is_empty(&shard->unsent) || !fl_list_is_empty(&shard->idle);
+}
+
+static uint64_t backoff_ms(struct fl_tier *tier, unsigned failures)
+{
+    uint64_t most = BACKOFF_MS_FIRST;
+
+    while (failures-- > 0 && most < BACKOFF_MS_MAX)
+        most *= 2;
+    most = min_u64(most, BACKOFF_MS_MAX);
+    return fl_random_between(&tier->random, most / 2, most);
+}
+
+/* Queues all commands without a response to be sent again, before the unsent ones. */
+static void requeue_sent(struct fl_tier_shard *shard)
+{
+    while (!fl_list_is_empty(&shard->sent)) {
+        struct fl_fast_hold *hold = hold_of(shard->sent.prev);
+
+        fl_list_remove(&hold->place_link);
+        fl_list_prepend(&shard->unsent, &hold->place_link);
+        hold->place = FL_FAST_UNSENT;
+        hold->is_unsure |=
+            hold->last_command == FL_FAST_ACQUIRE || hold->last_command == FL_FAST_RELEASE;
+    }
+}
+
+static void conn_is_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn which,
+                         uint64_t now_ms)
+{
+    struct fl_tier_conn *conn = &tier->states[shard].conns[which];
+
+    if (conn->state == FL_TIER_CONN_UP)
+        tier->counts.disconnects++;
+    conn->state = FL_TIER_CONN_DOWN;
+    conn->connect_at_ms = now_ms + backoff_ms(tier, conn->failures++);
+    if (which == FL_FAST_CONN_COMMANDS)
+        requeue_sent(&tier->states[shard]);
+}
+
+static void set_why(struct fl_tier_shard *shard, int code, const char *why)
+{
+    shard->why_code = code;
+    snprintf(shard->why, sizeof shard->why, "%s", why);
+}
+
+/* A single failed TLS handshake may be a restart of the server. */
+static bool is_permanent_error(const struct fl_tier_shard *shard, int code)
+{
+    return code == FL_E_DENIED || code == FL_E_UNSUPPORTED || code == FL_E_PROTOCOL ||
+           code == FL_E_INVALID || (code == FL_E_TLS && shard->why_code == FL_E_TLS);
+}
+
+void fl_tier__reconnect(struct fl_tier *tier, unsigned shard, const char *why, uint64_t now_ms)
+{
+    for (int conn = 0; conn < FL_FAST_CONNS; conn++) {
+        if (tier->states[shard].conns[conn].state == FL_TIER_CONN_DOWN)
+            continue;
+        tier->io->drop(tier->ctx, shard, (enum fl_fast_conn)conn, why);
+        conn_is_down(tier, shard, (enum fl_fast_conn)conn, now_ms);
+    }
+}
+
+/* The response timeout of the oldest command. */
+static uint64_t response_due_ms(const struct fl_tier_shard *shard)
+{
+    const struct fl_fast_hold *oldest;
+    uint64_t timeout_ms;
+
+    if (fl_list_is_empty(&shard->sent))
+        return UINT64_MAX;
+    oldest = hold_of(fl_list_first(&shard->sent));
+    timeout_ms = oldest->ttl_ms / RESPONSE_TIMEOUT_PART;
+    for (unsigned i = shard->conns[FL_FAST_CONN_COMMANDS].failures; i > 0; i--)
+        timeout_ms = min_u64(timeout_ms * 2, RESPONSE_TIMEOUT_MS_MAX);
+    return oldest->sent_ms + min_u64(timeout_ms, RESPONSE_TIMEOUT_MS_MAX);
+}
+
+static void connect_if_due(struct fl_tier *tier, unsigned shard, enum fl_fast_conn which,
+                           uint64_t now_ms)
+{
+    struct fl_tier_conn *conn = &tier->states[shard].conns[which];
+
+    if (conn->state != FL_TIER_CONN_DOWN || !is_wanted(&tier->states[shard], which) ||
+        now_ms < conn->connect_at_ms)
+        return;
+    conn->state = FL_TIER_CONN_CONNECTING;
+    tier->io->connect(tier->ctx, shard, which);
+}
+
+void fl_tier__tick_conns(struct fl_tier *tier, uint64_t now_ms)
+{
+    for (unsigned i = 0; i < tier->shards->n; i++) {
+        struct fl_tier_shard *shard = &tier->states[i];
+
+        if (now_ms >= response_due_ms(shard)) {
+            set_why(shard, FL_E_TIMEOUT, "request timeout");
+            fl_tier__reconnect(tier, i, shard->why, now_ms);
+        }
+        for (int conn = 0; conn < FL_FAST_CONNS; conn++)
+            connect_if_due(tier, i, (enum fl_fast_conn)conn, now_ms);
+    }
+}
+
+uint64_t fl_tier__next_conn_ms(const struct fl_tier *tier)
+{
+    uint64_t next = UINT64_MAX;
+
+    for (size_t i = 0; i < tier->shards->n; i++) {
+        const struct fl_tier_shard *shard = &tier->states[i];
+
+        next = min_u64(next, response_due_ms(shard));
+        for (int conn = 0; conn < FL_FAST_CONNS; conn++)
+            if (shard->conns[conn].state == FL_TIER_CONN_DOWN &&
+                is_wanted(shard, (enum fl_fast_conn)conn))
+                next = min_u64(next, shard->conns[conn].connect_at_ms);
+    }
+    return next;
+}
+
+void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn, int code,
+                  const char *why, uint64_t now_ms)
+{
+    conn_is_down(tier, shard, conn, now_ms);
+    if (conn == FL_FAST_CONN_COMMANDS) {
+        bool is_over = is_permanent_error(&tier->states[shard], code);
+
+        set_why(&tier->states[shard], code, why);
+        if (is_over)
+            fl_tier__act_on(tier, &tier->states[shard].unsent, is_waiting, refuse_unanswered,
+                            now_ms);
+    }
+    fl_tier_tick(tier, now_ms);
+}
+
+static void command_conn_is_up(struct fl_tier *tier, struct fl_tier_shard *shard, uint64_t now_ms)
+{
+    shard->why_code = 0;
+    while (!fl_list_is_empty(&shard->unsent))
+        fl_tier__send_now(tier, hold_of(fl_list_first(&shard->unsent)), now_ms);
+    /* After a failover, the new server may not have our keys: renew them (C44). */
+    FL_LIST_EACH(link, &shard->idle)
+    {
+        if (hold_of(link)->state == FL_FAST_GUARDING || hold_of(link)->state == FL_FAST_HELD)
+            fl_tier__schedule_command(tier, hold_of(link), now_ms);
+    }
+}
+
+void fl_tier_up(struct fl_tier *tier, unsigned shard, enum fl_fast_conn which, uint64_t now_ms)
+{
+    struct fl_tier_shard *state = &tier->states[shard];
+
+    state->conns[which].state = FL_TIER_CONN_UP;
+    if (which == FL_FAST_CONN_COMMANDS) {
+        command_conn_is_up(tier, state, now_ms);
+    } else {
+        state->conns[which].failures = 0;
+        FL_LIST_EACH(link, &state->queues)
+        tier->io->listen(tier->ctx, shard, FL_CONTAINER_OF(link, struct fl_fast_queue, link)->name,
+                         true);
+    }
+    fl_tier_tick(tier, now_ms);
+}
+
+void fl_tier_failover(struct fl_tier *tier, unsigned shard, uint64_t now_ms)
+{
+    fl_tier__reconnect(tier, shard, "another server is now the primary", now_ms);
+    fl_tier_tick(tier, now_ms);
+}
+
+void fl_tier__note_why(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_fast_fault fault,
+                       const char *error)
+{
+    struct fl_tier_shard *shard = state_of(tier, hold);
+
+    shard->why_code = fault.code;
+    snprintf(shard->why, sizeof shard->why, "%s%s%.150s", fault.remedy,
+             fault.remedy[0] != '\0' ? ": " : "", error);
+}

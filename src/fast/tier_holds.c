@@ -1,0 +1,197 @@
+/* The steps in the life of a hold: its start, its timer, its commands and its end. */
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "fast/tier_internal.h"
+
+void fl_tier__act_on(struct fl_tier *tier, struct fl_list *list,
+                     bool (*is_meant)(const struct fl_tier *tier, const struct fl_fast_hold *hold),
+                     void (*act)(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms),
+                     uint64_t now_ms)
+{
+    struct fl_list taken;
+
+    fl_list_init(&taken);
+    FL_LIST_EACH(link, list)
+    {
+        if (is_meant(tier, hold_of(link)))
+            fl_list_move(&taken, link);
+    }
+    while (!fl_list_is_empty(&taken)) {
+        struct fl_list *link = fl_list_first(&taken);
+
+        fl_list_move(list, link);
+        act(tier, hold_of(link), now_ms);
+    }
+}
+
+/* ---- Timers of holds ---- */
+
+static uint64_t due_ms(const struct fl_fast_hold *hold)
+{
+    uint64_t due = hold->place == FL_FAST_IDLE ? hold->retry_ms : UINT64_MAX;
+    uint64_t end = hold->give_up_ms;
+
+    if (hold->state == FL_FAST_GUARDING)
+        return due;
+    if (hold->state == FL_FAST_HELD)
+        end = hold->until_ms;
+    else if (hold->state == FL_FAST_WAITING && !hold->is_last)
+        end = hold->wait_until_ms;
+    else if (hold->is_quiet && hold->place == FL_FAST_SENT)
+        end = UINT64_MAX; /* stays in the list until its response arrives */
+    return due < end ? due : end;
+}
+
+void fl_tier__plan(struct fl_tier *tier, struct fl_fast_hold *hold)
+{
+    /* Cannot fail: the hold is in the heap since fl_tier__begin(). */
+    (void)fl_heap_try_set(&tier->due, &hold->due, due_ms(hold));
+}
+
+/* ---- Sending commands ---- */
+
+static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
+{
+    switch (hold->state) {
+    case FL_FAST_WAITING:
+        return hold->is_scan ? FL_FAST_SCAN : hold->is_look ? FL_FAST_LOOK : FL_FAST_ACQUIRE;
+    case FL_FAST_HELD:
+        return FL_FAST_RENEW;
+    case FL_FAST_GUARDING:
+        return FL_FAST_GUARD;
+    default:
+        return FL_FAST_RELEASE;
+    }
+}
+
+void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    bool is_text = hold->needs_text;
+
+    hold->last_command = command_for(hold);
+    hold->sent_ms = now_ms;
+    hold->is_woken = hold->needs_text = false;
+    move_to(&state_of(tier, hold)->sent, hold, FL_FAST_SENT);
+    fl_tier__plan(tier, hold);
+    tier->io->send(tier->ctx, hold->shard, hold, hold->last_command, is_text);
+}
+
+void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    struct fl_tier_shard *shard = state_of(tier, hold);
+
+    if (hold->place == FL_FAST_IDLE) {
+        hold->retry_ms = UINT64_MAX;
+        move_to(&shard->unsent, hold, FL_FAST_UNSENT);
+        if (shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP) {
+            fl_tier__send_now(tier, hold, now_ms);
+            return;
+        }
+    }
+    fl_tier__plan(tier, hold);
+}
+
+void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t at_ms)
+{
+    hold->retry_ms = at_ms;
+    fl_tier__plan(tier, hold);
+}
+
+/* ---- Starting and ending a hold ---- */
+
+int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard,
+                   enum fl_fast_state state)
+{
+    FL_REQUIRE(hold->state == FL_FAST_OVER && hold->ttl_ms != 0);
+    if (tier->is_closing)
+        return FL_E_CLOSED;
+    if (fl_heap_try_set(&tier->due, &hold->due, UINT64_MAX) < 0)
+        return FL_E_NOMEM;
+    hold->state = state;
+    hold->shard = shard;
+    hold->place = FL_FAST_IDLE;
+    hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =
+        hold->needs_text = hold->is_woken = hold->is_quiet = false;
+    hold->until_ms = 0;
+    hold->retry_ms = UINT64_MAX;
+    hold->waits_in = NULL;
+    fl_list_append(&state_of(tier, hold)->idle, &hold->place_link);
+    return FL_OK;
+}
+
+void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold)
+{
+    hold->state = FL_FAST_OVER;
+    fl_heap_remove(&tier->due, &hold->due);
+    fl_list_remove(&hold->place_link);
+}
+
+void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold)
+{
+    fl_tier__detach(tier, hold);
+    hold->handler->on_done(hold);
+}
+
+void fl_tier__tell_queued(struct fl_fast_hold *hold)
+{
+    if (hold->handler->on_queued != NULL)
+        hold->handler->on_queued(hold);
+}
+
+void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    hold->state = FL_FAST_RELEASING;
+    hold->is_quiet = true;
+    hold->give_up_ms = now_ms + hold->ttl_ms;
+    fl_tier__send_command(tier, hold, now_ms);
+}
+
+bool fl_tier__abandon(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    fl_tier__leave_queue(tier, hold, 0, now_ms);
+    if (hold->place == FL_FAST_SENT || hold->is_unsure) {
+        fl_tier__release_quietly(tier, hold, now_ms);
+        return false;
+    }
+    fl_tier__detach(tier, hold);
+    return true;
+}
+
+void fl_tier__refuse(struct fl_tier *tier, struct fl_fast_hold *hold, const struct fl_fast_why *why,
+                     uint64_t now_ms)
+{
+    bool is_over = fl_tier__abandon(tier, hold, now_ms);
+
+    hold->handler->on_acquired(hold, why);
+    if (is_over)
+        hold->handler->on_done(hold);
+}
+
+void fl_tier__refuse_as(struct fl_tier *tier, struct fl_fast_hold *hold, int code, const char *text,
+                        uint64_t now_ms)
+{
+    const struct fl_fast_why why = {.code = code, .text = text};
+
+    fl_tier__refuse(tier, hold, &why, now_ms);
+}
+
+void fl_tier__revoke(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    if (hold->state == FL_FAST_WAITING) {
+        fl_tier__refuse_as(tier, hold, FL_E_CONFLICT,
+                           "fast locks are not allowed for this name: use a strict lock", now_ms);
+        return;
+    }
+    fl_tier__release_quietly(tier, hold, now_ms);
+    hold->handler->on_lost(hold, FL_FAST_LOST_STRICT_ONLY);
+}
+
+void fl_tier__no_answer_text(struct fl_tier *tier, const struct fl_fast_hold *hold, char *out,
+                             size_t size)
+{
+    const struct fl_tier_shard *shard = &tier->states[hold->shard];
+
+    snprintf(out, size, "no answer from %.100s%s%s", tier->shards->all[hold->shard].name,
+             shard->why_code != 0 ? ": " : "", shard->why_code != 0 ? shard->why : "");
+}

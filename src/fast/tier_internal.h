@@ -1,0 +1,110 @@
+/* Shared by the files that implement tier.h. */
+#ifndef FL_FAST_TIER_INTERNAL_H
+#define FL_FAST_TIER_INTERNAL_H
+
+#include "base/alloc.h"
+#include "fast/faults.h"
+#include "fast/tier.h"
+
+/* The requests of this process that wait for a lock, in order. Only the first one sends commands.
+ * There is no order between processes. */
+struct fl_fast_queue {
+    struct fl_list bucket, link; /* by name; of the shard */
+    struct fl_list waiters;      /* of fl_fast_hold.queue */
+    unsigned shard;
+    uint64_t hash;
+    char name[];
+};
+
+static inline struct fl_fast_hold *hold_of(struct fl_list *link)
+{
+    return FL_CONTAINER_OF(link, struct fl_fast_hold, place_link);
+}
+
+static inline struct fl_tier_shard *state_of(struct fl_tier *tier, const struct fl_fast_hold *hold)
+{
+    return &tier->states[hold->shard];
+}
+
+static inline void move_to(struct fl_list *list, struct fl_fast_hold *hold,
+                           enum fl_fast_place place)
+{
+    fl_list_move(list, &hold->place_link);
+    hold->place = place;
+}
+
+static inline struct fl_fast_hold *first_waiter(const struct fl_fast_queue *queue)
+{
+    return FL_CONTAINER_OF(queue->waiters.next, struct fl_fast_hold, queue);
+}
+
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* --- tier_holds.c --- */
+
+/* Calls `act` for each hold in `list` that `is_meant` selects. Callbacks may change the list. */
+void fl_tier__act_on(struct fl_tier *tier, struct fl_list *list,
+                     bool (*is_meant)(const struct fl_tier *tier, const struct fl_fast_hold *hold),
+                     void (*act)(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms),
+                     uint64_t now_ms);
+/* Updates the timer. Call it after each change. */
+void fl_tier__plan(struct fl_tier *tier, struct fl_fast_hold *hold);
+void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+/* Schedules the next command. No effect while a command is in progress. */
+void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t at_ms);
+int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard,
+                   enum fl_fast_state state);
+/* The caller must call on_done. */
+void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold);
+void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* Must be the last step, because the owner may abandon the hold. */
+void fl_tier__tell_queued(struct fl_fast_hold *hold);
+/* Releases the lock without reporting the result. Gives up after one ttl, when the key has expired.
+ */
+void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+/* Ends a wait. Returns whether the hold has ended: then the caller must call on_done. */
+bool fl_tier__abandon(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+void fl_tier__refuse(struct fl_tier *tier, struct fl_fast_hold *hold, const struct fl_fast_why *why,
+                     uint64_t now_ms);
+void fl_tier__refuse_as(struct fl_tier *tier, struct fl_fast_hold *hold, int code, const char *text,
+                        uint64_t now_ms);
+/* Ends a hold or a wait, because the name is now reserved for the strict tier. */
+void fl_tier__revoke(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+void fl_tier__no_answer_text(struct fl_tier *tier, const struct fl_fast_hold *hold, char *out,
+                             size_t size);
+
+/* --- tier_queues.c --- */
+
+/* Joins the queue of the lock. False: the lock has no queue. */
+bool fl_tier__join_queue(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* Maximum delay until the next attempt for a held lock. */
+uint64_t fl_tier__poll_ms(struct fl_tier *tier);
+/* Joins the queue of the lock, or keeps its position. `lease_left_ms` is that of the current
+ * holder. FL_E_NOMEM. */
+int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t lease_left_ms,
+                           uint64_t now_ms);
+/* Leaves the queue. The next waiter sends its command after `next_in_ms`. */
+void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t next_in_ms,
+                          uint64_t now_ms);
+void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, uint64_t now_ms);
+
+/* --- tier_conns.c --- */
+
+void fl_tier__reconnect(struct fl_tier *tier, unsigned shard, const char *why, uint64_t now_ms);
+void fl_tier__tick_conns(struct fl_tier *tier, uint64_t now_ms);
+uint64_t fl_tier__next_conn_ms(const struct fl_tier *tier);
+void fl_tier__note_why(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_fast_fault fault,
+                       const char *error);
+
+/* --- tier_strict.c --- */
+
+bool fl_tier__is_strict(const struct fl_tier *tier, const struct fl_fast_hold *hold);
+void fl_tier__stop_guards(struct fl_tier *tier);
+void fl_tier__guard_answered(struct fl_tier *tier, struct fl_fast_hold *guard,
+                             const struct fl_fast_reply *reply, uint64_t now_ms);
+
+#endif

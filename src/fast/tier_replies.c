@@ -1,0 +1,231 @@
+/* What each response of a server means for its hold. */
+#include <stdio.h>
+
+#include "base/lease.h"
+#include "fast/tier_internal.h"
+
+/* The default for fl_fast_hold.least_ms, as a part of the ttl. */
+#define LEAST_LEASE_PART 10
+/* Delay after a temporary error of a server. */
+#define RETRY_MS_MIN 50
+#define RETRY_MS_MAX 200
+
+static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t token,
+                    uint64_t now_ms)
+{
+    const struct fl_fast_why why = {.text = ""};
+    uint64_t until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
+    uint32_t least_ms = hold->least_ms != 0 ? hold->least_ms : hold->ttl_ms / LEAST_LEASE_PART;
+
+    if (until_ms < now_ms + least_ms) {
+        tier->counts.late_grants++;
+        hold->is_unsure = true; /* the key may exist, and must be released if the retry fails */
+        fl_tier__schedule_command(tier, hold, now_ms);
+        return;
+    }
+    fl_tier__leave_queue(tier, hold, fl_tier__poll_ms(tier), now_ms);
+    hold->state = FL_FAST_HELD;
+    hold->is_unsure = false;
+    hold->token = token;
+    hold->until_ms = until_ms;
+    tier->counts.grants++;
+    fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
+    hold->handler->on_acquired(hold, &why);
+}
+
+static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
+                    const struct fl_fast_holder *holder, uint64_t now_ms)
+{
+    const struct fl_fast_why why = {.code = hold->wait_ms == 0 ? FL_E_HELD : FL_E_TIMEOUT,
+                                    .text = "another client holds the lock",
+                                    .holder = holder};
+
+    bool is_queued = hold->waits_in != NULL;
+
+    hold->is_unsure = false;
+    if (hold->is_last) {
+        fl_tier__refuse(tier, hold, &why, now_ms);
+    } else if (fl_tier__stay_in_queue(tier, hold, holder->lease_left_ms, now_ms) < 0) {
+        fl_tier__refuse_as(tier, hold, FL_E_NOMEM, fl_error_text(FL_E_NOMEM), now_ms);
+    } else {
+        if (hold->is_woken)
+            hold->retry_ms = now_ms;
+        fl_tier__plan(tier, hold);
+        if (!is_queued)
+            fl_tier__tell_queued(hold);
+    }
+}
+
+/* The key is gone or has another owner (X2). */
+static enum fl_fast_loss count_loss(struct fl_tier *tier, const struct fl_fast_hold *hold,
+                                    bool is_taken, uint64_t now_ms)
+{
+    if (now_ms < hold->until_ms)
+        ++*(is_taken ? &tier->counts.overlaps : &tier->counts.vanished);
+    return is_taken ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE;
+}
+
+static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
+                    const struct fl_fast_reply *reply, uint64_t now_ms)
+{
+    enum fl_fast_loss loss;
+
+    if (reply->type == FL_FAST_REPLY_OURS) {
+        hold->until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
+        fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
+        return;
+    }
+    loss = count_loss(tier, hold, reply->type == FL_FAST_REPLY_OTHERS, now_ms);
+    fl_tier__detach(tier, hold);
+    hold->handler->on_lost(hold, loss);
+    hold->handler->on_done(hold);
+}
+
+static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
+                     const struct fl_fast_reply *reply, uint64_t now_ms)
+{
+    struct fl_fast_why why = {.text = ""};
+
+    if (hold->last_command != FL_FAST_RELEASE) {
+        /* The release started while another command was in progress. */
+        if (hold->last_command == FL_FAST_LOOK ||
+            (hold->last_command == FL_FAST_ACQUIRE && reply->type != FL_FAST_REPLY_OURS))
+            fl_tier__finish(tier, hold);
+        else
+            fl_tier__schedule_command(tier, hold, now_ms);
+        return;
+    }
+    if (reply->type == FL_FAST_REPLY_OURS) {
+        tier->counts.releases++;
+        fl_tier__wake_queue(tier, fl_str_from(hold->name), now_ms);
+    } else if (!hold->is_unsure) { /* else an earlier release succeeded, and its response was lost
+                                    */
+        count_loss(tier, hold, reply->type == FL_FAST_REPLY_OTHERS, now_ms);
+        why = (struct fl_fast_why){.code = FL_E_LOST, .text = "the lock had already been lost"};
+    }
+    fl_tier__detach(tier, hold);
+    if (!hold->is_quiet)
+        hold->handler->on_released(hold, &why);
+    hold->handler->on_done(hold);
+}
+
+static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *error,
+                   uint64_t now_ms)
+{
+    struct fl_fast_fault fault = fl_fast_fault_of(error);
+    char text[384];
+
+    if (fault.action == FL_FAST_SEND_TEXT) {
+        hold->needs_text = true;
+        fl_tier__schedule_command(tier, hold, now_ms);
+        return;
+    }
+    fl_tier__note_why(tier, hold, fault, error);
+    if (fault.action == FL_FAST_RECONNECT) {
+        fl_tier__reconnect(tier, hold->shard, fault.remedy, now_ms);
+        fl_tier__schedule_command(tier, hold, now_ms);
+    } else if (fault.action == FL_FAST_TRY_LATER || hold->state != FL_FAST_WAITING) {
+        /* Renewals and releases are retried until the lease has expired. */
+        fl_tier__schedule_command(
+            tier, hold, now_ms + fl_random_between(&tier->random, RETRY_MS_MIN, RETRY_MS_MAX));
+    } else {
+        snprintf(text, sizeof text, "%s rejected the request: %s",
+                 tier->shards->all[hold->shard].name, state_of(tier, hold)->why);
+        fl_tier__refuse_as(tier, hold, fault.code, text, now_ms);
+    }
+}
+
+static void scanned(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_fast_page page)
+{
+    hold->scan.cursor = page.cursor;
+    if (page.cursor == 0)
+        hold->scan.shard++;
+    page.is_last = hold->scan.shard == tier->shards->n;
+    fl_tier__detach(tier, hold);
+    hold->handler->on_scanned(hold, &page);
+    hold->handler->on_done(hold);
+}
+
+static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
+                     const struct fl_fast_reply *reply, uint64_t now_ms)
+{
+    switch (reply->type) {
+    case FL_FAST_REPLY_OURS:
+        granted(tier, hold, reply->token, now_ms);
+        break;
+    case FL_FAST_REPLY_GONE:
+        fl_tier__refuse_as(tier, hold, FL_E_NOT_FOUND, "the lock is not held", now_ms);
+        break;
+    case FL_FAST_REPLY_STRICT:
+        fl_tier__revoke(tier, hold, now_ms);
+        break;
+    case FL_FAST_REPLY_PAGE:
+        scanned(tier, hold, reply->page);
+        break;
+    default:
+        refused(tier, hold, &reply->holder, now_ms);
+    }
+}
+
+#define BIT(reply) (1u << FL_FAST_REPLY_##reply)
+
+/* What each script can return. After anything else, the later replies on the connection cannot be
+ * trusted either. */
+static const unsigned replies[FL_FAST_COMMANDS] = {
+    [FL_FAST_ACQUIRE] = BIT(OURS) | BIT(OTHERS) | BIT(STRICT),
+    [FL_FAST_RENEW] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
+    [FL_FAST_RELEASE] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
+    [FL_FAST_LOOK] = BIT(GONE) | BIT(OTHERS),
+    [FL_FAST_GUARD] = BIT(OURS),
+    [FL_FAST_SCAN] = BIT(PAGE),
+};
+
+/* A server without memory still accepts commands that need none. */
+static void note_success(struct fl_tier_shard *shard, bool is_grant)
+{
+    shard->conns[FL_FAST_CONN_COMMANDS].failures = 0;
+    if (is_grant || shard->why_code != FL_E_NOSPACE)
+        shard->why_code = 0;
+}
+
+void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_reply *reply,
+                   uint64_t now_ms)
+{
+    struct fl_list *link = fl_list_first(&tier->states[shard].sent);
+    struct fl_fast_hold *hold;
+
+    if (link == NULL)
+        return; /* unexpected */
+    hold = hold_of(link);
+    if (reply->type != FL_FAST_REPLY_ERROR &&
+        (replies[hold->last_command] & (1u << reply->type)) == 0) {
+        fl_tier__reconnect(tier, shard, "Redis sent a reply that does not match the command",
+                           now_ms);
+        fl_tier_tick(tier, now_ms);
+        return;
+    }
+    if (reply->type != FL_FAST_REPLY_ERROR)
+        note_success(&tier->states[shard],
+                     hold->last_command == FL_FAST_ACQUIRE && reply->type == FL_FAST_REPLY_OURS);
+    move_to(&tier->states[shard].idle, hold, FL_FAST_IDLE);
+    if (hold->state == FL_FAST_GUARDING)
+        fl_tier__guard_answered(tier, hold, reply, now_ms);
+    else if (reply->type == FL_FAST_REPLY_ERROR)
+        failed(tier, hold, reply->error, now_ms);
+    else if (hold->state == FL_FAST_RELEASING)
+        released(tier, hold, reply, now_ms);
+    else if (fl_tier__is_strict(tier, hold) && !hold->is_look) {
+        hold->is_unsure = true; /* the prefix was added while the command was in progress */
+        fl_tier__revoke(tier, hold, now_ms);
+    } else if (hold->state == FL_FAST_HELD)
+        renewed(tier, hold, reply, now_ms);
+    else
+        answered(tier, hold, reply, now_ms);
+    fl_tier_tick(tier, now_ms);
+}
+
+void fl_tier_lock_released(struct fl_tier *tier, struct fl_str name, uint64_t now_ms)
+{
+    fl_tier__wake_queue(tier, name, now_ms);
+    fl_tier_tick(tier, now_ms);
+}

@@ -1,0 +1,203 @@
+/* The sessions that own fast locks at this gateway. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "gateway/fast_internal.h"
+
+static uint64_t now_ms(const struct fl_fast_link *link)
+{
+    return fl_loop_now_ms(link->gateway->loop);
+}
+
+/* --- Starting a request, once the session is known --- */
+
+bool fl_fast_link__has_other_owner(const struct fast_session *session, struct fl_str identity)
+{
+    return session->owner[0] != '\0' && !fl_str_equal(fl_str_from(session->owner), identity);
+}
+
+/* K2. */
+static uint32_t key_ttl_ms(const struct fast_session *session)
+{
+    return session->ttl_ms + session->ttl_ms / 2;
+}
+
+void fl_claim__begin(struct claim *claim)
+{
+    struct fl_fast *fast = claim->link->fast;
+    bool is_release = claim->hold.token != 0;
+    struct fl_quota_refusal refusal;
+    int r;
+
+    if (fl_fast_link__has_other_owner(claim->session, fl_str_from(claim->identity))) {
+        fl_claim__refuse(claim, FL_REPLY_DENIED, ANOTHER_OWNER);
+        fl_claim__free(claim);
+        return;
+    }
+    if (!is_release && fl_claim__is_over_quota(claim, false, &refusal)) {
+        fl_claim__refuse_quota(claim, &refusal);
+        fl_claim__free(claim);
+        return;
+    }
+    fl_claim__count(claim, !is_release, false);
+    fl_session_id_format(claim->session->id, claim->owner);
+    memcpy(claim->client, claim->session->client, sizeof claim->client);
+    claim->hold.ttl_ms = key_ttl_ms(claim->session);
+    claim->hold.least_ms = claim->session->ttl_ms;
+    r = is_release ? fl_fast_release_by_token(fast, &claim->hold)
+                   : fl_fast_acquire(fast, &claim->hold);
+    if (r < 0)
+        fl_claim__fail(claim, r);
+}
+
+/* --- Sessions (K1, K3): the owners of locks ---
+ *
+ * When a session first requests a fast lock, the gateway asks the leader for the session, and then
+ * to report when it has ended or has moved to another gateway. This second request stays pending
+ * and follows leader changes, so no polling is needed. */
+
+static bool has_id(const void *value, const void *key)
+{
+    const struct fast_session *session = value;
+
+    return fl_session_id_equal(session->id, *(const struct fl_session_id *)key);
+}
+
+struct fast_session *fl_fast_link__find_session(const struct fl_fast_link *link,
+                                                struct fl_session_id id)
+{
+    return fl_map_find(&link->sessions, fl_gateway__hash_session(id), has_id, &id);
+}
+
+static void session_free(struct fast_session *session)
+{
+    struct fl_fast_link *link = session->link;
+
+    FL_REQUIRE(fl_list_is_empty(&session->claims));
+    fl_router_abandon(link->gateway->router, &session->routed);
+    fl_map_remove(&link->sessions, fl_gateway__hash_session(session->id), session);
+    free(session);
+}
+
+static struct claim *first_claim(const struct fast_session *session)
+{
+    struct fl_list *at = fl_list_first(&session->claims);
+
+    return at != NULL ? FL_CONTAINER_OF(at, struct claim, in_session) : NULL;
+}
+
+/* Sends `answer` to all waiting calls, and frees the session. */
+static void end_session(struct fast_session *session, enum fl_answer answer)
+{
+    for (struct claim *claim; (claim = first_claim(session)) != NULL;) {
+        fl_claim__answer(claim, answer);
+        fl_claim__drop(claim);
+    }
+    session_free(session);
+}
+
+static void refuse_all(struct fast_session *session, enum fl_reply_status status)
+{
+    for (struct claim *claim; (claim = first_claim(session)) != NULL;) {
+        fl_claim__refuse(claim, status, "");
+        fl_claim__drop(claim);
+    }
+    session_free(session);
+}
+
+/* --- The end of a session --- */
+
+static void await_session_end(struct fast_session *session);
+
+static void on_session_end(struct fl_routed_request *routed, enum fl_routed_result how,
+                           const struct fl_reply *reply)
+{
+    struct fast_session *session = FL_CONTAINER_OF(routed, struct fast_session, routed);
+    struct fl_fast_link *link = session->link;
+
+    if (how == FL_ROUTED_STOPPED)
+        return;
+    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER)
+        end_session(session, reply->answer == FL_ANS_OK ? FL_ANS_CANCELLED : reply->answer);
+    else if (fl_router_leaderless_ms(link->gateway->router, now_ms(link)) > session->ttl_ms)
+        end_session(session, FL_ANS_SESSION_NOT_FOUND); /* without a leader, it must have expired */
+    else
+        await_session_end(session);
+}
+
+static void await_session_end(struct fast_session *session)
+{
+    struct fl_request request = {.type = FL_REQ_AWAIT_SESSION_END, .session = session->id};
+    struct fl_fast_link *link = session->link;
+
+    session->routed.done = on_session_end;
+    if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
+                       FL_ROUTE_LEADER, 0) < 0)
+        refuse_all(session, FL_REPLY_BUSY); /* without this request, we would not notice the
+                                             * session's end */
+}
+
+/* --- Information about a session --- */
+
+static void on_session_info(struct fl_routed_request *routed, enum fl_routed_result how,
+                            const struct fl_reply *reply)
+{
+    struct fast_session *session = FL_CONTAINER_OF(routed, struct fast_session, routed);
+
+    if (how == FL_ROUTED_STOPPED)
+        return;
+    if (how != FL_ROUTED_REPLIED || reply->status != FL_REPLY_ANSWER) {
+        refuse_all(session, how == FL_ROUTED_REPLIED ? reply->status : FL_REPLY_NOT_LEADER);
+        return;
+    }
+    if (reply->answer != FL_ANS_OK) {
+        end_session(session, reply->answer);
+        return;
+    }
+    session->ttl_ms = reply->ttl_ms;
+    snprintf(session->client, sizeof session->client, "%.*s", FL_STR_ARGS(reply->holder_client));
+    snprintf(session->owner, sizeof session->owner, "%.*s", FL_STR_ARGS(reply->text));
+    FL_LIST_EACH(at, &session->claims)
+    {
+        fl_claim__begin(FL_CONTAINER_OF(at, struct claim, in_session));
+    }
+    await_session_end(session);
+}
+
+struct fast_session *fl_fast_link__get_session(struct fl_fast_link *link, struct fl_session_id id)
+{
+    struct fl_request request = {.type = FL_REQ_GET_SESSION, .session = id};
+    struct fast_session *session = fl_fast_link__find_session(link, id);
+
+    if (session != NULL)
+        return session;
+    session = fl_xcalloc(1, sizeof *session);
+    session->link = link;
+    session->id = id;
+    fl_list_init(&session->claims);
+    session->routed.done = on_session_info;
+    if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
+                       FL_ROUTE_LEADER, 0) < 0) {
+        free(session);
+        return NULL;
+    }
+    fl_map_insert(&link->sessions, fl_gateway__hash_session(id), session);
+    return session;
+}
+
+void fl_fast_link__free_sessions(struct fl_fast_link *link)
+{
+    size_t cursor = 0;
+    struct fast_session *session;
+
+    while ((session = fl_map_next(&link->sessions, &cursor)) != NULL) {
+        for (struct claim *claim; (claim = first_claim(session)) != NULL;)
+            fl_claim__drop(claim);
+        fl_router_abandon(link->gateway->router, &session->routed);
+        free(session);
+    }
+    fl_map_deinit(&link->sessions);
+}
