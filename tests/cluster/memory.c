@@ -79,6 +79,28 @@ static void ignore_loss(void *ctx, struct fl_lock *lock, enum fl_lost_cause caus
     (void)ctx, (void)lock, (void)cause, (void)by, (void)reason;
 }
 
+/* A set with a lease, and a newest-only wait for one of its names. The names are new each time. */
+static int use_kinds(struct fl_client *client)
+{
+    const struct fl_acquire_options lease = {.lease_ms = 600000, .value = "mine"};
+    const struct fl_acquire_options newest = {.wait_ms = 1, .newest_only = true};
+    char name[FL_LEASE_ID_SIZE];
+    const struct fl_set_member members[] = {{.name = name}, {.name = name + 1}};
+    struct fl_lock *lock = NULL, *refused = NULL;
+    int r = fl_lease_new_id(name);
+
+    if (r == 0)
+        r = fl_acquire_all(client, members, 2, &lease, &lock, NULL);
+    if (r == 0)
+        r = fl_acquire(client, name, &newest, &refused, NULL);
+    if (r == FL_E_TIMEOUT)
+        r = fl_extend(lock, 700000, NULL);
+    if (r == 0)
+        r = fl_release(lock, NULL);
+    fl_lock_free(lock);
+    return r;
+}
+
 static int use(const char *endpoint, long n)
 {
     const struct fl_acquire_options wanted = {
@@ -103,6 +125,8 @@ static int use(const char *endpoint, long n)
         r = fl_list_names(client, "memory/", NULL, 3, &listing, &error);
     if (r == 0)
         r = fl_release(lock, &error);
+    if (r == 0 && wanted.tier == FL_STRICT)
+        r = use_kinds(client);
     fl_description_free(description);
     fl_listing_free(listing);
     fl_lock_free(lock);

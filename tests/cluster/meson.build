@@ -3,6 +3,7 @@ python = find_program('/usr/bin/python3')
 foreach name, seconds : {
     'cli_run': 20,
     'cli_cluster': 20,
+    'cli_kinds': 10,
     'http_api': 15,
     'oncall': 15,
     'revocation': 40,

@@ -10,7 +10,10 @@ FENCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "f
 
 def fails(*arguments):
     """Of the claims that pass, two are outside a transaction, and one is inside."""
-    done = subprocess.run([sys.argv[1], *arguments], stderr=subprocess.PIPE, text=True)
+    with subprocess.Popen([os.path.join(os.environ["FENCELOCK_BIN"], "fencelock"), "test-node"],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
+        env = dict(os.environ, FENCELOCK_ENDPOINTS=node.stdout.readline().strip())
+        done = subprocess.run([sys.argv[1], *arguments], env=env, stderr=subprocess.PIPE, text=True)
     print(done.stderr)
     return done.returncode != 0 or done.stderr.count("warning: a claim outside a transaction") != 2
 

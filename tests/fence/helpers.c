@@ -41,6 +41,75 @@ static char *read_file(const char *path)
     return text;
 }
 
+/* What a later holder may claim, and what that means for the lock of acquire_set(). */
+static const struct {
+    const char *resource;
+    int code;
+} later_claims[] = {{"written", FL_E_STALE},
+                    {"read", FL_E_STALE},
+                    {"gpu", FL_E_STALE},
+                    {"gpu\0370", FL_E_STALE},
+                    {"gpu\0371", 0}};
+#define N_LATER_CLAIMS (sizeof later_claims / sizeof later_claims[0])
+
+/* A lease, which needs no open client. Its token is above 1. */
+static struct fl_lock *acquire_set(void)
+{
+    const struct fl_set_member members[] = {{.name = "written"},
+                                            {.name = "read", .mode = FL_SHARED},
+                                            {.name = "gpu", .mode = FL_COUNTED, .limit = 2}};
+    struct fl_client *client;
+    struct fl_lock *lock;
+
+    if (fl_client_new(NULL, &(struct fl_client_options){.timeout_ms = 60000}, &client, NULL) < 0 ||
+        fl_acquire(client, "first", NULL, &lock, NULL) < 0)
+        exit(1);
+    fl_lock_free(lock);
+    if (fl_acquire_all(client, members, 3, &(struct fl_acquire_options){.lease_ms = 3600000}, &lock,
+                       NULL) < 0)
+        exit(1);
+    fl_client_free(client);
+    return lock;
+}
+
+static void try_sqlite_set(sqlite3 *db)
+{
+    struct fl_lock *lock = acquire_set();
+    struct fl_error_info error;
+
+    expect("a set in autocommit", fl_sqlite_fence(db, lock, &error), FL_E_INVALID, &error);
+    for (size_t i = 0; i < N_LATER_CLAIMS; i++) {
+        exec_or_die(db, "BEGIN IMMEDIATE");
+        expect("a set", fl_sqlite_fence(db, lock, &error), 0, &error);
+        expect("it claims", fl_sqlite_check(db, "gpu\0370", fl_lock_token(lock), &error), 0,
+               &error);
+        expect("not as a reader", fl_sqlite_claim(db, "read", 1, &error), 0, &error);
+        fl_sqlite_claim(db, later_claims[i].resource, fl_lock_token(lock) + 1, NULL);
+        expect("after a later claim", fl_sqlite_fence(db, lock, &error), later_claims[i].code,
+               &error);
+        exec_or_die(db, "ROLLBACK");
+    }
+    fl_lock_free(lock);
+}
+
+static void try_postgresql_set(PGconn *db)
+{
+    struct fl_lock *lock = acquire_set();
+    struct fl_error_info error;
+
+    expect("a set in autocommit", fl_pq_fence(db, lock, &error), FL_E_INVALID, &error);
+    for (size_t i = 0; i < N_LATER_CLAIMS; i++) {
+        PQclear(PQexec(db, "BEGIN"));
+        expect("a set", fl_pq_fence(db, lock, &error), 0, &error);
+        expect("it claims", fl_pq_check(db, "written", fl_lock_token(lock), &error), 0, &error);
+        expect("not a counted name", fl_pq_claim(db, "gpu", 1, &error), 0, &error);
+        fl_pq_claim(db, later_claims[i].resource, fl_lock_token(lock) + 1, NULL);
+        expect("after a later claim", fl_pq_fence(db, lock, &error), later_claims[i].code, &error);
+        PQclear(PQexec(db, "ROLLBACK"));
+    }
+    fl_lock_free(lock);
+}
+
 static void try_sqlite(const char *fence)
 {
     struct fl_error_info error;
@@ -70,6 +139,7 @@ static void try_sqlite(const char *fence)
     exec_or_die(db, "ROLLBACK");
     fl_sqlite_claim(other, "r", 6, NULL);
     expect("the older one then", fl_sqlite_check(db, "r", 5, &error), FL_E_STALE, &error);
+    try_sqlite_set(db);
     sqlite3_close(other);
     sqlite3_close(db);
 }
@@ -84,6 +154,7 @@ static void try_postgresql(const char *conninfo)
         exit(1);
     }
     PQclear(PQexec(db, "DELETE FROM fencelock.fence"));
+    try_postgresql_set(db);
     expect("unclaimed", fl_pq_check(db, "r", 5, &error), FL_E_NOT_FOUND, &error);
     expect("claim", fl_pq_claim(db, "r", 5, &error), 0, &error);
     expect("check in autocommit", fl_pq_check(db, "r", 5, &error), FL_E_INVALID, &error);

@@ -7,9 +7,11 @@ endforeach
 
 helpers = executable('helpers', 'helpers.c',
     include_directories: public_inc,
-    dependencies: [dependency('libpq'), dependency('sqlite3')])
+    dependencies: [dependency('libpq'), dependency('sqlite3'), fencelock_dep])
 test('fence_helpers', find_program('/usr/bin/python3'),
     args: [files('fence_helpers.py'), helpers],
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [fencelock_tool, fencelockd],
     suite: 'fence', timeout: 300)
 
 # The paused holder, with and without the fence: the story that the README tells.

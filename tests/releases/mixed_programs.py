@@ -54,6 +54,19 @@ class Mixed(unittest.TestCase):
                 seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
                 self.assertEqual(fields - seen, set())
 
+    def test_a_released_node_grants_nothing_without_its_option(self):
+        old = pathlib.Path(released.build("4a3fb76")).resolve()
+        nodes = self.enterContext(subprocess.Popen(
+            [old / "bin/fencelock", "dev", "--nodes", "1", "--port", "0", "--json"], stdout=subprocess.PIPE))
+        self.addCleanup(nodes.terminate)
+        env = dict(os.environ, FENCELOCK_ENDPOINTS=json.loads(nodes.stdout.readline())["endpoints"])
+        tool, file = BUILD / "bin/fencelock", self.scratch() / "lock"
+        for option in "--also=b", "--value=v", "--newest-only", "--lease=1h", "--at-least=1h":
+            done = subprocess.run([tool, "acquire", "a", "--wait=1m", option, "--hold-session", file], env=env,
+                                  capture_output=True, text=True)
+            self.assertEqual((done.returncode, "upgrade all nodes" in done.stderr), (70, True), done.stderr)
+        self.assertEqual(json.loads(subprocess.check_output([tool, "history", "a", "--json"], env=env))["holds"], [])
+
     def test_released_examples_and_packages_with_new_nodes(self):
         for _, old in self.releases():
             both = self.scratch()  # `fencelock dev` starts the daemon that lies beside it

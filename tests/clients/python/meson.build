@@ -1,5 +1,5 @@
 python_needs = [python_installed, fencelock_tool, fencelockd]
-python_cases = ['-m', 'unittest', '-v', 'threads', 'tasks', 'processes']
+python_cases = ['-m', 'unittest', '-v', 'threads', 'tasks', 'processes', 'leases']
 cases_environment = python_environment + {'PYTHONPATH': python_installed.full_path() + ':' + meson.current_source_dir()}
 test('client_python', system_python,
     args: python_cases + ['page'],

@@ -1,0 +1,44 @@
+"""Leases and sets, where Python has its own ways: exit, garbage collection, `with`, arguments."""
+import pickle
+
+import fencelock
+from rig import Case
+
+
+class Leases(Case):
+    def test_a_lease_outlasts_its_process_and_ends_with_a_block(self):
+        lease_id = self.output("""
+            import warnings
+            warnings.simplefilter("always")
+            sys.stderr = sys.stdout
+            client.lock(name + "/dropped", lease=3600).acquire()
+            kept = client.lock(name, lease=3600).acquire()
+            print(kept.lease_id)""")
+        self.assertEqual([found.kind for found in self.client.names(self.name)], ["lease", "lease"])
+        with self.client.lock(self.name, lease_id=lease_id) as lock:
+            self.assertEqual(self.tokens(), [lock.token])
+        self.assertEqual(self.tokens(), [])
+
+    def test_a_failed_release_can_be_repeated_and_hides_no_error(self):
+        lock = self.client.lock(self.name, lease=3600).acquire()
+        with self.assertLogs("fencelock"), self.assertRaises(KeyError), self.client.lock(self.name + "/b", lease=3600):
+            self.client.close()
+            raise KeyError
+        for _ in range(2):
+            self.assertRaises(fencelock.ClientClosed, lock.release)
+
+    def test_a_set_takes_any_collection_and_its_mode_from_the_options(self):
+        names = [self.name + "/b", fencelock.Member(self.name)]
+        with self.client.lock_all(iter(names), shared=True, value="moving") as lock:
+            self.assertEqual(lock.members, (names[1], fencelock.Member(names[0], shared=True)))
+            with self.assertRaises(fencelock.LockTimeout) as refusal:
+                self.client.lock(self.name).acquire()
+        self.assertEqual(pickle.loads(pickle.dumps(refusal.exception)).holder.value, "moving")
+
+    def test_mistakes_are_named(self):
+        for field, names, options in [("names", "ab", {}), ("names", {"a": "shared"}, {}), ("names", None, {}),
+                                      ("name", ["a", 7], {}), ("name", ["a", ""], {}), ("value", ["a"], {"value": 7}),
+                                      ("lease_ms", ["a"], {"lease": 0}), ("newest_only", ["a"], {"newest_only": "no"})]:
+            with self.assertRaises(fencelock.InvalidArgument) as refusal:
+                self.client.lock_all(names, **options).acquire()
+            self.assertEqual(refusal.exception.field, field)

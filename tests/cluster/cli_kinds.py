@@ -1,0 +1,158 @@
+"""Sets, leases, values, slots and newest-only with the tool, on two clusters of one node."""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+
+from cluster import PATIENCE, TOOL, Cluster, free_ports, wait_for
+
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/locks.md"
+SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"]
+
+
+class Kinds(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(nodes=1, clusters=2))
+        cls.cluster.tool("placement", "move", "far/", "c2", "--timeout", "60s", check=True)
+
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.file, self.name = self.dir / "lock", f"far/{self._testMethodName}"
+
+    def tool(self, command, *arguments, code=0, saying=""):
+        done = self.cluster.tool(command, "--timeout", "60s", *map(str, arguments))
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.assertIn(saying, done.stderr)
+        return done.stdout
+
+    def json(self, *arguments, **expected):
+        return json.loads(self.tool(*arguments, "--json", **expected))
+
+    def lease(self, *options, **expected):
+        return self.json("acquire", self.name, "--lease", "1h", "--hold-session", self.file, *options, **expected)
+
+    def start(self, *arguments):
+        process = self.enterContext(self.cluster.start(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.addCleanup(process.kill)
+        return process
+
+    def in_use(self):
+        return [item["name"] for item in self.json("ls", self.name)["names"]]
+
+    def await_waiters(self, count):
+        wait_for(lambda: self.json("describe", self.name)["waiter_count"] == count, f"{count} waiters")
+
+    def test_the_lines_of_the_page_work(self):
+        for name in "transfer", "train", "deploy":
+            (self.dir / name).write_text(f"#!/bin/sh\necho {name}:$CUDA_VISIBLE_DEVICES\n")
+            (self.dir / name).chmod(0o755)
+        script = "".join(re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.S))
+        script = script.replace("127.0.0.1:3364", self.cluster.nodes["c1", 1]["http"])
+        env = dict(self.cluster.env, PATH=f"{os.path.dirname(os.path.abspath(TOOL))}:{os.environ['PATH']}")
+        said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)
+        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true.*train:0\ndeploy:')
+        self.assertFalse(self.json("describe", "report")["held"])
+
+    def test_a_value_is_shown_everywhere_as_text(self):
+        value = "OPS-412\n\x1b[2J"
+        self.lease("--value", value)
+        for command in "describe", "ls", "history":
+            self.assertIn(r"ops-412\x0a\x1b[2j", self.tool(command, self.name).lower())
+            self.assertIn(r"ops-412\n\u001b[2j", self.tool(command, self.name, "--json").lower())
+        self.assertIn(r"ops-412\x0a", self.start("watch", self.name).stdout.readline().lower())
+        for options in [], ["--lease", "1m"]:
+            told = self.json("acquire", self.name, "--hold-session", self.dir / "b", *options, code=75, saying="OPS")
+            self.assertEqual((told["holder"]["value"], (self.dir / "b").exists()), (value, False))
+
+    def test_the_file_of_a_lease_is_overwritten_only_after_its_end(self):
+        token = self.lease()["token"]
+        for options in [], ["--lease", "1m"]:
+            self.tool("acquire", "other", "--hold-session", self.file, *options, code=70, saying="stores a lease")
+        self.tool("force-release", self.name, "--token", token, "--reason", "over", saying="not told")
+        self.tool("extend", self.file, code=76)
+        self.tool("force-release", self.name, "--token", self.lease()["token"], "--reason", "over")
+        self.tool("release", self.file, code=76)
+        self.assertFalse(self.file.exists())
+
+    def test_an_acquire_without_an_answer_can_be_repeated(self):
+        self.lease("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "200ms", code=69, saying="may be held")
+        unanswered = self.file.read_text()
+        first = self.lease()
+        self.assertIn(first["lease_id"], unanswered)
+        self.file.write_text(unanswered)
+        self.assertEqual(self.lease()["token"], first["token"])
+        by_id = "--lease-id", first["lease_id"], "--name", self.name
+        self.assertGreater(self.json("extend", *by_id, "--lease", "2h")["lease_left_ms"], 3_600_000)
+        self.tool("release", *by_id)
+        self.file.write_text(unanswered)
+        self.assertGreater(self.lease()["token"], first["token"])
+        self.file.write_text(self.file.read_text(), encoding="utf-8-sig", newline="\r\n")
+        self.tool("release", self.file)
+        self.assertEqual(self.in_use(), [])
+
+    def test_a_killed_wait_for_a_lease_leaves_the_queue(self):
+        self.lease()
+        wait = self.start("acquire", self.name, "--lease", "1h", "--wait", "1h", "--hold-session", self.dir / "b")
+        self.await_waiters(1)
+        wait.kill()
+        self.await_waiters(0)
+        self.tool("release", self.dir / "b")
+
+    def test_slots_reach_the_command_and_the_file(self):
+        self.assertEqual(self.lease("--limit", "4")["slot"], 0)
+        self.assertIn("\nFENCELOCK_SLOT=0\n", self.file.read_text())
+        self.assertEqual(self.tool("run", self.name, "--limit", "4", "--also-limit", "far/a=b=2", *SLOTS), "1/1 0\n")
+        self.assertEqual(self.tool("run", self.name, "--limit", "4", "--", TOOL, "run", "inner", *SLOTS), "none/none\n")
+
+    def test_a_lost_set_keeps_its_other_names_until_the_release(self):
+        other = f"{self.name}/b"
+        token = self.json("acquire", self.name, "--also-shared", other, "--ttl", "2m", "--hold-session", self.file)
+        self.tool("force-release", self.name, "--token", token["token"], "--reason", "stuck")
+        wait_for(lambda: "FENCELOCK_LOST" in self.file.read_text(), "the loss")
+        self.assertEqual(self.json("describe", other)["mode"], "shared")
+        self.tool("release", self.file, code=76)
+        wait_for(lambda: not self.in_use(), "the release")
+
+    def test_only_the_newest_deploy_runs(self):
+        self.lease()
+        deploy = "run", self.name, "--wait", "1h", "--ttl", "2m", "--newest-only", "--", "echo", "ran"
+        old = self.start(*deploy)
+        self.await_waiters(1)
+        new = self.start(*deploy)
+        self.assertIn("superseded", old.communicate(timeout=PATIENCE)[1])
+        self.tool("release", self.file)
+        self.assertEqual((old.returncode, new.communicate(timeout=PATIENCE)[0]), (75, "ran\n"))
+
+    def test_an_operator_sees_and_ends_a_minimum_hold(self):
+        self.tool("run", self.name, "--at-least", "2d", "--client-name", "cron-1", "--", "true")
+        self.tool("run", self.name, "--", "true", code=75, saying="by the minimum hold of cron-1")
+        for command in "describe", "ls":
+            self.assertRegex(self.tool(command, self.name), "cron-1 +min_hold")
+        [blocker] = self.json("describe", self.name)["blockers"]
+        self.tool("force-release", self.name, "--token", blocker["token"], "--reason", "again")
+        self.tool("run", self.name, "--", "true")
+
+    def test_a_list_says_that_it_was_cut(self):
+        self.lease("--also", f"{self.name}/b")
+        cut = self.json("ls", self.name, "--max", "1", saying="--max")
+        self.assertEqual((len(cut["names"]), cut["more"]), (1, True))
+        self.assertFalse(self.json("ls", self.name, "--max", "2")["more"])
+
+    def test_refusals_name_their_cause_and_leave_nothing(self):
+        for options, saying in [(["--lease", "0"], "1s to 30d"), (["--lease", "31d"], "1s to 30d"),
+                                (["--lease", "1h", "--ttl", "5s"], "--ttl"), (["--also", self.name], "twice"),
+                                (["--lease", "1h", "--tier", "fast"], "STRICT"), (["--also-limit", "gpu"], "NAME=N"),
+                                ([f"--also=n{i}" for i in range(64)], "at most 64")]:
+            self.tool("acquire", self.name, "--hold-session", self.file, *options, code=64, saying=saying)
+        self.lease("--also", "near", code=70, saying="near")
+        self.tool("run", "near", "--also", self.name, "--", "true", code=70, saying=self.name)
+        self.tool("run", self.name, "--", TOOL, "run", "far/a", "--also", self.name, *SLOTS, code=64, saying="outer")
+        self.assertEqual((self.in_use(), self.file.exists()), ([], False))
+
+
+if __name__ == "__main__":
+    unittest.main()
