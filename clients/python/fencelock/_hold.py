@@ -127,7 +127,9 @@ class Hold(Call):
         if self.worker_ids and self.connection.closer_id not in self.worker_ids:
             lib.fl_lock_delay_close(self.result)
         self._cause = lost_cause(cause, decode(by), decode(reason))
-        self.forget()
+        keeps_names = self._cause.name in ("force_release", "session_unknown") and lib.fl_lock_member(self.result, 1)
+        if not keeps_names:  # else garbage collection would release the rest of the set
+            self.forget()
         if self.interrupt is not None:
             self.interrupt()
         self._losses.call(self.lost_listener, self._cause)

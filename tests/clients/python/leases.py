@@ -1,8 +1,10 @@
 """Leases and sets, where Python has its own ways: exit, garbage collection, `with`, arguments."""
+import gc
 import pickle
+import threading
 
 import fencelock
-from rig import Case
+from rig import PATIENCE, Case
 
 
 class Leases(Case):
@@ -34,6 +36,15 @@ class Leases(Case):
             with self.assertRaises(fencelock.LockTimeout) as refusal:
                 self.client.lock(self.name).acquire()
         self.assertEqual(pickle.loads(pickle.dumps(refusal.exception)).holder.value, "moving")
+
+    def test_garbage_collection_does_not_release_the_rest_of_a_lost_set(self):
+        lost = threading.Event()
+        lock = self.client.lock_all([self.name, self.name + "/b"], on_lost=lambda _: lost.set()).acquire()
+        self.node.lose(self.name + "/b")
+        self.assertTrue(lost.wait(PATIENCE))
+        del lock
+        gc.collect()
+        self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.2).acquire)
 
     def test_mistakes_are_named(self):
         for field, names, options in [("names", "ab", {}), ("names", {"a": "shared"}, {}), ("names", None, {}),
