@@ -1,24 +1,16 @@
 package fencelock
 
-/*
-#include "callbacks.h"
-
-// cgo cannot name on_error, a member of an anonymous union.
-static struct fl_election_options election_options(void *key, uint32_t max_hold_ms)
-{
-	return (struct fl_election_options){.on_elected = fencelockElected, .on_deposed = (void *)fencelockDeposed,
-		.on_error = (void *)fencelockElectionError, .ctx = key, .max_hold_ms = max_hold_ms};
-}
-*/
-import "C"
-
 import (
 	"context"
 	"errors"
-	"runtime"
+	"log"
 	"sync"
+	"sync/atomic"
 	"time"
-	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
 
 // Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
@@ -36,7 +28,7 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 		return err
 	}
 	for {
-		lock, err := c.acquire(ctx, name, wanted)
+		lock, err := c.acquire(ctx, wanted)
 		if err == nil {
 			err = lock.run(ctx, work)
 			if !errors.As(err, new(*LockLost)) && !errors.As(err, new(*Unavailable)) {
@@ -59,16 +51,19 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 // isTemporary says whether a candidate retries after this error of an acquire.
 func (c *Client) isTemporary(err error) bool {
 	switch codeOf(err) {
-	case C.FL_OK, C.FL_E_INVALID, C.FL_E_DENIED, C.FL_E_HELD, C.FL_E_TIMEOUT: // FL_OK: an error of the context
+	case fault.None, fault.Invalid, fault.Denied, fault.Held, fault.Timeout: // None: an error of the context
 		return false
-	case C.FL_E_CREDENTIAL, C.FL_E_TLS, C.FL_E_PROTOCOL, C.FL_E_UNSUPPORTED:
+	case fault.Credential, fault.TLS, fault.Protocol, fault.Unsupported:
 		return c.wasConnected.Load()
 	}
 	return true
 }
 
-// ElectionOptions are optional. The listeners run in order, on one goroutine. If OnElected still runs half a second after
-// a loss, OnDeposed runs on another goroutine, and again after OnElected has returned.
+// How long a loss waits for OnElected to return.
+const electedPatience = 500 * time.Millisecond
+
+// ElectionOptions are optional. The listeners run in order, and OnDeposed once for each loss. If OnElected still runs half a
+// second after a loss, it counts as the work, and OnDeposed runs beside it. So after a slow preparation, check IsLeader.
 type ElectionOptions struct {
 	OnElected func(token uint64)
 	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
@@ -78,71 +73,118 @@ type ElectionOptions struct {
 
 // Election is a candidate for programs that ask whether they lead. Client.Lead runs a function instead.
 type Election struct {
-	name    string
-	call    *call // ends when the election is closed
-	handle  *C.struct_fl_election
+	client  *Client
+	wanted  lockOptions
+	options ElectionOptions
+	stop    func()
 	closing sync.Once
+	term    atomic.Pointer[term] // nil: not the leader. Who removes a term ends it.
+}
+
+// term is one leadership.
+type term struct {
+	*Lock
+	ended chan struct{}
+}
+
+func (t *term) end() error {
+	defer close(t.ended)
+	return publicError(t.hold.Release())
 }
 
 // NewElection makes this process a candidate, until the election or the client is closed.
 func (c *Client) NewElection(name string, options ElectionOptions) (*Election, error) {
-	if options.MaxHold < 0 {
-		return nil, negativeArgument("MaxHold")
+	wanted, err := newLockOptions(name, []LockOption{Wait(Forever), MaxHold(options.MaxHold), OnError(options.OnError)})
+	if err == nil {
+		err = backend.Check(&wanted.AcquireRequest)
 	}
-	if options.OnError == nil {
-		options.OnError = errorLogger(name)
+	if err == nil && c.State() == Closed {
+		err = fault.ErrClosed
 	}
-	text := newText(name)
-	defer free(text)
-	k := c.newCall(options.notify)
-	e := &Election{name: name, call: k}
-	if err := k.start(func(key unsafe.Pointer, info *errorInfo) C.int {
-		native := C.election_options(key, milliseconds(options.MaxHold))
-		code := C.fl_election_new(c.handle, text, &native, &e.handle, info)
-		if code == C.FL_OK {
-			c.elections.Store(e, nil)
-		}
-		return code
-	}); err != nil {
-		k.free()
-		return nil, err
+	if err != nil {
+		return nil, publicError(err)
 	}
-	runtime.SetFinalizer(e, func(e *Election) { C.fl_election_free(e.handle) }) // the client refers to it until Close
-	go func() {
-		_ = k.wait(context.Background())
-		k.free()
-	}()
+	ctx, stop := context.WithCancel(context.Background())
+	e := &Election{client: c, wanted: wanted, options: options, stop: stop}
+	go e.campaign(ctx)
 	return e, nil
 }
 
+func (e *Election) campaign(ctx context.Context) {
+	for {
+		switch lock, err := e.client.acquire(ctx, e.wanted); {
+		case err == nil:
+			e.lead(ctx, &term{lock, make(chan struct{})})
+		case ctx.Err() != nil || e.client.State() == Closed:
+			return
+		default:
+			e.wanted.onError(err)
+			clock.Sleep(ctx, clock.Between(200*time.Millisecond, time.Second), nil)
+		}
+	}
+}
+
+func (e *Election) lead(ctx context.Context, t *term) {
+	t.hold.DelayClose()
+	if e.term.Store(t); ctx.Err() != nil { // Close may have missed this term
+		_ = e.Resign()
+		return
+	}
+	returned := make(chan struct{})
+	go e.awaitLoss(t, returned)
+	if e.options.OnElected != nil {
+		e.options.OnElected(t.Token())
+	}
+	close(returned)
+	<-t.ended
+}
+
+func (e *Election) awaitLoss(t *term, returned <-chan struct{}) {
+	select {
+	case <-t.lost:
+	case <-t.ended:
+	}
+	if !e.term.CompareAndSwap(t, nil) {
+		return // resigned
+	}
+	select {
+	case <-returned:
+	case <-time.After(electedPatience):
+		log.Printf("fencelock: lost %s while OnElected still runs: it must stop, and start no work", t.name)
+	}
+	if e.options.OnDeposed != nil {
+		e.options.OnDeposed(t.cause.Cause)
+	}
+	_ = t.end()
+}
+
+func (e *Election) lock() *Lock {
+	if t := e.term.Load(); t != nil {
+		return t.Lock
+	}
+	return &Lock{}
+}
+
 // Name returns the name of the election.
-func (e *Election) Name() string { return e.name }
+func (e *Election) Name() string { return e.wanted.Name }
 
 // IsLeader says whether this process leads, and its lease lasts for longer than need. It sends nothing.
 func (e *Election) IsLeader(need time.Duration) bool {
-	defer runtime.KeepAlive(e)
-	return bool(C.fl_election_is_leader(e.handle, milliseconds(need)))
+	return e.lock().Remaining() > clock.Max(need, 0)
 }
 
 // Token returns the fencing token of the current leadership; 0: not the leader.
-func (e *Election) Token() uint64 {
-	defer runtime.KeepAlive(e)
-	return uint64(C.fl_election_token(e.handle))
-}
+func (e *Election) Token() uint64 { return e.lock().Token() }
 
 // Progress reports progress: the time of MaxHold starts again.
-func (e *Election) Progress() {
-	defer runtime.KeepAlive(e)
-	C.fl_election_progress(e.handle)
-}
+func (e *Election) Progress() { e.lock().Progress() }
 
 // Resign passes the leadership to the next candidate, and joins the end of the queue. It waits for at most Options.Timeout.
 func (e *Election) Resign() error {
-	defer runtime.KeepAlive(e)
-	_, err := e.call.client.newCall(nil).run(context.Background(), func(key unsafe.Pointer, _ *errorInfo) C.int {
-		return C.fl_election_resign_async(e.handle, onDone, key)
-	})
-	return err
+	if t := e.term.Swap(nil); t != nil {
+		return t.end()
+	}
+	return nil
 }
 
 // Close resigns or stops being a candidate. It waits for at most Options.Timeout.
@@ -151,8 +193,7 @@ func (e *Election) Close() {
 		return
 	}
 	e.closing.Do(func() {
-		C.fl_election_close_async(e.handle, onDone, e.call.key)
-		<-e.call.done
-		e.call.client.elections.Delete(e)
+		e.stop()
+		_ = e.Resign()
 	})
 }

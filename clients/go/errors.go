@@ -1,14 +1,13 @@
 package fencelock
 
-// #include "fencelock.h"
-import "C"
-
 import (
 	"context"
 	"errors"
 	"fmt"
 	"log"
 	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
 
 // Failure is part of every error of this package: errors.As finds a *Failure in each.
@@ -66,14 +65,16 @@ const (
 	LostClientClosed   LostCause = "client_closed"   // this program called Client.Close
 )
 
-func lostCause(cause uint32) LostCause { return LostCause(C.GoString(C.fl_lost_cause_name(cause))) }
+func lockLost(format string, arguments ...any) *LockLost {
+	return &LockLost{Failure: Failure{Code: fault.Lost, Reason: "LOST", Message: fmt.Sprintf(format, arguments...)}}
+}
 
-func newLoss(name string, cause uint32, by, reason string) *LockLost {
-	loss := lockLost("%s: %s", name, C.GoString(C.fl_lost_cause_text(cause)))
-	if by != "" || reason != "" {
-		loss.Message += fmt.Sprintf(" (%s: %s)", by, reason)
+func newLoss(name string, from fault.Loss) *LockLost {
+	loss := lockLost("%s: %s", name, from.Cause.Text)
+	if from.By != "" || from.Reason != "" {
+		loss.Message += fmt.Sprintf(" (%s: %s)", from.By, from.Reason)
 	}
-	loss.Cause, loss.By, loss.ByReason = lostCause(cause), by, reason
+	loss.Cause, loss.By, loss.ByReason = LostCause(from.Cause.Name), from.By, from.Reason
 	return loss
 }
 
@@ -108,7 +109,7 @@ type InvalidArgument struct {
 }
 
 func invalidArgument(field, message string) error {
-	return &InvalidArgument{Failure{Code: C.FL_E_INVALID, Reason: "INVALID_ARGUMENT", Message: message}, field}
+	return &InvalidArgument{Failure{Code: fault.Invalid, Reason: "INVALID_ARGUMENT", Message: message}, field}
 }
 
 func nilArgument(field string) error { return invalidArgument(field, field+" must not be nil") }
@@ -117,7 +118,7 @@ func negativeArgument(field string) error {
 	return invalidArgument(field, field+" must not be negative")
 }
 
-// codeOf returns FL_OK for an error of another package.
+// codeOf returns None for an error of another package.
 func codeOf(err error) int {
 	failure := &Failure{}
 	errors.As(err, &failure)
@@ -136,34 +137,27 @@ func errorLogger(name string) func(error) {
 	}
 }
 
-// errorOfCode is for native functions that return only a code.
-func errorOfCode(code C.int) error {
-	if code == C.FL_E_CLOSED {
-		return &Failure{Code: C.FL_E_CLOSED, Reason: "CLOSED", Message: "the client is closed"}
-	}
-	return &Failure{Code: int(code), Message: C.GoString(C.fl_strerror(code))}
-}
-
-func newError(info *C.struct_fl_error_info) error {
-	failure := Failure{int(info.code), C.GoString(&info.reason[0]), C.GoString(&info.message[0]),
-		duration(C.uint64_t(info.retry_after_ms))}
-	switch info.code {
-	case C.FL_OK:
-		return nil
-	case C.FL_E_HELD, C.FL_E_TIMEOUT:
-		holder := newHolder(&info.holder)
+// publicError converts the error of a back end, and returns any other as it is.
+func publicError(err error) error {
+	info := fault.Of(err)
+	failure := Failure{info.Code, info.Reason, info.Message, info.RetryAfter}
+	switch info.Code {
+	case fault.None:
+		return err
+	case fault.Held, fault.Timeout:
+		holder := newHolder(info.Holder)
 		if holder.Token == 0 {
 			return &LockTimeout{failure, nil}
 		}
 		return &LockTimeout{failure, &holder}
-	case C.FL_E_LOST, C.FL_E_STALE, C.FL_E_SESSION_GONE:
+	case fault.Lost, fault.Stale, fault.SessionGone:
 		return &LockLost{Failure: failure}
-	case C.FL_E_UNREACHABLE, C.FL_E_NO_LEADER, C.FL_E_LIMITED, C.FL_E_NOSPACE:
+	case fault.Unreachable, fault.NoLeader, fault.Limited, fault.NoSpace:
 		return &Unavailable{failure}
-	case C.FL_E_DENIED, C.FL_E_CREDENTIAL, C.FL_E_TLS:
+	case fault.Denied, fault.Credential, fault.TLS:
 		return &PermissionDenied{failure}
-	case C.FL_E_INVALID:
-		return &InvalidArgument{failure, C.GoString(&info.field[0])}
+	case fault.Invalid:
+		return &InvalidArgument{failure, info.Field}
 	}
 	return &failure
 }

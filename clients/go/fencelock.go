@@ -6,36 +6,23 @@
 //		return pay(ctx, lock.Token())
 //	})
 //
-// Heartbeats run on a native thread, so neither a busy program nor the garbage collector loses a lock. Holding a lock is
-// never proof that you still hold it: pass Lock.Token to every write, and let the store refuse lower tokens.
+// Holding a lock is never proof that you still hold it: pass Lock.Token to every write, and let the store refuse lower tokens.
 //
 // All methods can be called from several goroutines.
 package fencelock
 
-/*
-#cgo LDFLAGS: ${SRCDIR}/libfencelock.a
-#include <stdlib.h>
-#include "callbacks.h"
-
-static void new_client(const char *endpoints, struct fl_client_options options, struct fl_client_tls tls,
-                       struct fl_client **client, struct fl_error_info *error)
-{
-	if (tls.ca != NULL || tls.cert != NULL || tls.key != NULL || tls.server_name != NULL)
-		options.tls = &tls;
-	(void)!fl_client_new(endpoints, &options, client, error);
-}
-*/
-import "C"
-
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // Options of a client. The zero value of each selects its default.
@@ -53,18 +40,23 @@ type Options struct {
 	Credential, CredentialFile string
 }
 
+// Endpoints joins a list for Options.Endpoints. NewClient refuses an empty list: it does not select the default.
+func Endpoints(list ...string) string {
+	if text := strings.Join(list, ","); text != "" {
+		return text
+	}
+	return ","
+}
+
 // Client has one session with the cluster.
 type Client struct {
-	mutex        sync.Mutex // held during each use of `handle`; none waits for the network
-	handle       *C.struct_fl_client
-	life         *call // ends when the client is closed
+	backend      backend.Client
 	closing      sync.Once
-	elections    sync.Map // the keys are those that are open
 	stateChanged atomic.Pointer[chan struct{}]
 	wasConnected atomic.Bool
 }
 
-// NewClient checks the options and starts the client's threads. The first lock opens the connection.
+// NewClient checks the options. The first lock opens the connection.
 func NewClient(options Options) (*Client, error) {
 	if options.TTL < 0 {
 		return nil, negativeArgument("TTL")
@@ -73,38 +65,11 @@ func NewClient(options Options) (*Client, error) {
 		return nil, invalidArgument("LockDelay",
 			fmt.Sprintf("LockDelay is only %v: multiply it by a unit such as time.Second", options.LockDelay))
 	}
-	var texts []*C.char
-	text := func(value string) *C.char {
-		if value == "" {
-			return nil
-		}
-		texts = append(texts, newText(value))
-		return texts[len(texts)-1]
-	}
-	defer func() {
-		for _, t := range texts {
-			free(t)
-		}
-	}()
 	client := &Client{}
-	client.life = client.newCall(nil)
-	client.noteState(Idle)
-	var info C.struct_fl_error_info
-	C.new_client(text(options.Endpoints), C.struct_fl_client_options{
-		name:            text(options.Name),
-		ttl_ms:          milliseconds(options.TTL),
-		lock_delay_ms:   milliseconds(options.LockDelay),
-		timeout_ms:      milliseconds(options.Timeout),
-		credential:      text(options.Credential),
-		credential_file: text(options.CredentialFile),
-		on_state:        callback(C.fencelockState),
-		ctx:             client.life.key,
-	}, C.struct_fl_client_tls{
-		ca: text(options.CA), cert: text(options.Cert), key: text(options.Key), server_name: text(options.ServerName),
-	}, &client.handle, &info)
-	if err := newError(&info); err != nil {
-		client.life.free()
-		return nil, err
+	client.noteState(backend.Idle)
+	var err error
+	if client.backend, err = newBackend(backend.Options(options), client.noteState); err != nil {
+		return nil, publicError(err)
 	}
 	return client, nil
 }
@@ -112,53 +77,36 @@ func NewClient(options Options) (*Client, error) {
 // Close reports the held locks as lost, which cancels their work, and then releases them. It ends all waits, watches and
 // elections, and waits for the work of WithLock and Lead, then for the cluster, each for at most Options.Timeout.
 func (c *Client) Close() {
-	if c == nil || c.life == nil {
-		return
+	if c.exists() {
+		c.closing.Do(c.backend.Close)
 	}
-	c.closing.Do(func() {
-		if C.fl_client_close_async(c.handle, onDone, c.life.key) == C.FL_OK {
-			<-c.life.done
-		} else {
-			C.fl_client_close(c.handle) // out of memory
-		}
-		c.mutex.Lock()
-		handle := c.handle
-		c.handle = nil
-		c.mutex.Unlock()
-		c.elections.Range(func(election, _ any) bool {
-			election.(*Election).Close()
-			return true
-		})
-		C.fl_client_free(handle)
-		c.life.free()
-	})
 }
 
-// withHandle does nothing after Close.
-func (c *Client) withHandle(use func()) {
-	if c == nil {
-		return
+// A client that NewClient did not return counts as closed.
+func (c *Client) exists() bool { return c != nil && c.backend != nil }
+
+// check says why a call cannot start.
+func (c *Client) check(ctx context.Context) error {
+	if err := checkContext(ctx); err != nil || c.exists() {
+		return err
 	}
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	if c.handle != nil {
-		use()
+	return publicError(fault.ErrClosed)
+}
+
+func checkContext(ctx context.Context) error {
+	if ctx == nil {
+		return nilArgument("ctx")
 	}
+	return ctx.Err()
 }
 
 // ---- Locks ----
 
 // Forever is a wait without a limit.
-const Forever time.Duration = math.MaxInt64
-
-// The native library takes no longer limit. Go's own timer ends such a wait.
-const nativeWaitMax = 24 * time.Hour
-
-type nativeLockOptions = C.struct_fl_acquire_options
+const Forever time.Duration = backend.Forever
 
 type lockOptions struct {
-	nativeLockOptions
-	wait    time.Duration
+	backend.Request
 	hasWait bool
 	onError func(error)
 	invalid error
@@ -168,8 +116,8 @@ type lockOptions struct {
 type LockOption func(*lockOptions)
 
 func newLockOptions(name string, options []LockOption) (lockOptions, error) {
-	o := lockOptions{wait: Forever, nativeLockOptions: nativeLockOptions{mode: C.FL_EXCLUSIVE,
-		on_lost: callback(C.fencelockLost), on_waiter: callback(C.fencelockWaiter), on_wait_error: callback(C.fencelockWaitError)}}
+	var o lockOptions
+	o.Name, o.Mode, o.Wait = name, wire.Exclusive, Forever
 	for _, option := range options {
 		if option == nil {
 			return o, nilArgument("options")
@@ -184,7 +132,7 @@ func newLockOptions(name string, options []LockOption) (lockOptions, error) {
 
 // Wait limits the wait for the lock; 0: do not wait. The limit of the context applies as well.
 func Wait(limit time.Duration) LockOption {
-	return func(o *lockOptions) { o.wait, o.hasWait = shorter(o.wait, limit), true }
+	return func(o *lockOptions) { o.Wait, o.hasWait = clock.Min(o.Wait, limit), true }
 }
 
 // OnError receives the errors after which a wait or Lead continues, instead of the log.
@@ -194,23 +142,23 @@ func OnError(listener func(error)) LockOption {
 
 // Shared allows other shared holders.
 func Shared() LockOption {
-	return func(o *lockOptions) { o.mode = C.FL_SHARED }
+	return func(o *lockOptions) { o.Mode = wire.Shared }
 }
 
 // Permits makes the lock a semaphore with this many holders. The first holder sets the number.
 func Permits(limit uint32) LockOption {
-	return func(o *lockOptions) { o.mode, o.limit = C.FL_COUNTED, C.uint32_t(limit) }
+	return func(o *lockOptions) { o.Mode, o.Limit = wire.Counted, limit }
 }
 
 // Fast selects the fast tier, on Redis: for work that is only wasted when two clients do it.
 func Fast() LockOption {
-	return func(o *lockOptions) { o.tier = C.FL_FAST }
+	return func(o *lockOptions) { o.Tier = wire.Fast }
 }
 
 // MaxHold releases the lock when Lock.Progress is not called for this time.
 func MaxHold(limit time.Duration) LockOption {
 	return func(o *lockOptions) {
-		if o.max_hold_ms = milliseconds(limit); limit < 0 {
+		if o.MaxHold = limit; limit < 0 {
 			o.invalid = negativeArgument("MaxHold")
 		}
 	}
@@ -218,7 +166,7 @@ func MaxHold(limit time.Duration) LockOption {
 
 // MinHold lets nobody else acquire the name for this time after the grant, at most 10 minutes.
 func MinHold(limit time.Duration) LockOption {
-	return func(o *lockOptions) { o.min_hold_ms = milliseconds(limit) }
+	return func(o *lockOptions) { o.MinHold = clock.Max(limit, 0) }
 }
 
 // Acquire waits for the lock until ctx ends. It returns a *LockTimeout, which names the holder, shortly before the deadline
@@ -231,59 +179,57 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption
 	if err != nil {
 		return nil, err
 	}
-	return c.acquire(ctx, name, wanted)
+	return c.acquire(ctx, wanted)
 }
 
-func (c *Client) acquire(ctx context.Context, name string, wanted lockOptions) (*Lock, error) {
-	if err := checkContext(ctx); err != nil {
+func (c *Client) acquire(ctx context.Context, wanted lockOptions) (*Lock, error) {
+	if err := c.check(ctx); err != nil {
 		return nil, err
 	}
-	wait := wanted.wait
+	wait := wanted.Wait
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
-		wait = shorter(wait, left-shorter(left/10, 100*time.Millisecond)) // a margin for the answer
+		wait = clock.Min(wait, left-clock.Min(left/10, 100*time.Millisecond)) // a margin for the answer
 		wanted.hasWait = true
 	}
-	if wait <= nativeWaitMax {
-		return c.request(ctx, name, wanted, milliseconds(wait))
+	if wait <= backend.WaitMax {
+		return c.request(ctx, wanted, clock.Max(wait, 0))
 	}
-	limited, cancel := context.WithTimeout(ctx, wait)
+	limited, cancel := context.WithTimeout(ctx, wait) // a back end takes no such limit
 	defer cancel()
-	lock, err := c.request(limited, name, wanted, C.FL_WAIT_FOREVER)
+	lock, err := c.request(limited, wanted, Forever)
 	if err == context.DeadlineExceeded {
-		return c.request(ctx, name, wanted, 0) // for a *LockTimeout that names the holder
+		return c.request(ctx, wanted, 0) // for a *LockTimeout that names the holder
 	}
 	return lock, err
 }
 
-func (c *Client) request(ctx context.Context, name string, wanted lockOptions, waitMs C.uint32_t) (*Lock, error) {
-	text := newText(name)
-	defer free(text)
+func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Duration) (*Lock, error) {
+	lock := &Lock{name: wanted.Name, mode: wanted.Mode, contended: make(chan struct{}), lost: make(chan struct{})}
 	var outage *Unavailable
-	k := c.newCall(func(event any) error {
-		outage, _ = event.(*Unavailable)
+	wanted.Wait, wanted.OnLost, wanted.OnWaiter = wait, lock.lose, func() { close(lock.contended) }
+	wanted.OnError = func(err error) error {
+		err = publicError(err)
+		outage, _ = err.(*Unavailable)
 		if !wanted.hasWait && !c.wasConnected.Load() {
-			return event.(error)
+			return err
 		}
-		wanted.onError(event.(error))
+		wanted.onError(err)
 		return nil
-	})
-	k.lock = &Lock{client: c, name: name, mode: modes[C.int(wanted.mode)], contended: make(chan struct{}),
-		lost: make(chan struct{})}
-	if _, err := k.run(ctx, func(key unsafe.Pointer, info *errorInfo) C.int {
-		native := wanted.nativeLockOptions
-		native.wait_ms, native.ctx = waitMs, key
-		return C.fl_acquire_async(c.handle, text, &native, callback(C.fencelockAcquired), key, info)
-	}); err == context.DeadlineExceeded && outage != nil && c.State() != Connected {
+	}
+	hold, err := c.backend.Acquire(ctx, wanted.Request)
+	if err == context.DeadlineExceeded && outage != nil && c.State() != Connected {
 		return nil, &Unavailable{Failure{Code: outage.Code, Reason: deadlineReason, Message: outage.Message}}
 	} else if err != nil {
-		return nil, err
+		return nil, publicError(err)
 	}
+	c.wasConnected.Store(true)
+	lock.hold, lock.grant = hold, hold.Grant()
 	if err := ctx.Err(); err != nil { // granted while the wait was cancelled
-		_ = k.lock.ReleaseContext(ctx)
+		_ = lock.ReleaseContext(ctx)
 		return nil, err
 	}
-	return k.lock, nil
+	return lock, nil
 }
 
 // WithLock calls work while it holds the lock. The context of work is cancelled when the lock is lost, with the *LockLost as
@@ -302,39 +248,16 @@ func (c *Client) WithLock(ctx context.Context, name string, work func(context.Co
 
 // IdempotencyKey returns a key for services that cannot check tokens but ignore repeated requests: the same for every client
 // that does this piece of work. Neither argument may be empty.
-func IdempotencyKey(name, workItem string) string {
-	size := 3*(len(name)+len(workItem)) + 2
-	texts := [...]*C.char{newText(name), newText(workItem), (*C.char)(C.calloc(1, C.size_t(size)))}
-	C.fl_idempotency_key(texts[0], texts[1], texts[2], C.size_t(size))
-	key := C.GoString(texts[2])
-	for _, text := range texts {
-		free(text)
+func IdempotencyKey(name, workItem string) string { return escapeKey(name) + "#" + escapeKey(workItem) }
+
+func escapeKey(text string) string {
+	var key strings.Builder
+	for _, b := range []byte(strings.ReplaceAll(text, "\x00", "\x01")) { // as release 0.1.0 does
+		if b > ' ' && b <= '~' && b != '#' && b != '%' {
+			key.WriteByte(b)
+		} else {
+			fmt.Fprintf(&key, "%%%02X", b)
+		}
 	}
-	return key
-}
-
-// ---- Go and C ----
-
-// newText makes a null character, which would end the text for C, another control character: the library refuses these.
-func newText(value string) *C.char { return C.CString(strings.ReplaceAll(value, "\x00", "\x01")) }
-
-func free(text *C.char) { C.free(unsafe.Pointer(text)) }
-
-// milliseconds rounds up: a positive time never becomes 0, which means the default or no wait.
-func milliseconds(d time.Duration) C.uint32_t {
-	ms := math.Ceil(float64(d) / float64(time.Millisecond))
-	return C.uint32_t(math.Min(math.Max(ms, 0), math.MaxUint32))
-}
-
-func shorter(a, b time.Duration) time.Duration {
-	if a < b {
-		return a
-	}
-	return b
-}
-
-func duration(ms C.uint64_t) time.Duration { return time.Duration(ms) * time.Millisecond }
-
-func lockLost(format string, arguments ...any) *LockLost {
-	return &LockLost{Failure: Failure{Code: C.FL_E_LOST, Reason: "LOST", Message: fmt.Sprintf(format, arguments...)}}
+	return key.String()
 }

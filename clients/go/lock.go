@@ -1,58 +1,45 @@
 package fencelock
 
-// #include "callbacks.h"
-import "C"
-
 import (
 	"context"
-	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // Lock is a lock that Client.Acquire granted.
 type Lock struct {
-	client     *Client
 	name       string
-	mode       string
-	handle     *C.struct_fl_lock
+	mode       wire.Mode
+	hold       backend.Hold
+	grant      wire.AcquireResponse
 	contended  chan struct{}
 	lost       chan struct{}
 	cause      *LockLost // set before `lost` is closed
 	cancelWork atomic.Pointer[func(error)]
 }
 
-// The held locks, by handle. It also keeps them from the garbage collector, which would release them.
-var locks sync.Map
-
-func (l *Lock) adopt(handle *C.struct_fl_lock) {
-	l.handle = handle
-	locks.Store(handle, l)
-	runtime.SetFinalizer(l, func(l *Lock) { C.fl_lock_free(l.handle) })
-	l.client.wasConnected.Store(true)
-}
-
 // lose cancels the work before it returns: a closing client releases the lock next.
-func (l *Lock) lose(cause *LockLost) {
-	l.cause = cause
+func (l *Lock) lose(loss fault.Loss) {
+	l.cause = newLoss(l.name, loss)
 	close(l.lost)
 	if cancel := l.cancelWork.Load(); cancel != nil {
-		(*cancel)(cause)
+		(*cancel)(l.cause)
 	}
 }
 
 // loss returns why the lock was lost, also before the callback has run; nil: it is held, or was released.
 func (l *Lock) loss() *LockLost {
-	defer runtime.KeepAlive(l)
 	select {
 	case <-l.lost:
 		return l.cause
 	default:
 	}
-	if cause := C.fl_lock_lost_cause(l.handle); cause != 0 {
-		return newLoss(l.name, cause, "", "")
+	if cause := l.held().LostCause(); cause.Name != "" {
+		return newLoss(l.name, fault.Loss{Cause: cause})
 	}
 	return nil
 }
@@ -69,7 +56,7 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 	var cancel func(error)
 	ctx, cancel = withCancelCause(ctx)
 	defer cancel(nil)
-	C.fl_lock_delay_close(l.handle)
+	l.hold.DelayClose()
 	l.cancelWork.Store(&cancel)
 	if loss := l.loss(); loss != nil {
 		cancel(loss)
@@ -81,26 +68,17 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 func (l *Lock) Name() string { return l.name }
 
 // Mode returns "exclusive", "shared" or "counted".
-func (l *Lock) Mode() string { return l.mode }
+func (l *Lock) Mode() string { return l.mode.String() }
 
 // Token returns the fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the
 // fast tier.
-func (l *Lock) Token() uint64 {
-	defer runtime.KeepAlive(l)
-	return uint64(C.fl_lock_token(l.handle))
-}
+func (l *Lock) Token() uint64 { return l.grant.Token }
 
 // FastToken returns the token of a lock on the fast tier. Strict tokens count separately.
-func (l *Lock) FastToken() uint64 {
-	defer runtime.KeepAlive(l)
-	return uint64(C.fl_lock_fast_token(l.handle).value)
-}
+func (l *Lock) FastToken() uint64 { return l.grant.FastToken }
 
 // Remaining returns the rest of the lease if no further heartbeat is acknowledged.
-func (l *Lock) Remaining() time.Duration {
-	defer runtime.KeepAlive(l)
-	return duration(C.fl_lock_remaining_ms(l.handle))
-}
+func (l *Lock) Remaining() time.Duration { return l.held().Remaining() }
 
 // Check returns a *LockLost unless the lease lasts for longer than need. It sends nothing: call it before each step.
 func (l *Lock) Check(need time.Duration) error {
@@ -121,10 +99,7 @@ func (l *Lock) Check(need time.Duration) error {
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
 
 // Progress reports progress: the time of MaxHold starts again.
-func (l *Lock) Progress() {
-	defer runtime.KeepAlive(l)
-	C.fl_lock_progress(l.handle)
-}
+func (l *Lock) Progress() { l.held().Progress() }
 
 // Contended returns a channel that is closed when another request waits for this strict lock: a hint to finish early.
 func (l *Lock) Contended() <-chan struct{} { return l.contended }
@@ -157,13 +132,25 @@ func (l *Lock) ReleaseContext(ctx context.Context) error {
 }
 
 func (l *Lock) release() *LockLost {
-	_, err := l.client.newCall(nil).run(context.Background(), func(key unsafe.Pointer, _ *errorInfo) C.int {
-		return C.fl_release_async(l.handle, callback(C.fencelockReleased), key)
-	})
-	locks.Delete(l.handle)
+	err := publicError(l.held().Release())
 	if loss := l.loss(); loss != nil {
 		return loss
 	}
 	loss, _ := err.(*LockLost)
 	return loss
+}
+
+// noHold makes the zero Lock, as in an application's test, one that is not held.
+type noHold struct{ backend.Hold }
+
+func (noHold) Remaining() time.Duration { return 0 }
+func (noHold) LostCause() fault.Cause   { return fault.Cause{} }
+func (noHold) Progress()                {}
+func (noHold) Release() error           { return nil }
+
+func (l *Lock) held() backend.Hold {
+	if l.hold == nil {
+		return noHold{}
+	}
+	return l.hold
 }

@@ -7,9 +7,7 @@ go_object = custom_target('go-object',
 go_package = custom_target('go-package',
     output: 'package',
     input: go_object,
-    depend_files: files('README.md', 'callbacks.go', 'cause_go119.go', 'cause_go120.go', 'errors.go', 'fencelock.go', 'go.mod',
-        'fence_store.go', 'fence_tx.go', 'fenced.go', 'queries.go', 'call.go', 'callbacks.h', 'election.go', 'leadership.go', 'lock.go', 'state.go',
-        'watch.go', 'fencelocktest/node.go', '../../include/fencelock/admin.h', '../../include/fencelock/election.h',
-        '../../include/fencelock/fencelock.h', '../../src/client/fencelock.map'),
+    depfile: 'package.d',
+    depend_files: files('../../src/client/fencelock.map'),
     command: [files('build'), '@INPUT@', '@OUTPUT@', licences])
 packages += go_package

@@ -1,14 +1,10 @@
 package fencelock
 
-// #include "callbacks.h"
-// /* cgo cannot name a member of an anonymous union. */
-// static uint64_t lock_delay_left_ms(const struct fl_description *d) { return d->lock_delay_left_ms; }
-import "C"
-
 import (
 	"context"
 	"time"
-	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // Holder has a lock.
@@ -46,11 +42,8 @@ type NameInfo struct {
 	HeldFor          time.Duration
 }
 
-var modes = map[C.int]string{C.FL_EXCLUSIVE: "exclusive", C.FL_SHARED: "shared", C.FL_COUNTED: "counted"}
-
-func newHolder(h *C.struct_fl_holder) Holder {
-	return Holder{C.GoString(&h.client[0]), uint64(h.token | h.fast_token.value), duration(h.held_for_ms),
-		duration(h.lease_left_ms), modes[h.mode]}
+func newHolder(h wire.Holder) Holder {
+	return Holder{h.Client, wire.Token(h.Token, h.FastToken), h.HeldFor, h.LeaseLeft, h.Mode.String()}
 }
 
 // Describe returns the holders and waiters of a name.
@@ -60,7 +53,7 @@ func (c *Client) Describe(name string) (*Description, error) {
 
 // DescribeContext is Describe with a context.
 func (c *Client) DescribeContext(ctx context.Context, name string) (*Description, error) {
-	return c.describe(ctx, name, C.FL_STRICT)
+	return c.describe(ctx, name, wire.Strict)
 }
 
 // DescribeFast returns the same for the fast tier.
@@ -70,27 +63,23 @@ func (c *Client) DescribeFast(name string) (*Description, error) {
 
 // DescribeFastContext is DescribeFast with a context.
 func (c *Client) DescribeFastContext(ctx context.Context, name string) (*Description, error) {
-	return c.describe(ctx, name, C.FL_FAST)
+	return c.describe(ctx, name, wire.Fast)
 }
 
-func (c *Client) describe(ctx context.Context, name string, tier uint32) (*Description, error) {
-	text := newText(name)
-	defer free(text)
-	result, err := c.newCall(nil).run(ctx, func(key unsafe.Pointer, info *errorInfo) C.int {
-		return C.fl_describe_async(c.handle, text, tier, 100, onDone, key, info)
-	})
-	if err != nil {
+func (c *Client) describe(ctx context.Context, name string, tier wire.Tier) (*Description, error) {
+	if err := c.check(ctx); err != nil {
 		return nil, err
 	}
-	found := (*C.struct_fl_description)(result)
-	defer C.fl_description_free(found)
-	d := &Description{WaiterCount: int(found.waiter_count), Limit: int(found.limit),
-		LockDelayLeft: duration(C.lock_delay_left_ms(found))}
-	for _, h := range unsafe.Slice(found.holders, found.n_holders) {
-		d.Holders = append(d.Holders, newHolder(&h))
+	found, err := c.backend.Describe(ctx, wire.DescribeRequest{Name: name, Tier: tier})
+	if err != nil {
+		return nil, publicError(err)
 	}
-	for _, w := range unsafe.Slice(found.waiters, found.n_waiters) {
-		d.Waiters = append(d.Waiters, Waiter{C.GoString(&w.client[0]), duration(w.waiting_for_ms), modes[w.mode]})
+	d := &Description{WaiterCount: int(found.WaiterCount), Limit: int(found.Limit), LockDelayLeft: found.LockDelayLeft}
+	for _, h := range found.Holders {
+		d.Holders = append(d.Holders, newHolder(h))
+	}
+	for _, w := range found.Waiters {
+		d.Waiters = append(d.Waiters, Waiter{w.Client, w.WaitingFor, w.Mode.String()})
 	}
 	return d, nil
 }
@@ -102,7 +91,7 @@ func (c *Client) Names(prefix string) ([]NameInfo, error) {
 
 // NamesContext is Names with a context.
 func (c *Client) NamesContext(ctx context.Context, prefix string) ([]NameInfo, error) {
-	return c.names(ctx, prefix, C.FL_STRICT)
+	return c.names(ctx, prefix, wire.Strict)
 }
 
 // FastNames returns the same for the fast tier.
@@ -112,32 +101,19 @@ func (c *Client) FastNames(prefix string) ([]NameInfo, error) {
 
 // FastNamesContext is FastNames with a context.
 func (c *Client) FastNamesContext(ctx context.Context, prefix string) ([]NameInfo, error) {
-	return c.names(ctx, prefix, C.FL_FAST)
+	return c.names(ctx, prefix, wire.Fast)
 }
 
-func (c *Client) names(ctx context.Context, prefix string, tier uint32) ([]NameInfo, error) {
-	text, page := newText(prefix), newText("")
-	defer func() { free(text); free(page) }()
-	var names []NameInfo
-	for {
-		result, err := c.newCall(nil).run(ctx, func(key unsafe.Pointer, info *errorInfo) C.int {
-			return C.fl_list_names_async(c.handle, text, tier, page, 1000, onDone, key, info)
-		})
-		if err != nil {
-			return nil, err
-		}
-		found := (*C.struct_fl_listing)(result)
-		for _, i := range unsafe.Slice(found.items, found.n_items) {
-			names = append(names, NameInfo{C.GoString(i.name), modes[i.mode], int(i.holders), int(i.waiters),
-				C.GoString(i.client), uint64(i.token | i.fast_token.value), duration(i.held_for_ms)})
-		}
-		free(page)
-		page = newText(C.GoString(found.next_page))
-		C.fl_listing_free(found)
-		if *page == 0 {
-			return names, nil
-		}
+func (c *Client) names(ctx context.Context, prefix string, tier wire.Tier) (names []NameInfo, _ error) {
+	if err := c.check(ctx); err != nil {
+		return nil, err
 	}
+	items, err := c.backend.List(ctx, wire.ListRequest{Prefix: prefix, Tier: tier})
+	for _, i := range items {
+		names = append(names, NameInfo{i.Name, i.Mode.String(), int(i.Holders), int(i.Waiters), i.Client,
+			wire.Token(i.Token, i.FastToken), i.HeldFor})
+	}
+	return names, publicError(err)
 }
 
 // Hold is a current or past hold of a name.
@@ -170,22 +146,17 @@ func (c *Client) History(ctx context.Context, name string, options HistoryOption
 	if options.Ago < 0 {
 		return nil, negativeArgument("Ago")
 	}
-	text, ago := newText(name), C.uint64_t(options.Ago.Milliseconds())
-	defer free(text)
-	result, err := c.newCall(nil).run(ctx, func(key unsafe.Pointer, info *errorInfo) C.int {
-		return C.fl_history_async(c.handle, text, ago, C.uint32_t(options.Max), onDone, key, info)
-	})
-	if err != nil {
+	if err := c.check(ctx); err != nil {
 		return nil, err
 	}
-	found := (*C.struct_fl_history)(result)
-	defer C.fl_history_free(found)
-	history := &History{More: bool(found.more), CompleteFor: duration(found.complete_for_ms),
-		LossesCompleteFor: duration(found.losses_complete_for_ms)}
-	for _, h := range unsafe.Slice(found.holds, found.n_holds) {
-		history.Holds = append(history.Holds, Hold{Client: C.GoString(h.client), Identity: C.GoString(h.identity),
-			Token: uint64(h.token), Mode: modes[h.mode], HeldFor: duration(h.held_for_ms), EndedAgo: duration(h.ended_ago_ms),
-			Cause: C.GoString(h.cause), By: C.GoString(h.by), Reason: C.GoString(h.reason)})
+	found, err := c.backend.History(ctx, wire.HistoryRequest{Name: name, Ago: options.Ago, Max: options.Max})
+	if err != nil {
+		return nil, publicError(err)
+	}
+	history := &History{More: found.More, CompleteFor: found.CompleteFor, LossesCompleteFor: found.LossesCompleteFor}
+	for _, h := range found.Holds {
+		history.Holds = append(history.Holds, Hold{Client: h.Client, Identity: h.Identity, Token: h.Token, Mode: h.Mode.String(),
+			HeldFor: h.HeldFor, EndedAgo: h.EndedAgo, Cause: string(h.Cause), By: h.By, Reason: h.Reason})
 	}
 	return history, nil
 }

@@ -1,9 +1,11 @@
 package fencelock
 
-// #include "callbacks.h"
-import "C"
+import (
+	"context"
 
-import "context"
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+)
 
 // State is the state of a client's connection.
 type State string
@@ -16,25 +18,23 @@ const (
 	Closed       State = "closed"
 )
 
-var states = map[C.int]State{C.FL_CLIENT_IDLE: Idle, C.FL_CLIENT_CONNECTED: Connected,
-	C.FL_CLIENT_DISCONNECTED: Disconnected, C.FL_CLIENT_CLOSED: Closed}
-
 // State returns the state of the connection. It sends nothing.
 func (c *Client) State() State {
-	state := Closed
-	c.withHandle(func() { state = states[C.int(C.fl_client_state(c.handle, nil))] })
-	return state
+	state, _ := c.state()
+	return State(state)
 }
 
 // ConnectionError returns why the client is Disconnected or Closed, else nil.
 func (c *Client) ConnectionError() error {
-	err := errorOfCode(C.FL_E_CLOSED)
-	c.withHandle(func() {
-		var info errorInfo
-		C.fl_client_state(c.handle, &info)
-		err = newError(&info)
-	})
-	return err
+	_, err := c.state()
+	return publicError(err)
+}
+
+func (c *Client) state() (backend.State, error) {
+	if !c.exists() {
+		return backend.Closed, fault.ErrClosed
+	}
+	return c.backend.State()
 }
 
 // NextState waits until the state differs from `known`, and returns it. Closed is the last state.
@@ -44,7 +44,7 @@ func (c *Client) NextState(ctx context.Context, known State) (State, error) {
 		if state := c.State(); state != known {
 			return state, nil
 		} else if state == Closed {
-			return state, errorOfCode(C.FL_E_CLOSED)
+			return state, publicError(fault.ErrClosed)
 		}
 		select {
 		case <-*changed:
@@ -54,8 +54,8 @@ func (c *Client) NextState(ctx context.Context, known State) (State, error) {
 	return known, checkContext(ctx)
 }
 
-func (c *Client) noteState(state State) {
-	if state == Connected {
+func (c *Client) noteState(state backend.State) {
+	if state == backend.Connected {
 		c.wasConnected.Store(true)
 	}
 	next := make(chan struct{})

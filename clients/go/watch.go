@@ -1,11 +1,9 @@
 package fencelock
 
-// #include "callbacks.h"
-import "C"
-
 import (
 	"context"
-	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // EventKind says what an Event reports.
@@ -20,8 +18,8 @@ const (
 	Restarted EventKind = "restarted" // events were missed: the present holds follow again
 )
 
-var eventKinds = map[C.int]EventKind{C.FL_WATCH_PRESENT: Present, C.FL_WATCH_GRANTED: Granted, C.FL_WATCH_ENDED: Ended,
-	C.FL_WATCH_CAUGHT_UP: CaughtUp, C.FL_WATCH_RESTARTED: Restarted}
+var eventKinds = map[wire.EventKind]EventKind{wire.Present: Present, wire.Granted: Granted, wire.Ended: Ended,
+	wire.CaughtUp: CaughtUp, wire.Restarted: Restarted}
 
 // Event is a change of a watched name.
 type Event struct {
@@ -30,11 +28,6 @@ type Event struct {
 	Token        uint64
 	Mode         string
 	Cause        string // why the hold ended
-}
-
-func newEvent(e *C.struct_fl_watch_event) Event {
-	return Event{Kind: eventKinds[e.kind], Name: C.GoString(e.name), Client: C.GoString(e.client), Token: uint64(e.token),
-		Mode: modes[e.mode], Cause: C.GoString(e.cause)}
 }
 
 // Leader is the leader of an election. Token is 0 while nobody leads.
@@ -55,26 +48,37 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, handle func(Eve
 }
 
 func (c *Client) watch(ctx context.Context, name string, isPrefix bool, handle func(Event) error) error {
-	text := newText(name)
-	defer free(text)
-	return follow(ctx, c, handle, func(key unsafe.Pointer, info *errorInfo) C.int {
-		return C.fl_watch_async(c.handle, text, C.bool(isPrefix), callback(C.fencelockEvent), onDone, key, info)
-	})
+	if handle == nil {
+		return nilArgument("handle")
+	}
+	if err := c.check(ctx); err != nil {
+		return err
+	}
+	return publicError(c.backend.Watch(ctx, wire.WatchRequest{Name: name, IsPrefix: isPrefix}, func(e *wire.Event) error {
+		return handle(Event{Kind: eventKinds[e.Kind], Name: e.Name, Client: e.Client, Token: e.Token, Mode: e.Mode.String(),
+			Cause: string(e.Cause)})
+	}))
 }
 
 // Observe calls handle with the current leader of an election, and after each change. It returns as Watch does.
 func (c *Client) Observe(ctx context.Context, name string, handle func(Leader) error) error {
-	text := newText(name)
-	defer free(text)
-	return follow(ctx, c, handle, func(key unsafe.Pointer, info *errorInfo) C.int {
-		return C.fl_election_observe_async(c.handle, text, callback(C.fencelockLeader), onDone, key, info)
-	})
-}
-
-func follow[T any](ctx context.Context, c *Client, handle func(T) error, start startFunc) error {
 	if handle == nil {
 		return nilArgument("handle")
 	}
-	_, err := c.newCall(func(event any) error { return handle(event.(T)) }).run(ctx, start)
-	return err
+	var current Leader
+	var reported *Leader
+	return c.Watch(ctx, name, func(e Event) error {
+		switch {
+		case e.Kind == Present || e.Kind == Granted:
+			current = Leader{e.Client, e.Token}
+		case e.Kind == Restarted || e.Kind == Ended && e.Token == current.Token:
+			current = Leader{}
+		}
+		if e.Kind == Restarted || reported != nil && reported.Token == current.Token {
+			return nil
+		}
+		leader := current
+		reported = &leader
+		return handle(leader)
+	})
 }

@@ -17,6 +17,7 @@ test('client_go', find_program('env'),
     env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
     depends: [go_installed, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+subdir('go')
 test('page_go', system_python,
     args: [files('go/page.py'), go_installed.full_path()],
     env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
@@ -41,6 +42,7 @@ interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
     'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
     'go': [[go_installed.full_path() / 'interpreter'], tool_environment, [go_installed]],
+    'go_pure': [[go_pure.full_path() / 'interpreter'], tool_environment + {'GATEWAY_ONLY': '1'}, [go_pure]],
     'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
     'java': [java_interpreter, tool_environment, [java_tests]],

@@ -70,6 +70,9 @@ def a_wait_outlasts_an_outage_of_redis(s):
     redis = s.enter_context(Redis())
     redis.kill()
     s.use_own_interpreter(FENCELOCK_REDIS=redis.address)
+    if os.environ.get("GATEWAY_ONLY"):
+        s.interpreter("client").fails("InvalidArgument", "FENCELOCK_REDIS", field="redis")
+        return
     wait = s.acquire(s.client(timeout=500), fast=1, wait="forever")
     s.wait_for(lambda: any(redis.address in line for line in s.interpreter.log), "the log")
     redis.start()

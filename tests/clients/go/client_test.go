@@ -141,7 +141,7 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	}
 }
 
-func TestOnDeposedRunsDuringAndAfterWorkInOnElected(t *testing.T) {
+func TestOnDeposedRunsOnceBesideWorkInOnElected(t *testing.T) {
 	events, stop := make(chan string, 9), make(chan struct{})
 	election, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
 		OnElected: func(uint64) { events <- "elected"; <-stop; events <- "returned" },
@@ -154,7 +154,7 @@ func TestOnDeposedRunsDuringAndAfterWorkInOnElected(t *testing.T) {
 	if err := node.Lose(t.Name()); err != nil {
 		t.Fatal(err)
 	}
-	for _, expected := range []string{"deposed", "returned", "deposed", "elected"} {
+	for _, expected := range []string{"deposed", "returned", "elected"} {
 		waitFor(t, expected, func() bool { return len(events) > 0 })
 		if event := <-events; event != expected {
 			t.Fatal(event, "instead of", expected)
@@ -181,6 +181,7 @@ func TestWrongArgumentsAreNamed(t *testing.T) {
 		"MaxHold":   errorOf(client.Acquire(ctx, "a", fencelock.MaxHold(-time.Second))),
 		"TTL":       errorOf(fencelock.NewClient(fencelock.Options{TTL: -time.Second})),
 		"LockDelay": errorOf(fencelock.NewClient(fencelock.Options{Endpoints: node.Endpoints, LockDelay: 30})),
+		"endpoints": errorOf(fencelock.NewClient(fencelock.Options{Endpoints: fencelock.Endpoints()})),
 		"work":      client.WithLock(ctx, "a", nil),
 		"handle":    client.Watch(ctx, "a", nil),
 		"lock":      (*fencelock.Lock)(nil).Release(),
@@ -199,6 +200,23 @@ func silentEndpoint(t *testing.T) string {
 	}
 	t.Cleanup(func() { listener.Close() })
 	return listener.Addr().String()
+}
+
+func TestAClientLeavesASilentEndpointOfItsList(t *testing.T) {
+	list := fencelock.Endpoints(silentEndpoint(t), silentEndpoint(t), node.Endpoints)
+	acquire(t, connect(t, fencelock.Options{Endpoints: list}), t.Name())
+}
+
+func TestAListenerCanCloseItsElection(t *testing.T) {
+	client, elections, closed := connect(t, fencelock.Options{}), make(chan *fencelock.Election), make(chan struct{})
+	election, err := client.NewElection(t.Name(), fencelock.ElectionOptions{
+		OnElected: func(uint64) { (<-elections).Close(); close(closed) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	elections <- election
+	<-closed
+	acquire(t, client, t.Name(), fencelock.Wait(0))
 }
 
 func TestAClusterThatWasNeverReachedFailsAnAcquireButNotACandidate(t *testing.T) {

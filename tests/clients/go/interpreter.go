@@ -20,12 +20,15 @@ import (
 )
 
 // Keeps the only processor of Go's scheduler: no goroutine and no callback runs, as in a long garbage collection.
+// The heartbeats of the pure client are goroutines. So there it yields when the scheduler preempts it, as a busy loop does.
 func block(duration time.Duration) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	left := syscall.NsecToTimespec(duration.Nanoseconds())
 	for interrupted := true; interrupted; { // by the scheduler, which wants the processor back
 		_, _, code := syscall.RawSyscall(syscall.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&left)), uintptr(unsafe.Pointer(&left)), 0)
-		interrupted = code != 0
+		if interrupted = code != 0; !fencelock.Native {
+			runtime.Gosched()
+		}
 	}
 }
 
@@ -269,7 +272,9 @@ func main() {
 			c.text[key] = value
 		}
 		c.ctx, c.cancel = context.WithCancel(context.Background())
+		output.Lock() // the object was created before its answer, which the race detector cannot see through a pipe
 		c.of, commands[c.id] = commands[c.text["of"]], c
+		output.Unlock()
 		go func() {
 			if answer, err := c.run(); err != nil {
 				c.say("error", errorFields(err))

@@ -1,4 +1,6 @@
-package fencelock
+//go:build fencelock_native
+
+package native
 
 // #include <stdlib.h>
 // #include "callbacks.h"
@@ -15,11 +17,10 @@ const backlogMax = 1000
 
 // call is an asynchronous call of the native library. Its goroutine waits in Go, and so needs no system thread.
 type call struct {
-	client  *Client
-	key     unsafe.Pointer        // the `ctx` of its callbacks; C never gets a pointer to Go's memory
-	onEvent func(event any) error // runs on the goroutine of the call; an error cancels the call
-	lock    *Lock                 // of an acquire
-	latest  *leadership           // of an election; only for the native callback thread
+	client   *client
+	key      unsafe.Pointer        // the `ctx` of its callbacks; C never gets a pointer to Go's memory
+	onEvent  func(event any) error // runs on the goroutine of the call; an error cancels the call
+	listener listener              // of an acquire
 
 	mutex     sync.Mutex
 	events    []any
@@ -33,14 +34,14 @@ type call struct {
 type errorInfo = C.struct_fl_error_info
 
 // startFunc starts a native call with `key` as its `ctx`, and returns its code.
-type startFunc func(key unsafe.Pointer, info *errorInfo) C.int
+type startFunc func(key unsafe.Pointer, arguments *memory, info *errorInfo) C.int
 
 var (
 	calls  sync.Map // by key
 	onDone = C.fl_done_callback(C.fencelockDone)
 )
 
-func (c *Client) newCall(onEvent func(event any) error) *call {
+func (c *client) newCall(onEvent func(event any) error) *call {
 	k := &call{client: c, key: C.malloc(1), onEvent: onEvent, hasEvents: make(chan struct{}, 1), done: make(chan struct{})}
 	calls.Store(k.key, k)
 	return k
@@ -59,8 +60,10 @@ func (k *call) free() {
 
 func (k *call) start(start startFunc) error {
 	var info errorInfo
+	var arguments memory
+	defer arguments.free()
 	code := C.int(C.FL_E_CLOSED)
-	k.client.withHandle(func() { code = start(k.key, &info) })
+	k.client.withHandle(func() { code = start(k.key, &arguments, &info) })
 	if code == C.FL_OK || info.code != C.FL_OK {
 		return newError(&info)
 	}
@@ -70,7 +73,7 @@ func (k *call) start(start startFunc) error {
 // run starts the call, waits for its end and frees it. A call that succeeds while it is cancelled counts.
 func (k *call) run(ctx context.Context, start startFunc) (unsafe.Pointer, error) {
 	defer k.free()
-	if err := checkContext(ctx); err != nil {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	if err := k.start(start); err != nil {
@@ -143,11 +146,4 @@ func (k *call) deliver(ctx context.Context) error {
 
 func (k *call) setPaused(paused bool) {
 	k.client.withHandle(func() { C.fl_watch_pause(k.client.handle, k.key, C.bool(paused)) })
-}
-
-func checkContext(ctx context.Context) error {
-	if ctx == nil {
-		return nilArgument("ctx")
-	}
-	return ctx.Err()
 }

@@ -3,7 +3,6 @@
 #define FENCELOCK_GO_CALLBACKS_H
 
 #include <fencelock/admin.h>
-#include <fencelock/election.h>
 
 void fencelockDone(void *key, int code, void *result, struct fl_error_info *error);
 void fencelockState(void *key, int state, struct fl_error_info *error);
@@ -13,9 +12,5 @@ void fencelockWaitError(void *key, struct fl_error_info *error);
 void fencelockLost(void *key, struct fl_lock *lock, int cause, char *by, char *reason);
 void fencelockWaiter(void *key, struct fl_lock *lock);
 void fencelockEvent(void *key, struct fl_watch_event *event);
-void fencelockLeader(void *key, char *client, uint64_t token);
-void fencelockElected(void *key, struct fl_election *election, uint64_t token);
-void fencelockDeposed(void *key, struct fl_election *election, int cause);
-void fencelockElectionError(void *key, struct fl_election *election, struct fl_error_info *error);
 
 #endif

@@ -1,0 +1,10 @@
+//go:build fencelock_native
+
+package fencelock
+
+import "github.com/fencelock/fencelock/clients/go/internal/native"
+
+// Native says whether this build uses libfencelock instead of the client in pure Go.
+const Native = true
+
+var newBackend = native.New

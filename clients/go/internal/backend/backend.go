@@ -1,0 +1,78 @@
+// Package backend is what the public package needs from libfencelock or from the client in pure Go. Errors are a
+// *fault.Error, that of the context, or that of a function that the caller passed.
+package backend
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+const (
+	// WaitMax is the longest wait with a limit.
+	WaitMax = 24 * time.Hour
+	// Forever is a wait without a limit.
+	Forever time.Duration = math.MaxInt64
+	// WaitersMax limits the waiters of a description.
+	WaitersMax = 100
+	// PageSize is the largest that servers allow.
+	PageSize = 1000
+)
+
+// Options are fencelock.Options.
+type Options struct {
+	Endpoints, Name            string
+	TTL, LockDelay, Timeout    time.Duration
+	CA, Cert, Key, ServerName  string
+	Credential, CredentialFile string
+}
+
+// State is fencelock.State.
+type State string
+
+// The states.
+const (
+	Idle         State = "idle"
+	Connected    State = "connected"
+	Disconnected State = "disconnected"
+	Closed       State = "closed"
+)
+
+// Client can be used from several goroutines. Close is called once.
+type Client interface {
+	Acquire(context.Context, Request) (Hold, error)
+	Describe(context.Context, wire.DescribeRequest) (*wire.DescribeResponse, error)
+	List(context.Context, wire.ListRequest) ([]wire.ListItem, error)
+	History(context.Context, wire.HistoryRequest) (*wire.HistoryResponse, error)
+	// Watch calls handle on the caller's goroutine.
+	Watch(ctx context.Context, request wire.WatchRequest, handle func(*wire.Event) error) error
+	State() (State, error)
+	Close()
+}
+
+// Request is an acquire with its listeners.
+type Request struct {
+	wire.AcquireRequest
+	MaxHold time.Duration
+
+	// OnError runs on the caller's goroutine, and ends the wait by returning an error.
+	OnError func(error) error
+	// These run at most once, and must neither block nor call the back end.
+	OnLost   func(fault.Loss)
+	OnWaiter func()
+}
+
+// Hold is a granted lock. It stays held when it is dropped.
+type Hold interface {
+	Grant() wire.AcquireResponse
+	Remaining() time.Duration
+	// LostCause can know of a loss before OnLost runs.
+	LostCause() fault.Cause
+	Progress()
+	// DelayClose makes a closing client wait for Release.
+	DelayClose()
+	Release() error
+}

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package clock
+
+// Now includes the time in which the machine was suspended.
+func Now() Time { return portableNow() }

@@ -1,0 +1,141 @@
+// Package fault has the errors of libfencelock, for both back ends.
+package fault
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// The codes are FL_E_* of fencelock.h.
+const (
+	None        = 0
+	Invalid     = -2
+	NoSpace     = -8
+	NotFound    = -10
+	Closed      = -14
+	Timeout     = -15
+	Unreachable = -16
+	Denied      = -17
+	Stale       = -19
+	Lost        = -20
+	SessionGone = -21
+	Protocol    = -22
+	Unsupported = -23
+	Internal    = -24
+	Held        = -25
+	NoLeader    = -26
+	Limited     = -27
+	Conflict    = -28
+	Credential  = -30
+	TLS         = -31
+)
+
+// Reasons that change where a request goes.
+const (
+	WrongCluster     = "WRONG_CLUSTER"
+	WrongHome        = "WRONG_HOME"
+	WatchInterrupted = "WATCH_INTERRUPTED"
+)
+
+// Error is shared between requests, so change only a copy. A server's error without a Reason is not from a gateway.
+type Error struct {
+	Code                   int
+	Reason, Message, Field string
+	RetryAfter             time.Duration
+	Holder                 wire.Holder
+	Cause                  Cause // of SessionGone
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// ErrClosed ends all calls of a closed client.
+var ErrClosed = New(Closed, "CLOSED", "the client is closed")
+
+// New formats the message.
+func New(code int, reason, format string, arguments ...any) *Error {
+	return &Error{Code: code, Reason: reason, Message: fmt.Sprintf(format, arguments...)}
+}
+
+// NewInvalid is the error of a wrong argument.
+func NewInvalid(field, format string, arguments ...any) error {
+	err := New(Invalid, "INVALID_ARGUMENT", format, arguments...)
+	err.Field = field
+	return err
+}
+
+// Of returns a copy of err. Its code is None if err is nil, or of another package.
+func Of(err error) Error {
+	if own, ok := err.(*Error); ok {
+		return *own
+	}
+	return Error{}
+}
+
+// Has says whether err has one of the codes.
+func Has(err error, codes ...int) bool {
+	for _, code := range codes {
+		if Of(err).Code == code {
+			return true
+		}
+	}
+	return false
+}
+
+var codeOfStatus = map[uint32]int{
+	1:  Closed,      // CANCELLED
+	3:  Invalid,     // INVALID_ARGUMENT
+	4:  Unreachable, // DEADLINE_EXCEEDED
+	5:  NotFound,    // NOT_FOUND
+	7:  Denied,      // PERMISSION_DENIED
+	8:  Limited,     // RESOURCE_EXHAUSTED
+	9:  Conflict,    // FAILED_PRECONDITION
+	10: NoLeader,    // ABORTED
+	11: Invalid,     // OUT_OF_RANGE
+	12: Unsupported, // UNIMPLEMENTED
+	14: NoLeader,    // UNAVAILABLE
+	16: Credential,  // UNAUTHENTICATED
+}
+
+var codeOfReason = map[string]int{"SESSION_NOT_FOUND": SessionGone, "DISK_FULL": NoSpace, "MEMORY_FULL": NoSpace,
+	"STATES_DIFFER": NoSpace, WrongCluster: Unreachable, "STALE_TOKEN": Stale, "REQUEST_ENDED": Lost}
+
+// FromStatus converts a server's error.
+func FromStatus(status wire.Status) error {
+	code := codeOfStatus[status.Code]
+	switch {
+	case codeOfReason[status.Reason] != None:
+		code = codeOfReason[status.Reason]
+	case code == None:
+		code = Internal
+	case code == NoLeader && status.Reason == "":
+		code = Unreachable
+	}
+	if status.Message == "" {
+		status.Message = fmt.Sprint("the call failed with gRPC code ", status.Code)
+	}
+	return &Error{Code: code, Reason: status.Reason, Message: status.Message, Field: status.Field,
+		RetryAfter: status.RetryAfter}
+}
+
+// FromRefusal converts an answer that is no grant.
+func FromRefusal(request *wire.AcquireRequest, answer *wire.AcquireResponse) error {
+	if answer.Cause == wire.Cancelled {
+		return New(Closed, "CANCELLED", "the wait for the lock was cancelled")
+	}
+	name, holder := request.Name, answer.Holder
+	err := New(Timeout, "TIMED_OUT", "%s is not free: the minimum hold or lock delay of its last holder has not ended, "+
+		"or other clients are waiting", name)
+	if err.Holder = holder; holder.Client == "" {
+		holder.Client = "another session"
+	}
+	if token := wire.Token(holder.Token, holder.FastToken); token != 0 {
+		err.Message = fmt.Sprintf("%s has been held by %s for %d ms (token %d)", name, holder.Client,
+			holder.HeldFor.Milliseconds(), token)
+	}
+	if request.Wait == 0 {
+		err.Code, err.Reason = Held, "HELD"
+	}
+	return err
+}

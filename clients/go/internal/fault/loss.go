@@ -1,0 +1,23 @@
+package fault
+
+// Cause says why a lock was lost. The zero value means that it was not.
+type Cause struct{ Name, Text string }
+
+// The causes of libfencelock that a client without a connection to Redis can meet.
+var (
+	LeaseEnded     = Cause{"lease", "the lease expired: no heartbeat was acknowledged in time"}
+	Expired        = Cause{"expired", "the session expired"}
+	SessionEnded   = Cause{"session_end", "the session was ended by an operator"}
+	ForceReleased  = Cause{"force_release", "the lock was taken by an operator"}
+	SessionUnknown = Cause{"session_unknown", "the lock was lost while the client was disconnected"}
+	NoProgress     = Cause{"no_progress", "no progress was reported for max_hold_ms"}
+	BadCredential  = Cause{"credential", "the lease expired: the credential is no longer accepted"}
+	SessionClosed  = Cause{"closed", "the session was closed"}
+	ClientClosed   = Cause{"client_closed", "the client was closed while it held the lock"}
+)
+
+// Loss adds who caused it and why, if that was an operator.
+type Loss struct {
+	Cause      Cause
+	By, Reason string
+}

@@ -1,0 +1,84 @@
+//go:build fencelock_native
+
+package native
+
+// #include <stdlib.h>
+// #include "callbacks.h"
+import "C"
+
+import (
+	"math"
+	"strings"
+	"time"
+	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// memory owns the arguments of a native call.
+type memory []unsafe.Pointer
+
+// text makes a null character, which would end the text for C, another control character: the library refuses these.
+func (m *memory) text(value string) *C.char {
+	text := C.CString(strings.ReplaceAll(value, "\x00", "\x01"))
+	*m = append(*m, unsafe.Pointer(text))
+	return text
+}
+
+func (m *memory) option(value string) *C.char {
+	if value == "" {
+		return nil
+	}
+	return m.text(value)
+}
+
+func (m *memory) free() {
+	for _, block := range *m {
+		C.free(block)
+	}
+}
+
+// milliseconds rounds up: a positive time never becomes 0, which means the default or no wait. The largest is
+// FL_WAIT_FOREVER.
+func milliseconds(d time.Duration) C.uint32_t {
+	ms := math.Ceil(float64(d) / float64(time.Millisecond))
+	return C.uint32_t(math.Min(math.Max(ms, 0), math.MaxUint32))
+}
+
+func duration(ms C.uint64_t) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func tierOf(tier wire.Tier) uint32 {
+	if tier == wire.Fast {
+		return C.FL_FAST
+	}
+	return C.FL_STRICT
+}
+
+func causeOf(cause uint32) fault.Cause {
+	if cause == 0 {
+		return fault.Cause{}
+	}
+	return fault.Cause{Name: C.GoString(C.fl_lost_cause_name(cause)), Text: C.GoString(C.fl_lost_cause_text(cause))}
+}
+
+func newHolder(h *C.struct_fl_holder) wire.Holder {
+	return wire.Holder{Client: C.GoString(&h.client[0]), Token: uint64(h.token), FastToken: uint64(h.fast_token.value),
+		HeldFor: duration(h.held_for_ms), LeaseLeft: duration(h.lease_left_ms), Mode: wire.Mode(h.mode)}
+}
+
+// errorOfCode is for native functions that return only a code.
+func errorOfCode(code C.int) error {
+	if code == C.FL_E_CLOSED {
+		return fault.ErrClosed
+	}
+	return &fault.Error{Code: int(code), Message: C.GoString(C.fl_strerror(code))}
+}
+
+func newError(info *errorInfo) error {
+	if info.code == C.FL_OK {
+		return nil
+	}
+	return &fault.Error{Code: int(info.code), Reason: C.GoString(&info.reason[0]), Message: C.GoString(&info.message[0]),
+		Field: C.GoString(&info.field[0]), RetryAfter: duration(C.uint64_t(info.retry_after_ms)), Holder: newHolder(&info.holder)}
+}

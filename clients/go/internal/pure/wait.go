@@ -1,0 +1,124 @@
+package pure
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+)
+
+var errMoved = errors.New("the name has another home")
+
+// wait repeats a request, so that it outlasts a day, a session, or a move of its name.
+type wait struct {
+	*client
+	request backend.Request
+	end     clock.Time
+
+	reportedCode        int
+	hasReportedStranger bool
+}
+
+func (c *client) Acquire(ctx context.Context, request backend.Request) (granted backend.Hold, err error) {
+	if err := backend.Check(&request.AcquireRequest); err != nil {
+		return nil, err
+	}
+	w := &wait{client: c, request: request, end: clock.Never}
+	if request.Wait != backend.Forever {
+		w.end = clock.Now() + request.Wait
+	}
+	err = c.run(ctx, func(ctx context.Context) (err error) {
+		for err == nil {
+			if granted, err = w.requestAtHome(ctx); err == nil {
+				break
+			}
+			if err = w.outlast(err); err == nil {
+				clock.Sleep(ctx, clock.Between(20*time.Millisecond, 200*time.Millisecond), nil)
+				err = ctx.Err()
+			}
+		}
+		return err
+	})
+	return granted, err
+}
+
+// left is the wait of the next request.
+func (w *wait) left() time.Duration {
+	return clock.Min(clock.Max(w.end-clock.Now(), time.Millisecond), clock.Min(w.request.Wait, backend.WaitMax))
+}
+
+// outlast returns nil if the wait continues after this error.
+func (w *wait) outlast(err error) error {
+	switch cause := fault.Of(err).Cause; {
+	case (cause == fault.LeaseEnded || cause == fault.Expired) && clock.Now() < w.end: // not if it was ended on purpose
+		return nil
+	case w.end == clock.Never && fault.Has(err, fault.Timeout):
+		return nil
+	case w.end == clock.Never && fault.Has(err, fault.Unreachable, fault.NoLeader):
+		return w.report(err)
+	}
+	return err
+}
+
+// report passes on each kind of error once in a row.
+func (w *wait) report(err error) error {
+	isNewStranger := fault.Of(err).Reason == fault.WrongCluster && !w.hasReportedStranger
+	isNew := isNewStranger || !fault.Has(err, w.reportedCode)
+	w.reportedCode, w.hasReportedStranger = fault.Of(err).Code, w.hasReportedStranger || isNewStranger
+	if err == nil || !isNew {
+		return nil
+	}
+	return w.request.OnError(err)
+}
+
+func (w *wait) requestAtHome(ctx context.Context) (backend.Hold, error) {
+	r := w.newRoute(&scope{text: w.request.Name}, w.left()+w.Timeout)
+	for {
+		k, changed := w.home(r.names.text)
+		h := k.startHold(w.request, w.left())
+		err := w.awaitGrant(ctx, r, h, changed)
+		if err == nil {
+			return h, nil
+		}
+		if err != errMoved && (fault.Of(err).Reason != fault.WrongHome || !r.awaitRetry(ctx, k, err)) {
+			return nil, k.streams.Explain(err)
+		}
+	}
+}
+
+func (w *wait) awaitGrant(ctx context.Context, r *route, h *hold, changed <-chan struct{}) (err error) {
+	defer h.withdrawUnlessOwned() // also after a panic of OnError
+	check := time.NewTimer(clock.Min(w.Timeout, r.timeLeft()))
+	defer check.Stop()
+	for err == nil {
+		select {
+		case <-h.answered:
+			return h.deliver()
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+			var home *cluster
+			if home, changed = w.home(r.names.text); home != h.cluster && h.withdrawUnsent() {
+				return errMoved // one that was sent follows when its cluster refuses it, or its session ends
+			}
+		case <-check.C:
+			if !isDone(h.answered) {
+				err = w.checkConnection(r, h)
+				check.Reset(clock.Min(w.Timeout, r.timeLeft()))
+			}
+		}
+	}
+	return err
+}
+
+func (w *wait) checkConnection(r *route, h *hold) (err error) {
+	if r.timeLeft() <= 0 {
+		w.locked(func() { err = h.session.NoAnswer(&h.request) })
+		return err
+	}
+	w.locked(func() { err = h.session.ConnectionError() })
+	return w.report(h.streams.Explain(err))
+}

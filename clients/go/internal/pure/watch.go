@@ -1,0 +1,158 @@
+package pure
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/rpc"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// errRestart: the application forgets all holds, and each home lists its own again.
+var errRestart = errors.New("the watch starts again")
+
+type watch struct {
+	*client
+	names     scope
+	handle    func(*wire.Event) error
+	hasEvents bool // since the last start
+}
+
+func (c *client) Watch(ctx context.Context, request wire.WatchRequest, handle func(*wire.Event) error) error {
+	w := &watch{client: c, names: scope{request.Name, request.IsPrefix}, handle: handle}
+	return c.run(ctx, func(ctx context.Context) error {
+		for {
+			if err := w.followHomes(ctx); err != errRestart {
+				return err
+			}
+			if w.hasEvents {
+				w.hasEvents = false
+				if err := handle(&wire.Event{Kind: wire.Restarted}); err != nil {
+					return err
+				}
+			}
+			clock.Sleep(ctx, clock.Between(retryMin, retryMax), nil)
+		}
+	})
+}
+
+func (w *watch) followHomes(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if w.names.isPrefix {
+		if err := w.readTable(ctx, w.Timeout, w.tableSource); err != nil {
+			return err
+		}
+	}
+	homes, changed := w.homes(w.names)
+	events, failures := make(chan *wire.Event), make(chan error, len(homes))
+	for _, k := range homes {
+		f := &feed{route: w.newRoute(&w.names, w.Timeout), cluster: k, events: events}
+		go func() { failures <- f.follow(ctx) }()
+	}
+	for behind := len(homes); err == nil; {
+		select {
+		case event := <-events:
+			if event.Kind == wire.CaughtUp {
+				behind--
+			}
+			if err = ctx.Err(); err == nil && (event.Kind != wire.CaughtUp || behind <= 0) {
+				w.hasEvents, err = true, w.handle(event)
+			}
+		case <-changed:
+			changed, err = w.restartIfMoved(homes, nil)
+		case err = <-failures:
+			_, err = w.restartIfMoved(homes, err)
+		}
+	}
+	return err
+}
+
+func (w *watch) restartIfMoved(watched []*cluster, err error) (<-chan struct{}, error) {
+	homes, changed := w.homes(w.names)
+	for _, k := range homes {
+		if !k.isAmong(watched) || len(homes) != len(watched) {
+			return changed, errRestart
+		}
+	}
+	return changed, err
+}
+
+// feed is the watch of one cluster. After its first listing, it continues a broken call without a gap.
+type feed struct {
+	*route
+	cluster *cluster
+	events  chan<- *wire.Event
+
+	hasEvents, hasCaughtUp bool
+	isConnected            bool   // the current call has answered
+	sender                 string // each cluster has its own indexes
+	index                  uint64
+	known, repeats         int // events of `index` that were delivered; that the current call still sends again
+}
+
+func (f *feed) follow(ctx context.Context) error {
+	for {
+		err := f.attempt(ctx)
+		if err == nil {
+			err = fault.New(fault.Unreachable, "", "the server ended the watch")
+		}
+		if f.isConnected {
+			f.giveUp = clock.Now() + f.Timeout
+		}
+		if !f.awaitRetry(ctx, f.cluster, err) {
+			return f.cluster.queries.Explain(err)
+		}
+		reason := fault.Of(err).Reason
+		if f.hasEvents && (!f.hasCaughtUp || reason == fault.WrongHome || reason == fault.WatchInterrupted || f.hasNewSender()) {
+			return errRestart
+		}
+	}
+}
+
+func (f *feed) hasNewSender() bool { return f.sender != "" && f.sender != f.cluster.ID() }
+
+func (f *feed) attempt(ctx context.Context) error {
+	f.isConnected, f.repeats = false, f.known
+	limited, cancel := context.WithTimeout(ctx, f.timeLeft())
+	defer cancel()
+	link, err := f.cluster.queries.Connect(limited)
+	if err != nil {
+		return err
+	}
+	request := wire.WatchRequest{Name: f.names.text, IsPrefix: f.names.isPrefix, FromIndex: f.index}
+	return rpc.Stream(ctx, link, "Watch", request, func(event *wire.Event) error {
+		if f.hasNewSender() {
+			return errRestart
+		}
+		if f.isConnected, f.hasEvents, f.sender = true, true, f.cluster.ID(); f.advance(event) {
+			select {
+			case f.events <- event:
+			case <-ctx.Done():
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// advance notes where the next call continues, and says whether the event is new.
+func (f *feed) advance(event *wire.Event) (isNew bool) {
+	switch {
+	case event.Kind == wire.CaughtUp:
+		isNew = !f.hasCaughtUp
+		f.hasCaughtUp, f.index, f.known, f.repeats = true, event.Index, math.MaxInt/2, 0
+		return isNew
+	case !f.hasCaughtUp:
+	case event.Index != f.index:
+		f.index, f.known, f.repeats = event.Index, 1, 0
+	case f.repeats > 0:
+		f.repeats--
+		return false
+	default:
+		f.known++
+	}
+	return true
+}

@@ -1,0 +1,172 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// GetPlacement is the one method that expects no cluster, and takes the answer of any.
+const GetPlacement = "GetPlacement"
+
+const (
+	messageSizeMax    = 4 << 20
+	statusUnavailable = "14"
+)
+
+var errForeign = fault.New(fault.Protocol, "", "the response is not from Fencelock: check the port")
+
+// Call calls a method of LockService that has one response.
+func Call[T any](ctx context.Context, l *Link, method string, request any) (response *T, err error) {
+	err = Stream(ctx, l, method, request, func(message *T) error {
+		response = message
+		return nil
+	})
+	if err == nil && response == nil {
+		err = errForeign
+	}
+	return response, err
+}
+
+// Stream passes each response to `receive`, whose error ends the call. The request is a message or an *Outbox.
+func Stream[T any](ctx context.Context, l *Link, method string, request any, receive func(*T) error) error {
+	l.addCalls(1)
+	defer l.addCalls(-1)
+	silence := time.AfterFunc(probeAfter, l.closeIfSilent)
+	defer silence.Stop()
+	err := l.exchange(ctx, method, request, func(data []byte) error {
+		silence.Stop()
+		l.reads.Add(1)
+		var message T
+		if wire.Unmarshal(data, &message) != nil {
+			return errForeign
+		}
+		return receive(&message)
+	})
+	if ctx.Err() != context.Canceled && blamesEndpoint(fault.Of(err)) {
+		l.leave()
+		l.channel.cluster.Failed()
+	}
+	return err
+}
+
+func blamesEndpoint(err fault.Error) bool {
+	if err.Code == fault.NoLeader {
+		return err.Reason != fault.WatchInterrupted
+	}
+	return err.Code != fault.None && err.Reason == ""
+}
+
+func (l *Link) exchange(ctx context.Context, method string, request any, receive func([]byte) error) error {
+	body, isStream := request.(io.Reader)
+	if !isStream {
+		body = bytes.NewReader(frame(nil, request))
+	}
+	response, err := l.post(ctx, "/fencelock.v1.LockService/"+method, l.header(method), body)
+	if err != nil {
+		return l.broken(err)
+	}
+	defer response.Body.Close()
+	if err := l.checkHeader(response, method); err != nil {
+		return err
+	}
+	for {
+		data, err := readMessage(response.Body)
+		if err == io.EOF && response.Trailer.Get("Grpc-Status")+response.Header.Get("Grpc-Status") != "" {
+			return statusOf(response.Trailer)
+		} else if err != nil {
+			return l.broken(err)
+		}
+		if err := receive(data); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *Link) broken(err error) error {
+	return fault.New(fault.Unreachable, "", "%s did not answer: %v", l.endpoint, err)
+}
+
+func (l *Link) header(method string) http.Header {
+	header := http.Header{}
+	if secret := l.channel.settings.Credential.Current(); secret != "" {
+		header.Set("Authorization", "Bearer "+secret)
+	}
+	if id := l.channel.cluster.ID(); id != "" && method != GetPlacement {
+		header.Set("Fencelock-Cluster", id)
+	}
+	return header
+}
+
+func (l *Link) checkHeader(response *http.Response, method string) error {
+	err := statusOf(response.Header) // an early error has no trailers
+	if l.isStranger(response.Header, method) {
+		l.leave()
+		if fault.Of(err).Reason != fault.WrongCluster && (err != nil || method != GetPlacement) {
+			return fault.New(fault.Unreachable, "", "%s belongs to another cluster than this client has used", l.endpoint)
+		}
+	}
+	isGRPC := strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc")
+	if err != nil || response.StatusCode == http.StatusOK && isGRPC {
+		return err
+	}
+	code, isFinal := map[int]int{http.StatusUnauthorized: fault.Credential, http.StatusForbidden: fault.Denied,
+		http.StatusNotFound: fault.Unsupported}[response.StatusCode]
+	if !isFinal {
+		code = fault.Unreachable
+	}
+	return fault.New(code, "", "%s answered HTTP %d: check the port, the proxy there, and the node behind it", l.endpoint,
+		response.StatusCode)
+}
+
+func (l *Link) isStranger(header http.Header, method string) bool {
+	lineage := header.Get("Fencelock-Cluster")
+	if lineage == "" || header.Get("Grpc-Status") == statusUnavailable {
+		return false // a cluster that cannot serve does not become the client's
+	}
+	var version uint64
+	if method != GetPlacement {
+		version, _ = strconv.ParseUint(header.Get("Fencelock-Placement"), 10, 64)
+	}
+	return !l.channel.cluster.Meet(strings.Split(lineage, ","), version)
+}
+
+func statusOf(header http.Header) error {
+	text, message := header.Get("Grpc-Status"), header.Get("Grpc-Message")
+	if text == "" || text == "0" {
+		return nil
+	}
+	if decoded, err := url.PathUnescape(message); err == nil {
+		message = decoded
+	}
+	code, _ := strconv.ParseUint(text, 10, 32)
+	retryAfter, _ := strconv.ParseUint(header.Get("Fencelock-Retry-After-Ms"), 10, 32)
+	return fault.FromStatus(wire.Status{Code: uint32(code), Message: message, Reason: header.Get("Fencelock-Reason"),
+		Field: header.Get("Fencelock-Field"), RetryAfter: time.Duration(retryAfter) * time.Millisecond})
+}
+
+func readMessage(body io.Reader) ([]byte, error) {
+	var prefix [5]byte
+	if _, err := io.ReadFull(body, prefix[:]); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(prefix[1:])
+	if prefix[0] != 0 || size > messageSizeMax {
+		return nil, errForeign
+	}
+	data := make([]byte, size)
+	_, err := io.ReadFull(body, data)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return data, err
+}

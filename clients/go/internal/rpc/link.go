@@ -1,0 +1,185 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+const (
+	probeInterval = 10 * time.Second // while calls are open
+	probeAfter    = time.Second      // without the first answer to a call
+)
+
+// Link is the connection to one address. net/http opens more if a proxy limits the calls of a connection.
+type Link struct {
+	channel           *Channel
+	endpoint, address string
+	scheme            string
+	transport         *http.Transport
+	ctx               context.Context
+	close             func()
+
+	calls, reads      atomic.Int32
+	isLeft, isProbing atomic.Bool
+	speaksTLS         atomic.Bool
+}
+
+func (c *Channel) openLink(ctx context.Context, endpoint, address string) (*Link, error) {
+	l := &Link{channel: c, endpoint: endpoint, address: address, scheme: "https"}
+	l.ctx, l.close = context.WithCancel(c.ctx)
+	l.transport = &http.Transport{ForceAttemptHTTP2: true, DisableCompression: true, DialTLSContext: l.dialTLS}
+	if c.settings.TLS == nil {
+		l.usePlainText()
+	}
+	if err := l.probe(ctx); err != nil {
+		l.close()
+		return nil, l.explain(err)
+	}
+	go func() {
+		for clock.Sleep(l.ctx, probeInterval, nil) {
+			l.closeIfSilent()
+		}
+	}()
+	return l, nil
+}
+
+func (l *Link) explain(err error) error {
+	switch {
+	case l.channel.settings.TLS == nil && l.speaksTLS.Load():
+		return fault.New(fault.TLS, "", "the server requires TLS: set the CA that signed its certificate")
+	case strings.Contains(err.Error(), "remote error: tls"): // crypto/tls does not export the type
+		return fault.New(fault.TLS, "", "the server refused TLS: check the client's certificate (%v)", err)
+	case errors.Is(err, context.DeadlineExceeded):
+		return errors.New("no HTTP/2 response: is this a gRPC port?")
+	}
+	return err
+}
+
+func (l *Link) isUsable() bool { return l != nil && !l.isLeft.Load() && l.ctx.Err() == nil }
+
+// leave sends later calls to the next endpoint. Open calls continue.
+func (l *Link) leave() {
+	l.isLeft.Store(true)
+	l.addCalls(0)
+}
+
+func (l *Link) addCalls(n int32) {
+	if l.calls.Add(n) == 0 && l.isLeft.Load() {
+		l.close()
+	}
+}
+
+// probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
+func (l *Link) probe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	response, err := l.post(ctx, "/grpc.health.v1.Health/Check", http.Header{}, bytes.NewReader(frame(nil, wire.Empty{})))
+	if err != nil {
+		return err
+	}
+	_, _ = io.Copy(io.Discard, response.Body) // spares the reset of the stream
+	_ = response.Body.Close()
+	return nil
+}
+
+func (l *Link) closeIfSilent() {
+	if l.calls.Load() == 0 || l.isProbing.Swap(true) {
+		return
+	}
+	defer l.isProbing.Store(false)
+	if reads := l.reads.Load(); l.probe(l.ctx) != nil && l.reads.Load() == reads {
+		l.close()
+	}
+}
+
+func (l *Link) post(ctx context.Context, path string, header http.Header, body io.Reader) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, path, body)
+	if err != nil {
+		return nil, err
+	}
+	header.Set("Content-Type", "application/grpc")
+	header.Set("Te", "trailers")
+	header.Set("User-Agent", "libfencelock/go") // with this prefix, a gateway sends no headers without the cluster's ID
+	request.URL.Scheme, request.URL.Host, request.Header = l.scheme, l.endpoint, header
+	return l.transport.RoundTrip(request)
+}
+
+func (l *Link) dial(context.Context, string, string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(l.ctx, "tcp", l.address)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(l.ctx)
+	go func() {
+		<-ctx.Done()
+		conn.Close()
+	}()
+	return &connection{Conn: conn, link: l, cancel: cancel}, nil
+}
+
+func (l *Link) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	config := l.channel.settings.TLS.Reload(ctx).Clone()
+	if config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(l.endpoint)
+	}
+	plain, err := l.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(plain, config)
+	switch err = conn.Handshake(); {
+	case err == nil && conn.ConnectionState().NegotiatedProtocol == "h2":
+		return conn, nil
+	case err == nil:
+		err = fault.New(fault.TLS, "", "the server does not offer HTTP/2: is this a gRPC port?")
+	case errors.As(err, new(tls.RecordHeaderError)):
+		err = fault.New(fault.TLS, "", "the server does not use TLS: check the port, or unset the CA")
+	case !errors.As(err, new(*net.OpError)) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
+		err = fault.New(fault.TLS, "", "TLS: %v", err)
+	}
+	plain.Close()
+	return nil, err
+}
+
+// connection ends with its link, and notices a server with TLS.
+type connection struct {
+	net.Conn
+	link    *Link
+	cancel  func()
+	hasRead bool
+}
+
+func (c *connection) Read(data []byte) (int, error) {
+	const alert = "\x15\x03"
+	n, err := c.Conn.Read(data)
+	if !c.hasRead && bytes.HasPrefix(data[:n], []byte(alert)) {
+		c.link.speaksTLS.Store(true)
+	}
+	c.hasRead = true
+	return n, err
+}
+
+// Write leaves it to Read to report a broken connection: an unread TLS alert may say why it broke.
+func (c *connection) Write(data []byte) (int, error) {
+	if _, err := c.Conn.Write(data); err != nil {
+		_ = c.Conn.(*net.TCPConn).CloseWrite()
+	}
+	return len(data), nil
+}
+
+func (c *connection) Close() error {
+	c.cancel()
+	return nil
+}

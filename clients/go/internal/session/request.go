@@ -1,0 +1,236 @@
+package session
+
+import (
+	"sort"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+var errProtocol = fault.New(fault.Protocol, "", "the endpoint sent an invalid answer: is it a Fencelock gateway?")
+
+// Owner learns what happens to a request. Its methods must not call the session.
+type Owner interface {
+	Granted()
+	Contended()
+	// Lost comes before Ended, for a held lock.
+	Lost(fault.Loss)
+	// Ended is the last call, with the refusal or the result of the release.
+	Ended(error)
+}
+
+type requestState int
+
+const (
+	ended requestState = iota
+	waiting
+	held
+	releasing
+	cancelling // a late grant is released
+)
+
+// Request is one acquire, from its start to the end of the lock.
+type Request struct {
+	Wanted wire.AcquireRequest
+	Owner  Owner
+	Grant  wire.AcquireResponse
+
+	state     requestState
+	waitEnd   clock.Time // reconnects do not change it
+	isSent    bool       // on the current stream
+	sendCount int
+	round     int // the last in which the server knew it
+}
+
+func (r *Request) is(state requestState) bool { return r != nil && r.state == state }
+
+// WasSent says whether the cluster may know the request.
+func (r *Request) WasSent() bool { return r.sendCount > 0 }
+
+// Acquire takes a new request. While the cluster is overloaded, it fails here.
+func (s *Session) Acquire(r *Request) {
+	if err := s.overload; s.now < s.overloadEnd {
+		err.RetryAfter = s.overloadEnd - s.now
+		r.Owner.Ended(&err)
+		return
+	}
+	s.lastID++
+	r.Wanted.RequestID, r.state, r.waitEnd = s.lastID, waiting, s.now+r.Wanted.Wait
+	s.requests[s.lastID] = r
+	s.send(r)
+}
+
+// Withdraw cancels a wait, or releases a lock. The session repeats either until the cluster answers.
+func (s *Session) Withdraw(r *Request) {
+	switch {
+	case r.is(held):
+		r.state = releasing
+		s.send(r)
+	case r.is(waiting) && !r.WasSent():
+		s.finish(r, nil)
+	case r.is(waiting):
+		if r.state, r.waitEnd = cancelling, 0; r.isSent {
+			s.sendCancel(r.Wanted.RequestID, r.Wanted.Tier)
+		}
+	}
+}
+
+// NoAnswer is the error for a request whose caller gives up.
+func (s *Session) NoAnswer(r *Request) error {
+	err := fault.New(fault.Unreachable, fault.Of(s.lastError).Reason, "no answer to the request for %s", r.Wanted.Name)
+	if fault.Has(s.lastError, fault.NoLeader, fault.NoSpace) {
+		err.Code = fault.Of(s.lastError).Code
+	}
+	if s.lastError != nil {
+		err.Message += ": " + s.lastError.Error()
+	}
+	return err
+}
+
+func (s *Session) send(r *Request) {
+	if r.isSent = s.state == up; !r.isSent {
+		return
+	}
+	r.sendCount++
+	wanted := r.Wanted
+	if r.is(releasing) {
+		s.sendRelease(wire.KnownHold{Name: wanted.Name, RequestID: wanted.RequestID, Token: r.Grant.Token,
+			FastToken: r.Grant.FastToken})
+		return
+	}
+	wanted.Wait = clock.Max(r.waitEnd-s.now, 0)
+	s.stream.Send(wire.SessionRequest{Acquire: &wanted})
+	if r.is(cancelling) { // a cancel has no answer, but the repeated acquire has
+		s.sendCancel(wanted.RequestID, wanted.Tier)
+	}
+}
+
+func (s *Session) sendRelease(hold wire.KnownHold) {
+	if hold.Token != 0 {
+		hold.FastToken = 0
+	}
+	s.stream.Send(wire.SessionRequest{Release: &wire.ReleaseRequest{Name: hold.Name, RequestID: hold.RequestID,
+		Token: hold.Token, FastToken: hold.FastToken}})
+}
+
+func (s *Session) sendCancel(id uint64, tier wire.Tier) {
+	s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: id, Tier: tier}})
+}
+
+func (s *Session) sendUnsent() {
+	var unsent []*Request
+	for _, r := range s.requests {
+		if !r.isSent && !r.is(held) {
+			unsent = append(unsent, r)
+		}
+	}
+	sort.Slice(unsent, func(i, j int) bool { return unsent[i].Wanted.RequestID < unsent[j].Wanted.RequestID })
+	for _, r := range unsent {
+		s.send(r)
+	}
+	s.resendAt = clock.Never
+}
+
+func (s *Session) finish(r *Request, err error) {
+	r.state = ended
+	delete(s.requests, r.Wanted.RequestID)
+	delete(s.byToken, r.Grant.Token)
+	r.Owner.Ended(err)
+}
+
+func (s *Session) lose(r *Request, loss fault.Loss, err error) {
+	if r.is(held) {
+		r.Owner.Lost(loss)
+	}
+	s.finish(r, err)
+}
+
+func (s *Session) acquired(r *Request, answer *wire.AcquireResponse) {
+	switch {
+	case !r.is(waiting) && !r.is(cancelling): // a repeated answer
+	case !answer.Granted:
+		s.finish(r, fault.FromRefusal(&r.Wanted, answer))
+	case wire.Token(answer.Token, answer.FastToken) == 0:
+		s.Fail(errProtocol)
+	case r.is(cancelling):
+		r.Grant, r.state = *answer, releasing
+		s.send(r)
+	default:
+		r.Grant, r.state, r.round = *answer, held, s.round // its page may have arrived before the grant
+		if answer.Token != 0 {
+			s.byToken[answer.Token] = r
+		}
+		r.Owner.Granted()
+	}
+}
+
+func (s *Session) lost(r *Request, m *wire.Lost) {
+	if r != nil && (!r.Grant.Granted || wire.Token(r.Grant.Token, r.Grant.FastToken) == wire.Token(m.Token, m.FastToken)) {
+		loss := lossOf(m, fault.SessionUnknown)
+		s.lose(r, loss, fault.New(fault.Lost, "LOST", "lock %s was lost: %s", m.Name, loss.Cause.Text))
+	}
+}
+
+func (s *Session) refused(r *Request, err error) {
+	if refusal := fault.Of(err); refusal.Reason == "BUSY" { // other limits do not apply to the next request
+		s.overload, s.overloadEnd = refusal, s.now+refusal.RetryAfter
+	}
+	switch {
+	case fault.Has(err, fault.SessionGone):
+		s.end(fault.Loss{Cause: fault.Expired})
+	case r == nil || r.is(held):
+	case r.isEndedBy(err):
+		s.finish(r, err)
+	default:
+		r.isSent, s.lastError = false, err
+		s.resendAt = clock.Min(s.resendAt, s.now+clock.Between(50*time.Millisecond, 200*time.Millisecond))
+	}
+}
+
+func (r *Request) isEndedBy(err error) bool {
+	if r.is(releasing) {
+		return fault.Has(err, fault.Stale, fault.NotFound, fault.Conflict)
+	}
+	// An overloaded gateway may refuse a repeated request that waits in the cluster. Its grant would have no owner.
+	mayWait := r.sendCount > 1 && fault.Has(err, fault.Limited, fault.NoSpace)
+	return !mayWait && !fault.Has(err, fault.Unreachable, fault.NoLeader, fault.Internal)
+}
+
+// reconcile compares a page of the server's list with ours. After the last page, locks that it lacks are lost.
+func (s *Session) reconcile(m *wire.Opened) {
+	if m.Page == "" {
+		s.round++
+	} else if m.Page != s.nextPage {
+		return // of an earlier leader's list
+	}
+	for _, hold := range m.Holds {
+		if s.markKnown(hold.RequestID) {
+			s.sendRelease(hold)
+		}
+	}
+	for _, wait := range m.Waits {
+		if s.markKnown(wait.RequestID) {
+			s.sendCancel(wait.RequestID, wait.Tier)
+		}
+	}
+	if s.nextPage = m.NextPage; m.NextPage != "" {
+		s.stream.Send(wire.SessionRequest{More: &wire.More{Page: m.NextPage}})
+		return
+	}
+	for _, r := range s.requests {
+		if r.is(held) && r.round != s.round {
+			s.lose(r, fault.Loss{Cause: fault.SessionUnknown}, nil)
+		}
+	}
+}
+
+// Requests of other programs that share the session are no orphans.
+func (s *Session) markKnown(id uint64) (isOrphan bool) {
+	if r := s.requests[id]; r != nil {
+		r.round = s.round
+		return false
+	}
+	return id > s.firstID && id <= s.lastID
+}

@@ -1,0 +1,284 @@
+// Package session decides when to send, how long to trust the lease, and which locks are lost. It has no I/O, clock or
+// goroutine, and follows the rules of libfencelock's session.h.
+//
+// Each event is a call of a method inside Step. Call Step again by the time Next.
+package session
+
+import (
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+const (
+	firstBackoff    = 100 * time.Millisecond // a caller may be waiting
+	quickReconnects = 3                      // the proxies of as many dead nodes as a cluster of seven survives
+	quickStrangers  = 8                      // endpoints of other clusters between two pauses
+	patienceMax     = 5 * time.Second        // with a long TTL
+)
+
+// Stream carries out the decisions. Its methods must not call the session.
+type Stream interface {
+	Connect()
+	Send(wire.SessionRequest)
+	// Drop closes the stream, whose later events must not reach the session.
+	Drop(nextEndpoint bool)
+}
+
+type streamState int
+
+const (
+	down streamState = iota
+	opening
+	up
+)
+
+// Session opens a session at the cluster when a request needs one.
+type Session struct {
+	options wire.SessionOptions
+	stream  Stream
+	now     clock.Time
+
+	id                     string // empty: no session
+	leaseEnd               clock.Time
+	isClosing, isCloseSent bool
+
+	state     streamState
+	sentAt    clock.Time // of the stream's first message, or its last heartbeat
+	seq       uint64
+	awaitsAck bool
+	connectAt clock.Time
+	failures  int // in a row
+	lastError error
+
+	requests        map[uint64]*Request
+	byToken         map[uint64]*Request // strict locks
+	firstID, lastID uint64              // this client uses the IDs above the first
+	resendAt        clock.Time
+	round           int    // counts the server's lists of our locks
+	nextPage        string // of that list
+	overload        fault.Error
+	overloadEnd     clock.Time
+}
+
+// New sends nothing.
+func New(options wire.SessionOptions, stream Stream) *Session {
+	id := clock.Random() >> 2
+	return &Session{options: options, stream: stream, requests: map[uint64]*Request{}, byToken: map[uint64]*Request{},
+		firstID: id, lastID: id, resendAt: clock.Never}
+}
+
+// Validity is how long a client trusts a lease, from sending the request that was acknowledged. Each clock may be off by
+// 1 %, and the guard covers rounding and late timers.
+func Validity(ttl time.Duration) time.Duration {
+	return clock.Max(ttl*99/101-clock.Max(50*time.Millisecond, ttl/100), 0)
+}
+
+// Step first checks the lease: the process may have been stopped while a message waited in the socket.
+func (s *Session) Step(now clock.Time, event func()) {
+	if s.now = now; s.IsLive() && now >= s.leaseEnd {
+		loss := fault.Loss{Cause: fault.LeaseEnded}
+		if fault.Has(s.lastError, fault.Credential) {
+			loss.Cause = fault.BadCredential
+		}
+		s.end(loss)
+	}
+	event()
+	if now >= s.answerDue() {
+		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms",
+			s.patience().Milliseconds()))
+	}
+	if now >= s.heartbeatDue() {
+		s.sendHeartbeat()
+	}
+	if now >= s.resendAt {
+		s.sendUnsent()
+	}
+	if now >= s.connectDue() {
+		s.connect()
+	}
+}
+
+// Next returns when a step is due.
+func (s *Session) Next() clock.Time {
+	next := clock.Min(clock.Min(s.answerDue(), s.heartbeatDue()), clock.Min(s.resendAt, s.connectDue()))
+	if s.IsLive() {
+		return clock.Min(next, s.leaseEnd)
+	}
+	return next
+}
+
+// IsLive says whether there is a session.
+func (s *Session) IsLive() bool { return s.id != "" }
+
+// LeaseEnd applies to all held locks.
+func (s *Session) LeaseEnd() clock.Time { return s.leaseEnd }
+
+// ConnectionError says why a needed stream is missing.
+func (s *Session) ConnectionError() error {
+	if s.state != up && s.wantsStream() {
+		return s.lastError
+	}
+	return nil
+}
+
+// Close is complete when the session is no longer live.
+func (s *Session) Close() {
+	if s.isClosing = true; !s.IsLive() {
+		s.Abandon()
+	} else if s.state == up {
+		s.proceed()
+	}
+}
+
+// Abandon leaves the session to expire.
+func (s *Session) Abandon() { s.end(fault.Loss{Cause: fault.ClientClosed}) }
+
+// Receive takes a message of the stream.
+func (s *Session) Receive(m *wire.SessionResponse) {
+	switch {
+	case m.Opened != nil:
+		s.opened(m.Opened)
+	case m.Ack != nil && s.awaitsAck && m.Ack.Seq == s.seq:
+		s.awaitsAck, s.leaseEnd = false, s.sentAt+Validity(s.options.TTL)
+	case m.Acquired != nil:
+		s.acquired(s.requests[m.Acquired.RequestID], &m.Acquired.Response)
+	case m.Released != nil && s.requests[m.Released.RequestID].is(releasing):
+		s.finish(s.requests[m.Released.RequestID], nil)
+	case m.Contended != nil && s.byToken[m.Contended.Token].is(held):
+		s.byToken[m.Contended.Token].Owner.Contended()
+	case m.Lost != nil && m.Lost.Name == "":
+		s.end(lossOf(m.Lost, fault.Expired))
+	case m.Lost != nil:
+		s.lost(s.requests[m.Lost.RequestID], m.Lost)
+	case m.Error != nil:
+		s.refused(s.requests[m.Error.RequestID], fault.FromStatus(*m.Error))
+	}
+}
+
+// Fail takes the end of the stream. A live session is resumed until its lease ends.
+func (s *Session) Fail(err error) {
+	s.reconnect(err)
+	if s.isCloseSent || s.IsLive() && fault.Has(err, fault.SessionGone) {
+		s.end(fault.Loss{Cause: fault.Expired})
+	} else if !s.IsLive() && fault.Has(err, fault.Invalid, fault.Denied, fault.Credential, fault.Unsupported, fault.Limited,
+		fault.Protocol) { // another endpoint would say the same
+		for _, r := range s.requests {
+			s.finish(r, err)
+		}
+	}
+}
+
+var causes = map[wire.Cause]fault.Cause{wire.SessionEnded: fault.SessionEnded, wire.ForceReleased: fault.ForceReleased,
+	wire.SessionExpired: fault.Expired, wire.SessionClosed: fault.SessionClosed}
+
+func lossOf(m *wire.Lost, cause fault.Cause) fault.Loss {
+	if known, ok := causes[m.Cause]; ok {
+		cause = known
+	}
+	return fault.Loss{Cause: cause, By: m.By, Reason: m.Reason}
+}
+
+func (s *Session) wantsStream() bool { return s.IsLive() || len(s.requests) > 0 }
+
+// patience is for an endpoint's answer, and the longest pause: a client loses at most one heartbeat.
+func (s *Session) patience() time.Duration { return clock.Min(s.options.TTL/6, patienceMax) }
+
+func dueIf(condition bool, at clock.Time) clock.Time {
+	if condition {
+		return at
+	}
+	return clock.Never
+}
+
+func (s *Session) answerDue() clock.Time {
+	return dueIf((s.state == opening || s.awaitsAck) && !s.isCloseSent, s.sentAt+s.patience())
+}
+
+func (s *Session) heartbeatDue() clock.Time {
+	return dueIf(s.state == up && !s.awaitsAck && !s.isClosing, s.sentAt+s.options.TTL/3)
+}
+
+func (s *Session) connectDue() clock.Time {
+	return dueIf(s.state == down && s.wantsStream(), s.connectAt)
+}
+
+func (s *Session) sendHeartbeat() {
+	s.seq++
+	s.sentAt, s.awaitsAck = s.now, true
+	s.stream.Send(wire.SessionRequest{Heartbeat: &wire.Heartbeat{Seq: s.seq}})
+}
+
+func (s *Session) connect() {
+	s.state, s.sentAt = opening, s.now
+	if s.stream.Connect(); s.IsLive() {
+		s.stream.Send(wire.SessionRequest{Resume: &wire.Resume{SessionID: s.id}})
+	} else {
+		s.stream.Send(wire.SessionRequest{Open: &wire.Open{Options: s.options}})
+	}
+}
+
+func (s *Session) drop(nextEndpoint bool) {
+	if s.state != down {
+		s.stream.Drop(nextEndpoint)
+	}
+	s.state, s.awaitsAck, s.resendAt = down, false, clock.Never
+	for _, r := range s.requests {
+		r.isSent = false
+	}
+}
+
+func (s *Session) reconnect(err error) {
+	reason, backoff := fault.Of(err).Reason, s.patience()
+	s.drop(reason != "" && reason != fault.WrongCluster) // else the call has left its endpoint
+	if s.failures == 0 || reason == fault.WrongCluster && s.failures%quickStrangers != 0 ||
+		reason == "" && fault.Has(err, fault.Unreachable) && s.failures < quickReconnects {
+		backoff = firstBackoff
+	}
+	s.failures++
+	s.lastError, s.connectAt = err, s.now+clock.Between(time.Millisecond, backoff)
+}
+
+func (s *Session) end(loss fault.Loss) {
+	s.drop(false)
+	s.id, s.leaseEnd, s.failures, s.connectAt = "", 0, 0, s.now
+	err := fault.New(fault.SessionGone, "SESSION_GONE", "%s: acquire the lock again", loss.Cause.Text)
+	if err.Cause = loss.Cause; s.isClosing {
+		err = fault.ErrClosed
+	}
+	for _, r := range s.requests {
+		s.lose(r, loss, err)
+	}
+}
+
+func (s *Session) opened(m *wire.Opened) {
+	switch {
+	case m.SessionID == "":
+		s.Fail(errProtocol)
+	case !s.IsLive() && s.now >= s.sentAt+Validity(m.TTL):
+		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the answer took longer than the lease"))
+	case !s.IsLive(): // opening counts as a heartbeat
+		s.id, s.options.TTL, s.leaseEnd = m.SessionID, m.TTL, s.sentAt+Validity(m.TTL)
+		s.proceed()
+	case m.SessionID != s.id:
+		s.end(fault.Loss{Cause: fault.Expired})
+	case s.state == up: // a further page, or a new leader
+		s.reconcile(m)
+	default: // a resume does not extend the lease
+		s.reconcile(m)
+		s.sendHeartbeat()
+		s.proceed()
+	}
+}
+
+// proceed sends what has waited for an open stream.
+func (s *Session) proceed() {
+	s.state, s.failures, s.lastError = up, 0, nil
+	if s.isCloseSent = s.isClosing; s.isClosing {
+		s.stream.Send(wire.SessionRequest{Close: &wire.Empty{}})
+	} else {
+		s.sendUnsent()
+	}
+}

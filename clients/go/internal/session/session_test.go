@@ -1,0 +1,143 @@
+package session
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// story has a session with a TTL of 12 s. Its lease is 11,642 ms and a fraction.
+type story struct {
+	*Session
+	t     *testing.T
+	trace []string
+}
+
+func (s *story) note(words ...any)    { s.trace = append(s.trace, fmt.Sprint(words...)) }
+func (s *story) Connect()             {}
+func (s *story) Drop(bool)            { s.note("drop") }
+func (s *story) Granted()             { s.note("granted") }
+func (s *story) Contended()           { s.note("contended") }
+func (s *story) Lost(loss fault.Loss) { s.note("lost:", loss.Cause.Name) }
+func (s *story) Ended(err error)      { s.note("ended:", fault.Of(err).Reason) }
+
+func (s *story) Send(m wire.SessionRequest) {
+	for i, message := 0, reflect.ValueOf(m); i < message.NumField(); i++ {
+		if !message.Field(i).IsNil() {
+			s.note(message.Type().Field(i).Name)
+		}
+	}
+}
+
+type response = wire.SessionResponse
+
+func (s *story) at(ms time.Duration, event any, expected string) {
+	s.t.Helper()
+	s.trace = nil
+	s.Step(ms*time.Millisecond, func() {
+		switch event := event.(type) {
+		case response:
+			s.Receive(&event)
+		case error:
+			s.Fail(event)
+		case func():
+			event()
+		}
+	})
+	if got := strings.Join(s.trace, " "); got != expected {
+		s.t.Fatalf("%q instead of %q", got, expected)
+	}
+}
+
+func (s *story) expectLeaseEnd(ms int64) {
+	if s.t.Helper(); s.LeaseEnd().Milliseconds() != ms {
+		s.t.Fatal("the lease ends at", s.LeaseEnd())
+	}
+}
+
+func page(token, next string, holds ...*Request) response {
+	opened := &wire.Opened{SessionID: "s", TTL: 12 * time.Second, Page: token, NextPage: next}
+	for _, r := range holds {
+		opened.Holds = append(opened.Holds, wire.KnownHold{RequestID: r.Wanted.RequestID, Token: 7})
+	}
+	return response{Opened: opened}
+}
+
+func grant(r *Request) response {
+	return response{Acquired: &wire.Acquired{RequestID: r.Wanted.RequestID, Response: wire.AcquireResponse{Granted: true, Token: 7}}}
+}
+
+func busy(r *Request) response {
+	return response{Error: &wire.Status{RequestID: r.Wanted.RequestID, Code: 8, Reason: "BUSY", RetryAfter: time.Second}}
+}
+
+var broken = fault.New(fault.Unreachable, "", "broken")
+
+func newWaiter(t *testing.T) (*story, *Request) {
+	s := &story{t: t}
+	s.Session = New(wire.SessionOptions{TTL: 12 * time.Second}, s)
+	r := &Request{Owner: s}
+	s.at(0, func() { s.Acquire(r) }, "Open")
+	s.at(500, page("", ""), "Acquire")
+	return s, r
+}
+
+func TestOnlyItsOwnAcknowledgementExtendsTheLeaseFromTheSendTime(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, grant(r), "granted")
+	s.at(3999, nil, "")
+	s.at(4000, nil, "Heartbeat")
+	s.at(6000, nil, "drop")
+	s.at(6100, nil, "Resume")
+	s.at(7000, page("", "", r), "Heartbeat")
+	s.at(7100, response{Ack: &wire.Heartbeat{Seq: 1}}, "")
+	s.expectLeaseEnd(11642)
+	s.at(8000, response{Ack: &wire.Heartbeat{Seq: 2}}, "")
+	s.expectLeaseEnd(18642)
+	s.at(18642, nil, "Heartbeat")
+	s.at(18643, response{Ack: &wire.Heartbeat{Seq: 3}}, "drop lost:lease ended:SESSION_GONE")
+	s.expectLeaseEnd(0)
+}
+
+func TestAGrantAfterTheLeaseDoesNotCount(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(11643, grant(r), "drop ended:SESSION_GONE")
+}
+
+func TestALockIsLostOnlyAfterTheLastPageOfTheLatestList(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, page("", "a"), "More")
+	s.at(600, grant(r), "granted")
+	s.at(600, page("a", ""), "")
+	s.at(700, page("", "b"), "More")
+	s.at(700, page("a", ""), "")
+	s.at(700, page("b", ""), "lost:session_unknown ended:")
+}
+
+func TestALateGrantIsReleasedUntilTheClusterAnswers(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, func() { s.Withdraw(r) }, "Cancel")
+	s.at(600, broken, "drop")
+	s.at(700, nil, "Resume")
+	s.at(700, page("", "", r), "Heartbeat Acquire Cancel")
+	s.at(700, grant(r), "Release")
+	s.at(700, busy(r), "")
+	s.at(900, nil, "Release")
+	s.at(900, response{Released: &wire.ReleaseAnswer{RequestID: r.Wanted.RequestID}}, "ended:")
+	s.at(900, page("", "", r, &Request{}), "Release")
+}
+
+func TestOverloadEndsNewRequestsButNoRepeatedOne(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, broken, "drop")
+	s.at(700, nil, "Resume")
+	s.at(700, page("", ""), "Heartbeat Acquire")
+	s.at(700, busy(r), "")
+	s.at(700, func() { s.Acquire(&Request{Owner: s}) }, "ended:BUSY")
+	s.at(900, nil, "Acquire")
+}

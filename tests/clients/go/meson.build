@@ -1,0 +1,16 @@
+# The client in pure Go, from the sources that `go get` downloads. The package changes whenever they do.
+go_pure = custom_target('go-pure',
+    output: 'go-pure',
+    depends: go_package,
+    depend_files: files('client_test.go', 'cause_test.go', 'interpreter.go'),
+    command: [files('build'), meson.project_source_root() / 'clients/go', '@OUTPUT@'])
+test('client_go_pure', find_program('env'),
+    args: go_pure.full_path() / 'tests',
+    env: python_environment,
+    depends: [go_pure, fencelock_tool, fencelockd],
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300)
+test('go_pure', find_program('pure'),
+    args: [go_package.full_path(), meson.current_build_dir() / 'race'],
+    env: python_environment + {'FENCELOCK_NETBOX': netbox.full_path()},
+    depends: [go_package, python_installed, netbox, fencelock_tool, fencelockd],
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
