@@ -1,4 +1,4 @@
-"""pip and npm install the last commit from a git URL, outside the checkout."""
+"""pip, npm and Go install the last commit from a git URL, outside the checkout."""
 import os
 import sys
 import unittest
@@ -17,6 +17,18 @@ import "fencelock/testing";
 const client = new Client(process.env.FENCELOCK_ENDPOINTS);
 await client.withLock("first", {}, async (lock) => console.log(`${lock.token}`));
 await client.close();
+"""
+GO = """
+package main
+import ("context"; "fmt"; "time"; fencelock "github.com/fencelock/fencelock/clients/go")
+func main() {
+    client, err := fencelock.NewClient(fencelock.Options{})
+    if err != nil { panic(err) }
+    defer client.Close()
+    lock, err := client.Acquire(context.Background(), "first", fencelock.Wait(time.Minute))
+    if err != nil { panic(err) }
+    fmt.Println(lock.Token())
+}
 """
 
 
@@ -48,6 +60,22 @@ class FromGit(Case):
 
     def test_npm(self):
         self.install_and_lock(self.npm, "node", "--input-type=module", "-e", NODE)
+
+    def test_go(self):
+        module = "github.com/fencelock/fencelock"
+        origin = self.directory()
+        output("git", "init", "--quiet", "--bare", origin)
+        output("git", "-C", origin, "fetch", "--quiet", "--depth=1", f"file://{TOP}", "HEAD:refs/heads/release")
+        output("git", "-C", origin, "tag", "clients/go/v0.99.0", "release")
+        (self.app / "main.go").write_text(GO)
+        self.env |= {"CGO_ENABLED": "0", "GOPROXY": "direct", "GOSUMDB": "off", "GOFLAGS": "-modcacherw",
+                     "GOMODCACHE": self.directory(), "GOTOOLCHAIN": "local", "GIT_ALLOW_PROTOCOL": "file",
+                     "GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.file://{origin}.insteadOf",
+                     "GIT_CONFIG_VALUE_0": f"https://{module}"}
+        output("go", "mod", "init", "app", cwd=self.app, env=self.env)
+        output("go", "get", f"{module}/clients/go", cwd=self.app, env=self.env)
+        self.assertIn("clients/go v0.99.0", (self.app / "go.mod").read_text())
+        self.install_and_lock(["go", "build"], self.app / "app")
 
     def test_both_name_what_is_missing(self):
         self.env["PKG_CONFIG_LIBDIR"] = self.libraries_without("libuv", "hiredis")

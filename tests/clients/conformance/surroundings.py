@@ -59,7 +59,7 @@ class Clusters(Case):
         return us
 
     def test_names_find_their_homes_and_prefixes_span_clusters(self):
-        self.add_us('prefix hash/ eu*2 us*3\nprefix us/back eu\nprefix "a \\"b\\\\*" us\nprefix ü\u00a0 us\n')
+        self.add_us('prefix hash/ eu*2 us*3\nprefix us/back eu\nprefix "a \\"b\\\\*" us\nprefix "ü\u00a0" us\n')
         client = self.client(self.eu.grpc)
         wanted = sorted(["us/1", "us/back/1", 'a "b\\*1', 'a "b\\1', "ü\u00a01", "ü", "eu/1",
                          *(f"hash/é{'x' * n}" for n in (*range(20), 300))])
@@ -142,7 +142,7 @@ class Clusters(Case):
         us.kill()
         election = client("elect", name="us/job", listen=1).ok()
         us.create()
-        self.eu.tool("placement", "replace", "us", identity.Site(self).restore(backup).grpc)
+        self.eu.tool("placement", "replace", "us", identity.Site(self).restore(backup).grpc, "--old-ttl", "0")
         token = election.next("elected").number("token")
         self.assertGreater(token, before)
         events_until(watch, token=token)
@@ -202,4 +202,4 @@ class Settings(Case):
 
 
 if __name__ == "__main__":
-    unittest.main(argv=[sys.argv[0], "-v", "-k", os.environ.get("ONLY", "test")])
+    unittest.main(argv=[sys.argv[0], "-v", "-k", os.environ.get("ONLY", "test")], warnings="ignore")

@@ -82,7 +82,7 @@ func readSession(o backend.Options) (session wire.SessionOptions, err error) {
 func readClusterID() (string, error) {
 	id := strings.ToLower(trim(orVariable("", "CLUSTER_ID")))
 	if number, _ := strconv.ParseUint(id, 16, 64); id != "" && (len(id) != 16 || number == 0) {
-		return "", fault.NewInvalid("cluster_id", "FENCELOCK_CLUSTER_ID must be 16 hexadecimal digits")
+		return "", fault.NewInvalid("FENCELOCK_CLUSTER_ID", "FENCELOCK_CLUSTER_ID must be 16 hexadecimal digits")
 	}
 	return id, nil
 }
