@@ -6,9 +6,7 @@
 #include "base/assert.h"
 #include "node/internal.h"
 
-/* An entry with this many commands means that more will come soon (commit_interval_ms). */
-#define BUSY_COMMANDS_MIN 3
-#define BATCH_BYTES_MAX   (1024u * 1024)
+#define BATCH_BYTES_MAX (1024u * 1024)
 /* Upper bound for an encoded command without its strings. */
 #define COMMAND_BYTES_MAX 80
 
@@ -26,6 +24,7 @@ static void batch_clear(struct batch *batch)
     fl_arena_deinit(&batch->texts);
     batch->n = batch->bytes = 0;
     batch->index = 0;
+    batch->hands_over = false;
 }
 
 static void batch_free(struct batch *batch)
@@ -85,6 +84,16 @@ static size_t size_of(const struct fl_command *command)
            command->rules.len + command->placement.len + command->actor.len + command->reason.len;
 }
 
+static bool hands_over(const struct fl_node *node, const struct fl_command *command)
+{
+    struct fl_usage usage;
+
+    if (command->type != FL_CMD_RELEASE)
+        return false;
+    fl_machine_name_usage(node->machine, command->name, &usage);
+    return usage.waits != 0;
+}
+
 void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
                         struct pending *owner)
 {
@@ -106,6 +115,7 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
         owner->batch = batch;
         owner->slot = (uint32_t)batch->n;
     }
+    batch->hands_over = batch->hands_over || hands_over(node, command);
     batch->n++;
     batch->bytes += size_of(command);
 }
@@ -158,20 +168,24 @@ static void batch_refuse(struct fl_node *node, struct batch *batch)
 
 void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms)
 {
-    node->commit_interval_ms = ms;
+    node->pace.interval_ms = ms;
 }
 
-/* Do not delay a lone command to fill a batch. */
-static uint64_t next_entry_ms(const struct fl_node *node, const struct batch *batch)
+/* A queue moves by one waiter per entry, so a pause before a hand-over would delay all of them. */
+uint64_t fl_node__batch_next_ms(const struct fl_node *node)
 {
-    return batch->n >= BUSY_COMMANDS_MIN ? node->now_ms + node->commit_interval_ms : 0;
+    const struct batch *batch = first_batch(node);
+    bool is_urgent = (batch != NULL && batch->hands_over) || node->n_batches > 1 ||
+                     fl_machine_has_backlog(node->machine);
+
+    return fl_pace_next_ms(&node->pace, batch != NULL ? batch->n : 0, is_urgent);
 }
 
 void fl_node__batch_propose(struct fl_node *node, bool even_empty)
 {
     struct batch *batch;
 
-    if (node->in_flight != NULL || node->now_ms < node->next_entry_ms)
+    if (node->in_flight != NULL || node->now_ms < fl_node__batch_next_ms(node))
         return;
     fl_node__liveness_expire(node);
     fl_node__lost_calls_cancel(node);
@@ -183,7 +197,7 @@ void fl_node__batch_propose(struct fl_node *node, bool even_empty)
     write_entry(node, batch);
     node->in_flight = batch;
     batch->proposed_ms = node->now_ms;
-    node->next_entry_ms = next_entry_ms(node, batch);
+    fl_pace_proposed(&node->pace, node->now_ms, batch->n);
     batch->index = node->ops.propose(node->ctx, node->entry.data, node->entry.len);
     if (batch->index == 0)
         batch_refuse(node, batch);
@@ -191,7 +205,8 @@ void fl_node__batch_propose(struct fl_node *node, bool even_empty)
 
 void fl_node__batch_done(struct fl_node *node)
 {
-    const struct batch *batch = node->in_flight;
+    const struct batch *batch = node->in_flight, *next;
+    size_t n_applied = batch->n;
 
     /* Only full entries show the throughput: small ones take one round trip. */
     if (batch->n >= node->config.batch_commands_max) {
@@ -200,6 +215,8 @@ void fl_node__batch_done(struct fl_node *node)
         node->full_batch_ms = (3 * node->full_batch_ms + took_ms) / 4;
     }
     batch_drop(node, node->in_flight);
+    next = first_batch(node);
+    fl_pace_applied(&node->pace, node->now_ms, n_applied, next != NULL ? next->n : 0);
 }
 
 void fl_node__batches_clear(struct fl_node *node)

@@ -17,6 +17,7 @@
 #include "base/map.h"
 #include "node/calls.h"
 #include "node/node.h"
+#include "node/pace.h"
 #include "node/tenure.h"
 
 /* --- Links and pending requests (links.c) --- */
@@ -77,6 +78,7 @@ struct batch {
     size_t n, capacity, bytes;
     uint64_t index; /* 0: not proposed */
     uint64_t proposed_ms;
+    bool hands_over;        /* releases a lock that has waiters */
     struct fl_buf reserved; /* keys of its requests and their quotas (quotas.c) */
 };
 
@@ -85,6 +87,8 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
                         struct pending *owner);
 /* The format level of the next entry. */
 uint16_t fl_node__level(const struct fl_node *node);
+/* The earliest time of the next entry, while none is in flight. */
+uint64_t fl_node__batch_next_ms(const struct fl_node *node);
 /* Proposes the oldest batch if none is in flight; with `even_empty`, also an empty one. */
 void fl_node__batch_propose(struct fl_node *node, bool even_empty);
 /* The batch in flight was applied or dropped. */
@@ -128,6 +132,8 @@ struct rounds {
 /* The next round to start. */
 uint64_t fl_node__rounds_next(const struct fl_node *node);
 void fl_node__rounds_add(struct fl_node *node, struct pending *p);
+/* When the next round starts; UINT64_MAX: nothing waits for one. */
+uint64_t fl_node__rounds_next_ms(const struct fl_node *node);
 void fl_node__rounds_flush(struct fl_node *node);
 void fl_node__rounds_confirmed(struct fl_node *node, uint64_t round, uint64_t read_index);
 /* Answers confirmed and applied requests: all heartbeats, and reads within the time slice. */
@@ -408,8 +414,7 @@ struct fl_node {
     struct fl_list lost_in_order;
     struct fl_list batches; /* oldest first; the last one takes commands */
     struct batch *in_flight;
-    uint32_t commit_interval_ms;
-    uint64_t next_entry_ms; /* earliest time of the next entry */
+    struct fl_pace pace;
     struct batch *applying; /* our batch while it is applied; else NULL */
     struct batch *spare;
     unsigned n_batches;

@@ -11,6 +11,7 @@ node_sources = files(
     'message.c',
     'meter.c',
     'node.c',
+    'pace.c',
     'page.c',
     'placement.c',
     'quotas.c',

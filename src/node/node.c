@@ -269,19 +269,19 @@ void fl_node_flush(struct fl_node *node, uint64_t now_ms)
 static uint64_t entry_at_ms(const struct fl_node *node)
 {
     uint64_t log_now = fl_node__log_now(node), due = fl_machine_next_due(node->machine);
-    uint64_t at = node->now_ms;
+    uint64_t at = node->now_ms, next_ms = fl_node__batch_next_ms(node);
 
     if (node->in_flight != NULL || (fl_list_is_empty(&node->batches) && due == UINT64_MAX))
         return UINT64_MAX;
     if (fl_list_is_empty(&node->batches) && due > log_now)
         at += due - log_now;
-    return at > node->next_entry_ms ? at : node->next_entry_ms;
+    return at > next_ms ? at : next_ms;
 }
 
 uint64_t fl_node_deadline(const struct fl_node *node)
 {
     uint64_t at = node->tick_ms + TICK_MS;
-    uint64_t entry_at = entry_at_ms(node);
+    uint64_t entry_at = entry_at_ms(node), round_at = fl_node__rounds_next_ms(node);
     const struct fl_heap_node *timer = fl_heap_first(&node->liveness.timers);
 
     if ((fl_node__rounds_have_due(node) || !fl_list_is_empty(&node->watches.due)) &&
@@ -291,6 +291,8 @@ uint64_t fl_node_deadline(const struct fl_node *node)
         return at;
     if (entry_at < at)
         at = entry_at;
+    if (round_at < at)
+        at = round_at > node->now_ms ? round_at : node->now_ms;
     if (timer != NULL && timer->key < at)
         at = timer->key;
     return at;

@@ -20,7 +20,7 @@
  *       leadership is confirmed before an expiry is proposed (T9).
  *   N6  Reads are answered only after a confirmation that started after they arrived (R6).
  *   N7  One batch is in flight: commands that arrive meanwhile go into the next entry (group
- *       commit).
+ *       commit). Under load, a short pause gathers more (pace.h).
  *   N8  Heartbeats wait only for their confirmation, and N4 (C06).
  *   N9  An acquire whose gateway is lost is cancelled after 10 s, unless it is repeated (L11).
  *   N10 Reads and watches get a limited time slice in each turn of the loop, so consensus and

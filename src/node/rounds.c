@@ -5,6 +5,12 @@
 #include "base/alloc.h"
 #include "node/internal.h"
 
+/* A round wakes every node, so the heartbeats of many sessions share one. No lease gets longer or
+ * shorter: it counts from the heartbeat, not from its acknowledgement. A client with the shortest
+ * TTL waits eight times this long before it tries another endpoint. */
+#define GAP_MS_MAX          20
+#define SESSIONS_PER_GAP_MS 4
+
 /* A round without an answer is followed by another after this time. */
 static uint64_t retry_ms(const struct fl_node *node)
 {
@@ -35,17 +41,26 @@ static uint64_t round_wanted(const struct fl_list *queue)
     return FL_CONTAINER_OF(queue->prev, struct pending, in_place)->round;
 }
 
+uint64_t fl_node__rounds_next_ms(const struct fl_node *node)
+{
+    const struct rounds *rounds = &node->rounds;
+    uint64_t gap_ms = node->liveness.sessions.len / SESSIONS_PER_GAP_MS;
+
+    if (round_wanted(&rounds->reads) > rounds->confirmed ||
+        fl_node__liveness_round(node) > rounds->confirmed)
+        gap_ms = 0;
+    else if (round_wanted(&rounds->heartbeats) <= rounds->confirmed)
+        return UINT64_MAX;
+    if (rounds->begun > rounds->confirmed)
+        return rounds->begun_at_ms + retry_ms(node);
+    return rounds->begun_at_ms + (gap_ms < GAP_MS_MAX ? gap_ms : GAP_MS_MAX);
+}
+
 void fl_node__rounds_flush(struct fl_node *node)
 {
     struct rounds *rounds = &node->rounds;
-    uint64_t wanted = round_wanted(&rounds->heartbeats);
-    uint64_t others[] = {round_wanted(&rounds->reads), fl_node__liveness_round(node)};
 
-    for (size_t i = 0; i < FL_ARRAY_LEN(others); i++)
-        wanted = others[i] > wanted ? others[i] : wanted;
-    if (wanted <= rounds->confirmed)
-        return;
-    if (rounds->begun > rounds->confirmed && node->now_ms - rounds->begun_at_ms < retry_ms(node))
+    if (node->now_ms < fl_node__rounds_next_ms(node))
         return;
     rounds->begun++;
     rounds->begun_at_ms = node->now_ms;

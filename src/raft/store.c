@@ -892,8 +892,8 @@ void fl_store_append(struct fl_store *store, struct fl_append *append)
 {
     pthread_mutex_lock(&store->mutex);
     batch_push(&store->queued, JOB_APPEND, append, put_records(store, append), 0);
+    pthread_mutex_unlock(&store->mutex); /* first, or the thread wakes only to wait for it */
     pthread_cond_signal(&store->work);
-    pthread_mutex_unlock(&store->mutex);
 }
 
 struct fl_append *fl_store_complete(struct fl_store *store)

@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "node/internal.h"
 #include "node/wire.h"
 
 static uint64_t append(struct rig *rig, const void *data, size_t len)
@@ -182,6 +183,15 @@ void rig_confirm(struct rig *rig)
     fl_node_confirmed(rig->node, rig->now_ms, rig->round, rig->applied);
 }
 
+static void flush_after_pause(struct rig *rig)
+{
+    const struct fl_node *node = rig->node;
+
+    rig_flush(rig);
+    if (node->in_flight == NULL && node->n_batches != 0 && node->pace.pause_end_ms > rig->now_ms)
+        rig_pass(rig, node->pace.pause_end_ms - rig->now_ms);
+}
+
 void rig_settle(struct rig *rig)
 {
     uint64_t last, round;
@@ -192,7 +202,7 @@ void rig_settle(struct rig *rig)
         round = rig->round;
         rig_commit(rig);
         rig_confirm(rig);
-        rig_flush(rig);
+        flush_after_pause(rig);
     } while (last != rig->last || round != rig->round);
 }
 

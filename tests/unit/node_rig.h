@@ -68,7 +68,8 @@ void rig_append(struct rig *rig, uint64_t now_ms, const struct fl_command *comma
 void rig_append_empty(struct rig *rig); /* without commands */
 /* Confirms the last round. */
 void rig_confirm(struct rig *rig);
-/* Flushes, commits and confirms until nothing is left to do. */
+/* Flushes, commits and confirms until nothing is left to do. Time passes only for a batch's pause.
+ */
 void rig_settle(struct rig *rig);
 
 /* Sends a request on a link and returns its tag. */

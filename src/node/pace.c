@@ -1,0 +1,30 @@
+#include "node/pace.h"
+
+/* commit_interval applies after an entry with this many commands. */
+#define INTERVAL_COMMANDS_MIN 3
+/* With fewer requests in progress, a pause saves too little. */
+#define AWAITED_MIN 6
+/* A larger entry saves little more, and the disks would idle while its clients work. */
+#define AWAITED_MAX 64
+/* One in this many clients may be slow, or may not return. */
+#define STRAGGLER_SHARE 8
+
+void fl_pace_proposed(struct fl_pace *pace, uint64_t now_ms, size_t n_commands)
+{
+    pace->interval_end_ms = n_commands >= INTERVAL_COMMANDS_MIN ? now_ms + pace->interval_ms : 0;
+}
+
+void fl_pace_applied(struct fl_pace *pace, uint64_t now_ms, size_t n_applied, size_t n_queued)
+{
+    size_t n = n_queued + n_applied - n_applied / STRAGGLER_SHARE;
+
+    pace->n_awaited = n < AWAITED_MAX ? n : AWAITED_MAX;
+    pace->pause_end_ms = n >= AWAITED_MIN ? now_ms + FL_PACE_PAUSE_MS_MAX : 0;
+}
+
+uint64_t fl_pace_next_ms(const struct fl_pace *pace, size_t n_queued, bool is_urgent)
+{
+    if (is_urgent || n_queued >= pace->n_awaited || pace->pause_end_ms < pace->interval_end_ms)
+        return pace->interval_end_ms;
+    return pace->pause_end_ms;
+}
