@@ -54,7 +54,7 @@ static void destroy(struct fl_client *client)
     if (client == NULL)
         return;
     pthread_mutex_destroy(&client->mutex);
-    pthread_mutex_destroy(&client->wake_mutex);
+    pthread_rwlock_destroy(&client->waking);
     pthread_cond_destroy(&client->callbacks_changed);
     fl_credential_deinit(&client->credential);
     FL_LIST_EACH(link, &client->clusters)
@@ -80,11 +80,11 @@ void fl_client__post_and_unlock(struct fl_client *client, struct fl_op *op)
     FL_NOT_CANCELLED;
 
     fl_list_append(&client->inbox, &op->link);
-    pthread_mutex_lock(&client->wake_mutex);
+    pthread_rwlock_rdlock(&client->waking);
     /* Release `mutex` first, since the loop locks it as soon as it wakes. */
     pthread_mutex_unlock(&client->mutex);
     fl_wake_send(&client->wake);
-    pthread_mutex_unlock(&client->wake_mutex);
+    pthread_rwlock_unlock(&client->waking);
 }
 
 int fl_client__post(struct fl_client *client, struct fl_op *op)
@@ -100,29 +100,24 @@ int fl_client__post(struct fl_client *client, struct fl_op *op)
 
 static void wake_waiter(struct fl_op *op, struct fl_client *client)
 {
-    pthread_mutex_lock(&client->mutex);
-    op->is_done = true;
-    pthread_cond_signal(op->done);
-    pthread_mutex_unlock(&client->mutex);
+    (void)client;
+    sem_post(op->done);
 }
 
 int fl_client__run(struct fl_client *client, struct fl_op *op)
 {
     FL_NOT_CANCELLED;
-    pthread_cond_t done = PTHREAD_COND_INITIALIZER;
+    sem_t done;
     int r;
 
+    sem_init(&done, 0, 0);
     op->done = &done;
     op->finished = wake_waiter;
     r = fl_client__post(client, op);
-    if (r < 0)
-        return fl_error_set_closed(op->error);
-    pthread_mutex_lock(&client->mutex);
-    while (!op->is_done)
-        pthread_cond_wait(&done, &client->mutex);
-    pthread_mutex_unlock(&client->mutex);
-    pthread_cond_destroy(&done);
-    return op->code;
+    while (r == FL_OK && sem_wait(&done) != 0)
+        continue; /* a signal handler has run */
+    sem_destroy(&done);
+    return r < 0 ? fl_error_set_closed(op->error) : op->code;
 }
 
 void fl_client__finish(struct fl_client *client, struct fl_op *op,
@@ -337,7 +332,7 @@ static struct fl_client *allocate(const struct fl_client_options *options)
     fl_list_init(&client->running);
     fl_list_init(&client->granted);
     pthread_mutex_init(&client->mutex, NULL);
-    pthread_mutex_init(&client->wake_mutex, NULL);
+    pthread_rwlock_init(&client->waking, NULL);
     pthread_cond_init(&client->callbacks_changed, NULL);
     if (client->name != NULL)
         return client;

@@ -8,6 +8,7 @@
 #define FL_CLIENT_CLIENT_H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "base/list.h"
@@ -39,8 +40,7 @@ struct fl_op {
     struct fl_lock *lock;
     struct fl_error_info *error; /* or NULL */
     int code;
-    bool is_done;         /* under the mutex */
-    pthread_cond_t *done; /* signals the waiting caller */
+    sem_t *done; /* wakes the waiting caller, which then needs no mutex */
 };
 
 /* A function for the callback thread. */
@@ -66,8 +66,7 @@ struct fl_client {
     struct fl_cluster *configured; /* the endpoints of fl_client_new() */
 
     pthread_mutex_t mutex;
-    pthread_mutex_t wake_mutex; /* held while the loop is woken; locked under `mutex`, which is
-                                   released before */
+    pthread_rwlock_t waking; /* shared by callers while they wake the loop: it must not be freed */
     struct fl_list inbox;
     bool is_stopped;           /* the inbox accepts no more operations */
     struct fl_cluster *latest; /* granted the latest lock */

@@ -89,8 +89,8 @@ static void begin_close(struct fl_client *client, bool is_free, struct fl_callba
 
 void fl_client__loop_ended(struct fl_client *client)
 {
-    pthread_mutex_lock(&client->wake_mutex); /* until the last caller has woken the loop */
-    pthread_mutex_unlock(&client->wake_mutex);
+    pthread_rwlock_wrlock(&client->waking); /* until the last caller has woken the loop */
+    pthread_rwlock_unlock(&client->waking);
     fl_loop_free(client->loop);
     pthread_mutex_lock(&client->mutex);
     client->is_closed = true;
