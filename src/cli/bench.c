@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,50 +20,56 @@
 #include "base/str.h"
 #include "cli/cli.h"
 
-#define CONNECTIONS_MAX 256
-#define WARMUP_NS       UINT64_C(1000000000)
+#define CONNECTIONS_MAX 20000
+/* Of a client: its event loop, its pipe for callbacks, and its sockets. */
+#define DESCRIPTORS_EACH  10
+#define DESCRIPTORS_SPARE 32
+/* More handshakes at once would time out on a small machine. */
+#define CONNECTING_MAX 64
+#define READY_MAX      256
+#define WARMUP_NS      UINT64_C(1000000000)
 /* Limits memory if the cluster is slower than --rate. */
 #define OUTSTANDING_MAX 1000000
 
-struct connection;
-
 /* One acquire and its release at a time. */
 struct worker {
-    struct connection *connection;
+    struct bench *bench;
+    struct fl_client *client;
     uint64_t due_ns; /* when the operation should start */
     bool is_open_loop;
     char name[80];
 };
 
-/* One client with its own connection and session. One thread starts all requests and runs all
- * callbacks, which leaves more CPU time to the cluster. */
-struct connection {
-    struct bench *bench;
-    struct fl_client *client;
-    struct fl_histogram acquires, releases;
-    uint64_t errors, not_granted;
-    struct fl_error_info first_error;
-};
-
+/* One thread starts all requests and runs all callbacks, which leaves more CPU time to the cluster.
+ */
 struct bench {
     struct cli_common *common;
     unsigned n_clients, n_connections, seconds;
     uint64_t rate, names;
     uint32_t ttl_ms;
     enum fl_lock_tier tier;
-    struct connection connections[CONNECTIONS_MAX];
+    struct fl_client **clients; /* owned; one for each connection */
+    struct fl_histogram acquires, releases;
+    uint64_t errors, not_granted;
+    struct fl_error_info first_error;
+    double cores; /* CPU time of this process per second of load */
     uint64_t measure_from_ns, stop_ns;
     uint64_t next_name, outstanding;
     uint64_t skipped; /* not sent: too many requests were outstanding */
     int events;       /* epoll of the clients' descriptors */
 };
 
-static uint64_t now_ns(void)
+static uint64_t clock_ns(clockid_t clock)
 {
     struct timespec now;
 
-    clock_gettime(CLOCK_MONOTONIC, &now);
+    clock_gettime(clock, &now);
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+static uint64_t now_ns(void)
+{
+    return clock_ns(CLOCK_MONOTONIC);
 }
 
 /* ---- An operation: acquire, then release ---- */
@@ -71,9 +78,11 @@ static void begin(struct worker *worker, uint64_t due_ns);
 
 static void finish(struct worker *worker)
 {
-    struct bench *bench = worker->connection->bench;
+    struct bench *bench = worker->bench;
 
     if (!worker->is_open_loop && now_ns() < bench->stop_ns) {
+        if (bench->n_clients < bench->n_connections) /* else some would stay unused */
+            worker->client = bench->clients[bench->next_name % bench->n_connections];
         begin(worker, now_ns());
         return;
     }
@@ -86,23 +95,23 @@ static bool is_measured(const struct bench *bench, uint64_t at_ns)
     return at_ns >= bench->measure_from_ns && at_ns < bench->stop_ns;
 }
 
-static void note_error(struct connection *connection, const struct fl_error_info *error)
+static void note_error(struct bench *bench, const struct fl_error_info *error)
 {
-    if (connection->errors++ == 0)
-        connection->first_error = *error;
+    if (bench->errors++ == 0)
+        bench->first_error = *error;
 }
 
 static void on_released(void *ctx, struct fl_lock *lock, int code,
                         const struct fl_error_info *error)
 {
     struct worker *worker = ctx;
-    struct connection *connection = worker->connection;
+    struct bench *bench = worker->bench;
 
     fl_lock_free(lock);
     if (code < 0)
-        note_error(connection, error);
-    else if (is_measured(connection->bench, worker->due_ns))
-        fl_histogram_record(&connection->releases, now_ns() - worker->due_ns);
+        note_error(bench, error);
+    else if (is_measured(bench, worker->due_ns))
+        fl_histogram_record(&bench->releases, now_ns() - worker->due_ns);
     finish(worker);
 }
 
@@ -110,19 +119,19 @@ static void on_acquired(void *ctx, int code, struct fl_lock *lock,
                         const struct fl_error_info *error)
 {
     struct worker *worker = ctx;
-    struct connection *connection = worker->connection;
+    struct bench *bench = worker->bench;
     uint64_t now = now_ns();
 
     if (code == FL_E_TIMEOUT || code == FL_E_HELD)
-        connection->not_granted++;
+        bench->not_granted++;
     else if (code < 0)
-        note_error(connection, error);
+        note_error(bench, error);
     if (code < 0) {
         finish(worker);
         return;
     }
-    if (is_measured(connection->bench, worker->due_ns))
-        fl_histogram_record(&connection->acquires, now - worker->due_ns);
+    if (is_measured(bench, worker->due_ns))
+        fl_histogram_record(&bench->acquires, now - worker->due_ns);
     worker->due_ns = now; /* a release is due when its acquire is answered */
     if (fl_release_async(lock, on_released, worker) == 0)
         return;
@@ -132,7 +141,7 @@ static void on_acquired(void *ctx, int code, struct fl_lock *lock,
 
 static void begin(struct worker *worker, uint64_t due_ns)
 {
-    struct bench *bench = worker->connection->bench;
+    struct bench *bench = worker->bench;
     uint64_t number = bench->next_name++;
     struct fl_acquire_options options = {.wait_ms = 10000, .tier = bench->tier};
     struct fl_error_info error;
@@ -142,10 +151,9 @@ static void begin(struct worker *worker, uint64_t due_ns)
     snprintf(worker->name, sizeof worker->name, "bench/%ld/%020" PRIu64 "/settle-an-invoice",
              (long)getpid(), number);
     worker->due_ns = due_ns;
-    if (fl_acquire_async(worker->connection->client, worker->name, &options, on_acquired, worker,
-                         &error) == 0)
+    if (fl_acquire_async(worker->client, worker->name, &options, on_acquired, worker, &error) == 0)
         return;
-    note_error(worker->connection, &error);
+    note_error(bench, &error);
     bench->outstanding--;
     free(worker);
 }
@@ -154,7 +162,8 @@ static void start_worker(struct bench *bench, uint64_t number, uint64_t due_ns, 
 {
     struct worker *worker = fl_xcalloc(1, sizeof *worker);
 
-    worker->connection = &bench->connections[number % bench->n_connections];
+    worker->bench = bench;
+    worker->client = bench->clients[number % bench->n_connections];
     worker->is_open_loop = is_open_loop;
     bench->outstanding++;
     begin(worker, due_ns);
@@ -168,12 +177,12 @@ static void dispatch_until(struct bench *bench, uint64_t at_ns)
     uint64_t now = now_ns(), left = at_ns > now ? at_ns - now : 0;
     struct timespec wait = {.tv_sec = (time_t)(left / 1000000000),
                             .tv_nsec = (long)(left % 1000000000)};
-    struct epoll_event ready[CONNECTIONS_MAX];
+    struct epoll_event ready[READY_MAX];
     int n = 0;
 
     /* epoll_wait() only counts milliseconds, and epoll_pwait2() needs Linux 5.11. */
     if (ppoll(&(struct pollfd){.fd = bench->events, .events = POLLIN}, 1, &wait, NULL) > 0)
-        n = epoll_wait(bench->events, ready, CONNECTIONS_MAX, 0);
+        n = epoll_wait(bench->events, ready, READY_MAX, 0);
     for (int i = 0; i < n; i++)
         fl_client_dispatch(ready[i].data.ptr);
 }
@@ -203,9 +212,24 @@ static void run_closed_loop(struct bench *bench)
         dispatch_until(bench, bench->stop_ns);
 }
 
+static void await_outstanding(struct bench *bench, uint64_t at_most)
+{
+    while (bench->outstanding > at_most) /* each ends at its timeout */
+        dispatch_until(bench, UINT64_MAX);
+}
+
+/* A client connects with its first lock. Thousands need longer than the warm-up. */
+static void open_sessions(struct bench *bench)
+{
+    for (unsigned i = 0; i < bench->n_connections && bench->errors + bench->not_granted == 0; i++) {
+        start_worker(bench, i, now_ns(), true);
+        await_outstanding(bench, CONNECTING_MAX);
+    }
+}
+
 static void run_load(struct bench *bench)
 {
-    uint64_t start_ns = now_ns();
+    uint64_t start_ns = now_ns(), cpu_before_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
 
     bench->measure_from_ns = start_ns + WARMUP_NS;
     bench->stop_ns = bench->measure_from_ns + (uint64_t)bench->seconds * 1000000000;
@@ -213,8 +237,9 @@ static void run_load(struct bench *bench)
         run_open_loop(bench, start_ns);
     else
         run_closed_loop(bench);
-    while (bench->outstanding > 0) /* each ends at its timeout */
-        dispatch_until(bench, UINT64_MAX);
+    bench->cores = (double)(clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_before_ns) /
+                   (double)(now_ns() - start_ns);
+    await_outstanding(bench, 0);
 }
 
 /* ---- Clients ---- */
@@ -225,6 +250,23 @@ static void ignore_loss(void *ctx, struct fl_lock *lock, enum fl_lost_cause caus
     (void)ctx, (void)lock, (void)cause, (void)by, (void)reason;
 }
 
+static bool reserve_descriptors(struct bench *bench)
+{
+    unsigned needed = bench->n_connections * DESCRIPTORS_EACH + DESCRIPTORS_SPARE;
+    struct rlimit limit;
+
+    FL_REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    limit.rlim_cur = limit.rlim_max;
+    (void)setrlimit(RLIMIT_NOFILE, &limit);
+    if (limit.rlim_max >= needed)
+        return true;
+    bench->common->exit_code =
+        cli_error("%u connections need %u file descriptors, and the limit is %" PRIu64
+                  ": raise `ulimit -Hn`, or run several processes",
+                  bench->n_connections, needed, (uint64_t)limit.rlim_max);
+    return false;
+}
+
 static bool connect_all(struct bench *bench)
 {
     struct fl_client_options options = {.name = "fencelock bench",
@@ -233,33 +275,27 @@ static bool connect_all(struct bench *bench)
                                         .on_lost = ignore_loss};
     struct epoll_event ready = {.events = EPOLLIN};
 
+    bench->clients = fl_xcalloc(bench->n_connections, sizeof *bench->clients);
     bench->events = epoll_create1(EPOLL_CLOEXEC);
     FL_REQUIRE(bench->events >= 0);
 
     for (unsigned i = 0; i < bench->n_connections; i++) {
-        struct connection *connection = &bench->connections[i];
-
-        connection->bench = bench;
-        fl_histogram_init(&connection->acquires);
-        fl_histogram_init(&connection->releases);
         if (!cli_connect(bench->common, &options))
             return false;
-        connection->client = bench->common->client;
+        bench->clients[i] = bench->common->client;
         bench->common->client = NULL;
-        ready.data.ptr = connection->client;
+        ready.data.ptr = bench->clients[i];
         FL_REQUIRE(
-            epoll_ctl(bench->events, EPOLL_CTL_ADD, fl_client_fd(connection->client), &ready) == 0);
+            epoll_ctl(bench->events, EPOLL_CTL_ADD, fl_client_fd(bench->clients[i]), &ready) == 0);
     }
     return true;
 }
 
 static void disconnect_all(struct bench *bench)
 {
-    for (unsigned i = 0; i < bench->n_connections; i++) {
-        fl_client_free(bench->connections[i].client);
-        fl_histogram_deinit(&bench->connections[i].acquires);
-        fl_histogram_deinit(&bench->connections[i].releases);
-    }
+    for (unsigned i = 0; i < bench->n_connections; i++)
+        fl_client_free(bench->clients[i]);
+    free(bench->clients);
     close(bench->events);
 }
 
@@ -312,32 +348,12 @@ static void print_histogram(const char *what, const struct fl_histogram *histogr
     putchar('\n');
 }
 
-struct totals {
-    struct fl_histogram acquires, releases;
-    uint64_t errors, not_granted;
-    const struct fl_error_info *first_error; /* NULL: none */
-    double per_second;
-};
-
-static void sum_results(const struct bench *bench, struct totals *ret)
+static double per_second(const struct bench *bench)
 {
-    *ret = (struct totals){0};
-    fl_histogram_init(&ret->acquires);
-    fl_histogram_init(&ret->releases);
-    for (unsigned i = 0; i < bench->n_connections; i++) {
-        const struct connection *connection = &bench->connections[i];
-
-        fl_histogram_add(&ret->acquires, &connection->acquires);
-        fl_histogram_add(&ret->releases, &connection->releases);
-        ret->errors += connection->errors;
-        ret->not_granted += connection->not_granted;
-        if (connection->errors > 0 && ret->first_error == NULL)
-            ret->first_error = &connection->first_error;
-    }
-    ret->per_second = (double)(ret->acquires.n + ret->releases.n) / bench->seconds;
+    return (double)(bench->acquires.n + bench->releases.n) / bench->seconds;
 }
 
-static void print_json(const struct bench *bench, const struct totals *totals, const char *cpu)
+static void print_json(const struct bench *bench, const char *cpu)
 {
     json_t *json = json_pack(
         "{s:{s:s, s:i}, s:{s:s, s:s, s:i, s:i, s:i, s:I, s:I}, s:f, s:I, s:I, s:I, s:o, s:o}",
@@ -345,18 +361,19 @@ static void print_json(const struct bench *bench, const struct totals *totals, c
         bench->tier == FL_FAST ? "fast" : "strict", "loop", bench->rate != 0 ? "open" : "closed",
         "clients", (int)bench->n_clients, "connections", (int)bench->n_connections, "seconds",
         (int)bench->seconds, "rate", (json_int_t)bench->rate, "names", (json_int_t)bench->names,
-        "operations_per_second", totals->per_second, "errors", (json_int_t)totals->errors,
-        "not_granted", (json_int_t)totals->not_granted, "skipped", (json_int_t)bench->skipped,
-        "acquire", histogram_json(&totals->acquires), "release", histogram_json(&totals->releases));
+        "operations_per_second", per_second(bench), "errors", (json_int_t)bench->errors,
+        "not_granted", (json_int_t)bench->not_granted, "skipped", (json_int_t)bench->skipped,
+        "acquire", histogram_json(&bench->acquires), "release", histogram_json(&bench->releases));
 
-    if (totals->first_error != NULL)
-        json_object_set_new(json, "first_error", json_string(totals->first_error->message));
+    json_object_set_new(json, "generator_cores", json_real(bench->cores));
+    if (bench->errors > 0)
+        json_object_set_new(json, "first_error", json_string(bench->first_error.message));
     cli_print_json(json);
 }
 
-static void print_text(const struct bench *bench, const struct totals *totals, const char *cpu)
+static void print_text(const struct bench *bench, const char *cpu)
 {
-    char error[sizeof totals->first_error->message];
+    char error[sizeof bench->first_error.message];
 
     printf("machine  %s, %ld cores\n", cpu, sysconf(_SC_NPROCESSORS_ONLN));
     printf("tier     %s\n", bench->tier == FL_FAST ? "fast" : "strict");
@@ -369,33 +386,44 @@ static void print_text(const struct bench *bench, const struct totals *totals, c
         printf("%" PRIu64 " names\n", bench->names);
     else
         puts("a new name each time");
-    printf("rate     %.0f operations/s (acquires and releases)\n", totals->per_second);
-    print_histogram("acquire", &totals->acquires);
-    print_histogram("release", &totals->releases);
-    if (totals->not_granted > 0)
-        printf("not granted within 10 s: %" PRIu64 "\n", totals->not_granted);
+    printf("rate     %.0f operations/s (acquires and releases)\n", per_second(bench));
+    print_histogram("acquire", &bench->acquires);
+    print_histogram("release", &bench->releases);
+    printf("cpu      %.2f cores for this load generator\n", bench->cores);
+    if (bench->not_granted > 0)
+        printf("not granted within 10 s: %" PRIu64 "\n", bench->not_granted);
     if (bench->skipped > 0)
         printf("not sent, since %d requests were unanswered: %" PRIu64 "\n", OUTSTANDING_MAX,
                bench->skipped);
-    if (totals->errors > 0)
-        printf("errors   %" PRIu64 ", first: %s\n", totals->errors,
-               fl_str_escape(fl_str_from(totals->first_error->message), error, sizeof error));
+    if (bench->errors > 0)
+        printf("errors   %" PRIu64 ", first: %s\n", bench->errors,
+               fl_str_escape(fl_str_from(bench->first_error.message), error, sizeof error));
 }
 
 static int report(const struct bench *bench)
 {
-    struct totals totals;
     char cpu[200];
 
-    sum_results(bench, &totals);
     read_cpu_model(cpu, sizeof cpu);
     if (bench->common->json)
-        print_json(bench, &totals, cpu);
+        print_json(bench, cpu);
     else
-        print_text(bench, &totals, cpu);
-    fl_histogram_deinit(&totals.acquires);
-    fl_histogram_deinit(&totals.releases);
-    return totals.errors > 0 ? CLI_EXIT_FAILED : 0;
+        print_text(bench, cpu);
+    return bench->errors > 0 ? CLI_EXIT_FAILED : 0;
+}
+
+static void measure(struct bench *bench)
+{
+    fl_histogram_init(&bench->acquires);
+    fl_histogram_init(&bench->releases);
+    if (connect_all(bench)) {
+        open_sessions(bench);
+        run_load(bench);
+        bench->common->exit_code = report(bench);
+    }
+    disconnect_all(bench);
+    fl_histogram_deinit(&bench->acquires);
+    fl_histogram_deinit(&bench->releases);
 }
 
 static int run_bench(struct cli_common *common, int argc, char **argv)
@@ -414,11 +442,8 @@ static int run_bench(struct cli_common *common, int argc, char **argv)
     *bench = (struct bench){
         .common = common, .n_clients = 64, .n_connections = 4, .seconds = 10, .ttl_ms = 10000};
     if (cli_parse(common, argc, argv, options) &&
-        cli_check_arguments(common, argc, argv, 0, NULL) && connect_all(bench)) {
-        run_load(bench);
-        common->exit_code = report(bench);
-        disconnect_all(bench);
-    }
+        cli_check_arguments(common, argc, argv, 0, NULL) && reserve_descriptors(bench))
+        measure(bench);
     free(bench);
     return common->exit_code;
 }
@@ -439,13 +464,13 @@ const struct cli_command cli_bench = {
         "Options:\n"
         "  --clients N                number of concurrent clients (default 64)\n"
         "  --rate N                   requests per second: half acquires, half releases\n"
-        "  --connections N            number of connections and sessions (default 4)\n"
+        "  --connections N            connections and sessions, up to 20000 (default 4)\n"
         "  --seconds N                duration of the measurement (default 10)\n"
         "  --names N                  number of locks; 0: always a new lock (default 0)\n"
         "  --ttl TIME                 TTL of the sessions (default 10s)\n"
         "  --tier strict|fast         fast: locks in Redis (default strict)\n" CLI_COMMON_HELP "\n"
         "Examples:\n"
         "  fencelock bench --clients 256\n"
-        "  fencelock bench --rate 5400 --seconds 30 --json\n",
+        "  fencelock bench --rate 5400 --connections 1200 --seconds 30 --json\n",
     .run = run_bench,
 };

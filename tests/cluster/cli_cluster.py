@@ -155,7 +155,8 @@ class ClusterTest(unittest.TestCase):
         told = self.cluster.json("bench", "--seconds", "1", "--clients", "8", "--connections", "2")
         self.assertGreater(told["acquire"]["n"], 0)
         self.assertEqual(told["errors"], 0)
-        told = self.cluster.json("bench", "--seconds", "1", "--rate", "200")
+        told = self.cluster.json("bench", "--seconds", "1", "--rate", "200", "--connections", "300")
+        self.assertGreater(told["generator_cores"], 0)
         self.assertEqual(told["skipped"], 0)
         self.assertEqual(told["acquire"]["n"], 100)
 
