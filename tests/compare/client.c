@@ -12,7 +12,12 @@
  * measures. Each thread acquires and releases its own lock. RATE is how many pairs start per
  * second, at fixed times, from which their latency counts; 0: as many as possible. Prints the pairs
  * that started in DURATION_MS, the median and the 99th percentile of their acquires in
- * microseconds, and the number of all pairs, with those of the warm-up. */
+ * microseconds, and the number of all pairs, with those of the warm-up.
+ *
+ *     client RECIPE SERVERS TTL_MS CLIENTS DURATION_MS
+ *
+ * measures waiting for one name. Prints how often the lock passed to another client, and the
+ * longest wait in microseconds. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -48,6 +53,14 @@ static enum answer acquire_within(void *handle, const char *name, uint32_t wait_
            fl_monotonic_us() < until_us)
         usleep(POLL_MS * 1000);
     return answer;
+}
+
+void acquire_or_exit(void *handle, const char *name)
+{
+    if (acquire_within(handle, name, WAIT_MS, TIMEOUT_MS) == GRANTED)
+        return;
+    fprintf(stderr, "client: %s did not grant %s\n", recipe->name, name);
+    exit(EXIT_FAILURE);
 }
 
 /* --- Commands --- */
@@ -86,6 +99,7 @@ struct thread {
 static struct {
     unsigned n_threads, rate;
     uint64_t start_us, measure_us, stop_us;
+    pthread_barrier_t started; /* running threads would delay the start of the others */
 } load;
 
 static void sleep_until(uint64_t at_us)
@@ -100,17 +114,17 @@ static void sleep_until(uint64_t at_us)
 static void *work(void *ctx)
 {
     struct thread *thread = ctx;
-    uint64_t due_us = load.start_us;
+    uint64_t due_us;
     char name[64];
 
     snprintf(name, sizeof name, "worker-%u", thread->number);
+    pthread_barrier_wait(&load.started);
+    due_us = load.start_us;
     for (uint64_t n = thread->number; due_us < load.stop_us; n += load.n_threads) {
         due_us = load.rate == 0 ? fl_monotonic_us() : load.start_us + n * 1000000 / load.rate;
-        sleep_until(due_us);
-        if (acquire_within(thread->handle, name, WAIT_MS, TIMEOUT_MS) != GRANTED) {
-            fprintf(stderr, "client: %s did not grant %s\n", recipe->name, name);
-            exit(EXIT_FAILURE);
-        }
+        if (load.rate != 0) /* a sleep until now would last for the timer's slack */
+            sleep_until(due_us);
+        acquire_or_exit(thread->handle, name);
         if (due_us >= load.measure_us && due_us < load.stop_us)
             fl_histogram_record(&thread->acquires, fl_monotonic_us() - due_us);
         recipe->release(thread->handle, name);
@@ -126,17 +140,18 @@ static int measure(uint64_t duration_ms)
     uint64_t n_all = 0;
 
     fl_histogram_init(&acquires);
+    pthread_barrier_init(&load.started, NULL, load.n_threads + 1);
     for (unsigned i = 0; i < load.n_threads; i++) {
         threads[i].number = i;
         threads[i].handle = recipe->open();
         fl_histogram_init(&threads[i].acquires);
+        if (pthread_create(&threads[i].id, NULL, work, &threads[i]) != 0)
+            return EXIT_FAILURE;
     }
     load.start_us = fl_monotonic_us();
     load.measure_us = load.start_us + WARM_UP_MS * 1000;
     load.stop_us = load.measure_us + duration_ms * 1000;
-    for (unsigned i = 0; i < load.n_threads; i++)
-        if (pthread_create(&threads[i].id, NULL, work, &threads[i]) != 0)
-            return EXIT_FAILURE;
+    pthread_barrier_wait(&load.started);
     for (unsigned i = 0; i < load.n_threads; i++) {
         pthread_join(threads[i].id, NULL);
         fl_histogram_add(&acquires, &threads[i].acquires);
@@ -154,10 +169,14 @@ int main(int argc, char **argv)
     for (unsigned i = 0; argc >= 4 && i < FL_ARRAY_LEN(recipes); i++)
         if (strcmp(recipes[i]->name, argv[1]) == 0)
             recipe = recipes[i];
-    if (recipe == NULL || (argc != 4 && argc != 7)) {
-        fprintf(stderr, "usage: client RECIPE SERVERS TTL_MS [THREADS RATE DURATION_MS]\n");
+    if (recipe == NULL || (argc != 4 && argc != 6 && argc != 7)) {
+        fprintf(stderr,
+                "usage: client RECIPE SERVERS TTL_MS [{THREADS RATE | CLIENTS} DURATION_MS]\n");
         return 64;
     }
+    if (argc == 6)
+        return measure_queue(recipe, argv[2], (uint32_t)atoi(argv[3]), (unsigned)atoi(argv[4]),
+                             (uint64_t)atoi(argv[5]));
     recipe->setup(argv[2], (uint32_t)atoi(argv[3]));
     if (argc == 7) {
         load.n_threads = (unsigned)atoi(argv[4]);

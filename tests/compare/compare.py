@@ -1,4 +1,5 @@
 """Compares the usual ways to lock: is an invoice paid twice when something fails, and how fast is each (docs/comparison.md)?"""
+import argparse
 import contextlib
 import os
 import signal
@@ -14,10 +15,12 @@ tempfile.tempdir = "/var/tmp"  # on a disk, as real data; /tmp may be in memory
 
 import servers  # noqa: E402
 import speed  # noqa: E402
+from cluster import BIN  # noqa: E402
 from safety import Client, Safety  # noqa: E402
 
-CLIENT = os.path.join(ROOT, "build", "tests", "compare", "client")
-RESULTS = os.path.join(ROOT, "build", "comparison")
+BUILD = os.path.dirname(BIN)
+CLIENT = os.path.join(BUILD, "tests", "compare", "client")
+RESULTS = os.path.join(BUILD, "comparison")
 PACKAGES = ("redis-server", "postgresql", "etcd-server", "zookeeper")
 WAYS = {
     "redis": ("One Redis key", servers.Redis),
@@ -31,7 +34,7 @@ WAYS = {
     "strict": ("Fencelock, strict", servers.Fencelock),
     "fenced": ("Fencelock, strict and fenced", servers.Fencelock),
 }
-ROUNDS = 3
+UNFENCED = [recipe for recipe in WAYS if "fenced" not in recipe]  # a fence changes nothing for the lock
 
 
 def table(head, rows):
@@ -59,20 +62,25 @@ def test_safety(recipe, store):
                                                      "until it restarts" if outage_s is None else f"{outage_s:.2f} s"]
 
 
-def test_speed(recipes):
-    """The figures of each recipe, and the plot."""
+def test_speed(options):
+    """Tables of speed and of waiting, and the plot."""
     with contextlib.ExitStack() as stack:
         contenders = [speed.Contender(CLIENT, WAYS[recipe][0], recipe, stack.enter_context(WAYS[recipe][1]()))
-                      for recipe in recipes]
-        progress(f"speed, {ROUNDS} rounds")
-        speed.measure(contenders, ROUNDS)
-    figures = {}
+                      for recipe in options.speed or UNFENCED]
+        progress(f"speed, {options.rounds} rounds")
+        speed.measure(contenders, options.rounds, round(options.seconds * 1000))
+    speeds, waits = [], []
     for contender in contenders:
-        _, _, p99_ms, cpu_us = contender.median(speed.EQUAL_LOAD)
-        is_overloaded = contender.most() < speed.EQUAL_LOAD[1]
-        figures[contender.recipe] = [f"{contender.median((1, 0))[1]:.2f} ms", "overloaded" if is_overloaded else f"{p99_ms:.1f} ms",
-                                     f"{cpu_us:,.0f} us", f"{contender.most():,.0f}"]
-    return figures, speed.plot(contenders)
+        _, _, p99_ms, cpu_us, _ = contender.median(speed.EQUAL_LOAD)
+        most, *_, client_share = contender.most()
+        hand_overs, longest_ms = contender.median(speed.WAITERS)
+        speeds.append([contender.title, f"{contender.median((1, 0))[1]:.2f} ms",
+                       "overloaded" if most < speed.EQUAL_LOAD[1] else f"{p99_ms:.1f} ms", f"{cpu_us:,.0f} us",
+                       f"{most:,.0f}", f"{client_share * 100:.0f} %" + (": it limits" if client_share > 0.5 else "")])
+        waits.append([contender.title, f"{hand_overs:,.0f}", f"{longest_ms:,.0f} ms"])
+    return [table(["", "acquire, alone", f"p99 at {speed.EQUAL_LOAD[1]} locks/s", "CPU time per lock at this rate",
+                   "most locks/s", "client's share of CPU time then"], speeds),
+            table([f"{speed.WAITERS} clients, one name", "hand-overs/s", "longest wait"], waits)], speed.plot(contenders)
 
 
 def time_writes(n=500):
@@ -104,22 +112,39 @@ def time_disk(n=200):
     return statistics.median(taken) * 1000
 
 
-def main():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the servers
-    load_average = os.getloadavg()[0]
+def test_faults():
+    """Tables of safety and of the times after crashes, and the cost of a fence."""
     with servers.Postgres() as store:
         os.environ["PAYMENTS"] = store.address
         safety = {recipe: test_safety(recipe, store) for recipe in WAYS}
         plain_ms, fenced_ms = time_writes()
-    figures, plot = test_speed([recipe for recipe in WAYS if "fenced" not in recipe])  # a fence changes nothing for the lock
+    return [table(["", "the holder pauses", "servers crash", "clocks jump"],
+                  [[WAYS[recipe][0], *outcomes] for recipe, (outcomes, _) in safety.items()]),
+            table(["", "holder crashed: lock free after", "server crashed: no new locks for"],
+                  [[WAYS[recipe][0], *safety[recipe][1]] for recipe in UNFENCED]),
+            f"A write to the database took {plain_ms:.2f} ms, with the fence {fenced_ms:.2f} ms."]
+
+
+def read_options():
+    parser = argparse.ArgumentParser(prog="scripts/compare", description=__doc__)
+    parser.add_argument("--speed", nargs="*", choices=UNFENCED, help="no faults: only measure these ways, or all")
+    parser.add_argument("--seconds", type=float, default=1.5, help="of each load (1.5)")
+    parser.add_argument("--rounds", type=int, default=3, help="the figures are medians of this many runs (3)")
+    options = parser.parse_args()
+    if not 0.1 <= options.seconds <= 30 or options.rounds < 1:  # nothing renews the leases of etcd
+        parser.error("--seconds must be from 0.1 to 30, and --rounds at least 1")
+    return options
+
+
+def main():
+    options = read_options()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the servers
+    load_average = os.getloadavg()[0]
+    faults = test_faults() if options.speed is None else []
+    speeds, plot = test_speed(options)
     versions = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${Version}, ", *PACKAGES], capture_output=True, text=True)
     text = "\n\n".join([
-        table(["", "the holder pauses", "servers crash", "clocks jump"],
-              [[WAYS[recipe][0], *outcomes] for recipe, (outcomes, _) in safety.items()]),
-        table(["", "acquire, alone", f"p99 at {speed.EQUAL_LOAD[1]} locks/s", "CPU time per lock at this rate", "most locks/s",
-               "holder crashed: lock free after", "server crashed: no new locks for"],
-              [[WAYS[recipe][0], *row, *safety[recipe][1]] for recipe, row in figures.items()]),
-        f"A write to the database took {plain_ms:.2f} ms, with the fence {fenced_ms:.2f} ms. "
+        *faults, *speeds,
         f"A synced write of 4 KiB took {time_disk():.2f} ms.",
         f"{versions.stdout}{os.cpu_count()} processors, load average {load_average:.1f} before the test."]) + "\n"
     os.makedirs(RESULTS, exist_ok=True)

@@ -15,6 +15,7 @@ static const Oid types[] = {25 /* text */, 20 /* bigint */, 25};
 
 struct statements {
     const char *acquire; /* $2: TTL in milliseconds. A row with a version: granted */
+    const char *wait;    /* the same, in a queue; NULL: there is none */
     const char *release; /* $2: the version */
     const char *pay;     /* likewise. No row: refused */
 };
@@ -23,6 +24,7 @@ struct statements {
  * must use the same one. */
 static const struct statements advisory = {
     .acquire = "SELECT 1 WHERE pg_try_advisory_lock(hashtextextended($1, 0))",
+    .wait = "SELECT 1 FROM pg_advisory_lock(hashtextextended($1, 0))",
     .release = "SELECT 1 WHERE pg_advisory_unlock(hashtextextended($1, 0))",
     .pay = "INSERT INTO payment VALUES ($1, $3) RETURNING 1",
 };
@@ -67,6 +69,8 @@ static void prepare(struct handle *h)
         PQclear(PQprepare(h->db, "acquire", h->statements->acquire, 3, types));
         PQclear(PQprepare(h->db, "release", h->statements->release, 3, types));
     }
+    if (h->statements->wait != NULL)
+        PQclear(PQprepare(h->db, "wait", h->statements->wait, 3, types));
     PQclear(PQprepare(h->db, "pay", h->statements->pay, 3, types));
 }
 
@@ -110,13 +114,13 @@ static enum answer execute(struct handle *h, const char *statement, const char *
 static enum answer acquire(void *handle, const char *name, uint32_t wait_ms)
 {
     struct handle *h = handle;
+    bool waits = wait_ms != 0 && h->statements->wait != NULL;
 
-    (void)wait_ms; /* there is no queue with a time limit */
     if (PQstatus(h->db) != CONNECTION_OK) {
         PQreset(h->db);
         prepare(h);
     }
-    return execute(h, "acquire", name, lock_ttl_ms, NULL, &h->version);
+    return execute(h, waits ? "wait" : "acquire", name, lock_ttl_ms, NULL, &h->version);
 }
 
 static void release(void *handle, const char *name)

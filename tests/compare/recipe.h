@@ -28,6 +28,12 @@ extern const struct recipe advisory_recipe, row_recipe; /* PostgreSQL */
 extern const struct recipe etcd_recipe, etcd_fenced_recipe, zookeeper_recipe;
 extern const struct recipe fast_recipe, strict_recipe, fenced_recipe; /* Fencelock */
 
+/* With the recipe of the command line: waits in its queue, or tries again and again. */
+void acquire_or_exit(void *handle, const char *name);
+/* Returns the exit status. */
+int measure_queue(const struct recipe *recipe, const char *servers, uint32_t ttl_ms,
+                  unsigned n_clients, uint64_t duration_ms);
+
 /* The store of all recipes but those of PostgreSQL, which write to the database that locks: a
  * database at $PAYMENTS. Any write is accepted. */
 bool store_pay(void *handle, const char *name, const char *payer);

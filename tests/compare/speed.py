@@ -1,13 +1,18 @@
 """How fast each way to lock is, from the same client program and on the same machine, and a plot of it."""
 import math
+import resource
 import statistics
 import subprocess
 
 THREADS = (1, 8, 64, 256)
 CONNECTIONS_MAX = 90  # of PostgreSQL, which Debian limits to 100
 EQUAL_LOAD = (64, 500)  # threads, pairs started per second
-DURATION_MS = 1500  # per load
+WAITERS = 64  # clients of one name
 JAVA_WARM_UP_MS = 45000  # until it has compiled what is used often
+
+
+def children_seconds():
+    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
 class Contender:
@@ -16,35 +21,44 @@ class Contender:
     def __init__(self, program, title, recipe, servers):
         self.program, self.title, self.recipe, self.servers = program, title, recipe, servers
         self.loads = [(n, 0) for n in THREADS if n <= CONNECTIONS_MAX or recipe not in ("advisory", "row")]
-        self.results = {load: [] for load in [*self.loads, EQUAL_LOAD]}
+        self.results = {load: [] for load in [*self.loads, EQUAL_LOAD, WAITERS]}
 
-    def run(self, load, duration_ms=DURATION_MS):
-        """Pairs per second; p50 and p99 of the acquires in ms; the servers' processor time per pair in us."""
-        before = self.servers.cpu_seconds()
-        done = subprocess.run([self.program, self.recipe, self.servers.address, "60000", *map(str, load), str(duration_ms)],
-                              stdout=subprocess.PIPE, text=True, check=True)
-        pairs, p50, p99, total = map(int, done.stdout.split())
-        return pairs / duration_ms * 1000, p50 / 1000, p99 / 1000, (self.servers.cpu_seconds() - before) / total * 1e6
+    def client(self, *arguments):
+        return map(int, subprocess.check_output([self.program, self.recipe, self.servers.address, "60000",
+                                                 *map(str, arguments)]).split())
 
-    def measure(self):
+    def run(self, load, duration_ms):
+        """Pairs per second; p50 and p99 of the acquires in ms; the servers' processor time per pair in us; the client's
+        share of all processor time."""
+        servers_before, client_before = self.servers.cpu_seconds(), children_seconds()
+        pairs, p50, p99, total = self.client(*load, duration_ms)
+        client_s, servers_s = children_seconds() - client_before, self.servers.cpu_seconds() - servers_before
+        return pairs / duration_ms * 1000, p50 / 1000, p99 / 1000, servers_s / total * 1e6, client_s / (client_s + servers_s)
+
+    def wait(self, duration_ms):
+        """Hand-overs per second, and the longest wait in ms."""
+        hand_overs, longest_us = self.client(WAITERS, duration_ms)
+        return hand_overs / duration_ms * 1000, longest_us / 1000
+
+    def measure(self, duration_ms):
         for load, results in self.results.items():
-            results.append(self.run(load))
+            results.append(self.wait(duration_ms) if load == WAITERS else self.run(load, duration_ms))
 
     def median(self, load):
         return [statistics.median(column) for column in zip(*self.results[load])]
 
     def most(self):
-        """Pairs per second at the best load."""
-        return max(self.median(load)[0] for load in self.loads)
+        """The figures of the load with the most pairs per second."""
+        return max(self.median(load) for load in self.loads)
 
 
-def measure(contenders, rounds):
+def measure(contenders, rounds, duration_ms):
     """In turns, so that a busy minute of the machine harms all."""
     for contender in contenders:
-        contender.run((64, 0), JAVA_WARM_UP_MS if contender.recipe == "zookeeper" else DURATION_MS)
+        contender.run((64, 0), JAVA_WARM_UP_MS if contender.recipe == "zookeeper" else duration_ms)
     for _ in range(rounds):
         for contender in contenders:
-            contender.measure()
+            contender.measure(duration_ms)
 
 
 # --- The plot ---
