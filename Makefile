@@ -63,9 +63,11 @@ lint:
 format:
 	@git ls-files '*.c' '*.h' | xargs clang-format-19 -i
 
-# Figures of this machine: latency, saturation, the region's load, bytes per lock.
+# Figures of this machine: latency, saturation, the region's load (ARGS="region --seconds 2", ARGS=--help).
 bench: build
-	@scripts/bench
+	@scripts/install-deps bench
+	@ninja -C $(BUILD) bench/region/load bench/region/delay
+	@scripts/bench $(ARGS)
 
 # Very many sessions, waiters and locks: 20,000 sessions, 50,000 waiters, one session of 200,000 locks.
 scale:
@@ -102,7 +104,7 @@ torture: build
 compare: build
 	@scripts/install-deps compare
 	@meson configure $(BUILD) -Dcompare=true && ninja -C $(BUILD)
-	@scripts/compare
+	@scripts/compare $(ARGS)
 
 clean:
 	@rm -rf build build-*

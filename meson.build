@@ -77,6 +77,7 @@ subdir('packaging')
 install_data('completions/fencelock',
     install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 subdir('examples')
+subdir('bench/region')
 subdir('clients')
 if get_option('tests')
     subdir('tests')

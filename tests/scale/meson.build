@@ -35,3 +35,10 @@ foreach scenario, size : {
         depends: [fencelock_tool, fencelockd, scale_load],
         suite: 'cluster', protocol: 'exitcode', timeout: 120, priority: 20)
 endforeach
+
+# `make bench` in small. Nothing is measured: its generator fails if a request fails or a lock is lost.
+test('bench_scenarios', find_program(meson.project_source_root() / 'scripts' / 'bench'),
+    args: ['--seconds', '0.2', '--rounds', '1', '--instances', '20', '--held', '2000'],
+    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
+    suite: ['cluster', 'long'], timeout: 600)
