@@ -283,6 +283,8 @@ class Mistakes(Machines):
         self.type("fencelock placement apply table")
         self.type("fencelock backup backup.flb")
         self.type(RESTORE + " --cluster drill", 2, refusal="at the address of an old node")
+        shared = for_node(RESTORE, 1, 7) + " --cluster drill --redis 10.0.0.7:3362 2>&1"
+        self.assertIn("shares its fast locks", self.type(shared, 7))
         self.assertIn("separate copy", self.type(for_node(RESTORE, 1, 2) + " --cluster drill", 2))
         self.start(for_node(START_ALONE, 1, 2) + " --cluster drill", 2)
         before = self.token()
