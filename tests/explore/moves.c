@@ -486,14 +486,8 @@ static uint64_t wall_ms(void *ctx)
     return ((const struct run *)ctx)->wall_ms;
 }
 
-/* Here, the leases of a cluster end with its loss. */
-static void sleep_ms(void *ctx, uint32_t ms)
-{
-    (void)ctx, (void)ms;
-}
-
-static const struct fl_placement_ops ops = {get,   set,     seal,     list, protection,
-                                            greet, wall_ms, sleep_ms, say};
+static const struct fl_placement_ops ops = {get,        set,   seal,    list,
+                                            protection, greet, wall_ms, .say = say};
 static const struct fl_str endpoints[CLUSTERS] = {{"c0:1", 4}, {"c1:1", 4}, {"c2:1", 4}};
 
 static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEMENT_WHY_BYTES])
@@ -508,6 +502,7 @@ static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEM
         struct fl_placement_task task = {.endpoints = endpoints[plan->via],
                                          .replacements = &lost,
                                          .n_replacements = 1,
+                                         .old_ttl.is_given = true, /* leases end with the loss */
                                          .random = plan->arg};
 
         run->wall_ms = UINT64_C(1800000000000) + plan->arg;

@@ -129,6 +129,7 @@
     X(STORE_TORN_TAIL_NOT_WIPED, "the rest of a torn write comes back behind a new one (C57)")     \
     X(STORE_CHECKSUM_WITHOUT_POSITION, "a record in the wrong place passes (C57)")                 \
     X(RESTORE_JUMPS_BY_AGE, "tokens fall if the wrong backup was restored first (L20)")            \
+    X(RESTORE_DOES_NOT_WAIT, "a restored cluster grants locks that old holders trust (T1)")        \
     X(RESTORE_KEEPS_TOKEN, "tokens go on where the backup was (L20, C19)")                         \
     X(RESTORE_KEEPS_TERM, "gateways do not believe the leader of a restored cluster (C72)")        \
     X(RESTORE_KEEPS_SESSIONS, "sessions of a backup live on (L20, C19)")

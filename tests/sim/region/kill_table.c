@@ -66,6 +66,7 @@ static const struct elsewhere {
     ELSEWHERE(INIT_IGNORES_MEMBERS, "sim/operator/operator-sim", "no operator errs here"),
     ELSEWHERE(INIT_DOES_NOT_LISTEN, "sim/operator/operator-sim", "no operator errs here"),
     ELSEWHERE(RESTORE_JUMPS_BY_AGE, "sim/operator/operator-sim", "no operator errs here"),
+    ELSEWHERE(RESTORE_DOES_NOT_WAIT, "sim/operator/operator-sim", "no operator errs here"),
     ELSEWHERE(MEMBER_REPLACES_AGAIN, "sim/region/museum", "affects fairness, not safety"),
     ELSEWHERE(MEMBER_KEEPS_WRONG_STATE, "sim/region/museum", "no bit of a memory changes here"),
     /* That test cuts the power between any two steps of the store; here this happens only by
