@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
@@ -23,9 +22,12 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 	if work == nil {
 		return nilArgument("work")
 	}
-	wanted, err := newLockOptions(name, append([]LockOption{Wait(Forever)}, options...))
+	wanted, err := newLockOptions(Set(name), append([]LockOption{Wait(Forever)}, options...))
 	if err != nil {
 		return err
+	}
+	if wanted.NewestOnly || wanted.IsLease() {
+		return invalidArgument("options", "Lead acquires again and again, but NewestOnly and leases are for one request")
 	}
 	for {
 		lock, err := c.acquire(ctx, wanted)
@@ -69,6 +71,7 @@ type ElectionOptions struct {
 	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
 	OnError   func(err error)       // an attempt failed, and is repeated; default: the log
 	MaxHold   time.Duration         // the leadership ends when Progress is not called for this time
+	Value     string                // observers see it while this process leads, such as its address
 }
 
 // Election is a candidate for programs that ask whether they lead. Client.Lead runs a function instead.
@@ -94,10 +97,8 @@ func (t *term) end() error {
 
 // NewElection makes this process a candidate, until the election or the client is closed.
 func (c *Client) NewElection(name string, options ElectionOptions) (*Election, error) {
-	wanted, err := newLockOptions(name, []LockOption{Wait(Forever), MaxHold(options.MaxHold), OnError(options.OnError)})
-	if err == nil {
-		err = backend.Check(&wanted.AcquireRequest)
-	}
+	wanted, err := newLockOptions(Set(name),
+		[]LockOption{Wait(Forever), MaxHold(options.MaxHold), Value(options.Value), OnError(options.OnError)})
 	if err == nil && c.State() == Closed {
 		err = fault.ErrClosed
 	}

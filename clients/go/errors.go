@@ -38,6 +38,9 @@ type LockTimeout struct {
 // Is is for errors.Is.
 func (e *LockTimeout) Is(target error) bool { return target == context.DeadlineExceeded }
 
+// Superseded ends a wait with NewestOnly. Do not retry: a newer request has taken its place.
+type Superseded struct{ Failure }
+
 // LockLost says that the lock is no longer held. Another client may hold it.
 type LockLost struct {
 	Failure
@@ -63,6 +66,7 @@ const (
 	LostCredential     LostCause = "credential"      // the credential is no longer valid
 	LostClosed         LostCause = "closed"          // another program closed the session
 	LostClientClosed   LostCause = "client_closed"   // this program called Client.Close
+	LostLeaseEnded     LostCause = "lease_ended"     // the time of a Lease is over, or somebody has ended it
 )
 
 func lockLost(format string, arguments ...any) *LockLost {
@@ -156,6 +160,8 @@ func publicError(err error) error {
 		return &Unavailable{failure}
 	case fault.Denied, fault.Credential, fault.TLS:
 		return &PermissionDenied{failure}
+	case fault.Superseded:
+		return &Superseded{failure}
 	case fault.Invalid:
 		return &InvalidArgument{failure, info.Field}
 	}

@@ -66,6 +66,9 @@ func (s *fenceStore) send(ctx context.Context, tx *sql.Tx, claim fenceClaim) (er
 	if claim.isShared {
 		statement = s.checkShared
 	}
+	if s == mysqlStore && len(resource) > 512 && strings.Contains(resource, slotSeparator) {
+		return invalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name")
+	}
 	if s == mysqlStore { // it compares bytes, which must not depend on the character set of a holder's connection
 		resource = hex.EncodeToString([]byte(resource))
 	}

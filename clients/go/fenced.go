@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"sort"
+	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -39,7 +40,7 @@ type fenceOptions struct {
 	transaction sql.TxOptions
 }
 
-// Resource names what the lock protects; default: the lock's name. Each holder of a counted lock needs its own.
+// Resource names what the lock protects; default: each of the lock's names, and its slot if it is counted.
 func Resource(name string) FenceOption {
 	return func(o *fenceOptions) { o.resource = name }
 }
@@ -148,49 +149,81 @@ type fenceClaim struct {
 
 // claims are sorted, so that two transactions cannot deadlock on their fence rows.
 func (o *fenceOptions) claims(lock Grant) ([]fenceClaim, error) {
-	first, err := claimOf(lock, o.resource)
+	claims, err := claimsOf(lock, o.resource)
 	if err != nil {
 		return nil, err
 	}
-	claims := []fenceClaim{first}
 	for _, other := range o.others {
-		claim, err := claimOf(other, "")
+		more, err := claimsOf(other, "")
 		if err != nil {
 			return nil, err
 		}
-		claims = append(claims, claim)
+		claims = append(claims, more...)
 	}
 	sort.Slice(claims, func(i, j int) bool { return claims[i].resource < claims[j].resource })
 	return claims, nil
 }
 
-// heldGrant is a *Lock, or a type that embeds one.
+// heldGrant is a *Lock, or a type that wraps one.
 type heldGrant interface {
 	Check(need time.Duration) error
 	Mode() string
 }
 
-func claimOf(lock Grant, resource string) (fenceClaim, error) {
-	if lock == nil || lock == (*Lock)(nil) {
-		return fenceClaim{}, invalidArgument("lock", "the lock is nil")
+const slotSeparator = "\x1f" // no name has a control character
+
+func claimsOf(lock Grant, resource string) (claims []fenceClaim, _ error) {
+	members, err := membersOf(lock)
+	if err == nil && resource != "" {
+		members, err = guardOf(resource, members)
 	}
-	name, token, mode := lock.Name(), lock.Token(), "exclusive"
-	if held, ok := lock.(heldGrant); ok {
-		if err := held.Check(0); err != nil {
-			return fenceClaim{}, err
-		}
-		mode = held.Mode()
+	if err != nil {
+		return nil, err
 	}
-	if resource == "" {
-		resource = name
-	}
+	token := lock.Token()
 	if token == 0 || token > math.MaxInt64 {
-		return fenceClaim{}, invalidArgument("lock",
-			fmt.Sprintf("%s: %d is no fencing token; use a strict lock, not a fast one", name, token))
+		return nil, invalidArgument("lock",
+			fmt.Sprintf("%s: %d is no fencing token; use a strict lock, not a fast one", lock.Name(), token))
 	}
-	if mode == "counted" && resource == name {
-		return fenceClaim{}, invalidArgument("resource",
-			fmt.Sprintf("%s: holders of a counted lock would refuse each other; pass a Resource that only this holder writes", name))
+	for _, m := range members {
+		switch {
+		case resource != "" && resource != m.Name:
+			claims = append(claims, fenceClaim{resource, token, m.Mode == "shared"})
+		case m.Mode != "counted":
+			claims = append(claims, fenceClaim{m.Name, token, m.Mode == "shared"})
+		case resource == "" && m.Slot != NoSlot:
+			slot := m.Name + slotSeparator + strconv.Itoa(m.Slot)
+			claims = append(claims, fenceClaim{m.Name, token, true}, fenceClaim{slot, token, false})
+		default:
+			return nil, invalidArgument("resource",
+				m.Name+": holders of a counted lock would refuse each other; pass a Resource that only this holder writes")
+		}
 	}
-	return fenceClaim{resource, token, mode == "shared"}, nil
+	return claims, nil
+}
+
+func membersOf(lock Grant) (members []Member, err error) {
+	if lock == nil || lock == (*Lock)(nil) {
+		return nil, invalidArgument("lock", "the lock is nil")
+	}
+	members = []Member{{Name: lock.Name(), Mode: "exclusive", Slot: NoSlot}}
+	if held, ok := lock.(heldGrant); ok {
+		members[0].Mode, err = held.Mode(), held.Check(0)
+	}
+	if set, ok := lock.(interface{ Members() []Member }); ok && len(set.Members()) > 0 {
+		members = set.Members()
+	}
+	return members, err
+}
+
+// guardOf returns the one member whose mode applies to the resource.
+func guardOf(resource string, members []Member) (_ []Member, err error) {
+	for _, m := range members {
+		if m.Name == resource {
+			return []Member{m}, nil
+		} else if m.Mode != members[0].Mode {
+			err = invalidArgument("resource", "this set has several modes, so it cannot fence "+resource+" as a whole")
+		}
+	}
+	return members[:1], err
 }

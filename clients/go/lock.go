@@ -2,6 +2,9 @@ package fencelock
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,19 +16,31 @@ import (
 // Lock is a lock that Client.Acquire granted.
 type Lock struct {
 	name       string
-	mode       wire.Mode
 	hold       backend.Hold
 	grant      wire.AcquireResponse
 	contended  chan struct{}
 	lost       chan struct{}
+	losing     sync.Once
 	cause      *LockLost // set before `lost` is closed
 	cancelWork atomic.Pointer[func(error)]
 }
 
+func (l *Lock) adopt(hold backend.Hold, first wire.Part) {
+	if l.hold, l.grant = hold, hold.Grant(); l.grant.Locks == nil {
+		first.Slot = l.grant.Slot
+		l.grant.Locks = []wire.Part{first}
+	}
+	if l.LeaseID() != "" {
+		l.watchDeadline()
+	}
+}
+
 // lose cancels the work before it returns: a closing client releases the lock next.
 func (l *Lock) lose(loss fault.Loss) {
-	l.cause = newLoss(l.name, loss)
-	close(l.lost)
+	l.losing.Do(func() {
+		l.cause = newLoss(l.name, loss)
+		close(l.lost)
+	})
 	if cancel := l.cancelWork.Load(); cancel != nil {
 		(*cancel)(l.cause)
 	}
@@ -47,10 +62,14 @@ func (l *Lock) loss() *LockLost {
 // run calls work, and releases the lock.
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	defer func() {
-		if loss := l.release(); loss != nil {
+		if loss, failure := l.release(); loss != nil {
 			withWork := *loss
 			withWork.Work = err
 			err = &withWork
+		} else if err == nil {
+			err = failure
+		} else if failure != nil {
+			err = fmt.Errorf("%w; the lease on %s was not released: %v", err, l.name, failure)
 		}
 	}()
 	var cancel func(error)
@@ -64,11 +83,18 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 	return work(ctx, l)
 }
 
-// Name returns the name of the lock.
+// Name returns the name of the lock; for a set, the one that was given first.
 func (l *Lock) Name() string { return l.name }
 
 // Mode returns "exclusive", "shared" or "counted".
-func (l *Lock) Mode() string { return l.mode.String() }
+func (l *Lock) Mode() string {
+	for _, part := range l.grant.Locks {
+		if part.Name == l.name {
+			return part.Mode.String()
+		}
+	}
+	return ""
+}
 
 // Token returns the fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the
 // fast tier.
@@ -106,14 +132,16 @@ func (l *Lock) Contended() <-chan struct{} { return l.contended }
 
 // Release returns a *LockLost if the lock was lost before: writes since then were not protected. After Client.Close, it has
 // nothing left to do. If the cluster does not answer within Options.Timeout, the release is retried in the background.
+// A lease stays held in both cases, and Release returns the error.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")
 	}
-	if loss := l.release(); loss != nil && loss.Cause != LostClientClosed {
+	loss, failure := l.release()
+	if loss != nil && loss.Cause != LostClientClosed {
 		return loss
 	}
-	return nil
+	return failure
 }
 
 // ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background.
@@ -131,13 +159,12 @@ func (l *Lock) ReleaseContext(ctx context.Context) error {
 	}
 }
 
-func (l *Lock) release() *LockLost {
+func (l *Lock) release() (loss *LockLost, failure error) {
 	err := publicError(l.held().Release())
-	if loss := l.loss(); loss != nil {
-		return loss
+	if loss = l.loss(); loss == nil && !errors.As(err, &loss) && l.LeaseID() != "" {
+		return nil, err
 	}
-	loss, _ := err.(*LockLost)
-	return loss
+	return loss, nil
 }
 
 // noHold makes the zero Lock, as in an application's test, one that is not held.

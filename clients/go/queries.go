@@ -7,13 +7,17 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// Holder has a lock.
+// Holder has a lock, or blocks it.
 type Holder struct {
 	Client    string // the client's name, as the client chose it
 	Token     uint64
 	HeldFor   time.Duration
-	LeaseLeft time.Duration // until the session expires without a heartbeat; 0: unknown
+	LeaseLeft time.Duration // until a lease or block ends, or the session without a heartbeat; 0: unknown
 	Mode      string        // "exclusive", "shared" or "counted"
+	Value     string
+	Slot      int    // see Lock.Slot
+	Kind      string // "session" or "lease"; of a blocker: "min_hold", "lock_delay" or "reserved"
+	WaitsFor  string // "reserved": the name that its set waits for
 }
 
 // Waiter waits for a lock.
@@ -30,6 +34,7 @@ type Description struct {
 	WaiterCount   int
 	Limit         int           // permits of a counted lock
 	LockDelayLeft time.Duration // nobody can acquire the name before
+	Blockers      []Holder      // the oldest 100 that exclude others without holding the lock
 }
 
 // NameInfo is a name in use.
@@ -37,13 +42,34 @@ type NameInfo struct {
 	Name             string
 	Mode             string
 	Holders, Waiters int
-	Client           string // of the oldest holder
+	Client           string // of the oldest holder, else of the oldest blocker
 	Token            uint64
 	HeldFor          time.Duration
+	Value, Kind      string // as in Holder
 }
 
 func newHolder(h wire.Holder) Holder {
-	return Holder{h.Client, wire.Token(h.Token, h.FastToken), h.HeldFor, h.LeaseLeft, h.Mode.String()}
+	holder := Holder{Client: h.Client, Token: wire.Token(h.Token, h.FastToken), HeldFor: h.HeldFor, LeaseLeft: h.LeaseLeft,
+		Mode: h.Mode.String(), Value: h.Value, Slot: slotOf(h.Slot), Kind: "session"}
+	if h.IsLease {
+		holder.Kind = "lease"
+	}
+	return holder
+}
+
+var blockKinds = map[wire.BlockKind]string{wire.MinHold: "min_hold", wire.LockDelay: "lock_delay", wire.Reserved: "reserved"}
+
+func newBlocker(b wire.Block) Holder {
+	return Holder{Client: b.Client, Token: b.Token, LeaseLeft: b.Left, Mode: b.Mode.String(), Slot: slotOf(b.Slot),
+		Kind: blockKinds[b.Kind], WaitsFor: b.WaitsFor}
+}
+
+func newNameInfo(i wire.ListItem) NameInfo {
+	h := newHolder(wire.Holder{Client: i.Client, Token: i.Token, FastToken: i.FastToken, Mode: i.Mode, IsLease: i.LeaseLeft != 0})
+	if i.Holders == 0 && i.Block != nil {
+		h = newBlocker(*i.Block)
+	}
+	return NameInfo{i.Name, h.Mode, int(i.Holders), int(i.Waiters), h.Client, h.Token, i.HeldFor, i.Value, h.Kind}
 }
 
 // Describe returns the holders and waiters of a name.
@@ -81,6 +107,9 @@ func (c *Client) describe(ctx context.Context, name string, tier wire.Tier) (*De
 	for _, w := range found.Waiters {
 		d.Waiters = append(d.Waiters, Waiter{w.Client, w.WaitingFor, w.Mode.String()})
 	}
+	for _, b := range found.Blocks {
+		d.Blockers = append(d.Blockers, newBlocker(b))
+	}
 	return d, nil
 }
 
@@ -110,8 +139,7 @@ func (c *Client) names(ctx context.Context, prefix string, tier wire.Tier) (name
 	}
 	items, err := c.backend.List(ctx, wire.ListRequest{Prefix: prefix, Tier: tier})
 	for _, i := range items {
-		names = append(names, NameInfo{i.Name, i.Mode.String(), int(i.Holders), int(i.Waiters), i.Client,
-			wire.Token(i.Token, i.FastToken), i.HeldFor})
+		names = append(names, newNameInfo(i))
 	}
 	return names, publicError(err)
 }
@@ -124,6 +152,7 @@ type Hold struct {
 	HeldFor, EndedAgo time.Duration
 	Cause             string // why the hold ended; empty: the lock is still held
 	By, Reason        string // if an operator ended it
+	Value             string
 }
 
 // History is what the cluster's leader remembers of a name.
@@ -156,7 +185,7 @@ func (c *Client) History(ctx context.Context, name string, options HistoryOption
 	history := &History{More: found.More, CompleteFor: found.CompleteFor, LossesCompleteFor: found.LossesCompleteFor}
 	for _, h := range found.Holds {
 		history.Holds = append(history.Holds, Hold{Client: h.Client, Identity: h.Identity, Token: h.Token, Mode: h.Mode.String(),
-			HeldFor: h.HeldFor, EndedAgo: h.EndedAgo, Cause: string(h.Cause), By: h.By, Reason: h.Reason})
+			HeldFor: h.HeldFor, EndedAgo: h.EndedAgo, Cause: string(h.Cause), By: h.By, Reason: h.Reason, Value: h.Value})
 	}
 	return history, nil
 }

@@ -28,12 +28,14 @@ type Event struct {
 	Token        uint64
 	Mode         string
 	Cause        string // why the hold ended
+	Value        string // of a present or granted hold
 }
 
 // Leader is the leader of an election. Token is 0 while nobody leads.
 type Leader struct {
 	Client string
 	Token  uint64
+	Value  string
 }
 
 // Watch calls handle with the present holds of a name, and then with each change. It returns the error of handle or ctx, or
@@ -56,7 +58,7 @@ func (c *Client) watch(ctx context.Context, name string, isPrefix bool, handle f
 	}
 	return publicError(c.backend.Watch(ctx, wire.WatchRequest{Name: name, IsPrefix: isPrefix}, func(e *wire.Event) error {
 		return handle(Event{Kind: eventKinds[e.Kind], Name: e.Name, Client: e.Client, Token: e.Token, Mode: e.Mode.String(),
-			Cause: string(e.Cause)})
+			Cause: string(e.Cause), Value: e.Value})
 	}))
 }
 
@@ -70,7 +72,7 @@ func (c *Client) Observe(ctx context.Context, name string, handle func(Leader) e
 	return c.Watch(ctx, name, func(e Event) error {
 		switch {
 		case e.Kind == Present || e.Kind == Granted:
-			current = Leader{e.Client, e.Token}
+			current = Leader{e.Client, e.Token, e.Value}
 		case e.Kind == Restarted || e.Kind == Ended && e.Token == current.Token:
 			current = Leader{}
 		}

@@ -162,6 +162,19 @@ func TestOnDeposedRunsOnceBesideWorkInOnElected(t *testing.T) {
 	}
 }
 
+func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
+	t.Parallel()
+	client := connect(t, fencelock.Options{})
+	err := client.WithLock(context.Background(), t.Name(), func(ctx context.Context, _ *fencelock.Lock) error {
+		client.Close()
+		<-ctx.Done()
+		return nil
+	}, fencelock.Lease(8*time.Second), fencelock.NewestOnly())
+	if lost, ok := err.(*fencelock.LockLost); !ok || lost.Cause != fencelock.LostLeaseEnded {
+		t.Fatal(err)
+	}
+}
+
 func TestARefusedElectionCanBeClosed(t *testing.T) {
 	election, err := connect(t, fencelock.Options{}).NewElection("", fencelock.ElectionOptions{})
 	defer election.Close()
@@ -182,6 +195,9 @@ func TestWrongArgumentsAreNamed(t *testing.T) {
 		"TTL":       errorOf(fencelock.NewClient(fencelock.Options{TTL: -time.Second})),
 		"LockDelay": errorOf(fencelock.NewClient(fencelock.Options{Endpoints: node.Endpoints, LockDelay: 30})),
 		"endpoints": errorOf(fencelock.NewClient(fencelock.Options{Endpoints: fencelock.Endpoints()})),
+		"value":     errorOf(client.Acquire(ctx, "a", fencelock.Value("a\x00b"))),
+		"lease_ms":  errorOf(client.Acquire(ctx, "a", fencelock.Lease(0))),
+		"mode":      errorOf(client.AcquireAll(ctx, []fencelock.Member{{Name: "a", Mode: "read"}})),
 		"work":      client.WithLock(ctx, "a", nil),
 		"handle":    client.Watch(ctx, "a", nil),
 		"lock":      (*fencelock.Lock)(nil).Release(),

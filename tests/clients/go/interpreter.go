@@ -81,7 +81,7 @@ func errorFields(err error) fields {
 	switch e := err.(type) {
 	case *fencelock.LockTimeout:
 		if e.Holder != nil {
-			f["holder"], f["holder_token"] = e.Holder.Client, e.Holder.Token
+			f["holder"], f["holder_token"], f["holder_value"] = e.Holder.Client, e.Holder.Token, e.Holder.Value
 		}
 	case *fencelock.LockLost:
 		f["cause"], f["by"], f["reason"] = e.Cause, e.By, e.ByReason
@@ -118,22 +118,43 @@ func (c *command) acquire(client *fencelock.Client) (fields, error) {
 	var options []fencelock.LockOption
 	for key, option := range map[string]fencelock.LockOption{"wait": fencelock.Wait(c.time("wait")),
 		"shared": fencelock.Shared(), "permits": fencelock.Permits(c.number("permits")), "fast": fencelock.Fast(),
-		"max_hold": fencelock.MaxHold(c.time("max_hold")), "min_hold": fencelock.MinHold(c.time("min_hold"))} {
-		if c.text[key] != "" {
+		"max_hold": fencelock.MaxHold(c.time("max_hold")), "min_hold": fencelock.MinHold(c.time("min_hold")),
+		"value": fencelock.Value(c.text["value"]), "newest_only": fencelock.NewestOnly(),
+		"lease": fencelock.Lease(c.time("lease")), "lease_id": fencelock.LeaseID(c.text["lease_id"])} {
+		if _, isGiven := c.text[key]; isGiven {
 			options = append(options, option)
 		}
 	}
 	if c.flag("cancelled") {
 		c.cancel()
 	}
-	lock, err := client.Acquire(c.ctx, c.text["name"], options...)
+	lock, err := c.request(client, options)
 	if err != nil {
 		return nil, err
 	}
 	c.object = lock
+	for _, m := range lock.Members() {
+		c.say("member", fields{"name": m.Name, "mode": m.Mode, "slot": m.Slot})
+	}
 	go c.when(lock.Lost(), func() { c.say("lost", errorFields(lock.Check(0))) })
 	go c.when(lock.Contended(), func() { c.say("waiter", nil) })
-	return fields{"name": lock.Name(), "token": lock.Token(), "fast_token": lock.FastToken()}, nil
+	return fields{"name": lock.Name(), "token": lock.Token(), "fast_token": lock.FastToken(), "slot": lock.Slot(),
+		"lease_id": lock.LeaseID()}, nil
+}
+
+func (c *command) request(client *fencelock.Client, options []fencelock.LockOption) (*fencelock.Lock, error) {
+	list, isSet := c.text["names"]
+	if !isSet {
+		return client.Acquire(c.ctx, c.text["name"], options...)
+	}
+	var members []fencelock.Member
+	for _, item := range strings.Split(list, ",") {
+		if mode, name, ok := strings.Cut(item, ":"); ok {
+			permits, _ := strconv.Atoi(mode)
+			members = append(members, fencelock.Member{Name: name, Mode: choose(permits == 0, mode, ""), Permits: uint32(permits)})
+		}
+	}
+	return client.AcquireAll(c.ctx, members, options...)
 }
 
 func (c *command) when(closed <-chan struct{}, report func()) {
@@ -156,9 +177,10 @@ func (c *command) describe(client *fencelock.Client) (fields, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, h := range d.Holders {
-		c.say("holder", fields{"client": h.Client, "token": h.Token, "mode": h.Mode, "held_for": h.HeldFor,
-			"lease_left": h.LeaseLeft})
+	for i, h := range append(d.Holders, d.Blockers...) {
+		c.say(choose(i < len(d.Holders), "holder", "blocker"), fields{"client": h.Client, "token": h.Token, "mode": h.Mode,
+			"held_for": h.HeldFor, "lease_left": h.LeaseLeft, "value": h.Value, "slot": h.Slot, "kind": h.Kind,
+			"waits_for": h.WaitsFor})
 	}
 	for _, w := range d.Waiters {
 		c.say("waiter", fields{"client": w.Client, "mode": w.Mode, "waiting_for": w.WaitingFor})
@@ -170,7 +192,7 @@ func (c *command) names(client *fencelock.Client) (fields, error) {
 	names, err := choose(c.flag("fast"), client.FastNames, client.Names)(c.text["prefix"])
 	for _, n := range names {
 		c.say("name", fields{"name": n.Name, "mode": n.Mode, "holders": n.Holders, "waiters": n.Waiters,
-			"client": n.Client, "token": n.Token, "held_for": n.HeldFor})
+			"client": n.Client, "token": n.Token, "held_for": n.HeldFor, "value": n.Value, "kind": n.Kind})
 	}
 	return nil, err
 }
@@ -182,7 +204,7 @@ func (c *command) history(client *fencelock.Client) (fields, error) {
 	}
 	for _, h := range found.Holds {
 		c.say("hold", fields{"client": h.Client, "identity": h.Identity, "token": h.Token, "mode": h.Mode,
-			"held_for": h.HeldFor, "ended_ago": h.EndedAgo, "cause": h.Cause, "by": h.By, "reason": h.Reason})
+			"held_for": h.HeldFor, "ended_ago": h.EndedAgo, "cause": h.Cause, "by": h.By, "reason": h.Reason, "value": h.Value})
 	}
 	return fields{"more": found.More}, nil
 }
@@ -191,14 +213,14 @@ func (c *command) watch(client *fencelock.Client) (fields, error) {
 	watch := choose(c.flag("prefix"), client.WatchPrefix, client.Watch)
 	return nil, watch(c.ctx, c.text["name"], func(e fencelock.Event) error {
 		c.say("event", fields{"kind": e.Kind, "name": e.Name, "client": e.Client, "token": e.Token, "mode": e.Mode,
-			"cause": e.Cause})
+			"cause": e.Cause, "value": e.Value})
 		return nil
 	})
 }
 
 func (c *command) observe(client *fencelock.Client) (fields, error) {
 	return nil, client.Observe(c.ctx, c.text["name"], func(leader fencelock.Leader) error {
-		c.say("leader", fields{"client": leader.Client, "token": leader.Token})
+		c.say("leader", fields{"client": leader.Client, "token": leader.Token, "value": leader.Value})
 		return nil
 	})
 }
@@ -206,6 +228,7 @@ func (c *command) observe(client *fencelock.Client) (fields, error) {
 func (c *command) elect(client *fencelock.Client) (_ fields, err error) {
 	c.object, err = client.NewElection(c.text["name"], fencelock.ElectionOptions{
 		MaxHold:   c.time("max_hold"),
+		Value:     c.text["value"],
 		OnElected: func(token uint64) { c.say("elected", fields{"token": token}) },
 		OnDeposed: func(cause fencelock.LostCause) { c.say("deposed", fields{"cause": cause}) },
 		OnError:   choose(c.flag("listen"), func(err error) { c.say("failed", errorFields(err)) }, nil),
@@ -230,6 +253,10 @@ func (c *command) run() (fields, error) {
 		c.of.object.(interface{ Progress() }).Progress()
 	case "release":
 		return nil, c.of.object.(*fencelock.Lock).Release()
+	case "extend":
+		return nil, c.of.object.(*fencelock.Lock).Extend(c.ctx, c.time("lease"))
+	case "lease_id":
+		return fields{"lease_id": fencelock.NewLeaseID()}, nil
 	case "drop":
 		c.of.object = nil
 		c.of.cancel()

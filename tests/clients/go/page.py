@@ -19,6 +19,7 @@ import ("context"; "errors"; "testing"; "time"
     "github.com/fencelock/fencelock/clients/go/fencelocktest")
 var reached = errors.New("the application's function ran")
 func schedule(context.Context, uint64) error { return reached }
+var transfer = schedule
 func show(...any) error { return reached }
 type transaction struct{}
 func (transaction) ExecContext(context.Context, string, ...any) (any, error) { return nil, reached }

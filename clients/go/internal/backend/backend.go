@@ -4,6 +4,8 @@ package backend
 
 import (
 	"context"
+	"crypto/rand"
+	"fmt"
 	"math"
 	"time"
 
@@ -53,7 +55,7 @@ type Client interface {
 	Close()
 }
 
-// Request is an acquire with its listeners.
+// Request is an acquire with its listeners. It has passed Check.
 type Request struct {
 	wire.AcquireRequest
 	MaxHold time.Duration
@@ -75,4 +77,19 @@ type Hold interface {
 	// DelayClose makes a closing client wait for Release.
 	DelayClose()
 	Release() error
+}
+
+// Lease is a Hold with a lease ID. Its end may show only in Remaining and LostCause.
+type Lease interface {
+	Hold
+	Extend(context.Context, time.Duration) error
+}
+
+// NewLeaseID panics on a system without randomness, as crypto/rand itself does since Go 1.24.
+func NewLeaseID() string {
+	var bits [16]byte
+	if _, err := rand.Read(bits[:]); err != nil {
+		panic(err)
+	}
+	return fmt.Sprintf("s_%x", bits)
 }

@@ -30,6 +30,7 @@ const (
 	Conflict    = -28
 	Credential  = -30
 	TLS         = -31
+	Superseded  = -32
 )
 
 // Reasons that change where a request goes.
@@ -99,7 +100,7 @@ var codeOfStatus = map[uint32]int{
 }
 
 var codeOfReason = map[string]int{"SESSION_NOT_FOUND": SessionGone, "DISK_FULL": NoSpace, "MEMORY_FULL": NoSpace,
-	"STATES_DIFFER": NoSpace, WrongCluster: Unreachable, "STALE_TOKEN": Stale, "REQUEST_ENDED": Lost}
+	"STATES_DIFFER": NoSpace, WrongCluster: Unreachable, "STALE_TOKEN": Stale, "REQUEST_ENDED": Lost, "LEASE_NOT_FOUND": Lost}
 
 // FromStatus converts a server's error.
 func FromStatus(status wire.Status) error {
@@ -117,25 +118,4 @@ func FromStatus(status wire.Status) error {
 	}
 	return &Error{Code: code, Reason: status.Reason, Message: status.Message, Field: status.Field,
 		RetryAfter: status.RetryAfter}
-}
-
-// FromRefusal converts an answer that is no grant.
-func FromRefusal(request *wire.AcquireRequest, answer *wire.AcquireResponse) error {
-	if answer.Cause == wire.Cancelled {
-		return New(Closed, "CANCELLED", "the wait for the lock was cancelled")
-	}
-	name, holder := request.Name, answer.Holder
-	err := New(Timeout, "TIMED_OUT", "%s is not free: the minimum hold or lock delay of its last holder has not ended, "+
-		"or other clients are waiting", name)
-	if err.Holder = holder; holder.Client == "" {
-		holder.Client = "another session"
-	}
-	if token := wire.Token(holder.Token, holder.FastToken); token != 0 {
-		err.Message = fmt.Sprintf("%s has been held by %s for %d ms (token %d)", name, holder.Client,
-			holder.HeldFor.Milliseconds(), token)
-	}
-	if request.Wait == 0 {
-		err.Code, err.Reason = Held, "HELD"
-	}
-	return err
 }

@@ -5,7 +5,7 @@ type Cause struct{ Name, Text string }
 
 // The causes of libfencelock that a client without a connection to Redis can meet.
 var (
-	LeaseEnded     = Cause{"lease", "the lease expired: no heartbeat was acknowledged in time"}
+	NoHeartbeat    = Cause{"lease", "the lease expired: no heartbeat was acknowledged in time"}
 	Expired        = Cause{"expired", "the session expired"}
 	SessionEnded   = Cause{"session_end", "the session was ended by an operator"}
 	ForceReleased  = Cause{"force_release", "the lock was taken by an operator"}
@@ -14,6 +14,7 @@ var (
 	BadCredential  = Cause{"credential", "the lease expired: the credential is no longer accepted"}
 	SessionClosed  = Cause{"closed", "the session was closed"}
 	ClientClosed   = Cause{"client_closed", "the client was closed while it held the lock"}
+	LeaseOver      = Cause{"lease_ended", "the lease has run out, or somebody has ended it"}
 )
 
 // Loss adds who caused it and why, if that was an operator.

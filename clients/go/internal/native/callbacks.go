@@ -46,7 +46,10 @@ func fencelockWaitError(key unsafe.Pointer, info *C.struct_fl_error_info) {
 
 //export fencelockLost
 func fencelockLost(_ unsafe.Pointer, handle *C.struct_fl_lock, cause C.int, by, reason *C.char) {
-	if found, ok := listeners.LoadAndDelete(handle); ok {
+	if found, ok := listeners.Load(handle); ok {
+		if len(found.(listener).Locks) == 1 { // a set keeps its other names
+			listeners.Delete(handle)
+		}
 		found.(listener).OnLost(fault.Loss{Cause: causeOf(uint32(cause)), By: C.GoString(by), Reason: C.GoString(reason)})
 	}
 }

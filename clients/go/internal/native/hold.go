@@ -35,11 +35,17 @@ func (c *client) Acquire(ctx context.Context, r backend.Request) (backend.Hold, 
 	k := c.newCall(func(event any) error { return r.OnError(event.(error)) })
 	k.listener = listener{&r, &hold{client: c}}
 	if _, err := k.run(ctx, func(key unsafe.Pointer, m *memory, info *errorInfo) C.int {
-		options := C.struct_fl_acquire_options{mode: uint32(r.Mode), limit: C.uint32_t(r.Limit), tier: tierOf(r.Tier),
-			wait_ms: milliseconds(r.Wait), max_hold_ms: milliseconds(r.MaxHold), min_hold_ms: milliseconds(r.MinHold),
+		var members []C.struct_fl_set_member
+		for _, p := range r.Locks {
+			members = append(members, C.struct_fl_set_member{name: m.text(p.Name), mode: uint32(p.Mode), limit: C.uint32_t(p.Limit)})
+		}
+		options := C.struct_fl_acquire_options{tier: tierOf(r.Tier), wait_ms: milliseconds(r.Wait),
+			max_hold_ms: milliseconds(r.MaxHold), min_hold_ms: milliseconds(r.MinHold), value: m.option(r.Value),
+			lease_ms: milliseconds(r.Lease), lease_id: m.option(r.LeaseID), newest_only: C.bool(r.NewestOnly),
 			on_lost: callback(C.fencelockLost), on_waiter: callback(C.fencelockWaiter),
 			on_wait_error: callback(C.fencelockWaitError), ctx: key}
-		return C.fl_acquire_async(c.handle, m.text(r.Name), &options, callback(C.fencelockAcquired), key, info)
+		return C.fl_acquire_all_async(c.handle, &members[0], C.size_t(len(members)), &options, callback(C.fencelockAcquired), key,
+			info)
 	}); err != nil {
 		return nil, err
 	}
@@ -47,14 +53,42 @@ func (c *client) Acquire(ctx context.Context, r backend.Request) (backend.Hold, 
 }
 
 func (l listener) adopt(handle *C.struct_fl_lock) {
-	l.hold.handle = handle
-	listeners.Store(handle, l)
+	if l.hold.handle = handle; !l.IsLease() {
+		listeners.Store(handle, l)
+	}
 	runtime.SetFinalizer(l.hold, func(h *hold) { C.fl_lock_free(h.handle) })
 }
 
 func (h *hold) Grant() wire.AcquireResponse {
 	defer runtime.KeepAlive(h)
-	return wire.AcquireResponse{Token: uint64(C.fl_lock_token(h.handle)), FastToken: uint64(C.fl_lock_fast_token(h.handle).value)}
+	grant := wire.AcquireResponse{Token: uint64(C.fl_lock_token(h.handle)), FastToken: uint64(C.fl_lock_fast_token(h.handle).value),
+		LeaseID: C.GoString(C.fl_lock_lease_id(h.handle))}
+	for {
+		m := C.fl_lock_member(h.handle, C.size_t(len(grant.Locks)))
+		if m == nil {
+			return grant
+		}
+		grant.Locks = append(grant.Locks,
+			wire.Part{Name: C.GoString(m.name), Mode: wire.Mode(m.mode), Limit: uint32(m.limit), Slot: slotOf(m.slot)})
+	}
+}
+
+// Extend leaves the call running when ctx ends: the library cannot cancel it.
+func (h *hold) Extend(ctx context.Context, length time.Duration) error {
+	extended := make(chan error, 1)
+	go func() {
+		defer runtime.KeepAlive(h)
+		_, err := h.client.newCall(nil).run(ctx, func(key unsafe.Pointer, _ *memory, info *errorInfo) C.int {
+			return C.fl_extend_async(h.handle, milliseconds(length), onDone, key, info)
+		})
+		extended <- err
+	}()
+	select {
+	case err := <-extended:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (h *hold) Remaining() time.Duration {

@@ -33,6 +33,9 @@ func (c *client) Describe(ctx context.Context, r wire.DescribeRequest) (*wire.De
 		d.Waiters = append(d.Waiters, wire.Waiter{Client: C.GoString(&w.client[0]), WaitingFor: duration(w.waiting_for_ms),
 			Mode: wire.Mode(w.mode)})
 	}
+	for i := C.size_t(0); C.fl_description_blocker(found, i) != nil; i++ {
+		d.Blocks = append(d.Blocks, newBlock(C.fl_description_blocker(found, i)))
+	}
 	return d, nil
 }
 
@@ -47,9 +50,7 @@ func (c *client) List(ctx context.Context, r wire.ListRequest) (items []wire.Lis
 		}
 		found := (*C.struct_fl_listing)(result)
 		for _, i := range unsafe.Slice(found.items, found.n_items) {
-			items = append(items, wire.ListItem{Name: C.GoString(i.name), Mode: wire.Mode(i.mode), Holders: uint32(i.holders),
-				Waiters: uint32(i.waiters), Client: C.GoString(i.client), Token: uint64(i.token),
-				FastToken: uint64(i.fast_token.value), HeldFor: duration(i.held_for_ms)})
+			items = append(items, newItem(&i))
 		}
 		r.Page = C.GoString(found.next_page)
 		if C.fl_listing_free(found); r.Page == "" {
@@ -72,7 +73,7 @@ func (c *client) History(ctx context.Context, r wire.HistoryRequest) (*wire.Hist
 	for _, h := range unsafe.Slice(found.holds, found.n_holds) {
 		history.Holds = append(history.Holds, wire.Hold{Client: C.GoString(h.client), Identity: C.GoString(h.identity),
 			Token: uint64(h.token), Mode: wire.Mode(h.mode), HeldFor: duration(h.held_for_ms), EndedAgo: duration(h.ended_ago_ms),
-			Cause: wire.Cause(C.GoString(h.cause)), By: C.GoString(h.by), Reason: C.GoString(h.reason)})
+			Cause: wire.Cause(C.GoString(h.cause)), By: C.GoString(h.by), Reason: C.GoString(h.reason), Value: C.GoString(h.value)})
 	}
 	return history, nil
 }
@@ -87,5 +88,6 @@ func (c *client) Watch(ctx context.Context, r wire.WatchRequest, handle func(*wi
 
 func newEvent(e *C.struct_fl_watch_event) *wire.Event {
 	return &wire.Event{Kind: wire.EventKind(e.kind), Name: C.GoString(e.name), Client: C.GoString(e.client),
-		Token: uint64(e.token), Mode: wire.Mode(e.mode), Cause: wire.Cause(C.GoString(e.cause))}
+		Token: uint64(e.token), Mode: wire.Mode(e.mode), Cause: wire.Cause(C.GoString(e.cause)),
+		Value: C.GoString(C.fl_watch_event_value(e))}
 }

@@ -64,7 +64,33 @@ func causeOf(cause uint32) fault.Cause {
 
 func newHolder(h *C.struct_fl_holder) wire.Holder {
 	return wire.Holder{Client: C.GoString(&h.client[0]), Token: uint64(h.token), FastToken: uint64(h.fast_token.value),
-		HeldFor: duration(h.held_for_ms), LeaseLeft: duration(h.lease_left_ms), Mode: wire.Mode(h.mode)}
+		HeldFor: duration(h.held_for_ms), LeaseLeft: duration(h.lease_left_ms), Mode: wire.Mode(h.mode),
+		Value: C.GoString(h.value), Slot: slotOf(h.slot), IsLease: h.kind == C.FL_HOLD_LEASE}
+}
+
+var blockKinds = map[C.int]wire.BlockKind{C.FL_HOLD_MIN_HOLD: wire.MinHold, C.FL_HOLD_LOCK_DELAY: wire.LockDelay,
+	C.FL_HOLD_RESERVED: wire.Reserved}
+
+func newBlock(h *C.struct_fl_holder) wire.Block {
+	return wire.Block{Kind: blockKinds[h.kind], Client: C.GoString(&h.client[0]), Mode: wire.Mode(h.mode), Token: uint64(h.token),
+		Left: duration(h.lease_left_ms), Slot: slotOf(h.slot), WaitsFor: C.GoString(h.waits_for)}
+}
+
+func newItem(i *C.struct_fl_list_item) wire.ListItem {
+	item := wire.ListItem{Name: C.GoString(i.name), Mode: wire.Mode(i.mode), Holders: uint32(i.holders), Waiters: uint32(i.waiters),
+		Client: C.GoString(i.client), Token: uint64(i.token), FastToken: uint64(i.fast_token.value),
+		HeldFor: duration(i.held_for_ms), Value: C.GoString(i.value), LeaseLeft: duration(i.left_ms)}
+	if kind, ok := blockKinds[i.kind]; ok {
+		item.Block = &wire.Block{Kind: kind, Client: item.Client, Mode: item.Mode, Token: item.Token, Left: item.LeaseLeft}
+	}
+	return item
+}
+
+func slotOf(slot C.int32_t) *uint32 {
+	if number := uint32(slot); slot != C.FL_NO_SLOT {
+		return &number
+	}
+	return nil
 }
 
 // errorOfCode is for native functions that return only a code.

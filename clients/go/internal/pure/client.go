@@ -37,6 +37,8 @@ type client struct {
 	placed   []*cluster       // in the order of the table
 	source   *cluster         // where to read the table
 	newHomes chan struct{}    // closed and replaced when homes may have changed
+
+	unownedLeases int // requests with an ID that the application does not know
 }
 
 // New connects to nothing yet. onState must neither block nor call the client.
@@ -125,7 +127,7 @@ func (c *client) Close() {
 	})
 	c.waitWhile(c.hasWork, clock.Min(c.Timeout, c.Session.TTL))
 	c.stepAll((*session.Session).Close)
-	c.waitWhile(c.hasSession, c.Timeout)
+	c.waitWhile(c.hasLocks, c.Timeout)
 	c.stepAll((*session.Session).Abandon)
 	c.disconnect()
 }
@@ -157,11 +159,11 @@ func (c *client) hasWork() bool {
 	return false
 }
 
-func (c *client) hasSession() bool {
+func (c *client) hasLocks() bool {
 	for _, k := range c.clusters {
 		if k.session.IsLive() {
 			return true
 		}
 	}
-	return false
+	return c.unownedLeases > 0
 }

@@ -43,7 +43,7 @@ func (k *cluster) startHold(wanted backend.Request, wait time.Duration) *hold {
 func (h *hold) Granted() { close(h.answered) }
 
 func (h *hold) Contended() {
-	if h.isOwned && !h.hasWaiter {
+	if h.isOwned && !h.hasWaiter && !h.isLost() {
 		h.wanted.OnWaiter()
 	}
 	h.hasWaiter = true
@@ -102,7 +102,7 @@ func (h *hold) own() {
 func (h *hold) endWithoutProgress() {
 	if h.isOwned {
 		h.Lost(fault.Loss{Cause: fault.NoProgress})
-		h.session.Withdraw(&h.request)
+		h.session.Release(&h.request)
 	}
 }
 
@@ -154,7 +154,7 @@ func (h *hold) Release() (err error) {
 		if h.isOwned = false; h.isClosed {
 			err = fault.ErrClosed
 		} else {
-			h.session.Withdraw(&h.request)
+			h.session.Release(&h.request)
 		}
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ func (c *client) Describe(ctx context.Context, request wire.DescribeRequest) (*w
 			return nil, err
 		}
 		page.Holders, page.Waiters = append(all.Holders, page.Holders...), append(all.Waiters, page.Waiters...)
+		page.Blocks = append(all.Blocks, page.Blocks...)
 		if all = page; len(all.Waiters) >= backend.WaitersMax {
 			all.Waiters, all.NextPage = all.Waiters[:backend.WaitersMax], ""
 		}

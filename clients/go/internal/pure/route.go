@@ -21,10 +21,12 @@ type route struct {
 	names      *scope // nil: the request has none
 	giveUp     clock.Time
 	credential string // of the last attempt
+
+	beforeRetry func(error) error // an error is final
 }
 
 func (c *client) newRoute(names *scope, timeout time.Duration) *route {
-	return &route{c, names, clock.Now() + timeout, c.Credential.Current()}
+	return &route{c, names, clock.Now() + timeout, c.Credential.Current(), func(error) error { return nil }}
 }
 
 func (r *route) timeLeft() time.Duration { return r.giveUp - clock.Now() }
@@ -40,11 +42,17 @@ func (r *route) repeat(ctx context.Context, target func() *cluster,
 		if err == nil {
 			err = attempt(ctx, k, link)
 		}
-		if err != nil && ctx.Err() != nil && last != nil {
-			err = last // this attempt may have had little time
+		if err == nil {
+			return nil
 		}
-		if last = err; err == nil || !r.awaitRetry(ctx, k, err) {
-			return k.queries.Explain(err)
+		if last == nil || ctx.Err() == nil { // else this attempt may have had little time
+			last = k.queries.Explain(err)
+		}
+		if !r.awaitRetry(ctx, k, err) {
+			return last
+		}
+		if err := r.beforeRetry(last); err != nil {
+			return err
 		}
 	}
 }

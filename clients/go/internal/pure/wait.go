@@ -23,27 +23,45 @@ type wait struct {
 }
 
 func (c *client) Acquire(ctx context.Context, request backend.Request) (granted backend.Hold, err error) {
-	if err := backend.Check(&request.AcquireRequest); err != nil {
-		return nil, err
-	}
 	w := &wait{client: c, request: request, end: clock.Never}
 	if request.Wait != backend.Forever {
 		w.end = clock.Now() + request.Wait
 	}
 	err = c.run(ctx, func(ctx context.Context) (err error) {
-		for err == nil {
-			if granted, err = w.requestAtHome(ctx); err == nil {
-				break
-			}
-			if err = w.outlast(err); err == nil {
-				clock.Sleep(ctx, clock.Between(20*time.Millisecond, 200*time.Millisecond), nil)
-				err = ctx.Err()
-			}
-		}
+		granted, err = w.acquire(ctx)
 		return err
 	})
+	if fault.IsTooNew(&request.AcquireRequest, err) {
+		err = fault.ErrTooNew
+	}
 	return granted, err
 }
+
+func (w *wait) acquire(ctx context.Context) (backend.Hold, error) {
+	request := w.requestInSession
+	if w.request.IsLease() {
+		request = w.requestLease
+	}
+	if w.queuesOnce() {
+		// WRONG_HOME does not say whether the request has waited there, so this one cannot follow it.
+		if _ = w.readTable(ctx, clock.Min(w.left(), w.Timeout), w.tableSource); ctx.Err() == nil {
+			return request(ctx)
+		}
+	}
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Between(20*time.Millisecond, 200*time.Millisecond), nil) {
+		granted, err := request(ctx)
+		if err == nil || ctx.Err() != nil {
+			return granted, err
+		}
+		if err := w.outlast(err); err != nil {
+			return nil, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// A second request would supersede newer ones.
+func (w *wait) queuesOnce() bool { return w.request.NewestOnly && w.request.Wait != 0 }
 
 // left is the wait of the next request.
 func (w *wait) left() time.Duration {
@@ -53,7 +71,7 @@ func (w *wait) left() time.Duration {
 // outlast returns nil if the wait continues after this error.
 func (w *wait) outlast(err error) error {
 	switch cause := fault.Of(err).Cause; {
-	case (cause == fault.LeaseEnded || cause == fault.Expired) && clock.Now() < w.end: // not if it was ended on purpose
+	case (cause == fault.NoHeartbeat || cause == fault.Expired) && clock.Now() < w.end: // not if it was ended on purpose
 		return nil
 	case w.end == clock.Never && fault.Has(err, fault.Timeout):
 		return nil
@@ -74,7 +92,7 @@ func (w *wait) report(err error) error {
 	return w.request.OnError(err)
 }
 
-func (w *wait) requestAtHome(ctx context.Context) (backend.Hold, error) {
+func (w *wait) requestInSession(ctx context.Context) (backend.Hold, error) {
 	r := w.newRoute(&scope{text: w.request.Name}, w.left()+w.Timeout)
 	for {
 		k, changed := w.home(r.names.text)
@@ -83,7 +101,7 @@ func (w *wait) requestAtHome(ctx context.Context) (backend.Hold, error) {
 		if err == nil {
 			return h, nil
 		}
-		if err != errMoved && (fault.Of(err).Reason != fault.WrongHome || !r.awaitRetry(ctx, k, err)) {
+		if err != errMoved && (fault.Of(err).Reason != fault.WrongHome || w.queuesOnce() || !r.awaitRetry(ctx, k, err)) {
 			return nil, k.streams.Explain(err)
 		}
 	}

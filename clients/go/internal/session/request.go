@@ -15,7 +15,7 @@ var errProtocol = fault.New(fault.Protocol, "", "the endpoint sent an invalid an
 type Owner interface {
 	Granted()
 	Contended()
-	// Lost comes before Ended, for a held lock.
+	// Lost is for a granted lock. A set can be lost several times, and keeps its other names until Release.
 	Lost(fault.Loss)
 	// Ended is the last call, with the refusal or the result of the release.
 	Ended(error)
@@ -42,6 +42,7 @@ type Request struct {
 	isSent    bool       // on the current stream
 	sendCount int
 	round     int // the last in which the server knew it
+	known     int // its names in that round
 }
 
 func (r *Request) is(state requestState) bool { return r != nil && r.state == state }
@@ -62,12 +63,28 @@ func (s *Session) Acquire(r *Request) {
 	s.send(r)
 }
 
-// Withdraw cancels a wait, or releases a lock. The session repeats either until the cluster answers.
+// Release is repeated until the cluster answers.
+func (s *Session) Release(r *Request) {
+	if r.is(held) {
+		r.state = releasing
+		s.send(r)
+	}
+}
+
+// Nobody has worked under this grant, so it must leave no minimum hold. The release follows, because a cancel has no answer,
+// and release 0.1.0 withdraws nothing.
+func (s *Session) returnGrant(r *Request) {
+	if r.state = releasing; r.Wanted.MinHold != 0 && s.state == up {
+		s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: r.Wanted.RequestID, Withdraw: true}})
+	}
+	s.send(r)
+}
+
+// Withdraw cancels a wait, or returns a grant that the application has not seen.
 func (s *Session) Withdraw(r *Request) {
 	switch {
 	case r.is(held):
-		r.state = releasing
-		s.send(r)
+		s.returnGrant(r)
 	case r.is(waiting) && !r.WasSent():
 		s.finish(r, nil)
 	case r.is(waiting):
@@ -94,14 +111,13 @@ func (s *Session) send(r *Request) {
 		return
 	}
 	r.sendCount++
-	wanted := r.Wanted
+	wanted := &r.Wanted
 	if r.is(releasing) {
 		s.sendRelease(wire.KnownHold{Name: wanted.Name, RequestID: wanted.RequestID, Token: r.Grant.Token,
 			FastToken: r.Grant.FastToken})
 		return
 	}
-	wanted.Wait = clock.Max(r.waitEnd-s.now, 0)
-	s.stream.Send(wire.SessionRequest{Acquire: &wanted})
+	s.stream.Send(wire.SessionRequest{Acquire: wanted.Message(clock.Max(r.waitEnd-s.now, 0))})
 	if r.is(cancelling) { // a cancel has no answer, but the repeated acquire has
 		s.sendCancel(wanted.RequestID, wanted.Tier)
 	}
@@ -155,10 +171,11 @@ func (s *Session) acquired(r *Request, answer *wire.AcquireResponse) {
 	case wire.Token(answer.Token, answer.FastToken) == 0:
 		s.Fail(errProtocol)
 	case r.is(cancelling):
-		r.Grant, r.state = *answer, releasing
-		s.send(r)
+		r.Grant = *answer
+		s.returnGrant(r)
 	default:
-		r.Grant, r.state, r.round = *answer, held, s.round // its page may have arrived before the grant
+		r.Grant, r.state = *answer, held
+		r.round, r.known = s.round, len(r.Wanted.Locks) // its page may have arrived before the grant
 		if answer.Token != 0 {
 			s.byToken[answer.Token] = r
 		}
@@ -167,9 +184,13 @@ func (s *Session) acquired(r *Request, answer *wire.AcquireResponse) {
 }
 
 func (s *Session) lost(r *Request, m *wire.Lost) {
-	if r != nil && (!r.Grant.Granted || wire.Token(r.Grant.Token, r.Grant.FastToken) == wire.Token(m.Token, m.FastToken)) {
-		loss := lossOf(m, fault.SessionUnknown)
+	switch loss := lossOf(m, fault.SessionUnknown); {
+	case r == nil || r.Grant.Granted && wire.Token(r.Grant.Token, r.Grant.FastToken) != wire.Token(m.Token, m.FastToken):
+	case len(r.Wanted.Locks) <= 1:
 		s.lose(r, loss, fault.New(fault.Lost, "LOST", "lock %s was lost: %s", m.Name, loss.Cause.Text))
+	default: // the loss may have overtaken the grant, and the other names need a release
+		s.acquired(r, &wire.AcquireResponse{Granted: true, Token: m.Token})
+		r.Owner.Lost(loss)
 	}
 }
 
@@ -181,6 +202,9 @@ func (s *Session) refused(r *Request, err error) {
 	case fault.Has(err, fault.SessionGone):
 		s.end(fault.Loss{Cause: fault.Expired})
 	case r == nil || r.is(held):
+	case r.sendCount > 1 && fault.IsTooNew(&r.Wanted, err): // it may wait in the cluster: the next resume finds the orphan
+		s.finish(r, err)
+		s.reconnect(fault.ErrTooNew)
 	case r.isEndedBy(err):
 		s.finish(r, err)
 	default:
@@ -222,6 +246,8 @@ func (s *Session) reconcile(m *wire.Opened) {
 	for _, r := range s.requests {
 		if r.is(held) && r.round != s.round {
 			s.lose(r, fault.Loss{Cause: fault.SessionUnknown}, nil)
+		} else if r.is(held) && r.known < len(r.Wanted.Locks) {
+			r.Owner.Lost(fault.Loss{Cause: fault.SessionUnknown})
 		}
 	}
 }
@@ -229,7 +255,10 @@ func (s *Session) reconcile(m *wire.Opened) {
 // Requests of other programs that share the session are no orphans.
 func (s *Session) markKnown(id uint64) (isOrphan bool) {
 	if r := s.requests[id]; r != nil {
-		r.round = s.round
+		if r.round != s.round {
+			r.round, r.known = s.round, 0
+		}
+		r.known++
 		return false
 	}
 	return id > s.firstID && id <= s.lastID

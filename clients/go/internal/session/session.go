@@ -79,7 +79,7 @@ func Validity(ttl time.Duration) time.Duration {
 // Step first checks the lease: the process may have been stopped while a message waited in the socket.
 func (s *Session) Step(now clock.Time, event func()) {
 	if s.now = now; s.IsLive() && now >= s.leaseEnd {
-		loss := fault.Loss{Cause: fault.LeaseEnded}
+		loss := fault.Loss{Cause: fault.NoHeartbeat}
 		if fault.Has(s.lastError, fault.Credential) {
 			loss.Cause = fault.BadCredential
 		}

@@ -141,3 +141,19 @@ func TestOverloadEndsNewRequestsButNoRepeatedOne(t *testing.T) {
 	s.at(700, func() { s.Acquire(&Request{Owner: s}) }, "ended:BUSY")
 	s.at(900, nil, "Acquire")
 }
+
+func TestASetThatLacksANameIsLostButStillReleased(t *testing.T) {
+	s, r := newWaiter(t)
+	r.Wanted.Locks = make([]wire.Part, 2)
+	s.at(600, grant(r), "granted")
+	s.at(600, page("", "", r, r), "")
+	s.at(600, page("", "", r), "lost:session_unknown")
+	s.at(600, func() { s.Release(r) }, "Release")
+}
+
+func TestASetThatIsLostBeforeItsGrantLeavesNoMinimumHold(t *testing.T) {
+	s, r := newWaiter(t)
+	r.Wanted.Locks, r.Wanted.MinHold = make([]wire.Part, 2), time.Hour
+	s.at(600, response{Lost: &wire.Lost{Name: "a", RequestID: r.Wanted.RequestID, Token: 7}}, "granted lost:session_unknown")
+	s.at(600, func() { s.Withdraw(r) }, "Cancel Release")
+}

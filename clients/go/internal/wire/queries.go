@@ -10,6 +10,9 @@ type Holder struct {
 	Mode      Mode          `pb:"4"`
 	LeaseLeft time.Duration `pb:"5"`
 	FastToken uint64        `pb:"6"`
+	Value     string        `pb:"8"`
+	Slot      *uint32       `pb:"9"`
+	IsLease   bool          `pb:"10"`
 }
 
 // Waiter waits for a lock.
@@ -35,6 +38,7 @@ type DescribeResponse struct {
 	Waiters       []Waiter      `pb:"7"`
 	LockDelayLeft time.Duration `pb:"8"`
 	NextPage      string        `pb:"12"`
+	Blocks        []Block       `pb:"14"`
 }
 
 // ListRequest requests a page of one cluster's names.
@@ -61,6 +65,9 @@ type ListItem struct {
 	Token     uint64        `pb:"7"`
 	HeldFor   time.Duration `pb:"8"`
 	FastToken uint64        `pb:"9"`
+	Value     string        `pb:"10"`
+	LeaseLeft time.Duration `pb:"11"`
+	Block     *Block        `pb:"13"`
 }
 
 // HistoryRequest selects holds of a name.
@@ -89,6 +96,7 @@ type Hold struct {
 	Cause    Cause         `pb:"7"`
 	By       string        `pb:"8"`
 	Reason   string        `pb:"9"`
+	Value    string        `pb:"10"`
 }
 
 // WatchRequest without an index starts with the present holds.
@@ -119,6 +127,7 @@ type Event struct {
 	Mode   Mode      `pb:"5"`
 	Cause  Cause     `pb:"6"`
 	Index  uint64    `pb:"7"`
+	Value  string    `pb:"9"`
 }
 
 // Placement is the response of GetPlacement.

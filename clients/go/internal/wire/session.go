@@ -37,10 +37,11 @@ const (
 	SessionExpired Cause = "session expired"
 	SessionEnded   Cause = "session ended by an operator"
 	ForceReleased  Cause = "taken by an operator"
+	Superseded     Cause = "superseded"
 )
 
 var causes = map[uint64]Cause{1: Released, 2: Cancelled, 3: TimedOut, 4: SessionClosed, 5: SessionExpired, 6: SessionEnded,
-	7: ForceReleased}
+	7: ForceReleased, 9: Superseded}
 
 // Token returns the token that counts. A cluster without Redis sends a strict token in both fields.
 func Token(strict, fast uint64) uint64 {
@@ -87,17 +88,6 @@ type Heartbeat struct {
 	Seq uint64 `pb:"1"`
 }
 
-// AcquireRequest has all options of an acquire that reach the cluster.
-type AcquireRequest struct {
-	Name      string        `pb:"2"`
-	Mode      Mode          `pb:"3"`
-	Limit     uint32        `pb:"4"`
-	Tier      Tier          `pb:"5"`
-	Wait      time.Duration `pb:"6"`
-	RequestID uint64        `pb:"7"`
-	MinHold   time.Duration `pb:"8"`
-}
-
 // ReleaseRequest has one of the two tokens.
 type ReleaseRequest struct {
 	Name      string `pb:"2"`
@@ -110,6 +100,7 @@ type ReleaseRequest struct {
 type Cancel struct {
 	RequestID uint64 `pb:"1"`
 	Tier      Tier   `pb:"2"`
+	Withdraw  bool   `pb:"3"`
 }
 
 // More requests the next page of Opened.
@@ -156,15 +147,6 @@ type KnownWait struct {
 type Acquired struct {
 	RequestID uint64          `pb:"1"`
 	Response  AcquireResponse `pb:"2"`
-}
-
-// AcquireResponse is a grant or a refusal.
-type AcquireResponse struct {
-	Granted   bool   `pb:"1"`
-	Token     uint64 `pb:"2"`
-	Holder    Holder `pb:"6"`
-	Cause     Cause  `pb:"7"`
-	FastToken uint64 `pb:"10"`
 }
 
 // ReleaseAnswer answers a release on the stream.

@@ -120,7 +120,11 @@ func acquire(ctx context.Context, key, name, mode string) (token string, err err
 			return "", err
 		}
 	}
-	if locks[key], err = clients[key].Acquire(ctx, name, modes[mode]...); err != nil {
+	members := fencelock.Set(name)
+	if mode == "set" {
+		members = []fencelock.Member{{Name: name + "/written"}, {Name: name + "/read", Mode: "shared"}}
+	}
+	if locks[key], err = clients[key].AcquireAll(ctx, members, modes[mode]...); err != nil {
 		return "", err
 	}
 	return fmt.Sprint(locks[key].Token()), nil

@@ -1,0 +1,72 @@
+package fault
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// FromRefusal converts an answer that is no grant.
+func FromRefusal(request *wire.AcquireRequest, answer *wire.AcquireResponse) error {
+	name := answer.BusyName
+	if name == "" {
+		name = request.Name
+	}
+	switch answer.Cause {
+	case wire.Cancelled:
+		return New(Closed, "CANCELLED", "the wait for the lock was cancelled")
+	case wire.Superseded:
+		return New(Superseded, "SUPERSEDED", "the wait for %s was superseded by a newer request", name)
+	}
+	err := New(Timeout, "TIMED_OUT", "%s %s", name, obstacle(answer.Holder, answer.Block))
+	if err.Holder = answer.Holder; request.Wait == 0 {
+		err.Code, err.Reason = Held, "HELD"
+	}
+	return err
+}
+
+func obstacle(holder wire.Holder, block *wire.Block) string {
+	switch {
+	case wire.Token(holder.Token, holder.FastToken) != 0:
+		return heldBy(holder)
+	case block == nil:
+		return "is not free: the minimum hold or lock delay of its last holder has not ended, or other clients are waiting"
+	case block.Kind == wire.Reserved:
+		return fmt.Sprintf("is reserved by %s, whose set waits for another name", clientName(block.Client))
+	}
+	kind := "lock delay"
+	if block.Kind == wire.MinHold {
+		kind = "minimum hold"
+	}
+	return fmt.Sprintf("is blocked for another %.0f s by the %s of %s", math.Ceil(block.Left.Seconds()), kind,
+		clientName(block.Client))
+}
+
+func heldBy(holder wire.Holder) string {
+	var kind, value string
+	if holder.IsLease {
+		kind = ", a lease"
+	}
+	if quoted := fmt.Sprintf("%.150q", holder.Value); holder.Value != "" {
+		value = ": " + quoted[1:len(quoted)-1]
+	}
+	return fmt.Sprintf("has been held by %s for %d ms (token %d%s)%s", clientName(holder.Client), holder.HeldFor.Milliseconds(),
+		wire.Token(holder.Token, holder.FastToken), kind, value)
+}
+
+func clientName(name string) string {
+	if name == "" {
+		return "another session"
+	}
+	return name
+}
+
+// ErrTooNew replaces the errors that IsTooNew recognises.
+var ErrTooNew = New(Unsupported, "UNSUPPORTED", "this endpoint runs release 0.1.0, which lacks sets, leases, values, "+
+	"newest-only and minimum holds above 10 minutes: upgrade all nodes and gateways")
+
+// IsTooNew recognises a gateway that ignores the new options, and so misses the name or the session that they replace.
+func IsTooNew(request *wire.AcquireRequest, err error) bool {
+	return Has(err, Invalid) && request.NewOption() != "" && (Of(err).Field == "name" || Of(err).Field == "session_id")
+}
