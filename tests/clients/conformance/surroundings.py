@@ -4,15 +4,21 @@
 """
 import os
 import signal
+import subprocess
 import sys
 import unittest
+from unittest import mock
 
 from protocol import Interpreter
-from runner import ENVIRONMENT, MINUTE, wait_for
+from runner import ENVIRONMENT, MINUTE, TESTS, free_ports, wait_for
 
-import identity
+import proxies
 import revocation
+from sites import Site
 from typed_input import NODE, Programs
+
+sys.path.append(str(TESTS / "releases"))
+import released  # noqa: E402
 
 
 class Case(Programs):
@@ -50,10 +56,10 @@ def events_until(watch, **fields):
 class Clusters(Case):
     def setUp(self):
         super().setUp()
-        self.eu = identity.Site(self).create()
+        self.eu = Site(self).create()
 
     def add_us(self, more=""):
-        us = identity.Site(self).create()
+        us = Site(self).create()
         self.eu.tool("placement", "apply", "-", input=f"version 0\ncoordinator eu\ncluster eu {self.eu.grpc}\n"
                      f"cluster us {us.grpc}\nprefix * eu\nprefix us/ us\n{more}")
         return us
@@ -142,7 +148,7 @@ class Clusters(Case):
         us.kill()
         election = client("elect", name="us/job", listen=1).ok()
         us.create()
-        self.eu.tool("placement", "replace", "us", identity.Site(self).restore(backup).grpc, "--old-ttl", "0")
+        self.eu.tool("placement", "replace", "us", Site(self).restore(backup).grpc, "--old-ttl", "0")
         token = election.next("elected").number("token")
         self.assertGreater(token, before)
         events_until(watch, token=token)
@@ -154,6 +160,36 @@ class Clusters(Case):
         self.eu.tool("placement", "move", "us/", "eu")
         us.kill()
         events_until(client("watch", name="us/job"), token=acquire(client, "us/job").token)
+
+
+class OtherPrograms(Case):
+    def test_a_released_node_grants_nothing_without_its_option(self):
+        with mock.patch("sites.BIN", os.path.abspath(f"{released.build('4a3fb76')}/bin")):
+            client = self.client(Site(self).create().grpc)
+        for option in {"value": "v"}, {"lease": MINUTE}, {"newest_only": 1}, {"names": "shared:a,shared:b"}:
+            client("acquire", name="job", wait=MINUTE, **option).fails("Error", "0.1.0")
+        client("acquire", name="plain", wait=MINUTE, permits=2).ok(slot=-1)
+        self.assertEqual(names(client, ""), ["plain"])
+
+    def test_nginx_with_few_streams_and_a_node_that_restarts(self):
+        site, [port] = Site(self).create(), free_ports(1)
+        server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", site.grpc)
+        paths = "".join(f"{kind}_temp_path tmp;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        config = self.write("nginx", "daemon off; pid pid; error_log stderr crit; events {} "
+                            f"http {{ access_log off; http2_max_concurrent_streams 4; {paths} {server} }}")
+        nginx = subprocess.Popen(["nginx", "-e", "stderr", "-p", self.dir, "-c", config], env=proxies.SYSTEM)
+        self.addCleanup(self.enterContext(nginx).terminate)
+        client = self.client(f"127.0.0.1:{port}", ttl=5 * MINUTE)
+        lock, watches = acquire(client, "job").ok(), [client("watch", name="job") for _ in range(10)]
+        for watch in watches:
+            events_until(watch, kind="caught_up")
+        site.kill()
+        self.refusal(self.client(f"127.0.0.1:{port}", timeout=500), "502")
+        site.start()
+        lock("release").ok()
+        token = acquire(client, "job").token
+        for watch in watches:
+            events_until(watch, token=token)
 
 
 class Settings(Case):

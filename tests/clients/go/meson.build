@@ -1,3 +1,4 @@
+go_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 # The client in pure Go, from the sources that `go get` downloads. The package changes whenever they do.
 go_pure = custom_target('go-pure',
     output: 'go-pure',
@@ -6,11 +7,11 @@ go_pure = custom_target('go-pure',
     command: [files('build'), meson.project_source_root() / 'clients/go', '@OUTPUT@'])
 test('client_go_pure', find_program('env'),
     args: go_pure.full_path() / 'tests',
-    env: python_environment,
+    env: go_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300)
 test('go_pure', find_program('pure'),
     args: [go_package.full_path(), meson.current_build_dir() / 'race'],
-    env: python_environment + {'FENCELOCK_NETBOX': netbox.full_path()},
-    depends: [go_package, python_installed, netbox, fencelock_tool, fencelockd],
+    env: go_environment + {'FENCELOCK_NETBOX': netbox.full_path()},
+    depends: [go_package, netbox, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
