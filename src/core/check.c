@@ -1,8 +1,9 @@
-/* Checks the invariants I1 to I9 of core/machine.h, for tests. */
+/* Checks the invariants I1 to I13 of core/machine.h, for tests. */
 #include "core/internal.h"
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/error.h"
 
@@ -12,7 +13,8 @@ struct checker {
     size_t why_size;
     int result;
     uint64_t n_holds, n_waits, n_names, n_due;
-    uint64_t n_many; /* shared and counted holds */
+    uint64_t n_many; /* holds in the index of tokens */
+    uint64_t n_extras, n_blocks, n_owned_blocks;
 };
 
 __attribute__((format(printf, 2, 3))) static void broken(struct checker *c, const char *format, ...)
@@ -46,9 +48,13 @@ static uint32_t check_ring(struct checker *c, enum ring ring, fl_handle head, ui
             broken(c, "I3: claim %u is out of order", at);
         if (!waits && claim->token > c->m->token)
             broken(c, "I3: token %llu is above the counter", (unsigned long long)claim->token);
-        if (fl_claim_find(c->m, fl_claim_session(c->m, claim), claim->request_id) != at)
+        if (fl_claim_is_of_set(c->m, at) && !fl_set_is_in_order(c->m, at))
+            broken(c, "I10: claim %u does not fit its set", at);
+        c->n_extras += ring == IN_LOCK && claim->has_extra;
+        if (!(claim->has_extra && fl_extra(c->m, at)->is_follower) &&
+            fl_claim_find(c->m, fl_claim_session(c->m, claim), claim->request_id) != at)
             broken(c, "I6: claim %u is missing in the index of requests", at);
-        if (waits && (claim->due->owner != at || claim->due->is_closing))
+        if (waits && (claim->due->owner != at || claim->due->kind != DUE_WAIT))
             broken(c, "I6: claim %u has the deadline of another claim", at);
         last = order;
         n++;
@@ -67,7 +73,7 @@ static void check_holders(struct checker *c, const struct lock *lock,
 
         if (claim->mode != (unsigned)mode)
             broken(c, "I1: holders of different modes");
-        if (mode == FL_MODE_EXCLUSIVE)
+        if (mode == FL_MODE_EXCLUSIVE && !fl_claim_is_of_set(c->m, at))
             continue;
         c->n_many++;
         if (fl_claim_by_token(c->m, claim->token) != at)
@@ -88,8 +94,66 @@ static void check_waiters(struct checker *c, const struct lock *lock,
 {
     if (n != queue->n_waiters)
         broken(c, "I4: %u waiters, counted as %u", n, queue->n_waiters);
+    if (queue->newest != 0 && (!fl_claim_at(c->m, queue->newest)->is_wait ||
+                               fl_lock_at(c->m, fl_claim_at(c->m, queue->newest)->lock) != lock))
+        broken(c, "I12: the newest waiter does not wait for this name");
     if (fl_lock_missed_grant(c->m, lock))
         broken(c, "I2: the first waiter could be granted");
+}
+
+static void check_blocks(struct checker *c, const struct lock *lock, const struct lock_queue *queue)
+{
+    enum fl_mode mode = fl_lock_mode(c->m, lock);
+    uint32_t n = 0;
+
+    FL_LIST_EACH(at, &queue->blocks)
+    {
+        const struct block *block = fl_block_of(at);
+
+        if (block->mode != mode || fl_lock_at(c->m, block->lock) != lock)
+            broken(c, "I1: a block has another mode or name");
+        if (block->owner == NULL && !fl_claim_is_of_set(c->m, block->wait))
+            broken(c, "I10: a name is reserved for no set");
+        c->n_owned_blocks += block->owner != NULL;
+        n++;
+    }
+    if (n != queue->n_blocks)
+        broken(c, "I4: %u blocks, counted as %u", n, queue->n_blocks);
+    if (mode != FL_MODE_SHARED &&
+        n + queue->n_holders > (mode == FL_MODE_COUNTED ? queue->limit : 1))
+        broken(c, "I1: %u blocks beside %u holders", n, queue->n_holders);
+    c->n_blocks += n;
+}
+
+static void mark_slot(struct checker *c, bool *is_taken, uint32_t limit, uint32_t slot)
+{
+    if (slot >= limit || is_taken[slot])
+        broken(c, "I11: slot %u of %u is invalid, or taken twice", slot, limit);
+    else
+        is_taken[slot] = true;
+}
+
+static void check_slots(struct checker *c, const struct lock *lock, const struct lock_queue *queue)
+{
+    bool *is_taken = fl_xcalloc(queue->limit, sizeof *is_taken);
+    uint32_t n = queue->n_holders;
+
+    for (fl_handle at = lock->holders; at != 0;
+         at = fl_ring_next(c->m, IN_LOCK, lock->holders, at)) {
+        const struct extra *extra = fl_extra(c->m, at);
+
+        mark_slot(c, is_taken, queue->limit, extra != NULL ? extra->slot : NO_SLOT);
+    }
+    FL_LIST_EACH(at, &queue->blocks)
+    {
+        if (fl_block_of(at)->owner == NULL)
+            continue;
+        mark_slot(c, is_taken, queue->limit, fl_block_of(at)->slot);
+        n++;
+    }
+    if (n != fl_slots_taken(queue))
+        broken(c, "I11: %u slots in use, %u marked", n, fl_slots_taken(queue));
+    free(is_taken);
 }
 
 static void check_name(struct checker *c, fl_handle handle)
@@ -105,12 +169,16 @@ static void check_name(struct checker *c, fl_handle handle)
     if (queue != NULL) {
         n_waiters = check_ring(c, IN_LOCK, queue->waiters, handle, true);
         check_waiters(c, lock, queue, n_waiters);
+        check_blocks(c, lock, queue);
+        if (queue->limit != 0 && c->m->level >= 2)
+            check_slots(c, lock, queue);
         c->n_due += queue->closing != NULL;
         if (queue->closing != NULL &&
-            (queue->closing->owner != handle || !queue->closing->is_closing))
+            (queue->closing->owner != handle || queue->closing->kind != DUE_CLOSING))
             broken(c, "I6: a closed name has the deadline of another name");
     }
-    if (n_holders == 0 && n_waiters == 0 && (queue == NULL || queue->closing == NULL))
+    if (n_holders == 0 && n_waiters == 0 &&
+        (queue == NULL || (queue->closing == NULL && queue->n_blocks == 0)))
         broken(c, "I5: an idle name was not deleted");
     c->n_holds += n_holders;
     c->n_waits += n_waiters;
@@ -164,6 +232,9 @@ static void check_sessions(struct checker *c)
                              : fl_session_find(m, session->id) != session)
             broken(c, "I7: a dead session without claims was not deleted, or a live session is "
                       "missing in the index");
+        if (session->is_lease ? !fl_lease_is_valid(m, session) : session->due != NULL)
+            broken(c, "I13: a lease lacks its deadline, or has several requests");
+        c->n_due += session->due != NULL;
         n_holds += session->n_holds;
         n_waits += session->n_waits;
         n_live += !session->is_dead;
@@ -177,7 +248,9 @@ static void check_sessions(struct checker *c)
         broken(c, "I6: wrong number of requests");
     if (c->n_many != fl_handle_set_len(&m->by_token))
         broken(c, "I6: wrong number of tokens");
-    if (c->n_due != m->due.len)
+    if (c->n_extras != m->extras.len || c->n_blocks != m->blocks.used)
+        broken(c, "I6: wrong number of extras or blocks");
+    if (c->n_due + c->n_owned_blocks != m->due.len)
         broken(c, "I6: wrong number of deadlines");
 }
 
@@ -191,7 +264,7 @@ static void add_usage(struct fl_usage *sum, const struct fl_usage *usage)
 static void check_accounts(struct checker *c)
 {
     const struct fl_machine *m = c->m;
-    struct fl_usage counted = {0}, seen = {0};
+    struct fl_usage counted = {0}, seen = {.holds = c->n_owned_blocks};
     size_t cursor = 0;
     const struct client_usage *client_usage;
 
@@ -206,10 +279,28 @@ static void check_accounts(struct checker *c)
             broken(c,
                    "I8: a live session is missing in the usage figures, or a dead one is included");
         if (!session->is_dead)
-            add_usage(&seen, &(struct fl_usage){1, session->n_holds, session->n_waits});
+            add_usage(&seen,
+                      &(struct fl_usage){!session->is_lease, session->n_holds + session->n_promised,
+                                         session->n_waits});
     }
     if (memcmp(&seen, &counted, sizeof seen) != 0)
         broken(c, "I8: wrong usage of clients");
+}
+
+/* The names with the prefix that waiting sets have not reached. */
+static uint64_t count_ahead(const struct fl_machine *m, struct fl_str prefix)
+{
+    size_t cursor = 0;
+    uint64_t n = 0;
+
+    for (const struct extra *extra; (extra = fl_map_next(&m->extras, &cursor)) != NULL;) {
+        struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
+        struct fl_str parts = fl_extra_parts(extra);
+
+        for (struct fl_part part; fl_part_next(&parts, &part);)
+            n += fl_str_compare(part.name, reached) > 0 && fl_str_has_prefix(part.name, prefix);
+    }
+    return n;
 }
 
 static void check_prefixes(struct checker *c)
@@ -219,7 +310,7 @@ static void check_prefixes(struct checker *c)
     for (unsigned i = 0; i < m->prefixes.n && !m->prefixes.is_counting; i++) {
         const struct prefix_usage *counted = &m->prefixes.list[i];
         struct fl_str prefix = {counted->prefix, counted->prefix_len};
-        struct fl_usage seen = {0};
+        struct fl_usage seen = {.holds = count_ahead(m, prefix)};
 
         for (fl_handle at = fl_order_seek(m, prefix, false); at != 0; at = fl_order_next(m, at)) {
             struct fl_str name = fl_lock_name(m, fl_lock_at(m, at));

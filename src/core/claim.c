@@ -70,6 +70,20 @@ fl_handle fl_claim_next(const struct fl_machine *m, fl_handle handle)
     return next != 0 || claim->is_wait ? next : session->waits;
 }
 
+static bool is_follower(const struct fl_machine *m, fl_handle handle)
+{
+    const struct extra *extra = fl_extra(m, handle);
+
+    return extra != NULL && extra->is_follower;
+}
+
+fl_handle fl_claim_follower(const struct fl_machine *m, fl_handle handle)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+
+    return claim->has_extra && is_follower(m, claim->session_next) ? claim->session_next : 0;
+}
+
 /* --- Finding --- */
 
 struct request_key {
@@ -89,7 +103,9 @@ static uint64_t hash_of_claim(const void *owner, uint32_t handle)
     const struct fl_machine *m = owner;
     const struct claim *claim = fl_claim_at(m, handle);
 
-    return hash_of_request(m, claim->session, claim->request_id);
+    /* Followers are never searched: spread them. */
+    return hash_of_request(m, claim->session,
+                           is_follower(m, handle) ? claim->token : claim->request_id);
 }
 
 static bool is_request(const void *owner, uint32_t handle, const void *key)
@@ -97,7 +113,8 @@ static bool is_request(const void *owner, uint32_t handle, const void *key)
     const struct claim *claim = fl_claim_at(owner, handle);
     const struct request_key *request = key;
 
-    return claim->session == request->session && claim->request_id == request->request_id;
+    return claim->session == request->session && claim->request_id == request->request_id &&
+           !is_follower(owner, handle);
 }
 
 fl_handle fl_claim_find(const struct fl_machine *m, const struct session *session,
@@ -126,13 +143,13 @@ fl_handle fl_claim_by_token(const struct fl_machine *m, fl_token token)
 
 /* --- Beginning --- */
 
-struct due *fl_due_new(struct fl_machine *m, fl_handle owner, bool is_closing, uint64_t at_ms,
+struct due *fl_due_new(struct fl_machine *m, fl_handle owner, enum due_kind kind, uint64_t at_ms,
                        uint64_t seq)
 {
     struct due *due = fl_xcalloc(1, sizeof *due);
 
     due->owner = owner;
-    due->is_closing = is_closing;
+    due->kind = kind;
     due->seq = seq;
     fl_heap_set(&m->due, &due->node, at_ms);
     m->other_memory += sizeof *due + 16;
@@ -213,7 +230,7 @@ static void join_waiters(struct fl_machine *m, fl_handle handle, uint64_t deadli
     struct lock_queue *queue = fl_name_need_queue(m, claim->lock);
 
     claim->is_wait = 1;
-    claim->due = fl_due_new(m, handle, false, deadline_ms, seq);
+    claim->due = fl_due_new(m, handle, DUE_WAIT, deadline_ms, seq);
     ring_append(m, IN_LOCK, &queue->waiters, handle);
     queue->n_waiters++;
 }
@@ -233,6 +250,8 @@ static void unlink_wait(struct fl_machine *m, struct session *session, fl_handle
     struct claim *claim = fl_claim_at(m, handle);
     struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, claim->lock));
 
+    if (queue->newest == handle)
+        queue->newest = 0;
     fl_due_free(m, claim->due);
     claim->due = NULL;
     ring_remove(m, IN_LOCK, &queue->waiters, handle);
@@ -258,13 +277,44 @@ void fl_claim_promote(struct fl_machine *m, fl_handle handle)
     fl_claim_join_session(m, handle);
 }
 
+void fl_claim_requeue(struct fl_machine *m, fl_handle handle, fl_handle lock, enum fl_mode mode)
+{
+    struct claim *claim = fl_claim_at(m, handle);
+    struct due due = *claim->due;
+
+    unlink_wait(m, fl_claim_session(m, claim), handle);
+    claim->lock = lock;
+    claim->mode = mode & 3;
+    join_waiters(m, handle, due.node.key, m->next_seq++);
+    claim->due->min_hold_ms = due.min_hold_ms;
+    fl_claim_join_session(m, handle);
+}
+
+static void set_follower(struct fl_machine *m, fl_handle handle, bool follows)
+{
+    fl_handle_set_remove(&m->by_request, handle);
+    fl_extra(m, handle)->is_follower = follows;
+    fl_handle_set_add(&m->by_request, handle);
+}
+
+void fl_claim_join_set(struct fl_machine *m, fl_handle handle, fl_token token, bool follows)
+{
+    fl_extra(m, handle)->set_token = token;
+    if (fl_claim_at(m, handle)->mode == FL_MODE_EXCLUSIVE)
+        fl_handle_set_add(&m->by_token, handle);
+    if (follows)
+        set_follower(m, handle, true);
+}
+
 static void unlink_hold(struct fl_machine *m, struct session *session, fl_handle handle)
 {
     const struct claim *claim = fl_claim_at(m, handle);
     struct lock *lock = fl_lock_at(m, claim->lock);
 
-    if (claim->mode != FL_MODE_EXCLUSIVE)
+    if (claim->mode != FL_MODE_EXCLUSIVE || fl_claim_is_of_set(m, handle))
         fl_handle_set_remove(&m->by_token, handle);
+    if (claim->has_extra)
+        fl_slot_give(m, fl_lock_queue(m, lock), fl_extra(m, handle)->slot);
     ring_remove(m, IN_LOCK, &lock->holders, handle);
     if (lock->queue != 0)
         fl_lock_queue_at(m, lock->queue)->n_holders--;
@@ -306,27 +356,40 @@ bool fl_claim_drop_call(struct fl_machine *m, struct claim *claim, uint16_t call
 
 /* --- Ending --- */
 
-/* A grant that reached its client is remembered for every call, any other answer only for the calls
- * that sent the request. */
-static void remember(struct fl_machine *m, struct session *session, const struct claim *claim,
-                     enum fl_answer answer, enum fl_cause cause)
+struct finished fl_claim_request(const struct fl_machine *m, fl_handle handle)
 {
-    bool is_for_all = answer == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED;
+    const struct claim *claim = fl_claim_at(m, handle);
+    const struct extra *extra = fl_extra(m, handle);
     const struct lock *lock = fl_lock_at(m, claim->lock);
-    const struct lock_queue *queue = fl_lock_queue(m, lock);
-    struct finished finished = {
+
+    if (extra != NULL && extra->terms_hash != 0)
+        return (struct finished){.request_id = claim->request_id, .name_hash = extra->terms_hash};
+    return (struct finished){
         .request_id = claim->request_id,
         .name_hash = fl_name_stable_hash(fl_lock_name(m, lock)),
-        .token = claim->is_wait ? 0 : claim->token,
-        .limit = claim->mode == FL_MODE_COUNTED ? queue->limit : 0,
+        .limit = claim->mode == FL_MODE_COUNTED ? fl_lock_queue(m, lock)->limit : 0,
         .mode = (uint8_t)claim->mode,
-        .answer = (uint8_t)answer,
-        .was_released = cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED,
-        .call_id = is_for_all ? 0 : claim->call_id & UINT16_MAX,
     };
-    uint16_t further;
-    bool is_final = answer != FL_ANS_NAME_MOVING;
+}
 
+/* A grant that reached its client, and SUPERSEDED, are remembered for every call, any other answer
+ * only for the calls that sent the request. */
+static void remember(struct fl_machine *m, struct session *session, fl_handle handle,
+                     enum fl_answer answer, enum fl_cause cause)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    bool is_for_all =
+        (answer == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED) || answer == FL_ANS_SUPERSEDED;
+    bool is_final = answer != FL_ANS_NAME_MOVING;
+    struct finished finished = fl_claim_request(m, handle);
+    uint16_t further;
+
+    finished.token = fl_claim_token(m, handle);
+    finished.answer = (uint8_t)answer;
+    finished.was_released = cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED;
+    finished.call_id = is_for_all ? 0 : claim->call_id & UINT16_MAX;
+    if (session->is_lease)
+        fl_lease_rest(m, session, answer == FL_ANS_SUPERSEDED ? claim->due->node.key : m->now_ms);
     if (is_final)
         fl_session_remember(m, session, &finished);
     while ((further = fl_session_take_call(session, claim->request_id, 0)) != 0) {
@@ -336,14 +399,11 @@ static void remember(struct fl_machine *m, struct session *session, const struct
     }
 }
 
-void fl_claim_end(struct fl_machine *m, fl_handle handle, enum fl_answer answer,
-                  enum fl_cause cause)
+void fl_claim_drop(struct fl_machine *m, fl_handle handle)
 {
     struct claim *claim = fl_claim_at(m, handle);
     struct session *session = fl_claim_session(m, claim);
 
-    if (!session->is_dead)
-        remember(m, session, claim, answer, cause);
     if (m->next_read == handle)
         m->next_read = fl_claim_next(m, handle);
     fl_handle_set_remove(&m->by_request, handle);
@@ -351,8 +411,29 @@ void fl_claim_end(struct fl_machine *m, fl_handle handle, enum fl_answer answer,
         unlink_wait(m, session, handle);
     else
         unlink_hold(m, session, handle);
+    if (claim->has_extra)
+        free(fl_extra_take(m, handle));
     claim->lock = 0; /* a page that ended with it finds it ended (query.c) */
     fl_slab_give(&m->claims, handle);
+}
+
+void fl_claim_end(struct fl_machine *m, fl_handle handle, enum fl_answer answer,
+                  enum fl_cause cause)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    struct session *session = fl_claim_session(m, claim);
+    bool is_first = !is_follower(m, handle);
+    fl_handle heir = is_first ? fl_claim_follower(m, handle) : 0;
+
+    if (heir != 0) { /* the request lasts as long as any of its holds */
+        fl_claim_at(m, heir)->call_id = claim->call_id;
+        set_follower(m, heir, false);
+    } else if (is_first && !session->is_dead) {
+        remember(m, session, handle, answer, cause);
+    }
+    if (claim->is_wait && fl_claim_is_of_set(m, handle))
+        fl_set_give_up(m, handle);
+    fl_claim_drop(m, handle);
     fl_session_forget_if_done(m, session);
 }
 
@@ -376,7 +457,7 @@ static bool is_same_request(const void *owner, uint32_t handle, const void *key)
     const struct claim *other = fl_claim_at(owner, *(const uint32_t *)key);
     struct request_key request = {other->session, other->request_id};
 
-    return is_request(owner, handle, &request);
+    return is_request(owner, handle, &request) && !is_follower(owner, *(const uint32_t *)key);
 }
 
 bool fl_claims_restored(struct fl_machine *m)

@@ -12,6 +12,8 @@
 
 /* docs/log-format.md describes these bytes; tests/golden pins them. */
 
+#define ACQUIRE_WITH_TERMS 13
+
 /* --- Ranges --- */
 
 static const char *name_fault(struct fl_str name, const char **ret_why)
@@ -34,13 +36,18 @@ static const char *text_fault(const char *field, struct fl_str text, size_t max,
     return field;
 }
 
-static const char *open_fault(const struct fl_command *c, const char **ret_why)
+static const char *user_fault(const struct fl_command *c, const char **ret_why)
 {
     *ret_why = fl_client_name_fault(c->client);
-    if (*ret_why != NULL)
-        return "client";
-    if (text_fault("owner", c->owner, FL_IDENTITY_MAX, ret_why) != NULL)
-        return "owner";
+    return *ret_why != NULL ? "client" : text_fault("owner", c->owner, FL_IDENTITY_MAX, ret_why);
+}
+
+static const char *open_fault(const struct fl_command *c, const char **ret_why)
+{
+    const char *field = user_fault(c, ret_why);
+
+    if (field != NULL)
+        return field;
     if (c->ttl_ms < FL_TTL_MS_MIN || c->ttl_ms > FL_TTL_MS_MAX) {
         *ret_why = "must be 1000 to 3600000";
         return "ttl_ms";
@@ -54,27 +61,21 @@ static const char *open_fault(const struct fl_command *c, const char **ret_why)
 
 static const char *acquire_fault(const struct fl_command *c, const char **ret_why)
 {
-    if (c->mode < FL_MODE_EXCLUSIVE || c->mode > FL_MODE_COUNTED) {
-        *ret_why = "must be EXCLUSIVE, SHARED or COUNTED";
-        return "mode";
-    }
-    if (c->mode == FL_MODE_COUNTED && (c->limit < 1 || c->limit > FL_LIMIT_MAX)) {
-        *ret_why = "must be 1 to 1000000 in mode COUNTED";
-        return "limit";
-    }
-    if (c->mode != FL_MODE_COUNTED && c->limit != 0) {
-        *ret_why = "is only valid in mode COUNTED";
-        return "limit";
-    }
-    if (c->wait_ms > FL_WAIT_MS_MAX) {
-        *ret_why = "must be at most 86400000";
-        return "wait_ms";
-    }
-    if (c->min_hold_ms > FL_LOCK_DELAY_MS_MAX) {
-        *ret_why = "must be at most 600000";
-        return "min_hold_ms";
-    }
-    return name_fault(c->name, ret_why);
+    struct fl_part first = {c->name, c->mode, c->limit};
+    const char *field = fl_terms_fault(first, c->wait_ms, &c->terms, false, ret_why);
+
+    if (field != NULL || c->terms.lease_ms == 0)
+        return field;
+    *ret_why = "is not valid for a lease";
+    return c->request_id != FL_LEASE_REQUEST_ID ? "request_id" : user_fault(c, ret_why);
+}
+
+static const char *lease_fault(const struct fl_command *c, const char **ret_why)
+{
+    bool has_length = c->terms.lease_ms != 0 || c->type == FL_CMD_SET_LEASE_MAX;
+
+    *ret_why = has_length ? fl_lease_fault(c->terms.lease_ms) : NULL;
+    return *ret_why != NULL ? "lease_ms" : user_fault(c, ret_why);
 }
 
 static const char *token_fault(fl_token token, const char **ret_why)
@@ -141,7 +142,8 @@ static const char *placement_fault(const struct fl_command *c, const char **ret_
 
 static bool has_session(enum fl_command_type type)
 {
-    return type != FL_CMD_FORCE_RELEASE && type < FL_CMD_RAISE_TOKEN;
+    return type < FL_CMD_FORCE_RELEASE || type == FL_CMD_EXTEND_LEASE ||
+           type == FL_CMD_RELEASE_LEASE;
 }
 
 const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
@@ -173,6 +175,10 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
         return rules_fault(c, ret_why);
     case FL_CMD_SET_PLACEMENT:
         return placement_fault(c, ret_why);
+    case FL_CMD_EXTEND_LEASE:
+    case FL_CMD_RELEASE_LEASE:
+    case FL_CMD_SET_LEASE_MAX:
+        return lease_fault(c, ret_why);
     case FL_CMD_CLOSE_SESSION:
     case FL_CMD_EXPIRE_SESSION:
     case FL_CMD_NOTE_SILENCE:
@@ -183,9 +189,39 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
     return "type";
 }
 
+const char *fl_command_beyond_level_1(const struct fl_command *c)
+{
+    return c->type >= FL_CMD_EXTEND_LEASE ? "lease_id" : fl_terms_beyond_basic(&c->terms);
+}
+
 /* --- Bytes --- */
 
-static void code_command(struct fl_codec *codec, struct fl_command *c)
+static uint8_t encoded_type(const struct fl_command *c)
+{
+    bool has_terms = c->type == FL_CMD_ACQUIRE && fl_terms_beyond_basic(&c->terms) != NULL;
+
+    return has_terms ? ACQUIRE_WITH_TERMS : (uint8_t)c->type;
+}
+
+static void code_acquire(struct fl_codec *codec, struct fl_command *c, bool has_terms)
+{
+    fl_codec_u64(codec, &c->request_id);
+    fl_codec_u16(codec, &c->call_id);
+    fl_codec_enum(codec, &c->mode, FL_MODE_COUNTED);
+    fl_codec_varint32(codec, &c->limit);
+    fl_codec_varint32(codec, &c->wait_ms);
+    if (has_terms)
+        fl_terms_code(codec, &c->terms);
+    else
+        fl_codec_varint32(codec, &c->terms.min_hold_ms);
+    fl_codec_str(codec, &c->name, FL_NAME_MAX);
+    if (c->terms.lease_ms != 0) {
+        fl_codec_str(codec, &c->client, FL_CLIENT_MAX);
+        fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
+    }
+}
+
+static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t type)
 {
     if (has_session(c->type))
         fl_session_id_code(codec, &c->session);
@@ -209,13 +245,7 @@ static void code_command(struct fl_codec *codec, struct fl_command *c)
         fl_codec_varint32(codec, &c->silence_ms);
         break;
     case FL_CMD_ACQUIRE:
-        fl_codec_u64(codec, &c->request_id);
-        fl_codec_u16(codec, &c->call_id);
-        fl_codec_enum(codec, &c->mode, FL_MODE_COUNTED);
-        fl_codec_varint32(codec, &c->limit);
-        fl_codec_varint32(codec, &c->wait_ms);
-        fl_codec_varint32(codec, &c->min_hold_ms);
-        fl_codec_str(codec, &c->name, FL_NAME_MAX);
+        code_acquire(codec, c, type == ACQUIRE_WITH_TERMS);
         break;
     case FL_CMD_RELEASE:
         fl_codec_varint(codec, &c->token);
@@ -244,6 +274,16 @@ static void code_command(struct fl_codec *codec, struct fl_command *c)
         fl_codec_varint(codec, &c->serial);
         fl_codec_str(codec, &c->placement, FL_PLACEMENT_BYTES_MAX);
         break;
+    case FL_CMD_EXTEND_LEASE:
+        fl_codec_varint32(codec, &c->terms.lease_ms);
+        fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
+        break;
+    case FL_CMD_RELEASE_LEASE:
+        fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
+        break;
+    case FL_CMD_SET_LEASE_MAX:
+        fl_codec_varint32(codec, &c->terms.lease_ms);
+        break;
     }
 }
 
@@ -257,11 +297,12 @@ void fl_batch_add(struct fl_buf *buf, const struct fl_command *command)
 {
     struct fl_codec codec = {.to = buf};
     struct fl_command c = *command;
+    uint8_t type = encoded_type(command);
     const char *why;
 
     FL_REQUIRE(fl_command_fault(&c, &why) == NULL);
-    fl_buf_put_u8(buf, (uint8_t)c.type);
-    code_command(&codec, &c);
+    fl_buf_put_u8(buf, type);
+    code_command(&codec, &c, type);
 }
 
 static int read_commands(struct fl_reader *r, struct fl_batch *batch)
@@ -276,7 +317,7 @@ static int read_commands(struct fl_reader *r, struct fl_batch *batch)
 
         if (type < FL_CMD_OPEN_SESSION)
             return FL_E_MALFORMED;
-        if (type > FL_CMD_LAST)
+        if (type > (batch->level >= 2 ? FL_CMD_LAST : FL_CMD_SET_PLACEMENT))
             return FL_E_VERSION;
         if (batch->n == capacity) {
             capacity = fl_grow_capacity(capacity, batch->n + 1, sizeof *batch->commands);
@@ -284,9 +325,9 @@ static int read_commands(struct fl_reader *r, struct fl_batch *batch)
         }
         c = &batch->commands[batch->n];
         memset(c, 0, sizeof *c);
-        c->type = (enum fl_command_type)type;
-        code_command(&codec, c);
-        if (fl_reader_failed(r) || fl_command_fault(c, &why) != NULL)
+        c->type = type == ACQUIRE_WITH_TERMS ? FL_CMD_ACQUIRE : (enum fl_command_type)type;
+        code_command(&codec, c, type);
+        if (fl_reader_failed(r) || fl_command_fault(c, &why) != NULL || encoded_type(c) != type)
             return FL_E_MALFORMED;
         batch->n++;
     }

@@ -27,8 +27,12 @@ enum fl_command_type {
     FL_CMD_RAISE_TOKEN = 10,
     FL_CMD_SET_RULES = 11,
     FL_CMD_SET_PLACEMENT = 12,
+    /* From level 2. 13 is the encoding of an ACQUIRE whose terms level 1 cannot express. */
+    FL_CMD_EXTEND_LEASE = 14,
+    FL_CMD_RELEASE_LEASE = 15,
+    FL_CMD_SET_LEASE_MAX = 16,
 };
-#define FL_CMD_LAST FL_CMD_SET_PLACEMENT
+#define FL_CMD_LAST FL_CMD_SET_LEASE_MAX
 
 /* The newest format level that this program supports. A release that changes the content of entries
  * or snapshots raises it. A leader writes a level only once all members support it
@@ -45,10 +49,10 @@ struct fl_command {
     struct fl_str name;  /* ACQUIRE, RELEASE, FORCE_RELEASE */
     fl_token token;      /* RELEASE, FORCE_RELEASE; RAISE_TOKEN: the next token is above it */
 
-    enum fl_mode mode;    /* ACQUIRE */
-    uint32_t limit;       /* ACQUIRE of a counted name: 1 to FL_LIMIT_MAX */
-    uint32_t wait_ms;     /* ACQUIRE; 0: do not wait */
-    uint32_t min_hold_ms; /* ACQUIRE: after the grant, the name is closed to others for this time */
+    enum fl_mode mode;     /* ACQUIRE */
+    uint32_t limit;        /* ACQUIRE of a counted name: 1 to FL_LIMIT_MAX */
+    uint32_t wait_ms;      /* ACQUIRE; 0: do not wait */
+    struct fl_terms terms; /* ACQUIRE; lease_ms also of EXTEND_LEASE and SET_LEASE_MAX */
 
     /* CANCEL: release the lock if it was granted already. Without `abandon` the grant stays, and
      * the answer says so. */
@@ -58,8 +62,8 @@ struct fl_command {
      * with the last of its calls. */
     uint16_t call_id; /* ACQUIRE, CANCEL with abandon */
 
-    struct fl_str client;   /* OPEN_SESSION */
-    struct fl_str owner;    /* OPEN_SESSION: the identity that may use it; empty: any */
+    struct fl_str client;   /* OPEN_SESSION, ACQUIRE of a lease */
+    struct fl_str owner;    /* OPEN_SESSION, leases: the identity that may use it; empty: any */
     uint32_t ttl_ms;        /* OPEN_SESSION */
     uint32_t lock_delay_ms; /* OPEN_SESSION; 0: none */
 
@@ -92,6 +96,9 @@ void fl_batch_add(struct fl_buf *buf, const struct fl_command *command);
 /* Returns the first field that is out of range ("name", "ttl_ms", ...) and sets `ret_why` to the
  * rest of the sentence; NULL when the command is valid. */
 const char *fl_command_fault(const struct fl_command *command, const char **ret_why);
+
+/* The field for which the command needs format level 2; NULL: level 1 has it. */
+const char *fl_command_beyond_level_1(const struct fl_command *command);
 
 /* FL_E_MALFORMED, or FL_E_VERSION for a level or command type of a later release. On success the
  * batch owns the array of commands; their strings borrow from `data`. */

@@ -8,16 +8,26 @@
 
 enum fl_mode fl_lock_mode(const struct fl_machine *m, const struct lock *lock)
 {
-    return lock->holders != 0 ? (enum fl_mode)fl_claim_at(m, lock->holders)->mode : FL_MODE_NONE;
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+
+    if (lock->holders != 0)
+        return (enum fl_mode)fl_claim_at(m, lock->holders)->mode;
+    return queue != NULL && queue->n_blocks != 0 ? fl_block_of(queue->blocks.next)->mode
+                                                 : FL_MODE_NONE;
 }
 
 bool fl_lock_admits(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode)
 {
     const struct lock_queue *queue = fl_lock_queue(m, lock);
 
-    if (queue != NULL && queue->closing != NULL)
-        return false;
-    if (lock->holders == 0)
+    return (queue == NULL || queue->closing == NULL) && fl_lock_has_room(m, lock, mode);
+}
+
+bool fl_lock_has_room(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode)
+{
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+
+    if (fl_lock_mode(m, lock) == FL_MODE_NONE)
         return true;
     if (mode != fl_lock_mode(m, lock))
         return false;
@@ -25,7 +35,7 @@ bool fl_lock_admits(const struct fl_machine *m, const struct lock *lock, enum fl
     case FL_MODE_SHARED:
         return true;
     case FL_MODE_COUNTED:
-        return queue->n_holders < queue->limit;
+        return queue->n_holders + queue->n_blocks < queue->limit;
     case FL_MODE_EXCLUSIVE:
     case FL_MODE_NONE:
         break;
@@ -83,8 +93,28 @@ void fl_lock_end_dead(struct fl_machine *m, fl_handle claim_handle)
     fl_handle lock = claim->lock;
 
     fl_machine_emit_claim(m, FL_EFF_HOLD_END, claim_handle, cause);
+    if (m->level >= 2)
+        fl_block_leave(m, claim_handle, cause, delay_ms);
+    else
+        fl_lock_close_for(m, lock, delay_ms);
     fl_claim_end(m, claim_handle, FL_ANS_ENDED, cause);
-    fl_lock_close_for(m, lock, delay_ms);
+}
+
+void fl_lock_begin_hold(struct fl_machine *m, fl_handle handle, uint32_t min_hold_ms)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    struct session *session = fl_claim_session(m, claim);
+
+    if (m->level < 2) {
+        fl_lock_close_for(m, claim->lock, min_hold_ms);
+        return;
+    }
+    if (min_hold_ms != 0)
+        fl_extra_need(m, handle)->min_hold_ms = min_hold_ms;
+    if (claim->mode == FL_MODE_COUNTED)
+        fl_extra_need(m, handle)->slot = fl_slot_take_lowest(m, fl_name_need_queue(m, claim->lock));
+    if (session->is_lease && session->holds == handle)
+        fl_lease_begin(m, session);
 }
 
 /* Checks only the oldest holders, so that a release does not walk fifty thousand readers. The
@@ -140,14 +170,16 @@ static bool promote_waiters(struct fl_machine *m, const struct lock *lock, uint3
             fl_claim_end(m, first, fault == FL_CAUSE_DENIED ? FL_ANS_DENIED : FL_ANS_TIMED_OUT,
                          fault);
         } else if (m->placed.table != NULL && fl_machine__is_draining(m, fl_lock_name(m, lock))) {
-            fl_machine__send_away(m, first);
+            fl_machine__send_away(m, first, FL_ANS_NAME_MOVING, NULL);
+        } else if (fl_claim_is_of_set(m, first)) {
+            fl_set_advance(m, first);
         } else {
             uint64_t since_ms = claim->since_ms;
             uint32_t min_hold_ms = claim->due->min_hold_ms;
 
             fl_claim_promote(m, first);
-            fl_lock_close_for(m, fl_claim_at(m, first)->lock, min_hold_ms);
-            fl_machine_emit_promoted(m, first, m->now_ms > since_ms ? m->now_ms - since_ms : 0);
+            fl_lock_begin_hold(m, first, min_hold_ms);
+            fl_machine_emit_grant(m, first, m->now_ms > since_ms ? m->now_ms - since_ms : 0);
         }
     }
     return true;
@@ -158,16 +190,24 @@ static bool promote_waiters(struct fl_machine *m, const struct lock *lock, uint3
 void fl_lock_grant_waiters(struct fl_machine *m, fl_handle handle)
 {
     const struct lock *lock = fl_lock_at(m, handle);
-    struct lock_queue *queue;
     uint32_t n_steps = 0;
 
     end_dead_holders(m, lock, &n_steps);
     if (!promote_waiters(m, lock, &n_steps) && fl_lock_queue(m, lock)->closing == NULL)
         fl_lock_close(m, handle, m->now_ms, m->next_seq++);
-    queue = fl_lock_queue(m, lock);
-    if (queue != NULL && lock->holders == 0 && queue->waiters == 0)
-        queue->limit = 0; /* a name without holders and waiters has no mode */
     fl_name_drop_if_idle(m, handle);
+}
+
+void fl_lock_wake(struct fl_machine *m, fl_handle handle)
+{
+    const struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, handle));
+
+    if (queue == NULL || queue->waiters == 0) {
+        fl_name_drop_if_idle(m, handle);
+    } else if (queue->closing == NULL) {
+        fl_lock_close(m, handle, m->now_ms, m->next_seq++);
+        m->has_deferred = true;
+    }
 }
 
 void fl_lock_close(struct fl_machine *m, fl_handle handle, uint64_t until_ms, uint64_t seq)
@@ -179,7 +219,7 @@ void fl_lock_close(struct fl_machine *m, fl_handle handle, uint64_t until_ms, ui
             return;
         fl_due_free(m, queue->closing);
     }
-    queue->closing = fl_due_new(m, handle, true, until_ms, seq);
+    queue->closing = fl_due_new(m, handle, DUE_CLOSING, until_ms, seq);
 }
 
 void fl_lock_close_for(struct fl_machine *m, fl_handle handle, uint32_t ms)

@@ -342,6 +342,7 @@ enum fl_answer fl_machine__set_placement(struct fl_machine *m, const struct fl_c
     displaces = is_replacement(m, table);
     raise_floor(m, table, command->instance);
     fl_machine__place(m, table, command->instance, m->placed.version_min);
+    fl_sets_end_split(m);
     if (displaces)
         end_displaced_sessions(m);
     return FL_ANS_OK;

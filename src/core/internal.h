@@ -2,7 +2,8 @@
  *
  * Records are addressed by 32-bit handles (core/slab.h). Most names are held exclusively by one
  * session. They need a lock record, the text of the name and a claim. Names that are contended,
- * shared, counted or closed need a lock_queue too. */
+ * shared, counted or closed need a lock_queue too, and claims that are more than a plain lock an
+ * extra. */
 #ifndef FL_CORE_INTERNAL_H
 #define FL_CORE_INTERNAL_H
 
@@ -19,20 +20,21 @@
 
 typedef uint32_t fl_handle; /* 0: none */
 
-/* The highest log time of a claim: a thousand years. */
-#define SINCE_MS_MAX (UINT64_MAX >> 19)
+/* The highest log time of a claim: five hundred years. */
+#define SINCE_MS_MAX (UINT64_MAX >> 20)
 
 /* A request that holds or waits. */
 struct claim {
     uint64_t request_id;
     union {
-        fl_token token;  /* hold */
+        fl_token token;  /* hold; of a set: see set.c */
         struct due *due; /* wait: its deadline; owned */
     };
-    uint64_t since_ms : 45; /* log time */
+    uint64_t since_ms : 44; /* log time */
     uint64_t call_id : 16;  /* 0: no call can cancel it */
     uint64_t mode : 2;
     uint64_t is_wait : 1;
+    uint64_t has_extra : 1;
     fl_handle lock;
     uint32_t session; /* index in machine.sessions */
     /* Circular lists: the head's `prev` is the last element. A session has one list of holds and
@@ -42,12 +44,55 @@ struct claim {
     fl_handle lock_prev, lock_next;
 };
 
-/* An event at a log time: a wait times out, or a lock-delay ends. */
+#define NO_SLOT UINT32_MAX
+
+struct extra {
+    fl_handle claim;
+    uint32_t slot;
+    uint64_t terms_hash;     /* recognises a repeated request; 0: name, mode and limit do */
+    fl_token set_token;      /* of the holds of a set */
+    struct fl_list reserved; /* of a waiting set: block.in_owner, in the order of names */
+    uint32_t min_hold_ms;    /* of a hold */
+    uint16_t value_len, parts_len;
+    bool is_follower; /* a hold of a set, but not its first: fl_claim_find() does not find it */
+    bool is_broken;   /* an operator has released another name of its set */
+    char bytes[];     /* the value; then, of a waiting set, all parts in byte order */
+};
+
+/* The session whose holds left blocks. It stays until the last of them ends. */
+struct block_owner {
+    struct fl_session_id id;
+    struct fl_list blocks;
+    struct client_usage *client_usage;
+    uint8_t client_len;
+    char client[];
+};
+
+struct block {
+    struct fl_list in_lock, in_owner;
+    struct block_owner *owner; /* NULL: reserved */
+    struct due *due;           /* owned; NULL: reserved */
+    fl_token token;
+    fl_handle self, lock;
+    fl_handle wait; /* reserved: the claim of its set */
+    uint32_t slot;
+    uint8_t kind, mode;
+};
+
+/* With the kind of its owner. */
+enum due_kind {
+    DUE_WAIT,    /* a claim */
+    DUE_CLOSING, /* a lock */
+    DUE_BLOCK,
+    DUE_LEASE, /* the place of a session */
+};
+
+/* An event at a log time. */
 struct due {
     struct fl_heap_node node; /* by log time */
-    fl_handle owner;          /* the waiting claim or the closed lock */
-    uint32_t min_hold_ms;     /* of a wait: applies after its grant */
-    bool is_closing;
+    fl_handle owner;
+    uint32_t min_hold_ms; /* of a wait: applies after its grant */
+    enum due_kind kind;
     uint64_t seq; /* order of arrival, over all names */
 };
 
@@ -63,8 +108,12 @@ struct lock {
 struct lock_queue {
     fl_handle waiters; /* circular list of claims */
     uint32_t n_holders, n_waiters;
-    uint32_t limit;      /* counted; 0: exclusive or shared */
-    struct due *closing; /* lock-delay; owned; NULL: open */
+    uint32_t limit;        /* counted; 0: exclusive or shared */
+    struct due *closing;   /* unfinished work, or a lock-delay of level 1; owned; NULL: open */
+    struct fl_list blocks; /* oldest first */
+    uint32_t n_blocks;
+    fl_handle newest;    /* the waiter with newest_only */
+    struct slots *slots; /* owned; may be NULL */
 };
 
 /* A further call for a request that holds or waits. */
@@ -76,7 +125,7 @@ struct further_call {
 /* A finished request, remembered for late retries. */
 struct finished {
     uint64_t request_id;
-    uint64_t name_hash; /* 0: cancelled before it arrived */
+    uint64_t name_hash; /* 0: cancelled before it arrived; with mode 0: the hash of its terms */
     fl_token token;     /* of its grant; 0: none */
     uint32_t limit;
     uint8_t mode, answer; /* the enum fl_answer for a retry */
@@ -89,7 +138,8 @@ struct finished {
 /* The combined usage of a client's live sessions (usage.c). */
 struct client_usage {
     struct fl_usage usage;
-    bool is_proven; /* an authenticated identity; otherwise a self-declared client name */
+    uint32_t n_users; /* sessions, leases and owners of blocks */
+    bool is_proven;   /* an authenticated identity; otherwise a self-declared client name */
     uint8_t name_len;
     char name[];
 };
@@ -106,12 +156,14 @@ struct session {
     uint32_t place; /* index in machine.sessions */
     char *client;   /* owned, not terminated; followed by the identity that owns the session */
     uint8_t client_len, owner_len;
-    bool is_dead;
+    bool is_dead, is_lease;
     uint8_t cause; /* why it died */
     uint32_t ttl_ms, lock_delay_ms, silence_ms;
     uint64_t opened_ms;
     fl_handle holds, waits; /* circular lists */
     uint32_t n_holds, n_waits;
+    uint32_t n_promised;               /* further names of its waiting sets */
+    struct due *due;                   /* of a lease: it runs out, or is forgotten; owned */
     struct client_usage *client_usage; /* NULL: dead */
     struct fl_list in_list;            /* live or dead */
     /* A ring of the last FL_REQUESTS_REMEMBERED; grows when needed. */
@@ -130,12 +182,14 @@ struct fl_machine {
     uint64_t next_seq;
     uint16_t level; /* the highest level of all applied entries; snapshots use it */
 
-    struct fl_slab locks, claims, queues;
+    struct fl_slab locks, claims, queues, blocks;
     struct fl_slab texts[TEXT_CLASSES]; /* by (length + 3) / 4 - 1 */
     struct fl_handle_set by_name, by_request;
-    struct fl_handle_set by_token; /* holds of shared and counted names */
+    struct fl_handle_set by_token; /* holds of shared and counted names, and of sets */
     struct order order;
-    struct fl_heap due; /* waits and lock-delays */
+    struct fl_heap due;
+    struct fl_map extras, block_owners;
+    struct fl_list slot_tables;
     struct fl_hash_key hash_key;
 
     struct session **sessions; /* by place; NULL: unused */
@@ -146,6 +200,9 @@ struct fl_machine {
     struct fl_list dead;      /* with holds or waits left, in order of death */
     fl_handle next_read;      /* the claim that the digest reads next; 0: a session */
     uint64_t n_sessions, n_holds, n_waits;
+    uint64_t n_leases; /* among the sessions */
+    uint32_t lease_max_ms;
+    bool has_granted_lease;
     struct fl_rules *rules; /* owned; NULL: none */
     struct {
         struct fl_placement *table; /* owned; NULL: none, and this cluster grants every name */
@@ -173,6 +230,7 @@ struct fl_machine {
     void *sink_ctx;
     uint32_t sub, work_left;
     int32_t command;
+    bool has_deferred; /* a command has made something due at once */
 };
 
 /* --- Access --- */
@@ -210,12 +268,54 @@ static inline bool fl_claim_is_dead(const struct fl_machine *m, const struct cla
     return fl_claim_session(m, claim)->is_dead;
 }
 
+/* Counts work that cannot be split against the entry's limit. */
+static inline void fl_machine_spend(struct fl_machine *m, uint32_t work)
+{
+    m->work_left -= work < m->work_left ? work : m->work_left;
+}
+
 /* The order of a session's claims: holds by token, then waits by arrival. */
 #define FL_RANK_WAITS (UINT64_C(1) << 63)
 
 static inline uint64_t fl_claim_rank(const struct claim *claim)
 {
     return claim->is_wait ? claim->due->seq | FL_RANK_WAITS : claim->token;
+}
+
+/* --- Extras (extra.c) --- */
+
+struct extra *fl_extra__find(const struct fl_machine *m, fl_handle claim);
+/* NULL: a plain claim. */
+static inline struct extra *fl_extra(const struct fl_machine *m, fl_handle claim)
+{
+    return fl_claim_at(m, claim)->has_extra ? fl_extra__find(m, claim) : NULL;
+}
+struct extra *fl_extra_add(struct fl_machine *m, fl_handle claim, struct fl_str value,
+                           struct fl_str parts);
+struct extra *fl_extra_need(struct fl_machine *m, fl_handle claim);
+/* The caller frees it. */
+struct extra *fl_extra_take(struct fl_machine *m, fl_handle claim);
+/* These accept NULL. */
+struct fl_str fl_extra_value(const struct extra *extra);
+struct fl_str fl_extra_parts(const struct extra *extra);
+void fl_extras_deinit(struct fl_machine *m);
+
+static inline bool fl_claim_is_of_set(const struct fl_machine *m, fl_handle claim)
+{
+    const struct extra *extra = fl_extra(m, claim);
+
+    return extra != NULL && (extra->set_token != 0 || extra->parts_len != 0);
+}
+
+/* The token that its holder knows; 0: it waits. */
+static inline fl_token fl_claim_token(const struct fl_machine *m, fl_handle handle)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    const struct extra *extra = fl_extra(m, handle);
+
+    if (claim->is_wait)
+        return 0;
+    return extra != NULL && extra->set_token != 0 ? extra->set_token : claim->token;
 }
 
 /* --- Names (name.c) --- */
@@ -243,12 +343,22 @@ fl_handle fl_ring_next(const struct fl_machine *m, enum ring ring, fl_handle hea
 
 fl_handle fl_claim_find(const struct fl_machine *m, const struct session *session,
                         uint64_t request_id);
-/* The shared or counted hold with that token, or 0. */
+/* The hold in `by_token` with that token, or 0. */
 fl_handle fl_claim_by_token(const struct fl_machine *m, fl_token token);
 fl_handle fl_claim_hold(struct fl_machine *m, struct session *session, uint64_t request_id,
                         fl_handle lock, enum fl_mode mode);
 fl_handle fl_claim_wait(struct fl_machine *m, struct session *session, uint64_t request_id,
                         fl_handle lock, enum fl_mode mode, uint64_t deadline_ms);
+/* Moves a wait to the end of another queue. */
+void fl_claim_requeue(struct fl_machine *m, fl_handle claim, fl_handle lock, enum fl_mode mode);
+/* Makes a new hold part of a set. */
+void fl_claim_join_set(struct fl_machine *m, fl_handle claim, fl_token token, bool follows);
+/* The next hold of the same set; 0: none. */
+fl_handle fl_claim_follower(const struct fl_machine *m, fl_handle claim);
+/* What a repetition of its request must match: request_id, name_hash, mode and limit. */
+struct finished fl_claim_request(const struct fl_machine *m, fl_handle claim);
+/* Frees the claim, but its request goes on. */
+void fl_claim_drop(struct fl_machine *m, fl_handle claim);
 /* Turns a wait into a hold. */
 void fl_claim_promote(struct fl_machine *m, fl_handle claim);
 /* The session's next claim: holds, then waits; 0: none. */
@@ -261,7 +371,7 @@ bool fl_claim_drop_call(struct fl_machine *m, struct claim *claim, uint16_t call
  * unless its session is dead. */
 void fl_claim_end(struct fl_machine *m, fl_handle claim, enum fl_answer answer,
                   enum fl_cause cause);
-struct due *fl_due_new(struct fl_machine *m, fl_handle owner, bool is_closing, uint64_t at_ms,
+struct due *fl_due_new(struct fl_machine *m, fl_handle owner, enum due_kind kind, uint64_t at_ms,
                        uint64_t seq);
 void fl_due_free(struct fl_machine *m, struct due *due);
 void fl_claims_init(struct fl_machine *m);
@@ -277,13 +387,19 @@ bool fl_claims_restored(struct fl_machine *m);
 /* --- Granting locks (grant.c) --- */
 
 enum fl_mode fl_lock_mode(const struct fl_machine *m, const struct lock *lock);
-/* Whether a request with `mode` can share the lock with its holders, and the lock is open. */
+/* Whether a request with `mode` can share the lock with its holders and blocks. */
+bool fl_lock_has_room(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode);
+/* The same, and the lock is open. */
 bool fl_lock_admits(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode);
 /* Whether the first waiter could hold the lock now. Never true between two entries. */
 bool fl_lock_missed_grant(const struct fl_machine *m, const struct lock *lock);
 /* Ends the holds of dead sessions, grants the lock to waiters that can have it, and deletes an idle
  * name. Stops when the entry's work limit is reached, and continues in the next entry. */
 void fl_lock_grant_waiters(struct fl_machine *m, fl_handle lock);
+/* The same after the present command: for changes that touch several names. */
+void fl_lock_wake(struct fl_machine *m, fl_handle lock);
+/* Gives a new hold its slot and minimum hold, and starts its lease. */
+void fl_lock_begin_hold(struct fl_machine *m, fl_handle claim, uint32_t min_hold_ms);
 /* Ends a dead session's hold. The caller then calls fl_lock_grant_waiters(). */
 void fl_lock_end_dead(struct fl_machine *m, fl_handle claim);
 /* Grants the lock to no one before `until_ms`. The latest end applies. */
@@ -292,11 +408,112 @@ void fl_lock_close_for(struct fl_machine *m, fl_handle lock,
                        uint32_t ms); /* from now on; 0: no effect */
 void fl_lock_open(struct fl_machine *m, fl_handle lock);
 
+/* --- Requests (plan.c, acquire.c, release.c) --- */
+
+/* The names of a request, in byte order. */
+struct plan {
+    unsigned n;
+    unsigned first; /* those before it are reserved already */
+    unsigned stop;  /* the first name that is busy, or the cause of a refusal; n: all are free */
+    struct fl_part parts[FL_TERMS_PARTS_MAX];
+    fl_handle locks[FL_TERMS_PARTS_MAX]; /* 0: idle */
+};
+
+/* Sets `locks` and `stop`. Returns OK, or why the session cannot even wait for these names. `wait`:
+ * its claim, whose turn has come; 0: it is new. */
+enum fl_answer fl_plan_check(const struct fl_machine *m, const struct session *session,
+                             struct plan *plan, fl_handle wait);
+/* Whether its names have different homes; then sets `stop`. */
+bool fl_plan_is_split(const struct fl_machine *m, struct plan *plan);
+/* Creates the lock of a part if need be, with the part's limit. */
+fl_handle fl_plan_lock(struct fl_machine *m, const struct plan *plan, unsigned i);
+
+void fl_machine__acquire(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__release(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__force_release(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__cancel(struct fl_machine *m, const struct fl_command *command);
+/* Ends a hold and its followers. The caller then calls fl_lock_grant_waiters() with the result.
+ * `command` may be NULL. */
+fl_handle fl_machine__end_holds(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
+                                const struct fl_command *command);
+
+/* --- Sets (set.c) --- */
+
+/* What each hold of a request gets. */
+struct grant {
+    struct session *session;
+    uint64_t request_id, terms_hash, waited_ms;
+    uint32_t min_hold_ms;
+    uint16_t call_id;
+    struct fl_str value;
+};
+
+/* Grants all names of the plan, which may be just one. Returns the first hold. */
+fl_handle fl_set_grant(struct fl_machine *m, const struct plan *plan, const struct grant *grant);
+/* Reserves the names from `first` to before `stop`, where `wait` is queued. */
+void fl_set_reserve(struct fl_machine *m, const struct plan *plan, fl_handle wait);
+/* The name that the set waits for admits it. */
+void fl_set_advance(struct fl_machine *m, fl_handle wait);
+/* Its wait ends without a grant. */
+void fl_set_give_up(struct fl_machine *m, fl_handle wait);
+/* The first hold of the live set with this token; 0: none. */
+fl_handle fl_set_find(const struct fl_machine *m, fl_token token);
+/* I10 for a wait; for a hold, that it has its place among the others. */
+bool fl_set_is_in_order(const struct fl_machine *m, fl_handle claim);
+/* After a new placement table. */
+void fl_sets_end_split(struct fl_machine *m);
+
+/* --- Blocks (block.c) --- */
+
+static inline struct block *fl_block_of(const struct fl_list *in_lock)
+{
+    return FL_CONTAINER_OF(in_lock, struct block, in_lock);
+}
+struct block *fl_block_new(struct fl_machine *m, fl_handle lock, enum fl_block_kind kind,
+                           enum fl_mode mode);
+void fl_block_own(struct fl_machine *m, struct block *block, struct fl_session_id id,
+                  struct fl_str client, struct fl_str identity);
+/* Call before a hold ends: what is left of its minimum hold, or its lock-delay, takes its place. */
+void fl_block_leave(struct fl_machine *m, fl_handle claim, enum fl_cause cause, uint32_t delay_ms);
+/* Returns its lock, which the caller hands on. */
+fl_handle fl_block_free(struct fl_machine *m, struct block *block);
+struct block *fl_block_find(const struct fl_machine *m, fl_handle lock, fl_token token);
+struct block_owner *fl_block_owner(const struct fl_machine *m, struct fl_session_id id);
+/* Ends the blocks that a session has left. False: it has none. */
+bool fl_blocks_end(struct fl_machine *m, struct fl_session_id id);
+void fl_blocks_deinit(struct fl_machine *m);
+
+/* --- Slots (slot.c) --- */
+
+uint32_t fl_slot_take_lowest(struct fl_machine *m, struct lock_queue *queue);
+/* False: it is taken, or not below the limit. */
+bool fl_slot_take(struct fl_machine *m, struct lock_queue *queue, uint32_t slot);
+void fl_slot_give(struct fl_machine *m, struct lock_queue *queue, uint32_t slot); /* or NO_SLOT */
+uint32_t fl_slots_taken(const struct lock_queue *queue);
+/* Gives slots to the counted holds of level 1, in the order of their tokens. */
+void fl_slots_assign(struct fl_machine *m);
+void fl_slots_deinit(struct fl_machine *m);
+
+/* --- Leases (lease.c) --- */
+
+/* The lease of an ACQUIRE, new if need be. NULL: answered, because its ID cannot be used. */
+struct session *fl_lease_open(struct fl_machine *m, const struct fl_command *command);
+void fl_lease_begin(struct fl_machine *m, struct session *lease);
+/* Its request has ended. A retry may still come until a while after `from_ms`. */
+void fl_lease_rest(struct fl_machine *m, struct session *lease, uint64_t from_ms);
+void fl_lease_due(struct fl_machine *m, struct session *lease);
+/* Ends its holds or its wait for good. False: it had none. */
+bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cause,
+                  const struct fl_command *command);
+bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease); /* I13 */
+void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *command);
+
 /* --- Sessions (session.c) --- */
 
 struct session *fl_session_find(const struct fl_machine *m, struct fl_session_id id); /* live */
 struct session *fl_session_add(struct fl_machine *m, struct fl_session_id id, struct fl_str client,
-                               struct fl_str owner);
+                               struct fl_str owner, bool is_lease);
 struct fl_str fl_session_client(const struct session *session);
 struct fl_str fl_session_owner(const struct session *session);
 /* Whether the access rules allow the session's owner to take the name. For a session without an
@@ -342,6 +559,10 @@ void fl_machine__place(struct fl_machine *m, struct fl_placement *table, uint64_
 
 /* --- Usage (usage.c) --- */
 
+struct client_usage *fl_usage_ref(struct fl_machine *m, struct fl_user client);
+void fl_usage_unref(struct fl_machine *m, struct client_usage *client_usage);
+/* Adds (1) or removes (-1) the other names of a waiting set: they count as holds already. */
+void fl_usage_count_set(struct fl_machine *m, fl_handle wait, int by);
 void fl_usage_began(struct fl_machine *m, struct session *session);
 /* The session died: its claims no longer count for the client. */
 void fl_usage_ended(struct fl_machine *m, struct session *session);
@@ -367,20 +588,30 @@ static inline void fl_usage_count(struct fl_machine *m, struct session *session,
  * log time since the previous entry. */
 void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms);
 
-/* --- Effects --- */
+/* --- Effects (effect.c) --- */
 
 /* Sends the effect, with index, sub and command filled in. */
 void fl_machine_emit(struct fl_machine *m, struct fl_effect *effect);
+void fl_effect_fill(const struct fl_machine *m, fl_handle claim, struct fl_effect *effect);
+void fl_machine_answer(struct fl_machine *m, const struct fl_command *command, enum fl_answer what);
+void fl_machine_answer_token(struct fl_machine *m, const struct fl_command *command,
+                             enum fl_answer what, fl_token token);
+/* GRANTED or QUEUED. */
+void fl_machine_answer_claim(struct fl_machine *m, fl_handle claim, uint32_t position);
 /* Sends an effect about a claim. */
 void fl_machine_emit_claim(struct fl_machine *m, enum fl_effect_type type, fl_handle claim,
                            enum fl_cause cause);
 /* For fl_machine_longest_ttl_ms(). */
 void fl_machine__note_ttl(struct fl_machine *m, uint32_t ttl_ms);
 uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m);
-/* Ends a wait with NAME_MOVING. */
-void fl_machine__send_away(struct fl_machine *m, fl_handle claim);
-/* Sends the grant of a request that has waited. */
-void fl_machine_emit_promoted(struct fl_machine *m, fl_handle claim, uint64_t waited_ms);
+/* Ends a wait with a refusal. `plan`: of a set, whose `stop` is the cause; else NULL. */
+void fl_machine__send_away(struct fl_machine *m, fl_handle claim, enum fl_answer why,
+                           const struct plan *plan);
+/* Names the cause of a refusal, and who holds that lock. */
+void fl_effect_fill_refusal(const struct fl_machine *m, const struct plan *plan,
+                            struct fl_effect *effect);
+/* Sends the grant of a name. */
+void fl_machine_emit_grant(struct fl_machine *m, fl_handle claim, uint64_t waited_ms);
 
 /* For tests: lower values than FL_MACHINE_WORK_PER_ENTRY and FL_MACHINE_HOLDER_SCAN_MAX. */
 void fl_machine__set_work(struct fl_machine *m, uint32_t work_per_entry, uint32_t holder_scan_max);

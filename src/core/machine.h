@@ -4,20 +4,29 @@
  * same effects and the same snapshot bytes. Time is log time: the leader's timestamp on each batch.
  *
  * Before it applies a batch, the machine handles what is due at the batch's now_ms: waits time out,
- * and lock-delays end. When fl_machine_next_due() comes, the leader submits a batch, if need be an
- * empty one.
+ * and leases and blocks end. When fl_machine_next_due() comes, the leader submits a batch, if need
+ * be an empty one.
+ *
+ * A block is not a hold, but excludes others as a hold in its mode would: what is left of a minimum
+ * hold, a lock-delay, or a name that a waiting set has reserved. Format level 1 has no blocks:
+ * there the first two close the whole name.
  *
  * Invariants, checked by fl_machine_check():
  *
  *   I1  a name has one exclusive holder, or shared holders only, or at most `limit` counted holders
+ *       (blocks count as holders)
  *   I2  no name has a first waiter that could be granted
- *   I3  tokens of holders are distinct, and at most the token counter
+ *   I3  tokens of holders are distinct, except within a set, and at most the token counter
  *   I4  each hold and wait is once in its name's list, and once in its session's list
- *   I5  a name without holders, waiters and lock-delay is deleted
+ *   I5  a name without holders, waiters, blocks and lock-delay is deleted
  *   I6  the indexes (by name, by order, by session, by deadline) contain the same objects
  *   I7  a dead session is kept only while it has holds or waits left to end (see backlog)
  *   I8  the usage of clients and prefixes is the sum over their sessions and names
- *   I9  with a placement table, this cluster is the home of each name that is held or waited for */
+ *   I9  with a placement table, this cluster is the home of each name that is held or waited for
+ *   I10 a waiting set has reserved exactly its names before the one that it waits for
+ *   I11 counted holds, and the blocks that they leave, have distinct slots below the limit
+ *   I12 a name has at most one waiter with newest_only
+ *   I13 a lease has one request, and a deadline unless it waits */
 #ifndef FL_CORE_MACHINE_H
 #define FL_CORE_MACHINE_H
 
@@ -57,8 +66,12 @@ enum fl_answer {
     FL_ANS_OTHER_PLACEMENT,  /* SET_PLACEMENT: this cluster is not in the table, or has the table of
                               * another service */
     FL_ANS_UNSAFE_PLACEMENT, /* SET_PLACEMENT: two clusters could grant the same name */
+    FL_ANS_SUPERSEDED,       /* ACQUIRE with newest_only: a newer one waits instead */
+    FL_ANS_SET_SPLIT,        /* ACQUIRE: `name` and `other_name` have different homes */
+    FL_ANS_TOO_LONG,         /* a lease or a minimum hold exceeds fl_machine_lease_max_ms() */
+    FL_ANS_LEASE_NOT_FOUND,  /* never granted, run out, or lost */
 };
-#define FL_ANS_LAST FL_ANS_UNSAFE_PLACEMENT
+#define FL_ANS_LAST FL_ANS_LEASE_NOT_FOUND
 
 /* Why a hold or a wait ended. */
 enum fl_cause {
@@ -67,34 +80,36 @@ enum fl_cause {
     FL_CAUSE_ABANDONED, /* granted, but no call waited for the grant any more */
     FL_CAUSE_CANCELLED,
     FL_CAUSE_TIMED_OUT,
-    FL_CAUSE_CLOSED,  /* the client closed its session */
-    FL_CAUSE_EXPIRED, /* the session was silent for its TTL */
-    FL_CAUSE_ENDED,   /* an operator ended the session */
-    FL_CAUSE_FORCED,  /* an operator released the name */
-    FL_CAUSE_DENIED,  /* waits only: no access rule allowed it when its turn came */
+    FL_CAUSE_CLOSED,     /* the client closed its session */
+    FL_CAUSE_EXPIRED,    /* the session was silent for its TTL, or the lease ran out */
+    FL_CAUSE_ENDED,      /* an operator ended the session */
+    FL_CAUSE_FORCED,     /* an operator released the name */
+    FL_CAUSE_DENIED,     /* waits only: no access rule allowed it when its turn came */
+    FL_CAUSE_SUPERSEDED, /* waits only */
     /* Fast tier only, never in the log: the server that stored the lock lost it. */
     FL_CAUSE_FORGOTTEN,
 };
-#define FL_CAUSE_LAST FL_CAUSE_DENIED
+#define FL_CAUSE_LAST FL_CAUSE_SUPERSEDED
 
 enum fl_effect_type {
     FL_EFF_ANSWER,   /* to commands[command]; exactly one per command */
-    FL_EFF_GRANT,    /* a request got the lock, at once or after a wait */
-    FL_EFF_ENQUEUE,  /* a request started to wait */
+    FL_EFF_GRANT,    /* a request got the lock, at once or after a wait; one per name of a set */
+    FL_EFF_ENQUEUE,  /* a request started to wait; a set: at each name again */
     FL_EFF_HOLD_END, /* a hold ended, with its cause */
     FL_EFF_WAIT_END, /* a wait ended without a grant, with its cause */
     FL_EFF_SESSION_OPEN,
     FL_EFF_SESSION_END, /* the session's holds are no longer valid; cause */
 };
 
-/* Strings are borrowed: valid only during the call of the sink. */
+/* Strings are borrowed: valid only during the call of the sink. During an ANSWER or a GRANT, the
+ * sink may query the machine. */
 struct fl_effect {
     enum fl_effect_type type;
     uint64_t index;  /* of the log entry */
     uint32_t sub;    /* 0, 1, 2, ... within the entry */
     int32_t command; /* the command that caused it; -1: it was due, or backlog */
 
-    enum fl_answer answer; /* ANSWER; WAIT_END: NAME_MOVING, if a move cancelled the wait */
+    enum fl_answer answer; /* ANSWER; WAIT_END: the refusal that ended it, if any */
     enum fl_cause cause;   /* HOLD_END, WAIT_END, SESSION_END */
 
     struct fl_session_id session;
@@ -121,6 +136,10 @@ struct fl_effect {
     uint64_t holder_since_ms; /* log time */
 
     struct fl_str actor, reason; /* HOLD_END by FORCED, SESSION_END by ENDED */
+
+    struct fl_str value; /* GRANT, HOLD_END */
+    struct fl_str other_name;
+    bool is_lease; /* also ANSWER to FORCE_RELEASE */
 };
 
 typedef void (*fl_machine_sink)(void *ctx, const struct fl_effect *effect);
@@ -147,8 +166,15 @@ int fl_machine_apply(struct fl_machine *m, uint64_t index, uint64_t term, const 
 
 /* True while such work is left: the leader submits batches until none is left. */
 bool fl_machine_has_backlog(const struct fl_machine *m);
-/* The log time at which the next wait or lock-delay ends; UINT64_MAX: none. */
+/* The log time at which the next wait, lease or block ends; UINT64_MAX: none. */
 uint64_t fl_machine_next_due(const struct fl_machine *m);
+
+bool fl_machine_has_holds(const struct fl_machine *m);
+/* The longest lease that is granted. */
+uint32_t fl_machine_lease_max_ms(const struct fl_machine *m);
+/* What a holder may be told of a lease that ends at this log time. The machine keeps each lease 1 %
+ * longer, because the leader's clock may run that much too fast. */
+uint32_t fl_lease_left_ms(uint64_t until_ms, uint64_t now_ms);
 
 /* The highest format level of all applied entries. All members support it, so a leader may write it
  * even while some members are silent. */
@@ -187,11 +213,15 @@ struct fl_session_info {
     uint64_t opened_ms;  /* log time */
     uint32_t silence_ms; /* of the last NOTE_SILENCE, 0 when none */
     uint32_t holds, waits;
+    bool is_lease;
+    uint64_t lease_until_ms; /* log time; 0: not granted */
 };
 
-/* False when the session does not exist, or is dead. */
+/* False when the session does not exist, is dead, or is a lease that neither holds nor waits. */
 bool fl_machine_session(const struct fl_machine *m, struct fl_session_id id,
                         struct fl_session_info *ret_info);
+/* Also of a lease that has just ended. Empty: none. */
+struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_session_id id);
 /* Whether that request of a live session holds or waits. */
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
                             uint64_t request_id);
@@ -245,11 +275,11 @@ void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *pr
 bool fl_machine_count_usage_prefixes(struct fl_machine *m, unsigned names_max);
 void fl_machine_prefix_usage(const struct fl_machine *m, unsigned i, struct fl_usage *ret_usage);
 
-/* Every live session, in the order of session IDs. */
+/* Every live session except leases, in the order of session IDs. */
 typedef void (*fl_session_visitor)(void *ctx, const struct fl_session_info *info);
 void fl_machine_each_session(const struct fl_machine *m, fl_session_visitor visit, void *ctx);
-/* At most `max` of them from *place (0 at first) on, which moves on. In an order of this replica's
- * own, in which a session keeps its place for life. True: there is more. */
+/* At most `max` of them, and of leases, from *place (0 at first) on, which moves on. In an order of
+ * this replica's own, in which a session keeps its place for life. True: there is more. */
 bool fl_machine_page_sessions(const struct fl_machine *m, uint32_t max, uint32_t *place,
                               fl_session_visitor visit, void *ctx);
 
@@ -265,6 +295,10 @@ struct fl_request_info {
     uint64_t since_ms;    /* log time: granted, or queued */
     uint64_t deadline_ms; /* log time; waits only */
     uint32_t limit;       /* counted */
+    bool has_slot;
+    uint32_t slot;
+    struct fl_str value;
+    uint64_t lease_until_ms; /* log time; 0: not the hold of a lease */
 };
 typedef void (*fl_request_visitor)(void *ctx, const struct fl_request_info *info);
 
@@ -282,22 +316,28 @@ struct fl_request_place { /* 0: before the first request */
 bool fl_machine_page_requests(const struct fl_machine *m, struct fl_session_id id, size_t max,
                               struct fl_request_place *place, fl_request_visitor visit, void *ctx);
 
+/* The holds of one request, in the order of their names. */
+void fl_machine_each_hold(const struct fl_machine *m, struct fl_session_id id, uint64_t request_id,
+                          fl_request_visitor visit, void *ctx);
+
 /* Waits of live sessions, at most `max`, in no particular order. */
 void fl_machine_each_wait(const struct fl_machine *m, size_t max, fl_request_visitor visit,
                           void *ctx);
 
 struct fl_name_info {
     struct fl_str name;
-    enum fl_mode mode; /* NONE: no holder */
+    enum fl_mode mode; /* NONE: no holder and no block */
     uint32_t limit;    /* counted */
     uint32_t holders, waiters;
     uint64_t held_since_ms;   /* log time, of the oldest holder; 0: none */
-    uint64_t closed_until_ms; /* log time; lock-delay, else 0 */
+    uint64_t closed_until_ms; /* log time; of a lock-delay or minimum hold that leaves no permit */
+    uint32_t blocks;
 };
 /* Neither held, nor waited for, nor closed. */
 static inline bool fl_name_is_free(const struct fl_name_info *info)
 {
-    return info->holders == 0 && info->waiters == 0 && info->closed_until_ms == 0;
+    return info->holders == 0 && info->waiters == 0 && info->blocks == 0 &&
+           info->closed_until_ms == 0;
 }
 
 /* All 0 if the name is not held, waited for or closed. */
@@ -311,6 +351,23 @@ void fl_machine_describe(const struct fl_machine *m, struct fl_str name,
 bool fl_machine_page_claims(const struct fl_machine *m, struct fl_str name, unsigned which,
                             size_t max, struct fl_request_place *place, fl_request_visitor visit,
                             void *ctx);
+
+enum fl_block_kind { FL_BLOCK_MIN_HOLD = 1, FL_BLOCK_LOCK_DELAY = 2, FL_BLOCK_RESERVED = 3 };
+struct fl_block_info {
+    enum fl_block_kind kind;
+    struct fl_session_id session; /* may have ended */
+    struct fl_str client;
+    enum fl_mode mode;
+    fl_token token;    /* of the hold that left it */
+    uint64_t until_ms; /* log time; RESERVED: the deadline of the wait */
+    bool has_slot;
+    uint32_t slot;
+    struct fl_str waits_for; /* RESERVED */
+    uint64_t since_ms;       /* RESERVED: when its set began to wait */
+};
+/* The oldest `max` blocks of a name. */
+void fl_machine_each_block(const struct fl_machine *m, struct fl_str name, size_t max,
+                           void (*visit)(void *ctx, const struct fl_block_info *info), void *ctx);
 
 /* Names that begin with `prefix` and come after `after` (empty: from the start), in byte order,
  * until `visit` returns false. Those that are free, since only dead sessions held them, are among

@@ -95,6 +95,7 @@ struct lock_queue *fl_name_need_queue(struct fl_machine *m, fl_handle handle)
     lock->queue = fl_slab_take(&m->queues);
     queue = fl_lock_queue_at(m, lock->queue);
     memset(queue, 0, sizeof *queue);
+    fl_list_init(&queue->blocks);
     queue->n_holders = lock->holders != 0; /* without a lock_queue there is at most one holder */
     return queue;
 }
@@ -110,10 +111,14 @@ static void free_queue(struct fl_machine *m, struct lock *lock)
 void fl_name_drop_if_idle(struct fl_machine *m, fl_handle handle)
 {
     struct lock *lock = fl_lock_at(m, handle);
-    const struct lock_queue *queue = fl_lock_queue(m, lock);
+    struct lock_queue *queue = fl_lock_queue(m, lock);
 
-    if (lock->holders != 0 || (queue != NULL && (queue->waiters != 0 || queue->closing != NULL)))
+    if (lock->holders != 0 || (queue != NULL && queue->n_waiters + queue->n_blocks != 0))
         return;
+    if (queue != NULL && queue->closing != NULL) {
+        queue->limit = 0; /* a name that is only closed has no mode */
+        return;
+    }
     free_queue(m, lock);
     fl_order_remove(m, handle);
     fl_handle_set_remove(&m->by_name, handle);

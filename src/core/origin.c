@@ -35,7 +35,7 @@ uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m)
     {
         const struct session *session = FL_CONTAINER_OF(at, struct session, in_list);
 
-        if (session->ttl_ms > longest_ms)
+        if (!session->is_lease && session->ttl_ms > longest_ms)
             longest_ms = session->ttl_ms;
     }
     return longest_ms;
@@ -44,8 +44,10 @@ uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m)
 /* Level 1 has no record for predecessors, and its releases would restore tokens above the line. */
 static void leave_level_1(struct fl_machine *m)
 {
-    if (m->level == 1)
-        m->level = 2;
+    if (m->level != 1)
+        return;
+    m->level = 2;
+    fl_slots_assign(m);
 }
 
 void fl_machine_add_predecessor(struct fl_machine *m, uint64_t instance)

@@ -3,6 +3,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+static bool is_visible(const struct session *session)
+{
+    return session != NULL && !session->is_dead &&
+           (!session->is_lease || session->n_holds + session->n_waits != 0);
+}
+
+static uint64_t lease_until_ms(const struct session *session)
+{
+    return session->due != NULL && session->holds != 0 ? session->due->node.key : 0;
+}
+
 static void fill_session(const struct session *session, struct fl_session_info *info)
 {
     *info = (struct fl_session_info){
@@ -15,6 +26,8 @@ static void fill_session(const struct session *session, struct fl_session_info *
         .silence_ms = session->silence_ms,
         .holds = session->n_holds,
         .waits = session->n_waits,
+        .is_lease = session->is_lease,
+        .lease_until_ms = lease_until_ms(session),
     };
 }
 
@@ -23,10 +36,17 @@ bool fl_machine_session(const struct fl_machine *m, struct fl_session_id id,
 {
     const struct session *session = fl_session_find(m, id);
 
-    if (session == NULL)
+    if (!is_visible(session))
         return false;
     fill_session(session, ret_info);
     return true;
+}
+
+struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_session_id id)
+{
+    const struct session *session = fl_session_find(m, id);
+
+    return session != NULL ? fl_session_owner(session) : FL_STR("");
 }
 
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
@@ -52,7 +72,7 @@ static struct session **sort_sessions(const struct fl_machine *m, size_t *ret_n)
     size_t n = 0;
 
     for (uint32_t i = 0; i < m->n_places; i++) {
-        if (m->sessions[i] != NULL && !m->sessions[i]->is_dead)
+        if (is_visible(m->sessions[i]) && !m->sessions[i]->is_lease)
             list[n++] = m->sessions[i];
     }
     if (n != 0)
@@ -82,7 +102,7 @@ bool fl_machine_page_sessions(const struct fl_machine *m, uint32_t max, uint32_t
         const struct session *session = m->sessions[*place];
         struct fl_session_info info;
 
-        if (session == NULL || session->is_dead)
+        if (!is_visible(session))
             continue;
         fill_session(session, &info);
         visit(ctx, &info);
@@ -95,6 +115,7 @@ static void visit_claim(const struct fl_machine *m, fl_handle handle, fl_request
 {
     const struct claim *claim = fl_claim_at(m, handle);
     const struct session *session = fl_claim_session(m, claim);
+    const struct extra *extra = fl_extra(m, handle);
     struct fl_request_info info = {
         .session = session->id,
         .client = fl_session_client(session),
@@ -102,15 +123,19 @@ static void visit_claim(const struct fl_machine *m, fl_handle handle, fl_request
         .request_id = claim->request_id,
         .call_id = claim->call_id & UINT16_MAX,
         .mode = (enum fl_mode)claim->mode,
-        .token = claim->is_wait ? 0 : claim->token,
+        .token = fl_claim_token(m, handle),
         .since_ms = claim->since_ms,
         .deadline_ms = claim->is_wait ? claim->due->node.key : 0,
+        .has_slot = extra != NULL && extra->slot != NO_SLOT,
+        .value = fl_extra_value(extra),
+        .lease_until_ms = lease_until_ms(session),
     };
     const struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, claim->lock));
 
     if (claim->mode == FL_MODE_COUNTED)
         info.limit = queue->limit;
-
+    if (info.has_slot)
+        info.slot = extra->slot;
     visit(ctx, &info);
 }
 
@@ -126,6 +151,16 @@ void fl_machine_each_request(const struct fl_machine *m, struct fl_session_id id
         visit_claim(m, at, visit, ctx);
     for (fl_handle at = session->waits; at != 0;
          at = fl_ring_next(m, IN_SESSION, session->waits, at))
+        visit_claim(m, at, visit, ctx);
+}
+
+void fl_machine_each_hold(const struct fl_machine *m, struct fl_session_id id, uint64_t request_id,
+                          fl_request_visitor visit, void *ctx)
+{
+    const struct session *session = fl_session_find(m, id);
+    fl_handle at = session != NULL ? fl_claim_find(m, session, request_id) : 0;
+
+    for (; at != 0 && !fl_claim_at(m, at)->is_wait; at = fl_claim_follower(m, at))
         visit_claim(m, at, visit, ctx);
 }
 
@@ -166,6 +201,8 @@ static bool page(const struct fl_machine *m, unsigned which, fl_handle at, size_
         }
         place->key = which == 0 ? claim->request_id : at;
         place->rank = rank;
+        if (which != 0 && !claim->is_wait) /* watches compare it with tokens */
+            rank = fl_claim_token(m, at);
         place->visited = rank > place->visited ? rank : place->visited;
         at = next_claim(m, which, at);
     }
@@ -181,7 +218,9 @@ bool fl_machine_page_requests(const struct fl_machine *m, struct fl_session_id i
     if (session == NULL)
         return false;
     at = fl_claim_find(m, session, place->key);
-    if (at != 0 && fl_claim_rank(fl_claim_at(m, at)) == place->rank)
+    while (at != 0 && fl_claim_rank(fl_claim_at(m, at)) != place->rank)
+        at = fl_claim_follower(m, at);
+    if (at != 0)
         at = fl_claim_next(m, at);
     else
         at = session->holds != 0 ? session->holds : session->waits;
@@ -220,21 +259,53 @@ static uint32_t count_live(const struct fl_machine *m, fl_handle head, uint32_t 
     return n;
 }
 
+/* Until when minimum holds and lock-delays keep a name from being granted in every mode. */
+static uint64_t blocked_until_ms(const struct fl_machine *m, const struct lock *lock)
+{
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+    uint32_t looks = m->holder_scan_max;
+    uint64_t until_ms = 0;
+
+    if (lock->holders != 0 && fl_lock_mode(m, lock) == FL_MODE_EXCLUSIVE) {
+        const struct extra *extra = fl_extra(m, lock->holders);
+
+        return extra != NULL
+                   ? (uint64_t)fl_claim_at(m, lock->holders)->since_ms + extra->min_hold_ms
+                   : 0;
+    }
+    if (queue == NULL || queue->n_holders + queue->n_blocks < queue->limit)
+        return 0;
+    FL_LIST_EACH(at, &queue->blocks)
+    {
+        const struct due *due = fl_block_of(at)->due;
+
+        if (looks-- == 0)
+            break;
+        /* One permit is enough, but a writer waits for all readers. */
+        if (due != NULL && (until_ms == 0 || (due->node.key < until_ms) == (queue->limit != 0)))
+            until_ms = due->node.key;
+    }
+    return until_ms;
+}
+
 static void fill_name(const struct fl_machine *m, const struct lock *lock,
                       struct fl_name_info *info)
 {
     const struct lock_queue *queue = fl_lock_queue(m, lock);
     uint32_t n_holders = queue != NULL ? queue->n_holders : lock->holders != 0;
+    uint64_t until_ms = blocked_until_ms(m, lock);
 
     memset(info, 0, sizeof *info);
     info->name = fl_lock_name(m, lock);
     info->holders = count_live(m, lock->holders, n_holders);
     info->waiters = queue != NULL ? count_live(m, queue->waiters, queue->n_waiters) : 0;
-    info->mode = info->holders != 0 ? fl_lock_mode(m, lock) : FL_MODE_NONE;
+    info->blocks = queue != NULL ? queue->n_blocks : 0;
+    info->mode = info->holders + info->blocks != 0 ? fl_lock_mode(m, lock) : FL_MODE_NONE;
     info->held_since_ms = info->holders != 0 ? fl_claim_at(m, lock->holders)->since_ms : 0;
     info->limit = queue != NULL && info->mode == FL_MODE_COUNTED ? queue->limit : 0;
-    if (queue != NULL && queue->closing != NULL && queue->closing->node.key > m->now_ms)
-        info->closed_until_ms = queue->closing->node.key;
+    if (queue != NULL && queue->closing != NULL && queue->closing->node.key > until_ms)
+        until_ms = queue->closing->node.key;
+    info->closed_until_ms = until_ms > m->now_ms ? until_ms : 0;
 }
 
 void fl_machine_describe(const struct fl_machine *m, struct fl_str name,
@@ -272,6 +343,48 @@ bool fl_machine_page_claims(const struct fl_machine *m, struct fl_str name, unsi
     else
         at = first_claim(m, which, fl_lock_at(m, handle));
     return page(m, which, at, max, place, visit, ctx);
+}
+
+static struct fl_block_info info_of_block(const struct fl_machine *m, const struct block *block)
+{
+    struct fl_block_info info = {
+        .kind = block->kind,
+        .mode = block->mode,
+        .token = block->token,
+        .has_slot = block->slot != NO_SLOT,
+        .slot = block->slot != NO_SLOT ? block->slot : 0,
+    };
+
+    if (block->owner != NULL) {
+        info.session = block->owner->id;
+        info.client = (struct fl_str){block->owner->client, block->owner->client_len};
+        info.until_ms = block->due->node.key;
+    } else {
+        const struct claim *wait = fl_claim_at(m, block->wait);
+
+        info.session = fl_claim_session(m, wait)->id;
+        info.client = fl_session_client(fl_claim_session(m, wait));
+        info.until_ms = wait->due->node.key;
+        info.since_ms = wait->since_ms;
+        info.waits_for = fl_lock_name(m, fl_lock_at(m, wait->lock));
+    }
+    return info;
+}
+
+void fl_machine_each_block(const struct fl_machine *m, struct fl_str name, size_t max,
+                           void (*visit)(void *ctx, const struct fl_block_info *info), void *ctx)
+{
+    fl_handle lock = m->blocks.used != 0 ? fl_name_find(m, name) : 0;
+    const struct lock_queue *queue = lock != 0 ? fl_lock_queue(m, fl_lock_at(m, lock)) : NULL;
+
+    if (queue == NULL)
+        return;
+    for (const struct fl_list *at = queue->blocks.next; at != &queue->blocks && max != 0;
+         at = at->next, max--) {
+        struct fl_block_info info = info_of_block(m, fl_block_of(at));
+
+        visit(ctx, &info);
+    }
 }
 
 void fl_machine_list(const struct fl_machine *m, struct fl_str prefix, struct fl_str after,

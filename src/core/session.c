@@ -45,12 +45,13 @@ static size_t memory_of(const struct session *session)
 }
 
 struct session *fl_session_add(struct fl_machine *m, struct fl_session_id id, struct fl_str client,
-                               struct fl_str owner)
+                               struct fl_str owner, bool is_lease)
 {
     struct session *session = fl_xcalloc(1, sizeof *session);
 
     FL_REQUIRE(client.len <= FL_CLIENT_MAX && owner.len <= FL_IDENTITY_MAX);
     session->id = id;
+    session->is_lease = is_lease;
     session->client = fl_xalloc(client.len + owner.len);
     if (client.len != 0)
         memcpy(session->client, client.data, client.len);
@@ -62,6 +63,7 @@ struct session *fl_session_add(struct fl_machine *m, struct fl_session_id id, st
     fl_list_append(&m->live, &session->in_list);
     m->sessions[session->place] = session;
     m->n_sessions++;
+    m->n_leases += is_lease;
     m->other_memory += memory_of(session);
     fl_map_insert(&m->by_session, hash_of_id(m, id), session);
     fl_usage_began(m, session);
@@ -110,6 +112,10 @@ void fl_session_mark_dead(struct fl_machine *m, struct session *session, enum fl
     session->cause = (uint8_t)cause;
     fl_map_remove(&m->by_session, hash_of_id(m, session->id), session);
     m->n_sessions--;
+    m->n_leases -= session->is_lease;
+    if (session->due != NULL)
+        fl_due_free(m, session->due);
+    session->due = NULL;
     fl_usage_ended(m, session);
     fl_list_remove(&session->in_list);
     fl_list_append(&m->dead, &session->in_list);
@@ -173,7 +179,7 @@ void fl_session_remember(struct fl_machine *m, struct session *session,
     if (session->n_finished < FL_REQUESTS_REMEMBERED) {
         if (session->n_finished == session->finished_capacity) {
             uint32_t capacity =
-                session->finished_capacity == 0 ? 4 : session->finished_capacity * 2;
+                session->finished_capacity == 0 ? 1 : session->finished_capacity * 2;
 
             m->other_memory += (capacity - session->finished_capacity) * sizeof *session->finished;
             session->finished =

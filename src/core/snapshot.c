@@ -11,11 +11,12 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/error.h"
+#include "core/records.h"
 
 #define MAGIC 0x504e534cu /* "LSNP" */
 /* The size of a piece; no record is longer. */
 #define PIECE_BYTES (64u * 1024)
-#define RECORD_MAX  (16u * 1024)
+#define RECORD_MAX  (40u * 1024) /* a waiting set */
 /* Claims are prefetched this many records ahead. */
 #define AHEAD 16u
 
@@ -29,10 +30,13 @@ enum record {
     RECORD_PLACEMENT = 6,   /* comes after the rules: a part of the text */
     RECORD_PLACED = 7,      /* comes after these parts: the cluster's ID */
     RECORD_PREDECESSOR = 8, /* from level 2; comes before the sessions */
+    RECORD_LEASES = 9,      /* from level 2; comes before the sessions */
+    RECORD_BLOCK = 10,      /* from level 2; comes after the claims of its name */
 
     RECORD_LONGEST_TTL = 20, /* from level 2; if no live session has it */
 };
-enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4 };
+enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4, CLAIM_HAS_EXTRA = 8 };
+enum session_flag { SESSION_IS_DEAD = 1, SESSION_IS_LEASE = 2, SESSION_HAS_DUE = 4 };
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
 
 /* --- Saving --- */
@@ -86,7 +90,9 @@ static void save_session(struct saver *s, const struct session *session)
     fl_buf_put_u8(&s->buf, RECORD_SESSION);
     fl_buf_put_u64(&s->buf, session->id.high);
     fl_buf_put_u64(&s->buf, session->id.low);
-    fl_buf_put_u8(&s->buf, session->is_dead);
+    fl_buf_put_u8(&s->buf, (uint8_t)((session->is_dead ? SESSION_IS_DEAD : 0) |
+                                     (session->is_lease ? SESSION_IS_LEASE : 0) |
+                                     (session->due != NULL ? SESSION_HAS_DUE : 0)));
     fl_buf_put_u8(&s->buf, session->cause);
     fl_buf_put_varint(&s->buf, session->ttl_ms);
     fl_buf_put_varint(&s->buf, session->lock_delay_ms);
@@ -96,6 +102,8 @@ static void save_session(struct saver *s, const struct session *session)
     fl_buf_put_str(&s->buf, fl_session_owner(session));
     save_finished(s, session);
     save_further_calls(s, session);
+    if (session->due != NULL)
+        fl_due_save(&s->buf, session->due);
     flush(s, PIECE_BYTES);
 }
 
@@ -120,7 +128,8 @@ static void save_claim(struct saver *s, fl_handle handle)
                                                 : fl_claim_session(s->m, claim)->id.low);
     fl_buf_put_u64(&s->buf, claim->request_id);
     fl_buf_put_u16(&s->buf, (uint16_t)claim->call_id);
-    fl_buf_put_u8(&s->buf, (uint8_t)(claim->mode | (claim->is_wait ? CLAIM_WAITS : 0u)));
+    fl_buf_put_u8(&s->buf, (uint8_t)(claim->mode | (claim->is_wait ? CLAIM_WAITS : 0u) |
+                                     (claim->has_extra ? CLAIM_HAS_EXTRA : 0u)));
     fl_buf_put_varint(&s->buf, claim->since_ms);
     if (claim->is_wait) {
         fl_buf_put_varint(&s->buf, claim->due->node.key);
@@ -129,6 +138,8 @@ static void save_claim(struct saver *s, fl_handle handle)
     } else {
         fl_buf_put_varint(&s->buf, claim->token);
     }
+    if (claim->has_extra)
+        fl_extra_save(s->m, &s->buf, handle);
     flush(s, PIECE_BYTES);
 }
 
@@ -239,6 +250,26 @@ static void save_longest_ttl(struct saver *s)
     fl_buf_put_varint(&s->buf, s->m->longest_ttl_ms);
 }
 
+static void save_leases(struct saver *s)
+{
+    if (s->m->lease_max_ms == FL_TERMS_LEASE_MS_MAX && !s->m->has_granted_lease)
+        return;
+    fl_buf_put_u8(&s->buf, RECORD_LEASES);
+    fl_buf_put_varint(&s->buf, s->m->lease_max_ms);
+    fl_buf_put_u8(&s->buf, s->m->has_granted_lease);
+}
+
+static void save_queue(struct saver *s, const struct lock_queue *queue)
+{
+    save_ring(s, queue->waiters);
+    FL_LIST_EACH(at, &queue->blocks)
+    {
+        fl_buf_put_u8(&s->buf, RECORD_BLOCK);
+        fl_block_save(s->m, &s->buf, fl_block_of(at), s->order);
+        flush(s, PIECE_BYTES);
+    }
+}
+
 static void save_names(struct saver *s)
 {
     const fl_handle *locks;
@@ -253,7 +284,7 @@ static void save_names(struct saver *s)
             save_name(s, lock);
             save_ring(s, lock->holders);
             if (queue != NULL)
-                save_ring(s, queue->waiters);
+                save_queue(s, queue);
         }
     }
 }
@@ -268,6 +299,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     save_placement(&s);
     save_predecessors(&s);
     save_longest_ttl(&s);
+    save_leases(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
     save_names(&s);
@@ -324,6 +356,9 @@ void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
     fl_buf_put_u64(&s.buf, fl_rules_serial(m->rules));
     if (m->placed.hash != 0)
         fl_buf_put_u64(&s.buf, m->placed.hash);
+    save_leases(&s);
+    if (m->blocks.used != 0)
+        fl_buf_put_u32(&s.buf, m->blocks.used);
     if (n_rules != 0)
         fl_access_rule_put(&s.buf, fl_rules_at(m->rules, m->index % n_rules));
     /* At most one full cycle. Skips dead sessions: their claims end soon. */
@@ -350,7 +385,7 @@ struct loader {
     uint8_t *data; /* owned; [at, len) was not parsed yet */
     size_t at, len;
     bool is_end;
-    struct fl_buf rules, placement;
+    struct fl_buf rules, placement, reservations;
     bool has_begun;              /* rules and placement are complete */
     fl_handle lock;              /* of the last name record */
     struct ranked_claim *claims; /* owned */
@@ -424,14 +459,18 @@ static void load_further_calls(struct loader *l, struct fl_reader *r, struct ses
 static int load_session(struct loader *l, struct fl_reader *r)
 {
     struct fl_session_id id = {fl_reader_u64(r), fl_reader_u64(r)};
-    uint8_t is_dead = fl_reader_u8(r), cause = fl_reader_u8(r);
+    uint8_t flags = fl_reader_u8(r), cause = fl_reader_u8(r);
+    bool is_dead = (flags & SESSION_IS_DEAD) != 0, is_lease = (flags & SESSION_IS_LEASE) != 0;
+    bool has_due = flags == (SESSION_IS_LEASE | SESSION_HAS_DUE);
     uint64_t ttl_ms = fl_reader_varint(r), lock_delay_ms = fl_reader_varint(r);
     uint64_t silence_ms = fl_reader_varint(r), opened_ms = fl_reader_varint(r);
     struct fl_str client = fl_reader_str(r, FL_CLIENT_MAX);
     struct fl_str owner = fl_reader_str(r, FL_IDENTITY_MAX);
     struct session *session;
 
-    if (fl_reader_failed(r) || is_dead > 1 || cause > FL_CAUSE_LAST || ttl_ms > FL_TTL_MS_MAX ||
+    if (fl_reader_failed(r) || (flags >= SESSION_HAS_DUE && !has_due) ||
+        (is_lease && l->m->level < 2) || cause > FL_CAUSE_LAST ||
+        ttl_ms > (is_lease ? FL_TERMS_LEASE_MS_MAX : FL_TTL_MS_MAX) ||
         lock_delay_ms > FL_LOCK_DELAY_MS_MAX || silence_ms > UINT32_MAX || l->lock != 0 ||
         fl_session_id_is_none(id) || fl_client_name_fault(client) != NULL ||
         fl_client_name_fault(owner) != NULL)
@@ -439,14 +478,16 @@ static int load_session(struct loader *l, struct fl_reader *r)
     if (!is_dead && (cause != FL_CAUSE_NONE || !fl_list_is_empty(&l->m->dead) ||
                      fl_session_find(l->m, id) != NULL))
         return FL_E_MALFORMED;
-    session = fl_session_add(l->m, id, client, owner);
+    session = fl_session_add(l->m, id, client, owner, is_lease);
     session->ttl_ms = (uint32_t)ttl_ms;
-    fl_machine__note_ttl(l->m, is_dead ? 0 : session->ttl_ms);
+    fl_machine__note_ttl(l->m, is_dead || is_lease ? 0 : session->ttl_ms);
     session->lock_delay_ms = (uint32_t)lock_delay_ms;
     session->silence_ms = (uint32_t)silence_ms;
     session->opened_ms = opened_ms;
     load_finished(l, r, session);
     load_further_calls(l, r, session);
+    if (has_due)
+        session->due = fl_due_load(l->m, r, session->place, DUE_LEASE);
     if (is_dead)
         fl_session_mark_dead(l->m, session, (enum fl_cause)cause);
     return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;
@@ -531,6 +572,18 @@ static int load_longest_ttl(struct loader *l, struct fl_reader *r)
     return FL_OK;
 }
 
+static int load_leases(struct loader *l, struct fl_reader *r)
+{
+    struct fl_codec codec = {.from = r};
+
+    fl_codec_varint32(&codec, &l->m->lease_max_ms);
+    fl_codec_bool(&codec, &l->m->has_granted_lease);
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < 2 ||
+        fl_lease_fault(l->m->lease_max_ms) != NULL)
+        return FL_E_MALFORMED;
+    return FL_OK;
+}
+
 /* A name record ends the previous name, which must have a holder, a waiter or a lock-delay. */
 static bool last_name_is_valid(const struct loader *l)
 {
@@ -541,7 +594,8 @@ static bool last_name_is_valid(const struct loader *l)
         return true;
     lock = fl_lock_at(l->m, l->lock);
     queue = fl_lock_queue(l->m, lock);
-    if (lock->holders == 0 && (queue == NULL || (queue->waiters == 0 && queue->closing == NULL)))
+    if (lock->holders == 0 &&
+        (queue == NULL || (queue->n_waiters + queue->n_blocks == 0 && queue->closing == NULL)))
         return false;
     return !fl_lock_missed_grant(l->m, lock);
 }
@@ -583,7 +637,8 @@ static bool fits(const struct loader *l, const struct claim *claim, uint64_t seq
     fl_handle waiters = queue != NULL ? queue->waiters : 0;
     bool is_counted = claim->mode == FL_MODE_COUNTED;
 
-    if (is_counted != (queue != NULL && queue->limit != 0))
+    if (is_counted != (queue != NULL && queue->limit != 0) ||
+        (queue != NULL && queue->n_blocks != 0))
         return false;
     if (claim->is_wait)
         return waiters == 0 || fl_claim_at(m, fl_claim_at(m, waiters)->lock_prev)->due->seq < seq;
@@ -632,15 +687,19 @@ static int load_claim(struct loader *l, struct fl_reader *r)
         claim.token = number;
     }
     if (fl_reader_failed(r) || l->lock == 0 || place >= l->m->n_places ||
-        bits > (CLAIM_MODE | CLAIM_WAITS) || mode == FL_MODE_NONE || since_ms > SINCE_MS_MAX ||
+        bits > (CLAIM_MODE | CLAIM_WAITS | (l->m->level >= 2 ? CLAIM_HAS_EXTRA : 0)) ||
+        mode == FL_MODE_NONE || since_ms > SINCE_MS_MAX ||
         (is_wait ? seq >= l->m->next_seq : number == 0 || number > l->m->token) ||
-        min_hold_ms > FL_LOCK_DELAY_MS_MAX || !fits(l, &claim, seq))
+        min_hold_ms > FL_TERMS_LEASE_MS_MAX || !fits(l, &claim, seq))
         return FL_E_MALFORMED;
     handle = fl_claim_restore(l->m, &claim, number, seq);
     if (is_wait)
         fl_claim_at(l->m, handle)->due->min_hold_ms = (uint32_t)min_hold_ms;
     rank(l, handle, is_wait ? seq | FL_RANK_WAITS : number);
-    return FL_OK;
+    if (bits & CLAIM_HAS_EXTRA)
+        return fl_extra_load(l->m, r, handle);
+    return mode == FL_MODE_COUNTED && !is_wait && l->m->level >= 2 ? FL_E_MALFORMED /* no slot */
+                                                                   : FL_OK;
 }
 
 static int load_record(struct loader *l, bool *ret_end)
@@ -673,6 +732,12 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_LONGEST_TTL:
         result = load_longest_ttl(l, &r);
+        break;
+    case RECORD_LEASES:
+        result = load_leases(l, &r);
+        break;
+    case RECORD_BLOCK:
+        result = fl_block_load(l->m, &r, l->lock, &l->reservations);
         break;
     case RECORD_SESSION:
         result = load_session(l, &r);
@@ -783,7 +848,7 @@ static int link_claims(struct loader *l)
         if (session->holds == 0 && session->waits == 0)
             return FL_E_MALFORMED;
     }
-    return order_dues(l->m);
+    return fl_records_link(l->m, &l->reservations) ? order_dues(l->m) : FL_E_MALFORMED;
 }
 
 static int load_all(struct loader *l)
@@ -813,6 +878,7 @@ int fl_machine_load(const uint64_t hash_key[2], fl_machine_source read, void *ct
     free(l.claims);
     fl_buf_deinit(&l.rules);
     fl_buf_deinit(&l.placement);
+    fl_buf_deinit(&l.reservations);
     if (r < 0) {
         fl_machine_free(l.m);
         return r;

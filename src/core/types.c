@@ -50,6 +50,21 @@ int fl_session_id_parse(struct fl_str text, struct fl_session_id *ret_id)
     return FL_OK;
 }
 
+int fl_lease_id_parse(struct fl_str text, struct fl_session_id *ret_id)
+{
+    char plain[FL_SESSION_ID_TEXT_SIZE] = "s_";
+    size_t len = 2;
+
+    for (size_t i = fl_str_has_prefix(text, FL_STR("s_")) ? 2 : 0;
+         i < text.len && len < sizeof plain; i++) {
+        char c = text.data[i];
+
+        if (c != '-')
+            plain[len++] = (char)(c >= 'A' && c <= 'F' ? c - 'A' + 'a' : c);
+    }
+    return fl_session_id_parse((struct fl_str){plain, len}, ret_id);
+}
+
 static const char *text_fault(struct fl_str text)
 {
     if (!fl_str_is_utf8(text))

@@ -42,6 +42,11 @@
 #define FL_FURTHER_CALLS_MAX 256
 #endif
 
+/* A lease is a session with a deadline in the log, and with this one request. */
+#define FL_LEASE_REQUEST_ID 1
+/* How long the ID of an ended lease is refused. */
+#define FL_LEASE_REMEMBERED_MS 600000u
+
 typedef uint64_t fl_token; /* 0: none */
 
 /* 128 random bits from the gateway; written as "s_" and 32 hexadecimal digits. */
@@ -75,6 +80,8 @@ void fl_session_id_code(struct fl_codec *codec, struct fl_session_id *id);
 const char *fl_session_id_format(struct fl_session_id id, char *out);
 /* FL_E_INVALID for any other form, such as upper-case digits. */
 int fl_session_id_parse(struct fl_str text, struct fl_session_id *ret_id);
+/* Clients choose these, so also without "s_", in upper case, and with the dashes of a UUID. */
+int fl_lease_id_parse(struct fl_str text, struct fl_session_id *ret_id);
 
 /* As fl_name_fault(). */
 const char *fl_client_name_fault(struct fl_str client);

@@ -34,37 +34,51 @@ static struct client_usage *account_of(const struct fl_machine *m, const struct 
     return fl_map_find(&m->client_usages, hash_of_client(m, client), is_client, client);
 }
 
-void fl_usage_began(struct fl_machine *m, struct session *session)
+struct client_usage *fl_usage_ref(struct fl_machine *m, struct fl_user client)
 {
-    struct fl_user client = fl_user_of(fl_session_owner(session), fl_session_client(session));
+    struct client_usage *client_usage = account_of(m, &client);
 
-    session->client_usage = account_of(m, &client);
-    if (session->client_usage == NULL) {
-        session->client_usage = fl_xcalloc(1, sizeof *session->client_usage + client.name.len);
-        session->client_usage->is_proven = client.is_proven;
-        session->client_usage->name_len = (uint8_t)client.name.len;
+    if (client_usage == NULL) {
+        client_usage = fl_xcalloc(1, sizeof *client_usage + client.name.len);
+        client_usage->is_proven = client.is_proven;
+        client_usage->name_len = (uint8_t)client.name.len;
         if (client.name.len != 0)
-            memcpy(session->client_usage->name, client.name.data, client.name.len);
-        fl_map_insert(&m->client_usages, hash_of_client(m, &client), session->client_usage);
-        m->other_memory += sizeof *session->client_usage + client.name.len + 16;
+            memcpy(client_usage->name, client.name.data, client.name.len);
+        fl_map_insert(&m->client_usages, hash_of_client(m, &client), client_usage);
+        m->other_memory += sizeof *client_usage + client.name.len + 16;
     }
-    session->client_usage->usage.sessions++;
+    client_usage->n_users++;
+    return client_usage;
 }
 
-void fl_usage_ended(struct fl_machine *m, struct session *session)
+void fl_usage_unref(struct fl_machine *m, struct client_usage *client_usage)
 {
-    struct client_usage *client_usage = session->client_usage;
     struct fl_user client = {{client_usage->name, client_usage->name_len}, client_usage->is_proven};
 
-    session->client_usage = NULL;
-    client_usage->usage.holds -= session->n_holds;
-    client_usage->usage.waits -= session->n_waits;
-    if (--client_usage->usage.sessions > 0)
+    if (--client_usage->n_users > 0)
         return;
     FL_REQUIRE(client_usage->usage.holds == 0 && client_usage->usage.waits == 0);
     m->other_memory -= sizeof *client_usage + client_usage->name_len + 16;
     fl_map_remove(&m->client_usages, hash_of_client(m, &client), client_usage);
     free(client_usage);
+}
+
+void fl_usage_began(struct fl_machine *m, struct session *session)
+{
+    session->client_usage =
+        fl_usage_ref(m, fl_user_of(fl_session_owner(session), fl_session_client(session)));
+    session->client_usage->usage.sessions += !session->is_lease;
+}
+
+void fl_usage_ended(struct fl_machine *m, struct session *session)
+{
+    struct client_usage *client_usage = session->client_usage;
+
+    session->client_usage = NULL;
+    client_usage->usage.holds -= session->n_holds + session->n_promised;
+    client_usage->usage.waits -= session->n_waits;
+    client_usage->usage.sessions -= !session->is_lease;
+    fl_usage_unref(m, client_usage);
 }
 
 void fl_machine_client_usage(const struct fl_machine *m, struct fl_user client,
@@ -112,8 +126,35 @@ void fl_usage__count_name(struct fl_machine *m, fl_handle lock, bool is_wait, in
         count_in_prefixes(m, name, is_wait ? 0 : by, is_wait ? by : 0);
 }
 
+/* The names that a waiting set has not reached are in no lock. Returns the number of all its names.
+ */
+static unsigned count_names_ahead(struct fl_machine *m, const struct extra *extra, int by)
+{
+    struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
+    struct fl_str parts = fl_extra_parts(extra);
+    unsigned n = 0;
+
+    for (struct fl_part part; fl_part_next(&parts, &part); n++)
+        if (m->prefixes.n != 0 && fl_str_compare(part.name, reached) > 0)
+            count_in_prefixes(m, part.name, by, 0);
+    return n;
+}
+
+void fl_usage_count_set(struct fl_machine *m, fl_handle wait, int by)
+{
+    struct session *session = fl_claim_session(m, fl_claim_at(m, wait));
+    int64_t others = (int64_t)by * (count_names_ahead(m, fl_extra(m, wait), by) - 1);
+
+    session->n_promised += (uint32_t)others;
+    if (session->client_usage != NULL)
+        session->client_usage->usage.holds += (uint64_t)others;
+}
+
 void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *prefixes, unsigned n)
 {
+    const struct extra *extra;
+    size_t cursor = 0;
+
     FL_REQUIRE(n <= FL_USAGE_PREFIXES_MAX);
     free(m->prefixes.list);
     m->prefixes.list = n != 0 ? fl_xcalloc(n, sizeof *m->prefixes.list) : NULL;
@@ -128,6 +169,9 @@ void fl_machine_set_usage_prefixes(struct fl_machine *m, const struct fl_str *pr
         *counted = (struct prefix_usage){.prefix_len = (uint8_t)prefixes[i].len};
         memcpy(counted->prefix, prefixes[i].data, prefixes[i].len);
     }
+    while (n != 0 && (extra = fl_map_next(&m->extras, &cursor)) != NULL)
+        if (extra->parts_len != 0)
+            (void)count_names_ahead(m, extra, 1);
 }
 
 bool fl_machine_count_usage_prefixes(struct fl_machine *m, unsigned names_max)
@@ -143,7 +187,8 @@ bool fl_machine_count_usage_prefixes(struct fl_machine *m, unsigned names_max)
         const struct lock_queue *queue = fl_lock_queue(m, lock);
 
         name = fl_lock_name(m, lock);
-        count_in_prefixes(m, name, queue != NULL ? queue->n_holders : lock->holders != 0,
+        count_in_prefixes(m, name,
+                          queue != NULL ? queue->n_holders + queue->n_blocks : lock->holders != 0,
                           queue != NULL ? queue->n_waiters : 0);
     }
     m->prefixes.is_counting = at != 0;
@@ -171,7 +216,7 @@ void fl_machine_name_usage(const struct fl_machine *m, struct fl_str name,
 
     *ret_usage = (struct fl_usage){0};
     if (lock != NULL)
-        ret_usage->holds = queue != NULL ? queue->n_holders : lock->holders != 0;
+        ret_usage->holds = queue != NULL ? queue->n_holders + queue->n_blocks : lock->holders != 0;
     if (queue != NULL)
         ret_usage->waits = queue->n_waiters;
 }

@@ -48,6 +48,7 @@ static Fencelock__V1__OpenSessionResponse__Hold *hold_of(struct fl_arena *arena,
     PUT_TOKEN(hold, OPEN_SESSION_RESPONSE__HOLD, request->tier, request->token);
     hold->request_id = request->request_id;
     hold->mode = fl_wire_mode(request->mode);
+    FL_WIRE_SLOT(hold, OPEN_SESSION_RESPONSE__HOLD, request);
     return hold;
 }
 
@@ -101,10 +102,25 @@ static Fencelock__V1__Holder *present_holder(struct fl_arena *arena, const struc
     return holder;
 }
 
+/* Starts with the fields that the node has packed. */
+static Fencelock__V1__AcquireResponse *begin_acquired(struct fl_arena *arena, struct fl_str body)
+{
+    const char *field;
+    ProtobufCMessage *details =
+        body.len != 0 ? fl_wire_unpack(arena, &fencelock__v1__acquire_response__descriptor,
+                                       body.data, body.len, &field)
+                      : NULL;
+
+    if (details != NULL)
+        return (Fencelock__V1__AcquireResponse *)details;
+    FL_WIRE_NEW(arena, response, AcquireResponse, ACQUIRE_RESPONSE);
+    return response;
+}
+
 ProtobufCMessage *fl_answer_acquire(struct fl_arena *arena, const struct fl_reply *reply,
                                     uint64_t request_id, uint64_t wall_ms)
 {
-    FL_WIRE_NEW(arena, response, AcquireResponse, ACQUIRE_RESPONSE);
+    Fencelock__V1__AcquireResponse *response = begin_acquired(arena, reply->body);
 
     response->request_id = request_id;
     response->log_index = reply->index;
@@ -116,9 +132,11 @@ ProtobufCMessage *fl_answer_acquire(struct fl_arena *arena, const struct fl_repl
         response->lease_until_ms = wall_ms + reply->ttl_ms;
         return &response->base;
     }
-    response->cause = reply->answer == FL_ANS_CANCELLED ? FENCELOCK__V1__CAUSE__CANCELLED
-                                                        : FENCELOCK__V1__CAUSE__TIMED_OUT;
-    response->holder = present_holder(arena, reply);
+    response->cause = reply->answer == FL_ANS_CANCELLED    ? FENCELOCK__V1__CAUSE__CANCELLED
+                      : reply->answer == FL_ANS_SUPERSEDED ? FENCELOCK__V1__CAUSE__SUPERSEDED
+                                                           : FENCELOCK__V1__CAUSE__TIMED_OUT;
+    if (response->holder == NULL)
+        response->holder = present_holder(arena, reply);
     return &response->base;
 }
 

@@ -66,14 +66,19 @@ static struct fl_str host_of(const char *peer)
 
 /* By identity if there is one: more sessions must not raise the limit. */
 static uint32_t check_acquire_rates(struct fl_gateway *gateway, uint64_t now_ms,
-                                    const struct fl_request *request)
+                                    const struct fl_request *request, const char *peer)
 {
     struct fl_str session = {(const char *)&request->session, sizeof request->session};
-    struct fl_str who = request->identity.len != 0 ? request->identity : session;
-    uint32_t retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_CLIENT, who);
+    struct fl_str who = request->identity.len != 0     ? request->identity
+                        : request->terms.lease_ms != 0 ? host_of(peer)
+                                                       : session;
+    struct fl_part parts[FL_TERMS_PARTS_MAX];
+    unsigned n = fl_parts_sort((struct fl_part){.name = request->name}, request->terms.also, parts);
+    uint32_t retry_ms = fl_rates_take_many(gateway->rates, now_ms, FL_RATE_CLIENT, who, n);
 
-    return retry_ms != 0 ? retry_ms
-                         : fl_rates_take(gateway->rates, now_ms, FL_RATE_NAME, request->name);
+    for (unsigned i = 0; i < n && retry_ms == 0; i++)
+        retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_NAME, parts[i].name);
+    return retry_ms;
 }
 
 static bool is_limited(struct fl_gateway *gateway, const struct fl_request *request,
@@ -84,7 +89,7 @@ static bool is_limited(struct fl_gateway *gateway, const struct fl_request *requ
 
     switch (fl_calls[request->type].rate) {
     case FL_CALL_BY_CLIENT_AND_NAME:
-        retry_ms = check_acquire_rates(gateway, now_ms, request);
+        retry_ms = check_acquire_rates(gateway, now_ms, request, peer);
         break;
     case FL_CALL_BY_PEER:
         retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_PEER,
@@ -114,11 +119,13 @@ static bool is_denied(const struct fl_gateway *gateway, const struct fl_request 
     return true;
 }
 
-bool fl_gateway__read(const struct fl_gateway *gateway, const ProtobufCMessage *message,
-                      bool in_stream, struct fl_request *request, struct fl_outcome *outcome)
+bool fl_gateway__read(struct fl_gateway *gateway, const ProtobufCMessage *message, bool in_stream,
+                      struct fl_request *request, struct fl_outcome *outcome)
 {
-    struct fl_arguments args = {
-        .request = request, .has_fast_tier = gateway->fast != NULL, .in_stream = in_stream};
+    struct fl_arguments args = {.request = request,
+                                .has_fast_tier = gateway->fast != NULL,
+                                .in_stream = in_stream,
+                                .parts = &gateway->parts};
 
     if (fl_call_read(&args, message))
         return true;

@@ -98,7 +98,9 @@ static bool remove_unblocked(struct search *s)
         const struct claim *claim = &s->claims[i];
         struct waiter *waiter = &s->sessions[claim->session];
         size_t blocker =
-            claim->request->token == 0 && waiter->is_blocked ? blocker_of(s, claim) : NOBODY;
+            claim->request->token == 0 && !claim->request->is_reserved && waiter->is_blocked
+                ? blocker_of(s, claim)
+                : NOBODY;
 
         if (blocker == NOBODY)
             continue;

@@ -164,6 +164,7 @@ void fl_gateway_retire_link(struct fl_gateway *gateway, unsigned link)
 
 void fl_gateway_link_up(struct fl_gateway *gateway, unsigned link)
 {
+    fl_router_greet(gateway->router, link);
     fl_router_link_up(gateway->router, fl_loop_now_ms(gateway->loop), link);
 }
 
@@ -316,6 +317,7 @@ void fl_gateway_free(struct fl_gateway *gateway)
     fl_rules_free(gateway->rules);
     free(gateway->placement);
     fl_rates_free(gateway->rates);
+    fl_buf_deinit(&gateway->parts);
     fl_strict_free(gateway->strict);
     fl_map_deinit(&gateway->sessions);
     free(gateway->redis);

@@ -32,6 +32,7 @@ struct fl_gateway_method {
 struct fl_gateway {
     struct fl_loop *loop;
     struct fl_router *router;  /* owned */
+    struct fl_buf parts;       /* of the last request that was read */
     struct fl_rates *rates;    /* owned */
     struct fl_strict *strict;  /* owned */
     struct fl_fast_link *fast; /* owned; NULL: no Redis */
@@ -86,8 +87,8 @@ ProtobufCMessage *fl_gateway__unpack(struct fl_arena *arena, const ProtobufCMess
 int fl_gateway__send(struct fl_rpc_call *call, const ProtobufCMessage *message);
 /* Converts a client's message to a request, whose type is set (in a stream, also the session).
  * False: invalid; `outcome` has the error. */
-bool fl_gateway__read(const struct fl_gateway *gateway, const ProtobufCMessage *message,
-                      bool in_stream, struct fl_request *request, struct fl_outcome *outcome);
+bool fl_gateway__read(struct fl_gateway *gateway, const ProtobufCMessage *message, bool in_stream,
+                      struct fl_request *request, struct fl_outcome *outcome);
 /* Whether to send the request to a node: checks the caller, the tier of the name, and rate limits.
  * False: `outcome` has the error. */
 bool fl_gateway__admit(struct fl_gateway *gateway, const struct fl_caller *caller,

@@ -78,9 +78,14 @@ static enum fl_reason reason_of_answer(const struct fl_reply *reply)
     case FL_ANS_TIMED_OUT:
     case FL_ANS_CANCELLED:
     case FL_ANS_NOT_WAITING:
+    case FL_ANS_SUPERSEDED:
         return FL_REASON_COUNT;
     case FL_ANS_SESSION_NOT_FOUND:
         return FL_REASON_SESSION_NOT_FOUND;
+    case FL_ANS_LEASE_NOT_FOUND:
+        return FL_REASON_LEASE_NOT_FOUND;
+    case FL_ANS_SET_SPLIT:
+        return FL_REASON_SET_SPLIT;
     case FL_ANS_STALE_TOKEN:
         return FL_REASON_STALE_TOKEN;
     case FL_ANS_MODE_CONFLICT:
@@ -103,6 +108,7 @@ static enum fl_reason reason_of_answer(const struct fl_reply *reply)
     case FL_ANS_WRONG_HOME: /* the node names the home instead */
     case FL_ANS_QUEUED:     /* the node answers when the wait ends */
     case FL_ANS_DENIED:     /* the node names the missing rule instead */
+    case FL_ANS_TOO_LONG:   /* the node names the limit instead */
     case FL_ANS_OLD_RULES:
     case FL_ANS_SESSION_EXISTS:
     case FL_ANS_STALE_TERM:
@@ -183,6 +189,7 @@ static void add_details(struct fl_outcome *outcome, const struct fl_reply *reply
     case FL_REASON_WRONG_HOME:
         fl_outcome_set_home(outcome, &reply->home);
         break;
+    case FL_REASON_SET_SPLIT:
     case FL_REASON_FAST_TIER_FAILED:
         fl_outcome_set_text(outcome, reason, "%s (%.*s)", sentence, FL_STR_ARGS(reply->text));
         break;

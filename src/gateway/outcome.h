@@ -20,12 +20,15 @@
     X(STALE_TOKEN, FAILED_PRECONDITION,                                                            \
       "the token is no longer current: the lock was released or lost, and another client may "     \
       "hold it now")                                                                               \
+    X(LEASE_NOT_FOUND, NOT_FOUND,                                                                  \
+      "the lease has ended or was never granted, and another client may hold its lock now")        \
+    X(SET_SPLIT, FAILED_PRECONDITION, "one cluster must grant all names of a set")                 \
     X(MODE_CONFLICT, FAILED_PRECONDITION, "the name is in use in another mode")                    \
     X(REQUEST_REUSED, FAILED_PRECONDITION,                                                         \
-      "this request_id was already used with other arguments: use a new one")                      \
+      "this request_id or lease_id was already used with other arguments: use a new one")          \
     X(REQUEST_ENDED, FAILED_PRECONDITION,                                                          \
       "the lock that this request acquired was already released or lost: retry with a new "        \
-      "request_id")                                                                                \
+      "request_id or lease_id")                                                                    \
     X(PERMISSION_DENIED, PERMISSION_DENIED,                                                        \
       "no access rule allows this: ask an administrator for one")                                  \
     X(CREDENTIAL_MISSING, UNAUTHENTICATED,                                                         \

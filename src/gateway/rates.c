@@ -12,7 +12,7 @@ struct bucket {
     struct fl_list in_order; /* by last use */
     uint64_t hash;           /* identifies the client or name; after a hash collision, two would
                               * share a bucket */
-    uint64_t millis;         /* the present content */
+    int64_t millis;          /* the present content */
     uint64_t filled_ms;      /* when it was last filled */
 };
 
@@ -61,7 +61,7 @@ static bool has_hash(const void *value, const void *key)
 }
 
 static struct bucket *bucket_of(struct fl_rates *rates, uint64_t now_ms, uint64_t hash,
-                                uint64_t full)
+                                int64_t full)
 {
     struct bucket *bucket = fl_map_find(&rates->buckets, hash, has_hash, &hash);
 
@@ -83,7 +83,13 @@ static struct bucket *bucket_of(struct fl_rates *rates, uint64_t now_ms, uint64_
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                        struct fl_str who)
 {
-    uint64_t rate = rates->config.per_s[kind], full = rate * 1000 * FL_RATES_BURST_S;
+    return fl_rates_take_many(rates, now_ms, kind, who, 1);
+}
+
+uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                            struct fl_str who, unsigned n)
+{
+    int64_t rate = rates->config.per_s[kind], full = rate * 1000 * FL_RATES_BURST_S;
     struct bucket *bucket;
     uint64_t passed_ms;
 
@@ -93,14 +99,12 @@ uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kin
                        fl_hash_mix64(fl_hash_siphash(rates->key, who.data, who.len) + kind), full);
     passed_ms = now_ms - bucket->filled_ms;
     bucket->filled_ms = now_ms;
-    if (passed_ms >= 1000 * FL_RATES_BURST_S)
+    if (passed_ms > (uint64_t)((full - bucket->millis) / rate))
         bucket->millis = full;
     else
-        bucket->millis += passed_ms * rate;
-    if (bucket->millis > full)
-        bucket->millis = full;
+        bucket->millis += (int64_t)passed_ms * rate;
     if (bucket->millis < 1000)
         return (uint32_t)((1000 - bucket->millis + rate - 1) / rate);
-    bucket->millis -= 1000;
+    bucket->millis -= 1000 * (int64_t)n;
     return 0;
 }

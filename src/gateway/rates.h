@@ -36,5 +36,8 @@ void fl_rates_free(struct fl_rates *rates);
 /* Returns 0: allowed, and counted. Otherwise refused: retry after this time in ms. */
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                        struct fl_str who);
+/* Needs room for one, and may overdraw: a set can be larger than the burst. */
+uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                            struct fl_str who, unsigned n);
 
 #endif

@@ -441,6 +441,12 @@ void fl_router_retire_link(struct fl_router *router, uint64_t now_ms, unsigned n
         router->ops.strict(router->ctx, number, FL_STR(""));
 }
 
+void fl_router_greet(struct fl_router *router, unsigned link)
+{
+    send_oneway(router, link,
+                &(struct fl_request){.type = FL_REQ_HELLO, .from_index = fl_format_level});
+}
+
 void fl_router_link_up(struct fl_router *router, uint64_t now_ms, unsigned number)
 {
     struct link *link = &router->links[number];

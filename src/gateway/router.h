@@ -90,11 +90,12 @@ struct fl_routed_request {
                  const struct fl_reply *reply);
     /* Only for WATCH: gets WATCH and CAUGHT_UP pushes. */
     void (*pushed)(struct fl_routed_request *routed, const struct fl_push *push);
+    uint64_t sent_ms; /* to the node that has it now; read-only */
 
     /* Private to the router. */
     struct fl_list in_place;
     uint64_t started_us; /* for metrics */
-    uint64_t tag, sequence, sent_ms, unsent_since_ms, wait_until_ms;
+    uint64_t tag, sequence, unsent_since_ms, wait_until_ms;
     uint8_t *frame; /* owned */
     size_t len;
     uint8_t type, tier, route, link;
@@ -112,6 +113,8 @@ unsigned fl_router_add_link(struct fl_router *router, uint64_t node_id, bool is_
 /* The node was removed: takes the link down. Its number may be reused. */
 void fl_router_retire_link(struct fl_router *router, uint64_t now_ms, unsigned link);
 void fl_router_link_up(struct fl_router *router, uint64_t now_ms, unsigned link);
+/* Tells the node our format level: call it before fl_router_link_up(). */
+void fl_router_greet(struct fl_router *router, unsigned link);
 void fl_router_link_down(struct fl_router *router, uint64_t now_ms, unsigned link);
 /* A frame from the node, including its type byte. FL_E_MALFORMED or FL_E_VERSION: close the
  * link. */

@@ -28,7 +28,8 @@ struct fl_unary {
     uint16_t call_id; /* for ACQUIRE: distinguishes calls for the same request */
     uint8_t type, tier;
     struct fl_aliases aliases;
-    bool is_own_request_id;
+    bool is_own_request_id, is_lease;
+    uint64_t started_ms;
     bool is_answered;         /* and waits for its receipt */
     struct fl_survey *survey; /* for STATUS of all nodes */
 };
@@ -104,7 +105,9 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
                                  .session = unary->session};
     /* The client cannot repeat a request whose ID we chose. */
     bool is_unnamed = unary->type == FL_REQ_OPEN_SESSION || unary->is_own_request_id;
-    bool is_urgent = !can_repeat || is_unnamed || unary->gateway->is_draining;
+    /* No heartbeat would end a lease that is granted meanwhile. */
+    bool is_waiting_lease = unary->is_lease && !unary->is_answered;
+    bool is_urgent = !can_repeat || is_waiting_lease || is_unnamed || unary->gateway->is_draining;
 
     if (!fl_call_has((enum fl_request_type)unary->type, FL_CALL_GRANTS))
         return;
@@ -155,6 +158,17 @@ static ProtobufCMessage *add_cycles(struct fl_arena *arena, ProtobufCMessage *re
     return response;
 }
 
+static ProtobufCMessage *acquired(struct fl_arena *arena, const struct fl_unary *unary,
+                                  const struct fl_reply *reply)
+{
+    Fencelock__V1__AcquireResponse *response = (Fencelock__V1__AcquireResponse *)fl_answer_acquire(
+        arena, reply, unary->is_lease ? 0 : unary->request_id, fl_wall_ms());
+
+    if (unary->is_lease && response->granted) /* it also waited for or at earlier leaders */
+        response->waited_ms += (uint32_t)(unary->routed.sent_ms - unary->started_ms);
+    return &response->base;
+}
+
 /* NULL: the node already sent the packed response. */
 static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_unary *unary,
                                      const struct fl_reply *reply)
@@ -165,7 +179,7 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
     case FL_REQ_KEEP_ALIVE:
         return fl_answer_keep_alive(arena, reply);
     case FL_REQ_ACQUIRE:
-        return fl_answer_acquire(arena, reply, unary->request_id, fl_wall_ms());
+        return acquired(arena, unary, reply);
     case FL_REQ_RELEASE:
         return fl_answer_release(arena, reply);
     case FL_REQ_LIST_WAITS:
@@ -291,6 +305,13 @@ static void fill_request(struct fl_unary *unary, struct fl_request *request,
             (uint16_t)(1 + fl_gateway__new_request_id() % UINT16_MAX);
     if (request->type == FL_REQ_ACQUIRE && request->request_id == 0) {
         request->request_id = fl_gateway__new_request_id();
+        unary->is_own_request_id = true;
+    }
+    unary->is_lease = request->type == FL_REQ_ACQUIRE && request->terms.lease_ms != 0;
+    if (unary->is_lease)
+        unary->started_ms = now_ms(unary);
+    if (unary->is_lease && fl_session_id_is_none(request->session)) {
+        request->session = fl_gateway__new_session_id();
         unary->is_own_request_id = true;
     }
     unary->aliases = fl_aliases_read(unary->gateway, &unary->caller, message);

@@ -408,7 +408,7 @@ static void put_causes(struct fl_buf *out, const char *name, const char *help,
         [FL_CAUSE_CANCELLED] = "cancelled", [FL_CAUSE_TIMED_OUT] = "timed_out",
         [FL_CAUSE_CLOSED] = "closed",       [FL_CAUSE_EXPIRED] = "expired",
         [FL_CAUSE_ENDED] = "ended",         [FL_CAUSE_FORCED] = "forced",
-        [FL_CAUSE_DENIED] = "denied",
+        [FL_CAUSE_DENIED] = "denied",       [FL_CAUSE_SUPERSEDED] = "superseded",
     };
 
     put_family(out, name, "counter", help);

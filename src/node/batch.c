@@ -81,7 +81,8 @@ static void reserve_command(struct batch *batch)
 static size_t size_of(const struct fl_command *command)
 {
     return COMMAND_BYTES_MAX + command->name.len + command->client.len + command->owner.len +
-           command->rules.len + command->placement.len + command->actor.len + command->reason.len;
+           command->rules.len + command->placement.len + command->actor.len + command->reason.len +
+           command->terms.value.len + command->terms.also.len;
 }
 
 static bool hands_over(const struct fl_node *node, const struct fl_command *command)
@@ -110,6 +111,8 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
     copy->placement = copy_text(batch, command->placement);
     copy->actor = copy_text(batch, command->actor);
     copy->reason = copy_text(batch, command->reason);
+    copy->terms.value = copy_text(batch, command->terms.value);
+    copy->terms.also = copy_text(batch, command->terms.also);
     batch->owners[batch->n] = owner;
     if (owner != NULL) {
         owner->batch = batch;

@@ -113,20 +113,29 @@ static bool read_options(struct fl_arguments *args, const Fencelock__V1__Session
     return true;
 }
 
-static bool read_mode(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message)
-{
-    bool has_limit = message->has_limit_case != FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LIMIT__NOT_SET;
-    struct fl_request *q = args->request;
+/* A limit of 0 is not the same as none: it becomes one that no mode accepts. */
+#define PART_OF(message)                                                                           \
+    ((struct fl_part){fl_str_from((message)->name),                                                \
+                      (message)->mode != 0 ? (unsigned)(message)->mode : FL_MODE_EXCLUSIVE,        \
+                      (message)->has_limit_case != 0 && (message)->limit == 0 ? UINT32_MAX         \
+                                                                              : (message)->limit})
 
-    if ((unsigned)message->mode > FENCELOCK__V1__MODE__COUNTED)
-        return fault(args, "mode", "must be EXCLUSIVE, SHARED or COUNTED");
-    q->mode = message->mode == FENCELOCK__V1__MODE__MODE_UNSPECIFIED ? FL_MODE_EXCLUSIVE
-                                                                     : (enum fl_mode)message->mode;
-    if (q->mode != FL_MODE_COUNTED)
-        return !has_limit || fault(args, "limit", "is only valid in mode COUNTED");
-    if (!has_limit || message->limit == 0 || message->limit > FL_LIMIT_MAX)
-        return fault(args, "limit", "must be from 1 to 1000000 in mode COUNTED");
-    q->limit = message->limit;
+static bool read_parts(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message,
+                       struct fl_part *ret_first)
+{
+    *ret_first = message->n_locks != 0 ? PART_OF(message->locks[0]) : PART_OF(message);
+    if (message->n_locks == 0)
+        return true;
+    if (message->name[0] != '\0' || message->mode != 0 || message->has_limit_case != 0)
+        return fault(args, "locks", "cannot be combined with name, mode or limit");
+    fl_buf_clear(args->parts);
+    for (size_t i = 0; i < message->n_locks; i++) {
+        if (!knows_all_fields(args, &message->locks[i]->base))
+            return false;
+        if (i != 0)
+            fl_part_put(args->parts, PART_OF(message->locks[i]));
+    }
+    args->request->terms.also = (struct fl_str){(const char *)args->parts->data, args->parts->len};
     return true;
 }
 
@@ -134,22 +143,53 @@ static bool read_acquisition(struct fl_arguments *args,
                              const Fencelock__V1__AcquireRequest *message)
 {
     struct fl_request *q = args->request;
+    struct fl_part first;
 
-    if (!read_name(args, message->name) || !read_mode(args, message) ||
-        !read_tier(args, (int)message->tier))
+    q->wait_ms = message->wait_ms;
+    q->terms = (struct fl_terms){.min_hold_ms = message->min_hold_ms,
+                                 .lease_ms = message->lease_ms,
+                                 .newest_only = message->newest_only,
+                                 .value = fl_str_from(message->value)};
+    if (!read_parts(args, message, &first) || !read_tier(args, (int)message->tier))
         return false;
-    /* Also without Redis, so that clients behave the same with and without it. */
-    if (message->tier == FENCELOCK__V1__TIER__FAST && q->mode != FL_MODE_EXCLUSIVE)
-        return fault(args, "mode", "must be EXCLUSIVE with tier FAST");
-    if (message->has_wait_ms_case != FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS__NOT_SET)
-        q->wait_ms = message->wait_ms;
-    if (q->wait_ms > FL_WAIT_MS_MAX)
-        return fault(args, "wait_ms", "must be at most 86400000, a day");
-    q->min_hold_ms = message->min_hold_ms;
-    if (q->min_hold_ms > FL_LOCK_DELAY_MS_MAX)
-        return fault(args, "min_hold_ms", "must be at most 600000");
-    if (q->min_hold_ms != 0 && message->tier == FENCELOCK__V1__TIER__FAST)
-        return fault(args, "min_hold_ms", "is only valid for tier STRICT");
+    q->name = first.name;
+    q->mode = first.mode;
+    q->limit = first.limit;
+    /* FAST counts also without Redis, so that clients behave the same with and without it. */
+    args->field = fl_terms_fault(first, q->wait_ms, &q->terms,
+                                 message->tier == FENCELOCK__V1__TIER__FAST, &args->why);
+    return args->field == NULL;
+}
+
+static bool read_lease_id(struct fl_arguments *args, const char *id)
+{
+    return fl_lease_id_parse(fl_str_from(id), &args->request->session) == FL_OK ||
+           fault(args, "lease_id",
+                 id[0] == '\0' ? "is missing" : "must be 32 random hexadecimal digits, or a UUID");
+}
+
+/* The session stays 0 when lease_id is absent. */
+static bool read_new_lease(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message)
+{
+    struct fl_request *q = args->request;
+
+    q->client = fl_str_from(message->client);
+    q->request_id = FL_LEASE_REQUEST_ID;
+    if (message->lease_ms == 0)
+        return fault(args, "lease_ms", fl_lease_fault(0));
+    if (args->in_stream || message->session_id[0] != '\0')
+        return fault(args, "lease_ms", "is not valid in a session: a lease needs none");
+    if (message->has_request_id_case != 0)
+        return fault(args, "request_id", "is not valid for a lease: use lease_id");
+    if (fl_client_name_fault(q->client) != NULL)
+        return fault(args, "client", fl_client_name_fault(q->client));
+    return message->lease_id[0] == '\0' || read_lease_id(args, message->lease_id);
+}
+
+static bool read_request_id(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message)
+{
+    struct fl_request *q = args->request;
+
     if (message->has_request_id_case == FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID__NOT_SET)
         return !args->in_stream || fault(args, "request_id", "is missing");
     q->request_id = message->request_id;
@@ -225,8 +265,29 @@ READER(close_session)
 /* Outside of a stream request_id stays 0 when it is absent. */
 READER(acquire)
 {
-    return read_acquisition(args, AS(AcquireRequest)) &&
-           read_session(args, AS(AcquireRequest)->session_id);
+    const Fencelock__V1__AcquireRequest *q = AS(AcquireRequest);
+
+    if (!read_acquisition(args, q))
+        return false;
+    if (q->has_lease_ms_case != 0)
+        return read_new_lease(args, q);
+    if (q->lease_id[0] != '\0' || q->client[0] != '\0')
+        return fault(args, q->lease_id[0] != '\0' ? "lease_id" : "client", "needs lease_ms");
+    return read_request_id(args, q) && read_session(args, q->session_id);
+}
+
+READER(extend_lease)
+{
+    const Fencelock__V1__ExtendLeaseRequest *q = AS(ExtendLeaseRequest);
+
+    args->request->terms.lease_ms = q->lease_ms;
+    return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name);
+}
+
+READER(release_lease)
+{
+    return read_lease_id(args, AS(ReleaseLeaseRequest)->lease_id) &&
+           read_prefix(args, "name", AS(ReleaseLeaseRequest)->name);
 }
 
 READER(release)
@@ -238,6 +299,7 @@ READER(release)
 READER(cancel)
 {
     args->request->request_id = AS(CancelRequest)->request_id;
+    args->request->abandon = AS(CancelRequest)->withdraw;
     if (args->request->request_id == 0)
         return fault(args, "request_id", "is missing");
     return read_tier(args, (int)AS(CancelRequest)->tier);
@@ -457,6 +519,11 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
                         FL_CMD_RELEASE},
     [FL_REQ_CANCEL] =
         {.read = read_cancel, WRITES, 0, UNLIMITED, fl_node__submit, OF_OWNER, FL_CMD_CANCEL},
+    [FL_REQ_EXTEND_LEASE] = {LOCK(ExtendLease, extend_lease), WRITES, 0, UNLIMITED, fl_node__submit,
+                             FL_CALL_USES_SESSION | FL_CALL_AT_HOME, FL_CMD_EXTEND_LEASE},
+    [FL_REQ_RELEASE_LEASE] = {LOCK(ReleaseLease, release_lease), WRITES, 0, UNLIMITED,
+                              fl_node__release_lease, OF_OWNER | FL_CALL_AT_HOME,
+                              FL_CMD_RELEASE_LEASE},
 
     /* Queries. */
     [FL_REQ_DESCRIBE] = {LOCK(Describe, describe), READS, FL_RIGHT_READ, BY_PEER, fl_node__describe,
@@ -512,6 +579,7 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
         {.way = READS, 0, UNLIMITED, fl_node__live_await_end, FL_CALL_KEEPS},
     [FL_REQ_GET_SESSION] = {.way = READS, 0, UNLIMITED, fl_node__get_session},
     [FL_REQ_PING] = {.way = ANYWHERE, 0, UNLIMITED, fl_node__pong},
+    [FL_REQ_HELLO] = {.way = ANYWHERE, 0, UNLIMITED, fl_node__hello},
     [FL_REQ_SET_RULES] = {.way = WRITES, 0, UNLIMITED, fl_node__set_rules, 0, FL_CMD_SET_RULES},
     [FL_REQ_SET_LARGE_RULES] =
         {.way = WRITES, 0, UNLIMITED, fl_node__set_rules, 0, FL_CMD_SET_RULES},
@@ -552,6 +620,19 @@ bool fl_call_read(struct fl_arguments *args, const ProtobufCMessage *message)
            fl_calls[type].read(args, message);
 }
 
+struct fl_str fl_call_denied_name(const struct fl_rules *rules, const struct fl_request *request,
+                                  enum fl_right right)
+{
+    struct fl_part part = {.name = request->name};
+    struct fl_str also = request->terms.also;
+
+    do {
+        if (!fl_rules_allow(rules, request->identity, right, part.name))
+            return part.name;
+    } while (fl_part_next(&also, &part));
+    return FL_STR("");
+}
+
 bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *request)
 {
     const struct fl_call *call = &fl_calls[request->type];
@@ -564,6 +645,8 @@ bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *r
         return true;
     if (fl_call_has(request->type, FL_CALL_FOR_ANY_NAME))
         return fl_rules_know(rules, request->identity, call->right);
+    if (request->terms.also.len != 0)
+        return fl_call_denied_name(rules, request, call->right).len == 0;
     return request->is_prefix
                ? fl_rules_allow_some(rules, request->identity, call->right, request->name)
                : fl_rules_allow(rules, request->identity, call->right, request->name);

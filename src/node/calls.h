@@ -24,6 +24,7 @@ struct fl_arguments {
     struct fl_request *request; /* its strings borrow from the message */
     bool has_fast_tier;         /* false: requests for FAST are served by the strict tier */
     bool in_stream;             /* of the request's session, which the message need not name */
+    struct fl_buf *parts;       /* for ACQUIRE: the request borrows the names of a set from it */
     /* The error. Without a field: the session is unknown. */
     const char *field, *why;
 };
@@ -91,6 +92,9 @@ char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table
                         const struct fl_rules *rules, struct fl_str identity);
 /* As in the table; "" if the ID is 0, because it is not known yet. */
 char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance);
+/* The first name of the request on which its caller lacks the right; empty: none. */
+struct fl_str fl_call_denied_name(const struct fl_rules *rules, const struct fl_request *request,
+                                  enum fl_right right);
 /* Whether the rules allow the call. Does not check the session's owner. */
 bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *request);
 

@@ -12,6 +12,12 @@ static const struct {
     [FL_FEATURE_WANTED_MEMBERS] = {"wanted_members", 2},
     [FL_FEATURE_LARGE_RULES] = {"large_rules", 2},
     [FL_FEATURE_LARGE_PLACEMENT] = {"large_placement", 2},
+    [FL_FEATURE_SETS] = {"sets", 2},
+    [FL_FEATURE_LEASES] = {"leases", 2},
+    [FL_FEATURE_VALUES] = {"values", 2},
+    [FL_FEATURE_SLOTS] = {"slots", 2},
+    [FL_FEATURE_NEWEST_ONLY] = {"newest_only", 2},
+    [FL_FEATURE_BLOCKS] = {"blocks", 2},
 };
 
 bool fl_feature_is_available(enum fl_feature feature, uint32_t level)

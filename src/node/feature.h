@@ -11,6 +11,12 @@ enum fl_feature {
     FL_FEATURE_WANTED_MEMBERS,  /* `role` and `replaces` in AddNode */
     FL_FEATURE_LARGE_RULES,     /* above FL_RULES_LEVEL_1_BYTES_MAX */
     FL_FEATURE_LARGE_PLACEMENT, /* fl_placement_is_large() */
+    FL_FEATURE_SETS,
+    FL_FEATURE_LEASES,
+    FL_FEATURE_VALUES,
+    FL_FEATURE_SLOTS,
+    FL_FEATURE_NEWEST_ONLY,
+    FL_FEATURE_BLOCKS, /* minimum holds and lock-delays have an owner */
     FL_FEATURE_COUNT,
 };
 

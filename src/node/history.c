@@ -41,9 +41,9 @@ struct past_hold {
     uint64_t for_ms;
     fl_token token;
     uint32_t before; /* like history_part.newest */
-    uint16_t name_len, reason_len;
+    uint16_t name_len, reason_len, value_len;
     uint8_t client_len, owner_len, actor_len, mode, cause;
-    char texts[]; /* name, client, owner, actor, reason */
+    char texts[]; /* name, client, owner, actor, reason, value */
 };
 _Static_assert(FL_CLIENT_MAX <= UINT8_MAX && FL_IDENTITY_MAX <= UINT8_MAX,
                "their lengths fit a past hold");
@@ -115,7 +115,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
     part->last = current_moment(node);
     chain = &part->newest[chain_of(node, effect->name)];
     hold = new_hold(&part->ends, effect->name.len + effect->client.len + effect->owner.len +
-                                     effect->actor.len + effect->reason.len);
+                                     effect->actor.len + effect->reason.len + effect->value.len);
     *hold = (struct past_hold){
         .ended = part->last,
         .for_ms = effect->for_ms,
@@ -123,6 +123,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
         .before = *chain,
         .name_len = (uint16_t)effect->name.len,
         .reason_len = (uint16_t)effect->reason.len,
+        .value_len = (uint16_t)effect->value.len,
         .client_len = (uint8_t)effect->client.len,
         .owner_len = (uint8_t)effect->owner.len,
         .actor_len = (uint8_t)effect->actor.len,
@@ -134,7 +135,8 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
     text = put_text(text, effect->client);
     text = put_text(text, effect->owner);
     text = put_text(text, effect->actor);
-    (void)put_text(text, effect->reason);
+    text = put_text(text, effect->reason);
+    (void)put_text(text, effect->value);
 }
 
 void fl_node__history_deinit(struct fl_node *node)
@@ -188,6 +190,7 @@ static void add_holder(void *ctx, const struct fl_request_info *info)
     hold->client = fl_arena_text(&history_query->arena, session.client);
     hold->identity = fl_arena_text(&history_query->arena, session.owner);
     hold->token = info->token;
+    hold->value = fl_arena_text(&history_query->arena, info->value);
     hold->mode = fl_wire_mode(info->mode);
 }
 
@@ -212,6 +215,7 @@ static void add_past_hold(struct history_query *history_query, const struct past
     hold->identity = take_text(&history_query->arena, &text, past->owner_len);
     hold->by = take_text(&history_query->arena, &text, past->actor_len);
     hold->reason = take_text(&history_query->arena, &text, past->reason_len);
+    hold->value = take_text(&history_query->arena, &text, past->value_len);
 }
 
 /* Maximum holds visited by one request: some milliseconds, for a name that is locked all the

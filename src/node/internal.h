@@ -24,6 +24,7 @@
 
 struct link {
     uint64_t id;
+    bool knows_level_2;      /* its gateway does */
     struct fl_list pendings; /* pending.in_link */
     struct fl_list streams;  /* live.in_stream_link */
     struct fl_list watches;  /* watch.in_link */
@@ -41,12 +42,13 @@ struct pending {
     struct batch *batch; /* with `slot`; may be NULL */
     uint32_t slot;
     bool is_waiter;
-    bool may_read;  /* for ACQUIRE: may see the holder of the name */
+    bool may_read; /* for ACQUIRE: may see the holder of the name */
+    bool is_set;
     bool is_denied; /* for ACQUIRE: the access rules no longer allowed it when the lock was free */
 
-    uint64_t round;       /* answer after this confirmation round ... */
-    uint64_t read_index;  /* ... and once this index is applied */
-    uint64_t received_ms; /* for heartbeats */
+    uint64_t round;      /* answer after this confirmation round ... */
+    uint64_t read_index; /* ... and once this index is applied */
+    uint64_t received_ms;
 
     uint8_t *message; /* owned; a copy of a request that is handled later, or the name that a wait
                        * ended on */
@@ -103,7 +105,8 @@ struct quotas {
     bool is_on;
     struct fl_map reserved; /* requests in flight, by key */
     /* For the last checked request: its keys, and why it was refused. */
-    uint64_t keys[3 + FL_USAGE_PREFIX_BYTES_MAX]; /* a name has one prefix of each length */
+    uint64_t keys[1 + FL_TERMS_PARTS_MAX *
+                          (2 + FL_USAGE_PREFIX_BYTES_MAX)]; /* one prefix of each length */
     unsigned n_keys;
     struct fl_quota_refusal refusal;
 };
@@ -116,6 +119,8 @@ bool fl_node__is_in_flight(const struct fl_node *node, const struct fl_request *
 void fl_node__quotas_reserve(struct fl_node *node, struct batch *batch);
 /* The batch was applied, so the machine counts it, or it was dropped. */
 void fl_node__quotas_release(struct fl_node *node, struct batch *batch);
+/* Proposes our longest lease, if the state has another. */
+void fl_node__quotas_flush(struct fl_node *node);
 /* Call for a new machine: it does not know the prefixes yet. */
 void fl_node__quotas_set_prefixes(const struct fl_node *node);
 
@@ -317,6 +322,21 @@ void fl_node__push_strict(struct fl_node *node, struct link *link);
 void fl_node__push_rules(struct fl_node *node, struct link *link);
 void fl_node__push_placement(struct fl_node *node, struct link *link);
 
+/* --- Holds and blocks as messages of the API (details.c) --- */
+
+Fencelock__V1__Holder *fl_node__holder(const struct fl_node *node, struct fl_arena *arena,
+                                       const struct fl_request_info *info);
+/* The oldest `max` blocks of a name, as `reader` may see them; NULL: the reader is unknown. */
+Fencelock__V1__Block **fl_node__blocks(const struct fl_node *node, struct fl_arena *arena,
+                                       struct fl_str name, size_t max, const struct fl_str *reader,
+                                       size_t *ret_n);
+/* These add the reply's `body`, and answer as fl_node__answer(). */
+void fl_node__answer_granted(struct fl_node *node, struct pending *p, struct fl_reply *reply);
+void fl_node__answer_busy(struct fl_node *node, struct pending *p, struct fl_reply *reply,
+                          struct fl_str name);
+void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_reply *reply,
+                            bool was_lease);
+
 /* --- Requests (requests.c, reads.c, liveness.c, watch.c) --- */
 
 /* The handler of a call (calls.h). The request's message is already checked. */
@@ -357,6 +377,8 @@ FL_SERVE(unwatch);
 FL_SERVE(watch_more);
 FL_SERVE(status);
 FL_SERVE(pong);
+FL_SERVE(hello);
+FL_SERVE(release_lease);
 
 /* Handles a new request, or one that was confirmed. Returns as fl_node_request(). */
 int fl_node__request(struct fl_node *node, struct link *link, const void *data, size_t len,

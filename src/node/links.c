@@ -38,6 +38,12 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t id)
     fl_node__push_strict(node, link);
 }
 
+FL_SERVE(hello)
+{
+    (void)node;
+    link->knows_level_2 = request->from_index >= 2;
+}
+
 static void link_free(struct fl_node *node, struct link *link)
 {
     FL_LIST_EACH(at, &link->pendings)
@@ -158,6 +164,8 @@ struct pending *fl_node__pending_new(struct fl_node *node, struct link *link,
                           .type = request->type,
                           .session = request->session,
                           .request_id = request->request_id,
+                          .received_ms = node->now_ms,
+                          .is_set = request->terms.also.len != 0,
                           .call_id = request->type == FL_REQ_ACQUIRE ? request->call_id : 0};
     fl_list_init(&p->in_place);
     fl_list_append(&link->pendings, &p->in_link);

@@ -269,6 +269,12 @@ static void begin_session(void *ctx, const struct fl_session_info *info)
     schedule(node, live);
 }
 
+static void begin_unless_lease(void *ctx, const struct fl_session_info *info)
+{
+    if (!info->is_lease)
+        begin_session(ctx, info);
+}
+
 static void hear_all(struct fl_node *node, const struct fl_list *beats)
 {
     FL_LIST_EACH(at, beats)
@@ -285,7 +291,7 @@ void fl_node__liveness_begin(struct fl_node *node)
 {
     uint32_t place = 0;
 
-    (void)fl_machine_page_sessions(node->machine, UINT32_MAX, &place, begin_session, node);
+    (void)fl_machine_page_sessions(node->machine, UINT32_MAX, &place, begin_unless_lease, node);
     node->liveness.stall_ms = 0;
     hear_all(node, &node->rounds.heartbeats);
     hear_all(node, &node->rounds.ready_heartbeats);

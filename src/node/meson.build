@@ -2,6 +2,7 @@ node_sources = files(
     'batch.c',
     'calls.c',
     'expiry.c',
+    'details.c',
     'feature.c',
     'history.c',
     'holds.c',

@@ -23,6 +23,36 @@ static void code_flags(struct fl_codec *c, bool *first, bool *second)
     *second = flags & 2;
 }
 
+/* Whether the message has more than level 1 knows. That part comes last, unless it is empty. */
+static bool has_tail(const struct fl_codec *c, bool is_needed)
+{
+    return c->from != NULL ? fl_reader_left(c->from) != 0 : is_needed;
+}
+
+static void code_tail(struct fl_codec *c, struct fl_str *tail)
+{
+    if (!has_tail(c, tail->len != 0))
+        return;
+    fl_codec_str(c, tail, FL_MESSAGE_STR_MAX);
+    if (tail->len == 0)
+        c->from->failed = true;
+}
+
+/* The encoded type of an ACQUIRE with terms beyond level 1, whose nodes refuse it by this type. */
+#define ACQUIRE_WITH_TERMS (0x80 | FL_REQ_ACQUIRE)
+
+static enum fl_request_type decoded_type(uint8_t type)
+{
+    return type == ACQUIRE_WITH_TERMS ? FL_REQ_ACQUIRE : (enum fl_request_type)type;
+}
+
+static uint8_t encoded_type(const struct fl_request *q)
+{
+    bool has_terms = q->type == FL_REQ_ACQUIRE && fl_terms_beyond_basic(&q->terms) != NULL;
+
+    return has_terms ? ACQUIRE_WITH_TERMS : (uint8_t)q->type;
+}
+
 /* --- Requests --- */
 
 /* The encoded fields of each type, in this order. */
@@ -32,7 +62,7 @@ enum field {
     F_NAME = 1 << 2,
     F_TOKEN = 1 << 3,
     F_MODE = 1 << 4,    /* with limit */
-    F_WAIT = 1 << 5,    /* wait_ms, min_hold_ms */
+    F_WAIT = 1 << 5,    /* wait_ms, terms */
     F_OPTIONS = 1 << 6, /* client, ttl_ms, lock_delay_ms */
     F_FLAGS = 1 << 7,   /* abandon, is_prefix */
     F_FROM_INDEX = 1 << 8,
@@ -58,6 +88,7 @@ static const uint32_t own_fields[FL_REQ_LAST + 1] = {
     [FL_REQ_SET_RULES] = F_FROM_INDEX | F_RULES,
     [FL_REQ_SET_LARGE_RULES] = F_FROM_INDEX | F_RULES,
     [FL_REQ_GET_SESSION] = F_SESSION,
+    [FL_REQ_HELLO] = F_FROM_INDEX,
 };
 
 static uint32_t fields_of(enum fl_request_type type)
@@ -70,7 +101,7 @@ bool fl_request_has_body(enum fl_request_type type)
     return fields_of(type) == F_BODY;
 }
 
-static void code_fields(struct fl_codec *c, struct fl_request *q)
+static void code_fields(struct fl_codec *c, struct fl_request *q, uint8_t type)
 {
     uint32_t fields = fields_of(q->type);
 
@@ -88,7 +119,12 @@ static void code_fields(struct fl_codec *c, struct fl_request *q)
     }
     if (fields & F_WAIT) {
         fl_codec_varint32(c, &q->wait_ms);
-        fl_codec_varint32(c, &q->min_hold_ms);
+        if (type == ACQUIRE_WITH_TERMS)
+            fl_terms_code(c, &q->terms);
+        else
+            fl_codec_varint32(c, &q->terms.min_hold_ms);
+        if (q->terms.lease_ms != 0)
+            fl_codec_str(c, &q->client, FL_MESSAGE_STR_MAX);
     }
     if (fields & F_OPTIONS) {
         fl_codec_str(c, &q->client, FL_MESSAGE_STR_MAX);
@@ -113,12 +149,13 @@ void fl_request_encode(struct fl_buf *buf, const struct fl_request *request)
 {
     struct fl_codec c = {.to = buf};
     struct fl_request q = *request;
+    uint8_t type = encoded_type(request);
 
     FL_REQUIRE(q.type >= FL_REQ_OPEN_SESSION && q.type <= FL_REQ_LAST);
-    fl_buf_put_u8(buf, (uint8_t)q.type);
+    fl_buf_put_u8(buf, type);
     fl_buf_put_varint(buf, q.tag);
     fl_buf_put_str(buf, q.identity);
-    code_fields(&c, &q);
+    code_fields(&c, &q, type);
 }
 
 int fl_request_decode(const void *data, size_t len, struct fl_request *ret_request)
@@ -126,9 +163,10 @@ int fl_request_decode(const void *data, size_t len, struct fl_request *ret_reque
     struct fl_reader r = fl_reader_from(data, len);
     struct fl_codec c = {.from = &r};
     struct fl_request q = {.frame = {data, len}};
+    uint8_t type = fl_reader_u8(&r);
     int result;
 
-    q.type = (enum fl_request_type)fl_reader_u8(&r);
+    q.type = decoded_type(type);
     q.tag = fl_reader_varint(&r);
     q.identity = fl_reader_str(&r, FL_IDENTITY_MAX);
     if (fl_reader_failed(&r) || q.type == 0)
@@ -137,9 +175,11 @@ int fl_request_decode(const void *data, size_t len, struct fl_request *ret_reque
         *ret_request = q;
         return FL_E_VERSION;
     }
-    code_fields(&c, &q);
-    result = fl_reader_end(&r);
-    if (result == FL_OK)
+    code_fields(&c, &q, type);
+    result = type == encoded_type(&q) ? fl_reader_end(&r) : FL_E_MALFORMED;
+    if (result < 0 && type == ACQUIRE_WITH_TERMS) /* an option of a later release */
+        result = FL_E_VERSION;
+    if (result != FL_E_MALFORMED)
         *ret_request = q;
     return result;
 }
@@ -177,6 +217,27 @@ static void code_requests(struct fl_codec *c, struct fl_reply *reply)
     }
 }
 
+static bool has_slots(const struct fl_reply *reply)
+{
+    for (size_t i = 0; i < reply->n_requests; i++)
+        if (reply->requests[i].has_slot)
+            return true;
+    return false;
+}
+
+static void code_slots(struct fl_codec *c, struct fl_reply *reply)
+{
+    if (!has_tail(c, has_slots(reply)))
+        return;
+    for (size_t i = 0; i < reply->n_requests; i++) {
+        fl_codec_bool(c, &reply->requests[i].has_slot);
+        if (reply->requests[i].has_slot)
+            fl_codec_varint32(c, &reply->requests[i].slot);
+    }
+    if (!has_slots(reply))
+        c->from->failed = true;
+}
+
 static void code_acquired(struct fl_codec *c, struct fl_reply *reply)
 {
     fl_session_id_code(c, &reply->session);
@@ -188,6 +249,7 @@ static void code_acquired(struct fl_codec *c, struct fl_reply *reply)
     fl_codec_str(c, &reply->holder_client, FL_MESSAGE_STR_MAX);
     fl_codec_varint(c, &reply->holder_token);
     fl_codec_varint32(c, &reply->holder_for_ms);
+    code_tail(c, reply->answer == FL_ANS_SET_SPLIT ? &reply->text : &reply->body);
 }
 
 static void code_answer(struct fl_codec *c, struct fl_reply *reply)
@@ -204,6 +266,7 @@ static void code_answer(struct fl_codec *c, struct fl_reply *reply)
             code_requests(c, reply);
             fl_codec_bool(c, &reply->more);
             code_place(c, &reply->place);
+            code_slots(c, reply);
         }
         break;
     case FL_REQ_ACQUIRE:
@@ -280,14 +343,15 @@ int fl_reply_decode(const void *data, size_t len, struct fl_reply *ret_reply)
     struct fl_reader r = fl_reader_from(data, len);
     struct fl_codec c = {.from = &r};
     struct fl_reply reply = {0};
-    uint8_t type = fl_reader_u8(&r), status = fl_reader_u8(&r);
+    enum fl_request_type type = decoded_type(fl_reader_u8(&r));
+    uint8_t status = fl_reader_u8(&r);
     int result;
 
     if (fl_reader_failed(&r) || type == 0)
         return FL_E_MALFORMED;
     if (type > FL_REQ_LAST || status > FL_REPLY_LAST)
         return FL_E_VERSION;
-    reply.request_type = (enum fl_request_type)type;
+    reply.request_type = type;
     reply.status = (enum fl_reply_status)status;
     reply.tag = fl_reader_varint(&r);
     code_by_status(&c, &reply);
@@ -318,7 +382,7 @@ enum push_field {
     P_NAME = 1 << 5, /* with token */
     P_CAUSE = 1 << 6,
     P_WAITERS = 1 << 7,
-    P_HOLDER = 1 << 8, /* client, mode, granted, present */
+    P_HOLDER = 1 << 8, /* client, mode, granted, present, value; comes last */
     P_WHO = 1 << 9,    /* actor, reason */
     P_TEXT = 1 << 10,
     P_LONG_TEXT = 1 << 11,
@@ -368,6 +432,7 @@ static void code_push(struct fl_codec *c, struct fl_push *p)
         fl_codec_str(c, &p->client, FL_MESSAGE_STR_MAX);
         fl_codec_enum(c, &p->mode, FL_MODE_COUNTED);
         code_flags(c, &p->granted, &p->present);
+        code_tail(c, &p->value);
     }
     if (fields & P_WHO) {
         fl_codec_str(c, &p->actor, FL_MESSAGE_STR_MAX);

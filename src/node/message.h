@@ -35,7 +35,8 @@ enum fl_request_type {
     FL_REQ_KEEP_ALIVE = 3,        /* session */
     FL_REQ_CLOSE_SESSION = 4,     /* session */
     FL_REQ_AWAIT_SESSION_END = 5, /* session: answered when it ended, or moved to another link */
-    FL_REQ_ACQUIRE = 6, /* session, request_id, call_id, name, mode, limit, wait_ms, min_hold_ms */
+    FL_REQ_ACQUIRE = 6, /* session, request_id, call_id, name, mode, limit, wait_ms, terms; for a
+                           lease: client */
     FL_REQ_RELEASE = 7, /* session, name, token */
     FL_REQ_CANCEL = 8,  /* session, request_id, abandon, call_id */
     FL_REQ_DESCRIBE = 9,
@@ -66,8 +67,12 @@ enum fl_request_type {
     FL_REQ_GET_FEATURES = 33,
     FL_REQ_SET_LARGE_RULES = 34, /* as SET_RULES; a node of level 1 refuses it by its type */
     FL_REQ_LIST_HOLDS = 35,
+    FL_REQ_EXTEND_LEASE = 36,
+    FL_REQ_RELEASE_LEASE = 37,
+    FL_REQ_HELLO = 38, /* from_index: the gateway's format level. First on a link, and not answered.
+                          Without it, replies and pushes lack what level 2 adds */
 };
-#define FL_REQ_LAST FL_REQ_LIST_HOLDS
+#define FL_REQ_LAST FL_REQ_HELLO
 
 /* A node sends a watch this many events, then waits. Each WATCH_MORE acknowledges half as many, and
  * allows as many more. */
@@ -91,7 +96,8 @@ struct fl_request {
     struct fl_str name; /* or prefix */
     fl_token token;
     enum fl_mode mode;
-    uint32_t limit, wait_ms, min_hold_ms, ttl_ms, lock_delay_ms;
+    uint32_t limit, wait_ms, ttl_ms, lock_delay_ms;
+    struct fl_terms terms;
     uint16_t call_id; /* core/command.h */
     bool abandon, is_prefix;
     uint64_t from_index;
@@ -166,11 +172,14 @@ struct fl_reply {
         enum fl_mode mode;
         fl_token token; /* 0: waiting */
         enum fl_request_tier tier;
+        bool has_slot; /* level 2 */
+        uint32_t slot;
     } *requests;
     size_t n_requests;
     bool more;                     /* for RESUME_SESSION: there is another page ... */
     struct fl_request_place place; /* ... after this place */
-    struct fl_str body;            /* the packed response, like in a request */
+    struct fl_str body; /* the packed response, like in a request. For ACQUIRE, from level 2: those
+                           fields of it that are not above */
 };
 
 void fl_reply_encode(struct fl_buf *buf, const struct fl_reply *reply);
@@ -218,6 +227,7 @@ struct fl_push {
     bool granted; /* for WATCH: a hold began (else: ended, for `cause`) */
     bool present; /* for WATCH, with granted: held already when the watch started */
     struct fl_str actor, reason, text;
+    struct fl_str value; /* for WATCH, from level 2 */
 };
 
 /* Encodes the fields of the push's type; the others are zero. */

@@ -12,6 +12,9 @@
 #define ELECTION_TIMEOUT_MS 500
 #define BATCH_COMMANDS_MAX  4096
 #define PENDING_MAX         1000000
+/* The longest time between entries while anything has a deadline, and while any lock is held. */
+#define DUE_ENTRY_MS  1000
+#define HELD_ENTRY_MS 60000
 /* Initial value. */
 #define FULL_BATCH_MS 50
 /* Names counted per tick after new prefixes were set: about a millisecond's work. */
@@ -227,11 +230,23 @@ int fl_node_request(struct fl_node *node, uint64_t now_ms, uint64_t link_id, con
     return fl_node__request(node, link, data, len, false);
 }
 
+/* The log time at which an entry is needed. A restart forgets the time since the last one. */
+static uint64_t next_due_ms(const struct fl_node *node)
+{
+    uint64_t due = fl_machine_next_due(node->machine), last = fl_machine_now_ms(node->machine);
+
+    if (node->refusal == FL_REPLY_DISK_FULL) /* the space that is left is for releases */
+        return due;
+    if (due == UINT64_MAX)
+        return fl_machine_has_holds(node->machine) ? last + HELD_ENTRY_MS : due;
+    return due < last + DUE_ENTRY_MS ? due : last + DUE_ENTRY_MS;
+}
+
 static bool has_due_work(const struct fl_node *node)
 {
     uint64_t log_now = fl_node__log_now(node);
 
-    return fl_machine_has_backlog(node->machine) || fl_machine_next_due(node->machine) <= log_now;
+    return fl_machine_has_backlog(node->machine) || next_due_ms(node) <= log_now;
 }
 
 static void serve_slice(struct fl_node *node)
@@ -258,6 +273,7 @@ void fl_node_flush(struct fl_node *node, uint64_t now_ms)
     set_now(node, now_ms);
     if (node->is_leader) {
         fl_node__liveness_flush(node);
+        fl_node__quotas_flush(node);
         if (node->is_ready)
             fl_node__batch_propose(node, has_due_work(node));
         fl_node__rounds_flush(node);
@@ -268,7 +284,7 @@ void fl_node_flush(struct fl_node *node, uint64_t now_ms)
 /* The time of the next entry, if there is something to write. UINT64_MAX: after another event. */
 static uint64_t entry_at_ms(const struct fl_node *node)
 {
-    uint64_t log_now = fl_node__log_now(node), due = fl_machine_next_due(node->machine);
+    uint64_t log_now = fl_node__log_now(node), due = next_due_ms(node);
     uint64_t at = node->now_ms, next_ms = fl_node__batch_next_ms(node);
 
     if (node->in_flight != NULL || (fl_list_is_empty(&node->batches) && due == UINT64_MAX))

@@ -44,6 +44,8 @@ const struct fl_placed_cluster *fl_call_home(const struct fl_placement *table, u
 {
     if (request->type != FL_REQ_ACQUIRE && !fl_call_has(request->type, FL_CALL_AT_HOME))
         return NULL;
+    if (request->name.len == 0 && !request->is_prefix) /* a lease, by its ID alone */
+        return NULL;
     /* Libraries keep watching the former homes of a prefix. CAUGHT_UP names the present ones. */
     if (request->type == FL_REQ_WATCH && request->is_prefix)
         return NULL;
@@ -86,7 +88,8 @@ bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
 
-    if (node->standing == FL_STANDING_GOOD || table == NULL || request->type != FL_REQ_ACQUIRE ||
+    if (node->standing == FL_STANDING_GOOD || table == NULL ||
+        (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE) ||
         fl_call_home(table, node->instance, request) != NULL)
         return false;
     if (node->standing == FL_STANDING_UNCHECKED)

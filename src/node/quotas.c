@@ -128,6 +128,16 @@ static uint64_t count_key(struct fl_node *node, enum kind kind, struct fl_str te
     return reserved != NULL ? reserved->n : 0;
 }
 
+/* How many earlier names of the request have the key that was added last. */
+static uint64_t count_own(const struct quotas *quotas)
+{
+    uint64_t n = 0;
+
+    for (unsigned i = 0; i + 1 < quotas->n_keys; i++)
+        n += quotas->keys[i] == quotas->keys[quotas->n_keys - 1];
+    return n;
+}
+
 static uint64_t key_of_request(const struct fl_node *node, const struct fl_request *request)
 {
     const uint64_t ids[] = {request->session.high, request->session.low, request->request_id};
@@ -169,17 +179,19 @@ static bool is_free(const struct fl_usage *name, uint64_t reserved)
 static bool client_is_over(struct fl_node *node, const struct fl_request *request, bool waits)
 {
     const struct fl_quotas *limits = &node->quotas.limits;
-    struct fl_session_info session;
+    struct fl_session_info session = {.owner = request->identity, .client = request->client};
     struct fl_user client;
     struct fl_usage usage;
     uint64_t reserved;
 
-    if (!fl_machine_session(node->machine, request->session, &session))
+    if (!fl_machine_session(node->machine, request->session, &session) &&
+        request->terms.lease_ms == 0)
         return false; /* the machine will refuse the request */
     client = fl_user_of(session.owner, session.client);
     reserved = count_key(node, client.is_proven ? OF_PROVEN_CLIENT : OF_CLIENT, client.name);
     fl_machine_client_usage(node->machine, client, &usage);
-    return is_full(node, FL_QUOTA_CLIENT_HOLDS, usage.holds + usage.waits + reserved,
+    return is_full(node, FL_QUOTA_CLIENT_HOLDS,
+                   usage.holds + usage.waits + reserved + count_own(&node->quotas),
                    limits->client_holds, NULL) ||
            (waits && is_full(node, FL_QUOTA_CLIENT_WAITS, usage.waits + reserved,
                              limits->client_waits, NULL));
@@ -198,7 +210,8 @@ static bool prefixes_are_over(struct fl_node *node, struct fl_str name, bool wai
 
         reserved = count_key(node, OF_PREFIX, prefix);
         fl_machine_prefix_usage(node->machine, i, &usage);
-        if (is_full(node, FL_QUOTA_PREFIX_HOLDS, usage.holds + usage.waits + reserved, quota->holds,
+        if (is_full(node, FL_QUOTA_PREFIX_HOLDS,
+                    usage.holds + usage.waits + reserved + count_own(&node->quotas), quota->holds,
                     quota->prefix) ||
             (waits && is_full(node, FL_QUOTA_PREFIX_WAITS, usage.waits + reserved, quota->waits,
                               quota->prefix)))
@@ -207,17 +220,29 @@ static bool prefixes_are_over(struct fl_node *node, struct fl_str name, bool wai
     return false;
 }
 
-static bool acquire_is_over(struct fl_node *node, const struct fl_request *request)
+static bool name_is_over(struct fl_node *node, const struct fl_request *request, struct fl_str text)
 {
-    uint64_t reserved = count_key(node, OF_NAME, request->name);
+    uint64_t reserved = count_key(node, OF_NAME, text);
     struct fl_usage name;
     bool waits;
 
-    fl_machine_name_usage(node->machine, request->name, &name);
+    fl_machine_name_usage(node->machine, text, &name);
     waits = request->wait_ms != 0 && !is_free(&name, reserved);
     return (waits && is_full(node, FL_QUOTA_NAME_WAITS, name.waits + reserved,
                              node->quotas.limits.name_waits, NULL)) ||
-           client_is_over(node, request, waits) || prefixes_are_over(node, request->name, waits);
+           client_is_over(node, request, waits) || prefixes_are_over(node, text, waits);
+}
+
+static bool acquire_is_over(struct fl_node *node, const struct fl_request *request)
+{
+    struct fl_part part = {.name = request->name};
+    struct fl_str also = request->terms.also;
+
+    do {
+        if (name_is_over(node, request, part.name))
+            return true;
+    } while (fl_part_next(&also, &part));
+    return false;
 }
 
 bool fl_node__is_over_quota(struct fl_node *node, const struct fl_request *request)
@@ -260,6 +285,18 @@ void fl_node__quotas_release(struct fl_node *node, struct batch *batch)
         free(reserved);
     }
     fl_buf_clear(&batch->reserved);
+}
+
+void fl_node__quotas_flush(struct fl_node *node)
+{
+    uint32_t max_ms = node->quotas.limits.lease_max_ms != 0 ? node->quotas.limits.lease_max_ms
+                                                            : FL_TERMS_LEASE_MS_MAX;
+
+    if (max_ms != fl_machine_lease_max_ms(node->machine) && node->is_ready &&
+        node->in_flight == NULL && fl_node__level(node) >= 2)
+        fl_node__batch_add(
+            node, &(struct fl_command){.type = FL_CMD_SET_LEASE_MAX, .terms.lease_ms = max_ms},
+            NULL);
 }
 
 void fl_node__quotas_set_prefixes(const struct fl_node *node)

@@ -3,7 +3,7 @@
  * refused (S18).
  *
  * A wait also counts as a hold, because it will become one, so a quota of holds is never
- * exceeded. */
+ * exceeded. So does each name of a set, and each block. A lease is not counted as a session. */
 #ifndef FL_NODE_QUOTAS_H
 #define FL_NODE_QUOTAS_H
 
@@ -15,7 +15,8 @@
 /* 0: no limit. */
 struct fl_quotas {
     uint32_t client_sessions, client_holds, client_waits;
-    uint32_t name_waits; /* maximum length of a queue */
+    uint32_t name_waits;   /* maximum length of a queue */
+    uint32_t lease_max_ms; /* the leader writes it into the state, which checks it */
     struct fl_quota_prefix {
         char prefix[FL_USAGE_PREFIX_BYTES_MAX + 1];
         uint32_t holds, waits;

@@ -45,17 +45,6 @@ static uint32_t page_size(uint32_t requested)
 
 /* --- One name --- */
 
-static uint32_t lease_left_ms(const struct fl_node *node, struct fl_session_id session)
-{
-    const struct live_session *live = fl_node__live_session(node, session);
-    uint64_t now = node->now_ms;
-
-    if (live == NULL || live->deadline <= now)
-        return 0;
-    return (uint32_t)(live->deadline - now);
-}
-
-/* Omits the session's ID, which gives access to the session. */
 static void add_claim(void *ctx, const struct fl_request_info *info)
 {
     struct reading *reading = ctx;
@@ -63,14 +52,9 @@ static void add_claim(void *ctx, const struct fl_request_info *info)
     uint32_t for_ms = fl_node__since_ms(reading->node, info->since_ms);
 
     if (info->token != 0) {
-        FL_WIRE_NEW(&reading->arena, holder, Holder, HOLDER);
-        holder->client = fl_arena_text(&reading->arena, info->client);
-        holder->token = info->token;
-        holder->held_for_ms = for_ms;
-        holder->mode = fl_wire_mode(info->mode);
-        holder->lease_left_ms = lease_left_ms(reading->node, info->session);
         response->holders = fl_arena_grow(&reading->arena, response->holders, response->n_holders);
-        response->holders[response->n_holders++] = holder;
+        response->holders[response->n_holders++] =
+            fl_node__holder(reading->node, &reading->arena, info);
     } else {
         FL_WIRE_NEW(&reading->arena, waiter, DescribeResponse__Waiter, DESCRIBE_RESPONSE__WAITER);
         waiter->client = fl_arena_text(&reading->arena, info->client);
@@ -100,6 +84,9 @@ FL_SERVE(describe)
     fl_machine_describe(node->machine, request->name, &info);
     if (q->page_token[0] != '\0')
         (void)fl_page_parse_place(q->page_token, &place); /* already checked */
+    else
+        response.blocks = fl_node__blocks(node, &reading.arena, request->name, FL_PAGE_DEFAULT,
+                                          &request->identity, &response.n_blocks);
     if (fl_machine_page_claims(node->machine, request->name, FL_HOLDERS | FL_WAITERS,
                                page_size(q->page_size), &place, add_claim, &reading))
         response.next_page_token = fl_page_of_place(&reading.arena, place);
@@ -110,6 +97,7 @@ FL_SERVE(describe)
     response.limit = info.limit;
     response.holder_count = info.holders;
     response.waiter_count = info.waiters;
+    response.block_count = info.blocks;
     response.lock_delay_left_ms = info.closed_until_ms > now ? info.closed_until_ms - now : 0;
     response.log_index = node->applied_index;
     reading_end(&reading, node, link);
@@ -125,6 +113,8 @@ static void add_oldest_holder(void *ctx, const struct fl_request_info *info)
 
     item->client = fl_arena_text(&reading->arena, info->client);
     item->token = info->token;
+    item->value = fl_arena_text(&reading->arena, info->value);
+    item->lease_left_ms = fl_lease_left_ms(info->lease_until_ms, fl_node__log_now(reading->node));
     item->held_for_ms = fl_node__since_ms(reading->node, info->since_ms);
 }
 
@@ -151,6 +141,10 @@ static bool add_name(void *ctx, const struct fl_name_info *info)
     item->limit = info->limit;
     item->holders = info->holders;
     item->waiters = info->waiters;
+    item->blocks = info->blocks;
+    if (info->blocks != 0)
+        item->block = fl_node__blocks(reading->node, &reading->arena, info->name, 1,
+                                      &reading->request->identity, &(size_t){0})[0];
     response->items = fl_arena_grow(&reading->arena, response->items, response->n_items);
     response->items[response->n_items++] = item;
     fl_machine_page_claims(reading->node->machine, info->name, FL_HOLDERS, 1, NULL,
@@ -263,7 +257,7 @@ FL_SERVE(list_sessions)
 FL_SERVE(get_session)
 {
     struct fl_session_info info = {0};
-    bool is_there = fl_machine_session(node->machine, request->session, &info);
+    bool is_there = fl_machine_session(node->machine, request->session, &info) && !info.is_lease;
     struct fl_reply reply = {
         .tag = request->tag,
         .request_type = request->type,
@@ -287,7 +281,9 @@ static void add_resumed(void *ctx, const struct fl_request_info *info)
     reply->requests[reply->n_requests++] = (struct fl_reply_request){.name = info->name,
                                                                      .request_id = info->request_id,
                                                                      .mode = info->mode,
-                                                                     .token = info->token};
+                                                                     .token = info->token,
+                                                                     .has_slot = info->has_slot,
+                                                                     .slot = info->slot};
 }
 
 FL_SERVE(resume)
@@ -301,7 +297,7 @@ FL_SERVE(resume)
     struct fl_session_info info;
     size_t n;
 
-    if (fl_machine_session(node->machine, request->session, &info)) {
+    if (fl_machine_session(node->machine, request->session, &info) && !info.is_lease) {
         if (live != NULL)
             fl_node__live_resumed(node, live, link);
         n = (size_t)info.holds + info.waits;
@@ -310,6 +306,8 @@ FL_SERVE(resume)
             fl_xcalloc(n < RESUME_PAGE_MAX ? n + 1 : RESUME_PAGE_MAX, sizeof *reply.requests);
         reply.more = fl_machine_page_requests(node->machine, request->session, RESUME_PAGE_MAX,
                                               &reply.place, add_resumed, &reply);
+        for (size_t i = 0; i < reply.n_requests; i++)
+            reply.requests[i].has_slot &= link->knows_level_2;
     } else {
         reply.answer = FL_ANS_SESSION_NOT_FOUND;
     }
@@ -356,9 +354,9 @@ static struct fl_session_id visible_session_id(const struct reading *reading,
     return id;
 }
 
-static void add_wait(void *ctx, const struct fl_request_info *info)
+static void add_request(struct reading *reading, const struct fl_request_info *info,
+                        bool is_reserved)
 {
-    struct reading *reading = ctx;
     struct fl_arena *arena = &reading->arena;
     const Fencelock__V1__ListWaitsResponse *response = reading->response;
     Fencelock__V1__ListWaitsResponse__Name *name = response->names[response->n_names - 1];
@@ -370,13 +368,31 @@ static void add_wait(void *ctx, const struct fl_request_info *info)
     request->token = info->token;
     request->for_ms = fl_node__since_ms(reading->node, info->since_ms);
     request->mode = fl_arena_text(arena, fl_str_from(fl_mode_text(info->mode)));
-    if (info->token != 0) {
+    request->is_reserved = is_reserved;
+    if (info->token != 0 || is_reserved) {
         name->holders = fl_arena_grow(arena, name->holders, name->n_holders);
         name->holders[name->n_holders++] = request;
     } else {
         name->waiters = fl_arena_grow(arena, name->waiters, name->n_waiters);
         name->waiters[name->n_waiters++] = request;
     }
+}
+
+static void add_wait(void *ctx, const struct fl_request_info *info)
+{
+    add_request(ctx, info, false);
+}
+
+/* Other blocks end by themselves, so they are in no deadlock. */
+static void add_reserved(void *ctx, const struct fl_block_info *block)
+{
+    struct fl_request_info info = {.session = block->session,
+                                   .client = block->client,
+                                   .mode = block->mode,
+                                   .since_ms = block->since_ms};
+
+    if (block->kind == FL_BLOCK_RESERVED)
+        add_request(ctx, &info, true);
 }
 
 static void add_waited_name(struct reading *reading, struct fl_str text)
@@ -389,6 +405,7 @@ static void add_waited_name(struct reading *reading, struct fl_str text)
     response->names = fl_arena_grow(&reading->arena, response->names, response->n_names);
     response->names[response->n_names++] = name;
     fl_machine_page_claims(machine, text, FL_HOLDERS, reading->max, NULL, add_wait, reading);
+    fl_machine_each_block(machine, text, reading->max, add_reserved, reading);
     fl_machine_page_claims(machine, text, FL_WAITERS, reading->max, NULL, add_wait, reading);
 }
 

@@ -1,4 +1,6 @@
 /* Replies and pushes. Each is one frame. */
+#include <stdio.h>
+
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/lineage.h"
@@ -290,7 +292,8 @@ static void push_contended(struct fl_node *node, struct fl_str name)
 }
 
 /* --- Effects of the machine become replies and pushes. This runs during fl_machine_apply(), so it
- * must not query the machine: fl_node__effects_done() does what needs queries. --- */
+ * may query the machine only for an ANSWER or a GRANT: fl_node__effects_done() does the rest. ---
+ */
 
 static uint32_t clamp_ms(uint64_t ms)
 {
@@ -323,23 +326,40 @@ static void answer_later(struct fl_node *node, struct pending *p, const struct f
     fl_list_append(&node->ended, &p->in_place);
 }
 
-static void answer_acquire(struct fl_node *node, struct pending *p, const struct fl_effect *effect)
+static void answer_too_long(struct fl_node *node, struct pending *p, const struct fl_terms *terms)
 {
-    struct fl_reply reply = fl_node__reply_to(node, p, effect->answer);
-    struct live_session *live = fl_node__live_session(node, p->session);
+    struct fl_request request = {.type = p->type, .tag = p->tag};
+    uint32_t max_ms = fl_machine_lease_max_ms(node->machine);
+    char why[80];
 
-    if (live != NULL && live->stream_link == NULL)
-        fl_node__live_set_stream(live, p->link);
-    if (effect->answer == FL_ANS_QUEUED) {
-        fl_node__pending_detach(node, p);
-        fl_node__waiters_add(node, p);
-        return;
-    }
-    if (effect->answer == FL_ANS_DENIED) {
-        answer_later(node, p, effect);
-        return;
-    }
-    if (effect->answer == FL_ANS_WRONG_HOME) {
+    snprintf(why, sizeof why, "must be at most %u in this cluster (option lease-max)", max_ms);
+    fl_node__refuse_invalid(node, p->link, &request,
+                            terms->lease_ms > max_ms ? "lease_ms" : "min_hold_ms", why);
+    fl_node__pending_free(node, p);
+}
+
+static void answer_split(struct fl_node *node, struct pending *p, const struct fl_effect *effect)
+{
+    struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_SET_SPLIT);
+    struct fl_str first = fl_machine_home(node->machine, effect->other_name)->name;
+    struct fl_str second = fl_machine_home(node->machine, effect->name)->name;
+    struct fl_buf text = FL_BUF_INIT;
+
+    fl_buf_printf(&text, "cluster \"%.*s\" grants \"%.*s\", but cluster \"%.*s\" grants \"%.*s\"",
+                  FL_STR_ARGS(first), FL_STR_ARGS(effect->other_name), FL_STR_ARGS(second),
+                  FL_STR_ARGS(effect->name));
+    reply.text = (struct fl_str){(const char *)text.data, text.len};
+    fl_node__answer(node, p, &reply);
+    fl_buf_deinit(&text);
+}
+
+/* The outcome of an acquire, at once or after a wait. */
+static void answer_outcome(struct fl_node *node, struct pending *p, const struct fl_effect *effect,
+                           enum fl_answer answer)
+{
+    struct fl_reply reply = fl_node__reply_to(node, p, answer);
+
+    if (answer == FL_ANS_WRONG_HOME) {
         reply.status = FL_REPLY_WRONG_HOME;
         reply.home = home_of(fl_machine_home(node->machine, effect->name));
     }
@@ -347,12 +367,31 @@ static void answer_acquire(struct fl_node *node, struct pending *p, const struct
     reply.mode = effect->mode;
     reply.limit = effect->limit;
     reply.ttl_ms = ttl_of(node, p->session);
-    if (p->may_read)
-        reply.holder_client = effect->holder_client;
-    reply.holder_token = effect->holder_token;
-    if (effect->holder_token != 0)
-        reply.holder_for_ms = fl_node__since_ms(node, effect->holder_since_ms);
-    fl_node__answer(node, p, &reply);
+    if (answer == FL_ANS_SET_SPLIT)
+        answer_split(node, p, effect);
+    else if (answer == FL_ANS_GRANTED && (effect->is_lease || p->is_set || effect->limit != 0))
+        fl_node__answer_granted(node, p, &reply);
+    else if (effect->type == FL_EFF_ANSWER &&
+             (answer == FL_ANS_HELD || answer == FL_ANS_TIMED_OUT || effect->holder_token != 0))
+        fl_node__answer_busy(node, p, &reply, effect->name);
+    else
+        fl_node__answer(node, p, &reply);
+}
+
+static void answer_acquire(struct fl_node *node, struct pending *p, const struct fl_effect *effect)
+{
+    struct live_session *live = fl_node__live_session(node, p->session);
+
+    if (live != NULL && live->stream_link == NULL)
+        fl_node__live_set_stream(live, p->link);
+    if (effect->answer == FL_ANS_QUEUED) {
+        fl_node__pending_detach(node, p);
+        fl_node__waiters_add(node, p);
+    } else if (effect->answer == FL_ANS_DENIED) {
+        answer_later(node, p, effect);
+    } else {
+        answer_outcome(node, p, effect, effect->answer);
+    }
 }
 
 static void answer_open(struct fl_node *node, struct pending *p, const struct fl_effect *effect,
@@ -391,6 +430,10 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
     p = batch->owners[effect->command];
     if (p == NULL) {
         own_command_done(node, command, effect);
+    } else if (effect->answer == FL_ANS_TOO_LONG) {
+        answer_too_long(node, p, &command->terms);
+    } else if (p->type == FL_REQ_EXTEND_LEASE) {
+        answer_outcome(node, p, effect, effect->answer);
     } else if (p->type == FL_REQ_ACQUIRE) {
         answer_acquire(node, p, effect);
     } else if (p->type == FL_REQ_OPEN_SESSION) {
@@ -399,7 +442,10 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
         struct fl_reply reply = fl_node__reply_to(node, p, effect->answer);
 
         reply.token = effect->token;
-        fl_node__answer(node, p, &reply);
+        if (p->type == FL_REQ_FORCE_RELEASE)
+            fl_node__answer_forced(node, p, &reply, effect->is_lease);
+        else
+            fl_node__answer(node, p, &reply);
     }
 }
 
@@ -414,15 +460,8 @@ static void on_grant(struct fl_node *node, const struct fl_effect *effect)
 {
     struct pending *p;
 
-    while ((p = waiter_of(node, effect)) != NULL) {
-        struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_GRANTED);
-
-        reply.token = effect->token;
-        reply.mode = effect->mode;
-        reply.limit = effect->limit;
-        reply.ttl_ms = ttl_of(node, effect->session);
-        fl_node__answer(node, p, &reply);
-    }
+    while ((p = waiter_of(node, effect)) != NULL)
+        answer_outcome(node, p, effect, FL_ANS_GRANTED);
     if (effect->waiters > 0)
         push_effect(node, effect, FL_PUSH_CONTENDED);
 }
@@ -443,9 +482,10 @@ static void on_wait_end(struct fl_node *node, const struct fl_effect *effect)
             fl_node__answer_plain(node, p, FL_ANS_SESSION_NOT_FOUND);
             break;
         default:
-            fl_node__answer_plain(node, p,
-                                  effect->answer == FL_ANS_NAME_MOVING ? FL_ANS_NAME_MOVING
-                                                                       : FL_ANS_CANCELLED);
+            if (effect->answer != FL_ANS_OK)
+                answer_outcome(node, p, effect, effect->answer);
+            else
+                fl_node__answer_plain(node, p, FL_ANS_CANCELLED);
             break;
         }
     }
@@ -513,33 +553,13 @@ void fl_node__on_effect(void *ctx, const struct fl_effect *effect)
 
 /* --- After the entry was applied --- */
 
-struct oldest {
-    const struct fl_node *node;
-    struct fl_reply *reply;
-};
-
-static void set_oldest_holder(void *ctx, const struct fl_request_info *info)
-{
-    struct oldest *oldest = ctx;
-
-    oldest->reply->mode = info->mode;
-    oldest->reply->limit = info->limit;
-    oldest->reply->holder_client = info->client;
-    oldest->reply->holder_token = info->token;
-    oldest->reply->holder_for_ms = fl_node__since_ms(oldest->node, info->since_ms);
-}
-
 static void answer_timed_out(struct fl_node *node, struct pending *p)
 {
     struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_TIMED_OUT);
-    struct oldest oldest = {node, &reply};
     struct fl_str name = {(const char *)p->message, p->message_len};
 
-    fl_machine_page_claims(node->machine, name, FL_HOLDERS, 1, NULL, set_oldest_holder, &oldest);
-    if (!p->may_read)
-        reply.holder_client = (struct fl_str){NULL, 0};
     reply.ttl_ms = ttl_of(node, p->session);
-    fl_node__answer(node, p, &reply);
+    fl_node__answer_busy(node, p, &reply, name);
 }
 
 static void answer_denied(struct fl_node *node, struct pending *p)
@@ -548,11 +568,9 @@ static void answer_denied(struct fl_node *node, struct pending *p)
         .type = p->type,
         .tag = p->tag,
         .name = {(const char *)p->message, p->message_len},
+        .identity = fl_machine_session_owner(node->machine, p->session),
     };
-    struct fl_session_info info;
 
-    if (fl_machine_session(node->machine, p->session, &info))
-        request.identity = info.owner;
     fl_node__deny(node, p->link, &request, FL_RIGHT_ACQUIRE);
     fl_node__pending_free(node, p);
 }

@@ -31,6 +31,8 @@ void fl_node__deny(struct fl_node *node, struct link *link, const struct fl_requ
     struct fl_str name = right != FL_RIGHT_ADMIN ? request->name : FL_STR("");
     char text[FL_MISSING_RULE_BYTES];
 
+    if (request->terms.also.len != 0)
+        name = fl_call_denied_name(fl_machine_rules(node->machine), request, right);
     fl_missing_rule(request->identity, right, name, text);
     refuse_access(node, link, request, name.len != 0 ? "name" : "", text);
 }
@@ -260,6 +262,10 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
     const char *why = NULL, *field = fl_command_fault(command, &why);
     struct pending *p;
 
+    if (field == NULL && fl_node__level(node) < 2) {
+        field = fl_command_beyond_level_1(command);
+        why = "needs format level 2: upgrade all nodes first";
+    }
     if (field != NULL) {
         fl_node__refuse_invalid(node, link, request, field, why);
         return;
@@ -274,8 +280,9 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
     if (fl_node__lacks_standing(node, link, request) || is_refused(node, link, request))
         return;
     p = fl_node__pending_new(node, link, request);
-    p->may_read = request->type == FL_REQ_ACQUIRE &&
-                  fl_node__may_read(node, request->identity, request->name);
+    p->may_read =
+        request->type == FL_REQ_ACQUIRE &&
+        fl_call_denied_name(fl_machine_rules(node->machine), request, FL_RIGHT_READ).len == 0;
     fl_node__batch_add(node, command, p);
     if (fl_call_has(request->type, FL_CALL_GRANTS))
         fl_node__quotas_reserve(node, p->batch);
@@ -293,7 +300,7 @@ FL_SERVE(submit)
         .mode = request->mode,
         .limit = request->limit,
         .wait_ms = request->wait_ms,
-        .min_hold_ms = request->min_hold_ms,
+        .terms = request->terms,
         .abandon = request->abandon,
         .call_id = request->call_id,
         .client = request->client,
@@ -303,11 +310,26 @@ FL_SERVE(submit)
         .rules = request->rules,
     };
 
-    if (request->type == FL_REQ_OPEN_SESSION)
+    if (request->type == FL_REQ_OPEN_SESSION || request->terms.lease_ms != 0 ||
+        command.type >= FL_CMD_EXTEND_LEASE)
         command.owner = request->identity;
     if (request->type == FL_REQ_ACQUIRE)
         fl_node__call_repeated(node, request);
     fl_node__submit_command(node, link, request, &command);
+}
+
+/* The state remembers the release of an unknown ID: only for callers that could take a lease. */
+FL_SERVE(release_lease)
+{
+    struct fl_reply unknown = {
+        .tag = request->tag, .request_type = request->type, .answer = FL_ANS_LEASE_NOT_FOUND};
+
+    if (fl_machine_has_request(node->machine, request->session, FL_LEASE_REQUEST_ID) ||
+        (node->refusal == FL_REPLY_ANSWER &&
+         fl_rules_know(fl_machine_rules(node->machine), request->identity, FL_RIGHT_ACQUIRE)))
+        fl_node__submit(node, link, request);
+    else
+        fl_node__send_reply(node, link, &unknown);
 }
 
 FL_SERVE(force_release)
@@ -364,7 +386,6 @@ FL_SERVE(keep_alive)
     struct pending *p = fl_node__pending_new(node, link, request);
     struct live_session *live = fl_node__live_session(node, request->session);
 
-    p->received_ms = node->now_ms;
     if (!node->is_ready) /* start its confirmation now, and check the session's owner later */
         keep_frame(p, request);
     if (live != NULL) {

@@ -51,8 +51,8 @@ struct change {
     struct fl_session_id session;
     fl_token token;
     uint8_t mode, cause, granted;
-    uint16_t name_len;
-    char name[];
+    uint16_t name_len, value_len;
+    char name[]; /* then the value */
 };
 
 _Static_assert(FL_NAME_MAX <= UINT16_MAX, "the length of a name fits a change");
@@ -127,9 +127,9 @@ void fl_node__watches_deinit(struct fl_node *node)
 
 /* --- The ring --- */
 
-static size_t size_of_change(size_t name_len)
+static size_t size_of_change(size_t texts_len)
 {
-    size_t size = sizeof(struct change) + name_len;
+    size_t size = sizeof(struct change) + texts_len;
 
     return (size + _Alignof(struct change) - 1) & ~(_Alignof(struct change) - 1);
 }
@@ -155,7 +155,8 @@ static struct watch_chunk *chunk_for(struct watches *watches, size_t size)
 void fl_node__watch_record(struct fl_node *node, const struct fl_effect *effect)
 {
     struct watches *watches = &node->watches;
-    size_t size = size_of_change(effect->name.len);
+    size_t value_len = effect->type == FL_EFF_GRANT ? effect->value.len : 0;
+    size_t size = size_of_change(effect->name.len + value_len);
     struct watch_chunk *chunk = chunk_for(watches, size);
     struct change *change = (struct change *)(void *)(chunk->bytes + chunk->used);
 
@@ -167,8 +168,11 @@ void fl_node__watch_record(struct fl_node *node, const struct fl_effect *effect)
         .cause = (uint8_t)effect->cause,
         .granted = effect->type == FL_EFF_GRANT,
         .name_len = (uint16_t)effect->name.len,
+        .value_len = (uint16_t)value_len,
     };
     memcpy(change->name, effect->name.data, effect->name.len);
+    if (value_len != 0)
+        memcpy(change->name + change->name_len, effect->value.data, value_len);
     chunk->used += size;
     chunk->n_changes++;
     chunk->last_index = effect->index;
@@ -216,7 +220,7 @@ static const struct change *next_change(struct watch_chunk **chunk, uint64_t *po
     if (*position == (*chunk)->begin + (*chunk)->used)
         *chunk = (*chunk)->next;
     change = (const struct change *)(const void *)((*chunk)->bytes + (*position - (*chunk)->begin));
-    *position += size_of_change(change->name_len);
+    *position += size_of_change((size_t)change->name_len + change->value_len);
     return change;
 }
 
@@ -318,8 +322,11 @@ static struct fl_str client_of(const struct fl_node *node, struct fl_session_id 
     return info.client;
 }
 
-static void send_event(struct fl_node *node, struct watch *watch, const struct fl_push *push)
+static void send_event(struct fl_node *node, struct watch *watch, struct fl_push *push)
 {
+    if (push->value.len != 0 &&
+        (!watch->link->knows_level_2 || !fl_node__may_read(node, watch->identity, push->name)))
+        push->value.len = 0;
     watch->credit--;
     fl_node__send_push(node, watch->link, push);
 }
@@ -337,6 +344,7 @@ static void send_change(struct fl_node *node, struct watch *watch, const struct 
         .mode = (enum fl_mode)change->mode,
         .cause = (enum fl_cause)change->cause,
         .granted = change->granted,
+        .value = {change->name + change->name_len, change->value_len},
     };
 
     send_event(node, watch, &push);
@@ -392,6 +400,7 @@ static void send_holder(void *ctx, const struct fl_request_info *info)
         .mode = info->mode,
         .granted = true,
         .present = true,
+        .value = info->value,
     };
 
     send_event(present->node, present->watch, &push);

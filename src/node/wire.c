@@ -97,6 +97,8 @@ Fencelock__V1__Cause fl_wire_cause(enum fl_cause cause)
         return FENCELOCK__V1__CAUSE__SESSION_ENDED;
     case FL_CAUSE_FORCED:
         return FENCELOCK__V1__CAUSE__FORCE_RELEASED;
+    case FL_CAUSE_SUPERSEDED:
+        return FENCELOCK__V1__CAUSE__SUPERSEDED;
     case FL_CAUSE_FORGOTTEN:
         return FENCELOCK__V1__CAUSE__FORGOTTEN;
     case FL_CAUSE_DENIED: /* only for waits, which have their own answer */

@@ -28,6 +28,15 @@ struct fl_str fl_wire_packed(struct fl_arena *arena, const ProtobufCMessage *mes
     Fencelock__V1__##TYPE *var = fl_arena_alloc((arena), sizeof *var);                             \
     *var = (Fencelock__V1__##TYPE)FENCELOCK__V1__##INIT##__INIT
 
+/* Copies `has_slot` and `slot` into a message. `CASE` is the message's name in its constants. */
+#define FL_WIRE_SLOT(message, CASE, from)                                                          \
+    do {                                                                                           \
+        if ((from)->has_slot) {                                                                    \
+            (message)->has_slot_case = FENCELOCK__V1__##CASE##__HAS_SLOT_SLOT;                     \
+            (message)->slot = (from)->slot;                                                        \
+        }                                                                                          \
+    } while (0)
+
 /* Convert types of core/types.h. */
 char *fl_wire_session(struct fl_arena *arena, struct fl_session_id id);
 _Static_assert((int)FL_MODE_NONE == FENCELOCK__V1__MODE__MODE_UNSPECIFIED &&

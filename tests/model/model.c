@@ -550,7 +550,7 @@ static void acquire(struct model *m, struct session *s, const struct fl_command 
                             .call_id = c->call_id,
                             .since_ms = m->now_ms,
                             .deadline_ms = m->now_ms + c->wait_ms,
-                            .min_hold_ms = c->min_hold_ms,
+                            .min_hold_ms = c->terms.min_hold_ms,
                             .name = text_of(c->name),
                             .mode = c->mode,
                             .limit = c->limit};
@@ -906,16 +906,15 @@ static void describe_claims(const struct model *m, struct fl_buf *text, struct f
 
     while ((c = session != NULL ? next_of_session(m, session, waits, at)
                                 : next_claim(m, name, waits, at)) != NULL) {
-        struct fl_request_info info = {c->session->id,
-                                       str(&c->session->client),
-                                       str(&c->name),
-                                       c->request,
-                                       c->call_id,
-                                       c->mode,
-                                       waits ? 0 : c->order,
-                                       c->since_ms,
-                                       waits ? c->deadline_ms : 0,
-                                       0};
+        struct fl_request_info info = {.session = c->session->id,
+                                       .client = str(&c->session->client),
+                                       .name = str(&c->name),
+                                       .request_id = c->request,
+                                       .call_id = c->call_id,
+                                       .mode = c->mode,
+                                       .token = waits ? 0 : c->order,
+                                       .since_ms = c->since_ms,
+                                       .deadline_ms = waits ? c->deadline_ms : 0};
 
         at = c->order;
         if (c->session->dead)

@@ -77,7 +77,7 @@ static struct fl_command some_command(struct fl_random *random, fl_token last,
         c.mode = (enum fl_mode)fl_random_between(random, FL_MODE_EXCLUSIVE, FL_MODE_COUNTED);
         c.limit = c.mode == FL_MODE_COUNTED ? (uint32_t)fl_random_between(random, 1, 3) : 0;
         c.wait_ms = fl_random_chance(random, 1, 3) ? 0 : (uint32_t)fl_random_below(random, 150);
-        c.min_hold_ms = fl_random_chance(random, 1, 8) ? 60 : 0;
+        c.terms.min_hold_ms = fl_random_chance(random, 1, 8) ? 60 : 0;
         c.call_id = (uint16_t)fl_random_below(random, 3);
         break;
     case FL_CMD_RELEASE:

@@ -56,7 +56,7 @@ static const struct {
       .mode = FL_MODE_COUNTED,
       .limit = 200,
       .wait_ms = 30000,
-      .min_hold_ms = 300000}},
+      .terms.min_hold_ms = 300000}},
     {"command-release",
      {.type = FL_CMD_RELEASE, .session = ONE, .name = {"jobs/1", 6}, .token = FL_TOKEN_MAX}},
     {"command-cancel",
@@ -267,7 +267,7 @@ TEST(commands_are_read_from_the_golden_files)
         assert_int_equal(got->mode, want->mode);
         assert_int_equal(got->limit, want->limit);
         assert_int_equal(got->wait_ms, want->wait_ms);
-        assert_int_equal(got->min_hold_ms, want->min_hold_ms);
+        assert_int_equal(got->terms.min_hold_ms, want->terms.min_hold_ms);
         assert_int_equal(got->abandon, want->abandon);
         assert_int_equal(got->call_id, want->call_id);
         assert_true(fl_str_equal(got->client, want->client));

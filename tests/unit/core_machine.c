@@ -408,7 +408,7 @@ static void acquire_closed(struct story *s, char c, uint32_t wait_ms, uint32_t m
                                .name = FL_STR("L"),
                                .mode = FL_MODE_EXCLUSIVE,
                                .wait_ms = wait_ms,
-                               .min_hold_ms = min_hold_ms});
+                               .terms.min_hold_ms = min_hold_ms});
 }
 
 /* A cron job on several hosts, whose clocks differ. */
@@ -444,7 +444,7 @@ static struct fl_command random_command(struct fl_random *random, fl_token last)
         .token = 1 + fl_random_below(random, last + 1),
         .ttl_ms = 1000,
         .lock_delay_ms = fl_random_chance(random, 1, 4) ? 50 : 0,
-        .min_hold_ms = fl_random_chance(random, 1, 4) ? 50 : 0,
+        .terms.min_hold_ms = fl_random_chance(random, 1, 4) ? 50 : 0,
         .term = 1,
         .client = FL_STR("c"),
         .reason = FL_STR("r"),

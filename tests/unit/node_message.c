@@ -23,7 +23,7 @@ static struct fl_request full_request(enum fl_request_type type)
         .mode = FL_MODE_COUNTED,
         .limit = FL_LIMIT_MAX,
         .wait_ms = UINT32_MAX,
-        .min_hold_ms = UINT32_MAX,
+        .terms.min_hold_ms = 600000,
         .ttl_ms = 10000,
         .lock_delay_ms = 15000,
         .abandon = true,
@@ -80,7 +80,7 @@ TEST_WITH(requests_about_names_arrive_as_sent, struct fl_buf *buf)
 
     assert_true(fl_session_id_equal(q.session, SESSION));
     assert_true(q.request_id == UINT64_MAX && q.wait_ms == UINT32_MAX &&
-                q.min_hold_ms == UINT32_MAX);
+                q.terms.min_hold_ms == 600000);
     assert_str(q.name, "invoice/INV-55102");
     assert_true(q.mode == FL_MODE_COUNTED && q.limit == FL_LIMIT_MAX && q.call_id == 0xfe01);
     fl_buf_clear(buf);
@@ -127,7 +127,7 @@ TEST_WITH(the_bytes_of_an_acquire_do_not_change, struct fl_buf *buf)
                            .name = FL_STR("a/b"),
                            .mode = FL_MODE_SHARED,
                            .wait_ms = 5000,
-                           .min_hold_ms = 7,
+                           .terms.min_hold_ms = 7,
                            .call_id = 0xfe01};
 
     fl_request_encode(buf, &q);

@@ -626,9 +626,9 @@ TEST_WITH(a_wait_ends_at_the_same_time_under_any_leader, struct rig *rig)
     rig_acquire(rig, 1, 1, "x", 0);
     rig_acquire(rig, 2, 1, "x", 3000);
     rig_settle(rig);
-    rig_pass(rig, 1000); /* nothing is written meanwhile */
+    rig_pass(rig, 900); /* nothing is written meanwhile */
     rig_follow(rig);
-    rig_pass(rig, 500);
+    rig_pass(rig, 600);
     rig_lead(rig);
     tag = rig_acquire(rig, 2, 1, "x", 3000); /* the gateway asks again */
     rig_live(rig, 1350);
@@ -666,7 +666,7 @@ TEST_WITH(an_election_adds_nothing_to_a_wait, struct rig *rig)
 
 /* --- Rest --- */
 
-/* C74: no entries, rounds or frames until a wait is due. */
+/* C74: until a wait is due, no rounds or frames, and one entry a second for log time. */
 TEST_WITH(waiters_cause_no_work, struct rig *rig)
 {
     uint64_t last, round;
@@ -684,7 +684,23 @@ TEST_WITH(waiters_cause_no_work, struct rig *rig)
     round = rig->round;
     n_frames = rig->n_frames;
     rig_live(rig, 8000);
-    assert_true(rig->last == last && rig->round == round && rig->n_frames == n_frames);
+    assert_true(rig->last == last + 8 && rig->round == round && rig->n_frames == n_frames);
+}
+
+TEST_WITH(log_time_is_written_each_minute_while_a_lock_is_held, struct rig *rig)
+{
+    fl_token token;
+    uint64_t last;
+
+    rig_lead(rig);
+    rig_open(rig, 1, FL_TTL_MS_MAX);
+    token = rig_hold(rig, 1, "x");
+    last = rig->last;
+    rig_live(rig, 130000);
+    assert_int_equal(rig->last, last + 2);
+    rig_release(rig, "x", token);
+    rig_live(rig, 130000);
+    assert_int_equal(rig->last, last + 3);
 }
 
 SEEDED_BUGS(FL_BUG_NODE_ACK_WITHOUT_CONFIRM, FL_BUG_NODE_CONFIRM_BEGUN_BEFORE_RECEIPT,

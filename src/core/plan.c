@@ -1,0 +1,126 @@
+/* What the state allows a request: how far it gets through its names, or why it is refused. */
+#include "core/internal.h"
+
+/* Exclusive and shared requests can use the same name in turn. Counted requests need the same
+ * limit. The first request sets the kind of the name, until the name is idle. */
+static bool is_other_kind(const struct fl_machine *m, const struct lock *lock, uint32_t limit)
+{
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+    bool is_used = lock->holders != 0 || (queue != NULL && queue->n_waiters + queue->n_blocks != 0);
+
+    return is_used && (queue != NULL ? queue->limit : 0) != limit;
+}
+
+/* Above this many holds of the session and holders of the name, a wait for the session's own lock
+ * is not detected: then it ends at its deadline. */
+#define OWN_HOLDS_WALK_MAX 4096
+
+/* Whether this session holds the name in another mode: it would wait for itself. Walks the shorter
+ * of the two lists. */
+static bool holds_in_other_mode(const struct fl_machine *m, const struct session *session,
+                                fl_handle lock_handle, enum fl_mode mode)
+{
+    const struct lock *lock = fl_lock_at(m, lock_handle);
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+    uint32_t n_holders = queue != NULL ? queue->n_holders : 1;
+    bool by_session = session->n_holds < n_holders;
+    enum ring ring = by_session ? IN_SESSION : IN_LOCK;
+    fl_handle head = by_session ? session->holds : lock->holders;
+
+    if (lock->holders == 0 || fl_lock_mode(m, lock) == mode ||
+        (by_session ? session->n_holds : n_holders) > OWN_HOLDS_WALK_MAX)
+        return false;
+    for (fl_handle at = head; at != 0; at = fl_ring_next(m, ring, head, at)) {
+        const struct claim *claim = fl_claim_at(m, at);
+
+        if (claim->lock == lock_handle && claim->session == session->place)
+            return true;
+    }
+    return false;
+}
+
+bool fl_plan_is_split(const struct fl_machine *m, struct plan *plan)
+{
+    for (plan->stop = 1; plan->stop < plan->n; plan->stop++)
+        if (fl_machine_home(m, plan->parts[plan->stop].name) !=
+            fl_machine_home(m, plan->parts[0].name))
+            return true;
+    return false;
+}
+
+static enum fl_answer check_homes(const struct fl_machine *m, struct plan *plan)
+{
+    if (fl_plan_is_split(m, plan))
+        return FL_ANS_SET_SPLIT;
+    for (plan->stop = plan->first; plan->stop < plan->n; plan->stop++) {
+        const struct fl_part *part = &plan->parts[plan->stop];
+        fl_handle lock = plan->locks[plan->stop];
+        enum fl_answer what = fl_machine__refuse_home(m, part->name, lock != 0);
+
+        if (lock != 0 && fl_machine__is_draining(m, part->name) &&
+            fl_lock_admits(m, fl_lock_at(m, lock), part->mode))
+            return FL_ANS_NAME_MOVING;
+        if (what != FL_ANS_OK)
+            return what;
+    }
+    return FL_ANS_OK;
+}
+
+static bool has_conflict(const struct fl_machine *m, const struct session *session,
+                         struct plan *plan)
+{
+    for (plan->stop = plan->first; plan->stop < plan->n; plan->stop++) {
+        const struct fl_part *part = &plan->parts[plan->stop];
+        fl_handle lock = plan->locks[plan->stop];
+
+        if (lock != 0 && (is_other_kind(m, fl_lock_at(m, lock), part->limit) ||
+                          holds_in_other_mode(m, session, lock, part->mode)))
+            return true;
+    }
+    return false;
+}
+
+static bool is_busy(const struct fl_machine *m, fl_handle handle, enum fl_mode mode, fl_handle wait)
+{
+    const struct lock *lock = fl_lock_at(m, handle);
+    const struct lock_queue *queue = fl_lock_queue(m, lock);
+    bool must_queue = queue != NULL && queue->waiters != 0 && queue->waiters != wait;
+
+    return must_queue || !fl_lock_admits(m, lock, mode);
+}
+
+enum fl_answer fl_plan_check(const struct fl_machine *m, const struct session *session,
+                             struct plan *plan, fl_handle wait)
+{
+    enum fl_answer what;
+
+    for (plan->stop = 0; plan->stop < plan->n; plan->stop++) {
+        plan->locks[plan->stop] = fl_name_find(m, plan->parts[plan->stop].name);
+        if (!fl_session_may_take(m, session, plan->parts[plan->stop].name))
+            return FL_ANS_DENIED;
+    }
+    what = m->placed.table != NULL ? check_homes(m, plan) : FL_ANS_OK;
+    if (what != FL_ANS_OK)
+        return what;
+    plan->stop = plan->first;
+    if (m->token + plan->n > FL_TOKEN_MAX)
+        return FL_ANS_TOKENS_EXHAUSTED;
+    if (has_conflict(m, session, plan))
+        return FL_ANS_MODE_CONFLICT;
+    for (plan->stop = plan->first; plan->stop < plan->n; plan->stop++) {
+        fl_handle lock = plan->locks[plan->stop];
+
+        if (lock != 0 && is_busy(m, lock, plan->parts[plan->stop].mode, wait))
+            break;
+    }
+    return FL_ANS_OK;
+}
+
+fl_handle fl_plan_lock(struct fl_machine *m, const struct plan *plan, unsigned i)
+{
+    fl_handle lock = plan->locks[i] != 0 ? plan->locks[i] : fl_name_add(m, plan->parts[i].name);
+
+    if (plan->parts[i].limit != 0)
+        fl_name_need_queue(m, lock)->limit = plan->parts[i].limit;
+    return lock;
+}

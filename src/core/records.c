@@ -1,0 +1,197 @@
+#include "core/records.h"
+
+#include "base/error.h"
+
+void fl_due_save(struct fl_buf *buf, const struct due *due)
+{
+    fl_buf_put_varint(buf, due->node.key);
+    fl_buf_put_varint(buf, due->seq);
+}
+
+struct due *fl_due_load(struct fl_machine *m, struct fl_reader *r, fl_handle owner,
+                        enum due_kind kind)
+{
+    uint64_t at_ms = fl_reader_varint(r), seq = fl_reader_varint(r);
+
+    r->failed |= seq >= m->next_seq;
+    return fl_due_new(m, owner, kind, at_ms, seq);
+}
+
+static uint32_t load_slot(struct fl_machine *m, struct fl_reader *r, fl_handle lock)
+{
+    uint32_t slot = 0;
+
+    fl_codec_varint32(&(struct fl_codec){.from = r}, &slot);
+    r->failed |= !fl_slot_take(m, fl_name_need_queue(m, lock), slot);
+    return slot;
+}
+
+/* --- Extras --- */
+
+void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle handle)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    const struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, claim->lock));
+    const struct extra *extra = fl_extra__find(m, handle);
+    struct fl_terms terms = {
+        .min_hold_ms = extra->min_hold_ms,
+        .newest_only = queue != NULL && queue->newest == handle,
+        .value = fl_extra_value(extra),
+        .also = fl_extra_parts(extra),
+    };
+
+    fl_terms_code(&(struct fl_codec){.to = buf}, &terms);
+    fl_buf_put_varint(buf, extra->terms_hash);
+    if (claim->is_wait)
+        return;
+    if (claim->mode == FL_MODE_COUNTED)
+        fl_buf_put_varint(buf, extra->slot);
+    fl_buf_put_varint(buf, extra->set_token);
+    if (extra->set_token != 0) {
+        fl_buf_put_u8(buf, extra->is_follower);
+        fl_buf_put_u8(buf, extra->is_broken);
+    }
+}
+
+static bool terms_fit(const struct fl_machine *m, const struct claim *claim, struct fl_terms terms)
+{
+    const struct lock *lock = fl_lock_at(m, claim->lock);
+    struct fl_part first = {fl_lock_name(m, lock), FL_MODE_EXCLUSIVE, 0};
+    const char *why;
+
+    if (terms.also.len != 0 &&
+        (!claim->is_wait || !fl_part_next(&terms.also, &first) || terms.also.len == 0))
+        return false;
+    if (terms.newest_only && (!claim->is_wait || fl_lock_queue_at(m, lock->queue)->newest != 0))
+        return false;
+    return terms.lease_ms == 0 && fl_terms_fault(first, 0, &terms, false, &why) == NULL;
+}
+
+int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    struct fl_codec codec = {.from = r};
+    struct fl_terms terms = {0};
+    struct extra *extra;
+    fl_token set_token;
+
+    fl_terms_code(&codec, &terms);
+    if (fl_reader_failed(r) || !terms_fit(m, claim, terms))
+        return FL_E_MALFORMED;
+    extra = fl_extra_add(m, handle, terms.value, terms.also);
+    extra->min_hold_ms = terms.min_hold_ms;
+    extra->terms_hash = fl_reader_varint(r);
+    if (terms.newest_only)
+        fl_name_need_queue(m, claim->lock)->newest = handle;
+    if (claim->is_wait)
+        return fl_reader_failed(r) || extra->terms_hash == 0 ? FL_E_MALFORMED : FL_OK;
+    if (claim->mode == FL_MODE_COUNTED)
+        extra->slot = load_slot(m, r, claim->lock);
+    set_token = fl_reader_varint(r);
+    if (set_token != 0) {
+        fl_claim_join_set(m, handle, set_token, false); /* requests are not indexed yet */
+        fl_codec_bool(&codec, &extra->is_follower);
+        fl_codec_bool(&codec, &extra->is_broken);
+    }
+    return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;
+}
+
+/* --- Blocks --- */
+
+static void save_owner(struct fl_buf *buf, const struct block_owner *owner)
+{
+    const struct client_usage *user = owner->client_usage;
+
+    fl_buf_put_u64(buf, owner->id.high);
+    fl_buf_put_u64(buf, owner->id.low);
+    fl_buf_put_str(buf, (struct fl_str){owner->client, owner->client_len});
+    fl_buf_put_str(buf, (struct fl_str){user->name, user->is_proven ? user->name_len : 0});
+}
+
+void fl_block_save(const struct fl_machine *m, struct fl_buf *buf, const struct block *block,
+                   const uint32_t *order)
+{
+    fl_buf_put_u8(buf, block->kind);
+    fl_buf_put_u8(buf, block->mode);
+    if (block->kind == FL_BLOCK_RESERVED) {
+        fl_buf_put_varint(buf, order[fl_claim_at(m, block->wait)->session]);
+        fl_buf_put_u64(buf, fl_claim_at(m, block->wait)->request_id);
+        return;
+    }
+    save_owner(buf, block->owner);
+    fl_buf_put_varint(buf, block->token);
+    fl_due_save(buf, block->due);
+    if (block->mode == FL_MODE_COUNTED)
+        fl_buf_put_varint(buf, block->slot);
+}
+
+static void load_owner(struct fl_machine *m, struct fl_reader *r, struct block *block)
+{
+    uint64_t high = fl_reader_u64(r), low = fl_reader_u64(r);
+    struct fl_str client = fl_reader_str(r, FL_CLIENT_MAX);
+    struct fl_str identity = fl_reader_str(r, FL_IDENTITY_MAX);
+
+    r->failed |= fl_client_name_fault(client) != NULL || fl_client_name_fault(identity) != NULL;
+    if (!r->failed)
+        fl_block_own(m, block, (struct fl_session_id){high, low}, client, identity);
+}
+
+int fl_block_load(struct fl_machine *m, struct fl_reader *r, fl_handle lock,
+                  struct fl_buf *reservations)
+{
+    uint8_t kind = fl_reader_u8(r), mode = fl_reader_u8(r);
+    struct block *block;
+
+    if (lock == 0 || m->level < 2 || kind == 0 || kind > FL_BLOCK_RESERVED ||
+        mode == FL_MODE_NONE || mode > FL_MODE_COUNTED ||
+        (mode == FL_MODE_COUNTED) != (fl_name_need_queue(m, lock)->limit != 0) ||
+        !fl_lock_has_room(m, fl_lock_at(m, lock), mode))
+        return FL_E_MALFORMED;
+    block = fl_block_new(m, lock, kind, mode);
+    if (kind == FL_BLOCK_RESERVED) {
+        fl_buf_put_u32(reservations, block->self);
+        fl_buf_put_u64(reservations, fl_reader_varint(r));
+        fl_buf_put_u64(reservations, fl_reader_u64(r));
+    } else {
+        load_owner(m, r, block);
+        block->token = fl_reader_varint(r);
+        block->due = fl_due_load(m, r, block->self, DUE_BLOCK);
+        if (mode == FL_MODE_COUNTED)
+            block->slot = load_slot(m, r, lock);
+    }
+    return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;
+}
+
+/* --- After the last record --- */
+
+static bool link_reservation(struct fl_machine *m, struct fl_reader *r)
+{
+    struct block *block = fl_slab_at(&m->blocks, fl_reader_u32(r));
+    uint64_t place = fl_reader_u64(r), request_id = fl_reader_u64(r);
+
+    block->wait = place < m->n_places ? fl_claim_find(m, m->sessions[place], request_id) : 0;
+    if (block->wait == 0 || fl_extra_parts(fl_extra(m, block->wait)).len == 0)
+        return false;
+    fl_list_append(&fl_extra__find(m, block->wait)->reserved, &block->in_owner);
+    return true;
+}
+
+bool fl_records_link(struct fl_machine *m, const struct fl_buf *reservations)
+{
+    struct fl_reader r = fl_reader_from(reservations->data, reservations->len);
+    size_t cursor = 0;
+
+    while (fl_reader_left(&r) != 0)
+        if (!link_reservation(m, &r))
+            return false;
+    for (const struct extra *extra; (extra = fl_map_next(&m->extras, &cursor)) != NULL;) {
+        if (fl_claim_is_of_set(m, extra->claim) && !fl_set_is_in_order(m, extra->claim))
+            return false;
+        if (extra->parts_len != 0)
+            fl_usage_count_set(m, extra->claim, 1);
+    }
+    for (uint32_t i = 0; i < m->n_places; i++)
+        if (m->sessions[i]->is_lease && !fl_lease_is_valid(m, m->sessions[i]))
+            return false;
+    return true;
+}

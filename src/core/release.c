@@ -1,0 +1,187 @@
+/* Ends holds and waits at the word of a client or an operator. */
+#include "core/internal.h"
+
+static void end_hold(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
+                     const struct fl_command *command)
+{
+    struct fl_effect effect = {.type = FL_EFF_HOLD_END, .cause = cause};
+
+    fl_effect_fill(m, claim, &effect);
+    if (command != NULL) {
+        effect.actor = command->actor;
+        effect.reason = command->reason;
+    }
+    fl_machine_emit(m, &effect);
+    fl_block_leave(m, claim, cause, 0);
+    fl_claim_end(m, claim, FL_ANS_ENDED, cause);
+}
+
+fl_handle fl_machine__end_holds(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
+                                const struct fl_command *command)
+{
+    for (;;) {
+        fl_handle lock = fl_claim_at(m, claim)->lock, next = fl_claim_follower(m, claim);
+
+        end_hold(m, claim, cause, command);
+        if (next == 0)
+            return lock;
+        fl_lock_wake(m, lock);
+        claim = next;
+    }
+}
+
+/* The hold of a set on this lock; 0: none. */
+static fl_handle hold_on(const struct fl_machine *m, fl_handle set, fl_handle lock)
+{
+    while (set != 0 && fl_claim_at(m, set)->lock != lock)
+        set = fl_claim_follower(m, set);
+    return set;
+}
+
+/* Finds the session's live hold of a single name with that token; `session` NULL: of any session.
+ */
+static fl_handle find_hold(const struct fl_machine *m, fl_handle lock_handle, fl_token token,
+                           const struct session *session)
+{
+    const struct lock *lock = fl_lock_at(m, lock_handle);
+    bool is_exclusive = fl_lock_mode(m, lock) == FL_MODE_EXCLUSIVE;
+    fl_handle handle = is_exclusive ? lock->holders : fl_claim_by_token(m, token);
+    const struct claim *claim = handle != 0 ? fl_claim_at(m, handle) : NULL;
+
+    if (claim == NULL || claim->lock != lock_handle || fl_claim_is_dead(m, claim) ||
+        fl_claim_is_of_set(m, handle) || (session != NULL && fl_claim_session(m, claim) != session))
+        return 0;
+    return claim->token == token ? handle : 0;
+}
+
+/* The token of the name's newest live holder. 0: no holder, or all that were checked are dead. */
+static fl_token current_token(const struct fl_machine *m, fl_handle lock_handle)
+{
+    fl_handle head = lock_handle != 0 ? fl_lock_at(m, lock_handle)->holders : 0, at = head;
+
+    for (uint32_t scans = m->holder_scan_max; head != 0 && scans != 0; scans--) {
+        const struct claim *claim;
+
+        at = fl_claim_at(m, at)->lock_prev; /* `prev` of the oldest is the newest */
+        claim = fl_claim_at(m, at);
+        if (!fl_claim_is_dead(m, claim))
+            return fl_claim_token(m, at);
+        if (at == head)
+            break;
+    }
+    return 0;
+}
+
+static bool was_released(const struct session *session, const struct fl_command *command)
+{
+    uint64_t name_hash = fl_name_stable_hash(command->name);
+
+    for (uint32_t i = 0; i < session->n_finished; i++) {
+        const struct finished *finished = fl_session_finished_at(session, i);
+
+        if (finished->was_released && finished->token == command->token &&
+            (finished->name_hash == name_hash || finished->mode == FL_MODE_NONE))
+            return true;
+    }
+    return false;
+}
+
+/* The holder of a broken set may name the lock that it has lost. */
+static fl_handle find_own_set(const struct fl_machine *m, fl_handle lock, fl_token token,
+                              const struct session *session)
+{
+    fl_handle set = fl_set_find(m, token);
+
+    if (set == 0 || fl_claim_at(m, set)->session != session->place)
+        return 0;
+    return fl_extra(m, set)->is_broken || hold_on(m, set, lock) != 0 ? set : 0;
+}
+
+void fl_machine__release(struct fl_machine *m, const struct fl_command *command)
+{
+    const struct session *session = fl_session_find(m, command->session);
+    fl_handle lock = fl_name_find(m, command->name), hold;
+
+    if (session == NULL) {
+        fl_machine_answer(m, command, FL_ANS_SESSION_NOT_FOUND);
+        return;
+    }
+    hold = lock != 0 ? find_hold(m, lock, command->token, session) : 0;
+    if (hold == 0)
+        hold = find_own_set(m, lock, command->token, session);
+    if (hold != 0) {
+        lock = fl_machine__end_holds(m, hold, FL_CAUSE_RELEASED, command);
+        fl_machine_answer(m, command, FL_ANS_OK);
+        fl_lock_grant_waiters(m, lock);
+    } else if (was_released(session, command)) {
+        fl_machine_answer(m, command, FL_ANS_OK);
+    } else {
+        fl_machine_answer_token(m, command, FL_ANS_STALE_TOKEN, current_token(m, lock));
+    }
+}
+
+/* The other names of a set stay held: their holder may still be writing. */
+void fl_machine__force_release(struct fl_machine *m, const struct fl_command *command)
+{
+    struct fl_effect done = {.type = FL_EFF_ANSWER, .answer = FL_ANS_OK, .name = command->name};
+    fl_handle lock = fl_name_find(m, command->name), set = fl_set_find(m, command->token);
+    fl_handle hold =
+        lock != 0 && set == 0 ? find_hold(m, lock, command->token, NULL) : hold_on(m, set, lock);
+    struct block *block = lock != 0 && hold == 0 ? fl_block_find(m, lock, command->token) : NULL;
+
+    if (hold != 0) {
+        for (; set != 0; set = fl_claim_follower(m, set))
+            fl_extra(m, set)->is_broken = true;
+        done.is_lease = fl_claim_session(m, fl_claim_at(m, hold))->is_lease;
+        end_hold(m, hold, FL_CAUSE_FORCED, command);
+    } else if (block != NULL) {
+        (void)fl_block_free(m, block);
+    } else {
+        fl_machine_answer_token(m, command, FL_ANS_STALE_TOKEN, current_token(m, lock));
+        return;
+    }
+    fl_machine_emit(m, &done);
+    fl_lock_grant_waiters(m, lock);
+}
+
+static void cancel_claim(struct fl_machine *m, const struct fl_command *command, fl_handle handle)
+{
+    const struct claim *claim = fl_claim_at(m, handle);
+    fl_handle lock = claim->lock;
+
+    if (!claim->is_wait && !command->abandon) {
+        fl_machine_answer_claim(m, handle, 0); /* already granted: the grant stays */
+        return;
+    }
+    if (claim->is_wait) {
+        fl_machine_emit_claim(m, FL_EFF_WAIT_END, handle, FL_CAUSE_CANCELLED);
+        fl_claim_end(m, handle, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
+    } else {
+        lock = fl_machine__end_holds(m, handle, FL_CAUSE_ABANDONED, command);
+    }
+    fl_machine_answer(m, command, FL_ANS_CANCELLED);
+    fl_lock_grant_waiters(m, lock);
+}
+
+/* Remembers the cancelled call, so that copies of it that arrive later are refused. */
+void fl_machine__cancel(struct fl_machine *m, const struct fl_command *command)
+{
+    struct session *session = fl_session_find(m, command->session);
+    struct finished over = {
+        .request_id = command->request_id, .answer = FL_ANS_CANCELLED, .call_id = command->call_id};
+    fl_handle claim;
+
+    if (session == NULL) {
+        fl_machine_answer(m, command, FL_ANS_SESSION_NOT_FOUND);
+        return;
+    }
+    claim = fl_claim_find(m, session, command->request_id);
+    if (claim != 0 &&
+        (command->call_id == 0 || fl_claim_drop_call(m, fl_claim_at(m, claim), command->call_id))) {
+        cancel_claim(m, command, claim);
+        return;
+    }
+    if (fl_session_finished(session, command->request_id, command->call_id) == NULL)
+        fl_session_remember(m, session, &over);
+    fl_machine_answer(m, command, FL_ANS_NOT_WAITING);
+}
