@@ -131,8 +131,9 @@ static void refuse(struct fl_machine *m, struct session *session, const struct f
 static fl_handle newest_waiter(const struct fl_machine *m, fl_handle lock)
 {
     const struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, lock));
+    fl_handle newest = queue != NULL ? queue->newest : 0;
 
-    return queue != NULL ? queue->newest : 0;
+    return newest != 0 && !fl_claim_is_dead(m, fl_claim_at(m, newest)) ? newest : 0;
 }
 
 /* Whether the request has waited in an earlier call: then it is older than all who came since. */

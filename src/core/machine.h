@@ -25,7 +25,7 @@
  *   I9  with a placement table, this cluster is the home of each name that is held or waited for
  *   I10 a waiting set has reserved exactly its names before the one that it waits for
  *   I11 counted holds, and the blocks that they leave, have distinct slots below the limit
- *   I12 a name has at most one waiter with newest_only
+ *   I12 a name has at most one live waiter with newest_only
  *   I13 a lease has one request, and a deadline unless it waits */
 #ifndef FL_CORE_MACHINE_H
 #define FL_CORE_MACHINE_H

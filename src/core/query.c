@@ -263,7 +263,7 @@ static uint32_t count_live(const struct fl_machine *m, fl_handle head, uint32_t 
 static uint64_t blocked_until_ms(const struct fl_machine *m, const struct lock *lock)
 {
     const struct lock_queue *queue = fl_lock_queue(m, lock);
-    uint32_t looks = m->holder_scan_max;
+    uint32_t looks = COUNT_LOOKS;
     uint64_t until_ms = 0;
 
     if (lock->holders != 0 && fl_lock_mode(m, lock) == FL_MODE_EXCLUSIVE) {

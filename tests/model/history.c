@@ -31,6 +31,7 @@ struct history {
     size_t n_granted;
     uint64_t now_ms, arrivals;
     fl_token last_token;
+    struct claim last_hold, last_wait; /* of the last grant: the next may be of the same set */
     const char *fault;
 };
 
@@ -53,9 +54,26 @@ static struct claim *find(struct history *h, const struct fl_effect *e, bool wai
 {
     EACH(c, h->claims)
     if (c->waits == waits && c->session == e->session.low && c->request == e->request_id &&
-        is_on(c, e->name) && (waits || c->token == e->token))
+        is_on(c, e->name) &&
+        (waits ? c->is_dead == (e->cause == FL_CAUSE_CLOSED || e->cause == FL_CAUSE_EXPIRED ||
+                                e->cause == FL_CAUSE_ENDED)
+               : c->token == e->token))
         return c;
     return NULL;
+}
+
+/* A set waits at one of its names. */
+static struct claim *find_live_wait(struct history *h, const struct fl_effect *e)
+{
+    EACH(c, h->claims)
+    if (c->waits && !c->is_dead && c->session == e->session.low && c->request == e->request_id)
+        return c;
+    return NULL;
+}
+
+static int compare_name(const struct claim *c, struct fl_str name)
+{
+    return fl_str_compare((struct fl_str){c->name, c->name_len}, name);
 }
 
 static bool is_open(const struct history *h, uint64_t session)
@@ -139,21 +157,39 @@ static void forget_grants(struct history *h, const struct fl_effect *e, bool of_
 
 static void on_grant(struct history *h, const struct fl_effect *e)
 {
-    struct claim *wait = find(h, e, true);
+    struct claim *wait = find_live_wait(h, e);
+    bool is_same_set = e->token == h->last_token && e->session.low == h->last_hold.session &&
+                       e->request_id == h->last_hold.request &&
+                       compare_name(&h->last_hold, e->name) < 0;
 
-    if (e->token <= h->last_token)
+    if (e->token <= h->last_token && !is_same_set)
         broken(h, "L1: tokens do not rise");
     h->last_token = e->token;
-    if (!is_open(h, e->session.low))
+    if (!e->is_lease && !is_open(h, e->session.low))
         broken(h, "L8: a session that ended was granted");
     if (wait != NULL && wait->deadline_ms <= h->now_ms)
         broken(h, "L8: a wait whose deadline had passed was granted");
     check_exclusion(h, e);
-    check_order(h, e, wait);
-    check_once(h, e);
+    if (!is_same_set)
+        h->last_wait = wait != NULL ? *wait : (struct claim){0};
+    if (compare_name(&h->last_wait, e->name) <= 0) /* else it was reserved */
+        check_order(h, e, is_on(&h->last_wait, e->name) ? &h->last_wait : NULL);
+    if (!is_same_set && !e->is_lease) /* the ID of a lease is forgotten after a while */
+        check_once(h, e);
     if (wait != NULL)
         wait->used = false;
-    add(h, e, false);
+    h->last_hold = *add(h, e, false);
+}
+
+static void on_enqueue(struct history *h, const struct fl_effect *e)
+{
+    struct claim *earlier = find_live_wait(h, e);
+
+    if (earlier != NULL && compare_name(earlier, e->name) >= 0)
+        broken(h, "L10: a request waits twice, or a set takes its names out of order");
+    if (earlier != NULL)
+        earlier->used = false;
+    add(h, e, true);
 }
 
 static void on_session_end(struct history *h, const struct fl_effect *e)
@@ -170,7 +206,7 @@ static void on_session_end(struct history *h, const struct fl_effect *e)
 
 static void on_end(struct history *h, const struct fl_effect *e, bool waits)
 {
-    struct claim *c = find(h, e, waits);
+    struct claim *c = waits && e->answer != FL_ANS_OK ? find_live_wait(h, e) : find(h, e, waits);
 
     if (c == NULL)
         broken(h, waits ? "L4: the end of an unknown wait" : "L4: the end of an unknown hold");
@@ -182,7 +218,7 @@ static void on_end(struct history *h, const struct fl_effect *e, bool waits)
 
 static void on_answer(struct history *h, const struct fl_effect *e)
 {
-    struct claim *wait = e->answer == FL_ANS_QUEUED ? find(h, e, true) : NULL;
+    struct claim *wait = e->answer == FL_ANS_QUEUED ? find_live_wait(h, e) : NULL;
     bool is_held = false;
 
     if (wait != NULL && e->deadline_ms < wait->deadline_ms) /* it was repeated */
@@ -202,7 +238,7 @@ void history_add(struct history *h, const struct fl_effect *e)
         on_grant(h, e);
         break;
     case FL_EFF_ENQUEUE:
-        add(h, e, true);
+        on_enqueue(h, e);
         break;
     case FL_EFF_HOLD_END:
         on_end(h, e, false);

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "base/hash.h"
 #include "trace.h"
 
 #ifndef SESSIONS_MAX     /* small, because tests/explore copies it often */
@@ -12,17 +13,28 @@
 #endif
 #define CLOSINGS_MAX 16
 #define TEXT_MAX     32
+#define PARTS_MAX    4
 
 struct text {
     char data[TEXT_MAX];
     size_t len;
 };
 
+/* What a request asks for. Unused bytes are 0. */
+struct wish {
+    struct part {
+        struct text name;
+        enum fl_mode mode;
+        uint32_t limit;
+    } parts[PARTS_MAX]; /* in byte order */
+    struct text value;
+    uint32_t n, newest_only;
+};
+
 struct past {
     uint64_t request;
-    struct text name; /* empty: cancelled before it arrived */
-    enum fl_mode mode;
-    uint32_t limit;
+    struct text name; /* empty: it was more than a plain lock */
+    uint64_t wish;    /* a hash; 0: cancelled before it arrived */
     enum fl_answer answer;
     fl_token token;
     bool released;
@@ -30,7 +42,8 @@ struct past {
 };
 
 struct session {
-    bool used, dead;
+    bool used, dead, is_lease;
+    uint64_t due_ms, due_order; /* of a lease; order 0: none */
     struct fl_session_id id;
     struct text client, owner;
     uint32_t ttl_ms, delay_ms, silence_ms;
@@ -46,7 +59,7 @@ struct session {
 };
 
 struct claim {
-    bool used, waits;
+    bool used, waits, broken;
     struct session *session;
     uint64_t request, since_ms, deadline_ms;
     uint32_t min_hold_ms;
@@ -54,7 +67,21 @@ struct claim {
     enum fl_mode mode;
     uint32_t limit;
     uint16_t call_id;
-    uint64_t order; /* for holds: the token; for waits: the order of arrival */
+    uint64_t order; /* for holds: a number of the counter; for waits: the order of arrival */
+    fl_token token;
+    uint32_t slot; /* + 1 */
+    uint32_t at;   /* its part; a wait has reserved the earlier ones */
+    struct wish wish;
+};
+
+/* What a hold has left behind. */
+struct block {
+    bool used;
+    struct fl_session_id session;
+    struct part part;
+    fl_token token;
+    uint32_t slot; /* + 1 */
+    uint64_t until_ms, order;
 };
 
 struct closing {
@@ -67,6 +94,11 @@ struct model {
     struct session sessions[SESSIONS_MAX];
     struct claim claims[CLAIMS_MAX];
     struct closing closings[CLOSINGS_MAX];
+    struct block blocks[CLAIMS_MAX];
+    size_t n_claims, n_blocks; /* the rest was never used */
+    uint16_t level;
+    uint32_t lease_max_ms;
+    bool has_deferred;
     uint64_t now_ms, next_order, deaths, grants, rules_serial;
     struct fl_str rules; /* borrowed; the tests use constants */
     fl_token token;
@@ -80,6 +112,11 @@ struct model {
 
 #define EACH(item, array)                                                                          \
     for (__typeof__(&(array)[0]) item = (array); item < (array) + FL_ARRAY_LEN(array); item++)     \
+        if (item->used)
+
+#define EACH_OF(item, m, list)                                                                     \
+    for (__typeof__(&((struct model *)0)->list[0]) item = ((struct model *)(m))->list;             \
+         item < (m)->list + (m)->n_##list; item++)                                                 \
         if (item->used)
 
 static struct fl_str str(const struct text *text)
@@ -102,6 +139,28 @@ static bool is_named(const struct text *text, struct fl_str name)
     return fl_str_equal(str(text), name);
 }
 
+static struct wish wish_of(const struct fl_command *c)
+{
+    struct wish wish = {.value = text_of(c->terms.value), .newest_only = c->terms.newest_only};
+    struct fl_part part = {c->name, c->mode, c->limit};
+    struct fl_str also = c->terms.also;
+
+    do {
+        uint32_t i = wish.n++;
+
+        FL_REQUIRE(i < PARTS_MAX);
+        for (; i > 0 && fl_str_compare(part.name, str(&wish.parts[i - 1].name)) < 0; i--)
+            wish.parts[i] = wish.parts[i - 1];
+        wish.parts[i] = (struct part){text_of(part.name), part.mode, part.limit};
+    } while (fl_part_next(&also, &part));
+    return wish;
+}
+
+static uint64_t hash_of(const struct wish *wish)
+{
+    return fl_hash_siphash((struct fl_hash_key){1, 2}, wish, sizeof *wish);
+}
+
 /* --- Looking --- */
 
 static struct session *session_of(struct model *m, struct fl_session_id id)
@@ -112,12 +171,43 @@ static struct session *session_of(struct model *m, struct fl_session_id id)
     return NULL;
 }
 
+/* Of a set: the first. */
 static struct claim *claim_of(struct model *m, const struct session *session, uint64_t request)
 {
-    EACH(c, m->claims)
-    if (c->session == session && c->request == request)
-        return c;
-    return NULL;
+    struct claim *best = NULL;
+
+    EACH_OF(c, m, claims)
+    if (c->session == session && c->request == request && (best == NULL || c->at < best->at))
+        best = c;
+    return best;
+}
+
+/* Who has a name: holders, blocks and sets that have reserved it. */
+struct use {
+    uint32_t holders, blocks, waiters, limit;
+    enum fl_mode mode;
+};
+
+static struct use use_of(const struct model *m, struct fl_str name)
+{
+    struct use use = {0};
+
+    EACH_OF(c, m, claims)
+    for (uint32_t i = c->waits ? 0 : c->at; i <= c->at; i++) {
+        if (!is_named(&c->wish.parts[i].name, name))
+            continue;
+        *(i < c->at ? &use.blocks : c->waits ? &use.waiters : &use.holders) += 1;
+        use.limit = c->wish.parts[i].limit;
+        if (i < c->at || !c->waits)
+            use.mode = c->wish.parts[i].mode;
+    }
+    EACH_OF(b, m, blocks)
+    if (is_named(&b->part.name, name)) {
+        use.blocks++;
+        use.limit = b->part.limit;
+        use.mode = b->part.mode;
+    }
+    return use;
 }
 
 /* The first holder (or waiter) of the name whose order is above `after`. */
@@ -126,7 +216,7 @@ static struct claim *next_claim(const struct model *m, struct fl_str name, bool 
 {
     struct claim *best = NULL;
 
-    EACH(c, ((struct model *)m)->claims)
+    EACH_OF(c, m, claims)
     if (c->waits == waits && is_named(&c->name, name) && c->order > after &&
         (best == NULL || c->order < best->order))
         best = c;
@@ -138,7 +228,7 @@ static struct claim *next_of_session(const struct model *m, const struct session
 {
     struct claim *best = NULL;
 
-    EACH(c, ((struct model *)m)->claims)
+    EACH_OF(c, m, claims)
     if (c->waits == waits && c->session == session && c->order > after &&
         (best == NULL || c->order < best->order))
         best = c;
@@ -163,7 +253,7 @@ static uint32_t count(const struct model *m, struct fl_str name, bool waits, boo
 {
     uint32_t n = 0;
 
-    EACH(c, ((struct model *)m)->claims)
+    EACH_OF(c, m, claims)
     n += c->waits == waits && is_named(&c->name, name) && (with_dead || !c->session->dead);
     return n;
 }
@@ -217,7 +307,9 @@ static struct fl_effect about(const struct model *m, const struct claim *c)
         .session = c->session->id,
         .request_id = c->request,
         .name = str(&c->name),
-        .token = c->waits ? 0 : c->order,
+        .token = c->token,
+        .value = str(&c->wish.value),
+        .is_lease = c->session->is_lease,
         .mode = c->mode,
         .limit = c->limit,
         .deadline_ms = c->waits ? c->deadline_ms : 0,
@@ -247,41 +339,48 @@ static void answer(struct model *m, const struct fl_command *c, enum fl_answer w
                                .token = token});
 }
 
-static void answer_claim(struct model *m, const struct fl_command *command, const struct claim *c)
+static void answer_claim(struct model *m, const struct claim *c)
 {
     struct fl_effect e = about(m, c);
 
     e.type = FL_EFF_ANSWER;
-    e.name = command->name;
     e.answer = c->waits ? FL_ANS_QUEUED : FL_ANS_GRANTED;
-    EACH(other, m->claims)
+    EACH_OF(other, m, claims)
     e.position += c->waits && other->waits && is_named(&other->name, str(&c->name)) &&
                   other->order < c->order;
     emit(m, e);
 }
 
-static void answer_refused(struct model *m, const struct fl_command *c, enum fl_answer what)
+/* Says who is in the way. */
+static void emit_refusal(struct model *m, struct fl_effect e, struct fl_str name)
 {
-    const struct claim *holder = oldest_live_holder(m, c->name, m->holder_scan_max);
-    const struct claim *any = next_claim(m, c->name, false, 0);
-    struct fl_effect e = {.type = FL_EFF_ANSWER,
-                          .answer = what,
-                          .session = c->session,
-                          .request_id = c->request_id,
-                          .name = c->name,
-                          .waiters = count(m, c->name, true, true)};
+    const struct claim *holder = oldest_live_holder(m, name, m->holder_scan_max);
+    struct use use = use_of(m, name);
 
-    if (any == NULL)
-        any = next_claim(m, c->name, true, 0);
-    if (any != NULL)
-        e.limit = any->limit;
-    if (holder != NULL) {
-        e.mode = holder->mode;
+    e.name = name;
+    if (e.answer != FL_ANS_DENIED) {
+        e.limit = use.limit;
+        e.waiters = use.waiters;
+        if (holder != NULL || use.blocks != 0)
+            e.mode = use.mode;
+    }
+    if (e.answer != FL_ANS_DENIED && holder != NULL) {
         e.holder_client = str(&holder->session->client);
-        e.holder_token = holder->order;
+        e.holder_token = holder->token;
         e.holder_since_ms = holder->since_ms;
     }
     emit(m, e);
+}
+
+static void answer_refused(struct model *m, const struct fl_command *c, enum fl_answer what,
+                           const struct part *part)
+{
+    emit_refusal(m,
+                 (struct fl_effect){.type = FL_EFF_ANSWER,
+                                    .answer = what,
+                                    .session = c->session,
+                                    .request_id = c->request_id},
+                 str(&part->name));
 }
 
 /* --- Ending --- */
@@ -315,25 +414,112 @@ static uint16_t take_further(struct session *s, uint64_t request, uint16_t call)
     return 0;
 }
 
+static void close_name(struct model *m, struct fl_str name, uint64_t until_ms)
+{
+    struct closing *old = closing_of(m, name);
+    uint64_t order = m->next_order++;
+
+    if (old == NULL) {
+        for (old = m->closings; old->used; old++)
+            ;
+    } else if (old->until_ms >= until_ms) {
+        return;
+    }
+    *old = (struct closing){true, text_of(name), until_ms, order};
+}
+
+/* Its waiters get their turn after this command. */
+static void wake(struct model *m, struct fl_str name)
+{
+    if (next_claim(m, name, true, 0) == NULL || closing_of(m, name) != NULL)
+        return;
+    close_name(m, name, m->now_ms);
+    m->has_deferred = true;
+}
+
+static void spend(struct model *m, uint32_t work)
+{
+    m->work_left = m->work_left > work ? m->work_left - work : 0;
+}
+
+static void set_due(struct model *m, struct session *lease, uint64_t due_ms)
+{
+    lease->due_ms = due_ms;
+    if (lease->due_order == 0)
+        lease->due_order = m->next_order++;
+}
+
 static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enum fl_cause cause)
 {
-    bool was_told = then == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED;
-    struct past past = {c->request,
-                        c->name,
-                        c->mode,
-                        c->limit,
-                        then,
-                        c->waits ? 0 : c->order,
-                        cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED,
-                        was_told ? 0 : c->call_id};
+    bool was_told =
+        (then == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED) || then == FL_ANS_SUPERSEDED;
+    bool is_plain = c->wish.n == 1 && c->wish.value.len == 0 && !c->wish.newest_only;
+    struct past past = {.request = c->request,
+                        .name = is_plain ? c->name : text_of(FL_STR("")),
+                        .wish = hash_of(&c->wish),
+                        .answer = then,
+                        .token = c->token,
+                        .released = cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED,
+                        .call = was_told ? 0 : c->call_id};
+    struct claim *rest;
 
+    c->used = false;
+    rest = claim_of(m, c->session, c->request);
+    if (rest != NULL) {
+        rest->call_id = c->at < rest->at ? c->call_id : rest->call_id;
+        return;
+    }
+    if (c->session->is_lease)
+        set_due(m, c->session,
+                (then == FL_ANS_SUPERSEDED ? c->deadline_ms : m->now_ms) + FL_LEASE_REMEMBERED_MS);
     remember(c->session, past);
     while (!c->session->dead && (past.call = take_further(c->session, c->request, 0)) != 0) {
         if (!was_told)
             remember(c->session, past);
     }
-    c->used = false;
+    for (uint32_t i = 0; c->waits && i < c->at; i++) {
+        spend(m, 1);
+        wake(m, str(&c->wish.parts[i].name));
+    }
     forget_if_done(m, c->session);
+}
+
+static void send_away(struct model *m, struct claim *c, enum fl_answer why, const struct part *part)
+{
+    struct fl_effect e = about(m, c);
+
+    e.type = FL_EFF_WAIT_END;
+    e.answer = why;
+    e.cause = why == FL_ANS_SUPERSEDED ? FL_CAUSE_SUPERSEDED
+              : why == FL_ANS_DENIED   ? FL_CAUSE_DENIED
+                                       : FL_CAUSE_CANCELLED;
+    e.waiters--;
+    if (part != NULL)
+        emit_refusal(m, e, str(&part->name));
+    else
+        emit(m, e);
+    end_claim(m, c, why, e.cause);
+}
+
+static void leave_block(struct model *m, const struct claim *c, enum fl_cause cause)
+{
+    uint64_t until_ms = m->now_ms + (cause == FL_CAUSE_EXPIRED ? c->session->delay_ms : 0);
+    struct block *b = m->blocks;
+
+    if ((cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_CLOSED || cause == FL_CAUSE_EXPIRED) &&
+        c->since_ms + c->min_hold_ms > until_ms)
+        until_ms = c->since_ms + c->min_hold_ms;
+    if (until_ms == m->now_ms)
+        return;
+    if (m->level < 2) {
+        close_name(m, str(&c->name), until_ms);
+        return;
+    }
+    while (b->used)
+        FL_REQUIRE(++b < m->blocks + CLAIMS_MAX);
+    m->n_blocks += b == m->blocks + m->n_blocks;
+    *b = (struct block){true,    c->session->id, c->wish.parts[c->at], c->token,
+                        c->slot, until_ms,       m->next_order++};
 }
 
 static void end_wait(struct model *m, struct claim *c, enum fl_answer then, enum fl_cause cause)
@@ -354,58 +540,160 @@ static void end_hold(struct model *m, struct claim *c, enum fl_cause cause,
         e.reason = by->reason;
     }
     emit(m, e);
+    leave_block(m, c, cause);
     end_claim(m, c, FL_ANS_ENDED, cause);
+}
+
+/* Ends all holds of the request. Returns the last name, which the caller hands on. */
+static struct text end_holds(struct model *m, const struct claim *any, enum fl_cause cause,
+                             const struct fl_command *by)
+{
+    for (;;) {
+        struct claim *c = claim_of(m, any->session, any->request);
+
+        end_hold(m, c, cause, by);
+        if (claim_of(m, any->session, any->request) == NULL)
+            return c->name;
+        wake(m, str(&c->name));
+    }
 }
 
 /* --- Granting --- */
 
 static bool admits(const struct model *m, struct fl_str name, enum fl_mode mode)
 {
-    const struct claim *holder = next_claim(m, name, false, 0);
+    struct use use = use_of(m, name);
 
     if (closing_of(m, name) != NULL)
         return false;
-    if (holder == NULL)
+    if (use.holders + use.blocks == 0)
         return true;
-    if (holder->mode != mode || mode == FL_MODE_EXCLUSIVE)
-        return false;
-    return mode == FL_MODE_SHARED || count(m, name, false, true) < holder->limit;
+    return use.mode == mode && (mode == FL_MODE_SHARED || use.holders + use.blocks < use.limit);
 }
 
-static void close_name(struct model *m, struct fl_str name, uint64_t until_ms)
+/* Another limit than the name has, or waiting for a lock of the same session. */
+static bool conflicts(const struct model *m, const struct session *s, const struct part *part)
 {
-    struct closing *old = closing_of(m, name);
-    uint64_t order = m->next_order++;
+    struct use use = use_of(m, str(&part->name));
 
-    if (old == NULL) {
-        for (old = m->closings; old->used; old++)
-            ;
-    } else if (old->until_ms >= until_ms) {
+    EACH_OF(c, m, claims)
+    if (!c->waits && c->session == s && c->mode != part->mode &&
+        is_named(&c->name, str(&part->name)))
+        return true;
+    return use.holders + use.blocks + use.waiters != 0 && use.limit != part->limit;
+}
+
+/* GRANTED, or why not, and because of which part. */
+static enum fl_answer judge(const struct model *m, const struct claim *c, uint32_t *ret_at)
+{
+    const struct part *parts = c->wish.parts;
+
+    for (*ret_at = 0; *ret_at < c->wish.n; ++*ret_at)
+        if (!may_take(m, c->session, str(&parts[*ret_at].name)))
+            return FL_ANS_DENIED;
+    *ret_at = c->at;
+    if (m->token + c->wish.n > FL_TOKEN_MAX)
+        return FL_ANS_TOKENS_EXHAUSTED;
+    for (; *ret_at < c->wish.n; ++*ret_at)
+        if (conflicts(m, c->session, &parts[*ret_at]))
+            return FL_ANS_MODE_CONFLICT;
+    for (*ret_at = c->at; *ret_at < c->wish.n; ++*ret_at) {
+        const struct claim *first = next_claim(m, str(&parts[*ret_at].name), true, 0);
+
+        if ((first != NULL && first != c) ||
+            !admits(m, str(&parts[*ret_at].name), parts[*ret_at].mode))
+            return FL_ANS_HELD;
+    }
+    *ret_at = 0;
+    return FL_ANS_GRANTED;
+}
+
+static struct claim *add_claim(struct model *m, struct claim like, uint32_t at)
+{
+    struct claim *c = m->claims;
+
+    while (c->used)
+        FL_REQUIRE(++c < m->claims + CLAIMS_MAX);
+    m->n_claims += c == m->claims + m->n_claims;
+    *c = like;
+    c->used = true;
+    c->at = at;
+    c->name = c->wish.parts[at].name;
+    c->mode = c->wish.parts[at].mode;
+    c->limit = c->wish.parts[at].limit;
+    return c;
+}
+
+static struct claim *enqueue(struct model *m, struct claim like, uint32_t at)
+{
+    struct claim *c = add_claim(m, like, at);
+
+    c->order = m->next_order++;
+    tell(m, FL_EFF_ENQUEUE, c, FL_CAUSE_NONE);
+    return c;
+}
+
+static uint32_t free_slot(const struct model *m, struct fl_str name)
+{
+    for (uint32_t slot = 1;; slot++) {
+        bool is_taken = false;
+
+        EACH_OF(c, m, claims)
+        is_taken |= c->slot == slot && is_named(&c->name, name);
+        EACH_OF(b, m, blocks)
+        is_taken |= b->slot == slot && is_named(&b->part.name, name);
+        if (!is_taken)
+            return slot;
+    }
+}
+
+static uint64_t lease_end_ms(const struct model *m, uint64_t lease_ms)
+{
+    return m->now_ms + (lease_ms * 101 + 99) / 100;
+}
+
+static void grant(struct model *m, struct claim like)
+{
+    like.waits = false;
+    like.since_ms = m->now_ms;
+    like.token = m->token + like.wish.n;
+    if (like.session->is_lease)
+        set_due(m, like.session, lease_end_ms(m, like.session->ttl_ms));
+    for (uint32_t i = 0; i < like.wish.n; i++) {
+        struct claim *c = add_claim(m, like, i);
+
+        c->order = ++m->token;
+        m->grants++;
+        tell(m, FL_EFF_GRANT, c, FL_CAUSE_NONE);
+        if (m->level >= 2 && c->limit != 0)
+            c->slot = free_slot(m, str(&c->name));
+        if (m->level < 2 && c->min_hold_ms != 0) {
+            close_name(m, str(&c->name), m->now_ms + c->min_hold_ms);
+            c->min_hold_ms = 0;
+        }
+    }
+}
+
+static void take_turn(struct model *m, struct claim *c)
+{
+    uint32_t at;
+    enum fl_answer what = judge(m, c, &at);
+
+    spend(m, c->wish.n - 1);
+    if (what != FL_ANS_GRANTED && what != FL_ANS_HELD) {
+        send_away(m, c, what, &c->wish.parts[at]);
         return;
     }
-    *old = (struct closing){true, text_of(name), until_ms, order};
-}
-
-static void grant(struct model *m, struct claim *c)
-{
-    c->waits = false;
-    c->since_ms = m->now_ms;
-    c->order = ++m->token;
-    m->grants++;
-    tell(m, FL_EFF_GRANT, c, FL_CAUSE_NONE);
-    if (c->min_hold_ms != 0)
-        close_name(m, str(&c->name), m->now_ms + c->min_hold_ms);
+    c->used = false;
+    if (what == FL_ANS_GRANTED)
+        grant(m, *c);
+    else
+        enqueue(m, *c, at);
 }
 
 static void end_dead_hold(struct model *m, struct claim *c)
 {
-    const struct session *s = c->session;
-    enum fl_cause cause = s->cause;
-    uint32_t delay_ms = cause == FL_CAUSE_EXPIRED ? s->delay_ms : 0;
-
-    end_hold(m, c, cause, NULL);
-    if (delay_ms != 0)
-        close_name(m, str(&c->name), m->now_ms + delay_ms);
+    end_hold(m, c, c->session->cause, NULL);
 }
 
 /* The end of one hold and the next grant are always done at once; more of them count as work. */
@@ -455,7 +743,7 @@ static bool promote(struct model *m, struct fl_str name, uint32_t *n)
         else if (!may)
             end_wait(m, c, FL_ANS_DENIED, FL_CAUSE_DENIED);
         else
-            grant(m, c);
+            take_turn(m, c);
     }
     return true;
 }
@@ -474,12 +762,6 @@ static void hand_on(struct model *m, struct fl_str borrowed)
 
 /* --- Commands --- */
 
-static bool is_same(const struct fl_command *c, const struct text *name, enum fl_mode mode,
-                    uint32_t limit)
-{
-    return is_named(name, c->name) && c->mode == mode && c->limit == limit;
-}
-
 static struct past *past_of(struct session *s, const struct fl_command *c)
 {
     for (size_t i = s->n_past; i-- > 0;) {
@@ -491,76 +773,55 @@ static struct past *past_of(struct session *s, const struct fl_command *c)
     return NULL;
 }
 
-static void refuse(struct model *m, struct session *s, const struct fl_command *c,
-                   enum fl_answer what)
+static bool has_waited(const struct session *s, uint64_t request)
 {
-    remember(s, (struct past){c->request_id, text_of(c->name), c->mode, c->limit, what, 0, false,
-                              c->call_id});
-    answer_refused(m, c, what);
-}
-
-/* Another mode or limit than the holders' or waiters', or waiting for a lock of the same session.
- */
-static bool conflicts(const struct model *m, const struct session *s, const struct fl_command *c)
-{
-    EACH(other, ((struct model *)m)->claims)
-    {
-        if (!is_named(&other->name, c->name))
-            continue;
-        if (other->limit != c->limit)
+    for (const struct past *p = s->past; p < s->past + s->n_past; p++)
+        if (p->request == request && p->wish != 0 &&
+            (p->answer == FL_ANS_CANCELLED || p->answer == FL_ANS_TIMED_OUT ||
+             p->answer == FL_ANS_ENDED))
             return true;
-        if (!other->waits && other->session == s && other->mode != c->mode)
-            return true;
-    }
     return false;
 }
 
-static void acquire(struct model *m, struct session *s, const struct fl_command *c)
+static void acquire(struct model *m, const struct fl_command *c, const struct claim *wanted)
 {
-    struct claim *claim = m->claims;
-    bool free_now;
+    struct session *s = wanted->session;
+    struct claim *older = NULL;
+    enum fl_answer what;
+    uint32_t at;
 
-    if (anyone_dead(m))
-        hand_on(m, c->name);
-    if (!may_take(m, s, c->name)) {
-        remember(s, (struct past){c->request_id, text_of(c->name), c->mode, c->limit, FL_ANS_DENIED,
-                                  0, false, c->call_id});
-        answer(m, c, FL_ANS_DENIED, 0);
+    s->ttl_ms = s->is_lease ? c->terms.lease_ms : s->ttl_ms;
+    for (at = 0; at < wanted->wish.n && anyone_dead(m); at++)
+        hand_on(m, str(&wanted->wish.parts[at].name));
+    EACH_OF(other, m, claims)
+    if (c->terms.newest_only && other->waits && !other->session->dead && other->wish.newest_only &&
+        is_named(&other->name, c->name))
+        older = other;
+    what = judge(m, wanted, &at);
+    if ((what == FL_ANS_GRANTED || what == FL_ANS_HELD) &&
+        (c->terms.lease_ms > m->lease_max_ms ||
+         (c->terms.min_hold_ms > m->lease_max_ms && c->terms.min_hold_ms > 600000))) {
+        answer(m, c, FL_ANS_TOO_LONG, 0);
         return;
     }
-    if (m->token >= FL_TOKEN_MAX) {
-        refuse(m, s, c, FL_ANS_TOKENS_EXHAUSTED);
-        return;
-    }
-    if (conflicts(m, s, c)) {
-        refuse(m, s, c, FL_ANS_MODE_CONFLICT);
-        return;
-    }
-    free_now = next_claim(m, c->name, true, 0) == NULL && admits(m, c->name, c->mode);
-    if (!free_now && c->wait_ms == 0) {
-        refuse(m, s, c, FL_ANS_HELD);
-        return;
-    }
-    while (claim->used)
-        claim++;
-    *claim = (struct claim){.used = true,
-                            .waits = true,
-                            .session = s,
-                            .request = c->request_id,
-                            .call_id = c->call_id,
-                            .since_ms = m->now_ms,
-                            .deadline_ms = m->now_ms + c->wait_ms,
-                            .min_hold_ms = c->terms.min_hold_ms,
-                            .name = text_of(c->name),
-                            .mode = c->mode,
-                            .limit = c->limit};
-    if (free_now) {
-        grant(m, claim);
+    if (what == FL_ANS_HELD && c->wait_ms != 0)
+        what = older != NULL && has_waited(s, c->request_id) ? FL_ANS_SUPERSEDED : FL_ANS_QUEUED;
+    if (what == FL_ANS_GRANTED) {
+        grant(m, *wanted);
+        answer_claim(m, claim_of(m, s, c->request_id));
+    } else if (what == FL_ANS_QUEUED) {
+        answer_claim(m, enqueue(m, *wanted, at));
+        if (older != NULL)
+            send_away(m, older, FL_ANS_SUPERSEDED, NULL);
+        if (c->terms.newest_only)
+            hand_on(m, c->name);
     } else {
-        claim->order = m->next_order++;
-        tell(m, FL_EFF_ENQUEUE, claim, FL_CAUSE_NONE);
+        remember(s, (struct past){.request = c->request_id,
+                                  .wish = hash_of(&wanted->wish),
+                                  .answer = what,
+                                  .call = what == FL_ANS_SUPERSEDED ? 0 : c->call_id});
+        answer_refused(m, c, what, &wanted->wish.parts[at]);
     }
-    answer_claim(m, c, claim);
 }
 
 static void add_call(struct claim *claim, uint16_t call)
@@ -585,57 +846,91 @@ static void apply_acquire(struct model *m, struct session *s, const struct fl_co
 {
     struct claim *claim = claim_of(m, s, c->request_id);
     const struct past *past = past_of(s, c);
+    struct claim wanted = {.waits = true,
+                           .session = s,
+                           .request = c->request_id,
+                           .call_id = c->call_id,
+                           .since_ms = m->now_ms,
+                           .deadline_ms = m->now_ms + c->wait_ms,
+                           .min_hold_ms = c->terms.min_hold_ms,
+                           .wish = wish_of(c)};
+    uint64_t known = past != NULL ? past->wish : claim != NULL ? hash_of(&claim->wish) : 0;
+    uint32_t at;
 
-    if (past != NULL && past->name.len != 0 && !is_same(c, &past->name, past->mode, past->limit))
+    if (known != 0 && known != hash_of(&wanted.wish)) {
         answer(m, c, FL_ANS_REQUEST_REUSED, 0);
-    else if (past != NULL && past->answer == FL_ANS_ENDED)
+    } else if (past != NULL && past->answer == FL_ANS_ENDED) {
         answer(m, c, FL_ANS_ENDED, past->token);
-    else if (past != NULL && past->answer == FL_ANS_DENIED)
-        answer(m, c, FL_ANS_DENIED, 0);
-    else if (past != NULL)
-        answer_refused(m, c, past->answer);
-    else if (claim == NULL)
-        acquire(m, s, c);
-    else if (!is_same(c, &claim->name, claim->mode, claim->limit))
-        answer(m, c, FL_ANS_REQUEST_REUSED, 0);
-    else {
+    } else if (past != NULL) {
+        judge(m, &wanted, &at);
+        answer_refused(m, c, past->answer, &wanted.wish.parts[at]);
+    } else if (claim == NULL) {
+        acquire(m, c, &wanted);
+    } else if (claim->broken) {
+        answer(m, c, FL_ANS_ENDED, claim->token);
+    } else {
         add_call(claim, c->call_id);
         if (claim->waits && m->now_ms + c->wait_ms < claim->deadline_ms)
             claim->deadline_ms = m->now_ms + c->wait_ms;
-        answer_claim(m, c, claim);
+        answer_claim(m, claim);
     }
 }
 
-static void apply_release(struct model *m, struct session *s, const struct fl_command *c,
-                          enum fl_cause cause)
+static void answer_stale(struct model *m, const struct fl_command *c)
 {
+    uint32_t n_left = count(m, c->name, false, true);
     fl_token current = 0;
-    uint32_t n_holders = count(m, c->name, false, true), looked = 0;
 
     for (struct claim *h = next_claim(m, c->name, false, 0); h != NULL;
-         h = next_claim(m, c->name, false, h->order)) {
-        if (h->session->dead) {
-            looked++;
-            continue;
-        }
-        if (n_holders - looked++ <= m->holder_scan_max) /* one of the newest */
-            current = h->order;
-        if (h->order == c->token && (s == NULL || h->session == s)) {
-            end_hold(m, h, cause, c);
-            answer(m, c, FL_ANS_OK, 0);
-            hand_on(m, c->name);
-            return;
-        }
-    }
-    for (size_t i = 0; s != NULL && i < s->n_past; i++) {
-        const struct past *past = &s->past[i];
-
-        if (past->released && past->token == c->token && is_named(&past->name, c->name)) {
-            answer(m, c, FL_ANS_OK, 0);
-            return;
-        }
-    }
+         h = next_claim(m, c->name, false, h->order))
+        if (n_left-- <= m->holder_scan_max && !h->session->dead) /* one of the newest */
+            current = h->token;
     answer(m, c, FL_ANS_STALE_TOKEN, current);
+}
+
+static void apply_release(struct model *m, struct session *s, const struct fl_command *c)
+{
+    EACH_OF(h, m, claims)
+    if (h->token == c->token && h->session == s && (h->broken || is_named(&h->name, c->name))) {
+        struct text name = end_holds(m, h, FL_CAUSE_RELEASED, c);
+
+        answer(m, c, FL_ANS_OK, 0);
+        hand_on(m, str(&name));
+        return;
+    }
+    for (const struct past *p = s->past; p < s->past + s->n_past; p++) {
+        if (p->released && p->token == c->token &&
+            (p->name.len == 0 || is_named(&p->name, c->name))) {
+            answer(m, c, FL_ANS_OK, 0);
+            return;
+        }
+    }
+    answer_stale(m, c);
+}
+
+static void apply_force(struct model *m, const struct fl_command *c)
+{
+    struct fl_effect done = {.type = FL_EFF_ANSWER};
+
+    EACH_OF(b, m, blocks)
+    if (b->token == c->token && is_named(&b->part.name, c->name)) {
+        b->used = false;
+        done.name = c->name;
+    }
+    EACH_OF(h, m, claims)
+    if (h->token == c->token && !h->session->dead && is_named(&h->name, c->name)) {
+        EACH_OF(other, m, claims)
+        other->broken |= other->token == c->token;
+        done.name = c->name;
+        done.is_lease = h->session->is_lease;
+        end_hold(m, h, FL_CAUSE_FORCED, c);
+    }
+    if (done.name.len == 0) {
+        answer_stale(m, c);
+        return;
+    }
+    emit(m, done);
+    hand_on(m, c->name);
 }
 
 /* Whether no other call wants the request after this call ends. */
@@ -667,29 +962,24 @@ static void apply_cancel(struct model *m, struct session *s, const struct fl_com
         return;
     }
     if (!claim->waits && !c->abandon) {
-        answer_claim(m, c, claim);
+        answer_claim(m, claim);
         return;
     }
     name = claim->name;
     if (claim->waits)
         end_wait(m, claim, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
     else
-        end_hold(m, claim, FL_CAUSE_ABANDONED, c);
+        name = end_holds(m, claim, FL_CAUSE_ABANDONED, c);
     answer(m, c, FL_ANS_CANCELLED, 0);
     hand_on(m, str(&name));
 }
 
-static void apply_open(struct model *m, struct session *s, const struct fl_command *c)
+static struct session *add_session(struct model *m, const struct fl_command *c)
 {
-    if (s != NULL) {
-        bool same = s->ttl_ms == c->ttl_ms && s->delay_ms == c->lock_delay_ms &&
-                    is_named(&s->client, c->client) && is_named(&s->owner, c->owner);
+    struct session *s = m->sessions;
 
-        answer(m, c, same ? FL_ANS_OK : FL_ANS_SESSION_EXISTS, 0);
-        return;
-    }
-    for (s = m->sessions; s->used; s++)
-        ;
+    while (s->used)
+        FL_REQUIRE(++s < m->sessions + SESSIONS_MAX);
     *s = (struct session){.used = true,
                           .id = c->session,
                           .client = text_of(c->client),
@@ -697,6 +987,19 @@ static void apply_open(struct model *m, struct session *s, const struct fl_comma
                           .ttl_ms = c->ttl_ms,
                           .delay_ms = c->lock_delay_ms,
                           .opened_ms = m->now_ms};
+    return s;
+}
+
+static void apply_open(struct model *m, struct session *s, const struct fl_command *c)
+{
+    if (s != NULL) {
+        bool same = !s->is_lease && s->ttl_ms == c->ttl_ms && s->delay_ms == c->lock_delay_ms &&
+                    is_named(&s->client, c->client) && is_named(&s->owner, c->owner);
+
+        answer(m, c, same ? FL_ANS_OK : FL_ANS_SESSION_EXISTS, 0);
+        return;
+    }
+    add_session(m, c);
     emit(m, (struct fl_effect){.type = FL_EFF_SESSION_OPEN, .session = c->session});
     answer(m, c, FL_ANS_OK, 0);
 }
@@ -724,9 +1027,97 @@ static void reap(struct model *m)
     }
 }
 
+static bool end_lease(struct model *m, struct session *s, enum fl_cause cause,
+                      const struct fl_command *by)
+{
+    struct claim *c = claim_of(m, s, FL_LEASE_REQUEST_ID);
+    struct text name;
+
+    if (c == NULL)
+        return false;
+    name = c->name;
+    if (c->waits) {
+        tell(m, FL_EFF_WAIT_END, c, FL_CAUSE_CANCELLED);
+        end_claim(m, c, FL_ANS_ENDED, cause);
+    } else {
+        name = end_holds(m, c, cause, by);
+    }
+    hand_on(m, str(&name));
+    return true;
+}
+
+static struct session *add_lease(struct model *m, const struct fl_command *c)
+{
+    struct session *s = add_session(m, c);
+
+    s->is_lease = true;
+    set_due(m, s, m->now_ms + 10000);
+    return s;
+}
+
+static void acquire_lease(struct model *m, struct session *s, const struct fl_command *c)
+{
+    bool has_blocks = false;
+
+    EACH_OF(b, m, blocks)
+    has_blocks |= fl_session_id_equal(b->session, c->session);
+    if (s == NULL && has_blocks)
+        answer(m, c, FL_ANS_ENDED, 0);
+    else if (s != NULL && (!s->is_lease || !is_named(&s->owner, c->owner)))
+        answer(m, c, FL_ANS_REQUEST_REUSED, 0);
+    else
+        apply_acquire(m, s != NULL ? s : add_lease(m, c), c);
+}
+
+static bool is_own_lease(const struct session *s, const struct fl_command *c)
+{
+    return s != NULL && s->is_lease && (s->owner.len == 0 || is_named(&s->owner, c->owner));
+}
+
+static void extend_lease(struct model *m, struct session *s, const struct fl_command *c)
+{
+    struct claim *hold = is_own_lease(s, c) ? claim_of(m, s, FL_LEASE_REQUEST_ID) : NULL;
+
+    if (hold == NULL || hold->waits || hold->broken || s->due_ms <= m->now_ms) {
+        answer(m, c, FL_ANS_LEASE_NOT_FOUND, 0);
+    } else if (c->terms.lease_ms > m->lease_max_ms) {
+        answer(m, c, FL_ANS_TOO_LONG, 0);
+    } else {
+        if (s->due_ms < lease_end_ms(m, c->terms.lease_ms))
+            s->due_ms = lease_end_ms(m, c->terms.lease_ms);
+        add_call(hold, 0);
+        answer_claim(m, hold);
+    }
+}
+
+static void release_lease(struct model *m, struct session *s, const struct fl_command *c)
+{
+    const struct past *past = past_of(s, &(struct fl_command){.request_id = FL_LEASE_REQUEST_ID});
+    bool is_done = is_own_lease(s, c) &&
+                   (end_lease(m, s, FL_CAUSE_RELEASED, c) || (past != NULL && past->released));
+
+    if (is_own_lease(s, c) && !is_done && past == NULL) {
+        remember(s, (struct past){.request = FL_LEASE_REQUEST_ID, .answer = FL_ANS_ENDED});
+        set_due(m, s, m->now_ms + FL_LEASE_REMEMBERED_MS);
+    }
+    answer(m, c, is_done ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND, 0);
+}
+
 static void end_session(struct model *m, struct session *s, const struct fl_command *c,
                         enum fl_cause cause)
 {
+    bool is_found = false;
+
+    EACH_OF(b, m, blocks)
+    if (cause == FL_CAUSE_ENDED && fl_session_id_equal(b->session, c->session)) {
+        b->until_ms = m->now_ms;
+        m->has_deferred = is_found = true;
+    }
+    if (s == NULL || s->is_lease) {
+        is_found |= s != NULL && cause != FL_CAUSE_EXPIRED && end_lease(m, s, cause, c);
+        answer(m, c, is_found ? FL_ANS_OK : FL_ANS_SESSION_NOT_FOUND, 0);
+        return;
+    }
     emit(m, (struct fl_effect){.type = FL_EFF_SESSION_END,
                                .cause = cause,
                                .session = s->id,
@@ -747,7 +1138,7 @@ static void apply_in_session(struct model *m, struct session *s, const struct fl
         apply_acquire(m, s, c);
         break;
     case FL_CMD_RELEASE:
-        apply_release(m, s, c, FL_CAUSE_RELEASED);
+        apply_release(m, s, c);
         break;
     case FL_CMD_CANCEL:
         apply_cancel(m, s, c);
@@ -757,9 +1148,6 @@ static void apply_in_session(struct model *m, struct session *s, const struct fl
         break;
     case FL_CMD_EXPIRE_SESSION:
         end_session(m, s, c, FL_CAUSE_EXPIRED);
-        break;
-    case FL_CMD_END_SESSION:
-        end_session(m, s, c, FL_CAUSE_ENDED);
         break;
     default:
         s->silence_ms = c->silence_ms;
@@ -785,7 +1173,7 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
     struct session *s = session_of(m, c->session);
 
     if (c->type == FL_CMD_FORCE_RELEASE) {
-        apply_release(m, NULL, c, FL_CAUSE_FORCED);
+        apply_force(m, c);
     } else if (c->type == FL_CMD_RAISE_TOKEN) {
         m->token = c->token > m->token ? c->token : m->token;
         answer(m, c, FL_ANS_OK, 0);
@@ -795,7 +1183,18 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
         apply_open(m, s, c);
     } else if (c->type == FL_CMD_EXPIRE_SESSION && c->term != term) {
         answer(m, c, FL_ANS_STALE_TERM, 0);
-    } else if (s == NULL) {
+    } else if (c->type == FL_CMD_END_SESSION) {
+        end_session(m, s, c, FL_CAUSE_ENDED);
+    } else if (c->type == FL_CMD_SET_LEASE_MAX) {
+        m->lease_max_ms = c->terms.lease_ms;
+        answer(m, c, FL_ANS_OK, 0);
+    } else if (c->type == FL_CMD_EXTEND_LEASE) {
+        extend_lease(m, s, c);
+    } else if (c->type == FL_CMD_RELEASE_LEASE) {
+        release_lease(m, s != NULL ? s : add_lease(m, c), c);
+    } else if (c->terms.lease_ms != 0) {
+        acquire_lease(m, s, c);
+    } else if (s == NULL || (s->is_lease && c->type == FL_CMD_ACQUIRE)) {
         answer(m, c, FL_ANS_SESSION_NOT_FOUND, 0);
     } else {
         apply_in_session(m, s, c);
@@ -804,46 +1203,80 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
 
 /* --- Time --- */
 
-/* The first due wait or lock-delay; equal times in the order of arrival. */
-static uint64_t first_due(struct model *m, struct claim **ret_wait, struct closing **ret_closing)
-{
-    uint64_t time = UINT64_MAX, order = UINT64_MAX;
+struct due {
+    uint64_t time, order;
+    struct claim *wait;
+    struct closing *closing;
+    struct block *block;
+    struct session *lease;
+};
 
-    *ret_wait = NULL;
-    *ret_closing = NULL;
-    EACH(c, m->claims)
-    if (c->waits && (c->deadline_ms < time || (c->deadline_ms == time && c->order < order))) {
-        time = c->deadline_ms;
-        order = c->order;
-        *ret_wait = c;
-    }
+static void consider(struct due *first, struct due due)
+{
+    if (due.time < first->time || (due.time == first->time && due.order < first->order))
+        *first = due;
+}
+
+/* Equal times in the order of arrival. */
+static struct due first_due(struct model *m)
+{
+    struct due first = {.time = UINT64_MAX};
+
+    EACH_OF(c, m, claims)
+    if (c->waits)
+        consider(&first, (struct due){c->deadline_ms, c->order, .wait = c});
     EACH(c, m->closings)
-    if (c->until_ms < time || (c->until_ms == time && c->order < order)) {
-        time = c->until_ms;
-        order = c->order;
-        *ret_wait = NULL;
-        *ret_closing = c;
-    }
-    return time;
+    consider(&first, (struct due){c->until_ms, c->order, .closing = c});
+    EACH_OF(b, m, blocks)
+    consider(&first, (struct due){b->until_ms, b->order, .block = b});
+    EACH(s, m->sessions)
+    if (s->due_order != 0)
+        consider(&first, (struct due){s->due_ms, s->due_order, .lease = s});
+    return first;
+}
+
+static void lease_due(struct model *m, struct session *s)
+{
+    const struct claim *first = claim_of(m, s, FL_LEASE_REQUEST_ID);
+
+    s->due_order = 0;
+    s->used = first != NULL;
+    EACH_OF(c, m, claims)
+    spend(m, c->session == s && c != first);
+    if (first != NULL && !first->waits)
+        end_lease(m, s, FL_CAUSE_EXPIRED, NULL);
 }
 
 static void do_due(struct model *m)
 {
-    struct claim *wait;
-    struct closing *closing;
-
-    while (m->work_left > 0 && first_due(m, &wait, &closing) <= m->now_ms) {
-        struct text name = wait != NULL ? wait->name : closing->name;
-
+    for (struct due due; m->work_left > 0 && (due = first_due(m)).time <= m->now_ms;) {
         m->work_left--;
-        if (wait == NULL)
-            closing->used = false;
-        else if (wait->session->dead)
-            end_wait(m, wait, FL_ANS_ENDED, wait->session->cause);
-        else
-            end_wait(m, wait, FL_ANS_TIMED_OUT, FL_CAUSE_TIMED_OUT);
-        hand_on(m, str(&name));
+        if (due.lease != NULL) {
+            lease_due(m, due.lease);
+        } else if (due.block != NULL) {
+            due.block->used = false;
+            hand_on(m, str(&due.block->part.name));
+        } else if (due.closing != NULL) {
+            due.closing->used = false;
+            hand_on(m, str(&due.closing->name));
+        } else {
+            const struct session *s = due.wait->session;
+
+            end_wait(m, due.wait, FL_ANS_TIMED_OUT, s->dead ? s->cause : FL_CAUSE_TIMED_OUT);
+            hand_on(m, str(&due.wait->name));
+        }
     }
+    m->has_deferred = false;
+}
+
+/* Earlier holds get slots in the order of their tokens. */
+static void begin_level_2(struct model *m)
+{
+    m->level = 2;
+    EACH_OF(c, m, claims)
+    EACH_OF(other, m, claims)
+    c->slot += c->limit != 0 && !c->waits && !other->waits && other->order <= c->order &&
+               is_named(&other->name, str(&c->name));
 }
 
 /* --- From outside --- */
@@ -855,6 +1288,7 @@ struct model *model_new(uint32_t work, uint32_t holder_scan_max)
     m->work = work;
     m->holder_scan_max = holder_scan_max;
     m->next_order = 1;
+    m->lease_max_ms = FL_TERMS_LEASE_MS_MAX;
     return m;
 }
 
@@ -862,7 +1296,7 @@ struct model *model_copy(const struct model *m)
 {
     struct model *copy = fl_xmemdup(m, sizeof *m);
 
-    EACH(claim, copy->claims)
+    EACH_OF(claim, copy, claims)
     {
         claim->session = copy->sessions + (claim->session - m->sessions);
     }
@@ -890,11 +1324,17 @@ void model_apply(struct model *m, uint64_t index, uint64_t term, const struct fl
     m->work_left = m->work;
     if (batch->now_ms > m->now_ms)
         m->now_ms = batch->now_ms;
+    if (batch->level >= 2 && m->level < 2)
+        begin_level_2(m);
     do_due(m);
     reap(m);
+    if (m->has_deferred)
+        do_due(m);
     for (size_t i = 0; i < batch->n; i++) {
         m->command = (int32_t)i;
         apply(m, term, &batch->commands[i]);
+        if (m->has_deferred)
+            do_due(m);
     }
 }
 
@@ -912,7 +1352,11 @@ static void describe_claims(const struct model *m, struct fl_buf *text, struct f
                                        .request_id = c->request,
                                        .call_id = c->call_id,
                                        .mode = c->mode,
-                                       .token = waits ? 0 : c->order,
+                                       .token = c->token,
+                                       .has_slot = c->slot != 0,
+                                       .slot = c->slot != 0 ? c->slot - 1 : 0,
+                                       .value = str(&c->wish.value),
+                                       .lease_until_ms = waits ? 0 : c->session->due_ms,
                                        .since_ms = c->since_ms,
                                        .deadline_ms = waits ? c->deadline_ms : 0};
 
@@ -933,7 +1377,7 @@ static void describe_session(const struct model *m, struct fl_buf *text, const s
                                    .opened_ms = s->opened_ms,
                                    .silence_ms = s->silence_ms};
 
-    EACH(c, ((struct model *)m)->claims)
+    EACH_OF(c, m, claims)
     if (c->session == s)
         *(c->waits ? &info.waits : &info.holds) += 1;
     trace_session(text, &info);
@@ -941,21 +1385,37 @@ static void describe_session(const struct model *m, struct fl_buf *text, const s
     describe_claims(m, text, FL_STR(""), s, true);
 }
 
+static uint64_t closed_until_ms(const struct model *m, struct fl_str name, struct use use)
+{
+    const struct claim *holder = next_claim(m, name, false, 0);
+    const struct closing *closing = closing_of(m, name);
+    uint64_t until_ms = 0;
+
+    if (holder != NULL && holder->mode == FL_MODE_EXCLUSIVE)
+        until_ms = holder->since_ms + holder->min_hold_ms;
+    EACH_OF(b, m, blocks)
+    if (is_named(&b->part.name, name) && use.holders + use.blocks >= use.limit &&
+        (until_ms == 0 || (use.limit != 0 ? b->until_ms < until_ms : b->until_ms > until_ms)))
+        until_ms = b->until_ms;
+    if (closing != NULL && closing->until_ms > until_ms)
+        until_ms = closing->until_ms;
+    return until_ms > m->now_ms ? until_ms : 0;
+}
+
 static void describe_name(const struct model *m, struct fl_buf *text, struct fl_str name)
 {
-    const struct claim *holder = oldest_live_holder(m, name, UINT32_MAX);
-    const struct closing *closing = closing_of(m, name);
+    struct use use = use_of(m, name);
     struct fl_name_info info = {.name = name,
                                 .holders = count(m, name, false, false),
-                                .waiters = count(m, name, true, false)};
+                                .waiters = count(m, name, true, false),
+                                .blocks = use.blocks,
+                                .closed_until_ms = closed_until_ms(m, name, use)};
 
-    if (holder != NULL) {
-        info.mode = holder->mode;
-        info.limit = holder->limit;
+    if (info.holders + info.blocks != 0) {
+        info.mode = use.mode;
+        info.limit = use.mode == FL_MODE_COUNTED ? use.limit : 0;
     }
-    if (closing != NULL && closing->until_ms > m->now_ms)
-        info.closed_until_ms = closing->until_ms;
-    if (info.holders + info.waiters == 0 && info.closed_until_ms == 0)
+    if (fl_name_is_free(&info))
         return;
     trace_name(text, &info);
     describe_claims(m, text, name, NULL, false);
@@ -963,27 +1423,31 @@ static void describe_name(const struct model *m, struct fl_buf *text, struct fl_
     trace_name(text, &info);
 }
 
-/* The first name after `after`, with any claim or lock-delay. */
+static void consider_name(const struct text **best, const struct text *name, struct fl_str after)
+{
+    if (fl_str_compare(str(name), after) > 0 &&
+        (*best == NULL || fl_str_compare(str(name), str(*best)) < 0))
+        *best = name;
+}
+
+/* The first name after `after` that may be in use. */
 static const struct text *next_name(const struct model *m, struct fl_str after)
 {
     const struct text *best = NULL;
 
-    EACH(c, ((struct model *)m)->claims)
-    if (fl_str_compare(str(&c->name), after) > 0 &&
-        (best == NULL || fl_str_compare(str(&c->name), str(best)) < 0))
-        best = &c->name;
+    EACH_OF(c, m, claims)
+    for (uint32_t i = 0; i <= c->at; i++)
+        consider_name(&best, &c->wish.parts[i].name, after);
+    EACH_OF(b, m, blocks)
+    consider_name(&best, &b->part.name, after);
     EACH(c, ((struct model *)m)->closings)
-    if (fl_str_compare(str(&c->name), after) > 0 &&
-        (best == NULL || fl_str_compare(str(&c->name), str(best)) < 0))
-        best = &c->name;
+    consider_name(&best, &c->name, after);
     return best;
 }
 
 void model_describe(const struct model *m, struct fl_buf *text)
 {
-    struct claim *wait;
-    struct closing *closing;
-    uint64_t due = first_due((struct model *)m, &wait, &closing);
+    uint64_t due = first_due((struct model *)m).time;
     struct fl_session_id last = {0, 0};
     const struct session *next;
 
@@ -991,7 +1455,8 @@ void model_describe(const struct model *m, struct fl_buf *text)
     do {
         next = NULL;
         EACH(s, ((struct model *)m)->sessions)
-        if (!s->dead && s->id.low > last.low && (next == NULL || s->id.low < next->id.low))
+        if (!s->dead && !s->is_lease && s->id.low > last.low &&
+            (next == NULL || s->id.low < next->id.low))
             next = s;
         if (next != NULL) {
             last = next->id;

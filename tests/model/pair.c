@@ -104,14 +104,15 @@ void pair_apply(struct pair *p, uint64_t index, uint64_t term, const struct fl_b
 
 void pair_step(struct pair *p, uint64_t index, const struct step *step)
 {
-    struct fl_batch batch = {1, step->now_ms, (struct fl_command *)step->commands, step->n};
+    struct fl_batch batch = {step->is_level_1 ? 1 : fl_format_level, step->now_ms,
+                             (struct fl_command *)step->commands, step->n};
     struct fl_buf bytes = FL_BUF_INIT;
 
     if (step->reload)
         pair_reload(p);
     fl_buf_clear(&p->left);
     fl_buf_clear(&p->right);
-    fl_batch_begin(&bytes, 1, step->now_ms);
+    fl_batch_begin(&bytes, batch.level, step->now_ms);
     for (size_t i = 0; i < step->n; i++)
         fl_batch_add(&bytes, &step->commands[i]);
     pair_apply(p, index, step->term, &batch, bytes.data, bytes.len);

@@ -12,6 +12,7 @@
 /* One log entry. */
 struct step {
     uint64_t now_ms, term;
+    bool is_level_1;
     bool reload, look; /* before it: save and load; after it: compare the queries */
     size_t n;
     struct fl_command commands[STEP_COMMANDS_MAX];

@@ -116,10 +116,82 @@ static struct fl_command some_command(struct fl_random *random, fl_token last,
     return c;
 }
 
+/* Mode and limit of an encoded part; the length of its name follows. */
+#define X "\1\0"
+#define S "\2\0"
+#define C "\3\2"
+
+static void add_terms(struct fl_random *random, struct fl_command *c)
+{
+    const struct fl_str sets[] = {FL_STR(X "\1b"),
+                                  FL_STR(X "\1a"),
+                                  FL_STR(S "\1b" S "\1a"),
+                                  FL_STR(C "\3a/c"),
+                                  FL_STR(X "\1c" X "\3a/b" S "\2\xc3\xa4"),
+                                  FL_STR(X "\1b" C "\3a/c" X "\1A")};
+    const char *why;
+
+    if (fl_random_chance(random, 7, 8)) { /* as in the sets: most would end in a conflict */
+        c->limit = fl_str_equal(c->name, FL_STR("a/c")) ? 2 : 0;
+        c->mode = c->limit != 0               ? FL_MODE_COUNTED
+                  : c->mode == FL_MODE_SHARED ? FL_MODE_SHARED
+                                              : FL_MODE_EXCLUSIVE;
+    }
+    if (fl_random_chance(random, 1, 4))
+        c->terms.value = FL_STR("v");
+    c->terms.newest_only = fl_random_chance(random, 1, 4);
+    if (fl_random_chance(random, 1, 2))
+        c->terms.also = sets[fl_random_below(random, FL_ARRAY_LEN(sets))];
+    if (fl_command_fault(c, &why) != NULL)
+        c->terms.also = FL_STR("");
+}
+
+/* Turns the command into its like for a lease. Most IDs are new after a while; some are sessions'.
+ */
+static void make_lease(struct fl_random *random, const struct step *step, struct fl_command *c)
+{
+    struct fl_session_id id = {0, 5 + step->now_ms / 400 % 12 + fl_random_below(random, 3)};
+    struct fl_str owner = fl_random_chance(random, 1, 12) || id.low % 2 ? FL_STR("o1") : FL_STR("");
+    uint32_t lease_ms = (uint32_t)fl_random_between(random, 1000, 1300);
+
+    if (c->type == FL_CMD_ACQUIRE) {
+        c->request_id = FL_LEASE_REQUEST_ID;
+        c->terms.lease_ms = lease_ms;
+        c->owner = owner;
+    } else if (c->type == FL_CMD_CANCEL) {
+        c->request_id = FL_LEASE_REQUEST_ID;
+    } else if (c->type == FL_CMD_EXPIRE_SESSION) {
+        *c = (struct fl_command){
+            .type = FL_CMD_EXTEND_LEASE, .terms.lease_ms = lease_ms, .owner = owner};
+    } else if (c->type == FL_CMD_RELEASE && fl_random_chance(random, 1, 3)) {
+        *c = (struct fl_command){.type = FL_CMD_RELEASE_LEASE, .owner = owner};
+    } else if (c->type == FL_CMD_NOTE_SILENCE) {
+        *c = (struct fl_command){.type = FL_CMD_SET_LEASE_MAX, .terms.lease_ms = lease_ms + 200};
+        return;
+    } else if (c->type == FL_CMD_OPEN_SESSION || fl_session_id_is_none(c->session)) {
+        return;
+    }
+    c->session = id;
+}
+
+static struct fl_command some_kind(struct fl_random *random, fl_token last, const struct step *step)
+{
+    struct fl_command c = some_command(random, last, step);
+
+    if (!step->is_level_1 && c.type == FL_CMD_ACQUIRE)
+        add_terms(random, &c);
+    if (!step->is_level_1 && fl_random_chance(random, 1, 5))
+        make_lease(random, step, &c);
+    return c;
+}
+
 static void some_step(struct fl_random *random, const struct step *before, fl_token last,
                       struct step *step)
 {
     *step = (struct step){.now_ms = before->now_ms, .term = before->term};
+    step->is_level_1 = before->is_level_1 && !fl_random_chance(random, 1, 150);
+    if (fl_random_chance(random, 1, 100))
+        step->now_ms += fl_random_chance(random, 1, 4) ? FL_LEASE_REMEMBERED_MS : 900;
     if (fl_random_chance(random, 1, 2))
         step->now_ms += fl_random_below(random, 40);
     else if (fl_random_chance(random, 1, 10) && step->now_ms > 20)
@@ -134,7 +206,10 @@ static void some_step(struct fl_random *random, const struct step *before, fl_to
         if (before->n != 0 && fl_random_chance(random, 1, 8))
             step->commands[i] = before->commands[fl_random_below(random, before->n)];
         else
-            step->commands[i] = some_command(random, last, step);
+            step->commands[i] = some_kind(random, last, step);
+        if (step->commands[i].type == FL_CMD_ACQUIRE && fl_random_chance(random, 1, 2))
+            step->commands[i].call_id =
+                (uint16_t)fl_random_below(random, 3); /* or in another call */
     }
 }
 
@@ -142,7 +217,7 @@ static void some_step(struct fl_random *random, const struct step *before, fl_to
 static bool explore(uint64_t seed, struct run *run, uint64_t *ret_commands)
 {
     struct fl_random random;
-    struct step before = {.term = 1};
+    struct step before = {.term = 1, .is_level_1 = true};
     struct pair p;
     bool is_good;
 

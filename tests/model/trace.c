@@ -5,18 +5,49 @@
 #include "base/alloc.h"
 #include "base/hash.h"
 
-static const char *const answers[] = {
-    "ok",          "granted",       "queued",         "held",       "timed-out",
-    "cancelled",   "not-waiting",   "ended",          "no-session", "session-exists",
-    "stale-token", "mode-conflict", "request-reused", "term-over",  "tokens-exhausted",
-    "denied",      "old-rules"};
-static const char *const causes[] = {"",       "released", "abandoned", "cancelled", "timed-out",
-                                     "closed", "expired",  "ended",     "forced",    "denied"};
+static const char *const answers[] = {"ok",
+                                      "granted",
+                                      "queued",
+                                      "held",
+                                      "timed-out",
+                                      "cancelled",
+                                      "not-waiting",
+                                      "ended",
+                                      "no-session",
+                                      "session-exists",
+                                      "stale-token",
+                                      "mode-conflict",
+                                      "request-reused",
+                                      "term-over",
+                                      "tokens-exhausted",
+                                      "denied",
+                                      "old-rules",
+                                      [FL_ANS_SUPERSEDED] = "superseded",
+                                      "set-split",
+                                      "too-long",
+                                      "no-lease"};
+static const char *const causes[] = {"",          "released", "abandoned", "cancelled",
+                                     "timed-out", "closed",   "expired",   "ended",
+                                     "forced",    "denied",   "superseded"};
 static const char *const effects[] = {"answer",   "grant",        "enqueue",    "hold-end",
                                       "wait-end", "session-open", "session-end"};
-static const char *const commands[] = {
-    "",        "open",   "close",         "expire",      "end",        "silent", "acquire",
-    "release", "cancel", "force-release", "raise-token", "mark-level", "",       "set-rules"};
+static const char *const commands[] = {"",
+                                       "open",
+                                       "close",
+                                       "expire",
+                                       "end",
+                                       "silent",
+                                       "acquire",
+                                       "release",
+                                       "cancel",
+                                       "force-release",
+                                       "raise-token",
+                                       "set-rules",
+                                       "set-placement",
+                                       "",
+                                       "extend-lease",
+                                       "release-lease",
+                                       "set-lease-max"};
 
 typedef unsigned long long number;
 
@@ -63,6 +94,8 @@ uint64_t trace_hash_effect(uint64_t hash, const struct fl_effect *e)
                               e->holder_token != 0 ? e->holder_since_ms : 0,
                               hash_text(e->name),
                               hash_text(e->holder_token != 0 ? e->holder_client : FL_STR("")),
+                              hash_text(e->value),
+                              e->is_lease,
                               hash_text(e->actor),
                               hash_text(e->reason)};
 
@@ -73,10 +106,19 @@ uint64_t trace_hash_effect(uint64_t hash, const struct fl_effect *e)
 
 void trace_command(struct fl_buf *text, const struct fl_command *c)
 {
+    struct fl_str also = c->terms.also;
+
     fl_buf_printf(text, "%s s%llu", commands[c->type], (number)c->session.low);
     if (c->type == FL_CMD_ACQUIRE)
         fl_buf_printf(text, "/%llu \"%.*s\" %s/%u wait %u", (number)c->request_id,
                       FL_STR_ARGS(c->name), fl_mode_text(c->mode), c->limit, c->wait_ms);
+    for (struct fl_part part; fl_part_next(&also, &part);)
+        fl_buf_printf(text, " also \"%.*s\" %s/%u", FL_STR_ARGS(part.name), fl_mode_text(part.mode),
+                      part.limit);
+    if (c->terms.min_hold_ms != 0 || fl_terms_beyond_basic(&c->terms) != NULL)
+        fl_buf_printf(text, " min-hold %u lease %u value \"%.*s\"%s", c->terms.min_hold_ms,
+                      c->terms.lease_ms, FL_STR_ARGS(c->terms.value),
+                      c->terms.newest_only ? " newest-only" : "");
     if (c->type == FL_CMD_CANCEL)
         fl_buf_printf(text, "/%llu%s", (number)c->request_id, c->abandon ? " abandon" : "");
     if (c->call_id != 0)
@@ -116,13 +158,18 @@ void trace_request(struct fl_buf *text, const struct fl_request_info *i)
                   (number)i->session.low, (number)i->request_id, FL_STR_ARGS(i->client),
                   FL_STR_ARGS(i->name), fl_mode_text(i->mode), (number)i->token,
                   (number)i->since_ms, (number)i->deadline_ms);
+    if (i->has_slot || i->value.len != 0 || i->lease_until_ms != 0)
+        fl_buf_printf(text, "    slot %d value \"%.*s\" lease until %llu\n",
+                      i->has_slot ? (int)i->slot : -1, FL_STR_ARGS(i->value),
+                      (number)i->lease_until_ms);
 }
 
 void trace_name(struct fl_buf *text, const struct fl_name_info *i)
 {
-    fl_buf_printf(text, "name \"%.*s\" %s/%u: %u holders, %u waiters, closed until %llu\n",
+    fl_buf_printf(text,
+                  "name \"%.*s\" %s/%u: %u holders, %u waiters, %u blocks, closed until %llu\n",
                   FL_STR_ARGS(i->name), fl_mode_text(i->mode), i->limit, i->holders, i->waiters,
-                  (number)i->closed_until_ms);
+                  i->blocks, (number)i->closed_until_ms);
 }
 
 /* --- A machine --- */
