@@ -478,6 +478,16 @@ FL_API void fl_cancel(struct fl_client *client, const void *ctx);
 /* Free the lock in or after `done`, not before. `done` does not run if this fails: on a closed
  * client with FL_E_LOST if the lock was lost, else with FL_E_CLOSED. */
 FL_API int fl_release_async(struct fl_lock *lock, fl_released_callback done, void *ctx);
+/* For a thread that waits for `done`, such as an interpreter's, which must handle signals
+ * meanwhile. These forms first wait up to 10 ms themselves, so that a quick answer needs no
+ * callback thread. They return FL_AT_ONCE for success, an error, or 0: only then does `done` run.
+ */
+#define FL_AT_ONCE 1
+FL_API int fl_acquire_eagerly(struct fl_client *client, const char *name,
+                              const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                              fl_acquired_callback done, void *ctx, struct fl_error_info *error);
+FL_API int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ctx,
+                              struct fl_error_info *error);
 /* Starts fl_client_close(). `done` runs after the callbacks of all other calls. In or after `done`,
  * fl_client_free() does not wait for the network. Safe to repeat. FL_E_NOMEM, FL_E_FORKED. */
 FL_API int fl_client_close_async(struct fl_client *client, fl_done_callback done, void *ctx);

@@ -1,9 +1,13 @@
 #include "client/job.h"
 
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/alloc.h"
 #include "client/error_info.h"
+
+#define EAGER_WAIT_NS 10000000
+#define SECOND_NS     1000000000
 
 void *fl_job__run(struct fl_client *client, struct fl_job *job, int *ret_code,
                   struct fl_error_info *error)
@@ -30,7 +34,12 @@ static void run_done(struct fl_callback *callback)
 
 static void queue_done(struct fl_op *op, struct fl_client *client)
 {
-    fl_client__call_back(client, &FL_CONTAINER_OF(op, struct fl_job, op)->callback);
+    struct fl_job *job = FL_CONTAINER_OF(op, struct fl_job, op);
+
+    if (atomic_exchange(&job->is_awaited, false))
+        sem_post(op->done);
+    else
+        fl_client__call_back(client, &job->callback);
 }
 
 static int post_job(struct fl_client *client, struct fl_job *job, struct fl_error_info *error)
@@ -64,6 +73,46 @@ int fl_job__start(struct fl_client *client, struct fl_job *job, fl_done_callback
     r = post_job(client, job, error);
     if (r < 0)
         free(job);
+    return r;
+}
+
+/* False: the job now belongs to its callback. */
+static bool await_briefly(struct fl_job *job, sem_t *ended)
+{
+    struct timespec until;
+
+    clock_gettime(CLOCK_REALTIME, &until); /* sem_clockwait() needs glibc 2.30 */
+    until.tv_sec += (until.tv_nsec + EAGER_WAIT_NS) / SECOND_NS;
+    until.tv_nsec = (until.tv_nsec + EAGER_WAIT_NS) % SECOND_NS;
+    if (sem_timedwait(ended, &until) == 0)
+        return true;
+    if (atomic_exchange(&job->is_awaited, false))
+        return false;
+    while (sem_wait(ended) != 0)
+        continue; /* the loop thread is about to post it */
+    return true;
+}
+
+int fl_job__start_eagerly(struct fl_client *client, struct fl_job *job, fl_done_callback done,
+                          void *ctx, struct fl_error_info *error)
+{
+    FL_NOT_CANCELLED;
+    sem_t ended;
+    int r;
+
+    if (job == NULL)
+        return fl_error_set_nomem(error);
+    sem_init(&ended, 0, 0);
+    job->op.done = &ended;
+    atomic_init(&job->is_awaited, true);
+    r = fl_job__start(client, job, done, ctx, error);
+    if (r == FL_OK && await_briefly(job, &ended)) {
+        r = job->op.code < 0 ? job->op.code : FL_AT_ONCE;
+        if (error != NULL)
+            *error = job->error;
+        free(job);
+    }
+    sem_destroy(&ended);
     return r;
 }
 

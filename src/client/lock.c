@@ -678,43 +678,106 @@ int fl_acquire_async(struct fl_client *client, const char *name,
                                 ctx, error);
 }
 
+/* NULL: out of memory. */
+static struct fl_job *new_acquire_job(struct fl_lock *lock, fl_acquired_callback done, void *ctx)
+{
+    struct fl_op op = {.start = start_acquire,
+                       .cancel = cancel_acquire,
+                       .key = ctx,
+                       .has_key = true,
+                       .lock = lock};
+    struct async *async = malloc(sizeof *async);
+
+    if (async != NULL)
+        *async = (struct async){.job.op = op, .acquired = done, .ctx = ctx};
+    return (struct fl_job *)async;
+}
+
 int fl_acquire_all_async(struct fl_client *client, const struct fl_set_member *members,
                          size_t n_members, const struct fl_acquire_options *options,
                          fl_acquired_callback done, void *ctx, struct fl_error_info *error)
 {
-    struct fl_op op = {
-        .start = start_acquire, .cancel = cancel_acquire, .key = ctx, .has_key = true};
-    struct async *async;
-    int r = done != NULL ? prepare(client, members, n_members, options, &op.lock, error)
+    struct fl_lock *lock = NULL;
+    struct fl_job *job;
+    int r = done != NULL ? prepare(client, members, n_members, options, &lock, error)
                          : fl_error_set_null(error, "done");
 
     if (r < 0)
         return r;
-    async = malloc(sizeof *async);
-    if (async != NULL)
-        *async = (struct async){.job.op = op, .acquired = done, .ctx = ctx};
-    r = fl_job__start(client, (struct fl_job *)async, run_acquired, async, error);
+    job = new_acquire_job(lock, done, ctx);
+    r = fl_job__start(client, job, run_acquired, job, error);
     if (r < 0)
-        fl_lock__unref(op.lock);
+        fl_lock__unref(lock);
     return r;
+}
+
+int fl_acquire_eagerly(struct fl_client *client, const char *name,
+                       const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                       fl_acquired_callback done, void *ctx, struct fl_error_info *error)
+{
+    struct fl_lock *lock = NULL;
+    struct fl_job *job;
+    int r;
+
+    if (ret_lock == NULL || done == NULL)
+        return fl_error_set_null(error, done == NULL ? "done" : "ret_lock");
+    *ret_lock = NULL;
+    r = prepare(client, &(struct fl_set_member){.name = name}, 1, options, &lock, error);
+    if (r < 0)
+        return r;
+    job = new_acquire_job(lock, done, ctx);
+    r = fl_job__start_eagerly(client, job, run_acquired, job, error);
+    if (r < 0) {
+        keep_holder_value(error);
+        fl_lock__unref(lock);
+    }
+    if (r != FL_AT_ONCE)
+        return r;
+    r = deliver_grant(lock, error);
+    if (r < 0)
+        return r;
+    *ret_lock = lock;
+    return FL_AT_ONCE;
+}
+
+/* Ends the application's ownership. NULL: out of memory. */
+static struct fl_job *new_release_job(struct fl_lock *lock, fl_released_callback done, void *ctx)
+{
+    struct async *async =
+        fl_client__need_callbacks(lock->client) == FL_OK ? malloc(sizeof *async) : NULL;
+
+    if (async == NULL)
+        return NULL;
+    *async = (struct async){
+        .job.op = {.start = start_release, .lock = lock}, .released = done, .ctx = ctx};
+    atomic_store(&lock->has_owner, false);
+    return &async->job;
 }
 
 int fl_release_async(struct fl_lock *lock, fl_released_callback done, void *ctx)
 {
-    struct async *async;
+    struct fl_job *job;
 
     if (lock == NULL || done == NULL)
         return FL_E_INVALID;
     if (!fl_client__is_usable(lock->client))
         return FL_E_FORKED;
-    if (fl_client__need_callbacks(lock->client) < 0)
-        return FL_E_NOMEM;
-    async = malloc(sizeof *async);
-    if (async == NULL)
-        return FL_E_NOMEM;
-    *async = (struct async){
-        .job.op = {.start = start_release, .lock = lock}, .released = done, .ctx = ctx};
-    atomic_store(&lock->has_owner, false);
-    return prefer_loss(lock, fl_job__start(lock->client, &async->job, run_released, async, NULL),
-                       NULL);
+    job = new_release_job(lock, done, ctx);
+    return prefer_loss(lock, fl_job__start(lock->client, job, run_released, job, NULL), NULL);
+}
+
+int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ctx,
+                       struct fl_error_info *error)
+{
+    struct fl_job *job;
+    int r;
+
+    if (lock == NULL || done == NULL)
+        return fl_error_set_null(error, done == NULL ? "done" : "lock");
+    r = fl_client__check(lock->client, error);
+    if (r < 0)
+        return r;
+    job = new_release_job(lock, done, ctx);
+    return prefer_loss(lock, fl_job__start_eagerly(lock->client, job, run_released, job, error),
+                       error);
 }

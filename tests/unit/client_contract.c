@@ -249,3 +249,59 @@ TEST(an_argument_that_is_null_is_named)
     assert_string_equal(fl_lost_cause_name((enum fl_lost_cause)99), "");
     fl_client_free(client);
 }
+
+/* ---- Eager calls ---- */
+
+static void note_release(void *ctx, struct fl_lock *released, int code,
+                         const struct fl_error_info *error)
+{
+    take_answer(ctx, code, released, error);
+}
+
+/* On a busy machine, any answer can be too late for the caller. */
+static bool expect_eager_answer(int result, int code)
+{
+    if (result == 0)
+        expect_answer(code);
+    else
+        assert_int_equal(result, code == 0 ? FL_AT_ONCE : code);
+    return result != 0;
+}
+
+TEST(an_eager_call_answers_once_by_its_result_or_its_callback)
+{
+    unsigned n_at_once = 0;
+
+    open_client(false);
+    for (unsigned i = 0; i < 50; i++) {
+        struct fl_lock *second;
+
+        if (!expect_eager_answer(
+                fl_acquire_eagerly(client, "L", NULL, &lock, take_answer, &answer, NULL), 0))
+            lock = answer.lock;
+        assert_true(fl_lock_valid(lock, 0));
+        expect_eager_answer(
+            fl_acquire_eagerly(client, "L", NULL, &second, take_answer, &answer, NULL), FL_E_HELD);
+        assert_null(second);
+        n_at_once += expect_eager_answer(fl_release_eagerly(lock, note_release, &answer, NULL), 0);
+        fl_lock_free(lock);
+    }
+    fl_client_free(client);
+    assert_true(n_at_once > 0);
+    assert_int_equal(sem_trywait(&answer.told), -1);
+}
+
+TEST(an_eager_call_without_an_answer_returns_and_can_be_cancelled)
+{
+    const struct fl_acquire_options options = {.wait_ms = 600000};
+    struct fl_lock *second;
+
+    open_client(false);
+    acquire(NULL);
+    assert_int_equal(fl_acquire_eagerly(client, "L", &options, &second, take_answer, &answer, NULL),
+                     0);
+    fl_cancel(client, &answer);
+    expect_answer(FL_E_CLOSED);
+    fl_lock_free(lock);
+    fl_client_free(client);
+}

@@ -2,7 +2,8 @@
 from __future__ import annotations
 
 from ctypes import byref
-from typing import Any, Optional
+from itertools import starmap
+from typing import Any, List, Optional
 
 from . import _native
 from ._errors import error_from
@@ -18,13 +19,26 @@ class Call:
         self.result.free_with(free)
         self.target, self.info = target, ErrorInfo()
 
-    def start(self, function: Any, *arguments: object) -> None:
-        """For functions that end with `done, ctx, error`."""
+    def start(self, function: Any, *arguments: object, callback: object = _native.on_done) -> None:
+        """For functions that end with `done, ctx, error`. They call back only if they return 0."""
         info = ErrorInfo()
-        _native.handlers[self.number] = self
-        if function(self.target, *arguments, _native.on_done, self.number, byref(info)) < 0:
+        codes: List[int] = []
+        call = [(self.target, *arguments, callback, self.number, byref(info))]
+        try:
+            _native.handlers[self.number] = self
+            codes.extend(starmap(function, call))  # unlike an assignment, no signal handler can come between
+            self._end_unless_pending(codes, info)
+        except BaseException:
+            self._end_unless_pending(codes, info)
+            raise
+
+    def _end_unless_pending(self, codes: List[int], info: ErrorInfo) -> None:
+        if codes == [0]:
+            return
+        if info.code < 0:
+            info.holder.value = info.holder.value  # a copy: C keeps it only until this thread's next call
             self.info = info
-            self.finish()
+        self.finish()
 
     def start_plain(self, function: Any, callback: object = _native.on_done) -> None:
         """For functions that take only `done, ctx`."""

@@ -14,7 +14,7 @@ from ._listeners import Listener, Listeners, log
 from ._native import lib
 from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
-from ._waiting import Steps
+from ._waiting import Steps, may_block
 
 
 class Hold(Call):
@@ -43,6 +43,8 @@ class Hold(Call):
         options.on_waiter, options.on_wait_error = _native.on_waiter, _native.on_wait_error
         if members:
             self.start(lib.fl_acquire_all_async, native_members(members), len(members), byref(options))
+        elif may_block():
+            self.start(lib.fl_acquire_eagerly, text(self.name, "name"), byref(options), byref(self.result.pointer))
         else:
             self.start(lib.fl_acquire_async, text(self.name, "name"), byref(options))
         yield self.done
@@ -61,7 +63,7 @@ class Hold(Call):
             lib.fl_release(self.result, None)
             return
         cause = self.cause
-        call = self._start_release()
+        call = self._start_release(is_eager=cause is None and may_block())
         # After other losses, no answer frees a name sooner.
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call.done
@@ -88,9 +90,12 @@ class Hold(Call):
         """No listener runs from now on."""
         _native.handlers.pop(self.number, None)
 
-    def _start_release(self) -> Call:
+    def _start_release(self, is_eager: bool = False) -> Call:
         call = Call(self.result)
-        call.start_plain(lib.fl_release_async, _native.on_released)
+        if is_eager:
+            call.start(lib.fl_release_eagerly, callback=_native.on_released)
+        else:
+            call.start_plain(lib.fl_release_async, _native.on_released)
         self.forget()
         return call
 

@@ -113,6 +113,8 @@ _FUNCTIONS = {
     "fl_lock_lease_id": (c_char_p, [_HANDLE]),
     "fl_lock_member": (POINTER(SetMember), [_HANDLE, c_size_t]),
     "fl_lock_slot": (c_int, [_HANDLE]),
+    "fl_acquire_eagerly": (c_int, [_HANDLE, c_char_p, POINTER(AcquireOptions), POINTER(c_void_p), *_DONE, _ERROR]),
+    "fl_release_eagerly": (c_int, [_HANDLE, *_DONE, _ERROR]),
     "fl_release": (c_int, [_HANDLE, _ERROR]),
     "fl_release_async": (c_int, [_HANDLE, *_DONE]),
     "fl_lock_free": (None, [_HANDLE]),

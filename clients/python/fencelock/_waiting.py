@@ -39,6 +39,8 @@ class Flag:
     def wait(self, scheduler: Optional[_schedulers.Scheduler] = None) -> None:
         if sys.is_finalizing():
             raise RuntimeError("cannot wait for Fencelock during interpreter shutdown")
+        if self.is_set:
+            return
         scheduler = scheduler or _schedulers.current()
         woken = scheduler.new_queue()
         wake = functools.partial(scheduler.call_soon, functools.partial(woken.put_nowait, None))
@@ -83,10 +85,12 @@ async def run_async(steps: Steps[T]) -> T:
 
 
 def running_loop() -> Optional[asyncio.AbstractEventLoop]:
-    try:
-        return asyncio.get_running_loop()
-    except RuntimeError:
-        return None
+    return asyncio._get_running_loop()  # exported; get_running_loop() would raise, which is slow
+
+
+def may_block() -> bool:
+    """Whether a wait inside the library stops nothing but the caller."""
+    return running_loop() is None and type(_schedulers.current()) is _schedulers.Scheduler
 
 
 def call_in_loop(loop: asyncio.AbstractEventLoop, job: Job) -> None:
