@@ -72,6 +72,7 @@ uint8_t *fl_loop_read_buffer(struct fl_loop *loop, size_t *ret_size)
     unsigned n = ++loop->n_reads > loop->n_reads_before ? loop->n_reads : loop->n_reads_before;
     size_t share = READ_PER_TURN_BYTES / n;
 
+    atomic_store(&loop->is_asleep, false); /* on_check() follows: a wake needs no system call */
     share = share > READ_BYTES_MIN ? share : READ_BYTES_MIN;
     *ret_size = share < sizeof loop->scratch ? share : sizeof loop->scratch;
     return loop->scratch;

@@ -903,6 +903,8 @@ long fl_tls_stream_read(struct fl_tls_stream *s, uint8_t *data, size_t size)
     USING_OPENSSL;
     int n;
 
+    if (s->in_len == 0 && !SSL_has_pending(s->ssl))
+        return 0; /* SSL_read() would allocate a record's buffer to find that out */
     ERR_clear_error();
     n = SSL_read(s->ssl, data, (int)size);
     if (n > 0)
