@@ -85,6 +85,4 @@ endif
 if get_option('tests') and not meson.is_cross_build()
     subdir('bench')
 endif
-if get_option('compare')
-    subdir('tests/compare')
-endif
+subdir('tests/compare')

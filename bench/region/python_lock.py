@@ -4,7 +4,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from typing import Any
 
 import fencelock
 import redis
@@ -16,7 +16,7 @@ def main(address: str, seconds: float) -> None:
     os.environ["FENCELOCK_REDIS"] = address
     theirs = redis.Redis.from_url(f"redis://{address}")
     with fencelock.Client(address) as ours:  # a fast lock does not use the endpoint
-        ways: dict[str, Callable[[], AbstractContextManager[object]]] = {
+        ways: dict[str, Callable[[], Any]] = {
             "Fencelock, fast": lambda: ours.lock("ours", fast=True),
             "redis-py": lambda: theirs.lock("theirs", timeout=10)}
         times: dict[str, list[float]] = {title: [] for title in ways}
