@@ -57,10 +57,12 @@ FL_API int fl_cluster_supports(struct fl_client *client, const char *feature, bo
 struct fl_session_item {
     const char *session_id, *client;
     uint32_t ttl_ms, holds, waits;
-    uint64_t silent_ms;   /* since its last heartbeat */
-    uint64_t age_ms;      /* since it was opened */
-    const char *identity; /* the authenticated owner, who alone can use it; empty: none */
-    uint64_t reserved[4];
+    uint64_t silent_ms;     /* since its last heartbeat */
+    uint64_t age_ms;        /* since it was opened */
+    const char *identity;   /* the authenticated owner, who alone can use it; empty: none */
+    uint64_t is_lease;      /* 1: it sends no heartbeats */
+    uint64_t lease_left_ms; /* of a lease that is granted */
+    uint64_t reserved[2];
 };
 struct fl_session_listing {
     struct fl_session_item *items;

@@ -19,6 +19,7 @@ struct fl_verdict {
     const char *level;   /* "ok", "warning"; "critical": no locks are granted */
     const char *summary; /* "2 of 3 voters: the next failure stops locks" */
     const char *cluster; /* its name */
+    uint64_t leader_id;  /* 0: no leader has a majority */
     uint32_t voters, voters_up;
     struct fl_problem *problems; /* the worst first */
     size_t n_problems;

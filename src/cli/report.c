@@ -15,6 +15,13 @@ void cli_print_field(const char *before, const json_t *object, const char *key, 
 
 /* ---- The verdict ---- */
 
+const struct fl_node_status *cli_working_leader(const struct fl_cluster_status *status)
+{
+    const struct fl_verdict *verdict = fl_cluster_verdict(status);
+
+    return verdict == NULL || verdict->leader_id != 0 ? cli_leader(status) : NULL;
+}
+
 static json_t *bare_verdict(const char *level, const char *summary)
 {
     return json_pack("{s:s, s:s, s:[]}", "level", level, "summary", summary, "problems");

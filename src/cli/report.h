@@ -10,6 +10,8 @@
 /* The most waits that one request examines. */
 #define CLI_WAITS_MAX 1000
 
+/* As cli_leader(), but NULL also if the verdict finds that it has lost its majority. */
+const struct fl_node_status *cli_working_leader(const struct fl_cluster_status *status);
 /* `status` NULL: no node has answered. */
 json_t *cli_verdict_json(const struct fl_cluster_status *status);
 void cli_print_verdict(const json_t *verdict);

@@ -13,10 +13,29 @@ static const struct cli_column columns[] = {
 
 static json_t *item_json(const struct fl_session_item *item)
 {
-    return json_pack("{s:s, s:s, s:s, s:i, s:i, s:i, s:I, s:I}", "session_id", item->session_id,
-                     "client", item->client, "identity", item->identity, "ttl_ms",
-                     (int)item->ttl_ms, "holds", (int)item->holds, "waits", (int)item->waits,
-                     "silent_ms", (json_int_t)item->silent_ms, "age_ms", (json_int_t)item->age_ms);
+    return json_pack("{s:s, s:s, s:s, s:I, s:i, s:i, s:I, s:I, s:b, s:I}", "session_id",
+                     item->session_id, "client", item->client, "identity", item->identity, "ttl_ms",
+                     (json_int_t)item->ttl_ms, "holds", (int)item->holds, "waits", (int)item->waits,
+                     "silent_ms", (json_int_t)item->silent_ms, "age_ms", (json_int_t)item->age_ms,
+                     "is_lease", (int)item->is_lease, "lease_left_ms",
+                     (json_int_t)item->lease_left_ms);
+}
+
+/* The silence of a lease means nothing: its cell says what is left instead. */
+static void print_sessions(json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        uint64_t left_ms = (uint64_t)json_integer_value(json_object_get(row, "lease_left_ms"));
+        char left[32];
+
+        if (json_is_true(json_object_get(row, "is_lease")))
+            json_object_set_new(
+                row, "silent_ms",
+                left_ms != 0 ? json_sprintf("(lease, %s left)", cli_format_duration(left_ms, left))
+                             : json_string("(lease)"));
+    }
+    CLI_PRINT_TABLE(rows, columns);
 }
 
 static int collect(struct fl_client *client, const char *search, json_t *document,
@@ -60,7 +79,7 @@ static int sessions(struct cli_common *common, int argc, char **argv)
     if (r == 0 && common->json) {
         cli_print_json(json_incref(document));
     } else if (r == 0) {
-        CLI_PRINT_TABLE(json_object_get(document, "sessions"), columns);
+        print_sessions(json_object_get(document, "sessions"));
         cli_note_other_homes(document);
         if (json_is_true(json_object_get(document, "only_own")))
             cli_error("without the right admin, only the sessions of your identity are shown");

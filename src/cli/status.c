@@ -104,7 +104,7 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
     if (!common->json)
         CLI_PRINT_TABLE(nodes, columns);
     fflush(stdout); /* another cluster may not answer until the timeout */
-    if (verdict != NULL && cli_leader(status) != NULL)
+    if (verdict != NULL && cli_working_leader(status) != NULL)
         clusters = cli_placement_clusters(common);
     if (common->json)
         cli_print_json(json_pack("{s:O, s:O*, s:O*}", "nodes", nodes, "clusters", clusters,

@@ -261,7 +261,7 @@ static json_t *look_at(struct screen *screen, const struct fl_node_status *leade
 /* `status` NULL: no node answers. */
 static void show(struct screen *screen, const struct fl_cluster_status *status, uint64_t at_ms)
 {
-    const struct fl_node_status *leader = status != NULL ? cli_leader(status) : NULL;
+    const struct fl_node_status *leader = status != NULL ? cli_working_leader(status) : NULL;
     double rate = grants_per_s(screen, leader, at_ms);
     json_t *look = look_at(screen, leader, rate);
 

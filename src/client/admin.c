@@ -124,6 +124,7 @@ static bool copy_verdict(struct status_box *box)
     box->verdict = (struct fl_verdict){.level = from->level,
                                        .summary = from->summary,
                                        .cluster = box->response->cluster,
+                                       .leader_id = from->leader_id,
                                        .voters = from->voters,
                                        .voters_up = from->voters_up,
                                        .problems = problems,
@@ -255,6 +256,8 @@ int fl_search_sessions(struct fl_client *client, const char *search, const char 
                                                  .waits = item->waits,
                                                  .silent_ms = item->silent_ms,
                                                  .age_ms = item->age_ms,
+                                                 .is_lease = item->is_lease != 0,
+                                                 .lease_left_ms = item->lease_left_ms,
                                                  .identity = item->identity};
     }
     box->listing = (struct fl_session_listing){.items = box->items,

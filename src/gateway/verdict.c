@@ -35,6 +35,7 @@ static const struct kind
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
+    node_needed = {"NODE_DOWN", "Start or restart the node."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     disk_full = {"DISK_FULL",
                  "Free space or enlarge the disk. Delete nothing in the data directory."},
@@ -49,6 +50,7 @@ static const struct kind
     move_open = {"MOVE_OPEN",
                  "If this lasts longer than a minute, run `fencelock placement sync`."},
     unplaced = {"NOT_PLACED", "Run `fencelock placement replace`."},
+    replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
@@ -159,8 +161,9 @@ static void review_member(struct review *r, const Member *member)
     for (size_t i = 0; i < r->status->n_nodes; i++)
         if (r->status->nodes[i]->node_id == member->node_id)
             answers = has_answered(r->status->nodes[i]);
-    if (!answers && !follows)
-        add_problem(r, WARNING, &node_down, text_of(r, "%s does not answer", who));
+    if (!answers && !follows) /* only a leader can replace it */
+        add_problem(r, WARNING, r->leader != NULL ? &node_down : &node_needed,
+                    text_of(r, "%s does not answer", who));
     else if (!answers)
         add_problem(r, WARNING, &node_cut_off, text_of(r, "%s does not answer this gateway", who));
     else if (!follows && r->leader != NULL)
@@ -285,7 +288,9 @@ static void review_leader(struct review *r)
         add_refusal(r, &memory_full, "the leader, or too many voters, are short of memory");
     if (strcmp(leader->refusal, states_differ.name) == 0)
         add_refusal(r, &states_differ, "the voters have different lock states");
-    if (r->facts->is_unplaced)
+    if (strcmp(leader->refusal, replaced.name) == 0)
+        add_refusal(r, &replaced, "another cluster has replaced this one");
+    else if (r->facts->is_unplaced)
         add_refusal(r, &unplaced, "this cluster is not in the placement table");
     if (r->facts->is_moving)
         add_problem(r, WARNING, &move_open, "a move is open: its idle names cannot be acquired");

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -95,14 +96,16 @@ async function overviewShowsTheClusterAtAGlance(page) {
   await fits(page);
 }
 
-// The second cluster does not exist.
+// The second cluster does not exist: its endpoint, which the nodes dial, closes each connection.
 async function placeNames(origin, endpoints) {
+  const absent = createServer((socket) => socket.destroy()).unref();
+  await new Promise((done) => absent.listen(0, "127.0.0.1", done));
   const { cluster_id } = await call(origin, "LockService/GetPlacement", {});
   await call(origin, "AdminService/SetPlacement", { table: `table 00000000000000aa
 version 1
 coordinator eu
 cluster eu ${endpoints} ${origin} id=${cluster_id}
-cluster us us-1:3362 http://us-1:3364 id=00000000000000bb
+cluster us 127.0.0.1:${absent.address().port} http://us-1:3364 id=00000000000000bb
 prefix * eu
 prefix "us/a b" us
 prefix us/all/ eu*3 us

@@ -44,7 +44,7 @@ class Rig(unittest.TestCase):
     def start(self, bed):
         self.http = {i: f"127.0.0.1:{port}" for i, port in zip(bed.nodes, free_ports(len(bed.nodes)))}
         bed.own_options = {i: ["--http-listen", address] for i, address in self.http.items()}
-        bed.options += ["--disk-reserve", "4MiB"]
+        bed.options += ["--disk-reserve", "16MiB"]
         self.bed = self.enterContext(bed)
 
     def browse(self, **command):
@@ -211,6 +211,24 @@ class StuckJobs(Rig):
         self.sees("oldest", main="Oldest holds.*backup/orders.*backup/users")
         self.open(1, "sessions?search=my-")
         self.sees("search", main="^(?!.*culprit).*my-job.*backup/orders.*waits")
+
+    def test_each_kind_of_lock_shows_its_owner(self):
+        wait_for(lambda: "leases" in self.stub.GetFeatures().features, "the features")
+        self.stub.Acquire(name="deploy", lease_ms=29 * 86400000, client="release", value="<i>freeze</i>")
+        self.hold("trainer", "gpu", mode="COUNTED", limit=4)
+        session, grant = self.hold("cron", "gpu", mode="COUNTED", limit=4, min_hold_ms=600000)
+        self.stub.Release(session_id=session, name="gpu", token=grant.token)
+        self.stub.Acquire(session_id=self.stub.create_session(5000, "crashed", lock_delay_ms=600000), name="printer")
+        self.queue("transfer", locks=[{"name": "account"}, {"name": "deploy"}])
+        self.open(1, "names?name=gpu")
+        self.sees("slots", main=r"trainer\s+0\s.*cron\s+minimum hold\s+1\s.*transfer \(reserved.*crashed \(lock delay")
+        self.browse(click="account")
+        self.sees("reserved", main=r"transfer\s+reserved for a set\s+deploy")
+        self.browse(click="deploy")
+        self.sees("lease", main="<i>freeze</i>.*no heartbeats.*History.*<i>freeze</i>")
+        self.browse(click="release")
+        self.sees("lease-session", main="a lease, 28 d.*deploy")
+        self.assertRegex(self.bed.tool("sessions").stdout, r"release +29 d .*\(lease, 28 d")
 
 
 if __name__ == "__main__":

@@ -238,7 +238,11 @@ function openPage() {
 
 // --- Drawing ---
 
-const causeOf = (error) => (!error || error instanceof TypeError || error.name === "TimeoutError" ? "this node does not answer" : error.message);
+function causeOf(error) {
+  if (!error || error instanceof TypeError || error.name === "TimeoutError") return "this node does not answer";
+  return error.message.split(": retry ")[0]; // that advice is for programs
+}
+
 const isFailing = (feed) => !state.refusal && !feed.current && Boolean(feed.error || feed.value);
 
 // The class and the text.
@@ -246,7 +250,7 @@ function headline() {
   const verdict = health.current?.status.verdict;
   if (state.refusal) return ["", "not signed in"];
   if (!verdict) return isFailing(health) ? ["bad", "no answer: state unknown"] : ["", "…"];
-  return [{ ok: "good", warning: "warn" }[verdict.level] || "bad", verdict.summary + (verdict.leader_id ? ` · leader: node ${verdict.leader_id}` : "")];
+  return [{ ok: "good", warning: "warn" }[verdict.level] || "bad", verdict.summary + (verdict.level === "ok" ? ` · leader: node ${verdict.leader_id}` : "")];
 }
 
 function drawHead() {

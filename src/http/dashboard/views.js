@@ -186,7 +186,7 @@ function heldBy(item) {
 const heading = (total, shown, what) => h("h2", {}, `${count(total)} ${what}`, h("small", {}, shown < total ? `showing ${shown}` : ""));
 
 function blocks(d, act) {
-  if (d.block_count === 0) return d.lock_delay_left_ms > 0 ? note(`Lock delay: not granted for another ${duration(d.lock_delay_left_ms)}.`) : null;
+  if (d.block_count === 0) return d.lock_delay_left_ms > 0 ? note(`Minimum hold or lock delay: no other client gets the lock for ${duration(d.lock_delay_left_ms)}.`) : null;
   return [heading(d.block_count, d.blocks.length, "blocking"), table([
     ["Owner", (b) => b.client || "(no name)"], ["Why", (b) => BLOCKS[b.kind]], ["Its set waits for", (b) => (b.waits_for ? name(b.waits_for, act) : null)],
     ["Slot", slot, "number"], ["Token", (b) => (b.token ? id(b.token) : null), "number"], ["Time left", (b) => duration(b.left_ms), "number"],
