@@ -213,6 +213,8 @@ static void add_session(void *ctx, const struct fl_session_info *info)
     session->session_id = fl_wire_session(&reading->arena, info->id);
     session->client = fl_arena_text(&reading->arena, info->client);
     session->ttl_ms = info->ttl_ms;
+    session->is_lease = info->is_lease;
+    session->lease_left_ms = fl_lease_left_ms(info->lease_until_ms, now);
     session->holds = info->holds;
     session->waits = info->waits;
     session->silent_ms = live != NULL ? fl_node__live_silence_ms(node, live) : info->silence_ms;
@@ -458,6 +460,8 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
         node->ops.fill_status(node->ctx, arena, &status);
     if (node->is_leader)
         status.role = (char *)"leader";
+    if (node->is_leader && node->standing == FL_STANDING_REPLACED)
+        status.refusal = (char *)"REPLACED";
     status.node_id = node->config.node_id;
     status.leader_id = node->leader_id;
     status.term = node->term;
