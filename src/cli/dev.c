@@ -24,12 +24,13 @@
 #include "base/value.h"
 #include "cli/certificate.h"
 #include "cli/cli.h"
+#include "cli/dev_redis.h"
 
 #define CLUSTERS_MAX     4
 #define CLUSTER_SIZE_MAX 9
 #define READY_MS_MAX     120000 /* generous, for busy machines */
 #define STOP_MS_MAX      10000
-#define NODE_ARGS_FIXED  22
+#define NODE_ARGS_FIXED  26
 #define NODE_ARGS_MAX    (NODE_ARGS_FIXED + 4 * CLUSTER_SIZE_MAX)
 #define PORT_DEFAULT     3362
 #define CERT_VALID_S     (90LL * 86400)
@@ -77,6 +78,7 @@ struct dev_options {
 struct dev_run {
     const struct cli_common *common;
     struct dev dev;
+    struct dev_redis redis;
     const char *log_level;
     char daemon[PATH_MAX];
     int signals;
@@ -499,6 +501,14 @@ static void exec_node(const struct dev_run *run, const struct dev_node *node, in
     }
     if (run->dev.has_tls)
         n = add_tls_args(&run->dev, node, argv, n);
+    if (run->redis.is_wanted) {
+        argv[n++] = "--redis";
+        argv[n++] = printf_new("127.0.0.1:%u", run->redis.port);
+    }
+    if (run->redis.is_wanted && run->dev.n_clusters > 1) {
+        argv[n++] = "--redis-prefix";
+        argv[n++] = printf_new("%s:", node->cluster->name);
+    }
     argv[n++] = "--log-level";
     argv[n++] = (char *)run->log_level;
     if (!was_ready_before(node))
@@ -563,6 +573,11 @@ static void reap(struct dev_run *run)
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == run->redis.pid) {
+            fprintf(stderr, "Redis has ended; it is not restarted. Log: %s/redis.log\n",
+                    run->dev.dir);
+            run->redis.pid = 0;
+        }
         for (unsigned i = 0; i < run->dev.n_nodes; i++) {
             struct dev_node *node = &run->dev.nodes[i];
 
@@ -777,6 +792,11 @@ static void print_json(const struct dev_run *run)
         json_object_update_new(document,
                                json_pack("{s:s, s:s, s:s}", "ca", getenv("FENCELOCK_CA"), "cert",
                                          getenv("FENCELOCK_CERT"), "key", getenv("FENCELOCK_KEY")));
+    if (run->redis.is_wanted)
+        json_object_set_new(document, "redis",
+                            json_pack("{s:o, s:I}", "address",
+                                      json_sprintf("127.0.0.1:%u", run->redis.port), "pid",
+                                      (json_int_t)run->redis.pid));
     cli_print_json(document);
 }
 
@@ -788,6 +808,8 @@ static void print_text(const struct dev_run *run)
         printf("node %s  127.0.0.1:%u  %s://127.0.0.1:%u/  process %ld\n", dev->nodes[i].name,
                dev->nodes[i].grpc_port, dev->has_tls ? "https" : "http", dev->nodes[i].http_port,
                (long)dev->nodes[i].pid);
+    if (run->redis.is_wanted)
+        printf("Redis   127.0.0.1:%u  process %ld\n", run->redis.port, (long)run->redis.pid);
     printf("\nData and logs: %s%s\n\n"
            "  export FENCELOCK_ENDPOINTS=%s",
            dev->dir, dev->is_temporary ? " (deleted on exit; to keep data, use --dir)" : "",
@@ -797,6 +819,8 @@ static void print_text(const struct dev_run *run)
                getenv("FENCELOCK_CERT"), getenv("FENCELOCK_KEY"));
     printf("\n"
            "  fencelock run my-lock -- sh -c 'echo my token is $FENCELOCK_TOKEN'\n");
+    if (run->redis.is_wanted)
+        printf("  fencelock run my-lock --tier fast -- sh -c 'echo $FENCELOCK_FAST_TOKEN'\n");
     if (dev->n_clusters > 1)
         printf("  fencelock placement show    # which cluster grants which names\n");
     printf("\nPress ^C to stop.\n");
@@ -840,6 +864,7 @@ static int run_clusters(struct dev_run *run)
             ;
     }
     stop_all(run);
+    dev_redis_stop(&run->redis);
     delete_temporary_dir(&run->dev);
     return exit_code;
 }
@@ -853,6 +878,7 @@ static int dev(struct cli_common *common, int argc, char **argv)
         {"nodes", cli_u32, &given.cluster_size, 1, CLUSTER_SIZE_MAX},
         {"dir", cli_path, &given.dir},
         {"port", cli_u32, &given.port, 0, 65000},
+        {"redis", cli_flag, &run.redis.is_wanted},
         {"tls", cli_flag, &given.with_tls},
         {"log-level", cli_text, &run.log_level},
         {0}};
@@ -860,7 +886,10 @@ static int dev(struct cli_common *common, int argc, char **argv)
     if (!cli_parse(common, argc, argv, options) ||
         !cli_check_arguments(common, argc, argv, 0, NULL))
         return common->exit_code;
-    if (!prepare(&run.dev, &given)) {
+    if (run.redis.is_wanted)
+        reserve_port(&run.redis.port);
+    if (!prepare(&run.dev, &given) ||
+        (run.redis.is_wanted && !dev_redis_start(&run.redis, run.dev.dir))) {
         delete_temporary_dir(&run.dev);
         return CLI_EXIT_FAILED;
     }
@@ -870,31 +899,33 @@ static int dev(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_dev = {
     .name = "dev",
     .summary = "start a cluster on this machine for testing",
-    .help = "Usage: fencelock dev [OPTIONS]\n"
-            "\n"
-            "Starts a cluster on this machine, prints its endpoints, and runs until ^C. Nodes\n"
-            "that exit are not restarted: kill some and see what happens.\n"
-            "\n"
-            "With --clusters 2, the clusters c1 and c2 form one lock service: c2 grants the\n"
-            "names that begin with c2/, and c1 all others. Connect to c1: clients find c2.\n"
-            "\n"
-            "Options:\n"
-            "  --clusters N               number of clusters, 1 to 4 (default 1)\n"
-            "  --nodes N                  nodes per cluster, 1 to 9 (default: 5 in one cluster,\n"
-            "                             3 in each of several)\n"
-            "  --dir DIR                  keep data and logs in DIR (default: delete on exit)\n"
-            "  --port PORT                client port of the first node; 0: any free port (default "
-            "3362)\n"
-            "  --tls                      use TLS, with certificates in DIR/certs\n"
-            "  --log-level LEVEL          debug, info, warn or error (default info)\n"
-            "  --json                     print endpoints, ports and PIDs as JSON\n"
-            "  --help                     show this help\n"
-            "\n"
-            "Examples:\n"
-            "  fencelock dev\n"
-            "  fencelock dev --nodes 3 --dir ./cluster --port 4000\n"
-            "  fencelock dev --clusters 2\n"
-            "  fencelock dev --port 0 --json\n",
+    .help =
+        "Usage: fencelock dev [OPTIONS]\n"
+        "\n"
+        "Starts a cluster on this machine, prints its endpoints, and runs until ^C. Nodes\n"
+        "that exit are not restarted: kill some and see what happens.\n"
+        "\n"
+        "With --clusters 2, the clusters c1 and c2 form one lock service: c2 grants the\n"
+        "names that begin with c2/, and c1 all others. Connect to c1: clients find c2.\n"
+        "\n"
+        "Options:\n"
+        "  --clusters N               number of clusters, 1 to 4 (default 1)\n"
+        "  --nodes N                  nodes per cluster, 1 to 9 (default: 5 in one cluster,\n"
+        "                             3 in each of several)\n"
+        "  --dir DIR                  keep data and logs in DIR (default: delete on exit)\n"
+        "  --port PORT                client port of the first node; 0: any free port (default "
+        "3362)\n"
+        "  --redis                    also start redis-server or valkey-server, for fast locks\n"
+        "  --tls                      use TLS, with certificates in DIR/certs\n"
+        "  --log-level LEVEL          debug, info, warn or error (default info)\n"
+        "  --json                     print endpoints, ports and PIDs as JSON\n"
+        "  --help                     show this help\n"
+        "\n"
+        "Examples:\n"
+        "  fencelock dev\n"
+        "  fencelock dev --nodes 3 --dir ./cluster --port 4000\n"
+        "  fencelock dev --clusters 2\n"
+        "  fencelock dev --port 0 --json\n",
     .run = dev,
     .is_local = true,
 };

@@ -15,6 +15,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'descendants.c',
     'describe.c',
     'dev.c',
+    'dev_redis.c',
     'exit_watch.c',
     'fence.c',
     'history.c',

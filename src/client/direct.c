@@ -7,16 +7,17 @@
 
 #include "base/alloc.h"
 #include "base/hash.h"
-#include "base/value.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/cluster.h"
-#include "client/endpoints.h"
 #include "client/error_info.h"
 #include "lock.pb-c.h"
 
 #define FAST_TIER_PATH "/fencelock.v1.LockService/GetFastTier"
-#define RENEW_MS       60000
+/* An acquire waits for a new answer if the last one is older. */
+#define RENEW_MS 60000
+/* While locks are in use. Limits how long they stay on servers that the gateways have left. */
+#define ASK_INTERVAL_MS 10000
 
 /* ---- Events of the fast tier ---- */
 
@@ -105,25 +106,23 @@ static void on_done(struct fl_fast_hold *hold)
 
 /* ---- Acquiring ---- */
 
-static int connect_to_redis(struct fl_cluster *cluster)
+static int use_config(struct fl_cluster *cluster, const struct fl_fast_config *config)
 {
-    struct fl_client *client = cluster->client;
     struct fl_direct *direct = &cluster->direct;
-    const struct fl_direct_options *options = &client->redis;
-    const struct fl_fast_config config = {
-        .servers = direct->servers != NULL ? direct->servers : options->servers,
-        .sentinels = direct->sentinels != NULL ? direct->sentinels : options->sentinels,
-        .user = options->user,
-        .password = options->password,
-        .tls = options->tls != NULL ? options->tls
-               : direct->is_secure  ? client->tls
-                                    : NULL,
-        .tls_name = options->tls_name,
-        .reloads_files = true};
-    char fault[256];
+    char fault[FL_FAST_WHY_BYTES];
 
-    /* fl_direct_options__init() has checked the configuration. */
-    return direct->fast != NULL ? FL_OK : fl_fast_new(client->loop, &config, &direct->fast, fault);
+    return direct->fast != NULL ? fl_fast_configure(direct->fast, config, fault)
+                                : fl_fast_new(cluster->client->loop, config, &direct->fast, fault);
+}
+
+/* Without memory, the next acquire tries again. */
+static void ask_gateway_later(struct fl_cluster *cluster)
+{
+    struct fl_direct *direct = &cluster->direct;
+
+    if (cluster->client->redis.config.servers == NULL && !direct->is_asking &&
+        !cluster->client->is_stopping)
+        (void)fl_timer_set(cluster->client->loop, &direct->ask_timer, direct->next_ask_ms);
 }
 
 static void acquire(struct fl_lock *lock)
@@ -147,7 +146,8 @@ static void acquire(struct fl_lock *lock)
                                        .timeout_ms = client->timeout_ms,
                                        .handler = &handler};
     fl_list_append(&direct->waits, &lock->route.link);
-    r = connect_to_redis(lock->cluster);
+    ask_gateway_later(lock->cluster);
+    r = direct->fast != NULL ? FL_OK : use_config(lock->cluster, &client->redis.config);
     if (r == 0)
         r = fl_fast_acquire(direct->fast, &lock->fast);
     if (r == 0)
@@ -163,14 +163,6 @@ static void acquire(struct fl_lock *lock)
 }
 
 /* ---- Requesting the Redis servers from a gateway ---- */
-
-static void swap(char **a, char **b)
-{
-    char *old = *a;
-
-    *a = *b;
-    *b = old;
-}
 
 /* "a,b,"; NULL: out of memory. */
 static char *join(char *const *items, size_t n)
@@ -188,23 +180,56 @@ static char *join(char *const *items, size_t n)
     return text;
 }
 
-static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
+/* The client's own CAs, else those of the system: a password must never travel as plain text. */
+static int choose_tls(struct fl_cluster *cluster, struct fl_tls **ret_tls)
 {
     struct fl_direct *direct = &cluster->direct;
-    char *servers = join(answer->redis, answer->n_redis);
+    char fault[FL_TLS_WHY_BYTES];
+    int r = FL_OK;
+
+    if (cluster->client->tls == NULL && direct->system_tls == NULL)
+        r = fl_tls_new(&(struct fl_tls_files){0}, &direct->system_tls, fault);
+    *ret_tls = cluster->client->tls != NULL ? cluster->client->tls : direct->system_tls;
+    return r;
+}
+
+/* FL_E_NOT_FOUND: this client must use the gateway. */
+static int use_layout(const Fencelock__V1__GetFastTierResponse__Layout *layout,
+                      struct fl_fast_config *config)
+{
+    config->database = layout != NULL && layout->database[0] != '\0' ? layout->database : NULL;
+    config->prefix = layout != NULL ? layout->key_prefix : NULL;
+    if (layout == NULL)
+        return FL_OK;
+    config->allows_eviction |= layout->allow_eviction != 0;
+    /* A field of a later release may change the keys. */
+    if (layout->base.n_unknown_fields != 0 ||
+        (layout->sentinel_login && config->sentinel_login.password == NULL))
+        return FL_E_NOT_FOUND;
+    return FL_OK;
+}
+
+static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
+{
+    struct fl_fast_config config = cluster->client->redis.config;
+    char *servers = answer->layout != NULL
+                        ? join(answer->layout->servers, answer->layout->n_servers)
+                        : join(answer->redis, answer->n_redis);
     char *sentinels = join(answer->sentinels, answer->n_sentinels);
     char *strict_prefixes = join(answer->strict_prefixes, answer->n_strict_prefixes);
-    int r = FL_E_NOMEM;
+    int r = servers != NULL && sentinels != NULL && strict_prefixes != NULL
+                ? use_layout(answer->layout, &config)
+                : FL_E_NOMEM;
 
-    if (servers != NULL && sentinels != NULL && strict_prefixes != NULL) {
-        swap(&direct->servers, &servers);
-        if (answer->n_sentinels > 0)
-            swap(&direct->sentinels, &sentinels);
-        direct->is_secure = answer->tls;
-        r = connect_to_redis(cluster);
-    }
+    config.servers = servers;
+    if (answer->n_sentinels > 0)
+        config.sentinels = sentinels;
+    if (r == 0 && answer->tls && config.tls == NULL)
+        r = choose_tls(cluster, &config.tls);
     if (r == 0)
-        r = fl_fast_set_strict_prefixes(direct->fast, strict_prefixes);
+        r = use_config(cluster, &config);
+    if (r == 0)
+        r = fl_fast_set_strict_prefixes(cluster->direct.fast, strict_prefixes);
     free(servers);
     free(sentinels);
     free(strict_prefixes);
@@ -224,7 +249,8 @@ static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     int r = fl_home__learn(cluster, answer->cluster_id, answer->placement);
 
     if (r == FL_OK)
-        r = answer->n_redis > 0 ? use_servers(cluster, answer) : FL_E_NOT_FOUND;
+        r = answer->n_redis > 0 || answer->layout != NULL ? use_servers(cluster, answer)
+                                                          : FL_E_NOT_FOUND;
     if (r == FL_E_NOMEM)
         return;
     cluster->direct.uses_redis = r == FL_OK;
@@ -244,6 +270,9 @@ static void on_fast_tier(struct fl_call *call, void *response, const struct fl_e
     fl_unpacked_free(response);
     if (direct->uses_redis) /* without an answer: the same servers and table as before */
         direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
+    direct->next_ask_ms = fl_loop_now_ms(client->loop) + ASK_INTERVAL_MS;
+    if (direct->fast != NULL && !fl_fast_is_idle(direct->fast))
+        ask_gateway_later(cluster);
     fl_list_init(&taken);
     fl_list_move_all(&taken, &direct->undecided);
     while (!fl_list_is_empty(&taken)) {
@@ -279,6 +308,15 @@ static bool ask_gateway(struct fl_cluster *cluster)
     return cluster->direct.is_asking;
 }
 
+static void on_ask_timer(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_cluster, direct.ask_timer);
+
+    cluster->direct.next_ask_ms = now_ms + ASK_INTERVAL_MS;
+    if (!ask_gateway(cluster))
+        ask_gateway_later(cluster);
+}
+
 /* ---- Operations of locks ---- */
 
 void fl_direct__acquire(struct fl_lock *lock)
@@ -304,11 +342,15 @@ void fl_direct__forget(struct fl_lock *lock)
 void fl_direct__connection_error(const struct fl_lock *lock, struct fl_error_info *error)
 {
     struct fl_fast_server server;
+    int code;
 
     *error = (struct fl_error_info){0};
-    if (fl_fast_server(lock->cluster->direct.fast, lock->fast.shard, &server) && server.code != 0)
-        fl_error_set(error, server.code, reason_of(server.code), "Redis %s: %s", server.name,
-                     server.why);
+    if (lock->fast.state == FL_FAST_OVER)
+        return;
+    server = fl_fast_server_of(lock->cluster->direct.fast, &lock->fast);
+    code = fl_fast_fault_of(server.cause).code;
+    if (code != FL_OK)
+        fl_error_set(error, code, reason_of(code), "Redis %s: %s", server.name, server.why);
 }
 
 /* ---- Statistics ---- */
@@ -353,87 +395,6 @@ void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_st
 
 /* ---- Life cycle ---- */
 
-static int copy(char **to, const char *from)
-{
-    *to = from != NULL ? strdup(from) : NULL;
-    if (*to != NULL)
-        (*to)[fl_value_chomp(fl_str_from(from)).len] = '\0';
-    return from == NULL || *to != NULL ? FL_OK : FL_E_NOMEM;
-}
-
-static bool uses_gateway(const struct fl_direct_options *options)
-{
-    return fl_value_is(fl_value_trim(fl_str_from(options->servers)), "gateway");
-}
-
-static int check(const struct fl_direct_options *options, struct fl_error_info *error)
-{
-    const struct fl_fast_config config = {.servers = options->servers,
-                                          .sentinels = options->sentinels};
-    char fault[256];
-    int r = fl_fast_check(&config, fault);
-
-    if (r == FL_E_INVALID) {
-        fl_error_set(error, r, "INVALID_ARGUMENT", "invalid list of Redis servers: %s", fault);
-        return fl_error_set_field(error, "redis");
-    }
-    return r < 0 ? fl_error_set_nomem(error) : FL_OK;
-}
-
-/* With Sentinels, `servers` has names instead of addresses. */
-static int read_addresses(struct fl_direct_options *options, const struct fl_client_tls **tls,
-                          struct fl_error_info *error)
-{
-    bool has_sentinels = options->sentinels != NULL;
-    char **addresses = has_sentinels ? &options->sentinels : &options->servers, *typed = *addresses;
-    int r;
-
-    if (typed == NULL || uses_gateway(options))
-        return FL_OK;
-    r = fl_client__read_endpoints(typed, has_sentinels ? FL_PORT_SENTINEL : FL_PORT_REDIS,
-                                  addresses, tls, error);
-    free(typed);
-    return r;
-}
-
-int fl_direct_options__init(struct fl_direct_options *options, const struct fl_redis_options *given,
-                            struct fl_error_info *error)
-{
-    static const struct fl_redis_options none;
-    const struct fl_client_tls *tls = given != NULL ? given->tls : NULL;
-    int r;
-
-    if (given == NULL)
-        given = &none;
-    r = copy(&options->servers, fl_client__setting(given->servers, "FENCELOCK_REDIS"));
-    if (r == 0)
-        r = copy(&options->sentinels,
-                 fl_client__setting(given->sentinels, "FENCELOCK_REDIS_SENTINELS"));
-    if (r == 0)
-        r = copy(&options->user, fl_client__setting(given->user, "FENCELOCK_REDIS_USER"));
-    if (r == 0)
-        r = copy(&options->password,
-                 fl_client__setting(given->password, "FENCELOCK_REDIS_PASSWORD"));
-    if (r < 0)
-        return fl_error_set_nomem(error);
-    r = read_addresses(options, &tls, error);
-    if (r == FL_OK)
-        r = fl_client__load_tls("FENCELOCK_REDIS", tls, &options->tls, &options->tls_name, error);
-    if (r < 0 || options->servers == NULL || uses_gateway(options))
-        return r;
-    return check(options, error);
-}
-
-void fl_direct_options__deinit(struct fl_direct_options *options)
-{
-    free(options->servers);
-    free(options->sentinels);
-    free(options->user);
-    free(options->password);
-    free(options->tls_name);
-    fl_tls_free(options->tls);
-}
-
 void fl_direct__init(struct fl_direct *direct, const struct fl_direct_options *options,
                      uint64_t seed)
 {
@@ -441,16 +402,16 @@ void fl_direct__init(struct fl_direct *direct, const struct fl_direct_options *o
     fl_list_init(&direct->undecided);
     snprintf(direct->owner, sizeof direct->owner, "c_%016" PRIx64 "%016" PRIx64, seed,
              fl_hash_mix64(seed ^ (uint64_t)(uintptr_t)direct));
-    if (options->servers == NULL)
+    direct->ask_timer = FL_TIMER_INIT(on_ask_timer);
+    if (options->config.servers == NULL && !options->uses_gateway)
         return;
-    direct->uses_redis = !uses_gateway(options);
+    direct->uses_redis = !options->uses_gateway;
     direct->renew_at_ms = UINT64_MAX;
 }
 
 void fl_direct__deinit(struct fl_direct *direct)
 {
-    free(direct->servers);
-    free(direct->sentinels);
+    fl_tls_free(direct->system_tls);
 }
 
 static void on_freed(void *ctx)
@@ -465,6 +426,7 @@ void fl_direct__stop(struct fl_cluster *cluster, void (*stopped)(struct fl_clust
 {
     struct fl_direct *direct = &cluster->direct;
 
+    fl_timer_clear(cluster->client->loop, &direct->ask_timer);
     if (direct->fast == NULL)
         return;
     direct->stopped = stopped;

@@ -5,6 +5,7 @@
 #ifndef FL_CLIENT_DIRECT_H
 #define FL_CLIENT_DIRECT_H
 
+#include "client/direct_options.h"
 #include "fast/fast.h"
 
 #include <fencelock/fencelock.h>
@@ -12,19 +13,13 @@
 struct fl_cluster;
 struct fl_lock;
 
-/* Set by the application, for all clusters. */
-struct fl_direct_options {
-    char *servers, *sentinels, *user, *password; /* owned; NULL: not set */
-    struct fl_tls *tls;                          /* owned; NULL: see fl_direct.is_secure */
-    char *tls_name;                              /* owned; NULL: the host of each address */
-};
-
 struct fl_direct {
     bool uses_redis;           /* else the session acquires fast locks */
     bool is_asking;            /* fl_cluster.fast_tier_call runs */
     uint64_t renew_at_ms;      /* request the servers and the table again; UINT64_MAX: never */
-    char *servers, *sentinels; /* from the gateway; owned; NULL: those of the options */
-    bool is_secure;            /* from the gateway: these servers use TLS */
+    struct fl_timer ask_timer; /* requests them in the background, while Redis is in use */
+    uint64_t next_ask_ms;      /* on the clock of the loop */
+    struct fl_tls *system_tls; /* owned; NULL: not needed yet */
     struct fl_fast *fast;      /* NULL: not needed yet, or freed */
     char owner[FL_FAST_OWNER_MAX + 1];
     uint64_t last_request;
@@ -32,11 +27,6 @@ struct fl_direct {
     struct fl_list undecided; /* of fl_lock.wait: wait for the gateway's answer */
     void (*stopped)(struct fl_cluster *cluster);
 };
-
-/* From `given`, else from FENCELOCK_REDIS and so on. FL_E_NOMEM, FL_E_INVALID. */
-int fl_direct_options__init(struct fl_direct_options *options, const struct fl_redis_options *given,
-                            struct fl_error_info *error);
-void fl_direct_options__deinit(struct fl_direct_options *options);
 
 void fl_direct__init(struct fl_direct *direct, const struct fl_direct_options *options,
                      uint64_t seed);

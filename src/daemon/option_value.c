@@ -85,6 +85,8 @@ static bool contradicts_list(const char *list, const char *item)
 {
     const char *equals = strrchr(item, '=');
 
+    if (equals != NULL && memmem(item, (size_t)(equals - item), "://", 3) != NULL)
+        return false; /* a part of a URL */
     while (equals != NULL && list != NULL && *list != '\0') {
         struct fl_str earlier = {list, strcspn(list, ",")};
 

@@ -260,7 +260,7 @@ static bool add_http_host(struct fl_options *o, const struct row *row, const cha
 /* check_redis() checks the whole list. */
 static bool add_redis(struct fl_options *o, const struct row *row, const char *value)
 {
-    if (!is_text(value, 300))
+    if (!is_text(value, 2000))
         return false;
     join(field_of(o, row), value);
     return true;
@@ -307,7 +307,7 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 #define PEERS           "ID=HOST:PORT (node ID and peer address), for at most 16 nodes"
 #define PREFIXES        "1 to 64 bytes of text, for at most 2048 prefixes"
 #define HTTP_HOST       "NAME or NAME:PORT"
-#define REDIS           "a list of servers, each with at most 300 bytes"
+#define REDIS           "a list of servers, each with at most 2,000 bytes"
 #define STRICT_PREFIXES "1 to 64 bytes of text without a comma"
 #define A_PATH          "a path of 1 to 4000 bytes"
 #define PEER_NAME       "ID=NAME, with a node ID and a DNS name, IP address or URI, at most 64"
@@ -345,7 +345,8 @@ static const struct row rows[] = {
      PREFIX | LIST | COMMAS | RELOADS, "PREFIX,...", NULL, STRICT_PREFIXES,
      "the same as several --strict-prefix"},
     {"redis", add_redis, AT(redis), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL, REDIS,
-     "Redis primaries of the fast tier, the same on every node; without them all locks are strict"},
+     "Redis primaries, or nodes of a Redis Cluster, also as URLs; the same on every node. Without "
+     "them all locks are strict"},
     {"redis-sentinels", add_redis, AT(redis_sentinels), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL,
      REDIS, "Redis Sentinels; --redis then lists the names of the primaries"},
     {"redis-user", set_text, AT(redis_user), 0, 128, NAME, "NAME", NULL, "1 to 128 bytes of text",
@@ -353,6 +354,21 @@ static const struct row rows[] = {
     {"redis-password", set_text, AT(redis_password), 0, 512, SECRET, "TEXT", NULL,
      "1 to 512 bytes of text",
      "password for Redis; safer in the configuration file or the environment than here"},
+    {"redis-password-file", set_path, AT(redis_password_file), 0, 0, PATH, "FILE", NULL, A_PATH,
+     "file with the password for Redis; read again for each connection"},
+    {"redis-sentinel-user", set_text, AT(redis_sentinel_user), 0, 128, NAME, "NAME", NULL,
+     "1 to 128 bytes of text", "user name for the Sentinels"},
+    {"redis-sentinel-password", set_text, AT(redis_sentinel_password), 0, 512, SECRET, "TEXT", NULL,
+     "1 to 512 bytes of text", "password for the Sentinels"},
+    {"redis-sentinel-password-file", set_path, AT(redis_sentinel_password_file), 0, 0, PATH, "FILE",
+     NULL, A_PATH, "file with the password for the Sentinels"},
+    {"redis-database", set_text, AT(redis_database), 0, 10, 0, "N", NULL, "a number",
+     "number of the Redis database"},
+    {"redis-prefix", set_text, AT(redis_prefix), 0, FL_FAST_PREFIX_MAX, 0, "TEXT", NULL,
+     "1 to 64 bytes of text",
+     "prefix of all keys in Redis; clusters that share a Redis need different ones"},
+    {"redis-allow-eviction", set_flag, AT(redis_allow_eviction), 0, 0, FLAG, NULL, "no",
+     "yes or no", "accept a Redis that may evict locks, which can then have two holders"},
     {"redis-ca", set_path, AT(redis_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH ", or system",
      "CA certificates of Redis and Sentinels; turns on TLS for them"},
     {"redis-cert", set_path, AT(redis_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
@@ -532,6 +548,7 @@ void fl_options_deinit(struct fl_options *o)
         free(o->origins[i]);
     }
     fl_warnings_deinit(&o->warnings);
+    fl_fast_config_deinit(&o->fast);
     for (unsigned i = 0; i < o->n_metrics_prefixes; i++)
         free(o->metrics_prefixes[i]);
     for (unsigned i = 0; i < o->n_peers; i++)

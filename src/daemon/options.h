@@ -10,6 +10,7 @@
 
 #include "base/old_ttl.h"
 #include "base/text.h"
+#include "fast/config.h"
 #include "net/peer_tls.h"
 #include "node/meter.h"
 #include "node/quotas.h"
@@ -47,7 +48,10 @@ struct fl_options {
     /* The fast tier's servers; NULL: all locks are strict. */
     char *redis, *redis_sentinels, *redis_user, *redis_password;
     char *redis_ca, *redis_cert, *redis_key; /* TLS if either of the first two is set */
-    char *redis_server_name;
+    char *redis_server_name, *redis_password_file, *redis_database, *redis_prefix;
+    char *redis_sentinel_user, *redis_sentinel_password, *redis_sentinel_password_file;
+    bool redis_allow_eviction;
+    struct fl_fast_config fast; /* these settings in their plain form, without `tls` */
     uint32_t election_timeout_ms, auto_replace_ms, commit_interval_ms, bootstrap_wait_ms;
     uint64_t snapshot_every, snapshot_bytes, disk_reserve;
     char *credentials, *rules; /* files; NULL: none */

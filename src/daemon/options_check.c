@@ -6,7 +6,6 @@
 #include "base/endpoint.h"
 #include "base/error.h"
 #include "daemon/option_row.h"
-#include "fast/fast.h"
 #include "net/address.h"
 #include "node/message.h"
 
@@ -21,34 +20,55 @@ static int refuse_option(const struct fl_options *o, const char *name, const cha
     return FL_E_INVALID;
 }
 
+/* For --check-config and reloads, which must show the parts of a URL and hide its password. */
+static void show_as(struct fl_options *o, const char *name, const char *plain,
+                    const char *list_name)
+{
+    size_t i = index_of(name);
+    const char *origin = o->origins[index_of(list_name)];
+
+    if (plain == NULL)
+        return;
+    free(o->texts[i]);
+    o->texts[i] = fl_xstrdup(plain);
+    if (o->origins[i] == NULL && origin != NULL)
+        o->origins[i] = fl_xstrdup(origin);
+}
+
 /* With Sentinels, --redis has names instead of addresses. */
 static int check_redis(struct fl_options *o, char *why)
 {
-    bool has_sentinels = o->redis_sentinels != NULL, needs_tls = o->redis_server_name != NULL;
-    const char *name = has_sentinels ? "redis-sentinels" : "redis";
-    char **addresses = has_sentinels ? &o->redis_sentinels : &o->redis;
-    char fault[FL_ENDPOINT_WHY_BYTES] = "out of memory", *plain;
+    const struct fl_fast_config typed = {
+        .servers = o->redis,
+        .sentinels = o->redis_sentinels,
+        .login = {o->redis_user, o->redis_password, o->redis_password_file},
+        .sentinel_login = {o->redis_sentinel_user, o->redis_sentinel_password,
+                           o->redis_sentinel_password_file},
+        .database = o->redis_database,
+        .prefix = o->redis_prefix,
+        .allows_eviction = o->redis_allow_eviction,
+        .tls_name = o->redis_server_name};
+    const char *name = o->redis_sentinels != NULL ? "redis-sentinels" : "redis";
+    char fault[FL_FAST_WHY_BYTES] = "out of memory";
 
-    if (*addresses == NULL)
+    if (o->redis == NULL)
         return FL_OK;
-    if (strcmp(*addresses, "gateway") == 0)
+    if (o->redis_sentinels == NULL && strcmp(o->redis, "gateway") == 0)
         return refuse_option(o, name, "\"gateway\" is for clients: give HOST:PORT", why);
-    if (fl_endpoints_read(*addresses, has_sentinels ? FL_PORT_SENTINEL : FL_PORT_REDIS, &plain,
-                          &needs_tls, fault) < 0)
+    if (fl_fast_config_read(&typed, &o->fast, fault) < 0)
         return refuse_option(o, name, fault, why);
-    free(*addresses);
-    *addresses = plain;
-    free(o->texts[index_of(name)]);
-    o->texts[index_of(name)] = fl_xstrdup(plain);
-    if (needs_tls && o->redis_ca == NULL && o->redis_cert == NULL)
-        return refuse_option(
-            o, name,
-            "rediss:// and --redis-server-name need TLS: set --redis-ca to a file, or to system",
-            why);
-    if (fl_fast_check(
-            &(struct fl_fast_config){.servers = o->redis, .sentinels = o->redis_sentinels}, fault) <
-        0)
-        return refuse_option(o, "redis", fault, why);
+    o->fast.needs_tls |= o->redis_ca != NULL || o->redis_cert != NULL;
+    if (o->redis_server_name != NULL && !o->fast.needs_tls)
+        return refuse_option(o, "redis-server-name",
+                             "server names need TLS: use rediss://, or set --redis-ca", why);
+    show_as(o, "redis", o->fast.servers, name);
+    show_as(o, "redis-sentinels", o->fast.sentinels, name);
+    show_as(o, "redis-user", o->fast.login.user, name);
+    show_as(o, "redis-password", o->redis_password_file == NULL ? o->fast.login.password : NULL,
+            name);
+    show_as(o, "redis-database", o->fast.database, name);
+    show_as(o, "redis-prefix", o->fast.prefix, name);
+    show_as(o, "redis-allow-eviction", o->fast.allows_eviction ? "yes" : NULL, name);
     return FL_OK;
 }
 

@@ -467,14 +467,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .cluster = thread->options->cluster,
         .expiries = fl_certificates_expiries(thread->certificates),
     };
-    const struct fl_fast_config redis = {
-        .servers = thread->options->redis,
-        .sentinels = thread->options->redis_sentinels,
-        .user = thread->options->redis_user,
-        .password = thread->options->redis_password,
-        .tls = thread->certificates->redis,
-        .tls_name = thread->options->redis_server_name,
-    };
+    struct fl_fast_config redis = thread->options->fast;
     struct fl_site_config site = {
         .address = thread->options->http_listen,
         .tls = fl_certificates_clients(thread->certificates),
@@ -491,6 +484,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
     if (r < 0)
         return r;
     config.audit_ctx = thread->audit;
+    redis.tls = thread->certificates->redis;
     config.redis = redis.servers != NULL ? &redis : NULL;
     if (thread->audit == NULL)
         config.audit = NULL;

@@ -62,7 +62,7 @@ static int load_redis_certificates(struct fl_settings *settings, char *why)
     const struct fl_tls_files files = {
         .cert = o->redis_cert, .key = o->redis_key, .ca = is_system ? NULL : o->redis_ca};
 
-    return o->redis_ca != NULL || o->redis_cert != NULL
+    return o->fast.needs_tls || o->redis_ca != NULL || o->redis_cert != NULL
                ? fl_tls_new(&files, &settings->tls_redis, why)
                : FL_OK;
 }

@@ -6,41 +6,43 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "fast/faults.h"
+#include "fast/password.h"
 
 /* Response timeout while connecting. Later the tier checks for timeouts. */
 #define GREETING_TIMEOUT_MS 2000
 
-static void fail(struct fl_endpoint *endpoint, int code, const char *why)
+/* Responses arrive in this order. Another server may be behind the address of each new connection.
+ * The checks are cheap, because all clients reconnect at once after an outage. */
+enum greeting_step { GREET_AUTH, GREET_PRIMARY, GREET_HELLO, GREET_SELECT, GREET_INFO };
+
+static void open_connection(struct fl_endpoint *endpoint, const char *address);
+
+static bool is_at_sentinel(const struct fl_endpoint *endpoint)
 {
-    fl_endpoint_drop(endpoint, why);
-    endpoint->handler->on_down(endpoint, code, why);
+    return endpoint->primary != NULL || endpoint->use == FL_ENDPOINT_SENTINEL;
+}
+
+static void fail(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const char *detail)
+{
+    char text[FL_FAST_WHY_BYTES];
+
+    if (is_at_sentinel(endpoint)) {
+        endpoint->dialer->next_sentinel = endpoint->sentinel + 1;
+        if (cause == FL_FAST_CAUSE_LOGIN || cause == FL_FAST_CAUSE_PERMISSION)
+            cause = FL_FAST_CAUSE_SENTINEL_LOGIN;
+        snprintf(text, sizeof text, "Sentinel %.60s%s%.180s", endpoint->address,
+                 detail[0] != '\0' ? ": " : "", detail);
+        detail = text;
+    }
+    endpoint->n_replicas += cause == FL_FAST_CAUSE_REPLICA;
+    fl_endpoint_drop(endpoint, "the greeting has failed");
+    endpoint->handler->on_down(endpoint, cause, detail);
 }
 
 static void tell_nomem(struct fl_turn_hook *hook)
 {
-    struct fl_endpoint *endpoint = FL_CONTAINER_OF(hook, struct fl_endpoint, is_nomem);
-
-    endpoint->handler->on_down(endpoint, FL_E_NOMEM, fl_error_text(FL_E_NOMEM));
-}
-
-static void open_connection(struct fl_endpoint *endpoint, const char *address,
-                            const struct fl_redis_handler *handler)
-{
-    endpoint->redis =
-        fl_redis_connect(endpoint->loop, address, &endpoint->login->tls, handler, endpoint);
-    if (endpoint->redis == NULL)
-        fl_turn_hook_mark(endpoint->loop, &endpoint->is_nomem);
-}
-
-static void fail_by_error(struct fl_endpoint *endpoint, const char *error)
-{
-    struct fl_fast_fault fault = fl_fast_fault_of(error);
-    char why[256];
-
-    snprintf(why, sizeof why, "%s%s%.150s", fault.remedy, fault.remedy[0] != '\0' ? ": " : "",
-             error);
-    fail(endpoint, fault.code, why);
+    fail(FL_CONTAINER_OF(hook, struct fl_endpoint, is_nomem), FL_FAST_CAUSE_UNREACHABLE,
+         fl_error_text(FL_E_NOMEM));
 }
 
 static void on_close(void *ctx, int error, const char *why)
@@ -48,189 +50,208 @@ static void on_close(void *ctx, int error, const char *why)
     struct fl_endpoint *endpoint = ctx;
 
     endpoint->redis = NULL;
-    if (endpoint->state == FL_ENDPOINT_FINDING)
-        endpoint->login->sentinel++;
-    if (error == FL_E_PROTOCOL)
-        why = "this is not a Redis server";
-    endpoint->handler->on_down(endpoint, error, why);
+    fail(endpoint, fl_fast_cause_of_close(error), error != FL_E_PROTOCOL ? why : "");
 }
 
 /* ---- Login and checks ---- */
 
-/* Responses arrive in this order. For a known server, AUTH and PING are enough: INFO takes a
- * millisecond on a busy server, and after an outage all clients reconnect at once. */
-enum greeting {
-    GREET_AUTH,
-    GREET_INFO,
-    GREET_SCRIPTS,
-    GREET_PING = GREET_SCRIPTS + FL_FAST_COMMANDS,
-    GREET_END
-};
-
-static bool is_known_server(const struct fl_endpoint *endpoint)
+/* `second` may be NULL. */
+static void send_step(struct fl_endpoint *endpoint, enum greeting_step step, const char *command,
+                      const char *first, const char *second)
 {
-    return endpoint->conn == FL_FAST_CONN_EVENTS ||
-           strcmp(endpoint->address, endpoint->known_address) == 0;
+    endpoint->due_steps |= 1U << step;
+    fl_redis_send_words(endpoint->redis, command, first, second, NULL);
+}
+
+static void send_login(struct fl_endpoint *endpoint, struct fl_fast_login *login,
+                       struct fl_password_read **reading)
+{
+    fl_fast_password_renew(login, reading);
+    if (login->password != NULL && login->user != NULL)
+        send_step(endpoint, GREET_AUTH, "AUTH", login->user, login->password);
+    else if (login->password != NULL)
+        send_step(endpoint, GREET_AUTH, "AUTH", login->password, NULL);
 }
 
 static void send_greeting(void *ctx)
 {
     struct fl_endpoint *endpoint = ctx;
-    const struct fl_fast_login *login = endpoint->login;
+    struct fl_dialer *dialer = endpoint->dialer;
 
     fl_redis_set_timeout(endpoint->redis, GREETING_TIMEOUT_MS);
-    if (login->password != NULL && login->user != NULL)
-        fl_redis_send_words(endpoint->redis, "AUTH", login->user, login->password, NULL);
-    else if (login->password != NULL)
-        fl_redis_send_words(endpoint->redis, "AUTH", login->password, NULL);
-    if (!is_known_server(endpoint)) {
-        fl_redis_send_words(endpoint->redis, "INFO", NULL);
-        for (int command = 0; command < FL_FAST_COMMANDS; command++)
-            fl_redis_send_words(endpoint->redis, "SCRIPT", "LOAD", fl_fast_scripts[command], NULL);
+    if (is_at_sentinel(endpoint))
+        send_login(endpoint, &dialer->config.sentinel_login, &dialer->sentinel_password_read);
+    else
+        send_login(endpoint, &dialer->config.login, &dialer->password_read);
+    if (endpoint->primary != NULL) {
+        send_step(endpoint, GREET_PRIMARY, "SENTINEL", "get-master-addr-by-name",
+                  endpoint->primary);
+        return;
     }
-    fl_redis_send_words(endpoint->redis, "PING", NULL);
-    endpoint->next_reply = login->password != NULL     ? GREET_AUTH
-                           : is_known_server(endpoint) ? GREET_PING
-                                                       : GREET_INFO;
+    send_step(endpoint, GREET_HELLO, "HELLO", "2", NULL); /* which no ACL can forbid */
+    if (endpoint->use != FL_ENDPOINT_LOCKS)
+        return;
+    if (dialer->config.database != NULL)
+        send_step(endpoint, GREET_SELECT, "SELECT", dialer->config.database, NULL);
+    if (!dialer->config.allows_eviction)
+        send_step(endpoint, GREET_INFO, "INFO", "memory", NULL);
 }
 
-static void finish_greeting(struct fl_endpoint *endpoint)
+static void check_error(struct fl_endpoint *endpoint, enum greeting_step step, const char *error)
 {
-    endpoint->state = FL_ENDPOINT_UP;
-    memcpy(endpoint->known_address, endpoint->address, sizeof endpoint->address);
-    fl_redis_set_timeout(endpoint->redis, 0);
-    endpoint->handler->on_up(endpoint);
+    enum fl_fast_cause cause = fl_fast_cause_of_reply(error);
+    bool is_missing = cause == FL_FAST_CAUSE_OTHER || cause == FL_FAST_CAUSE_PERMISSION;
+
+    if (step == GREET_AUTH && is_missing) /* such an error may repeat the arguments */
+        fail(endpoint, FL_FAST_CAUSE_LOGIN, "the server refuses AUTH");
+    else if (step == GREET_HELLO && strncmp(error, "NOAUTH", strlen("NOAUTH")) == 0)
+        fail(endpoint, cause, "NOAUTH: no password is set");
+    else if (step == GREET_SELECT && cause == FL_FAST_CAUSE_OTHER)
+        fail(endpoint, FL_FAST_CAUSE_DATABASE, error);
+    else if (step == GREET_INFO && is_missing)
+        endpoint->is_unchecked = true;
+    else if (step != GREET_HELLO || !is_missing) /* proxies may lack HELLO */
+        fail(endpoint, cause, error);
+}
+
+static bool hello_says(const redisReply *hello, const char *key, const char *value)
+{
+    for (size_t i = 0; fl_redis_element(hello, i) != NULL; i += 2) {
+        if (strcmp(fl_redis_text(hello, i).data, key) == 0)
+            return strcmp(fl_redis_text(hello, i + 1).data, value) == 0;
+    }
+    return false;
+}
+
+static void check_hello(struct fl_endpoint *endpoint, const redisReply *hello)
+{
+    endpoint->is_cluster = hello_says(hello, "mode", "cluster");
+    if (endpoint->use != FL_ENDPOINT_LOCKS || endpoint->is_cluster) /* its replicas redirect */
+        return;
+    if (hello_says(hello, "mode", "sentinel"))
+        fail(endpoint, FL_FAST_CAUSE_NOT_REDIS, "it is a Sentinel, so list it in redis_sentinels");
+    else if (hello_says(hello, "role", "replica"))
+        fail(endpoint, FL_FAST_CAUSE_REPLICA, "");
+}
+
+/* [HOST, PORT] */
+static void connect_to_primary(struct fl_endpoint *endpoint, const redisReply *reply)
+{
+    char address[FL_REDIS_ADDRESS_SIZE];
+    uint64_t port;
+
+    if (!fl_str_to_number(fl_redis_text(reply, 1), UINT16_MAX, &port)) {
+        fail(endpoint, FL_FAST_CAUSE_NO_PRIMARY, "");
+        return;
+    }
+    fl_redis_address(fl_redis_text(reply, 0), port, address);
+    fl_endpoint_drop(endpoint, "the sentinel has answered");
+    endpoint->primary = NULL;
+    open_connection(endpoint, address);
 }
 
 static void on_greeting_reply(struct fl_endpoint *endpoint, const redisReply *reply)
 {
-    unsigned next_reply = endpoint->next_reply++;
-    const char *why;
-    int r = FL_OK;
+    enum greeting_step step = (enum greeting_step)__builtin_ctz(endpoint->due_steps);
+    const struct fl_redis *redis = endpoint->redis;
 
-    if (reply->type == REDIS_REPLY_ERROR) {
-        fail_by_error(endpoint, reply->str);
-    } else if (next_reply == GREET_AUTH) {
-        if (is_known_server(endpoint))
-            endpoint->next_reply = GREET_PING;
-    } else if (next_reply == GREET_INFO && reply->type == REDIS_REPLY_STRING) {
-        r = fl_fast_server_fault(reply->str, &why);
-        if (r < 0)
-            fail(endpoint, r, why);
-    } else if (next_reply == GREET_PING) {
-        finish_greeting(endpoint);
-    } else if (reply->type == REDIS_REPLY_STRING) {
-        snprintf(endpoint->shas[next_reply - GREET_SCRIPTS], FL_FAST_SHA_SIZE, "%s", reply->str);
-    }
+    endpoint->due_steps &= ~(1U << step);
+    if (reply->type == REDIS_REPLY_ERROR)
+        check_error(endpoint, step, reply->str);
+    else if (step == GREET_PRIMARY)
+        connect_to_primary(endpoint, reply);
+    else if (step == GREET_HELLO)
+        check_hello(endpoint, reply);
+    else if (step == GREET_INFO && reply->type == REDIS_REPLY_STRING &&
+             fl_fast_may_evict(reply->str))
+        fail(endpoint, FL_FAST_CAUSE_EVICTION, "");
+    if (endpoint->redis != redis || endpoint->due_steps != 0)
+        return;
+    endpoint->state = FL_ENDPOINT_UP;
+    if (endpoint->use != FL_ENDPOINT_SLOTS)
+        fl_redis_set_timeout(endpoint->redis, 0);
+    endpoint->handler->on_up(endpoint);
 }
 
-static void on_server_reply(void *ctx, const redisReply *reply)
+static void on_reply(void *ctx, const redisReply *reply)
 {
     struct fl_endpoint *endpoint = ctx;
 
-    if (endpoint->state == FL_ENDPOINT_GREETING)
-        on_greeting_reply(endpoint, reply);
-    else
+    if (endpoint->state == FL_ENDPOINT_UP)
         endpoint->handler->on_reply(endpoint, reply);
+    else if (endpoint->due_steps != 0)
+        on_greeting_reply(endpoint, reply);
 }
 
-static void connect_to(struct fl_endpoint *endpoint, const char *address)
+/* ---- Connecting ---- */
+
+static void open_connection(struct fl_endpoint *endpoint, const char *address)
 {
     static const struct fl_redis_handler handler = {
-        .on_open = send_greeting, .on_reply = on_server_reply, .on_close = on_close};
+        .on_open = send_greeting, .on_reply = on_reply, .on_close = on_close};
+    const struct fl_dialer *dialer = endpoint->dialer;
+    const struct fl_redis_tls tls = {.tls = dialer->config.tls,
+                                     .name = dialer->config.tls_name,
+                                     .reloads_files = dialer->config.reloads_files};
 
     endpoint->state = FL_ENDPOINT_GREETING;
-    snprintf(endpoint->address, sizeof endpoint->address, "%s", address);
-    open_connection(endpoint, address, &handler);
-}
-
-/* ---- Finding the primary ---- */
-
-static void query_sentinel(void *ctx)
-{
-    struct fl_endpoint *endpoint = ctx;
-
-    fl_redis_set_timeout(endpoint->redis, GREETING_TIMEOUT_MS);
-    fl_redis_send_words(endpoint->redis, "SENTINEL", "get-master-addr-by-name",
-                        endpoint->server->name, NULL);
-}
-
-static void on_sentinel_reply(void *ctx, const redisReply *reply)
-{
-    struct fl_endpoint *endpoint = ctx;
-    char address[FL_ENDPOINT_ADDRESS_SIZE];
-
-    if (reply->type == REDIS_REPLY_ERROR) {
-        endpoint->login->sentinel++;
-        fail_by_error(endpoint, reply->str);
-        return;
-    }
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 ||
-        reply->element[0]->type != REDIS_REPLY_STRING ||
-        reply->element[1]->type != REDIS_REPLY_STRING) {
-        endpoint->login->sentinel++;
-        fail(endpoint, FL_E_UNREACHABLE, "Redis Sentinel knows no primary with this name");
-        return;
-    }
-    snprintf(address, sizeof address, strchr(reply->element[0]->str, ':') ? "[%s]:%s" : "%s:%s",
-             reply->element[0]->str, reply->element[1]->str);
-    fl_endpoint_drop(endpoint, "the sentinel has answered");
-    connect_to(endpoint, address);
-}
-
-void fl_endpoint_init(struct fl_endpoint *endpoint)
-{
+    endpoint->due_steps = 0;
+    endpoint->is_cluster = endpoint->is_unchecked = false;
     endpoint->is_nomem = FL_TURN_HOOK_INIT(tell_nomem);
+    snprintf(endpoint->address, sizeof endpoint->address, "%s", address);
+    endpoint->redis = fl_redis_connect(dialer->loop, address, &tls, &handler, endpoint);
+    if (endpoint->redis == NULL)
+        fl_turn_hook_mark(dialer->loop, &endpoint->is_nomem);
+    else /* a host name may stand for a primary and its replicas */
+        fl_redis_start_at_address(endpoint->redis, endpoint->n_replicas);
 }
 
-void fl_endpoint_connect(struct fl_endpoint *endpoint)
+void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server)
 {
-    static const struct fl_redis_handler handler = {
-        .on_open = query_sentinel, .on_reply = on_sentinel_reply, .on_close = on_close};
-    const struct fl_fast_shards *sentinels = &endpoint->login->sentinels;
+    const struct fl_fast_shards *sentinels = &endpoint->dialer->sentinels;
 
-    if (sentinels->n == 0) {
-        connect_to(endpoint, endpoint->server->address);
+    if (server != NULL && server->address != NULL) {
+        open_connection(endpoint, server->address);
         return;
     }
-    endpoint->state = FL_ENDPOINT_FINDING;
-    open_connection(endpoint, sentinels->all[endpoint->login->sentinel % sentinels->n].address,
-                    &handler);
+    endpoint->primary = server != NULL ? server->name : NULL;
+    endpoint->sentinel = endpoint->dialer->next_sentinel;
+    open_connection(endpoint, sentinels->all[endpoint->sentinel % sentinels->n].address);
 }
 
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why)
 {
     struct fl_redis *redis = endpoint->redis;
 
+    if (endpoint->state == FL_ENDPOINT_DOWN)
+        return;
     fl_turn_hook_clear(&endpoint->is_nomem);
+    endpoint->state = FL_ENDPOINT_DOWN;
     endpoint->redis = NULL;
     fl_redis_close(redis, why);
 }
 
-/* ---- Login ---- */
-
-static int copy(char **to, const char *from)
+int fl_dialer_init(struct fl_dialer *dialer, struct fl_loop *loop,
+                   const struct fl_fast_config *config, char *why)
 {
-    *to = from != NULL ? strdup(from) : NULL;
-    return from == NULL || *to != NULL ? FL_OK : FL_E_NOMEM;
-}
+    const char *fault = fl_fast_prefix_fault(config->prefix);
 
-int fl_fast_login_init(struct fl_fast_login *login, const struct fl_fast_config *config, char *why)
-{
-    login->tls = (struct fl_redis_tls){.tls = config->tls, .reloads_files = config->reloads_files};
-    if (copy(&login->user, config->user) < 0 || copy(&login->password, config->password) < 0 ||
-        copy(&login->tls_name, config->tls_name) < 0)
+    *dialer = (struct fl_dialer){.loop = loop};
+    if (fault != NULL) {
+        snprintf(why, FL_FAST_WHY_BYTES, "%s", fault);
+        return FL_E_INVALID;
+    }
+    if (fl_fast_config_copy(config, &dialer->config) < 0)
         return FL_E_NOMEM;
-    login->tls.name = login->tls_name;
     return config->sentinels != NULL
-               ? fl_fast_shards_parse(config->sentinels, false, &login->sentinels, why)
+               ? fl_fast_shards_parse(config->sentinels, false, &dialer->sentinels, why)
                : FL_OK;
 }
 
-void fl_fast_login_deinit(struct fl_fast_login *login)
+void fl_dialer_deinit(struct fl_dialer *dialer)
 {
-    free(login->user);
-    free(login->password);
-    free(login->tls_name);
-    fl_fast_shards_deinit(&login->sentinels);
+    fl_fast_password_abandon(&dialer->password_read);
+    fl_fast_password_abandon(&dialer->sentinel_password_read);
+    fl_fast_config_deinit(&dialer->config);
+    fl_fast_shards_deinit(&dialer->sentinels);
 }

@@ -1,21 +1,26 @@
-/* Opens a connection to a Redis server: gets the current primary from a sentinel, connects, logs
- * in, checks that the server is suitable for locks, and loads our scripts. */
+/* Opens a connection to a Redis server or Sentinel: gets the current primary from a Sentinel,
+ * connects, logs in, and checks that the server is suitable for locks. */
 #ifndef FL_FAST_ENDPOINT_H
 #define FL_FAST_ENDPOINT_H
 
-#include "fast/fast.h"
-#include "fast/scripts.h"
+#include "fast/config.h"
+#include "fast/redis.h"
 #include "fast/shards.h"
-#include "fast/tier.h"
-#include "net/loop.h"
 
-/* Settings for all servers. */
-struct fl_fast_login {
-    char *user, *password;           /* owned; NULL: none */
+/* Shared by all connections. */
+struct fl_dialer {
+    struct fl_loop *loop;
+    struct fl_fast_config config;    /* a copy */
     struct fl_fast_shards sentinels; /* may be empty */
-    unsigned sentinel;               /* the next one to use */
-    char *tls_name;                  /* owned; NULL: the host of each address */
-    struct fl_redis_tls tls;         /* of servers and sentinels */
+    unsigned next_sentinel;
+    struct fl_password_read *password_read, *sentinel_password_read; /* owned; may be NULL */
+};
+
+enum fl_endpoint_use {
+    FL_ENDPOINT_LOCKS,
+    FL_ENDPOINT_EVENTS,
+    FL_ENDPOINT_SLOTS, /* any server will do; closes itself when it is silent */
+    FL_ENDPOINT_SENTINEL,
 };
 
 struct fl_endpoint;
@@ -23,36 +28,36 @@ struct fl_endpoint_handler {
     void (*on_up)(struct fl_endpoint *endpoint);
     void (*on_reply)(struct fl_endpoint *endpoint, const redisReply *reply);
     /* Disconnected, unreachable, or unsuitable. Not called after fl_endpoint_drop(). */
-    void (*on_down)(struct fl_endpoint *endpoint, int code, const char *why);
+    void (*on_down)(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const char *detail);
 };
 
-#define FL_ENDPOINT_ADDRESS_SIZE 300 /* HOST:PORT */
-
 struct fl_endpoint {
-    struct fl_loop *loop;
-    struct fl_fast_login *login;
-    const struct fl_fast_shard *server;
-    unsigned shard;
-    enum fl_fast_conn conn;
+    /* Set by the owner; the other fields start as zero. */
+    struct fl_dialer *dialer;
+    enum fl_endpoint_use use;
     const struct fl_endpoint_handler *handler;
     void *ctx;
 
-    struct fl_redis *redis;       /* NULL: none */
+    enum { FL_ENDPOINT_DOWN, FL_ENDPOINT_GREETING, FL_ENDPOINT_UP } state;
+    struct fl_redis *redis; /* NULL: none */
+    char address[FL_REDIS_ADDRESS_SIZE];
+    bool is_cluster;   /* a node of a Redis Cluster */
+    bool is_unchecked; /* it refused INFO */
+
     struct fl_turn_hook is_nomem; /* reports that memory ran out */
-    enum { FL_ENDPOINT_FINDING, FL_ENDPOINT_GREETING, FL_ENDPOINT_UP } state;
-    unsigned next_reply; /* the next expected response, enum greeting */
-    char address[FL_ENDPOINT_ADDRESS_SIZE];
-    char known_address[FL_ENDPOINT_ADDRESS_SIZE]; /* the last server that was checked and has our
-                                                     scripts */
-    char shas[FL_FAST_COMMANDS][FL_FAST_SHA_SIZE];
+    const char *primary;          /* the name that a Sentinel is asked for; NULL: none */
+    unsigned sentinel;            /* the dialer's next_sentinel at that time */
+    unsigned due_steps;           /* bits of enum greeting_step */
+    unsigned n_replicas;          /* found behind this address so far */
 };
 
-int fl_fast_login_init(struct fl_fast_login *login, const struct fl_fast_config *config, char *why);
-void fl_fast_login_deinit(struct fl_fast_login *login);
+/* FL_E_INVALID: see `why`. FL_E_NOMEM. Call fl_dialer_deinit() after an error, too. */
+int fl_dialer_init(struct fl_dialer *dialer, struct fl_loop *loop,
+                   const struct fl_fast_config *config, char *why);
+void fl_dialer_deinit(struct fl_dialer *dialer);
 
-void fl_endpoint_init(struct fl_endpoint *endpoint);
-/* Calls on_up or on_down later. */
-void fl_endpoint_connect(struct fl_endpoint *endpoint);
+/* Calls on_up or on_down later. `server` is NULL for FL_ENDPOINT_SENTINEL. */
+void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server);
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why);
 
 #endif

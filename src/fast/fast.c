@@ -6,53 +6,32 @@
 #include <sys/random.h>
 
 #include "base/alloc.h"
-#include "fast/endpoint.h"
-#include "fast/scripts.h"
+#include "fast/internal.h"
 
-#define SWITCH_CHANNEL    "+switch-master"
-#define SENTINEL_RETRY_MS 1000
+/* ---- Life ---- */
 
-struct fl_fast {
-    struct fl_loop *loop;
-    struct fl_fast_shards shards;
-    struct fl_fast_login login;
-    struct fl_redis *sentinel; /* NULL: not connected */
-    struct fl_timer connect_sentinel;
-    unsigned next_sentinel;
-    bool was_subscribed; /* was subscribed to a sentinel before */
-    struct fl_tier tier;
-    struct fl_timer tick;
-    struct fl_endpoint *endpoints; /* owned; FL_FAST_CONNS for each shard */
-    bool is_freeing;
-    uint64_t free_by_ms;
-    void (*on_freed)(void *ctx);
-    void *on_freed_ctx;
-};
-
-/* ---- Freeing ---- */
-
-static struct fl_endpoint *endpoint_of(struct fl_fast *fast, unsigned shard, enum fl_fast_conn conn)
+static void stop_lookups(struct fl_fast *fast)
 {
-    return &fast->endpoints[shard * FL_FAST_CONNS + conn];
+    fl_fast__unwatch_sentinels(fast);
+    fl_fast__stop_discovery(fast);
+    fl_endpoint_drop(&fast->slots.endpoint, "the slots are no longer needed");
 }
 
 static void destroy(struct fl_fast *fast)
 {
-    fl_timer_clear(fast->loop, &fast->connect_sentinel);
-    fl_redis_close(fast->sentinel, "the client is being freed");
-    if (fast->endpoints != NULL)
-        for (size_t i = 0; i < fast->shards.n * FL_FAST_CONNS; i++)
-            fl_endpoint_drop(&fast->endpoints[i], "the client is being freed");
+    stop_lookups(fast);
+    for (size_t i = 0; fast->endpoints != NULL && i < fast->shards.n * FL_FAST_CONNS; i++)
+        fl_endpoint_drop(&fast->endpoints[i], "the client is being freed");
     fl_timer_clear(fast->loop, &fast->tick);
     fl_tier_deinit(&fast->tier);
     fl_fast_shards_deinit(&fast->shards);
-    fl_fast_login_deinit(&fast->login);
+    fl_fast_shards_deinit(&fast->listed);
+    fl_dialer_deinit(&fast->dialer);
     free(fast->endpoints);
     free(fast);
 }
 
-/* Call it after each change: sets the timer for the next tick. */
-static void settle(struct fl_fast *fast)
+void fl_fast__settle(struct fl_fast *fast)
 {
     uint64_t next_ms = fl_tier_next_ms(&fast->tier);
 
@@ -82,222 +61,94 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
         return;
     }
     fl_tier_tick(&fast->tier, now_ms);
-    settle(fast);
+    fl_fast__settle(fast);
 }
 
-/* ---- Between the tier and its connections ---- */
-
-static void do_connect(void *ctx, unsigned shard, enum fl_fast_conn conn)
+static int parse_servers(const struct fl_fast_config *config, struct fl_fast_shards *ret_shards,
+                         char *why)
 {
-    fl_endpoint_connect(endpoint_of(ctx, shard, conn));
+    return fl_fast_shards_parse(config->servers, config->sentinels != NULL, ret_shards, why);
 }
 
-static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn conn, const char *why)
+int fl_fast__take_shards(struct fl_fast *fast, struct fl_fast_shards *shards)
 {
-    fl_endpoint_drop(endpoint_of(ctx, shard, conn), why);
-}
+    struct fl_endpoint *endpoints = calloc(shards->capacity * FL_FAST_CONNS, sizeof *endpoints);
+    int r = endpoints != NULL ? fl_tier_swap_shards(&fast->tier, shards, fl_loop_now_ms(fast->loop))
+                              : FL_E_NOMEM;
 
-static void do_send(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
-                    enum fl_fast_command command, bool is_text)
-{
-    struct fl_endpoint *endpoint = endpoint_of(ctx, shard, FL_FAST_CONN_COMMANDS);
-
-    fl_fast_scripts_send(endpoint->redis, hold, command, is_text ? NULL : endpoint->shas[command]);
-}
-
-static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
-{
-    struct fl_endpoint *endpoint = endpoint_of(ctx, shard, FL_FAST_CONN_EVENTS);
-    char channel[sizeof FL_FAST_FREE_PREFIX + 512];
-
-    snprintf(channel, sizeof channel, "%s%s", FL_FAST_FREE_PREFIX, name);
-    fl_redis_send_words(endpoint->redis, is_on ? "SUBSCRIBE" : "UNSUBSCRIBE", channel, NULL);
-}
-
-static void on_endpoint_up(struct fl_endpoint *endpoint)
-{
-    struct fl_fast *fast = endpoint->ctx;
-
-    fl_tier_up(&fast->tier, endpoint->shard, endpoint->conn, fl_loop_now_ms(fast->loop));
-    settle(fast);
-}
-
-static void on_endpoint_down(struct fl_endpoint *endpoint, int code, const char *why)
-{
-    struct fl_fast *fast = endpoint->ctx;
-
-    fl_tier_down(&fast->tier, endpoint->shard, endpoint->conn, code, why,
-                 fl_loop_now_ms(fast->loop));
-    settle(fast);
-}
-
-/* ["subscribe" or "message", channel, ...]: in both cases the lock may be free. */
-static void handle_channel_message(struct fl_fast *fast, const redisReply *reply)
-{
-    struct fl_str channel;
-
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements < 3 ||
-        reply->element[0]->type != REDIS_REPLY_STRING ||
-        reply->element[1]->type != REDIS_REPLY_STRING || reply->element[0]->str[0] == 'u')
-        return;
-    channel = (struct fl_str){reply->element[1]->str, reply->element[1]->len};
-    if (!fl_str_has_prefix(channel, FL_STR(FL_FAST_FREE_PREFIX)))
-        return;
-    channel.data += sizeof FL_FAST_FREE_PREFIX - 1;
-    channel.len -= sizeof FL_FAST_FREE_PREFIX - 1;
-    fl_tier_lock_released(&fast->tier, channel, fl_loop_now_ms(fast->loop));
-}
-
-static void on_endpoint_reply(struct fl_endpoint *endpoint, const redisReply *from)
-{
-    struct fl_fast *fast = endpoint->ctx;
-    struct fl_fast_reply reply;
-
-    if (endpoint->conn == FL_FAST_CONN_EVENTS) {
-        handle_channel_message(fast, from);
-    } else {
-        fl_fast_scripts_read(from, &reply);
-        /* Reads the clock after the data: the process may have been paused in this turn. */
-        fl_tier_reply(&fast->tier, endpoint->shard, &reply, fl_loop_update_now_ms(fast->loop));
+    fl_fast_shards_deinit(shards);
+    if (r < 0) {
+        free(endpoints);
+        return r;
     }
-    settle(fast);
-}
-
-/* ---- Sentinels report failovers. An old primary can stay active for many seconds, and grant locks
- * that the new one grants too ---- */
-
-/* `name` has a new primary. Empty: any may have one, because we missed messages. */
-static void handle_failover(struct fl_fast *fast, struct fl_str name)
-{
-    for (unsigned i = 0; i < fast->shards.n; i++)
-        if (name.len == 0 || fl_str_equal(fl_str_from(fast->shards.all[i].name), name))
-            fl_tier_failover(&fast->tier, i, fl_loop_now_ms(fast->loop));
-    settle(fast);
-}
-
-static void subscribe(void *ctx)
-{
-    const struct fl_fast *fast = ctx;
-
-    fl_redis_send_words(fast->sentinel, "SUBSCRIBE", SWITCH_CHANNEL, NULL);
-}
-
-/* ["subscribe", CHANNEL, 1], then ["message", CHANNEL, "NAME OLD-HOST PORT NEW-HOST PORT"]. */
-static void on_sentinel_message(void *ctx, const redisReply *reply)
-{
-    struct fl_fast *fast = ctx;
-    const redisReply *last =
-        reply->type == REDIS_REPLY_ARRAY && reply->elements == 3 ? reply->element[2] : reply;
-
-    if (last->type == REDIS_REPLY_STRING) {
-        handle_failover(fast, (struct fl_str){last->str, strcspn(last->str, " ")});
-    } else if (last->type == REDIS_REPLY_INTEGER) {
-        if (fast->was_subscribed)
-            handle_failover(fast, FL_STR(""));
-        fast->was_subscribed = true;
-    }
-}
-
-static void reconnect_sentinel_later(struct fl_fast *fast)
-{
-    /* Cannot fail: fl_fast_new() has set the timer before. */
-    (void)fl_timer_set(fast->loop, &fast->connect_sentinel,
-                       fl_loop_now_ms(fast->loop) + SENTINEL_RETRY_MS);
-}
-
-static void on_sentinel_close(void *ctx, int error, const char *why)
-{
-    struct fl_fast *fast = ctx;
-
-    (void)error, (void)why;
-    fast->sentinel = NULL;
-    fast->next_sentinel++;
-    reconnect_sentinel_later(fast);
-}
-
-static void connect_sentinel(struct fl_timer *timer, uint64_t now_ms)
-{
-    static const struct fl_redis_handler handler = {
-        .on_open = subscribe, .on_reply = on_sentinel_message, .on_close = on_sentinel_close};
-    struct fl_fast *fast = FL_CONTAINER_OF(timer, struct fl_fast, connect_sentinel);
-    const struct fl_fast_shards *all = &fast->login.sentinels;
-
-    (void)now_ms;
-    fast->sentinel = fl_redis_connect(fast->loop, all->all[fast->next_sentinel % all->n].address,
-                                      &fast->login.tls, &handler, fast);
-    if (fast->sentinel == NULL)
-        reconnect_sentinel_later(fast);
-}
-
-/* ---- Life ---- */
-
-static int start_endpoints(struct fl_fast *fast)
-{
-    static const struct fl_endpoint_handler handler = {
-        .on_up = on_endpoint_up, .on_reply = on_endpoint_reply, .on_down = on_endpoint_down};
-
-    fast->endpoints = calloc(fast->shards.n * FL_FAST_CONNS, sizeof *fast->endpoints);
-    if (fast->endpoints == NULL)
-        return FL_E_NOMEM;
-    for (unsigned i = 0; i < fast->shards.n * FL_FAST_CONNS; i++) {
-        fast->endpoints[i] = (struct fl_endpoint){.loop = fast->loop,
-                                                  .login = &fast->login,
-                                                  .server = &fast->shards.all[i / FL_FAST_CONNS],
-                                                  .shard = i / FL_FAST_CONNS,
-                                                  .conn = i % FL_FAST_CONNS,
-                                                  .handler = &handler,
-                                                  .ctx = fast};
-        fl_endpoint_init(&fast->endpoints[i]);
-    }
+    free(fast->endpoints);
+    fast->endpoints = endpoints;
+    fl_endpoint_drop(&fast->slots.endpoint, "the servers have changed");
+    fl_fast__settle(fast);
     return FL_OK;
+}
+
+void fl_fast__leave_cluster(struct fl_fast *fast)
+{
+    struct fl_fast_shards shards;
+    char why[FL_FAST_WHY_BYTES];
+
+    /* Without memory, the next answer of that server leads here again. */
+    if (fast->shards.is_cluster && parse_servers(&fast->dialer.config, &shards, why) == FL_OK)
+        (void)fl_fast__take_shards(fast, &shards);
+}
+
+int fl_fast_configure(struct fl_fast *fast, const struct fl_fast_config *config, char *why)
+{
+    struct fl_fast_shards listed = {0}, shards;
+    struct fl_dialer dialer;
+    int r;
+
+    if (fast->listed.n != 0 && fl_fast_config_equal(config, &fast->dialer.config))
+        return FL_OK;
+    r = fl_dialer_init(&dialer, fast->loop, config, why);
+    if (r == FL_OK)
+        r = parse_servers(config, &listed, why);
+    if (r == FL_OK)
+        r = parse_servers(config, &shards, why);
+    if (r == FL_OK)
+        r = fl_fast__take_shards(fast, &shards);
+    if (r < 0) {
+        fl_dialer_deinit(&dialer);
+        fl_fast_shards_deinit(&listed);
+        return r;
+    }
+    stop_lookups(fast);
+    fl_dialer_deinit(&fast->dialer);
+    fl_fast_shards_deinit(&fast->listed);
+    fast->dialer = dialer;
+    fast->listed = listed;
+    return fl_fast__watch_sentinels(fast);
 }
 
 int fl_fast_new(struct fl_loop *loop, const struct fl_fast_config *config,
                 struct fl_fast **ret_fast, char *why)
 {
-    static const struct fl_tier_io io = {
-        .connect = do_connect, .drop = do_drop, .send = do_send, .listen = do_listen};
     struct fl_fast *fast = calloc(1, sizeof *fast);
     uint64_t seed;
     int r;
 
-    snprintf(why, 256, "%s", fl_error_text(FL_E_NOMEM));
+    snprintf(why, FL_FAST_WHY_BYTES, "%s", fl_error_text(FL_E_NOMEM));
     if (fast == NULL)
         return FL_E_NOMEM;
     fast->loop = loop;
     fast->tick = FL_TIMER_INIT(on_tick);
-    fast->connect_sentinel = FL_TIMER_INIT(connect_sentinel);
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t)(uintptr_t)fast;
-    r = fl_fast_login_init(&fast->login, config, why);
-    if (r == 0)
-        r = fl_fast_shards_parse(config->servers, config->sentinels != NULL, &fast->shards, why);
-    if (r == 0)
-        r = fl_tier_init(&fast->tier, &fast->shards, seed, &io, fast);
-    if (r == 0)
-        r = start_endpoints(fast);
+    r = fl_tier_init(&fast->tier, &fast->shards, seed, &fl_fast__io, fast);
     if (r == 0)
         r = fl_timer_set(loop, &fast->tick, UINT64_MAX);
-    if (r == 0 && fast->login.sentinels.n != 0)
-        r = fl_timer_set(loop, &fast->connect_sentinel, fl_loop_now_ms(loop));
+    if (r == 0)
+        r = fl_fast_configure(fast, config, why);
     if (r < 0)
         destroy(fast);
     else
         *ret_fast = fast;
-    return r;
-}
-
-int fl_fast_check(const struct fl_fast_config *config, char *why)
-{
-    struct fl_fast_shards servers = {0}, sentinels = {0};
-    int r = FL_OK;
-
-    if (config->sentinels != NULL)
-        r = fl_fast_shards_parse(config->sentinels, false, &sentinels, why);
-    if (r == 0)
-        r = fl_fast_shards_parse(config->servers, config->sentinels != NULL, &servers, why);
-    fl_fast_shards_deinit(&servers);
-    fl_fast_shards_deinit(&sentinels);
     return r;
 }
 
@@ -310,14 +161,14 @@ void fl_fast_free(struct fl_fast *fast, unsigned wait_ms, void (*on_freed)(void 
     fast->on_freed = on_freed;
     fast->on_freed_ctx = ctx;
     fl_tier_close(&fast->tier, now_ms);
-    settle(fast);
+    fl_fast__settle(fast);
 }
 
 /* ---- Requests ---- */
 
 static int settled(struct fl_fast *fast, int r)
 {
-    settle(fast);
+    fl_fast__settle(fast);
     return r;
 }
 
@@ -343,15 +194,10 @@ int fl_fast_look(struct fl_fast *fast, struct fl_fast_hold *hold)
     return settled(fast, fl_tier_look(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
 }
 
-int fl_fast_scan(struct fl_fast *fast, struct fl_fast_hold *hold)
-{
-    return settled(fast, fl_tier_scan(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
-}
-
 void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     fl_tier_release(&fast->tier, hold, fl_loop_now_ms(fast->loop));
-    settle(fast);
+    fl_fast__settle(fast);
 }
 
 int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold)
@@ -359,10 +205,17 @@ int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold)
     return settled(fast, fl_tier_release_by_token(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
 }
 
+void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx)
+{
+    fast->on_release = on_release;
+    fast->on_release_ctx = ctx;
+    fast->tier.follows_releases = true;
+}
+
 void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     fl_tier_forget(&fast->tier, hold, fl_loop_now_ms(fast->loop));
-    settle(fast);
+    fl_fast__settle(fast);
 }
 
 const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
@@ -370,18 +223,47 @@ const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
     return &fast->tier.counts;
 }
 
+static struct fl_fast_server server_at(const struct fl_fast *fast, unsigned shard)
+{
+    const struct fl_tier_shard *state = &fast->tier.states[shard];
+    bool is_up = state->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP;
+
+    return (struct fl_fast_server){
+        .name = fast->shards.all[shard].name,
+        .shard = shard,
+        .is_unchecked = endpoint_of(fast, shard, FL_FAST_CONN_COMMANDS)->is_unchecked,
+        .is_ready = is_up && state->cause == FL_FAST_CAUSE_NONE,
+        .cause = state->cause,
+        .why = state->why};
+}
+
 bool fl_fast_server(const struct fl_fast *fast, size_t nth, struct fl_fast_server *ret_server)
 {
-    const struct fl_tier_shard *state;
+    for (unsigned i = 0; i < fast->shards.n; i++) {
+        if (fast->shards.all[i].n_buckets != 0 && nth-- == 0) {
+            *ret_server = server_at(fast, i);
+            return true;
+        }
+    }
+    return false;
+}
 
-    if (nth >= fast->shards.n)
-        return false;
-    state = &fast->tier.states[nth];
-    *ret_server = (struct fl_fast_server){.name = fast->shards.all[nth].name,
-                                          .is_ready = state->conns[FL_FAST_CONN_COMMANDS].state ==
-                                                          FL_TIER_CONN_UP &&
-                                                      state->why_code == 0,
-                                          .code = state->why_code,
-                                          .why = state->why};
-    return true;
+struct fl_fast_server fl_fast_server_of(const struct fl_fast *fast, const struct fl_fast_hold *hold)
+{
+    return server_at(fast, hold->shard);
+}
+
+const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast)
+{
+    return &fast->dialer.config;
+}
+
+bool fl_fast_is_cluster(const struct fl_fast *fast)
+{
+    return fast->shards.is_cluster || fast->discovery.found.n != 0;
+}
+
+bool fl_fast_is_idle(const struct fl_fast *fast)
+{
+    return fl_tier_is_idle(&fast->tier);
 }

@@ -16,30 +16,23 @@
  * released or lost. A request is identified by its owner and number: a repeated one, also from
  * another process, gets the same grant.
  *
- * Call all functions on the loop's thread. All but fl_fast_free() may be called from callbacks.
- * Connections are opened when they are needed. */
+ * Call all functions on the loop's thread. All but fl_fast_free() and fl_fast_configure() may be
+ * called from callbacks. Connections are opened when they are needed. */
 #ifndef FL_FAST_FAST_H
 #define FL_FAST_FAST_H
 
+#include "fast/config.h"
 #include "fast/tier.h"
 #include "net/loop.h"
 
 struct fl_fast;
 
-struct fl_fast_config {
-    const char *servers;         /* HOST:PORT,...; see fast/shards.h */
-    const char *sentinels;       /* HOST:PORT,...; `servers` are then names of primaries */
-    const char *user, *password; /* of the servers; NULL: none */
-    struct fl_tls *tls;          /* of servers and sentinels, borrowed to the end; NULL: none */
-    const char *tls_name;        /* expected in their certificates; NULL: the host of each */
-    bool reloads_files;          /* reload the files of `tls` before each connection */
-};
-
 /* Copies the configuration, except for `tls`. FL_E_INVALID: see `why` (256 bytes). FL_E_NOMEM. */
 int fl_fast_new(struct fl_loop *loop, const struct fl_fast_config *config,
                 struct fl_fast **ret_fast, char *why);
-/* Checks a configuration, with the results of fl_fast_new(). */
-int fl_fast_check(const struct fl_fast_config *config, char *why);
+/* Continues with other servers or keys, if `config` has others. Waits go there, and held locks are
+ * renewed there at once, or lost. Errors as for fl_fast_new(). */
+int fl_fast_configure(struct fl_fast *fast, const struct fl_fast_config *config, char *why);
 /* Releases all locks, for at most `wait_ms`, and frees `fast`. Calls on_done for each hold, and
  * then `on_freed`, which may be NULL. The loop must run until then. */
 void fl_fast_free(struct fl_fast *fast, unsigned wait_ms, void (*on_freed)(void *ctx), void *ctx);
@@ -59,6 +52,11 @@ void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* Releases a grant that another process of the same owner got. Set `name`, `owner` and `token`.
  * Calls on_released later, unless it returns FL_E_NOMEM or FL_E_CLOSED. */
 int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold);
+/* For gateways: reports each fl_fast_release_by_token() of any process, as far as messages arrive.
+ * A lock that was released in this way never counts as a fault. Call it before any request. */
+typedef void (*fl_fast_release_callback)(void *ctx, struct fl_str owner, struct fl_str name,
+                                         uint64_t token);
+void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx);
 /* Gets the holder of hold->name. Calls on_acquired with FL_E_HELD and the holder, or with
  * FL_E_NOT_FOUND; then on_done. FL_E_NOMEM, FL_E_CLOSED: no callbacks. */
 int fl_fast_look(struct fl_fast *fast, struct fl_fast_hold *hold);
@@ -76,5 +74,14 @@ const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast);
 /* The nth server. False: no more servers. With fl_fast_enforce_strict_prefixes() all are connected.
  */
 bool fl_fast_server(const struct fl_fast *fast, size_t nth, struct fl_fast_server *ret_server);
+/* The server of a hold that has not ended. */
+struct fl_fast_server fl_fast_server_of(const struct fl_fast *fast,
+                                        const struct fl_fast_hold *hold);
+/* Borrowed until fl_fast_configure(). */
+const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast);
+/* As far as it is known yet. */
+bool fl_fast_is_cluster(const struct fl_fast *fast);
+/* No lock is held or requested. */
+bool fl_fast_is_idle(const struct fl_fast *fast);
 
 #endif

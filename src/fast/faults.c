@@ -1,47 +1,120 @@
 #include "fast/faults.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/error.h"
 
-#define CLUSTER_REMEDY                                                                             \
-    "the server is part of a Redis Cluster, but the fast tier needs independent primaries"
-#define RIGHTS_REMEDY                                                                              \
-    "check the fast tier's Redis user, its password and its permissions (docs/security.md)"
-
-static const struct {
-    const char *word;
-    struct fl_fast_fault fault;
-} faults[] = {
-    {"NOSCRIPT", {FL_FAST_SEND_TEXT, FL_E_INTERNAL, ""}},
-    {"READONLY", {FL_FAST_RECONNECT, FL_E_UNREACHABLE, "the server is a replica"}},
-    {"MASTERDOWN",
-     {FL_FAST_RECONNECT, FL_E_UNREACHABLE, "the server is a replica without a primary"}},
-    {"LOADING", {FL_FAST_TRY_LATER, FL_E_UNREACHABLE, "the server is starting"}},
-    {"BUSY", {FL_FAST_TRY_LATER, FL_E_UNREACHABLE, "the server is busy with a long script"}},
-    {"TRYAGAIN", {FL_FAST_TRY_LATER, FL_E_UNREACHABLE, ""}},
-    {"NOREPLICAS", {FL_FAST_TRY_LATER, FL_E_UNREACHABLE, "the server has too few replicas"}},
-    {"MISCONF", {FL_FAST_TRY_LATER, FL_E_UNREACHABLE, "the server cannot write to its disk"}},
-    {"OOM", {FL_FAST_REFUSE, FL_E_NOSPACE, "the server has reached maxmemory"}},
-    {"MOVED", {FL_FAST_REFUSE, FL_E_UNSUPPORTED, CLUSTER_REMEDY}},
-    {"ASK", {FL_FAST_REFUSE, FL_E_UNSUPPORTED, CLUSTER_REMEDY}},
-    {"CROSSSLOT", {FL_FAST_REFUSE, FL_E_UNSUPPORTED, CLUSTER_REMEDY}},
-    {"CLUSTERDOWN", {FL_FAST_REFUSE, FL_E_UNSUPPORTED, CLUSTER_REMEDY}},
-    {"NOAUTH", {FL_FAST_REFUSE, FL_E_DENIED, RIGHTS_REMEDY}},
-    {"WRONGPASS", {FL_FAST_REFUSE, FL_E_DENIED, RIGHTS_REMEDY}},
-    {"NOPERM", {FL_FAST_REFUSE, FL_E_DENIED, RIGHTS_REMEDY}},
+static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
+    [FL_FAST_CAUSE_NONE] = {"none", FL_FAST_TRY_LATER, FL_OK, ""},
+    [FL_FAST_CAUSE_UNREACHABLE] = {"unreachable", FL_FAST_TRY_LATER, FL_E_UNREACHABLE, ""},
+    [FL_FAST_CAUSE_TIMEOUT] = {"timeout", FL_FAST_TRY_LATER, FL_E_UNREACHABLE, "request timeout"},
+    [FL_FAST_CAUSE_ADDRESS] = {"address", FL_FAST_REFUSE, FL_E_INVALID, ""},
+    [FL_FAST_CAUSE_NOT_REDIS] = {"not_redis", FL_FAST_REFUSE, FL_E_PROTOCOL,
+                                 "this is not a Redis server"},
+    [FL_FAST_CAUSE_TLS] = {"tls", FL_FAST_REFUSE, FL_E_TLS, ""},
+    [FL_FAST_CAUSE_LOGIN] =
+        {"login", FL_FAST_REFUSE, FL_E_DENIED,
+         "check the Redis user and its password (redis_password, FENCELOCK_REDIS_PASSWORD)"},
+    [FL_FAST_CAUSE_PERMISSION] = {"permission", FL_FAST_REFUSE, FL_E_DENIED,
+                                  "the Redis user needs more permissions (docs/security.md)"},
+    [FL_FAST_CAUSE_SENTINEL_LOGIN] =
+        {"sentinel_login", FL_FAST_REFUSE, FL_E_DENIED,
+         "check the user and password for Sentinel (redis_sentinel_password, "
+         "FENCELOCK_REDIS_SENTINEL_PASSWORD)"},
+    [FL_FAST_CAUSE_NO_PRIMARY] = {"no_primary", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                                  "Redis Sentinel knows no primary with this name"},
+    [FL_FAST_CAUSE_DATABASE] = {"database", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+                                "cannot select the database (redis_database)"},
+    [FL_FAST_CAUSE_EVICTION] = {"eviction", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+                                "the server may evict locks: set its maxmemory-policy to "
+                                "noeviction, or accept the risk with redis_allow_eviction"},
+    [FL_FAST_CAUSE_MEMORY] = {"memory", FL_FAST_REFUSE, FL_E_NOSPACE,
+                              "the server has reached maxmemory"},
+    [FL_FAST_CAUSE_CLIENTS] = {"clients", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                               "the server has reached maxclients"},
+    [FL_FAST_CAUSE_REPLICA] = {"replica", FL_FAST_RECONNECT, FL_E_UNREACHABLE,
+                               "the server is a replica"},
+    [FL_FAST_CAUSE_FEW_REPLICAS] = {"few_replicas", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                                    "the server has too few replicas"},
+    [FL_FAST_CAUSE_LOADING] = {"loading", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                               "the server is starting"},
+    [FL_FAST_CAUSE_BUSY] = {"busy", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                            "the server is busy with a long script"},
+    [FL_FAST_CAUSE_DISK] = {"disk", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                            "the server cannot write to its disk"},
+    [FL_FAST_CAUSE_SLOT_MOVING] = {"slot_moving", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                                   "a slot is moving; if this lasts, run redis-cli --cluster fix"},
+    [FL_FAST_CAUSE_CLUSTER_DOWN] = {"cluster_down", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+                                    "the Redis Cluster does not serve all slots"},
+    [FL_FAST_CAUSE_MIXED_SERVERS] =
+        {"mixed_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+         "list either nodes of one Redis Cluster, or independent primaries"},
+    [FL_FAST_CAUSE_PROXY] =
+        {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+         "the server has shards, but hides them: turn on its Redis Cluster API"},
+    [FL_FAST_CAUSE_SCRIPT] = {"script", FL_FAST_SEND_TEXT, FL_E_INTERNAL, ""},
+    [FL_FAST_CAUSE_OTHER] = {"other", FL_FAST_REFUSE, FL_E_INTERNAL, ""},
 };
 
-struct fl_fast_fault fl_fast_fault_of(const char *error)
-{
-    size_t len = strcspn(error, " ");
+static const struct {
+    const char *first_words;
+    enum fl_fast_cause cause;
+} errors[] = {
+    {"NOSCRIPT", FL_FAST_CAUSE_SCRIPT},
+    {"READONLY", FL_FAST_CAUSE_REPLICA},
+    {"MASTERDOWN", FL_FAST_CAUSE_REPLICA},
+    {"LOADING", FL_FAST_CAUSE_LOADING},
+    {"BUSY", FL_FAST_CAUSE_BUSY},
+    {"NOREPLICAS", FL_FAST_CAUSE_FEW_REPLICAS},
+    {"MISCONF", FL_FAST_CAUSE_DISK},
+    {"OOM", FL_FAST_CAUSE_MEMORY},
+    {"TRYAGAIN", FL_FAST_CAUSE_SLOT_MOVING},
+    {"MOVED", FL_FAST_CAUSE_SLOT_MOVING},
+    {"ASK", FL_FAST_CAUSE_SLOT_MOVING},
+    {"ERR Script attempted to access a non local key", FL_FAST_CAUSE_SLOT_MOVING},
+    {"CLUSTERDOWN", FL_FAST_CAUSE_CLUSTER_DOWN},
+    {"CROSSSLOT", FL_FAST_CAUSE_PROXY},
+    {"NOAUTH", FL_FAST_CAUSE_LOGIN},
+    {"WRONGPASS", FL_FAST_CAUSE_LOGIN},
+    {"ERR AUTH", FL_FAST_CAUSE_LOGIN},
+    {"ERR invalid password", FL_FAST_CAUSE_LOGIN},
+    {"DENIED", FL_FAST_CAUSE_LOGIN},
+    {"NOPERM", FL_FAST_CAUSE_PERMISSION},
+    {"ERR ACL failure in", FL_FAST_CAUSE_PERMISSION},
+    {"ERR The user executing the script", FL_FAST_CAUSE_PERMISSION},
+    {"ERR max number of clients", FL_FAST_CAUSE_CLIENTS},
+};
 
-    for (size_t i = 0; i < FL_ARRAY_LEN(faults); i++)
-        if (strlen(faults[i].word) == len && memcmp(faults[i].word, error, len) == 0)
-            return faults[i].fault;
-    return (struct fl_fast_fault){FL_FAST_REFUSE, FL_E_INTERNAL, ""};
+struct fl_fast_fault fl_fast_fault_of(enum fl_fast_cause cause)
+{
+    return faults[cause];
+}
+
+enum fl_fast_cause fl_fast_cause_of_reply(const char *error)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(errors); i++) {
+        size_t len = strlen(errors[i].first_words);
+
+        if (strncmp(error, errors[i].first_words, len) == 0 &&
+            (error[len] == ' ' || error[len] == '\0'))
+            return errors[i].cause;
+    }
+    return FL_FAST_CAUSE_OTHER;
+}
+
+enum fl_fast_cause fl_fast_cause_of_close(int error)
+{
+    switch (error) {
+    case FL_E_TLS:
+        return FL_FAST_CAUSE_TLS;
+    case FL_E_PROTOCOL:
+        return FL_FAST_CAUSE_NOT_REDIS;
+    case FL_E_INVALID:
+        return FL_FAST_CAUSE_ADDRESS;
+    default:
+        return FL_FAST_CAUSE_UNREACHABLE;
+    }
 }
 
 /* Whether a line starts with `name_and_value`. */
@@ -57,25 +130,8 @@ static bool says(const char *info, const char *name_and_value)
     return false;
 }
 
-int fl_fast_server_fault(const char *info, const char **ret_why)
+bool fl_fast_may_evict(const char *info)
 {
-    if (says(info, "cluster_enabled:1")) {
-        *ret_why = CLUSTER_REMEDY;
-        return FL_E_UNSUPPORTED;
-    }
-    if (says(info, "loading:1")) {
-        *ret_why = "the server is starting";
-        return FL_E_UNREACHABLE;
-    }
-    if (says(info, "role:slave")) {
-        *ret_why = "the server is a replica";
-        return FL_E_UNREACHABLE;
-    }
-    /* C39: an evicted lock can be granted again. */
-    if (!says(info, "maxmemory:0\r") && says(info, "maxmemory_policy:") &&
-        !says(info, "maxmemory_policy:noeviction")) {
-        *ret_why = "the server may evict locks: set its maxmemory-policy to noeviction";
-        return FL_E_UNSUPPORTED;
-    }
-    return FL_OK;
+    return !says(info, "maxmemory:0\r") && says(info, "maxmemory_policy:") &&
+           !says(info, "maxmemory_policy:noeviction");
 }

@@ -100,6 +100,11 @@ struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
     return NULL;
 }
 
+void fl_redis_start_at_address(struct fl_redis *redis, unsigned nth)
+{
+    fl_conn_start_at_address(redis->conn, nth);
+}
+
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens)
 {
     char *command = NULL;

@@ -3,8 +3,7 @@
 #ifndef FL_FAST_REDIS_H
 #define FL_FAST_REDIS_H
 
-#include <hiredis/hiredis.h>
-
+#include "fast/response.h"
 #include "net/loop.h"
 #include "net/tls.h"
 
@@ -28,6 +27,8 @@ struct fl_redis_handler {
 struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
                                   const struct fl_redis_tls *tls,
                                   const struct fl_redis_handler *handler, void *ctx);
+/* Like fl_conn_start_at_address(). */
+void fl_redis_start_at_address(struct fl_redis *redis, unsigned nth);
 /* Sent at the end of the turn. Closes the connection with FL_E_NOMEM if memory runs out. */
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens);
 /* For arguments without zero bytes. The last one is NULL. */

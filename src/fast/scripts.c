@@ -5,17 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/alloc.h"
-#include "fast/fast.h"
-
-#define NAME_BYTES_MAX 512
 /* A 64-bit number as a string. */
 #define NUMBER_SIZE 21
-#define ARGS_MAX    10
+#define ARGS_MAX    16
 
+/* The arguments of a command, with room for those that are computed. */
 struct args {
+    struct fl_fast_keys keys;
     const char *argv[ARGS_MAX];
     size_t lens[ARGS_MAX];
+    char texts[ARGS_MAX][FL_FAST_KEY_SIZE];
     int n;
 };
 
@@ -25,79 +24,134 @@ static void add(struct args *args, const char *text)
     args->lens[args->n++] = strlen(text);
 }
 
-static void add_owner(struct args *args, const struct fl_fast_hold *hold, char *request)
+static void add_number(struct args *args, uint64_t number)
 {
-    if (hold->by_token)
-        strcpy(request, "-"); /* matches no request */
-    else
-        snprintf(request, NUMBER_SIZE, "%" PRIu64, hold->request);
+    snprintf(args->texts[args->n], NUMBER_SIZE, "%" PRIu64, number);
+    add(args, args->texts[args->n]);
+}
+
+static void add_key(struct args *args, unsigned bucket, const char *kind, const char *name)
+{
+    add(args, fl_fast_key(args->keys, bucket, kind, name, args->texts[args->n]));
+}
+
+static void add_released_key(struct args *args, const struct fl_fast_hold *hold)
+{
+    char kind[sizeof FL_FAST_KEY_RELEASED "::" + NUMBER_SIZE];
+
+    snprintf(kind, sizeof kind, FL_FAST_KEY_RELEASED ":%" PRIu64 ":", hold->token);
+    add_key(args, hold->bucket, kind, hold->name);
+}
+
+static void add_owner(struct args *args, const struct fl_fast_hold *hold)
+{
     add(args, hold->owner);
-    add(args, request);
+    if (hold->by_token)
+        add(args, "-"); /* matches no request */
+    else
+        add_number(args, hold->request);
 }
 
-void fl_fast_scripts_send(struct fl_redis *redis, const struct fl_fast_hold *hold,
-                          enum fl_fast_command command, const char *sha)
+static void add_acquire(struct args *args, const struct fl_fast_hold *hold)
 {
-    char lock[sizeof FL_FAST_LOCK_PREFIX + NAME_BYTES_MAX];
-    char channel[sizeof FL_FAST_FREE_PREFIX + NAME_BYTES_MAX];
-    char request[NUMBER_SIZE], token[NUMBER_SIZE], ttl[NUMBER_SIZE], cursor[NUMBER_SIZE];
-    struct args args = {.n = 0};
+    add(args, "3");
+    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+    add_key(args, hold->bucket, FL_FAST_KEY_TOKEN, "");
+    add_key(args, hold->bucket, FL_FAST_KEY_STRICT, "");
+    add_owner(args, hold);
+    add_number(args, hold->ttl_ms);
+    add(args, hold->client);
+    add(args, hold->name);
+}
 
-    snprintf(lock, sizeof lock, "%s%s", FL_FAST_LOCK_PREFIX, hold->name);
-    snprintf(channel, sizeof channel, "%s%s", FL_FAST_FREE_PREFIX, hold->name);
-    snprintf(token, sizeof token, "%" PRIu64, hold->token);
-    snprintf(ttl, sizeof ttl, "%u", hold->ttl_ms);
-    add(&args, sha != NULL ? "EVALSHA" : "EVAL");
-    add(&args, sha != NULL ? sha : fl_fast_scripts[command]);
-    add(&args, command == FL_FAST_ACQUIRE ? "3" : "1");
-    add(&args, command == FL_FAST_GUARD ? FL_FAST_STRICT_KEY : lock);
-    switch (command) {
-    case FL_FAST_ACQUIRE:
-        add(&args, FL_FAST_TOKEN_KEY);
-        add(&args, FL_FAST_STRICT_KEY);
-        add_owner(&args, hold, request);
-        add(&args, ttl);
-        add(&args, hold->client);
-        break;
-    case FL_FAST_RENEW:
-    case FL_FAST_RELEASE:
-        add_owner(&args, hold, request);
-        add(&args, token);
-        add(&args, command == FL_FAST_RENEW ? ttl : channel);
-        break;
-    case FL_FAST_LOOK:
-        break;
-    case FL_FAST_GUARD:
-        add(&args, hold->name);
-        break;
-    case FL_FAST_SCAN:
-        snprintf(cursor, sizeof cursor, "%" PRIu64, hold->scan.cursor);
-        snprintf(request, sizeof request, "%u", hold->scan.count);
-        add(&args, cursor);
-        add(&args, request);
+/* While a slot moves, Redis serves only commands with one key reliably. A holder needs no others.
+ */
+static void add_renew(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+    add_owner(args, hold);
+    add_number(args, hold->token);
+    add_number(args, hold->ttl_ms);
+}
+
+static void add_release(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, hold->by_token ? "2" : "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+    if (hold->by_token)
+        add_released_key(args, hold);
+    add_owner(args, hold);
+    add_number(args, hold->token);
+    add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
+    add_key(args, hold->bucket, FL_FAST_KEY_FREE, hold->name);
+    if (!hold->by_token)
+        return;
+    add_number(args, hold->ttl_ms);
+    add_key(args, 0, FL_FAST_KEY_RELEASED, "");
+    add(args, hold->name);
+}
+
+static void add_look(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+}
+
+static void add_guard(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_STRICT, "");
+    add(args, hold->name);
+}
+
+static void add_recall(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_released_key(args, hold);
+    add(args, hold->owner);
+}
+
+static void send_scan(struct fl_redis *redis, struct fl_fast_keys keys,
+                      const struct fl_fast_hold *hold)
+{
+    char pattern[FL_FAST_PATTERN_SIZE], cursor[NUMBER_SIZE], count[NUMBER_SIZE];
+
+    fl_fast_key_pattern(keys, hold->name, pattern);
+    snprintf(cursor, sizeof cursor, "%" PRIu64, hold->scan.cursor);
+    snprintf(count, sizeof count, "%u", hold->scan.count);
+    fl_redis_send_words(redis, "SCAN", cursor, "MATCH", pattern, "COUNT", count, NULL);
+}
+
+void fl_fast_scripts_send(struct fl_redis *redis, struct fl_fast_keys keys,
+                          const struct fl_fast_hold *hold, enum fl_fast_command command,
+                          bool is_text)
+{
+    static void (*const add_arguments[FL_FAST_SCRIPTS])(struct args *,
+                                                        const struct fl_fast_hold *) = {
+        [FL_FAST_ACQUIRE] = add_acquire, [FL_FAST_RENEW] = add_renew,
+        [FL_FAST_RELEASE] = add_release, [FL_FAST_LOOK] = add_look,
+        [FL_FAST_GUARD] = add_guard,     [FL_FAST_RECALL] = add_recall};
+    struct args args; /* too large to clear */
+
+    if (hold->is_asking)
+        fl_redis_send_words(redis, "ASKING", NULL);
+    if (command == FL_FAST_SCAN) {
+        send_scan(redis, keys, hold);
+        return;
     }
+    args.keys = keys;
+    args.n = 0;
+    add(&args, is_text ? "EVAL" : "EVALSHA");
+    add(&args, is_text ? fl_fast_scripts[command].text : fl_fast_scripts[command].sha);
+    add_arguments[command](&args, hold);
     fl_redis_send(redis, args.n, args.argv, args.lens);
-}
-
-static uint64_t number_at(const redisReply *from, size_t i)
-{
-    bool is_there = i < from->elements && from->element[i]->type == REDIS_REPLY_INTEGER &&
-                    from->element[i]->integer > 0;
-
-    return is_there ? (uint64_t)from->element[i]->integer : 0;
-}
-
-static struct fl_str text_at(const redisReply *from, size_t i)
-{
-    if (i >= from->elements || from->element[i]->type != REDIS_REPLY_STRING)
-        return FL_STR("");
-    return (struct fl_str){from->element[i]->str, from->element[i]->len};
 }
 
 /* Not trusted: others may write to the server too. */
 static struct fl_str client_at(const redisReply *from, size_t i)
 {
-    struct fl_str client = text_at(from, i);
+    struct fl_str client = fl_redis_text(from, i);
     bool is_fit =
         client.len <= FL_FAST_CLIENT_MAX && fl_str_is_utf8(client) && !fl_str_has_control(client);
 
@@ -107,36 +161,22 @@ static struct fl_str client_at(const redisReply *from, size_t i)
 /* Skips the first element. */
 static struct fl_fast_holder holder_of(const redisReply *from)
 {
-    return (struct fl_fast_holder){.lease_left_ms = number_at(from, 1),
-                                   .token = number_at(from, 2),
-                                   .held_for_ms = number_at(from, 3),
-                                   .owner = text_at(from, 4),
+    return (struct fl_fast_holder){.lease_left_ms = fl_redis_number(from, 1),
+                                   .token = fl_redis_number(from, 2),
+                                   .held_for_ms = fl_redis_number(from, 3),
+                                   .owner = fl_redis_text(from, 4),
                                    .client = client_at(from, 5)};
 }
 
-/* The type of the response and the cursor precede the locks. */
-#define PAGE_HEAD 2
-
-struct fl_str fl_fast_page_lock(const struct fl_fast_page *page, size_t nth,
-                                struct fl_fast_holder *ret_holder)
+/* [CURSOR, [KEY...]] */
+static bool read_page(const redisReply *from, struct fl_fast_page *ret_page)
 {
-    const redisReply *lock = ((const redisReply *)page->from)->element[PAGE_HEAD + nth];
+    const redisReply *keys = fl_redis_element(from, 1);
 
-    *ret_holder = holder_of(lock);
-    return text_at(lock, 0);
-}
-
-static void read_page(const redisReply *from, struct fl_fast_reply *ret_reply)
-{
-    if (from->elements < PAGE_HEAD)
-        return;
-    for (size_t i = PAGE_HEAD; i < from->elements; i++)
-        if (from->element[i]->type != REDIS_REPLY_ARRAY)
-            return;
-    ret_reply->type = FL_FAST_REPLY_PAGE;
-    ret_reply->page = (struct fl_fast_page){.n = from->elements - PAGE_HEAD,
-                                            .from = from,
-                                            .cursor = strtoull(text_at(from, 1).data, NULL, 10)};
+    if (keys == NULL || keys->type != REDIS_REPLY_ARRAY)
+        return false;
+    *ret_page = (struct fl_fast_page){.n = keys->elements, .from = keys};
+    return fl_str_to_number(fl_redis_text(from, 0), UINT64_MAX, &ret_page->cursor);
 }
 
 void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_reply)
@@ -147,6 +187,8 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
         ret_reply->error = from->str;
         return;
     }
+    if (read_page(from, &ret_reply->page))
+        ret_reply->type = FL_FAST_REPLY_PAGE;
     if (from->type != REDIS_REPLY_ARRAY || from->elements == 0 ||
         from->element[0]->type != REDIS_REPLY_INTEGER)
         return;
@@ -156,7 +198,7 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
         break;
     case 1:
         ret_reply->type = FL_FAST_REPLY_OURS;
-        ret_reply->token = number_at(from, 1);
+        ret_reply->token = fl_redis_number(from, 1);
         break;
     case 2:
         ret_reply->type = FL_FAST_REPLY_OTHERS;
@@ -164,9 +206,6 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
         break;
     case 3:
         ret_reply->type = FL_FAST_REPLY_STRICT;
-        break;
-    case 4:
-        read_page(from, ret_reply);
         break;
     default:
         break;

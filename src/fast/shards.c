@@ -8,6 +8,8 @@
 #include "base/hash.h"
 #include "net/address.h"
 
+#define SLOTS 16384
+
 /* Never change it: all processes and releases must select the same shard. */
 static const struct fl_hash_key key = {0x66656e63656c6f63, 0x6b2d666173742d31};
 
@@ -16,11 +18,13 @@ static uint64_t hash_of(struct fl_str text)
     return fl_hash_siphash(key, text.data, text.len);
 }
 
-unsigned fl_fast_shard_of(const struct fl_fast_shards *shards, struct fl_str name)
+unsigned fl_fast_bucket_of(const struct fl_fast_shards *shards, struct fl_str name)
 {
     uint64_t hash = hash_of(name), best = 0;
     unsigned found = 0;
 
+    if (shards->is_cluster)
+        return (unsigned)(hash % FL_FAST_BUCKETS);
     for (unsigned i = 0; i < shards->n; i++) {
         uint64_t score = fl_hash_mix64(hash ^ shards->all[i].hash);
 
@@ -57,10 +61,12 @@ static int add(struct fl_fast_shards *shards, struct fl_str item, bool by_sentin
 
     if (memmem(item.data, item.len, "://", 3) != NULL) /* may contain a password */
         return fault(why, FL_STR("...://..."),
-                     "is a URL: write HOST:PORT, or with Sentinels the name of a primary");
+                     "is a URL: with Sentinels, write the name of a primary");
     if (name_len == 0)
         return fault(why, item, "has no name: write NAME=HOST:PORT");
-    shards->n++;
+    shards->owners[shards->n_buckets++] = (uint16_t)shards->n;
+    shards->capacity = ++shards->n;
+    shard->n_buckets = 1;
     shard->name = strndup(item.data, name_len);
     if (shard->name == NULL)
         return FL_E_NOMEM;
@@ -105,4 +111,73 @@ int fl_fast_shards_parse(const char *text, bool by_sentinels, struct fl_fast_sha
     else
         *ret_shards = shards;
     return r;
+}
+
+unsigned fl_fast_shards_next(const struct fl_fast_shards *shards, unsigned bucket)
+{
+    bool is_seen[FL_FAST_NODES_MAX] = {false};
+
+    for (unsigned i = 0; i < shards->n_buckets; i++) {
+        if (i > bucket && !is_seen[shards->owners[i]])
+            return i;
+        is_seen[shards->owners[i]] = true;
+    }
+    return shards->n_buckets;
+}
+
+/* ---- Redis Cluster ---- */
+
+int fl_fast_shards_init_cluster(struct fl_fast_shards *shards, const char *address)
+{
+    *shards = (struct fl_fast_shards){.all = calloc(FL_FAST_NODES_MAX, sizeof *shards->all),
+                                      .capacity = FL_FAST_NODES_MAX,
+                                      .is_cluster = true,
+                                      .n_buckets = FL_FAST_BUCKETS};
+    if (shards->all == NULL || fl_fast_shards_set_node(shards, 0, address) < 0) {
+        fl_fast_shards_deinit(shards);
+        return FL_E_NOMEM;
+    }
+    shards->all[0].n_buckets = FL_FAST_BUCKETS;
+    return FL_OK;
+}
+
+int fl_fast_shards_set_node(struct fl_fast_shards *shards, unsigned shard, const char *address)
+{
+    struct fl_fast_shard node = {.name = strdup(address), .address = strdup(address)};
+
+    if (node.name == NULL || node.address == NULL || shard == shards->capacity) {
+        free(node.name);
+        free(node.address);
+        return FL_E_NOMEM;
+    }
+    free(shards->all[shard].name);
+    free(shards->all[shard].address);
+    shards->all[shard] = node;
+    shards->n += shard == shards->n;
+    return FL_OK;
+}
+
+bool fl_fast_shards_assign(struct fl_fast_shards *shards, unsigned bucket, unsigned shard)
+{
+    unsigned before = shards->owners[bucket];
+
+    shards->all[before].n_buckets--;
+    shards->all[shard].n_buckets++;
+    shards->owners[bucket] = (uint16_t)shard;
+    return shard != before;
+}
+
+/* CRC-16/XMODEM of the hash tag, by the specification of Redis Cluster. */
+unsigned fl_fast_slot_of(unsigned bucket)
+{
+    char tag[3];
+    unsigned crc = 0;
+
+    snprintf(tag, sizeof tag, FL_FAST_TAG_FORMAT, bucket % FL_FAST_BUCKETS);
+    for (const char *c = tag; *c != '\0'; c++) {
+        crc ^= (unsigned)*c << 8;
+        for (int bit = 0; bit < 8; bit++)
+            crc = (crc << 1) ^ ((crc & 0x8000) != 0 ? 0x11021 : 0);
+    }
+    return crc % SLOTS;
 }

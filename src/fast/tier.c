@@ -9,10 +9,10 @@
 
 static void waiting_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    char text[384];
+    char text[REFUSAL_BYTES];
 
     if (now_ms >= hold->give_up_ms) {
-        fl_tier__no_answer_text(tier, hold, text, sizeof text);
+        fl_tier__note_refusal(tier, hold, text);
         fl_tier__refuse_as(tier, hold, FL_E_UNREACHABLE, text, now_ms);
         return;
     }
@@ -38,14 +38,14 @@ static void held_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_
 static void release_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     struct fl_fast_why why = {.code = FL_E_UNREACHABLE};
-    char text[384];
+    char text[REFUSAL_BYTES];
 
     if (now_ms < hold->give_up_ms) {
         fl_tier__send_command(tier, hold, now_ms);
     } else if (hold->is_quiet) {
         fl_tier__finish(tier, hold);
     } else {
-        fl_tier__no_answer_text(tier, hold, text, sizeof text);
+        fl_tier__note_refusal(tier, hold, text);
         why.text = text;
         fl_tier__release_quietly(tier, hold, now_ms);
         hold->handler->on_released(hold, &why);
@@ -74,27 +74,28 @@ void fl_tier_tick(struct fl_tier *tier, uint64_t now_ms)
 {
     run_due(tier, now_ms);
     fl_tier__tick_conns(tier, now_ms);
+    fl_tier__tick_slots(tier, now_ms);
 }
 
 uint64_t fl_tier_next_ms(const struct fl_tier *tier)
 {
     const struct fl_heap_node *node = fl_heap_first(&tier->due);
-    uint64_t conns_ms = fl_tier__next_conn_ms(tier);
+    uint64_t conns_ms = min_u64(fl_tier__next_conn_ms(tier), fl_tier__slots_due_ms(tier));
 
     return node != NULL && node->key < conns_ms ? node->key : conns_ms;
 }
 
 /* ---- Requests of the owner ---- */
 
-static unsigned shard_of(const struct fl_tier *tier, const struct fl_fast_hold *hold)
+static unsigned bucket_of(const struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
-    return fl_fast_shard_of(tier->shards, fl_str_from(hold->name));
+    return fl_fast_bucket_of(tier->shards, fl_str_from(hold->name));
 }
 
-static int begin_request(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard,
+static int begin_request(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
                          uint64_t now_ms)
 {
-    int r = fl_tier__begin(tier, hold, shard, FL_FAST_WAITING);
+    int r = fl_tier__begin(tier, hold, bucket, FL_FAST_WAITING);
 
     hold->is_last = hold->wait_ms == 0;
     hold->wait_until_ms = now_ms + hold->wait_ms;
@@ -106,7 +107,7 @@ int fl_tier_acquire(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
 {
     int r = fl_tier__is_strict(tier, hold)
                 ? FL_E_CONFLICT
-                : begin_request(tier, hold, shard_of(tier, hold), now_ms);
+                : begin_request(tier, hold, bucket_of(tier, hold), now_ms);
 
     if (r < 0)
         return r;
@@ -121,31 +122,39 @@ int fl_tier_acquire(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
     return FL_OK;
 }
 
-static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard, bool is_scan,
+static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket, bool is_scan,
                 uint64_t now_ms)
 {
     int r;
 
     hold->wait_ms = 0;
-    r = begin_request(tier, hold, shard, now_ms);
+    r = begin_request(tier, hold, bucket, now_ms);
     if (r < 0)
         return r;
     hold->is_look = true;
     hold->is_scan = is_scan;
-    fl_tier__send_command(tier, hold, now_ms);
+    if (is_scan && tier->shards->is_cluster && bucket == 0 && hold->scan.cursor == 0) {
+        /* SCAN gets no MOVED, so with old slots a listing would miss a new primary. */
+        tier->needs_slots = true;
+        tier->next_slots_ms = now_ms;
+        fl_tier__schedule_command(tier, hold, now_ms + hold->timeout_ms / 2);
+    } else {
+        fl_tier__send_command(tier, hold, now_ms);
+    }
     fl_tier_tick(tier, now_ms);
     return FL_OK;
 }
 
 int fl_tier_look(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    return look(tier, hold, shard_of(tier, hold), false, now_ms);
+    return look(tier, hold, bucket_of(tier, hold), false, now_ms);
 }
 
 int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    return hold->scan.shard < tier->shards->n ? look(tier, hold, hold->scan.shard, true, now_ms)
-                                              : FL_E_INVALID;
+    return hold->scan.bucket < tier->shards->n_buckets
+               ? look(tier, hold, hold->scan.bucket, true, now_ms)
+               : FL_E_INVALID;
 }
 
 static void begin_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
@@ -165,7 +174,7 @@ void fl_tier_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t n
 
 int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    int r = fl_tier__begin(tier, hold, shard_of(tier, hold), FL_FAST_RELEASING);
+    int r = fl_tier__begin(tier, hold, bucket_of(tier, hold), FL_FAST_RELEASING);
 
     hold->by_token = true;
     if (r == 0)
@@ -202,6 +211,8 @@ void fl_tier_close(struct fl_tier *tier, uint64_t now_ms)
         {
             struct fl_fast_hold *hold = hold_of(link);
 
+            if (hold->state == FL_FAST_GUARDING)
+                continue; /* ends with its response */
             fl_tier__leave_queue(tier, hold, 0, now_ms);
             fl_tier__release_quietly(tier, hold, now_ms);
         }
@@ -226,21 +237,15 @@ bool fl_tier_is_idle(const struct fl_tier *tier)
 
 /* ---- Life ---- */
 
-int fl_tier_init(struct fl_tier *tier, const struct fl_fast_shards *shards, uint64_t seed,
+int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t seed,
                  const struct fl_tier_io *io, void *ctx)
 {
     *tier = (struct fl_tier){.shards = shards, .io = io, .ctx = ctx, .due = FL_HEAP_INIT};
-    tier->states = calloc(shards->n, sizeof *tier->states);
-    if (tier->states == NULL)
+    tier->states = fl_tier__new_states(shards);
+    if (tier->states == NULL && shards->capacity != 0)
         return FL_E_NOMEM;
-    for (size_t i = 0; i < shards->n; i++) {
-        fl_list_init(&tier->states[i].idle);
-        fl_list_init(&tier->states[i].unsent);
-        fl_list_init(&tier->states[i].sent);
-        fl_list_init(&tier->states[i].queues);
-    }
-    for (size_t i = 0; i < FL_TIER_BUCKETS; i++)
-        fl_list_init(&tier->buckets[i]);
+    for (size_t i = 0; i < FL_TIER_CHAINS; i++)
+        fl_list_init(&tier->chains[i]);
     fl_random_init(&tier->random, seed);
     return FL_OK;
 }
@@ -251,4 +256,5 @@ void fl_tier_deinit(struct fl_tier *tier)
     fl_heap_deinit(&tier->due);
     free(tier->states);
     free(tier->strict);
+    free(tier->guards);
 }

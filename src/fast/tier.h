@@ -3,7 +3,7 @@
  * commands go out through `struct fl_tier_io`. fast.h runs it; tests/unit/fast_tier.c tests it with
  * a fake clock.
  *
- * A shard is one Redis primary, whatever its current address. Each lock name belongs to one shard.
+ * A shard is one Redis primary, whatever its current address. See fast/shards.h.
  *
  *   X1   Names with a strict prefix are not requested, and the server refuses them if we do not
  *        know the prefix yet. A new prefix ends matching holds and waits.
@@ -29,6 +29,7 @@
 #include "base/list.h"
 #include "base/random.h"
 #include "base/str.h"
+#include "fast/faults.h"
 #include "fast/shards.h"
 
 /* The holder of a lock. Borrowed for the callback. */
@@ -45,10 +46,11 @@ struct fl_fast_why {
 };
 
 enum fl_fast_loss {
-    FL_FAST_LOST_LEASE = 1,  /* the lease expired without a successful renewal */
-    FL_FAST_LOST_GONE,       /* the server has lost the key */
-    FL_FAST_LOST_TAKEN,      /* another client has the lock: there were two holders */
-    FL_FAST_LOST_STRICT_ONLY /* the name is now reserved for the strict tier */
+    FL_FAST_LOST_LEASE = 1,   /* the lease expired without a successful renewal */
+    FL_FAST_LOST_GONE,        /* the server has lost the key */
+    FL_FAST_LOST_TAKEN,       /* another client has the lock: there were two holders */
+    FL_FAST_LOST_STRICT_ONLY, /* the name is now reserved for the strict tier */
+    FL_FAST_LOST_RELEASED,    /* another process of the owner has released it */
 };
 
 /* A page of locks. Borrowed for the callback. */
@@ -95,10 +97,12 @@ enum fl_fast_command {
     FL_FAST_RENEW,
     FL_FAST_RELEASE,
     FL_FAST_LOOK,
-    FL_FAST_GUARD, /* hold->name: "invoice/,payout/" */
-    FL_FAST_SCAN,  /* hold->name: a prefix */
+    FL_FAST_GUARD,  /* hold->name: "invoice/,payout/" */
+    FL_FAST_RECALL, /* whether a lock was released by its token */
+    FL_FAST_SCAN,   /* not a script; hold->name: a prefix */
 };
-#define FL_FAST_COMMANDS 6
+#define FL_FAST_SCRIPTS  FL_FAST_SCAN
+#define FL_FAST_COMMANDS (FL_FAST_SCAN + 1)
 
 /* A request for a lock, and then its grant. Embedded in the owner's data. */
 struct fl_fast_hold {
@@ -113,7 +117,7 @@ struct fl_fast_hold {
     uint32_t least_ms;   /* minimum remaining lease of a grant; 0: ttl / 10 */
     const struct fl_fast_handler *handler;
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
-        unsigned shard;
+        unsigned bucket; /* stands for its shard, in all processes */
         uint64_t cursor;
         uint32_t count; /* approximate number of keys to examine */
     } scan;
@@ -126,15 +130,18 @@ struct fl_fast_hold {
     enum fl_fast_state state;
     enum fl_fast_command last_command;
     enum fl_fast_place place;
-    bool is_look;    /* fl_fast_look() or fl_fast_scan() */
-    bool is_scan;    /* fl_fast_scan() */
-    bool by_token;   /* release by owner and token: `request` is unknown */
-    bool is_last;    /* the wait has ended: this is the last attempt */
-    bool is_unsure;  /* a response was lost: the state of the key is unknown */
-    bool needs_text; /* the server does not know the script */
-    bool is_woken;   /* the lock may have been released since the last attempt */
-    bool is_quiet;   /* do not report the result of the release */
-    unsigned shard;
+    bool is_look;           /* fl_fast_look() or fl_fast_scan() */
+    bool is_scan;           /* fl_fast_scan() */
+    bool by_token;          /* release by owner and token: `request` is unknown */
+    bool is_last;           /* the wait has ended: this is the last attempt */
+    bool is_unsure;         /* a response was lost: the state of the key is unknown */
+    bool needs_text;        /* the server does not know the script */
+    bool is_woken;          /* the lock may have been released since the last attempt */
+    bool is_quiet;          /* do not report the result of the release */
+    bool is_asking;         /* ASKING precedes the command, and its response is due */
+    enum fl_fast_loss loss; /* suspected, until FL_FAST_RECALL is answered; 0: none */
+    unsigned redirects;     /* in a row */
+    unsigned bucket, shard;
     uint64_t sent_ms;
     uint64_t retry_ms; /* when idle: time of the next attempt; UINT64_MAX: none */
     uint64_t wait_until_ms, give_up_ms;
@@ -155,6 +162,8 @@ enum fl_fast_reply_type {
     FL_FAST_REPLY_STRICT = 3, /* the name is reserved for the strict tier */
     FL_FAST_REPLY_PAGE = 4,   /* see `page` */
     FL_FAST_REPLY_ERROR,      /* see `error` */
+    FL_FAST_REPLY_MOVED,      /* the bucket now belongs to `shard`; also sets `error` */
+    FL_FAST_REPLY_ASK,        /* send only this command to `shard`; also sets `error` */
 };
 
 struct fl_fast_reply {
@@ -162,6 +171,7 @@ struct fl_fast_reply {
     uint64_t token;
     struct fl_fast_holder holder;
     struct fl_fast_page page;
+    unsigned shard;
     const char *error; /* from Redis: "READONLY You can't write against ..." */
 };
 
@@ -182,6 +192,8 @@ struct fl_tier_io {
     /* Subscribes to releases of a lock, or unsubscribes. Leads to fl_tier_lock_released(), also
      * after the subscription itself. */
     void (*listen)(void *ctx, unsigned shard, const char *name, bool is_on);
+    /* Asks a Redis Cluster for its slots. May lead to fl_tier_assign() and fl_tier_reroute(). */
+    void (*request_slots)(void *ctx);
 };
 
 /* Totals of all shards. */
@@ -192,14 +204,17 @@ struct fl_fast_counts {
     uint64_t expired_leases; /* no successful renewal in time */
     uint64_t late_grants;    /* the lease had (almost) expired on arrival */
     uint64_t disconnects;
+    uint64_t refusals[FL_FAST_CAUSES]; /* requests that failed because of Redis */
 };
 
 /* The state of a server. */
 struct fl_fast_server {
     const char *name;
-    bool is_ready;   /* connected, and can grant locks */
-    int code;        /* of the last error; 0: none since the last success */
-    const char *why; /* the error message; borrowed until the loop's next turn */
+    unsigned shard;
+    bool is_unchecked;        /* it does not tell whether it may evict locks */
+    bool is_ready;            /* connected, and can grant locks */
+    enum fl_fast_cause cause; /* of the last error; 0: none since the last success */
+    const char *why;          /* the error message; borrowed until the loop's next turn */
 };
 
 struct fl_tier_conn {
@@ -212,28 +227,33 @@ struct fl_tier_shard {
     struct fl_tier_conn conns[FL_FAST_CONNS];
     struct fl_list idle, unsent, sent; /* of fl_fast_hold.place_link */
     struct fl_list queues;             /* of fl_fast_queue.link */
-    struct fl_fast_hold guard;
-    int why_code; /* of the last error; 0: none since the last success */
-    char why[256];
+    bool is_retired;                   /* has lost its last bucket, and may still be connected */
+    enum fl_fast_cause cause;          /* of the last error; 0: none since the last success */
+    char why[FL_FAST_WHY_BYTES];
 };
 
-#define FL_TIER_BUCKETS 1024 /* constant, so that lookups cannot fail */
+#define FL_TIER_CHAINS 1024 /* constant, so that lookups cannot fail */
 
 struct fl_tier {
-    const struct fl_fast_shards *shards; /* borrowed */
+    struct fl_fast_shards *shards; /* borrowed */
     const struct fl_tier_io *io;
     void *ctx;
     bool is_closing;
+    bool follows_releases;  /* other processes may release our locks: fl_fast_follow_releases() */
+    bool needs_slots;       /* the owners of the buckets may be outdated */
+    bool needs_reroute;     /* an owner has changed */
+    uint64_t next_slots_ms; /* the earliest time to request the slots again */
+    struct fl_fast_hold *guards;  /* owned; one for each bucket; NULL: not a gateway */
     struct fl_tier_shard *states; /* owned; one for each of `shards` */
     struct fl_heap due;
-    struct fl_list buckets[FL_TIER_BUCKETS]; /* of fl_fast_queue.bucket, by name */
-    struct fl_prefix_list *strict;           /* reserved for the strict tier, owned; NULL: none */
+    struct fl_list chains[FL_TIER_CHAINS]; /* of fl_fast_queue.chain, by name */
+    struct fl_prefix_list *strict;         /* reserved for the strict tier, owned; NULL: none */
     struct fl_fast_counts counts;
     struct fl_random random;
 };
 
 /* FL_E_NOMEM. */
-int fl_tier_init(struct fl_tier *tier, const struct fl_fast_shards *shards, uint64_t seed,
+int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t seed,
                  const struct fl_tier_io *io, void *ctx);
 /* All holds must have ended. */
 void fl_tier_deinit(struct fl_tier *tier);
@@ -257,13 +277,24 @@ void fl_tier_abort(struct fl_tier *tier, uint64_t now_ms);
 bool fl_tier_is_idle(const struct fl_tier *tier); /* all holds have ended */
 
 void fl_tier_up(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn, uint64_t now_ms);
-/* `code` is FL_E_*, and `why` the error message. */
-void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn, int code,
-                  const char *why, uint64_t now_ms);
+/* `detail` is the message of Redis or of the connection, or "". */
+void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn,
+                  enum fl_fast_cause cause, const char *detail, uint64_t now_ms);
 /* Another server is now the shard's primary: ignores responses of the old one. */
 void fl_tier_failover(struct fl_tier *tier, unsigned shard, uint64_t now_ms);
 void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_reply *reply,
                    uint64_t now_ms);
+/* Gives a bucket to a shard. Call fl_tier_reroute() after the last one. */
+void fl_tier_assign(struct fl_tier *tier, unsigned bucket, unsigned shard);
+void fl_tier_reroute(struct fl_tier *tier, uint64_t now_ms);
+/* Forgets the errors of a shard without buckets, holds or connections, so that another node can
+ * take its place. False: it is in use. */
+bool fl_tier_recycle(struct fl_tier *tier, unsigned shard);
+/* Whether the shard has buckets, and there is no sign that it fails. */
+bool fl_tier_is_responsive(const struct fl_tier *tier, unsigned shard, uint64_t now_ms);
+/* Drops all connections, and exchanges the tier's shards with `other`. All holds continue on the
+ * new shards at the next tick. FL_E_NOMEM: nothing has changed. */
+int fl_tier_swap_shards(struct fl_tier *tier, struct fl_fast_shards *other, uint64_t now_ms);
 /* The lock may have been released. */
 void fl_tier_lock_released(struct fl_tier *tier, struct fl_str name, uint64_t now_ms);
 void fl_tier_tick(struct fl_tier *tier, uint64_t now_ms);

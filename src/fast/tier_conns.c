@@ -18,18 +18,13 @@ static bool is_waiting(const struct fl_tier *tier, const struct fl_fast_hold *ho
     return hold->state == FL_FAST_WAITING;
 }
 
-static void refuse_unanswered(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
-{
-    char text[384];
-
-    fl_tier__no_answer_text(tier, hold, text, sizeof text);
-    fl_tier__refuse_as(tier, hold, state_of(tier, hold)->why_code, text, now_ms);
-}
-
-static bool is_wanted(const struct fl_tier_shard *shard, enum fl_fast_conn conn)
+static bool is_wanted(const struct fl_tier *tier, const struct fl_tier_shard *shard,
+                      enum fl_fast_conn conn)
 {
     if (conn == FL_FAST_CONN_EVENTS)
-        return !fl_list_is_empty(&shard->queues);
+        return !fl_list_is_empty(&shard->queues) ||
+               (tier->follows_releases &&
+                shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP);
     return !fl_list_is_empty(&shard->unsent) || !fl_list_is_empty(&shard->idle);
 }
 
@@ -66,21 +61,27 @@ static void conn_is_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn
         tier->counts.disconnects++;
     conn->state = FL_TIER_CONN_DOWN;
     conn->connect_at_ms = now_ms + backoff_ms(tier, conn->failures++);
-    if (which == FL_FAST_CONN_COMMANDS)
-        requeue_sent(&tier->states[shard]);
+    if (which != FL_FAST_CONN_COMMANDS)
+        return;
+    requeue_sent(&tier->states[shard]);
+    fl_tier__reroute_holds(tier, shard, &tier->states[shard].unsent, now_ms);
 }
 
-static void set_why(struct fl_tier_shard *shard, int code, const char *why)
+void fl_tier__note_cause(struct fl_tier_shard *shard, enum fl_fast_cause cause, const char *detail)
 {
-    shard->why_code = code;
-    snprintf(shard->why, sizeof shard->why, "%s", why);
+    const char *remedy = fl_fast_fault_of(cause).remedy;
+
+    shard->cause = cause;
+    snprintf(shard->why, sizeof shard->why, "%s%s%s", remedy,
+             remedy[0] != '\0' && detail[0] != '\0' ? ": " : "", detail);
 }
 
-/* A single failed TLS handshake may be a restart of the server. */
-static bool is_permanent_error(const struct fl_tier_shard *shard, int code)
+/* A failed TLS handshake or an unknown error may be a restart of the server. */
+static bool is_permanent_error(const struct fl_tier_shard *shard, enum fl_fast_cause cause)
 {
-    return code == FL_E_DENIED || code == FL_E_UNSUPPORTED || code == FL_E_PROTOCOL ||
-           code == FL_E_INVALID || (code == FL_E_TLS && shard->why_code == FL_E_TLS);
+    if (cause == FL_FAST_CAUSE_TLS)
+        return shard->cause == cause;
+    return cause != FL_FAST_CAUSE_OTHER && fl_fast_fault_of(cause).action == FL_FAST_REFUSE;
 }
 
 void fl_tier__reconnect(struct fl_tier *tier, unsigned shard, const char *why, uint64_t now_ms)
@@ -113,7 +114,7 @@ static void connect_if_due(struct fl_tier *tier, unsigned shard, enum fl_fast_co
 {
     struct fl_tier_conn *conn = &tier->states[shard].conns[which];
 
-    if (conn->state != FL_TIER_CONN_DOWN || !is_wanted(&tier->states[shard], which) ||
+    if (conn->state != FL_TIER_CONN_DOWN || !is_wanted(tier, &tier->states[shard], which) ||
         now_ms < conn->connect_at_ms)
         return;
     conn->state = FL_TIER_CONN_CONNECTING;
@@ -126,7 +127,7 @@ void fl_tier__tick_conns(struct fl_tier *tier, uint64_t now_ms)
         struct fl_tier_shard *shard = &tier->states[i];
 
         if (now_ms >= response_due_ms(shard)) {
-            set_why(shard, FL_E_TIMEOUT, "request timeout");
+            fl_tier__note_cause(shard, FL_FAST_CAUSE_TIMEOUT, "");
             fl_tier__reconnect(tier, i, shard->why, now_ms);
         }
         for (int conn = 0; conn < FL_FAST_CONNS; conn++)
@@ -144,30 +145,30 @@ uint64_t fl_tier__next_conn_ms(const struct fl_tier *tier)
         next = min_u64(next, response_due_ms(shard));
         for (int conn = 0; conn < FL_FAST_CONNS; conn++)
             if (shard->conns[conn].state == FL_TIER_CONN_DOWN &&
-                is_wanted(shard, (enum fl_fast_conn)conn))
+                is_wanted(tier, shard, (enum fl_fast_conn)conn))
                 next = min_u64(next, shard->conns[conn].connect_at_ms);
     }
     return next;
 }
 
-void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn, int code,
-                  const char *why, uint64_t now_ms)
+void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn,
+                  enum fl_fast_cause cause, const char *detail, uint64_t now_ms)
 {
     conn_is_down(tier, shard, conn, now_ms);
     if (conn == FL_FAST_CONN_COMMANDS) {
-        bool is_over = is_permanent_error(&tier->states[shard], code);
+        bool is_over = is_permanent_error(&tier->states[shard], cause);
 
-        set_why(&tier->states[shard], code, why);
+        fl_tier__note_cause(&tier->states[shard], cause, detail);
         if (is_over)
-            fl_tier__act_on(tier, &tier->states[shard].unsent, is_waiting, refuse_unanswered,
-                            now_ms);
+            fl_tier__act_on(tier, &tier->states[shard].unsent, is_waiting,
+                            fl_tier__refuse_for_fault, now_ms);
     }
     fl_tier_tick(tier, now_ms);
 }
 
 static void command_conn_is_up(struct fl_tier *tier, struct fl_tier_shard *shard, uint64_t now_ms)
 {
-    shard->why_code = 0;
+    shard->cause = FL_FAST_CAUSE_NONE;
     while (!fl_list_is_empty(&shard->unsent))
         fl_tier__send_now(tier, hold_of(fl_list_first(&shard->unsent)), now_ms);
     /* After a failover, the new server may not have our keys: renew them (C44). */
@@ -197,15 +198,9 @@ void fl_tier_up(struct fl_tier *tier, unsigned shard, enum fl_fast_conn which, u
 void fl_tier_failover(struct fl_tier *tier, unsigned shard, uint64_t now_ms)
 {
     fl_tier__reconnect(tier, shard, "another server is now the primary", now_ms);
+    /* The failures of the old primary must not delay the new one. */
+    for (int conn = 0; conn < FL_FAST_CONNS; conn++)
+        tier->states[shard].conns[conn] =
+            (struct fl_tier_conn){.connect_at_ms = now_ms + backoff_ms(tier, 0)};
     fl_tier_tick(tier, now_ms);
-}
-
-void fl_tier__note_why(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_fast_fault fault,
-                       const char *error)
-{
-    struct fl_tier_shard *shard = state_of(tier, hold);
-
-    shard->why_code = fault.code;
-    snprintf(shard->why, sizeof shard->why, "%s%s%.150s", fault.remedy,
-             fault.remedy[0] != '\0' ? ": " : "", error);
 }

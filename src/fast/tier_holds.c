@@ -53,6 +53,8 @@ void fl_tier__plan(struct fl_tier *tier, struct fl_fast_hold *hold)
 
 static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
 {
+    if (hold->loss != 0)
+        return FL_FAST_RECALL;
     switch (hold->state) {
     case FL_FAST_WAITING:
         return hold->is_scan ? FL_FAST_SCAN : hold->is_look ? FL_FAST_LOOK : FL_FAST_ACQUIRE;
@@ -100,7 +102,7 @@ void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, 
 
 /* ---- Starting and ending a hold ---- */
 
-int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard,
+int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
                    enum fl_fast_state state)
 {
     FL_REQUIRE(hold->state == FL_FAST_OVER && hold->ttl_ms != 0);
@@ -109,10 +111,13 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned sha
     if (fl_heap_try_set(&tier->due, &hold->due, UINT64_MAX) < 0)
         return FL_E_NOMEM;
     hold->state = state;
-    hold->shard = shard;
+    hold->bucket = bucket;
+    hold->shard = owner_of(tier, hold);
+    hold->redirects = 0;
+    hold->loss = 0;
     hold->place = FL_FAST_IDLE;
     hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =
-        hold->needs_text = hold->is_woken = hold->is_quiet = false;
+        hold->needs_text = hold->is_woken = hold->is_quiet = hold->is_asking = false;
     hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;
     hold->waits_in = NULL;
@@ -187,11 +192,27 @@ void fl_tier__revoke(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t n
     hold->handler->on_lost(hold, FL_FAST_LOST_STRICT_ONLY);
 }
 
-void fl_tier__no_answer_text(struct fl_tier *tier, const struct fl_fast_hold *hold, char *out,
-                             size_t size)
+void fl_tier__note_refusal(struct fl_tier *tier, const struct fl_fast_hold *hold,
+                           char text[REFUSAL_BYTES])
 {
-    const struct fl_tier_shard *shard = &tier->states[hold->shard];
+    const struct fl_tier_shard *shard = state_of(tier, hold);
+    const char *name = tier->shards->all[hold->shard].name;
+    bool is_known = shard->cause != FL_FAST_CAUSE_NONE;
 
-    snprintf(out, size, "no answer from %.100s%s%s", tier->shards->all[hold->shard].name,
-             shard->why_code != 0 ? ": " : "", shard->why_code != 0 ? shard->why : "");
+    tier->counts.refusals[is_known ? shard->cause : FL_FAST_CAUSE_TIMEOUT]++;
+    if (!is_known)
+        snprintf(text, REFUSAL_BYTES, "no answer from %.100s", name);
+    else if (shard->cause == FL_FAST_CAUSE_UNREACHABLE || shard->cause == FL_FAST_CAUSE_TIMEOUT)
+        snprintf(text, REFUSAL_BYTES, "no answer from %.100s: %s", name, shard->why);
+    else
+        snprintf(text, REFUSAL_BYTES, "Redis %.100s: %s", name, shard->why);
+}
+
+void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    char text[REFUSAL_BYTES];
+
+    fl_tier__note_refusal(tier, hold, text);
+    fl_tier__refuse_as(tier, hold, fl_fast_fault_of(state_of(tier, hold)->cause).code, text,
+                       now_ms);
 }

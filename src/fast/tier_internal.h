@@ -6,11 +6,13 @@
 #include "fast/faults.h"
 #include "fast/tier.h"
 
+#define REFUSAL_BYTES 400
+
 /* The requests of this process that wait for a lock, in order. Only the first one sends commands.
  * There is no order between processes. */
 struct fl_fast_queue {
-    struct fl_list bucket, link; /* by name; of the shard */
-    struct fl_list waiters;      /* of fl_fast_hold.queue */
+    struct fl_list chain, link; /* by name; of the shard */
+    struct fl_list waiters;     /* of fl_fast_hold.queue */
     unsigned shard;
     uint64_t hash;
     char name[];
@@ -24,6 +26,12 @@ static inline struct fl_fast_hold *hold_of(struct fl_list *link)
 static inline struct fl_tier_shard *state_of(struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
     return &tier->states[hold->shard];
+}
+
+/* Differs from hold->shard only after ASK, and while a response is due. */
+static inline unsigned owner_of(const struct fl_tier *tier, const struct fl_fast_hold *hold)
+{
+    return tier->shards->owners[hold->bucket];
 }
 
 static inline void move_to(struct fl_list *list, struct fl_fast_hold *hold,
@@ -56,7 +64,7 @@ void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t
 void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* Schedules the next command. No effect while a command is in progress. */
 void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t at_ms);
-int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned shard,
+int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
                    enum fl_fast_state state);
 /* The caller must call on_done. */
 void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold);
@@ -74,8 +82,10 @@ void fl_tier__refuse_as(struct fl_tier *tier, struct fl_fast_hold *hold, int cod
                         uint64_t now_ms);
 /* Ends a hold or a wait, because the name is now reserved for the strict tier. */
 void fl_tier__revoke(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
-void fl_tier__no_answer_text(struct fl_tier *tier, const struct fl_fast_hold *hold, char *out,
-                             size_t size);
+/* Counts a request that fails with the last error of its shard, and describes the error. */
+void fl_tier__note_refusal(struct fl_tier *tier, const struct fl_fast_hold *hold,
+                           char text[REFUSAL_BYTES]);
+void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 
 /* --- tier_queues.c --- */
 
@@ -91,20 +101,38 @@ int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint
 void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t next_in_ms,
                           uint64_t now_ms);
 void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, uint64_t now_ms);
+/* Subscribes at the shard that has the lock now. */
+void fl_tier__reroute_queue(struct fl_tier *tier, struct fl_fast_queue *queue);
 
 /* --- tier_conns.c --- */
 
 void fl_tier__reconnect(struct fl_tier *tier, unsigned shard, const char *why, uint64_t now_ms);
 void fl_tier__tick_conns(struct fl_tier *tier, uint64_t now_ms);
 uint64_t fl_tier__next_conn_ms(const struct fl_tier *tier);
-void fl_tier__note_why(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_fast_fault fault,
-                       const char *error);
+void fl_tier__note_cause(struct fl_tier_shard *shard, enum fl_fast_cause cause, const char *detail);
 
 /* --- tier_strict.c --- */
 
 bool fl_tier__is_strict(const struct fl_tier *tier, const struct fl_fast_hold *hold);
 void fl_tier__stop_guards(struct fl_tier *tier);
-void fl_tier__guard_answered(struct fl_tier *tier, struct fl_fast_hold *guard,
-                             const struct fl_fast_reply *reply, uint64_t now_ms);
+/* FL_E_NOMEM. */
+int fl_tier__start_guards(struct fl_tier *tier, uint64_t now_ms);
+void fl_tier__guard_stored(struct fl_tier *tier, struct fl_fast_hold *guard, uint64_t now_ms);
+
+/* --- tier_routes.c --- */
+
+/* One for each of `shards`, including future ones. NULL: out of memory. */
+struct fl_tier_shard *fl_tier__new_states(const struct fl_fast_shards *shards);
+/* Makes the hold an idle one of the shard that has its bucket. */
+void fl_tier__return_to_owner(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* Passes on the holds of a list of `shard` that belong to another shard now. */
+void fl_tier__reroute_holds(struct fl_tier *tier, unsigned shard, struct fl_list *holds,
+                            uint64_t now_ms);
+/* Follows MOVED or ASK. False: the nodes disagree, so the caller must wait. */
+bool fl_tier__redirect(struct fl_tier *tier, struct fl_fast_hold *hold,
+                       const struct fl_fast_reply *reply, uint64_t now_ms);
+/* When to request the slots; UINT64_MAX: not needed. */
+uint64_t fl_tier__slots_due_ms(const struct fl_tier *tier);
+void fl_tier__tick_slots(struct fl_tier *tier, uint64_t now_ms);
 
 #endif

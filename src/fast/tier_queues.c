@@ -17,9 +17,9 @@ static struct fl_fast_queue *find_queue(const struct fl_tier *tier, struct fl_st
 {
     uint64_t hash = fl_hash_siphash(queue_key, name.data, name.len);
 
-    FL_LIST_EACH(link, &tier->buckets[hash % FL_TIER_BUCKETS])
+    FL_LIST_EACH(link, &tier->chains[hash % FL_TIER_CHAINS])
     {
-        struct fl_fast_queue *queue = FL_CONTAINER_OF(link, struct fl_fast_queue, bucket);
+        struct fl_fast_queue *queue = FL_CONTAINER_OF(link, struct fl_fast_queue, chain);
 
         if (queue->hash == hash && fl_str_equal(fl_str_from(queue->name), name))
             return queue;
@@ -33,6 +33,24 @@ static void append_waiter(struct fl_fast_queue *queue, struct fl_fast_hold *hold
     hold->waits_in = queue;
 }
 
+static void listen_for(struct fl_tier *tier, const struct fl_fast_queue *queue, bool is_on)
+{
+    if (tier->states[queue->shard].conns[FL_FAST_CONN_EVENTS].state == FL_TIER_CONN_UP)
+        tier->io->listen(tier->ctx, queue->shard, queue->name, is_on);
+}
+
+void fl_tier__reroute_queue(struct fl_tier *tier, struct fl_fast_queue *queue)
+{
+    unsigned owner = owner_of(tier, first_waiter(queue));
+
+    if (queue->shard == owner)
+        return;
+    listen_for(tier, queue, false);
+    queue->shard = owner;
+    fl_list_move(&tier->states[owner].queues, &queue->link);
+    listen_for(tier, queue, true);
+}
+
 static struct fl_fast_queue *begin_queue(struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
     struct fl_str name = fl_str_from(hold->name);
@@ -44,18 +62,16 @@ static struct fl_fast_queue *begin_queue(struct fl_tier *tier, const struct fl_f
     queue->hash = fl_hash_siphash(queue_key, name.data, name.len);
     queue->shard = hold->shard;
     fl_list_init(&queue->waiters);
-    fl_list_append(&tier->buckets[queue->hash % FL_TIER_BUCKETS], &queue->bucket);
+    fl_list_append(&tier->chains[queue->hash % FL_TIER_CHAINS], &queue->chain);
     fl_list_append(&tier->states[queue->shard].queues, &queue->link);
-    if (tier->states[queue->shard].conns[FL_FAST_CONN_EVENTS].state == FL_TIER_CONN_UP)
-        tier->io->listen(tier->ctx, queue->shard, queue->name, true);
+    listen_for(tier, queue, true);
     return queue;
 }
 
 static void end_queue(struct fl_tier *tier, struct fl_fast_queue *queue)
 {
-    if (tier->states[queue->shard].conns[FL_FAST_CONN_EVENTS].state == FL_TIER_CONN_UP)
-        tier->io->listen(tier->ctx, queue->shard, queue->name, false);
-    fl_list_remove(&queue->bucket);
+    listen_for(tier, queue, false);
+    fl_list_remove(&queue->chain);
     fl_list_remove(&queue->link);
     free(queue);
 }

@@ -1,19 +1,19 @@
 /* What each response of a server means for its hold. */
-#include <stdio.h>
-
 #include "base/lease.h"
 #include "fast/tier_internal.h"
 
 /* The default for fl_fast_hold.least_ms, as a part of the ttl. */
 #define LEAST_LEASE_PART 10
 /* Delay after a temporary error of a server. */
-#define RETRY_MS_MIN 50
-#define RETRY_MS_MAX 200
+#define RETRY_MS_MIN   50
+#define RETRY_MS_MAX   200
+#define GUARD_RETRY_MS 1000
+
+static const struct fl_fast_why success = {.text = ""};
 
 static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t token,
                     uint64_t now_ms)
 {
-    const struct fl_fast_why why = {.text = ""};
     uint64_t until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
     uint32_t least_ms = hold->least_ms != 0 ? hold->least_ms : hold->ttl_ms / LEAST_LEASE_PART;
 
@@ -30,7 +30,7 @@ static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t to
     hold->until_ms = until_ms;
     tier->counts.grants++;
     fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
-    hold->handler->on_acquired(hold, &why);
+    hold->handler->on_acquired(hold, &success);
 }
 
 static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
@@ -56,39 +56,68 @@ static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
     }
 }
 
-/* The key is gone or has another owner (X2). */
-static enum fl_fast_loss count_loss(struct fl_tier *tier, const struct fl_fast_hold *hold,
-                                    bool is_taken, uint64_t now_ms)
+static void end_release(struct fl_tier *tier, struct fl_fast_hold *hold,
+                        const struct fl_fast_why *why)
 {
-    if (now_ms < hold->until_ms)
-        ++*(is_taken ? &tier->counts.overlaps : &tier->counts.vanished);
-    return is_taken ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE;
+    fl_tier__detach(tier, hold);
+    if (!hold->is_quiet)
+        hold->handler->on_released(hold, why);
+    hold->handler->on_done(hold);
+}
+
+/* The key is gone or has another owner (X2). */
+static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    static const struct fl_fast_why lost = {.code = FL_E_LOST,
+                                            .text = "the lock had already been lost"};
+    bool is_fault = hold->loss != FL_FAST_LOST_RELEASED;
+
+    if (is_fault && now_ms < hold->until_ms)
+        ++*(hold->loss == FL_FAST_LOST_TAKEN ? &tier->counts.overlaps : &tier->counts.vanished);
+    if (hold->state == FL_FAST_RELEASING) {
+        end_release(tier, hold, is_fault ? &lost : &success);
+        return;
+    }
+    fl_tier__detach(tier, hold);
+    hold->handler->on_lost(hold, hold->loss);
+    hold->handler->on_done(hold);
+}
+
+static void suspect_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
+                         const struct fl_fast_reply *reply, uint64_t now_ms)
+{
+    hold->loss = reply->type == FL_FAST_REPLY_OTHERS ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE;
+    if (tier->follows_releases)
+        fl_tier__schedule_command(tier, hold, now_ms);
+    else
+        report_loss(tier, hold, now_ms);
+}
+
+static void recalled(struct fl_tier *tier, struct fl_fast_hold *hold,
+                     const struct fl_fast_reply *reply, uint64_t now_ms)
+{
+    if (reply->type == FL_FAST_REPLY_OURS)
+        hold->loss = FL_FAST_LOST_RELEASED;
+    report_loss(tier, hold, now_ms);
 }
 
 static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
                     const struct fl_fast_reply *reply, uint64_t now_ms)
 {
-    enum fl_fast_loss loss;
-
     if (reply->type == FL_FAST_REPLY_OURS) {
         hold->until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
         fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
         return;
     }
-    loss = count_loss(tier, hold, reply->type == FL_FAST_REPLY_OTHERS, now_ms);
-    fl_tier__detach(tier, hold);
-    hold->handler->on_lost(hold, loss);
-    hold->handler->on_done(hold);
+    suspect_loss(tier, hold, reply, now_ms);
 }
 
 static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
                      const struct fl_fast_reply *reply, uint64_t now_ms)
 {
-    struct fl_fast_why why = {.text = ""};
-
     if (hold->last_command != FL_FAST_RELEASE) {
         /* The release started while another command was in progress. */
-        if (hold->last_command == FL_FAST_LOOK ||
+        if (hold->is_look ||
             (hold->last_command == FL_FAST_ACQUIRE && reply->type != FL_FAST_REPLY_OURS))
             fl_tier__finish(tier, hold);
         else
@@ -98,40 +127,39 @@ static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
     if (reply->type == FL_FAST_REPLY_OURS) {
         tier->counts.releases++;
         fl_tier__wake_queue(tier, fl_str_from(hold->name), now_ms);
-    } else if (!hold->is_unsure) { /* else an earlier release succeeded, and its response was lost
-                                    */
-        count_loss(tier, hold, reply->type == FL_FAST_REPLY_OTHERS, now_ms);
-        why = (struct fl_fast_why){.code = FL_E_LOST, .text = "the lock had already been lost"};
     }
-    fl_tier__detach(tier, hold);
-    if (!hold->is_quiet)
-        hold->handler->on_released(hold, &why);
-    hold->handler->on_done(hold);
+    /* If unsure, an earlier release succeeded, and its response was lost. */
+    if (reply->type == FL_FAST_REPLY_OURS || hold->is_unsure)
+        end_release(tier, hold, &success);
+    else
+        suspect_loss(tier, hold, reply, now_ms);
 }
 
 static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *error,
                    uint64_t now_ms)
 {
-    struct fl_fast_fault fault = fl_fast_fault_of(error);
-    char text[384];
+    enum fl_fast_cause cause = fl_fast_cause_of_reply(error);
+    struct fl_fast_fault fault = fl_fast_fault_of(cause);
 
     if (fault.action == FL_FAST_SEND_TEXT) {
         hold->needs_text = true;
         fl_tier__schedule_command(tier, hold, now_ms);
         return;
     }
-    fl_tier__note_why(tier, hold, fault, error);
+    fl_tier__note_cause(state_of(tier, hold), cause, error);
     if (fault.action == FL_FAST_RECONNECT) {
         fl_tier__reconnect(tier, hold->shard, fault.remedy, now_ms);
         fl_tier__schedule_command(tier, hold, now_ms);
+    } else if (hold->state == FL_FAST_GUARDING) {
+        fl_tier__schedule_command(tier, hold, now_ms + GUARD_RETRY_MS);
+    } else if (hold->loss != 0) {
+        report_loss(tier, hold, now_ms); /* the holder must not wait for the explanation */
     } else if (fault.action == FL_FAST_TRY_LATER || hold->state != FL_FAST_WAITING) {
         /* Renewals and releases are retried until the lease has expired. */
         fl_tier__schedule_command(
             tier, hold, now_ms + fl_random_between(&tier->random, RETRY_MS_MIN, RETRY_MS_MAX));
     } else {
-        snprintf(text, sizeof text, "%s rejected the request: %s",
-                 tier->shards->all[hold->shard].name, state_of(tier, hold)->why);
-        fl_tier__refuse_as(tier, hold, fault.code, text, now_ms);
+        fl_tier__refuse_for_fault(tier, hold, now_ms);
     }
 }
 
@@ -139,8 +167,8 @@ static void scanned(struct fl_tier *tier, struct fl_fast_hold *hold, struct fl_f
 {
     hold->scan.cursor = page.cursor;
     if (page.cursor == 0)
-        hold->scan.shard++;
-    page.is_last = hold->scan.shard == tier->shards->n;
+        hold->scan.bucket = fl_fast_shards_next(tier->shards, hold->bucket);
+    page.is_last = hold->scan.bucket == tier->shards->n_buckets;
     fl_tier__detach(tier, hold);
     hold->handler->on_scanned(hold, &page);
     hold->handler->on_done(hold);
@@ -167,7 +195,7 @@ static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
     }
 }
 
-#define BIT(reply) (1u << FL_FAST_REPLY_##reply)
+#define BIT(reply) (1U << FL_FAST_REPLY_##reply)
 
 /* What each script can return. After anything else, the later replies on the connection cannot be
  * trusted either. */
@@ -177,6 +205,7 @@ static const unsigned replies[FL_FAST_COMMANDS] = {
     [FL_FAST_RELEASE] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
     [FL_FAST_LOOK] = BIT(GONE) | BIT(OTHERS),
     [FL_FAST_GUARD] = BIT(OURS),
+    [FL_FAST_RECALL] = BIT(GONE) | BIT(OURS),
     [FL_FAST_SCAN] = BIT(PAGE),
 };
 
@@ -184,34 +213,18 @@ static const unsigned replies[FL_FAST_COMMANDS] = {
 static void note_success(struct fl_tier_shard *shard, bool is_grant)
 {
     shard->conns[FL_FAST_CONN_COMMANDS].failures = 0;
-    if (is_grant || shard->why_code != FL_E_NOSPACE)
-        shard->why_code = 0;
+    if (is_grant || shard->cause != FL_FAST_CAUSE_MEMORY)
+        shard->cause = FL_FAST_CAUSE_NONE;
 }
 
-void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_reply *reply,
-                   uint64_t now_ms)
+static void succeeded(struct fl_tier *tier, struct fl_fast_hold *hold,
+                      const struct fl_fast_reply *reply, uint64_t now_ms)
 {
-    struct fl_list *link = fl_list_first(&tier->states[shard].sent);
-    struct fl_fast_hold *hold;
-
-    if (link == NULL)
-        return; /* unexpected */
-    hold = hold_of(link);
-    if (reply->type != FL_FAST_REPLY_ERROR &&
-        (replies[hold->last_command] & (1u << reply->type)) == 0) {
-        fl_tier__reconnect(tier, shard, "Redis sent a reply that does not match the command",
-                           now_ms);
-        fl_tier_tick(tier, now_ms);
-        return;
-    }
-    if (reply->type != FL_FAST_REPLY_ERROR)
-        note_success(&tier->states[shard],
-                     hold->last_command == FL_FAST_ACQUIRE && reply->type == FL_FAST_REPLY_OURS);
-    move_to(&tier->states[shard].idle, hold, FL_FAST_IDLE);
+    hold->redirects = 0;
     if (hold->state == FL_FAST_GUARDING)
-        fl_tier__guard_answered(tier, hold, reply, now_ms);
-    else if (reply->type == FL_FAST_REPLY_ERROR)
-        failed(tier, hold, reply->error, now_ms);
+        fl_tier__guard_stored(tier, hold, now_ms);
+    else if (hold->last_command == FL_FAST_RECALL)
+        recalled(tier, hold, reply, now_ms);
     else if (hold->state == FL_FAST_RELEASING)
         released(tier, hold, reply, now_ms);
     else if (fl_tier__is_strict(tier, hold) && !hold->is_look) {
@@ -221,6 +234,38 @@ void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_re
         renewed(tier, hold, reply, now_ms);
     else
         answered(tier, hold, reply, now_ms);
+}
+
+void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_reply *reply,
+                   uint64_t now_ms)
+{
+    struct fl_list *link = fl_list_first(&tier->states[shard].sent);
+    bool is_error = reply->type >= FL_FAST_REPLY_ERROR;
+    struct fl_fast_hold *hold;
+
+    if (link == NULL)
+        return; /* unexpected */
+    hold = hold_of(link);
+    if (hold->is_asking) { /* if ASKING has failed, the command gets MOVED */
+        hold->is_asking = false;
+        return;
+    }
+    if (!is_error && (replies[hold->last_command] & (1U << reply->type)) == 0) {
+        fl_tier__reconnect(tier, shard, "Redis sent a reply that does not match the command",
+                           now_ms);
+        fl_tier_tick(tier, now_ms);
+        return;
+    }
+    if (!is_error)
+        note_success(&tier->states[shard],
+                     hold->last_command == FL_FAST_ACQUIRE && reply->type == FL_FAST_REPLY_OURS);
+    fl_tier__return_to_owner(tier, hold);
+    if (hold->state == FL_FAST_GUARDING && tier->is_closing)
+        fl_tier__finish(tier, hold);
+    else if (!is_error)
+        succeeded(tier, hold, reply, now_ms);
+    else if (reply->type == FL_FAST_REPLY_ERROR || !fl_tier__redirect(tier, hold, reply, now_ms))
+        failed(tier, hold, reply->error, now_ms);
     fl_tier_tick(tier, now_ms);
 }
 

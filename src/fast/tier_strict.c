@@ -24,47 +24,44 @@ static void ignore_done(struct fl_fast_hold *guard)
     (void)guard;
 }
 
-static int start_guard(struct fl_tier *tier, unsigned shard, uint64_t now_ms)
+int fl_tier__start_guards(struct fl_tier *tier, uint64_t now_ms)
 {
     static const struct fl_fast_handler handler = {.on_done = ignore_done};
-    struct fl_fast_hold *guard = &tier->states[shard].guard;
-    int r = FL_OK;
 
-    if (guard->state == FL_FAST_OVER) {
-        *guard =
-            (struct fl_fast_hold){.name = "", .ttl_ms = GUARD_INTERVAL_MS, .handler = &handler};
-        r = fl_tier__begin(tier, guard, shard, FL_FAST_GUARDING);
+    if (tier->guards == NULL)
+        tier->guards = calloc(FL_FAST_BUCKETS, sizeof *tier->guards);
+    if (tier->guards == NULL)
+        return FL_E_NOMEM;
+    for (unsigned i = 0; i < tier->shards->n_buckets; i++) {
+        struct fl_fast_hold *guard = &tier->guards[i];
+        int r = FL_OK;
+
+        if (guard->state == FL_FAST_OVER) {
+            *guard = (struct fl_fast_hold){.name = tier->strict != NULL ? tier->strict->text : "",
+                                           .ttl_ms = GUARD_INTERVAL_MS,
+                                           .handler = &handler};
+            r = fl_tier__begin(tier, guard, i, FL_FAST_GUARDING);
+        }
+        if (r < 0)
+            return r;
+        guard->is_woken = true; /* a command in progress has the old list */
+        fl_tier__schedule_command(tier, guard, now_ms);
     }
-    if (r < 0)
-        return r;
-    guard->is_quiet = false;
-    fl_tier__schedule_command(tier, guard, now_ms);
     return FL_OK;
 }
 
+/* Leaves those that wait for a response. */
 void fl_tier__stop_guards(struct fl_tier *tier)
 {
-    for (size_t i = 0; i < tier->shards->n; i++) {
-        struct fl_fast_hold *guard = &tier->states[i].guard;
-
-        if (guard->state == FL_FAST_GUARDING && guard->place != FL_FAST_SENT)
-            fl_tier__finish(tier, guard);
-        guard->is_quiet = true; /* ends the others when their response arrives */
+    for (unsigned i = 0; tier->guards != NULL && i < FL_FAST_BUCKETS; i++) {
+        if (tier->guards[i].state != FL_FAST_OVER && tier->guards[i].place != FL_FAST_SENT)
+            fl_tier__finish(tier, &tier->guards[i]);
     }
 }
 
-void fl_tier__guard_answered(struct fl_tier *tier, struct fl_fast_hold *guard,
-                             const struct fl_fast_reply *reply, uint64_t now_ms)
+void fl_tier__guard_stored(struct fl_tier *tier, struct fl_fast_hold *guard, uint64_t now_ms)
 {
-    guard->needs_text = reply->type == FL_FAST_REPLY_ERROR &&
-                        fl_fast_fault_of(reply->error).action == FL_FAST_SEND_TEXT;
-    if (reply->type == FL_FAST_REPLY_ERROR && !guard->needs_text)
-        fl_tier__note_why(tier, guard, fl_fast_fault_of(reply->error), reply->error);
-    if (guard->is_quiet)
-        fl_tier__finish(tier, guard);
-    else
-        fl_tier__schedule_command(tier, guard,
-                                  guard->needs_text ? now_ms : now_ms + GUARD_INTERVAL_MS);
+    fl_tier__schedule_command(tier, guard, guard->is_woken ? now_ms : now_ms + GUARD_INTERVAL_MS);
 }
 
 int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard, uint64_t now_ms)
@@ -72,19 +69,20 @@ int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard
     struct fl_prefix_list *copy = fl_prefix_list_new(prefixes);
     int r = copy != NULL ? FL_OK : FL_E_NOMEM;
 
-    for (unsigned i = 0; r == 0 && is_guard && i < tier->shards->n; i++)
-        r = start_guard(tier, i, now_ms);
+    if (r == 0 && is_guard)
+        r = fl_tier__start_guards(tier, now_ms);
     if (r < 0) {
         free(copy);
         return r;
     }
     free(tier->strict);
     tier->strict = copy;
+    for (unsigned i = 0; tier->guards != NULL && i < FL_FAST_BUCKETS; i++)
+        tier->guards[i].name = copy->text;
     for (size_t i = 0; i < tier->shards->n; i++) {
         /* Holds that wait for a response are checked when it arrives. */
         fl_tier__act_on(tier, &tier->states[i].idle, is_revoked, fl_tier__revoke, now_ms);
         fl_tier__act_on(tier, &tier->states[i].unsent, is_revoked, fl_tier__revoke, now_ms);
-        tier->states[i].guard.name = copy->text;
     }
     fl_tier_tick(tier, now_ms);
     return FL_OK;

@@ -112,7 +112,7 @@ void fl_aliases_add(struct fl_aliases aliases, ProtobufCMessage *response)
     } else if (IS(response, get_fast_tier_response)) {
         Fencelock__V1__GetFastTierResponse *tier = (Fencelock__V1__GetFastTierResponse *)response;
 
-        tier->backend = tier->n_redis != 0
+        tier->backend = tier->n_redis != 0 || tier->layout != NULL
                             ? FENCELOCK__V1__GET_FAST_TIER_RESPONSE__BACKEND__REDIS
                             : FENCELOCK__V1__GET_FAST_TIER_RESPONSE__BACKEND__EMBEDDED;
     }

@@ -57,7 +57,9 @@ struct fl_fast_link {
     struct fl_buf requests; /* received in this turn of the loop: each frame with its length */
     struct fl_turn_hook turn;
     uint64_t next_check_ms;
-    int logged_codes[FL_FAST_SHARDS_MAX]; /* of each server */
+    enum fl_fast_cause logged_causes[FL_FAST_NODES_MAX]; /* of each shard */
+    uint64_t logged_refusals[FL_FAST_CAUSES];
+    bool has_logged_unchecked;
 };
 
 static inline uint32_t clamp_ms(uint64_t ms)
@@ -114,6 +116,7 @@ struct claim *fl_claim__new(struct fl_fast_link *link, const struct fl_request *
 
 void fl_fast_link__acquire(struct fl_fast_link *link, const struct fl_request *request);
 void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *request);
+void fl_fast_link__on_release(void *ctx, struct fl_str owner, struct fl_str name, uint64_t token);
 /* As in the strict tier: ending a call does not cancel a request that another call repeated, and a
  * grant stays unless its call was abandoned. */
 void fl_fast_link__cancel(struct fl_fast_link *link, const struct fl_request *request);

@@ -1,17 +1,14 @@
-/* Passes requests from the router to the fast tier, and reports its state. */
+/* Passes requests from the router to the fast tier. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/hash.h"
-#include "base/log.h"
 #include "gateway/fast_internal.h"
 
 /* Time to release locks when the gateway stops. */
 #define RELEASE_TIMEOUT_MS 500
-/* Limits log lines about an unstable server. */
-#define CHECK_EVERY_MS 5000
 
 static void dispatch(struct fl_fast_link *link, const struct fl_request *request)
 {
@@ -97,6 +94,7 @@ int fl_fast_link_new(struct fl_gateway *gateway, const struct fl_fast_config *co
         return r;
     }
     link->gateway = gateway;
+    fl_fast_follow_releases(link->fast, fl_fast_link__on_release, link);
     link->turn = FL_TURN_HOOK_INIT(on_turn);
     fl_gateway__new_hash_key(key);
     link->usage_key = (struct fl_hash_key){key[0], key[1]};
@@ -196,34 +194,4 @@ void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *ar
                 .token = claim->hold.state == FL_FAST_HELD ? claim->hold.token : 0,
                 .tier = FL_TIER_FAST};
     }
-}
-
-void fl_fast_link_tick(struct fl_fast_link *link, uint64_t now_ms)
-{
-    struct fl_fast_server server;
-
-    if (now_ms < link->next_check_ms)
-        return;
-    link->next_check_ms = now_ms + CHECK_EVERY_MS;
-    for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++) {
-        if (server.code == link->logged_codes[i] || (server.code == 0 && !server.is_ready))
-            continue;
-        link->logged_codes[i] = server.code;
-        if (server.code == 0)
-            fl_info("redis", "granting fast locks on Redis server %s again", server.name);
-        else
-            fl_warn("redis", "clients cannot get fast locks from Redis server %s: %s", server.name,
-                    server.why);
-    }
-}
-
-bool fl_fast_link_server(const struct fl_fast_link *link, size_t nth,
-                         struct fl_fast_server *ret_server)
-{
-    return fl_fast_server(link->fast, nth, ret_server);
-}
-
-const struct fl_fast_counts *fl_fast_link_counts(const struct fl_fast_link *link)
-{
-    return fl_fast_counts(link->fast);
 }

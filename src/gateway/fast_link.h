@@ -13,13 +13,15 @@
  *       gateway stops.
  *   K5  The leader does not see these requests, so the gateway authorizes them: by the cluster's
  *       access rules (calls.c), and by the session's owner that the leader reported.
- *   K6  Quotas count only the locks at this gateway. */
+ *   K6  Quotas count only the locks at this gateway. A release through another gateway is
+ *       reported to this one by Redis. */
 #ifndef FL_GATEWAY_FAST_LINK_H
 #define FL_GATEWAY_FAST_LINK_H
 
 #include "base/arena.h"
 #include "fast/fast.h"
 #include "gateway/strict.h"
+#include "lock.pb-c.h"
 #include "node/message.h"
 #include "node/quotas.h"
 
@@ -46,6 +48,9 @@ void fl_fast_link_set_quotas(struct fl_fast_link *link, const struct fl_quotas *
 void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *arena,
                             struct fl_reply *reply);
 
+/* Tells a client how to reach the servers directly. */
+void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,
+                           Fencelock__V1__GetFastTierResponse *response);
 const struct fl_fast_counts *fl_fast_link_counts(const struct fl_fast_link *link);
 /* Like fl_fast_server(). */
 bool fl_fast_link_server(const struct fl_fast_link *link, size_t nth,

@@ -78,7 +78,7 @@ static void on_scanned(struct fl_fast_hold *hold, const struct fl_fast_page *pag
     response.other_homes =
         fl_call_other_homes(&arena, claim->link->gateway->placement, claim->link->gateway->instance,
                             fl_str_from(hold->name), &response.n_other_homes);
-    snprintf(place, sizeof place, "%u.%" PRIu64, hold->scan.shard, hold->scan.cursor);
+    snprintf(place, sizeof place, "%u.%" PRIu64, hold->scan.bucket, hold->scan.cursor);
     if (!page->is_last)
         response.next_page_token = fl_page_token(&arena, fl_str_from(place));
     respond(claim, &arena, &response.base);
@@ -123,8 +123,8 @@ void fl_fast_link__list(struct fl_fast_link *link, const struct fl_request *requ
     (void)fl_page_parse(q->page_token, bytes, &after); /* already checked */
     snprintf(place, sizeof place, "%.*s", FL_STR_ARGS(after));
     if (after.len > 0 &&
-        sscanf(place, "%u.%" SCNu64, &claim->hold.scan.shard, &claim->hold.scan.cursor) != 2)
-        claim->hold.scan.shard = UINT_MAX; /* a page token of the strict tier */
+        sscanf(place, "%u.%" SCNu64, &claim->hold.scan.bucket, &claim->hold.scan.cursor) != 2)
+        claim->hold.scan.bucket = UINT_MAX; /* a page token of the strict tier */
     r = fl_fast_scan(link->fast, &claim->hold);
     if (r == FL_E_INVALID) {
         fl_claim__reply(claim, &(struct fl_reply){.status = FL_REPLY_INVALID,

@@ -228,9 +228,6 @@ static int start_redis(struct fl_gateway *gateway, const struct fl_fast_config *
 
     if (r < 0)
         return r;
-    gateway->redis = fl_xstrdup(redis->servers);
-    gateway->sentinels = redis->sentinels != NULL ? fl_xstrdup(redis->sentinels) : NULL;
-    gateway->is_redis_secure = redis->tls != NULL;
     fl_fast_link_set_strict(gateway->fast, gateway->strict);
     return FL_OK;
 }
@@ -320,8 +317,6 @@ void fl_gateway_free(struct fl_gateway *gateway)
     fl_buf_deinit(&gateway->parts);
     fl_strict_free(gateway->strict);
     fl_map_deinit(&gateway->sessions);
-    free(gateway->redis);
-    free(gateway->sentinels);
     free(gateway->cluster);
     free(gateway);
 }

@@ -36,8 +36,6 @@ struct fl_gateway {
     struct fl_rates *rates;    /* owned */
     struct fl_strict *strict;  /* owned */
     struct fl_fast_link *fast; /* owned; NULL: no Redis */
-    char *redis, *sentinels;   /* owned; as sent to clients; may be NULL */
-    bool is_redis_secure;      /* with TLS */
     struct fl_rpc_server *server;
     struct fl_gateway_meter meter;
     struct fl_audit audit;

@@ -52,6 +52,7 @@ gateway_served = gateway_callers + files(
     'fast_locks.c',
     'fast_queries.c',
     'fast_quotas.c',
+    'fast_servers.c',
     'fast_sessions.c',
 )
 gateway_lib = static_library('fencelock-gateway', [gateway_served, descriptors],

@@ -48,7 +48,7 @@ static void find_redis_faults(struct fl_survey *survey, struct fl_verdict_facts 
     for (size_t i = 0; i < n && fl_gateway_redis(survey->gateway, i, &server); i++)
         if (!server.is_ready)
             facts->redis_faults[facts->n_redis_faults++] = (struct fl_redis_fault){
-                server.name, server.code != 0 ? server.why : "not connected"};
+                server.name, server.cause != 0 ? server.why : "not connected"};
 }
 
 static void add_verdict(struct fl_survey *survey, Status *status)

@@ -36,28 +36,14 @@ struct fl_unary {
 
 /* --- Answers without a node --- */
 
-/* Splits "A,B,C"; `list` may be NULL. */
-static char **split_list(struct fl_arena *arena, const char *list, size_t *ret_n)
-{
-    char *at = list != NULL ? fl_arena_text(arena, fl_str_from(list)) : NULL, *part;
-    char **parts = fl_arena_alloc(arena, (strlen(list != NULL ? list : "") + 1) * sizeof *parts);
-
-    *ret_n = 0;
-    while ((part = strsep(&at, ", ")) != NULL)
-        if (*part != '\0')
-            parts[(*ret_n)++] = part;
-    return parts;
-}
-
 static ProtobufCMessage *get_fast_tier(struct fl_arena *arena, const struct fl_gateway *gateway,
                                        struct fl_str identity)
 {
     Fencelock__V1__GetFastTierResponse *response = fl_arena_alloc(arena, sizeof *response);
 
     *response = (Fencelock__V1__GetFastTierResponse)FENCELOCK__V1__GET_FAST_TIER_RESPONSE__INIT;
-    response->redis = split_list(arena, gateway->redis, &response->n_redis);
-    response->sentinels = split_list(arena, gateway->sentinels, &response->n_sentinels);
-    response->tls = gateway->is_redis_secure;
+    if (gateway->fast != NULL)
+        fl_fast_link_announce(gateway->fast, arena, response);
     response->placement =
         fl_call_placement(arena, gateway->placement, fl_gateway_rules(gateway), identity);
     response->cluster_id = fl_call_cluster_id(arena, gateway->instance);

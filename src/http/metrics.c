@@ -186,6 +186,18 @@ static void put_redis(struct fl_buf *out, const struct fl_gateway *gateway,
     for (size_t i = 0; fl_gateway_redis(gateway, i, &server); i++)
         put_sample(out, "fencelock_fast_server_ready", LABELS("server", server.name),
                    server.is_ready);
+    put_family(out, "fencelock_fast_server_fault", "gauge",
+               "1 with the cause, while this Redis server cannot grant fast locks.");
+    for (size_t i = 0; fl_gateway_redis(gateway, i, &server); i++)
+        if (server.cause != FL_FAST_CAUSE_NONE)
+            put_sample(out, "fencelock_fast_server_fault",
+                       LABELS("server", server.name, "cause", fl_fast_fault_of(server.cause).label),
+                       1);
+    put_family(out, "fencelock_fast_refusals_total", "counter",
+               "Requests that failed because of Redis.");
+    for (int cause = FL_FAST_CAUSE_NONE + 1; cause < FL_FAST_CAUSES; cause++)
+        put_sample(out, "fencelock_fast_refusals_total",
+                   LABELS("cause", fl_fast_fault_of(cause).label), (double)counts->refusals[cause]);
     put_metric(out, "fencelock_fast_overlaps_total", "counter",
                "Fast locks that Redis granted to another client while they were held.",
                (double)counts->overlaps);

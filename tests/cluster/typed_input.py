@@ -80,7 +80,7 @@ class Options(Programs):
                             ("peer = 1=b:2", "ID twice"), ("peer_names = 1=a 1=b", "ID twice"),
                             (" rule = x", "--rules"), (" rules x", "KEY = VALUE"), ('zone = "a', "not closed"),
                             ("tls_client_certs = Require", "need TLS"), ("tls_client_ca = x", "need TLS"),
-                            ("redis = rediss://a", "need TLS"), ("listen = a.example", "IP address")):
+                            ("redis = a\nredis_server_name = b", "need TLS"), ("listen = a.example", "IP address")):
             said = self.check(NODE + line, code=64).stderr
             self.assertIn(cause, said)
             self.assertRegex(said, "line 4 of conf|conf[:,] line 4")
@@ -106,7 +106,7 @@ class Options(Programs):
         for done in (self.check(NODE, f"--redis-pasword={secret}", code=64),
                      self.check(NODE, "--redis-password", "two", secret, code=64),
                      self.check(NODE + f"redis_password {secret}=", code=64),
-                     self.check(NODE + f"redis = redis://:{secret}@a", code=64),
+                     self.check(NODE + f"redis = redis://:{secret}@a"),
                      self.check(NODE + f"redis = redis://:{secret}@a\nredis_sentinels = b", code=64),
                      self.check(NODE + f"redis_password =\n{secret}==", code=64),
                      self.check(NODE, CREDENTIALS=secret, code=64),

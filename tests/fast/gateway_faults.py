@@ -190,7 +190,7 @@ class Faults(unittest.TestCase):
         for session in sessions[1] + sessions[2]:
             session.close()
         wait_for(lambda: self.redis("KEYS", "*") == ["fencelock:token"], "what they got to be given back")
-        wait_for(lambda: self.redis("PUBSUB", "CHANNELS") == [], "the last listener to go")
+        wait_for(lambda: self.redis("PUBSUB", "CHANNELS", "fencelock:free:*") == [], "the last listener to go")
 
     def test_a_failover_before_replication_causes_two_holders(self):
         holder, heir = self.stream(1, ttl_ms=10000), self.session(2)

@@ -294,11 +294,11 @@ class Troubles(unittest.TestCase):
             with self.assertRaisesRegex(RuntimeError, "NOPERM|can't|No permissions"):
                 redis(*command)
 
-    def test_a_cluster_is_refused(self):
+    def test_a_cluster_without_slots_is_explained(self):
         redis = self.redis(cluster_enabled="yes", cluster_port=free_port())
-        code, reason, message = self.actor(redis.address).refusal("L", 60000)
-        self.assertEqual((code, reason), (UNSUPPORTED, "REDIS_UNFIT"))
-        self.assertIn("independent primaries", message)
+        code, reason, message = self.actor(redis.address).refusal("L")
+        self.assertEqual(reason, "REDIS_UNREACHABLE")
+        self.assertIn("does not serve all slots", message)
 
     def test_clients_wait_for_a_server_that_is_loading(self):
         redis = self.redis()

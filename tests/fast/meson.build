@@ -17,6 +17,12 @@ foreach name, spec : {
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],
     'fast_tls': ['redis_tls.py', 'redis-server'],
+    'fast_cluster': ['redis_cluster.py', 'redis-server', 'Slots'],
+    'fast_settings': ['settings.py', 'redis-server', 'Settings'],
+    'fast_cluster_long': ['redis_cluster.py', 'redis-server', 'Changes'],
+    'fast_settings_long': ['settings.py', 'redis-server', 'Changes'],
+    'fast_cluster_valkey_long': ['redis_cluster.py', 'valkey-server'],
+    'fast_settings_valkey_long': ['settings.py', 'valkey-server'],
     'fast_locks_valkey': ['locks.py', 'valkey-server', 'Locks'],
     'fast_failover_valkey': ['failover.py', 'valkey-server', 'Failover'],
 }
@@ -26,6 +32,14 @@ foreach name, spec : {
             'FENCELOCK_REDIS_SERVER': spec[1],
             'FENCELOCK_BIN': meson.project_build_root() / 'bin',
         },
-        depends: fast_programs + [fencelockd],
-        suite: 'fast', protocol: 'exitcode', timeout: 300, priority: 30)
+        depends: fast_programs + [fencelockd, fencelock_tool],
+        suite: name.endswith('_long') ? ['fast', 'long'] : ['fast'], protocol: 'exitcode', timeout: 300, priority: 30)
 endforeach
+test('fast_released_client', find_program('/usr/bin/python3'),
+    args: files('../releases/released_fast_client.py'),
+    env: fast_environment + {
+        'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+        'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fast'.format(meson.project_source_root()),
+    },
+    depends: fast_programs + [fencelockd, fencelock_tool],
+    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)

@@ -126,8 +126,7 @@ static void put(struct fl_buf *input, uint8_t line, const char *text)
     fl_buf_deinit(&piece);
 }
 
-#define SHA   "$3\r\nabc\r\n"
-#define GREET "$22\r\nrole:master\r\nloading:0\r\n" SHA SHA SHA SHA SHA "+PONG\r\n"
+#define GREET "*2\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$11\r\nmaxmemory:0\r\n"
 
 void fuzz_seeds(void)
 {

@@ -23,38 +23,28 @@ uint64_t __wrap_fl_boot_ms(void)
 static struct fl_endpoint *connecting;
 static int n_sent;
 
-int fl_fast_login_init(struct fl_fast_login *login, const struct fl_fast_config *config, char *why)
+int fl_dialer_init(struct fl_dialer *dialer, struct fl_loop *loop,
+                   const struct fl_fast_config *config, char *why)
 {
-    (void)login, (void)config, (void)why;
+    (void)config, (void)why;
+    *dialer = (struct fl_dialer){.loop = loop};
     return FL_OK;
 }
 
-void fl_fast_login_deinit(struct fl_fast_login *login)
+void fl_dialer_deinit(struct fl_dialer *dialer)
 {
-    (void)login;
+    (void)dialer;
 }
 
-void fl_endpoint_init(struct fl_endpoint *endpoint)
+void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server)
 {
-    (void)endpoint;
-}
-
-void fl_endpoint_connect(struct fl_endpoint *endpoint)
-{
+    (void)server;
     connecting = endpoint;
 }
 
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why)
 {
     (void)endpoint, (void)why;
-}
-
-struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
-                                  const struct fl_redis_tls *tls,
-                                  const struct fl_redis_handler *handler, void *ctx)
-{
-    (void)loop, (void)address, (void)tls, (void)handler, (void)ctx;
-    return NULL;
 }
 
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens)
@@ -66,16 +56,6 @@ void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const si
 void fl_redis_send_words(struct fl_redis *redis, ...)
 {
     (void)redis;
-}
-
-void fl_redis_set_timeout(struct fl_redis *redis, unsigned timeout_ms)
-{
-    (void)redis, (void)timeout_ms;
-}
-
-void fl_redis_close(struct fl_redis *redis, const char *why)
-{
-    (void)redis, (void)why;
 }
 
 /* ---- Tests ---- */

@@ -24,7 +24,7 @@ static const char *home_of(const struct fl_fast_shards *shards, unsigned n)
     char name[32];
 
     snprintf(name, sizeof name, "name/%u", n);
-    return shards->all[fl_fast_shard_of(shards, fl_str_from(name))].name;
+    return shards->all[fl_fast_bucket_of(shards, fl_str_from(name))].name;
 }
 
 /* All releases must use the same server for a lock: otherwise it can have two holders. */
@@ -83,28 +83,17 @@ TEST(invalid_lists_are_refused_with_the_invalid_item)
 
 TEST(a_server_that_could_lose_locks_is_refused)
 {
-    static const struct {
-        const char *info;
-        int fault;
-    } servers[] = {
-        {"# Server\r\nrole:master\r\nmaxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\n", 0},
-        {"role:master\r\nmaxmemory:1000\r\nmaxmemory_policy:noeviction\r\n", 0},
-        {"role:master\r\nmaxmemory:1000\r\nmaxmemory_policy:volatile-ttl\r\n", FL_E_UNSUPPORTED},
-        {"role:master\r\ncluster_enabled:1\r\n", FL_E_UNSUPPORTED},
-        {"role:slave\r\nmaxmemory:0\r\n", FL_E_UNREACHABLE},
-        {"loading:1\r\nrole:master\r\n", FL_E_UNREACHABLE},
-    };
-    const char *why;
-
-    for (size_t i = 0; i < sizeof servers / sizeof *servers; i++)
-        assert_int_equal(fl_fast_server_fault(servers[i].info, &why), servers[i].fault);
+    assert_false(fl_fast_may_evict("# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\n"));
+    assert_false(fl_fast_may_evict("maxmemory:1000\r\nmaxmemory_policy:noeviction\r\n"));
+    assert_true(fl_fast_may_evict("maxmemory:1000\r\nmaxmemory_policy:volatile-ttl\r\n"));
 }
 
 TEST(errors_are_classified_by_their_first_word)
 {
-    assert_int_equal(fl_fast_fault_of("READONLY You can't write").action, FL_FAST_RECONNECT);
-    assert_int_equal(fl_fast_fault_of("MOVED 3999 127.0.0.1:6381").code, FL_E_UNSUPPORTED);
-    assert_int_equal(fl_fast_fault_of("ASK 3999 127.0.0.1:6381").code, FL_E_UNSUPPORTED);
-    assert_int_equal(fl_fast_fault_of("ASKING").code, FL_E_INTERNAL);
-    assert_int_equal(fl_fast_fault_of("").code, FL_E_INTERNAL);
+    assert_int_equal(fl_fast_cause_of_reply("READONLY You can't write"), FL_FAST_CAUSE_REPLICA);
+    assert_int_equal(fl_fast_cause_of_reply("ASK 3999 127.0.0.1:6381"), FL_FAST_CAUSE_SLOT_MOVING);
+    assert_int_equal(fl_fast_cause_of_reply("ERR ACL failure in script: no"),
+                     FL_FAST_CAUSE_PERMISSION);
+    assert_int_equal(fl_fast_cause_of_reply("ASKING"), FL_FAST_CAUSE_OTHER);
+    assert_int_equal(fl_fast_cause_of_reply(""), FL_FAST_CAUSE_OTHER);
 }

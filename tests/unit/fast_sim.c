@@ -136,7 +136,7 @@ static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
             NULL);
 }
 
-static const struct fl_tier_io io = {do_connect, do_drop, do_send, do_listen};
+static const struct fl_tier_io io = {do_connect, do_drop, do_send, do_listen, NULL};
 
 /* ---- The server: one key ---- */
 
@@ -238,7 +238,8 @@ static void run_client(struct world *w, struct client *c)
     if (c->tier.states[0].conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP &&
         fl_random_chance(&w->random, 1, 2000)) {
         c->line[FL_FAST_CONN_COMMANDS]++;
-        fl_tier_down(&c->tier, 0, FL_FAST_CONN_COMMANDS, FL_E_CLOSED, "broken", now_ms);
+        fl_tier_down(&c->tier, 0, FL_FAST_CONN_COMMANDS, FL_FAST_CAUSE_UNREACHABLE, "broken",
+                     now_ms);
     }
     if (fl_tier_next_ms(&c->tier) <= now_ms)
         fl_tier_tick(&c->tier, now_ms);

@@ -73,7 +73,7 @@ static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
     say(ctx, "%s %s\n", is_on ? "listen" : "unlisten", name);
 }
 
-static const struct fl_tier_io io = {do_connect, do_drop, do_send, do_listen};
+static const struct fl_tier_io io = {do_connect, do_drop, do_send, do_listen, NULL};
 
 /* ---- The owner ---- */
 
@@ -156,9 +156,9 @@ static void up(struct sim *sim, enum fl_fast_conn line)
     fl_tier_up(&sim->tier, 0, line, sim->now);
 }
 
-static void down(struct sim *sim, int code)
+static void down(struct sim *sim, enum fl_fast_cause cause)
 {
-    fl_tier_down(&sim->tier, 0, FL_FAST_CONN_COMMANDS, code, "down", sim->now);
+    fl_tier_down(&sim->tier, 0, FL_FAST_CONN_COMMANDS, cause, "down", sim->now);
 }
 
 static void ours(struct sim *sim, uint64_t token)
@@ -233,7 +233,7 @@ TEST_WITH(the_lease_starts_when_the_successful_attempt_was_sent, struct sim *sim
     hold = acquire(sim, "L", 0);
     up(sim, FL_FAST_CONN_COMMANDS);
     until(sim, 2000);
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 2100);
     up(sim, FL_FAST_CONN_COMMANDS);
     until(sim, 3000);
@@ -292,7 +292,7 @@ TEST_WITH(renewals_are_retried_until_the_lease_ends, struct sim *sim)
     expect(sim, "renew L#1\ndrop ask: request timeout\n");
     until(sim, 8000);
     expect(sim, "connect ask\n");
-    down(sim, FL_E_UNREACHABLE);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 1000 + BELIEF - 1);
     expect(sim, "connect ask\n");
     until(sim, 1000 + BELIEF);
@@ -307,7 +307,7 @@ TEST_WITH(after_a_reconnect_all_holds_are_renewed, struct sim *sim)
 {
     holding(sim);
     until(sim, 1100);
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 1200);
     up(sim, FL_FAST_CONN_COMMANDS);
     expect(sim, "connect ask\nrenew L#1\n");
@@ -354,7 +354,7 @@ TEST_WITH(a_release_is_repeated_when_its_response_was_lost, struct sim *sim)
     struct fl_fast_hold *hold = holding(sim);
 
     fl_tier_release(&sim->tier, hold, sim->now);
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 1100);
     up(sim, FL_FAST_CONN_COMMANDS);
     gone(sim);
@@ -377,7 +377,7 @@ TEST_WITH(an_unreachable_server_ends_the_call_but_not_the_release, struct sim *s
 {
     acquire(sim, "L", 0);
     up(sim, FL_FAST_CONN_COMMANDS);
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 6000);
     expect(sim, "connect ask\nacquire L#1\nconnect ask\n#1 refused -16\n");
     up(sim, FL_FAST_CONN_COMMANDS);
@@ -470,7 +470,7 @@ TEST_WITH(looking_up_a_holder_does_not_acquire, struct sim *sim)
                                    .handler = &handler}};
     fl_tier_look(&sim->tier, &hold->fast, sim->now);
     up(sim, FL_FAST_CONN_COMMANDS);
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, 1100);
     up(sim, FL_FAST_CONN_COMMANDS);
     others(sim, 9000);
@@ -530,15 +530,27 @@ TEST_WITH(strict_prefixes_are_renewed_on_the_servers, struct sim *sim)
     ours(sim, 0);
     until(sim, sim->now + 20000);
     expect(sim, "guard pay/#0\n");
-    down(sim, FL_E_CLOSED);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
     until(sim, sim->now + 100);
     up(sim, FL_FAST_CONN_COMMANDS); /* may be another server */
     expect(sim, "connect ask\nguard pay/#0\n");
     fl_tier_set_strict(&sim->tier, "", true, sim->now);
     ours(sim, 0);
+    expect(sim, "guard #0\n"); /* the command in progress had the old list */
     ours(sim, 0);
     until(sim, sim->now + 20000);
     expect(sim, "guard #0\n"); /* to detect unreachable and unsuitable servers */
+}
+
+TEST_WITH(strict_prefixes_follow_a_failover_behind_one_address, struct sim *sim)
+{
+    fl_tier_set_strict(&sim->tier, "pay/", true, sim->now);
+    up(sim, FL_FAST_CONN_COMMANDS);
+    expect(sim, "connect ask\nguard pay/#0\n");
+    error(sim, "READONLY You can't write against a read only replica.");
+    until(sim, sim->now + 100);
+    up(sim, FL_FAST_CONN_COMMANDS);
+    expect(sim, "drop ask: the server is a replica\nconnect ask\nguard pay/#0\n");
 }
 
 /* ---- Errors of Redis ---- */
@@ -555,10 +567,10 @@ TEST_WITH(a_full_server_counts_as_full_until_it_grants_again, struct sim *sim)
     error(sim, "OOM command not allowed when used memory > 'maxmemory'.");
     until(sim, sim->now + 20000);
     ours(sim, 0);
-    assert_int_equal(server->why_code, FL_E_NOSPACE);
+    assert_int_equal(server->cause, FL_FAST_CAUSE_MEMORY);
     acquire(sim, "L", 0);
     ours(sim, 7);
-    assert_int_equal(server->why_code, 0);
+    assert_int_equal(server->cause, 0);
 }
 
 TEST_WITH(a_server_without_the_script_is_sent_its_text, struct sim *sim)
@@ -610,17 +622,17 @@ TEST_WITH(an_unsuitable_server_ends_all_its_waits, struct sim *sim)
 {
     acquire(sim, "L", 60000);
     acquire(sim, "M", 0);
-    down(sim, FL_E_UNSUPPORTED);
+    down(sim, FL_FAST_CAUSE_EVICTION);
     expect(sim, "connect ask\n#1 refused -23\n#1 done\n#2 refused -23\n#2 done\n");
 }
 
 TEST_WITH(a_tls_handshake_that_fails_twice_ends_the_waits, struct sim *sim)
 {
     acquire(sim, "L", 60000);
-    down(sim, FL_E_TLS);
+    down(sim, FL_FAST_CAUSE_TLS);
     until(sim, 1100);
     expect(sim, "connect ask\nconnect ask\n");
-    down(sim, FL_E_TLS);
+    down(sim, FL_FAST_CAUSE_TLS);
     expect(sim, "#1 refused -31\n#1 done\n");
 }
 

@@ -9,14 +9,15 @@
 
 static struct fl_fast_hold *asked;
 static unsigned n_forgotten;
+static struct fl_fast_config configured;
 static struct fl_fast_counts counts;
 
 int fl_fast_new(struct fl_loop *loop, const struct fl_fast_config *config,
                 struct fl_fast **ret_fast, char *why)
 {
     (void)loop;
-    (void)config;
     (void)why;
+    configured = *config;
     asked = NULL;
     n_forgotten = 0;
     *ret_fast = (struct fl_fast *)&counts; /* nobody looks into it */
@@ -34,6 +35,23 @@ const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
 {
     (void)fast;
     return &counts;
+}
+
+void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx)
+{
+    (void)fast, (void)on_release, (void)ctx;
+}
+
+const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast)
+{
+    (void)fast;
+    return &configured;
+}
+
+bool fl_fast_is_cluster(const struct fl_fast *fast)
+{
+    (void)fast;
+    return false;
 }
 
 bool fl_fast_server(const struct fl_fast *fast, size_t nth, struct fl_fast_server *ret_server)

@@ -23,6 +23,12 @@ tls:
 # A Secret with the files "rules" and "credentials". Without it, any client has full access.
 accessSecret: ""
 
+# A Secret with the passwords for config.redis, and the keys that have them.
+redisSecret:
+  name: ""
+  passwordKey: redis-password
+  sentinelPasswordKey: "" # if the Sentinels have a password
+
 # For the Prometheus operator. With accessSecret, that Secret has the file "prometheus", too:
 # the credential of Prometheus.
 serviceMonitor: false

@@ -1,4 +1,4 @@
--- KEYS: "fencelock:lock:NAME", token counter, strict prefixes. ARGV: owner, request, ttl, client.
+-- KEYS: lock, token counter, strict prefixes. ARGV: owner, request, ttl, client, name.
 local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
 
@@ -9,8 +9,8 @@ local function strict_prefixes()
         return few
     end
     local beginnings = {}
-    for len = 1, math.min(#KEYS[1] - 15, 64) do
-        beginnings[len] = string.sub(KEYS[1], 16, 15 + len)
+    for len = 1, math.min(#ARGV[5], 64) do
+        beginnings[len] = string.sub(ARGV[5], 1, len)
     end
     local expiries = redis.pcall('ZMSCORE', KEYS[3], unpack(beginnings))
     if expiries.err then -- the server or this user does not have the command
@@ -26,7 +26,7 @@ end
 
 -- Checked here, because a client may not know a new prefix yet (X1).
 for _, prefix in ipairs(strict_prefixes()) do
-    if string.sub(KEYS[1], 16, 15 + #prefix) == prefix then
+    if string.sub(ARGV[5], 1, #prefix) == prefix then
         return {3, prefix}
     end
 end

@@ -134,6 +134,16 @@ class Chart(unittest.TestCase):
         self.assertIn(".svc,locks.example.com\n", text)
         self.assertNotIn("--http-host", text)
 
+    def test_the_password_for_redis_comes_from_a_secret(self):
+        text = self.render({"redisSecret": {"name": "cache", "passwordKey": "word"}, "config": {"redis": "cache:6379"}})
+        pod = next(one for one in yaml.safe_load_all(text) if one and one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
+        node = pod["containers"][0]
+        self.assertIn({"name": "redis", "secret": {"secretName": "cache"}}, pod["volumes"])
+        mount = next(mount["mountPath"] for mount in node["volumeMounts"] if mount["name"] == "redis")
+        self.assertIn(f"--redis-password-file={mount}/word", node["args"])
+        (self.directory / "word").write_text("secret")
+        self.check_config({**node, "args": [option.replace(mount, str(self.directory)) for option in node["args"]]})
+
     def check_config(self, container):
         environment = {variable["name"]: variable.get("value", "1") for variable in container["env"]}
         environment["FENCELOCK_DIR"] = "/var/lib/fencelock"  # the image sets it

@@ -57,6 +57,15 @@ void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *ar
     abort();
 }
 
+void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,
+                           Fencelock__V1__GetFastTierResponse *response)
+{
+    (void)link;
+    (void)arena;
+    (void)response;
+    abort();
+}
+
 const struct fl_fast_counts *fl_fast_link_counts(const struct fl_fast_link *link)
 {
     (void)link;

@@ -44,6 +44,11 @@ volumes:
             name: {{ . }}
         {{- else }} []
         {{- end }}
+  {{- with .Values.redisSecret.name }}
+  - name: redis
+    secret:
+      secretName: {{ . }}
+  {{- end }}
 {{- end }}
 
 {{- /* Ends within volumeMounts, so that the nodes can add their data. */}}
@@ -68,6 +73,14 @@ args:
   - --rules=/etc/fencelock/rules
   - --credentials=/etc/fencelock/credentials
   {{- end }}
+  {{- if .Values.redisSecret.name }}
+  {{- with .Values.redisSecret.passwordKey }}
+  - --redis-password-file=/etc/fencelock-redis/{{ . }}
+  {{- end }}
+  {{- with .Values.redisSecret.sentinelPasswordKey }}
+  - --redis-sentinel-password-file=/etc/fencelock-redis/{{ . }}
+  {{- end }}
+  {{- end }}
   {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
   - {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
   {{- end }}
@@ -81,4 +94,9 @@ volumeMounts:
   - name: config
     mountPath: /etc/fencelock
     readOnly: true
+  {{- if .Values.redisSecret.name }}
+  - name: redis
+    mountPath: /etc/fencelock-redis
+    readOnly: true
+  {{- end }}
 {{- end }}

@@ -1,0 +1,148 @@
+/* Between the tier and its connections. */
+#include "fast/internal.h"
+#include "fast/scripts.h"
+
+static unsigned shard_of(const struct fl_fast *fast, const struct fl_endpoint *endpoint)
+{
+    return (unsigned)(endpoint - fast->endpoints) / FL_FAST_CONNS;
+}
+
+static enum fl_fast_conn conn_of(const struct fl_endpoint *endpoint)
+{
+    return endpoint->use == FL_ENDPOINT_LOCKS ? FL_FAST_CONN_COMMANDS : FL_FAST_CONN_EVENTS;
+}
+
+static bool may_be_cluster(const struct fl_fast *fast)
+{
+    return !fast->shards.is_cluster && fast->dialer.sentinels.n == 0;
+}
+
+static void on_down(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const char *detail)
+{
+    struct fl_fast *fast = endpoint->ctx;
+
+    /* If this is a dead node of a Redis Cluster, only the other listed ones can tell. */
+    if (may_be_cluster(fast) && fast->listed.n > 1 && !fast->discovery.is_independent)
+        (void)fl_fast__discover(fast);
+    fl_tier_down(&fast->tier, shard_of(fast, endpoint), conn_of(endpoint), cause, detail,
+                 fl_loop_now_ms(fast->loop));
+    fl_fast__settle(fast);
+}
+
+static void on_other_mode(struct fl_fast *fast, struct fl_endpoint *endpoint)
+{
+    fl_endpoint_drop(endpoint, "the server needs other keys");
+    if (!may_be_cluster(fast))
+        on_down(endpoint, FL_FAST_CAUSE_MIXED_SERVERS, "");
+    else if (fl_fast__discover(fast) < 0)
+        on_down(endpoint, FL_FAST_CAUSE_UNREACHABLE, fl_error_text(FL_E_NOMEM));
+}
+
+static void on_up(struct fl_endpoint *endpoint)
+{
+    struct fl_fast *fast = endpoint->ctx;
+    char channel[FL_FAST_KEY_SIZE];
+
+    if (endpoint->use == FL_ENDPOINT_LOCKS && endpoint->is_cluster != fast->shards.is_cluster) {
+        on_other_mode(fast, endpoint);
+        return;
+    }
+    fast->discovery.is_independent = !endpoint->is_cluster;
+    if (endpoint->use == FL_ENDPOINT_EVENTS && fast->on_release != NULL)
+        fl_redis_send_words(endpoint->redis, "SUBSCRIBE",
+                            fl_fast_key(keys_of(fast), 0, FL_FAST_KEY_RELEASED, "", channel), NULL);
+    fl_tier_up(&fast->tier, shard_of(fast, endpoint), conn_of(endpoint),
+               fl_loop_now_ms(fast->loop));
+    fl_fast__settle(fast);
+}
+
+/* "OWNER TOKEN NAME" */
+static void report_release(const struct fl_fast *fast, const char *message)
+{
+    const char *owner_end = strchr(message, ' ');
+    const char *token_end = owner_end != NULL ? strchr(owner_end + 1, ' ') : NULL;
+    uint64_t token;
+
+    if (token_end != NULL && fast->on_release != NULL &&
+        fl_str_to_number((struct fl_str){owner_end + 1, (size_t)(token_end - owner_end - 1)},
+                         UINT64_MAX, &token))
+        fast->on_release(fast->on_release_ctx,
+                         (struct fl_str){message, (size_t)(owner_end - message)},
+                         fl_str_from(token_end + 1), token);
+}
+
+/* [KIND, CHANNEL, ...]. A lock may be free after a message, and after our subscription. A server
+ * sends "sunsubscribe" when the slot has moved: the waiter's next attempt finds it. */
+static void on_event(struct fl_endpoint *endpoint, const redisReply *reply)
+{
+    struct fl_fast *fast = endpoint->ctx;
+    struct fl_str channel = fl_redis_text(reply, 1);
+
+    if (fl_str_equal(fl_fast_key_name(keys_of(fast), "", channel), FL_STR(FL_FAST_KEY_RELEASED)))
+        report_release(fast, fl_redis_text(reply, 2).data);
+    else if (!fl_str_equal(fl_redis_text(reply, 0), FL_STR("unsubscribe")))
+        fl_tier_lock_released(&fast->tier,
+                              fl_fast_key_name(keys_of(fast), FL_FAST_KEY_FREE, channel),
+                              fl_loop_now_ms(fast->loop));
+    fl_fast__settle(fast);
+}
+
+static void on_response(struct fl_endpoint *endpoint, const redisReply *from)
+{
+    struct fl_fast *fast = endpoint->ctx;
+    struct fl_fast_reply reply;
+
+    fl_fast_scripts_read(from, &reply);
+    if (reply.type == FL_FAST_REPLY_ERROR && fast->shards.is_cluster)
+        fl_fast__read_redirect(fast, endpoint->address, &reply);
+    /* Reads the clock after the data: the process may have been paused in this turn. */
+    fl_tier_reply(&fast->tier, shard_of(fast, endpoint), &reply, fl_loop_update_now_ms(fast->loop));
+    fl_fast__settle(fast);
+}
+
+static void do_connect(void *ctx, unsigned shard, enum fl_fast_conn conn)
+{
+    static const struct fl_endpoint_handler handlers[FL_FAST_CONNS] = {
+        [FL_FAST_CONN_COMMANDS] = {.on_up = on_up, .on_reply = on_response, .on_down = on_down},
+        [FL_FAST_CONN_EVENTS] = {.on_up = on_up, .on_reply = on_event, .on_down = on_down}};
+    struct fl_fast *fast = ctx;
+    struct fl_endpoint *endpoint = endpoint_of(fast, shard, conn);
+
+    endpoint->dialer = &fast->dialer;
+    endpoint->use = conn == FL_FAST_CONN_COMMANDS ? FL_ENDPOINT_LOCKS : FL_ENDPOINT_EVENTS;
+    endpoint->handler = &handlers[conn];
+    endpoint->ctx = fast;
+    fl_endpoint_connect(endpoint, &fast->shards.all[shard]);
+}
+
+static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn conn, const char *why)
+{
+    fl_endpoint_drop(endpoint_of(ctx, shard, conn), why);
+}
+
+static void do_send(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
+                    enum fl_fast_command command, bool is_text)
+{
+    fl_fast_scripts_send(endpoint_of(ctx, shard, FL_FAST_CONN_COMMANDS)->redis, keys_of(ctx), hold,
+                         command, is_text);
+}
+
+/* In a Redis Cluster, a plain PUBLISH would send each release to all nodes. */
+static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
+{
+    static const char *const commands[2][2] = {{"UNSUBSCRIBE", "SUBSCRIBE"},
+                                               {"SUNSUBSCRIBE", "SSUBSCRIBE"}};
+    const struct fl_fast *fast = ctx;
+    char channel[FL_FAST_KEY_SIZE];
+
+    fl_fast_key(keys_of(fast), fl_fast_bucket_of(&fast->shards, fl_str_from(name)),
+                FL_FAST_KEY_FREE, name, channel);
+    fl_redis_send_words(endpoint_of(fast, shard, FL_FAST_CONN_EVENTS)->redis,
+                        commands[fast->shards.is_cluster][is_on], channel, NULL);
+}
+
+const struct fl_tier_io fl_fast__io = {.connect = do_connect,
+                                       .drop = do_drop,
+                                       .send = do_send,
+                                       .listen = do_listen,
+                                       .request_slots = fl_fast__request_slots};

@@ -1,0 +1,97 @@
+#include "fast/password.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/background_task.h"
+#include "base/error.h"
+#include "base/file.h"
+#include "base/value.h"
+
+#define FILE_BYTES_MAX 16384 /* enough for the access tokens of cloud providers */
+
+struct fl_password_read {
+    struct fl_background_task task;
+    char *password; /* owned; NULL: it could not be read */
+    char path[];
+};
+
+static const char *password_fault(struct fl_str content)
+{
+    struct fl_str password = fl_value_trim(content);
+
+    if (fl_value_encoding_fault(content) != NULL)
+        return fl_value_encoding_fault(content);
+    if (password.len == 0)
+        return "is empty";
+    return memchr(password.data, '\n', password.len) != NULL
+               ? "has several lines: it must have only the password"
+               : NULL;
+}
+
+int fl_fast_password_read(const char *path, char **ret_password, char *why)
+{
+    struct fl_buf content = FL_BUF_INIT;
+    int r = fl_file_read(path, FILE_BYTES_MAX, &content, why);
+    const char *fault = r == FL_OK ? password_fault(fl_buf_str(&content)) : NULL;
+
+    *ret_password = NULL;
+    if (fault != NULL) {
+        snprintf(why, FL_FAST_WHY_BYTES, "the password file %s %.100s", FL_PATH_SHOWN(path), fault);
+        r = FL_E_INVALID;
+    } else if (r == FL_OK) {
+        struct fl_str password = fl_value_trim(fl_buf_str(&content));
+
+        *ret_password = strndup(password.data, password.len);
+        r = *ret_password != NULL ? FL_OK : FL_E_NOMEM;
+    }
+    fl_buf_deinit(&content);
+    return r == FL_OK || r == FL_E_NOMEM ? r : FL_E_INVALID;
+}
+
+static void read_in_background(struct fl_background_task *task)
+{
+    struct fl_password_read *reading = FL_CONTAINER_OF(task, struct fl_password_read, task);
+    char why[FL_FAST_WHY_BYTES];
+
+    (void)fl_fast_password_read(reading->path, &reading->password, why);
+}
+
+static void free_reading(struct fl_background_task *task)
+{
+    struct fl_password_read *reading = FL_CONTAINER_OF(task, struct fl_password_read, task);
+
+    free(reading->password);
+    free(reading);
+}
+
+void fl_fast_password_renew(struct fl_fast_login *login, struct fl_password_read **reading)
+{
+    if (login->password_file == NULL)
+        return;
+    if (*reading == NULL) {
+        size_t size = strlen(login->password_file) + 1;
+
+        *reading = calloc(1, sizeof **reading + size);
+        if (*reading == NULL)
+            return;
+        memcpy((*reading)->path, login->password_file, size);
+        (*reading)->task =
+            (struct fl_background_task){.work = read_in_background, .free = free_reading};
+        (void)fl_background_task_start(&(*reading)->task);
+    }
+    if (!fl_background_task_wait(&(*reading)->task))
+        return;
+    if ((*reading)->password != NULL)
+        fl_fast_config__take(&login->password, (*reading)->password);
+    (*reading)->password = NULL;
+    fl_fast_password_abandon(reading);
+}
+
+void fl_fast_password_abandon(struct fl_password_read **reading)
+{
+    if (*reading != NULL)
+        fl_background_task_abandon(&(*reading)->task);
+    *reading = NULL;
+}

@@ -1,0 +1,124 @@
+/* What clients, the log and the metrics learn about the Redis servers. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "gateway/fast_internal.h"
+#include "node/wire.h"
+
+/* Limits log lines about an unstable server. */
+#define CHECK_EVERY_MS 5000
+
+/* Splits "A,B,C"; `list` may be NULL. */
+static char **split_list(struct fl_arena *arena, const char *list, size_t *ret_n)
+{
+    char *at = list != NULL ? fl_arena_text(arena, fl_str_from(list)) : NULL, *part;
+    char **parts = fl_arena_alloc(arena, (strlen(list != NULL ? list : "") + 1) * sizeof *parts);
+
+    *ret_n = 0;
+    while ((part = strsep(&at, ", ")) != NULL)
+        if (*part != '\0')
+            parts[(*ret_n)++] = part;
+    return parts;
+}
+
+static bool has_unchecked_server(const struct fl_fast *fast)
+{
+    struct fl_fast_server server;
+
+    for (size_t i = 0; fl_fast_server(fast, i, &server); i++) {
+        if (server.is_unchecked)
+            return true;
+    }
+    return false;
+}
+
+/* Whether clients of 0.1.0 would lock other keys, or be refused. */
+static bool needs_layout(const struct fl_fast *fast)
+{
+    const struct fl_fast_config *config = fl_fast_config_of(fast);
+
+    return config->database != NULL || config->prefix != NULL || config->allows_eviction ||
+           config->sentinel_login.password != NULL || fl_fast_is_cluster(fast) ||
+           has_unchecked_server(fast);
+}
+
+static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fast_config *config,
+                                                             struct fl_arena *arena)
+{
+    FL_WIRE_NEW(arena, layout, GetFastTierResponse__Layout, GET_FAST_TIER_RESPONSE__LAYOUT);
+
+    layout->servers = split_list(arena, config->servers, &layout->n_servers);
+    layout->database = fl_arena_text(arena, fl_str_from(config->database));
+    layout->key_prefix = fl_arena_text(arena, fl_str_from(config->prefix));
+    layout->allow_eviction = config->allows_eviction;
+    layout->sentinel_login = config->sentinels != NULL && config->sentinel_login.password != NULL;
+    return layout;
+}
+
+void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,
+                           Fencelock__V1__GetFastTierResponse *response)
+{
+    const struct fl_fast_config *config = fl_fast_config_of(link->fast);
+
+    if (needs_layout(link->fast))
+        response->layout = layout_of(config, arena);
+    else
+        response->redis = split_list(arena, config->servers, &response->n_redis);
+    response->sentinels = split_list(arena, config->sentinels, &response->n_sentinels);
+    response->tls = config->tls != NULL;
+}
+
+static void log_server(struct fl_fast_link *link, const struct fl_fast_server *server)
+{
+    if (server->cause == link->logged_causes[server->shard] ||
+        (server->cause == FL_FAST_CAUSE_NONE && !server->is_ready))
+        return;
+    link->logged_causes[server->shard] = server->cause;
+    if (server->is_ready)
+        fl_info("redis", "granting fast locks on Redis server %s again", server->name);
+    else
+        fl_warn("redis", "clients cannot get fast locks from Redis server %s: %s", server->name,
+                server->why);
+}
+
+/* Also those whose cause has ended since the last check. */
+static void log_refusals(struct fl_fast_link *link, enum fl_fast_cause cause)
+{
+    uint64_t n = fl_fast_counts(link->fast)->refusals[cause] - link->logged_refusals[cause];
+    struct fl_fast_fault fault = fl_fast_fault_of(cause);
+
+    if (n != 0)
+        fl_warn("redis", "failed requests for fast locks: %" PRIu64 " with cause %s%s%s", n,
+                fault.label, fault.remedy[0] != '\0' ? ": " : "", fault.remedy);
+    link->logged_refusals[cause] += n;
+}
+
+void fl_fast_link_tick(struct fl_fast_link *link, uint64_t now_ms)
+{
+    struct fl_fast_server server;
+
+    if (now_ms < link->next_check_ms)
+        return;
+    link->next_check_ms = now_ms + CHECK_EVERY_MS;
+    for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++)
+        log_server(link, &server);
+    for (int cause = 0; cause < FL_FAST_CAUSES; cause++)
+        log_refusals(link, (enum fl_fast_cause)cause);
+    if (!link->has_logged_unchecked && has_unchecked_server(link->fast)) {
+        link->has_logged_unchecked = true;
+        fl_warn("redis", "cannot check whether Redis may evict locks, because it refuses INFO: "
+                         "make sure that its maxmemory-policy is noeviction");
+    }
+}
+
+bool fl_fast_link_server(const struct fl_fast_link *link, size_t nth,
+                         struct fl_fast_server *ret_server)
+{
+    return fl_fast_server(link->fast, nth, ret_server);
+}
+
+const struct fl_fast_counts *fl_fast_link_counts(const struct fl_fast_link *link)
+{
+    return fl_fast_counts(link->fast);
+}

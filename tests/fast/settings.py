@@ -1,0 +1,184 @@
+"""The usual settings of Redis, and changes while clients and gateways run."""
+import json
+import os
+import socket
+import subprocess
+import tempfile
+import unittest
+import urllib.request
+
+import grpc
+
+from deployments import Monitored, node_options
+from rig import LOCK, PATIENCE, Actor, Redis, free_port, wait_for
+
+from bed import Bed
+from cluster import TOOL
+from fast_tier import FAST
+
+LONG_MS = 600000
+EVICTS = {"maxmemory": "100mb", "maxmemory_policy": "volatile-lru"}
+
+
+class Case(unittest.TestCase):
+    def redis(self, **options):
+        return self.enterContext(Redis(**options))
+
+    def actor(self, servers, **more):
+        return self.enterContext(Actor(servers, ttl_ms=LONG_MS, **more))
+
+    def bed(self, servers, *more, nodes=1, **settings):
+        bed = Bed(nodes=nodes, options=[*node_options(servers, **settings), *more])
+        self.http = f"127.0.0.1:{free_port()}"
+        bed.own_options[1] = ["--http-listen", self.http]
+        return self.enterContext(bed)
+
+    def metrics(self):
+        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=PATIENCE) as answer:
+            return answer.read().decode().splitlines()
+
+
+class Settings(Case):
+    def test_a_url_has_login_database_and_prefix(self):
+        redis = self.redis(**EVICTS)
+        redis("ACL", "SETUSER", "app", "on", ">p@s/s,w=rd%", "~a:*", "&a:*", "+@all")
+        redis("CONFIG", "SET", "requirepass", "other")
+        url = f"redis://app:p%40s/s,w=rd%@{redis.address}/3?prefix=a:&allow_eviction=yes"
+        bed = self.bed(url)
+        told = self.actor("", endpoints=bed.endpoints(), user="app", password="p@s/s,w=rd%")
+        told.acquire("L")
+        self.assertEqual(told.stats()["grants"], 1)
+        self.assertEqual(self.actor(url).refusal("L")[1], "HELD")
+        self.assertEqual([item.name for item in bed.lock(1).List(tier=FAST).items], ["L"])
+        redis("SELECT", 3)
+        self.assertEqual(sorted(redis("KEYS", "*")), ["a:fencelock:lock:L", "a:fencelock:token"])
+        self.assertEqual(bed.lock(1).GetFastTier().redis, [])
+        self.assertNotIn("w=rd", bed.log(1) + str(bed.lock(1).GetFastTier()) + str(self.metrics()))
+
+    def test_bad_settings_are_explained_without_the_password(self):
+        address = f"127.0.0.1:{free_port()}"
+        url = f"redis://:hunter2@{address}"
+        for servers, more, words in ((url + "/x", {}, "must be a number"), (url + "?pasword=hunter2", {}, "parameter"),
+                                     ("redis://user:hunter2", {}, "URL is not"), (url + "?prefix={a}", {}, "braces"),
+                                     (url, {"password": "x"}, "differs"), (address, {"prefix": "a"}, "other keys"),
+                                     (address, {"password_file": os.devnull}, "empty")):
+            message = " ".join(self.actor(servers, **more).hear("client", "refused"))
+            self.assertIn(words, message)
+            self.assertNotIn("hunter2", message)
+
+    def test_a_password_file_is_read_again(self):
+        redis, file = self.redis(), self.enterContext(tempfile.NamedTemporaryFile(buffering=0))
+        file.write(b"\xef\xbb\xbffirst\r\n")
+        redis("CONFIG", "SET", "requirepass", "first")
+        actor = self.actor(redis.address, password_file=file.name)
+        actor.acquire("L")
+        os.pwrite(file.fileno(), b"the second one\n", 0)
+        redis("CONFIG", "SET", "requirepass", "the second one")
+        redis("CLIENT", "KILL", "TYPE", "normal")
+        actor.acquire("M", LONG_MS)
+
+    def test_a_user_needs_neither_info_nor_channels(self):
+        redis = self.redis()
+        redis(*"ACL SETUSER app on >secret ~* resetchannels +@all -@dangerous -@connection -script".split())
+        holder, waiter = (self.actor(f"redis://app:secret@{redis.address}") for _ in "ab")
+        holder.acquire("L")
+        waiter.tell(f"acquire L {LONG_MS}")
+        wait_for(lambda: "channel" in str(redis("ACL", "LOG")), "the refused subscription")
+        self.assertEqual(holder.release("L"), 0)
+        waiter.hear("L", "granted")
+
+    def test_announced_tls_is_used_without_a_ca(self):
+        door = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        door.settimeout(PATIENCE)
+        bed = self.bed(f"rediss://127.0.0.1:{door.getsockname()[1]}")
+        actor = self.actor("", endpoints=bed.endpoints(), password="secret", server_name="from.the.client")
+        actor.tell(f"acquire L {LONG_MS}")
+        received = b""
+        while b"from.the.client" not in received:
+            with door.accept()[0] as link:
+                received = link.recv(65536)
+            self.assertIn(received[:1], (b"\x16", b""))  # a TLS handshake
+
+    def test_each_connection_checks_its_server_and_refusals_name_their_cause(self):
+        redis = self.redis()
+        bed = self.bed(redis.address)
+        bed.lock(1).Describe(name="L", tier=FAST)
+        redis("CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru")
+        redis("CLIENT", "KILL", "TYPE", "normal")
+        with self.assertRaisesRegex(grpc.RpcError, "may evict"):
+            bed.lock(1).Describe(name="L", tier=FAST)
+        self.assertIn('fencelock_fast_refusals_total{cause="eviction"} 1', self.metrics())
+        self.assertIn(f'fencelock_fast_server_fault{{server="{redis.address}",cause="eviction"}} 1', self.metrics())
+        wait_for(lambda: "1 with cause eviction" in bed.log(1), "the log line")
+
+    def test_a_release_through_another_gateway_is_no_fault(self):
+        redis = self.redis()
+        bed = self.bed(redis.address, "--client-holds", "1", nodes=2)
+        first, second = bed.lock(1), bed.lock(2)
+        session = first.create_session(ttl_ms=LONG_MS)
+        wait_for(lambda: redis("PUBSUB", "NUMSUB", "fencelock:released")[1] == 2, "the subscriptions")
+        for name in "ab":  # b needs the quota of a
+            token = first.Acquire(session_id=session, name=name, tier=FAST).fast_token
+            second.Release(session_id=session, name=name, fast_token=token)
+            self.assertFalse(first.Describe(name=name, tier=FAST).held)
+            redis("ACL", "SETUSER", "default", "-publish")  # the next message is lost
+        self.actor(redis.address).acquire("b")
+        first.Release(session_id=session, name="b", fast_token=token)
+        self.assertLessEqual({"fencelock_fast_overlaps_total 0", "fencelock_fast_vanished_total 0"},
+                             set(self.metrics()))
+
+    def test_dev_starts_and_stops_a_redis(self):
+        command = [TOOL, "dev", "--redis", "--nodes", "1", "--port", "0", "--json"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as dev:
+            try:
+                text = dev.stdout.readline()
+                while text.count("{") > text.count("}"):
+                    text += dev.stdout.readline()
+                started = json.loads(text)
+                with Actor("", endpoints=started["endpoints"], ttl_ms=LONG_MS) as actor:
+                    actor.acquire("L")
+                    self.assertEqual(self.actor(started["redis"]["address"]).refusal("L")[1], "HELD")
+            finally:
+                dev.terminate()
+        self.assertFalse(os.path.exists(f"/proc/{started['redis']['pid']}"))
+        self.assertIn("needs redis-server", subprocess.run(command, env={"PATH": "/nowhere"}, text=True,
+                                                           capture_output=True).stderr)
+
+
+class Changes(Case):
+    def test_a_running_client_follows_a_new_server(self):
+        old, new = self.redis(), self.redis()
+        bed = self.bed(f"main={old.address}")
+        actor = self.actor("", endpoints=bed.endpoints())
+        actor.acquire("copied")
+        actor.acquire("left")
+        old("MIGRATE", "127.0.0.1", new.port, LOCK + "copied", 0, 60000)
+        self.actor(old.address).acquire("awaited")
+        actor.tell(f"acquire awaited {LONG_MS}")
+        bed.terminate(1)
+        bed.options = node_options(f"main={new.address}")
+        bed.start(1)
+        actor.hear("left", "lost")
+        actor.hear("awaited", "granted")
+        self.assertEqual(actor.release("copied"), 0)
+        self.assertEqual(new("KEYS", LOCK + "*"), [LOCK + "awaited"])
+
+    def test_sentinels_with_passwords_and_tls(self):
+        servers = self.enterContext(Monitored())
+        bed = self.bed("shard", **servers.settings)
+        for password in ("", "wrong"):
+            refusal = self.actor("shard", **{**servers.settings, "sentinel_password": password}).refusal("L")
+            self.assertEqual(refusal[1], "REDIS_DENIED")
+            self.assertIn("password for Sentinel", refusal[2])
+        holder, indirect = self.actor("shard", **servers.settings), self.actor("", endpoints=bed.endpoints())
+        token = holder.acquire("L")
+        indirect.tell(f"acquire L {LONG_MS}")
+        servers.kill_primary()
+        holder.acquire("M", LONG_MS)
+        self.assertIsNone(indirect.hears("L"))
+        self.assertEqual(holder.release("L"), 0)
+        self.assertGreater(int(indirect.hear("L", "granted")[0]), token)
+
+
+if __name__ == "__main__":
+    unittest.main()
