@@ -23,6 +23,7 @@ static void destroy(struct fl_fast *fast)
     for (size_t i = 0; fast->endpoints != NULL && i < fast->shards.n * FL_FAST_CONNS; i++)
         fl_endpoint_drop(&fast->endpoints[i], "the client is being freed");
     fl_timer_clear(fast->loop, &fast->tick);
+    fl_turn_hook_clear(&fast->write);
     fl_tier_deinit(&fast->tier);
     fl_fast_shards_deinit(&fast->shards);
     fl_fast_shards_deinit(&fast->listed);
@@ -138,6 +139,7 @@ int fl_fast_new(struct fl_loop *loop, const struct fl_fast_config *config,
         return FL_E_NOMEM;
     fast->loop = loop;
     fast->tick = FL_TIMER_INIT(on_tick);
+    fast->write = FL_TURN_HOOK_INIT(fl_fast__write);
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t)(uintptr_t)fast;
     r = fl_tier_init(&fast->tier, &fast->shards, seed, &fl_fast__io, fast);

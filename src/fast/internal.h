@@ -4,7 +4,7 @@
 
 #include "fast/endpoint.h"
 #include "fast/fast.h"
-#include "fast/keys.h"
+#include "fast/scripts.h"
 
 /* The subscription to failovers. */
 struct fl_sentinel_watch {
@@ -45,6 +45,9 @@ struct fl_fast {
     struct fl_slots_query slots;
     struct fl_tier tier;
     struct fl_timer tick;
+    struct fl_fast_hold *unwritten[2 * FL_FAST_BATCH_MAX]; /* until the end of the turn */
+    unsigned n_unwritten;
+    struct fl_turn_hook write;
     fl_fast_release_callback on_release;
     void *on_release_ctx;
     bool is_freeing;
@@ -73,6 +76,16 @@ void fl_fast__settle(struct fl_fast *fast);
 int fl_fast__take_shards(struct fl_fast *fast, struct fl_fast_shards *shards);
 /* Uses the listed servers as independent primaries again. */
 void fl_fast__leave_cluster(struct fl_fast *fast);
+
+/* --- batches.c --- */
+
+/* fl_tier_io.send */
+void fl_fast__send(void *ctx, unsigned shard, struct fl_fast_hold *hold,
+                   enum fl_fast_command command, bool is_text);
+void fl_fast__write(struct fl_turn_hook *hook);
+/* The connection for the shard's commands has ended. */
+void fl_fast__drop_unwritten(struct fl_fast *fast, unsigned shard);
+void fl_fast__read_response(struct fl_fast *fast, unsigned shard, const redisReply *response);
 
 /* --- io.c --- */
 

@@ -21,6 +21,8 @@ static void on_down(struct fl_endpoint *endpoint, enum fl_fast_cause cause, cons
 {
     struct fl_fast *fast = endpoint->ctx;
 
+    if (endpoint->use == FL_ENDPOINT_LOCKS)
+        fl_fast__drop_unwritten(fast, shard_of(fast, endpoint));
     /* If this is a dead node of a Redis Cluster, only the other listed ones can tell. */
     if (may_be_cluster(fast) && fast->listed.n > 1 && !fast->discovery.is_independent)
         (void)fl_fast__discover(fast);
@@ -90,13 +92,8 @@ static void on_event(struct fl_endpoint *endpoint, const redisReply *reply)
 static void on_response(struct fl_endpoint *endpoint, const redisReply *from)
 {
     struct fl_fast *fast = endpoint->ctx;
-    struct fl_fast_reply reply;
 
-    fl_fast_scripts_read(from, &reply);
-    if (reply.type == FL_FAST_REPLY_ERROR && fast->shards.is_cluster)
-        fl_fast__read_redirect(fast, endpoint->address, &reply);
-    /* Reads the clock after the data: the process may have been paused in this turn. */
-    fl_tier_reply(&fast->tier, shard_of(fast, endpoint), &reply, fl_loop_update_now_ms(fast->loop));
+    fl_fast__read_response(fast, shard_of(fast, endpoint), from);
     fl_fast__settle(fast);
 }
 
@@ -117,14 +114,9 @@ static void do_connect(void *ctx, unsigned shard, enum fl_fast_conn conn)
 
 static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn conn, const char *why)
 {
+    if (conn == FL_FAST_CONN_COMMANDS)
+        fl_fast__drop_unwritten(ctx, shard);
     fl_endpoint_drop(endpoint_of(ctx, shard, conn), why);
-}
-
-static void do_send(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
-                    enum fl_fast_command command, bool is_text)
-{
-    fl_fast_scripts_send(endpoint_of(ctx, shard, FL_FAST_CONN_COMMANDS)->redis, keys_of(ctx), hold,
-                         command, is_text);
 }
 
 /* In a Redis Cluster, a plain PUBLISH would send each release to all nodes. */
@@ -143,6 +135,6 @@ static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
 
 const struct fl_tier_io fl_fast__io = {.connect = do_connect,
                                        .drop = do_drop,
-                                       .send = do_send,
+                                       .send = fl_fast__send,
                                        .listen = do_listen,
                                        .request_slots = fl_fast__request_slots};

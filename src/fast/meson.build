@@ -19,6 +19,7 @@ fast_scripts = custom_target('fast-scripts',
     command: [files('embed'), '@INPUT@'],
     capture: true)
 fast_lib = static_library('fencelock-fast', fast_pure, fast_scripts, files(
+    'batches.c',
     'config.c',
     'discovery.c',
     'endpoint.c',

@@ -7,32 +7,36 @@
 
 /* A 64-bit number as a string. */
 #define NUMBER_SIZE 21
-#define ARGS_MAX    16
+#define ARGS_MAX    (5 + 6 * FL_FAST_BATCH_MAX)
 
 /* The arguments of a command, with room for those that are computed. */
 struct args {
     struct fl_fast_keys keys;
     const char *argv[ARGS_MAX];
     size_t lens[ARGS_MAX];
-    char texts[ARGS_MAX][FL_FAST_KEY_SIZE];
+    char texts[(FL_FAST_BATCH_MAX + 1) * 2 * (FL_FAST_KEY_SIZE + NUMBER_SIZE)];
+    char *room; /* the rest of `texts` */
     int n;
 };
 
 static void add(struct args *args, const char *text)
 {
     args->argv[args->n] = text;
-    args->lens[args->n++] = strlen(text);
+    args->lens[args->n] = strlen(text);
+    if (text == args->room)
+        args->room += args->lens[args->n] + 1;
+    args->n++;
 }
 
 static void add_number(struct args *args, uint64_t number)
 {
-    snprintf(args->texts[args->n], NUMBER_SIZE, "%" PRIu64, number);
-    add(args, args->texts[args->n]);
+    snprintf(args->room, NUMBER_SIZE, "%" PRIu64, number);
+    add(args, args->room);
 }
 
 static void add_key(struct args *args, unsigned bucket, const char *kind, const char *name)
 {
-    add(args, fl_fast_key(args->keys, bucket, kind, name, args->texts[args->n]));
+    add(args, fl_fast_key(args->keys, bucket, kind, name, args->room));
 }
 
 static void add_released_key(struct args *args, const struct fl_fast_hold *hold)
@@ -52,16 +56,21 @@ static void add_owner(struct args *args, const struct fl_fast_hold *hold)
         add_number(args, hold->request);
 }
 
-static void add_acquire(struct args *args, const struct fl_fast_hold *hold)
+static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
 {
-    add(args, "3");
-    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
-    add_key(args, hold->bucket, FL_FAST_KEY_TOKEN, "");
-    add_key(args, hold->bucket, FL_FAST_KEY_STRICT, "");
-    add_owner(args, hold);
-    add_number(args, hold->ttl_ms);
-    add(args, hold->client);
-    add(args, hold->name);
+    unsigned bucket = batch->holds[0]->bucket;
+
+    add_number(args, 2 + batch->n);
+    add_key(args, bucket, FL_FAST_KEY_TOKEN, "");
+    add_key(args, bucket, FL_FAST_KEY_STRICT, "");
+    for (unsigned i = 0; i < batch->n; i++)
+        add_key(args, bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
+    for (unsigned i = 0; i < batch->n; i++) {
+        add_owner(args, batch->holds[i]);
+        add_number(args, batch->holds[i]->ttl_ms);
+        add(args, batch->holds[i]->client);
+        add(args, batch->holds[i]->name);
+    }
 }
 
 /* While a slot moves, Redis serves only commands with one key reliably. A holder needs no others.
@@ -75,21 +84,26 @@ static void add_renew(struct args *args, const struct fl_fast_hold *hold)
     add_number(args, hold->ttl_ms);
 }
 
-static void add_release(struct args *args, const struct fl_fast_hold *hold)
+static void add_releases(struct args *args, const struct fl_fast_batch *batch)
 {
-    add(args, hold->by_token ? "2" : "1");
-    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
-    if (hold->by_token)
-        add_released_key(args, hold);
-    add_owner(args, hold);
-    add_number(args, hold->token);
+    const struct fl_fast_hold *first = batch->holds[0];
+
+    add_number(args, batch->n + first->by_token);
+    for (unsigned i = 0; i < batch->n; i++)
+        add_key(args, first->bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
+    if (first->by_token)
+        add_released_key(args, first);
     add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
-    add_key(args, hold->bucket, FL_FAST_KEY_FREE, hold->name);
-    if (!hold->by_token)
+    for (unsigned i = 0; i < batch->n; i++) {
+        add_owner(args, batch->holds[i]);
+        add_number(args, batch->holds[i]->token);
+        add_key(args, first->bucket, FL_FAST_KEY_FREE, batch->holds[i]->name);
+    }
+    if (!first->by_token)
         return;
-    add_number(args, hold->ttl_ms);
+    add_number(args, first->ttl_ms);
     add_key(args, 0, FL_FAST_KEY_RELEASED, "");
-    add(args, hold->name);
+    add(args, first->name);
 }
 
 static void add_look(struct args *args, const struct fl_fast_hold *hold)
@@ -123,15 +137,36 @@ static void send_scan(struct fl_redis *redis, struct fl_fast_keys keys,
     fl_redis_send_words(redis, "SCAN", cursor, "MATCH", pattern, "COUNT", count, NULL);
 }
 
-void fl_fast_scripts_send(struct fl_redis *redis, struct fl_fast_keys keys,
-                          const struct fl_fast_hold *hold, enum fl_fast_command command,
-                          bool is_text)
+static void add_arguments(struct args *args, const struct fl_fast_batch *batch)
 {
-    static void (*const add_arguments[FL_FAST_SCRIPTS])(struct args *,
-                                                        const struct fl_fast_hold *) = {
-        [FL_FAST_ACQUIRE] = add_acquire, [FL_FAST_RENEW] = add_renew,
-        [FL_FAST_RELEASE] = add_release, [FL_FAST_LOOK] = add_look,
-        [FL_FAST_GUARD] = add_guard,     [FL_FAST_RECALL] = add_recall};
+    const struct fl_fast_hold *hold = batch->holds[0];
+
+    switch (hold->last_command) {
+    case FL_FAST_ACQUIRE:
+        add_acquires(args, batch);
+        break;
+    case FL_FAST_RELEASE:
+        add_releases(args, batch);
+        break;
+    case FL_FAST_RENEW:
+        add_renew(args, hold);
+        break;
+    case FL_FAST_LOOK:
+        add_look(args, hold);
+        break;
+    case FL_FAST_GUARD:
+        add_guard(args, hold);
+        break;
+    default:
+        add_recall(args, hold);
+    }
+}
+
+void fl_fast_scripts_send(struct fl_redis *redis, struct fl_fast_keys keys,
+                          const struct fl_fast_batch *batch, bool is_text)
+{
+    const struct fl_fast_hold *hold = batch->holds[0];
+    enum fl_fast_command command = hold->last_command;
     struct args args; /* too large to clear */
 
     if (hold->is_asking)
@@ -142,9 +177,10 @@ void fl_fast_scripts_send(struct fl_redis *redis, struct fl_fast_keys keys,
     }
     args.keys = keys;
     args.n = 0;
+    args.room = args.texts;
     add(&args, is_text ? "EVAL" : "EVALSHA");
     add(&args, is_text ? fl_fast_scripts[command].text : fl_fast_scripts[command].sha);
-    add_arguments[command](&args, hold);
+    add_arguments(&args, batch);
     fl_redis_send(redis, args.n, args.argv, args.lens);
 }
 

@@ -12,10 +12,19 @@ extern const struct fl_fast_script {
     const char *sha, *text;
 } fl_fast_scripts[FL_FAST_SCRIPTS];
 
+/* Limits how long one script blocks the server. */
+#define FL_FAST_BATCH_MAX 32
+
+/* Holds with the same last_command and bucket. Only acquires, or releases that are not by token,
+ * can be several: their response is then a list of responses, or one error for all. */
+struct fl_fast_batch {
+    struct fl_fast_hold *holds[FL_FAST_BATCH_MAX];
+    unsigned n;
+};
+
 /* Runs a script by its hash, or by its text. */
 void fl_fast_scripts_send(struct fl_redis *redis, struct fl_fast_keys keys,
-                          const struct fl_fast_hold *hold, enum fl_fast_command command,
-                          bool is_text);
+                          const struct fl_fast_batch *batch, bool is_text);
 /* Decodes a response. Unexpected responses become errors. Borrows from `from`.
  * The `from` of a page is the array of its keys. */
 void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_reply);

@@ -140,6 +140,7 @@ struct fl_fast_hold {
     bool is_quiet;          /* do not report the result of the release */
     bool is_asking;         /* ASKING precedes the command, and its response is due */
     enum fl_fast_loss loss; /* suspected, until FL_FAST_RECALL is answered; 0: none */
+    unsigned batch_len;     /* the holds that share the response to its command */
     unsigned redirects;     /* in a row */
     unsigned bucket, shard;
     uint64_t sent_ms;
@@ -186,9 +187,9 @@ struct fl_tier_io {
     void (*connect)(void *ctx, unsigned shard, enum fl_fast_conn conn);
     /* Closes a connection. No events from it may follow. */
     void (*drop)(void *ctx, unsigned shard, enum fl_fast_conn conn, const char *why);
-    /* Leads to fl_tier_reply(), in the order of the commands. */
-    void (*send)(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
-                 enum fl_fast_command command, bool is_text);
+    /* Leads to fl_tier_reply(), in the order of the commands, or of fl_tier_written(). */
+    void (*send)(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum fl_fast_command command,
+                 bool is_text);
     /* Subscribes to releases of a lock, or unsubscribes. Leads to fl_tier_lock_released(), also
      * after the subscription itself. */
     void (*listen)(void *ctx, unsigned shard, const char *name, bool is_on);
@@ -284,6 +285,11 @@ void fl_tier_down(struct fl_tier *tier, unsigned shard, enum fl_fast_conn conn,
 void fl_tier_failover(struct fl_tier *tier, unsigned shard, uint64_t now_ms);
 void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_reply *reply,
                    uint64_t now_ms);
+/* For I/O that groups commands: these holds share the response after all that are written so far.
+ * May be called from fl_tier_io.send. */
+void fl_tier_written(struct fl_tier *tier, struct fl_fast_hold *const *holds, unsigned n);
+/* How many holds share the next response of a shard; 0: none is due. */
+unsigned fl_tier_next_batch_len(const struct fl_tier *tier, unsigned shard);
 /* Gives a bucket to a shard. Call fl_tier_reroute() after the last one. */
 void fl_tier_assign(struct fl_tier *tier, unsigned bucket, unsigned shard);
 void fl_tier_reroute(struct fl_tier *tier, uint64_t now_ms);

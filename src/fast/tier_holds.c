@@ -73,10 +73,26 @@ void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t
 
     hold->last_command = command_for(hold);
     hold->sent_ms = now_ms;
+    hold->batch_len = 0;
     hold->is_woken = hold->needs_text = false;
     move_to(&state_of(tier, hold)->sent, hold, FL_FAST_SENT);
     fl_tier__plan(tier, hold);
     tier->io->send(tier->ctx, hold->shard, hold, hold->last_command, is_text);
+}
+
+void fl_tier_written(struct fl_tier *tier, struct fl_fast_hold *const *holds, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        holds[i]->batch_len = n;
+        move_to(&state_of(tier, holds[i])->sent, holds[i], FL_FAST_SENT);
+    }
+}
+
+unsigned fl_tier_next_batch_len(const struct fl_tier *tier, unsigned shard)
+{
+    struct fl_list *first = fl_list_first(&tier->states[shard].sent);
+
+    return first != NULL ? hold_of(first)->batch_len : 0;
 }
 
 void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)

@@ -1,6 +1,7 @@
 """The usual settings of Redis, and changes while clients and gateways run."""
 import json
 import os
+import signal
 import socket
 import subprocess
 import tempfile
@@ -86,6 +87,30 @@ class Settings(Case):
         wait_for(lambda: "channel" in str(redis("ACL", "LOG")), "the refused subscription")
         self.assertEqual(holder.release("L"), 0)
         waiter.hear("L", "granted")
+
+    def test_requests_that_share_a_script_get_their_own_answers(self):
+        redis = self.redis()
+        redis(*"ACL SETUSER app on >secret ~fencelock:[ts]* ~fencelock:lock:our/* &* +@all".split())
+        redis("ZADD", "fencelock:strict", 10 ** 14, "our/strict")
+        redis("LPUSH", LOCK + "our/list", "x")
+        self.actor(redis.address).acquire("our/held")
+        refusals = {"our/held": "HELD", "our/strict": "STRICT_ONLY", "our/list": "REDIS_FAILED"}
+        names = [f"our/{i}" for i in range(70)]
+        for refused in (refusals, {**refusals, "their/1": "REDIS_DENIED"}):
+            actor = self.actor(f"redis://app:secret@{redis.address}")
+            redis("CONFIG", "RESETSTAT")
+            redis.signal(signal.SIGSTOP)  # all requests wait for the connection
+            actor.tell("\n".join(f"acquire {name} 0" for name in (*names[:9], *refused, *names[9:])))
+            actor.stats()
+            redis.signal(signal.SIGCONT)
+            tokens = {name: actor.hear(name, "granted")[0] for name in names}
+            self.assertEqual({name: actor.hear(name, "refused")[1] for name in refused}, refused)
+            self.assertRegex(redis("INFO", "commandstats"), "evalsha:calls=[23],")
+            self.assertEqual({name: redis("GET", LOCK + name).split()[3] for name in names}, tokens)
+            self.assertEqual((len(set(tokens.values())), max(tokens.values())), (70, redis("GET", "fencelock:token")))
+            redis("DEL", LOCK + "our/30")
+            actor.tell("\n".join(f"release {name}" for name in names))
+            self.assertEqual([name for name in names if actor.hear(name, "released") != ["0"]], ["our/30"])
 
     def test_announced_tls_is_used_without_a_ca(self):
         door = self.enterContext(socket.create_server(("127.0.0.1", 0)))

@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "fast/endpoint.h"
-#include "fast/fast.h"
+#include "fast/internal.h"
 
 /* ---- The fake clock (see meson.build) ---- */
 
@@ -103,10 +103,12 @@ TEST(a_pause_within_a_turn_causes_no_late_grant)
                      0);
     assert_int_equal(fl_fast_acquire(fast, &hold), 0);
     connecting->handler->on_up(connecting);
+    fl_fast__write(&fast->write);
     assert_int_equal(n_sent, 1);
     now_ms += 5000;
     say_granted(connecting);
     assert_int_equal(n_granted, 0);
+    fl_fast__write(&fast->write);
     assert_int_equal(n_sent, 2); /* requested again, for a new lease */
     say_granted(connecting);
     assert_int_equal(n_granted, 1);

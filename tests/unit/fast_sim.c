@@ -107,8 +107,8 @@ static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn line, const cha
         c->listens = false;
 }
 
-static void do_send(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
-                    enum fl_fast_command ask, bool is_text)
+static void do_send(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum fl_fast_command ask,
+                    bool is_text)
 {
     struct client *c = ctx;
 

@@ -57,8 +57,8 @@ static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn line, const cha
     say(ctx, "drop %s: %s\n", line_name(line), why);
 }
 
-static void do_send(void *ctx, unsigned shard, const struct fl_fast_hold *hold,
-                    enum fl_fast_command ask, bool is_text)
+static void do_send(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum fl_fast_command ask,
+                    bool is_text)
 {
     static const char *const names[] = {"acquire", "renew", "release", "look at", "guard"};
 

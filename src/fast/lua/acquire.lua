@@ -1,20 +1,25 @@
--- KEYS: lock, token counter, strict prefixes. ARGV: owner, request, ttl, client, name.
+-- KEYS: token counter, strict prefixes, locks. ARGV, for each lock: owner, request, ttl, client, name.
 local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
+local since = string.format('%.0f', now_ms)
+local few_prefixes = redis.call('ZRANGEBYSCORE', KEYS[2], since, '+inf', 'LIMIT', '0', '32')
+-- A token is the microseconds since 1970, or the last token + 1. A plain counter could issue a token
+-- twice after a failover lost its last value (C44).
+local next_token = math.max(tonumber(redis.call('GET', KEYS[1]) or 0) + 1, now_us)
+local last_token
 
 -- Of a long list, asks only for the beginnings of this name: a prefix has at most 64 bytes.
-local function strict_prefixes()
-    local few = redis.call('ZRANGEBYSCORE', KEYS[3], now_ms, '+inf', 'LIMIT', '0', '32')
-    if #few < 32 then
-        return few
+local function strict_prefixes(name)
+    if #few_prefixes < 32 then
+        return few_prefixes
     end
     local beginnings = {}
-    for len = 1, math.min(#ARGV[5], 64) do
-        beginnings[len] = string.sub(ARGV[5], 1, len)
+    for len = 1, math.min(#name, 64) do
+        beginnings[len] = string.sub(name, 1, len)
     end
-    local expiries = redis.pcall('ZMSCORE', KEYS[3], unpack(beginnings))
+    local expiries = redis.pcall('ZMSCORE', KEYS[2], unpack(beginnings))
     if expiries.err then -- the server or this user does not have the command
-        return redis.call('ZRANGEBYSCORE', KEYS[3], now_ms, '+inf')
+        return redis.call('ZRANGEBYSCORE', KEYS[2], since, '+inf')
     end
     for len, prefix in ipairs(beginnings) do
         if expiries[len] and tonumber(expiries[len]) >= now_ms then
@@ -24,36 +29,50 @@ local function strict_prefixes()
     return {}
 end
 
--- Checked here, because a client may not know a new prefix yet (X1).
-for _, prefix in ipairs(strict_prefixes()) do
-    if string.sub(ARGV[5], 1, #prefix) == prefix then
-        return {3, prefix}
-    end
-end
-
-local value = redis.call('GET', KEYS[1])
-if value then
+local function answer_held(key, value, by_owner, by_request, new_ttl_ms)
     local owner, request, token, ttl_ms = parse(value)
-    if owner == ARGV[1] and request == ARGV[2] then
+    if owner == by_owner and request == by_request then
         -- A repeated request gets the same grant, with a new lease.
-        redis.call('PEXPIRE', KEYS[1], ARGV[3])
+        redis.call('PEXPIRE', key, new_ttl_ms)
         return {1, tonumber(token)}
     end
-    local left_ms = redis.call('PTTL', KEYS[1])
+    local left_ms = redis.call('PTTL', key)
     if ttl_ms and (left_ms < 0 or left_ms > tonumber(ttl_ms)) then
         -- The server's clock went back since the key was written. The holder's lease ends at most
         -- one ttl from now (C40).
         left_ms = tonumber(ttl_ms)
-        redis.call('PEXPIRE', KEYS[1], left_ms)
+        redis.call('PEXPIRE', key, left_ms)
     end
     return theirs(value, left_ms, now_ms)
 end
 
--- Microseconds since 1970, or the last token + 1. A plain counter could issue a token twice after a
--- failover lost its last value (C44).
-local last = tonumber(redis.call('GET', KEYS[2]) or 0)
-local token = string.format('%.0f', math.max(last + 1, now_us))
-redis.call('SET', KEYS[2], token)
-redis.call('SET', KEYS[1],
-    string.format('1 %s %s %s %s %.0f %s', ARGV[1], ARGV[2], token, ARGV[3], now_ms, ARGV[4]), 'PX', ARGV[3])
-return {1, tonumber(token)}
+local function acquire(key, owner, request, ttl_ms, client, name)
+    -- Checked here, because a client may not know a new prefix yet (X1).
+    for _, prefix in ipairs(strict_prefixes(name)) do
+        if string.sub(name, 1, #prefix) == prefix then
+            return {3}
+        end
+    end
+    local token = string.format('%.0f', next_token)
+    local ours = '1 ' .. owner .. ' ' .. request .. ' ' .. token .. ' ' .. ttl_ms .. ' ' .. since .. ' ' .. client
+    local result = redis.pcall('SET', key, ours, 'NX', 'PX', ttl_ms)
+    if result and result.ok then
+        last_token, next_token = token, next_token + 1
+        return {1, next_token - 1}
+    end
+    -- A full server refuses SET also for a lock that is held.
+    local value = redis.pcall('GET', key)
+    if type(value) ~= 'string' then
+        return result or value
+    end
+    return answer_held(key, value, owner, request, ttl_ms)
+end
+
+local answers = {}
+for i = 1, #KEYS - 2 do
+    answers[i] = acquire(KEYS[2 + i], unpack(ARGV, 5 * i - 4, 5 * i))
+end
+if last_token then
+    redis.call('SET', KEYS[1], last_token)
+end
+return #answers == 1 and answers[1] or answers

@@ -17,6 +17,6 @@ end
 
 -- Either number is enough: another process than the one that got the grant may release it.
 local function is_ours(value, by_owner, by_request, by_token)
-    local owner, request, token = parse(value)
+    local owner, request, token = string.match(value, '^1 (%S+) (%d+) (%d+) ')
     return owner == by_owner and (request == by_request or token == by_token)
 end

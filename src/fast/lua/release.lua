@@ -1,18 +1,28 @@
--- KEYS: lock. ARGV: owner, request, token, command and channel to wake waiting clients.
--- For a release by token also KEYS: its note. ARGV: ttl, channel for gateways, name.
-local value = redis.call('GET', KEYS[1])
-if not value then
-    return {0}
+-- KEYS: locks. ARGV: the command that wakes waiting clients; for each lock: owner, request, token,
+-- channel. A release by token comes alone, and adds KEYS: its note. ARGV: ttl, channel for gateways, name.
+local is_by_token = ARGV[3] == '-'
+
+local function release(key, owner, request, token, channel)
+    local value = redis.pcall('GET', key)
+    if type(value) ~= 'string' then
+        return value or {0}
+    end
+    if not is_ours(value, owner, request, token) then
+        return {2}
+    end
+    redis.call('DEL', key)
+    -- The user may have no right to channels. Waiters also poll.
+    redis.pcall(ARGV[1], channel, '')
+    if is_by_token then
+        -- For the gateway that got the grant.
+        redis.pcall('SET', KEYS[2], owner, 'PX', ARGV[6])
+        redis.pcall('PUBLISH', ARGV[7], owner .. ' ' .. token .. ' ' .. ARGV[8])
+    end
+    return {1}
 end
-if not is_ours(value, ARGV[1], ARGV[2], ARGV[3]) then
-    return {2}
+
+local answers = {}
+for i = 1, is_by_token and 1 or #KEYS do
+    answers[i] = release(KEYS[i], unpack(ARGV, 4 * i - 2, 4 * i + 1))
 end
-redis.call('DEL', KEYS[1])
--- The user may have no right to channels. Waiters also poll.
-redis.pcall(ARGV[4], ARGV[5], '')
-if KEYS[2] then
-    -- For the gateway that got the grant.
-    redis.pcall('SET', KEYS[2], ARGV[1], 'PX', ARGV[6])
-    redis.pcall('PUBLISH', ARGV[7], ARGV[1] .. ' ' .. ARGV[3] .. ' ' .. ARGV[8])
-end
-return {1}
+return #answers == 1 and answers[1] or answers

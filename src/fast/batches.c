@@ -1,0 +1,106 @@
+/* Joins the acquires of one turn of the loop into one script for each server, and the releases into
+ * another. A script costs Redis more than the lock in it. No request waits for others. */
+#include "base/alloc.h"
+#include "fast/internal.h"
+
+static void write_batch(struct fl_fast *fast, const struct fl_fast_batch *batch, bool is_text)
+{
+    const struct fl_endpoint *endpoint =
+        endpoint_of(fast, batch->holds[0]->shard, FL_FAST_CONN_COMMANDS);
+
+    fl_tier_written(&fast->tier, batch->holds, batch->n);
+    fl_fast_scripts_send(endpoint->redis, keys_of(fast), batch, is_text);
+}
+
+/* Takes unwritten holds with this command and one shard. False: there are none. */
+static bool take_batch(struct fl_fast *fast, enum fl_fast_command command,
+                       struct fl_fast_batch *batch)
+{
+    unsigned n_left = 0;
+
+    batch->n = 0;
+    for (unsigned i = 0; i < fast->n_unwritten; i++) {
+        struct fl_fast_hold *hold = fast->unwritten[i];
+
+        if (hold->last_command == command && batch->n < FL_FAST_BATCH_MAX &&
+            (batch->n == 0 || hold->shard == batch->holds[0]->shard))
+            batch->holds[batch->n++] = hold;
+        else
+            fast->unwritten[n_left++] = hold;
+    }
+    fast->n_unwritten = n_left;
+    return batch->n != 0;
+}
+
+/* Releases first: an acquire must not overtake the release of its lock. */
+void fl_fast__write(struct fl_turn_hook *hook)
+{
+    struct fl_fast *fast = FL_CONTAINER_OF(hook, struct fl_fast, write);
+    struct fl_fast_batch batch;
+
+    while (take_batch(fast, FL_FAST_RELEASE, &batch) || take_batch(fast, FL_FAST_ACQUIRE, &batch))
+        write_batch(fast, &batch, false);
+}
+
+void fl_fast__send(void *ctx, unsigned shard, struct fl_fast_hold *hold,
+                   enum fl_fast_command command, bool is_text)
+{
+    struct fl_fast *fast = ctx;
+    /* In a Redis Cluster, the keys of a script must have one slot. */
+    bool is_alone = fast->shards.is_cluster || is_text || hold->by_token ||
+                    (command != FL_FAST_ACQUIRE && command != FL_FAST_RELEASE);
+
+    (void)shard;
+    if (is_alone) {
+        fl_fast__write(&fast->write);
+        write_batch(fast, &(struct fl_fast_batch){.holds = {hold}, .n = 1}, is_text);
+        return;
+    }
+    fast->unwritten[fast->n_unwritten++] = hold;
+    if (fast->n_unwritten == FL_ARRAY_LEN(fast->unwritten))
+        fl_fast__write(&fast->write);
+    else
+        fl_turn_hook_mark(fast->loop, &fast->write);
+}
+
+void fl_fast__drop_unwritten(struct fl_fast *fast, unsigned shard)
+{
+    unsigned n_left = 0;
+
+    for (unsigned i = 0; i < fast->n_unwritten; i++) {
+        if (fast->unwritten[i]->shard != shard)
+            fast->unwritten[n_left++] = fast->unwritten[i];
+    }
+    fast->n_unwritten = n_left;
+}
+
+static void read_part(const redisReply *response, unsigned nth, struct fl_fast_reply *ret_reply)
+{
+    if (response->type == REDIS_REPLY_ERROR &&
+        fl_fast_fault_of(fl_fast_cause_of_reply(response->str)).action != FL_FAST_REFUSE)
+        fl_fast_scripts_read(response, ret_reply);
+    else if (fl_redis_element(response, nth) != NULL)
+        fl_fast_scripts_read(fl_redis_element(response, nth), ret_reply);
+    else /* One forbidden key fails the script. With its text, each command is repeated alone. */
+        *ret_reply = (struct fl_fast_reply){.type = FL_FAST_REPLY_ERROR, .error = "NOSCRIPT"};
+}
+
+void fl_fast__read_response(struct fl_fast *fast, unsigned shard, const redisReply *response)
+{
+    const struct fl_endpoint *endpoint = endpoint_of(fast, shard, FL_FAST_CONN_COMMANDS);
+    unsigned n = fl_tier_next_batch_len(&fast->tier, shard);
+
+    /* After a reconnect, no more responses are due. */
+    for (unsigned i = 0; i < n && fl_tier_next_batch_len(&fast->tier, shard) != 0; i++) {
+        struct fl_fast_reply reply;
+
+        if (n == 1)
+            fl_fast_scripts_read(response, &reply);
+        else
+            read_part(response, i, &reply);
+        if (reply.type == FL_FAST_REPLY_ERROR && fast->shards.is_cluster)
+            fl_fast__read_redirect(fast, endpoint->address, &reply);
+        /* Reads the clock after the data: the process may have been paused in this turn. */
+        fl_tier_reply(&fast->tier, shard, &reply, fl_loop_update_now_ms(fast->loop));
+    }
+}
