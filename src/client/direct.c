@@ -257,6 +257,26 @@ static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     cluster->direct.renew_at_ms = UINT64_MAX; /* the session finds the home of each name */
 }
 
+/* Ends the waits for names that have moved, without an answer: fl_lock__ended() then requests them
+ * at their new home. */
+static void withdraw_moved_waits(struct fl_cluster *cluster)
+{
+    struct fl_list taken;
+
+    fl_list_init(&taken);
+    fl_list_move_all(&taken, &cluster->direct.waits);
+    while (!fl_list_is_empty(&taken)) {
+        struct fl_lock *lock = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_lock, route.link);
+
+        fl_list_remove(&lock->route.link);
+        if (lock->fast.is_last ||
+            (cluster->direct.uses_redis && fl_home__of(cluster->client, lock->name) == cluster))
+            fl_list_append(&cluster->direct.waits, &lock->route.link);
+        else
+            fl_direct__forget(lock);
+    }
+}
+
 static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct fl_cluster *cluster = call->cluster;
@@ -265,8 +285,10 @@ static void on_fast_tier(struct fl_call *call, void *response, const struct fl_e
     struct fl_list taken;
 
     direct->is_asking = false;
-    if (error == NULL && !client->is_stopping)
+    if (error == NULL && !client->is_stopping) {
         use_answer(cluster, response);
+        withdraw_moved_waits(cluster);
+    }
     fl_unpacked_free(response);
     if (direct->uses_redis) /* without an answer: the same servers and table as before */
         direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;

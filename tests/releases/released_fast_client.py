@@ -9,11 +9,12 @@ from deployments import Monitored, RedisCluster, node_options
 from fast_tier import FAST
 from rig import Actor, Redis
 
+OLD_TOOL = os.path.join(released.build("4a3fb76"), "bin", "fencelock")
+
 
 def start_old(bed, name, **variables):
     """Prints its token, and holds the lock until its input ends."""
-    tool = os.path.join(released.build("4a3fb76"), "bin", "fencelock")
-    command = [tool, "run", "--tier", "fast", name, "--", "sh", "-c", "echo $FENCELOCK_FAST_TOKEN; cat"]
+    command = [OLD_TOOL, "run", "--tier", "fast", name, "--", "sh", "-c", "echo $FENCELOCK_FAST_TOKEN; cat"]
     return subprocess.Popen(command, env={**os.environ, "FENCELOCK_ENDPOINTS": bed.endpoints(), **variables},
                             text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 

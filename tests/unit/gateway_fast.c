@@ -85,6 +85,13 @@ int fl_fast_scan(struct fl_fast *fast, struct fl_fast_hold *hold)
     return fl_fast_acquire(fast, hold);
 }
 
+struct fl_str fl_fast_page_lock(const struct fl_fast_page *page, size_t nth,
+                                struct fl_fast_holder *ret_holder)
+{
+    (void)page, (void)nth, (void)ret_holder;
+    return FL_STR("");
+}
+
 void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     static const struct fl_fast_why good = {.text = ""};

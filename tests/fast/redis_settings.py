@@ -1,4 +1,5 @@
 """The usual settings of Redis, and changes while clients and gateways run."""
+import contextlib
 import json
 import os
 import signal
@@ -19,6 +20,16 @@ from fast_tier import FAST
 
 LONG_MS = 600000
 EVICTS = {"maxmemory": "100mb", "maxmemory_policy": "volatile-lru"}
+DEV = [TOOL, "dev", "--redis", "--nodes", "1", "--port", "0", "--json"]
+
+
+@contextlib.contextmanager
+def dev(*options):
+    with subprocess.Popen([*DEV, *options], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield json.loads(process.stdout.readline())
+        finally:
+            process.terminate()
 
 
 class Case(unittest.TestCase):
@@ -153,20 +164,11 @@ class Settings(Case):
                              set(self.metrics()))
 
     def test_dev_starts_and_stops_a_redis(self):
-        command = [TOOL, "dev", "--redis", "--nodes", "1", "--port", "0", "--json"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as dev:
-            try:
-                text = dev.stdout.readline()
-                while text.count("{") > text.count("}"):
-                    text += dev.stdout.readline()
-                started = json.loads(text)
-                with Actor("", endpoints=started["endpoints"], ttl_ms=LONG_MS) as actor:
-                    actor.acquire("L")
-                    self.assertEqual(self.actor(started["redis"]["address"]).refusal("L")[1], "HELD")
-            finally:
-                dev.terminate()
+        with dev() as started, Actor("", endpoints=started["endpoints"], ttl_ms=LONG_MS) as actor:
+            actor.acquire("L")
+            self.assertEqual(self.actor(started["redis"]["address"]).refusal("L")[1], "HELD")
         self.assertFalse(os.path.exists(f"/proc/{started['redis']['pid']}"))
-        self.assertIn("needs redis-server", subprocess.run(command, env={"PATH": "/nowhere"}, text=True,
+        self.assertIn("needs redis-server", subprocess.run(DEV, env={"PATH": "/nowhere"}, text=True,
                                                            capture_output=True).stderr)
 
 
@@ -187,6 +189,17 @@ class Changes(Case):
         actor.hear("awaited", "granted")
         self.assertEqual(actor.release("copied"), 0)
         self.assertEqual(new("KEYS", LOCK + "*"), [LOCK + "awaited"])
+
+    def test_a_wait_follows_its_name_to_another_cluster(self):
+        started = self.enterContext(dev("--clusters", "2"))
+        url = f"redis://{started['redis']['address']}?prefix="
+        self.actor(url + "c1:").acquire("moves/L")
+        waiter = self.actor("", endpoints=started["endpoints"])
+        waiter.tell(f"acquire moves/L {LONG_MS}")
+        self.assertEqual(waiter.refusal("moves/L")[1], "HELD")
+        subprocess.run([TOOL, "placement", "move", "moves/", "c2", "--endpoints", started["endpoints"]], check=True)
+        waiter.hear("moves/L", "granted")
+        self.assertEqual(self.actor(url + "c2:").refusal("moves/L")[1], "HELD")
 
     def test_sentinels_with_passwords_and_tls(self):
         servers = self.enterContext(Monitored())
