@@ -154,7 +154,7 @@ def a_lost_set_keeps_its_other_names_until_its_release(s):
     client = s.client()
     lock = acquire_set(s, client, "exclusive:", "exclusive:/b").ok()
     s.force_release(lock.token)
-    lock.next("lost").has(cause="force_release", by="oncall")
+    lock.next("lost").has(cause="force_release", reason="stuck")
     lock("check", need=0).fails("LockLost")
     s.acquire(client).ok()
     s.acquire(client, name=f"{s.name}/b").fails("LockTimeout", holder_token=lock.token)
