@@ -78,6 +78,33 @@ class Clusters(Case):
         self.client(self.eu.grpc)("watch", name="us/1").next("event").has(kind="present")
         self.client(self.eu.grpc)("describe", name="us/1").ok().next("holder")
 
+    def test_all_kinds_find_their_homes(self):
+        self.add_us()
+
+        def as_new_client(**options):
+            return self.client(self.eu.grpc)("acquire", wait=MINUTE, **options)
+
+        lease = as_new_client(name="us/lease", lease=9 * MINUTE).ok()
+        as_new_client(name="us/lease", lease_id=lease.result["lease_id"]).ok(token=lease.token)("release").ok()
+        as_new_client(name="us/newest", newest_only=1).ok()
+        as_new_client(names="shared:us/a,2:us/b").ok(slot=0)
+        as_new_client(names="shared:us/c,shared:eu/c").fails("Error", "eu/c")
+        self.assertEqual(names(self.client(self.eu.grpc), ""), ["us/a", "us/b", "us/newest"])
+
+    def test_a_waiting_lease_outlasts_a_restart_unless_it_is_for_the_newest_only(self):
+        client = self.client(self.eu.grpc)
+        holder = client("acquire", name="job", lease=9 * MINUTE).ok()
+        plain, cancelled, newest = (client("acquire", name="job", lease=9 * MINUTE, wait=9 * MINUTE, newest_only=flag)
+                                    for flag in (None, None, 1))
+        wait_for(lambda: client("describe", name="job").ok().result.number("waiter_count") == 3, "the waiters")
+        self.eu.kill()
+        newest.fails("Unavailable")
+        cancelled("cancel").ok()
+        self.eu.start()
+        holder("release").ok()
+        plain.ok()("release").ok()
+        wait_for(lambda: names(client, "") == [], "the end of all leases")
+
     def test_locks_and_watches_follow_a_move(self):
         self.add_us()
         client = self.client(self.eu.grpc)
