@@ -42,7 +42,6 @@ interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
     'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
     'go': [[go_installed.full_path() / 'interpreter'], tool_environment, [go_installed]],
-    'go_pure': [[go_pure.full_path() / 'interpreter'], tool_environment + {'GATEWAY_ONLY': '1'}, [go_pure]],
     'c': [[c_interpreter.full_path()], tool_environment, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
     'java': [java_interpreter, tool_environment, [java_tests]],

@@ -175,6 +175,22 @@ func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
 	}
 }
 
+func TestAClosedClientLeavesNoGoroutine(t *testing.T) {
+	pprof.Do(context.Background(), pprof.Labels("test", t.Name()), func(context.Context) {
+		client := connect(t, fencelock.Options{Endpoints: fencelock.Endpoints(silentEndpoint(t), node.Endpoints)})
+		acquire(t, client, t.Name())
+		if _, err := client.NewElection(t.Name(), fencelock.ElectionOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		waitForWaiter(t, client, t.Name())
+		client.Close()
+	})
+	waitFor(t, "the end of its goroutines", func() bool {
+		var stacks strings.Builder
+		return pprof.Lookup("goroutine").WriteTo(&stacks, 1) == nil && !strings.Contains(stacks.String(), `"`+t.Name())
+	})
+}
+
 func TestARefusedElectionCanBeClosed(t *testing.T) {
 	election, err := connect(t, fencelock.Options{}).NewElection("", fencelock.ElectionOptions{})
 	defer election.Close()

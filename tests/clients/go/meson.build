@@ -5,6 +5,13 @@ go_pure = custom_target('go-pure',
     depends: go_package,
     depend_files: files('client_test.go', 'cause_test.go', 'interpreter.go'),
     command: [files('build'), meson.project_source_root() / 'clients/go', '@OUTPUT@'])
+# Go 1.19 comes with a compiled net/http. Later releases need 40 CPU seconds for it.
+has_compiled_library = run_command('env', 'go', 'version', check: false).stdout().contains('go1.19')
+test('conformance_go_pure', system_python,
+    args: [files('../conformance/scenarios.py'), go_pure.full_path() / 'interpreter'],
+    env: go_environment + {'GATEWAY_ONLY': '1'},
+    depends: [go_pure, fencelock_tool, fencelockd],
+    suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
 test('client_go_pure', find_program('env'),
     args: go_pure.full_path() / 'tests',
     env: go_environment,
