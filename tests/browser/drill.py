@@ -137,12 +137,17 @@ class Outages(Rig):
         self.bed.cont(leader)
         self.expect_health()
 
+    def fill(self, node):
+        """A node notices a full disk at its next write."""
+        self.bed.fill(node)
+        self.bed.tool("run", "write", "--", "true", check=False)
+
     def test_disks_fill(self):
         self.assertTrue(can_have_disks())
         self.start(DiskBed(3))
-        self.bed.fill(3)
+        self.fill(3)
         self.expect("disk-full", 1, "3 of 3 voters", "the disk of node 3 is full", (SURVIVES, "a disk is full"))
-        self.bed.fill(2)
+        self.fill(2)
         refusal = "no new locks are granted"
         self.expect("disks-full", 2, refusal, "the disk of node 2 is full", (refusal, "a disk is full"))
         self.bed.free(2)

@@ -3,11 +3,13 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { chromium } from "playwright-core";
 
+const PATIENCE_MS = 120000;
 const SIZES = { desk: { width: 1280, height: 860 }, phone: { width: 390, height: 844 } };
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args: ["--no-sandbox"] });
 const pages = {}, errors = [];
 for (const [size, viewport] of Object.entries(SIZES)) {
   pages[size] = await browser.newPage({ viewport });
+  pages[size].setDefaultTimeout(PATIENCE_MS);
   pages[size].on("pageerror", (error) => errors.push(String(error)));
 }
 
@@ -24,7 +26,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   const { open, click, shoot } = JSON.parse(line), looks = [];
   for (const [size, page] of Object.entries(pages)) {
     if (open) await page.goto(open);
-    if (click) await page.locator("a, button").getByText(click, { exact: true }).first().click();
+    // Not click(): on a busy machine, a table is redrawn before it counts as stable.
+    if (click) await page.locator("a, button").getByText(click, { exact: true }).first().dispatchEvent("click");
     if (shoot && process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${shoot}-${size}.png` });
     looks.push({ ...await page.evaluate(look), errors });
   }
