@@ -159,6 +159,28 @@ static void leave_placement(struct entries *entries)
         apply_one(entries, &command);
 }
 
+static void collect_waiting_lease(void *ctx, const struct fl_session_info *info)
+{
+    if (info->is_lease && info->waits != 0)
+        collect(ctx, info);
+}
+
+/* Their calls are gone: they would be granted to nobody when the sessions expire. */
+static void cancel_waiting_leases(struct entries *entries)
+{
+    struct fl_command cancel = {
+        .type = FL_CMD_CANCEL, .request_id = FL_LEASE_REQUEST_ID, .abandon = true};
+    struct session_ids leases = {0};
+
+    (void)fl_machine_page_sessions(entries->machine, UINT32_MAX, &(uint32_t){0},
+                                   collect_waiting_lease, &leases);
+    for (size_t i = 0; i < leases.n; i++) {
+        cancel.session = leases.ids[i];
+        apply_one(entries, &cancel);
+    }
+    free(leases.ids);
+}
+
 /* As if each session had been silent for its TTL, so lock-delays apply. */
 static void expire_sessions(struct entries *entries)
 {
@@ -187,6 +209,7 @@ void fl_restore_state(struct fl_machine *machine, uint64_t index, uint64_t term,
 {
     struct entries entries = {machine, index, term};
 
+    cancel_waiting_leases(&entries);
     expire_sessions(&entries);
     apply_one(&entries, &(struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = floor});
     leave_placement(&entries);

@@ -248,7 +248,7 @@ test('upgrade', python,
     depends: [fencelock_tool, fencelockd, fencelockd_next],
     suite: 'cluster', protocol: 'exitcode', timeout: 300)
 
-foreach name : ['completion', 'features', 'json_mapping']
+foreach name : ['completion', 'features', 'json_mapping', 'kinds']
     test(name, python,
         args: files(name + '.py'),
         env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},

@@ -11,9 +11,13 @@
 #define SESSIONS_MAX 192 /* live and dead */
 #define CLAIMS_MAX   512
 #endif
+#if CLAIMS_MAX > 8
+#define PARTS_MAX 4
+#else
+#define PARTS_MAX 1 /* tests/explore has no sets */
+#endif
 #define CLOSINGS_MAX 16
 #define TEXT_MAX     32
-#define PARTS_MAX    4
 
 struct text {
     char data[TEXT_MAX];

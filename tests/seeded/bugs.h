@@ -42,6 +42,33 @@
     X(CORE_IGNORES_RULES, "a waiter is granted what no rule allows any more (A2)")                 \
     X(CORE_RIGHT_ON_ANY_NAME, "a right on one prefix is one on all names (C68)")                   \
     X(CORE_DIGEST_OF_COUNTERS, "a bit that changed in a replica's memory is not found (R2)")       \
+    X(KIND_SET_IN_GIVEN_ORDER, "a set takes its names out of byte order (I10)")                    \
+    X(KIND_SET_RESERVES_NOTHING, "a waiting set loses the names that it has passed (I10)")         \
+    X(KIND_SET_OVERTAKES, "a set passes the waiters of a name (L7)")                               \
+    X(KIND_SET_TRY_RESERVES, "a set without a wait touches names")                                 \
+    X(KIND_SET_WAKES_LATER, "the names that a set frees wait for the next entry (L6)")             \
+    X(KIND_SET_TOKEN_PER_NAME, "the names of a set get different tokens (I3)")                     \
+    X(KIND_FORCE_ENDS_SET, "an operator frees names that the holder still uses")                   \
+    X(KIND_SET_NEVER_BREAKS, "a retry is granted a set that lacks a name")                         \
+    X(KIND_SET_RIGHT_ON_FIRST, "one name decides the rights of a set (A2)")                        \
+    X(KIND_SPLIT_SET_WAITS, "a set waits on after a move has separated it")                        \
+    X(KIND_LEASE_FROM_REQUEST, "a lease counts from its request")                                  \
+    X(KIND_LEASE_WITHOUT_MARGIN, "a fast clock ends a lease early")                                \
+    X(KIND_EXTENSION_SHORTENS, "a late extension shortens a lease")                                \
+    X(KIND_LEASE_ID_FORGOTTEN, "a retry gets an ended lease again (L10)")                          \
+    X(KIND_ANYBODYS_LEASE, "a stranger extends or releases a lease")                               \
+    X(KIND_LEASE_ABOVE_MAX, "a lease outlasts what a restore allows for")                          \
+    X(KIND_WITHDRAWN_BLOCKS, "a withdrawn grant leaves its minimum hold")                          \
+    X(KIND_BLOCK_WITHOUT_OWNER, "an operator cannot end a lock delay")                             \
+    X(KIND_BLOCK_FREES_SLOT, "a slot is given away during its lock delay (I11)")                   \
+    X(KIND_BLOCK_CLOSES_ALL, "a lock delay closes all permits")                                    \
+    X(KIND_SLOT_NOT_LOWEST, "a freed slot is passed over")                                         \
+    X(KIND_OLD_HOLDS_LACK_SLOTS, "holds of level 1 get no slot (I11)")                             \
+    X(KIND_VALUE_LOST_IN_QUEUE, "a set that has waited has no value")                              \
+    X(KIND_ANY_WAIT_SUPERSEDES, "a plain waiter ends the newest one")                              \
+    X(KIND_RETRY_SUPERSEDES, "a repeated old wait ends a newer one")                               \
+    X(KIND_SUPERSEDED_NOT_FINAL, "a superseded request queues again")                              \
+    X(KIND_IDLE_TIME_UNWRITTEN, "a restart forgets idle log time (L14)")                           \
     X(PLACEMENT_FLOOR_IGNORED, "tokens of a name fall when it moves (L1)")                         \
     X(PLACEMENT_GRANTS_WHILE_MOVING, "an idle name is granted while it moves (P1)")                \
     X(PLACEMENT_LIST_BEFORE_COPY, "names in use are read before new ones stop (P1, P5)")           \

@@ -221,9 +221,49 @@ static void assert_same(const struct fl_buf *a, const struct fl_buf *b)
     assert_memory_equal(a->data, b->data, a->len);
 }
 
+/* An entry with all that level 2 adds. */
+static struct fl_buf kinds_entry(void)
+{
+    struct fl_buf buf = FL_BUF_INIT;
+    struct fl_command script[] = {
+        acquire(10, "payout/a", FL_MODE_EXCLUSIVE, 0),
+        acquire(1, "b", FL_MODE_COUNTED, 900),
+        acquire(1, "lease", FL_MODE_SHARED, 0),
+        acquire(1, "permits", FL_MODE_COUNTED, 0),
+        acquire(11, "payout/a", FL_MODE_EXCLUSIVE, 900),
+        {.type = FL_CMD_EXTEND_LEASE, .session = {2, 2}, .terms.lease_ms = 9000},
+        {.type = FL_CMD_RELEASE_LEASE, .session = {2, 3}},
+        {.type = FL_CMD_SET_LEASE_MAX, .terms.lease_ms = 60000},
+    };
+
+    script[0].terms = (struct fl_terms){.value = FL_STR("v"), .also = FL_STR("\3\2\10payout/b")};
+    script[1].terms.also = FL_STR("\1\0\4held\2\0\1z");
+    script[4].terms.newest_only = true;
+    for (uint64_t i = 1; i <= 3; i++) {
+        script[i].session = (struct fl_session_id){2, i};
+        script[i].client = FL_STR("ci");
+        script[i].terms.lease_ms = script[i].terms.min_hold_ms = 2000;
+    }
+    fl_batch_begin(&buf, 2, 1100);
+    for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
+        fl_batch_add(&buf, &script[i]);
+    return buf;
+}
+
+static struct fl_buf snapshot_after(const struct fl_buf *entry)
+{
+    struct fl_machine *m = rich_machine();
+    struct fl_buf buf = FL_BUF_INIT;
+
+    assert_int_equal(fl_machine_apply(m, 2, 1, entry->data, entry->len, NULL, NULL), FL_OK);
+    assert_int_equal(fl_machine_save(m, append, &buf), FL_OK);
+    fl_machine_free(m);
+    return buf;
+}
+
 static void write_goldens(void)
 {
-    struct fl_buf snapshot = rich_snapshot();
+    struct fl_buf snapshot = rich_snapshot(), entry = kinds_entry(), kinds = snapshot_after(&entry);
 
     for (size_t i = 0; i < FL_ARRAY_LEN(commands); i++) {
         struct fl_buf buf = FL_BUF_INIT;
@@ -234,6 +274,10 @@ static void write_goldens(void)
     }
     write_golden("machine-snapshot", &snapshot);
     fl_buf_deinit(&snapshot);
+    write_golden("command-kinds", &entry);
+    fl_buf_deinit(&entry);
+    write_golden("machine-snapshot-kinds", &kinds);
+    fl_buf_deinit(&kinds);
 }
 
 TEST(encoded_commands_match_the_golden_files)
@@ -302,7 +346,44 @@ TEST(snapshots_match_the_golden_file_in_both_directions)
     fl_buf_deinit(&again);
 }
 
+TEST(level_2_matches_its_golden_files)
+{
+    struct fl_buf entry = kinds_entry(), golden_entry = read_golden("command-kinds");
+    struct fl_buf state = snapshot_after(&entry),
+                  golden_state = read_golden("machine-snapshot-kinds");
+
+    assert_same(&entry, &golden_entry);
+    assert_same(&state, &golden_state);
+    fl_buf_deinit(&entry);
+    fl_buf_deinit(&golden_entry);
+    fl_buf_deinit(&state);
+    fl_buf_deinit(&golden_state);
+}
+
 /* --- Damage --- */
+
+TEST(a_flipped_bit_in_a_snapshot_of_level_2_is_refused_or_gives_a_working_state)
+{
+    struct fl_buf buf = read_golden("machine-snapshot-kinds"), later = FL_BUF_INIT;
+    char why[256] = "";
+
+    fl_batch_begin(&later, 2, 1000000);
+    for (size_t bit = 0; bit < buf.len * 8; bit++) {
+        struct fl_machine *m;
+
+        buf.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        if (load(buf.data, buf.len, SIZE_MAX, &m) == FL_OK) {
+            (void)fl_machine_check(m, why, sizeof why);
+            (void)fl_machine_apply(m, UINT64_MAX, 1, later.data, later.len, NULL, NULL);
+            (void)fl_machine_check(m, why, sizeof why);
+            assert_string_equal(why, "");
+            fl_machine_free(m);
+        }
+        buf.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    }
+    fl_buf_deinit(&buf);
+    fl_buf_deinit(&later);
+}
 
 static void all_commands(struct fl_buf *buf)
 {

@@ -544,3 +544,26 @@ TEST_WITH(a_changed_bit_is_found_within_one_round, struct story *s)
     assert_true(s->now_ms > 1);
     fl_machine_free(other.m);
 }
+
+TEST_WITH(a_lease_takes_less_than_600_bytes, struct story *s)
+{
+    struct fl_machine_stats first = {0}, stats;
+    char name[32];
+
+    for (uint64_t i = 1; i <= 20000; i++) {
+        if (i == 2) /* without the first chunks of the slabs */
+            fl_machine_stats(s->m, &first);
+        s->trace[0] = '\0';
+        snprintf(name, sizeof name, "deploy/service-%08u", (unsigned)i);
+        run(s, (struct fl_command){.type = FL_CMD_ACQUIRE,
+                                   .session = {2, i},
+                                   .request_id = FL_LEASE_REQUEST_ID,
+                                   .name = fl_str_from(name),
+                                   .mode = FL_MODE_EXCLUSIVE,
+                                   .client = FL_STR("pipeline-runner"),
+                                   .terms.lease_ms = 60000});
+    }
+    fl_machine_stats(s->m, &stats);
+    print_message("%zu bytes each\n", (stats.memory - first.memory) / 20000);
+    assert_true(stats.holds == 20000 && (stats.memory - first.memory) / 20000 < 600);
+}

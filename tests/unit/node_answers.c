@@ -763,3 +763,37 @@ TEST_WITH(invalid_placement_table_is_refused, struct rig *rig)
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
     assert_str(rig_reply(rig, tag)->field, "table");
 }
+
+/* --- Options of level 2 --- */
+
+static uint64_t ask_permit(struct rig *rig, uint64_t link, uint64_t request_id, const char *value)
+{
+    uint64_t tag = rig_ask(rig, link,
+                           (struct fl_request){.type = FL_REQ_ACQUIRE,
+                                               .session = rig_session(1),
+                                               .request_id = request_id,
+                                               .name = FL_STR("gpu"),
+                                               .mode = FL_MODE_COUNTED,
+                                               .limit = 4,
+                                               .terms.value = fl_str_from(value)});
+
+    rig_settle(rig);
+    return tag;
+}
+
+TEST(options_need_level_2_and_details_a_gateway_of_that_level)
+{
+    struct rig *rig = rig_new(0);
+    const Fencelock__V1__AcquireResponse *response;
+
+    rig_lead(rig);
+    rig_open(rig, 1, 60000);
+    rig_ask(rig, 2, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    assert_true(rig_has_status(rig, ask_permit(rig, 2, 1, "v"), FL_REPLY_INVALID));
+    fl_node_set_level(rig->node, 2);
+    assert_int_equal(rig_reply(rig, ask_permit(rig, 1, 2, ""))->body.len, 0);
+    assert_true(rig_has_reply(rig, ask_permit(rig, 2, 3, "v"), FL_ANS_GRANTED));
+    response = rig_response(rig, ask_permit(rig, 2, 3, "v"));
+    assert_int_equal(response->slot, 1);
+    rig_free(rig);
+}
