@@ -57,7 +57,9 @@ class Mapping(unittest.TestCase):
             request = getattr(lock_pb2 if path.startswith("Lock") else admin_pb2, f"{path.split('/')[1]}Request")()
             for field in request.DESCRIPTOR.fields:
                 value = {field.TYPE_STRING: "a", field.TYPE_BYTES: b"a"}.get(field.type, 1)
-                if field.message_type:
+                if field.message_type and field.label == field.LABEL_REPEATED:
+                    getattr(request, field.name).add()
+                elif field.message_type:
                     getattr(request, field.name).SetInParent()
                 elif field.label == field.LABEL_REPEATED:
                     getattr(request, field.name).append(value)

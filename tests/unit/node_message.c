@@ -307,6 +307,8 @@ static void sample(enum message_kind kind, unsigned type, struct fl_buf *buf)
     struct fl_reply reply = full_reply((enum fl_request_type)type, FL_REPLY_ANSWER);
     struct fl_push push = {.type = (enum fl_push_type)type, .name = FL_STR("x"), .token = 9};
 
+    if (type == FL_REQ_ACQUIRE)
+        reply.body.len = 0; /* optional: cut before it, the reply is one of level 1 */
     fl_buf_clear(buf);
     if (kind == REQUEST)
         fl_request_encode(buf, &request);
