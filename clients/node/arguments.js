@@ -57,6 +57,12 @@ function wait(value, name) {
   return time(value, name) >= Number.MAX_SAFE_INTEGER ? WAIT_FOREVER : milliseconds(value, name, WAIT_FOREVER - 1);
 }
 
+/** The library refuses 1, but reads 0 as no lease: that lock would end with the process.
+ * @param {unknown} value @param {string} name */
+function lease(value, name) {
+  return milliseconds(value, name) || 1;
+}
+
 /** @param {unknown} value @param {string} name */
 function count(value, name) {
   if (typeof value !== "number" && typeof value !== "bigint") throw wrongType(value, name, "a number");
@@ -104,4 +110,20 @@ function options(given, call, checks) {
   return /** @type {any} */ (Object.fromEntries(present.map((name) => [name, checks[name](given[name], name)])));
 }
 
-module.exports = { text, file, endpoints, time, milliseconds, wait, count, flag, listener, signal, options };
+/**
+ * The names of a set. Those that are plain strings have the mode of `defaults`.
+ * @param {unknown[] | Set<unknown>} names @param {{shared?: boolean, permits?: number}} defaults
+ */
+function members(names, defaults) {
+  const list = [...names].map((each) => {
+    const { name, shared, permits } = typeof each === "object"
+      ? options(each, "each of names", { name: text, shared: flag, permits: count }) : { ...defaults, name: each };
+    return { name: text(name, "each of names"), shared, permits };
+  });
+  if (list.length === 0) throw new RangeError("names must not be an empty list");
+  return list;
+}
+
+module.exports = {
+  text, file, endpoints, time, milliseconds, wait, lease, count, flag, listener, signal, options, members,
+};

@@ -8,7 +8,7 @@ const { errorAt, lossOf } = require("./values");
 
 const OPTIONS = {
   onElected: check.listener, onDeposed: check.listener, onLoss: check.listener, onError: check.listener,
-  maxHold: check.milliseconds,
+  maxHold: check.milliseconds, value: check.text,
 };
 
 class Election {
@@ -23,7 +23,8 @@ class Election {
 
   /** @param {import("./session").Session} session @param {string} name @param {unknown} options */
   constructor(session, name, options) {
-    const { onElected, onDeposed, onLoss, onError, maxHold = 0 } = check.options(options, "an election", OPTIONS);
+    const { onElected, onDeposed, onLoss, onError, maxHold = 0, value } =
+      check.options(options, "an election", OPTIONS);
     const { client } = session;
     let lastCode = 0;
     this.name = check.text(name, "name");
@@ -45,7 +46,7 @@ class Election {
     });
     this.#handle = construct(lib.fl_election_new, [client, name, {
       on_elected: callbacks.elected, on_deposed: callbacks.deposed, on_error: callbacks.failed, ctx: this.#number,
-      max_hold_ms: maxHold,
+      max_hold_ms: maxHold, value,
     }], this.#number);
     this.#session = session;
     session.elections.add(this);

@@ -33,6 +33,10 @@ class LockTimeout extends FencelockError {
   }
 }
 
+class Superseded extends FencelockError {
+  static defaults = { code: -32, reason: "SUPERSEDED" };
+}
+
 class LockLost extends FencelockError {
   static defaults = { code: -20, reason: "LOST" };
 
@@ -61,6 +65,6 @@ class InvalidArgument extends FencelockError {
   }
 }
 
-module.exports = { FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument };
+module.exports = { FencelockError, LockTimeout, Superseded, LockLost, Unavailable, PermissionDenied, InvalidArgument };
 // Not the names of the classes, which minifiers change.
 for (const [name, type] of Object.entries(module.exports)) type.prototype.name = name;

@@ -1,13 +1,16 @@
 "use strict";
 // The claims of a fenced transaction, and what the errors of each SQL database mean.
 const { FencelockError, InvalidArgument, LockLost } = require("./errors");
-/** @import { Grant } from "./fenced" */
+/** @import { Grant, GrantedName } from "./fenced" */
 
 /** @typedef {{ resource: string, token: bigint, isShared: boolean }} Claim */
 /**
  * A kit of fence/. The lists have the beginnings of the `field` of the driver's errors.
  * @typedef {{ name: string, field: string, stale: string[], noKit: string[], ended: string[] }} Store
  */
+
+const SLOT_SEPARATOR = "\x1f"; // no lock name has a control character
+const MYSQL_RESOURCE_MAX = 512;
 
 /** @type {Store} */
 const POSTGRESQL = {
@@ -32,7 +35,7 @@ function inTransaction() {
 }
 
 /**
- * Sorted, so that two transactions cannot deadlock on their fence rows.
+ * In byte order, as in all packages, so that two transactions cannot deadlock on their fence rows.
  * @param {Grant | readonly Grant[]} lock @param {string | undefined} resource
  */
 function claimsOf(lock, resource) {
@@ -40,23 +43,48 @@ function claimsOf(lock, resource) {
   if (locks.length === 0) throw new InvalidArgument("the array of locks is empty", { field: "lock" });
   if (resource !== undefined && !(typeof resource === "string" && resource && locks.length === 1))
     throw new InvalidArgument("resource must be a string that is not empty, for a single lock", { field: "resource" });
-  return locks.map((each) => claimOf(each, resource)).sort((a, b) => (a.resource < b.resource ? -1 : 1));
+  return locks.flatMap((each) => claimsOfLock(each, resource))
+    .sort((a, b) => Buffer.compare(Buffer.from(a.resource), Buffer.from(b.resource)));
 }
 
-/** @param {Grant & { check?: () => void }} lock @param {string | undefined} resource @returns {Claim} */
-function claimOf(lock, resource = lock?.name) {
+/** @param {Grant & { check?: () => void }} lock @param {string | undefined} resource */
+function claimsOfLock(lock, resource) {
   if (typeof lock?.name !== "string" || !(typeof lock.token === "bigint" || Number.isSafeInteger(lock.token)))
     throw new TypeError("lock must have a name, and a token that is a safe integer or a BigInt");
   lock.check?.();
-  const { name, mode } = lock, token = BigInt(lock.token);
+  const { name } = lock, token = BigInt(lock.token);
   if (token === 0n && "isLeader" in lock) throw new LockLost(`${name}: this process is not the leader`);
   if (token <= 0n || token >= 2n ** 63n)
     throw new InvalidArgument(`${name}: ${token} is no fencing token; use a strict lock, not a fast one`, { field: "lock" });
-  if (mode === "counted" && resource === name) {
-    throw new InvalidArgument(`${name}: holders of a counted lock would refuse each other; pass a resource that only `
-      + "this holder writes", { field: "resource" });
+  const members = lock.members?.length ? lock.members : [lock];
+  if (resource === undefined) return members.flatMap((member) => claimsOfName(member, token));
+  const named = members.find((member) => member.name === resource), { mode } = named ?? members[0];
+  if (named && mode === "counted") throw needsOwnResource(resource);
+  if (!named && members.some((member) => member.mode !== mode)) {
+    throw new InvalidArgument(`${name}: this set has several modes, so it cannot fence ${resource} as a whole`,
+      { field: "resource" });
   }
-  return { resource, token, isShared: mode === "shared" };
+  return [{ resource, token, isShared: mode === "shared" }];
+}
+
+/** @param {GrantedName} member @param {bigint} token @returns {Claim[]} */
+function claimsOfName({ name, mode, slot }, token) {
+  if (typeof name !== "string") throw new TypeError("each member of lock must have a name");
+  if (mode !== "counted") return [{ resource: name, token, isShared: mode === "shared" }];
+  if (!Number.isInteger(slot) || Number(slot) < 0) throw needsOwnResource(name);
+  return [{ resource: name, token, isShared: true }, { resource: name + SLOT_SEPARATOR + slot, token, isShared: false }];
+}
+
+/** @param {string} name */
+function needsOwnResource(name) {
+  return new InvalidArgument(`${name}: holders of a counted lock would refuse each other; pass a resource that only `
+    + "this holder writes", { field: "resource" });
+}
+
+/** MySQL could cut the slot off. @param {Store} store @param {Claim} claim */
+function checkLength(store, { resource }) {
+  if (store === MYSQL && resource.includes(SLOT_SEPARATOR) && Buffer.byteLength(resource) > MYSQL_RESOURCE_MAX)
+    throw new InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", { field: "lock" });
 }
 
 /** @param {Claim} claim @param {unknown} [cause] */
@@ -89,5 +117,5 @@ function savepointError(store, cause) {
 }
 
 module.exports = {
-  POSTGRESQL, MYSQL, SQLITE, FenceError, inTransaction, claimsOf, staleToken, claimError, savepointError,
+  POSTGRESQL, MYSQL, SQLITE, FenceError, inTransaction, claimsOf, checkLength, staleToken, claimError, savepointError,
 };

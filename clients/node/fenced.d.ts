@@ -1,14 +1,20 @@
 import { FencelockError, Mode } from "./index";
 
-/** A Lock, an Election, or a name and token that another process sent. */
-export interface Grant {
+export interface GrantedName {
   readonly name: string;
-  readonly token: number | bigint;
   readonly mode?: Mode;
+  readonly slot?: number;
+}
+
+/** A Lock, an Election, or a name and token that another process sent. */
+export interface Grant extends GrantedName {
+  readonly token: number | bigint;
+  /** All names of a set. */
+  readonly members?: readonly GrantedName[];
 }
 
 export interface FenceOptions {
-  /** What the lock protects. Default: its name. Each holder of a counted lock needs its own. */
+  /** What the lock protects. Default: each of its names, and the slot of a counted one. */
   resource?: string;
   /** Default: that of the connection. SQLite is always serializable. */
   isolation?: "read uncommitted" | "read committed" | "repeatable read" | "serializable";

@@ -5,7 +5,9 @@ const { isAsyncFunction, isGeneratorFunction } = require("node:util").types;
 const { InvalidArgument } = require("./errors");
 const { linkTo } = require("./fence-drivers");
 const { Loan } = require("./fence-loan");
-const { SQLITE, FenceError, inTransaction, claimsOf, staleToken, claimError, savepointError } = require("./fence-stores");
+const {
+  SQLITE, FenceError, inTransaction, claimsOf, checkLength, staleToken, claimError, savepointError,
+} = require("./fence-stores");
 const { warn } = require("./notices");
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
@@ -85,6 +87,7 @@ async function beginAndCommit(link, { claims, isolation, work }) {
   const { store, connection, begin, send } = link;
   /** @param {Claim} claim */
   const pass = (claim) => send(claim).catch((error) => Promise.reject(claimError(store, claim, error)));
+  for (const claim of claims) checkLength(store, claim);
   await begin(isolation);
   for (const claim of claims) await pass(claim);
   await connection.query("SAVEPOINT fencelock");

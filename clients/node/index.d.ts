@@ -59,12 +59,37 @@ export interface LockOptions {
   fast?: boolean;
   /** Release the lock when progress() is not called for this time. */
   maxHold?: number;
-  /** Nobody else can acquire the name for this time after the grant. At most 600,000. */
+  /** Nobody else can acquire the name for this time after the grant. At most 30 days. */
   minHold?: number;
   /** Cancels the wait. */
   signal?: AbortSignal;
   /** Another request waits for this strict lock. A hint to finish early: called at most once. */
   onWaiter?: (lock: Lock) => void;
+  /** Up to 1,024 bytes of text that others see with the hold. */
+  value?: string;
+  /** Hold the lock for this time without heartbeats, 1 second to 30 days. It outlasts the client and the process, until
+   * release() or the end of withLock(). */
+  lease?: number;
+  /** Alone: acquires nothing, but returns that existing lease, or rejects with LockLost. With `lease`: an ID from
+   * newLeaseId(), so that another process can repeat the call. */
+  leaseId?: string;
+  /** Earlier waits with this option reject with Superseded. */
+  newestOnly?: boolean;
+}
+
+/** A string has the `shared` and `permits` of the options. An object has its own. */
+export type NameInSet = string | { name: string; shared?: boolean; permits?: number };
+
+/** One name, or a set of up to 64: all or none, with one token. Sets cannot deadlock with each other. */
+export type Names = string | readonly NameInSet[] | ReadonlySet<NameInSet>;
+
+/** One name of a lock. */
+export interface Member {
+  name: string;
+  mode: Mode;
+  /** These two are of a counted name. */
+  permits: number;
+  slot?: number;
 }
 
 export interface ElectionOptions {
@@ -78,18 +103,29 @@ export interface ElectionOptions {
   onError?: (error: FencelockError) => void;
   /** Resign when progress() is not called for this time. */
   maxHold?: number;
+  /** Observers see it while this process leads: its address, for example. */
+  value?: string;
 }
 
 export type Mode = "exclusive" | "shared" | "counted";
+
+/** The last three exclude others without holding the lock. "reserved": by a set that waits for another name. */
+export type HoldKind = "session" | "lease" | "reserved" | "min_hold" | "lock_delay";
 
 export interface Holder {
   /** The client's name, as the client chose it. */
   client: string;
   token: number;
   heldFor: number;
-  /** Until the session expires without a heartbeat. 0: unknown. */
+  /** Until the session expires without a heartbeat, or the lease or delay ends. 0: unknown. */
   leaseLeft: number;
   mode: Mode;
+  value: string;
+  /** Of a counted lock. */
+  slot?: number;
+  kind: HoldKind;
+  /** "reserved": the name for which its set waits. */
+  waitsFor: string;
 }
 
 export interface Waiter {
@@ -107,6 +143,8 @@ export interface Description {
   limit: number;
   /** Nobody can acquire the name before. */
   lockDelayLeft: number;
+  /** They exclude others without holding the lock. */
+  blockers: Holder[];
 }
 
 export interface NameInfo {
@@ -114,16 +152,18 @@ export interface NameInfo {
   mode: Mode;
   holders: number;
   waiters: number;
-  /** The name of the oldest holder; `token` and `heldFor` are of the same holder. */
+  /** The name of the oldest holder; the following are of the same holder. */
   client: string;
   token: number;
   heldFor: number;
+  value: string;
+  kind: HoldKind;
 }
 
 /** Why a lock was lost. fencelock.h explains the causes. */
 export interface Loss {
   cause: "lease" | "expired" | "session_end" | "force_release" | "session_unknown" | "no_progress" | "second_holder"
-    | "strict_only" | "credential" | "closed" | "client_closed";
+    | "strict_only" | "credential" | "closed" | "client_closed" | "lease_ended";
   /** If an operator ended the hold: who, and why. */
   by: string;
   reason: string;
@@ -142,6 +182,7 @@ export interface PastHold {
   /** If an operator ended the hold: who, and why. */
   by: string;
   reason: string;
+  value: string;
 }
 
 export interface History {
@@ -165,12 +206,15 @@ export interface WatchEvent {
   cause: string;
   /** The position in the cluster's log. */
   index: number;
+  /** Of a present or granted hold. */
+  value: string;
 }
 
 export interface Leader {
   client: string;
   /** 0: there is no leader. */
   token: number;
+  value: string;
 }
 
 /** One session with the cluster. An open client does not keep the process alive. A call that waits does. */
@@ -183,11 +227,11 @@ export class Client {
 
   /** Calls `work` with the lock, and releases the lock when `work` ends. Returns what `work` returns. Rejects with
    * LockTimeout if the lock is not granted within `wait`, and with LockLost if the lock was lost during the work. */
-  withLock<T>(name: string, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
-  withLock<T>(name: string, work: (lock: Lock) => T | Promise<T>, options?: LockOptions): Promise<T>;
+  withLock<T>(name: Names, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
+  withLock<T>(name: Names, work: (lock: Lock) => T | Promise<T>, options?: LockOptions): Promise<T>;
 
   /** For locks that a function cannot enclose: call release() yourself. */
-  acquire(name: string, options?: LockOptions): Promise<Lock>;
+  acquire(name: Names, options?: LockOptions): Promise<Lock>;
 
   /** Makes this process a candidate until the election is closed. */
   election(name: string, options?: ElectionOptions): Election;
@@ -208,14 +252,21 @@ export class Client {
   observe(name: string, options?: { signal?: AbortSignal }): AsyncGenerator<Leader, void, void>;
 
   /** Reports the locks of this client as lost, gives the work of withLock() at most `timeout` to stop, then releases
-   * them. Ends its waits, watches and elections. */
+   * them. Ends its waits, watches and elections. Leases stay. */
   close(): Promise<void>;
 }
 
 export class Lock {
   private constructor();
+  /** Of a set: the name that was given first, and its mode. */
   readonly name: string;
   readonly mode: Mode;
+  /** All names, in byte order. */
+  readonly members: readonly Member[];
+  /** Which permit of a counted lock this is, from 0: no other holder has the same. Servers of release 0.1.0 give none. */
+  readonly slot?: number;
+  /** For the option `leaseId` in another process. Empty if the lock is not a lease. */
+  readonly leaseId: string;
   /** A cluster without Redis grants a strict lock in place of a fast one. */
   readonly tier: "strict" | "fast";
 
@@ -244,8 +295,12 @@ export class Lock {
   /** Reports progress: maxHold starts again. */
   progress(): void;
 
+  /** Makes a lease last for at least this time from now; never shortens it. Rejects with LockLost if it has ended. */
+  extend(lease: number): Promise<void>;
+
   /** Rejects with LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
-   * answer, the release is retried in the background. Does nothing after client.close(). */
+   * answer, the release is retried in the background. Does nothing after client.close(). A lease rejects in both cases,
+   * and you can call this again. */
   release(): Promise<void>;
 }
 
@@ -301,6 +356,9 @@ export class LockTimeout extends FencelockError {
   readonly holder?: Holder;
 }
 
+/** A later request with `newestOnly` took the place of this one. Do not retry: the older work would run last. */
+export class Superseded extends FencelockError {}
+
 /** The lock is no longer held. Another client may hold it. */
 export class LockLost extends FencelockError {
   /** Missing if the lock was released, or its lease is only too short. */
@@ -317,6 +375,9 @@ export class InvalidArgument extends FencelockError {
   /** The name of the argument. */
   readonly field: string;
 }
+
+/** For the option `leaseId`. Store it first, so that a lease whose answer is lost can still be found. */
+export function newLeaseId(): string;
 
 /** A key for services that cannot check tokens but ignore repeated requests: the same for every client that does this piece
  * of work. */

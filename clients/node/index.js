@@ -2,7 +2,9 @@
 // index.d.ts documents what this module exports.
 const check = require("./arguments");
 const { Election } = require("./election");
-const { FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable } = require("./errors");
+const {
+  FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
+} = require("./errors");
 const { FenceError, fenced } = require("./fenced");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
 const { lib, callbacks } = require("./native");
@@ -11,6 +13,7 @@ const { takeDescription, takeHistory, takeListing } = require("./values");
 const { follow } = require("./watch");
 
 const { text, file, flag, count, milliseconds } = check;
+const LEASE_ID_SIZE = 40;
 const OPTIONS = {
   endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: milliseconds, timeout: milliseconds, ca: file,
   cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
@@ -89,7 +92,7 @@ class Client {
 
   observe(name, options) {
     const { signal } = check.options(options, "observe()", { signal: check.signal });
-    return follow(this.#session, lib.fl_election_observe_async, [text(name, "name"), callbacks.leader], signal);
+    return follow(this.#session, lib.fl_observe_leader_async, [text(name, "name"), callbacks.leader], signal);
   }
 }
 
@@ -100,7 +103,13 @@ function idempotencyKey(name, workItem) {
   return out.toString("latin1", 0, out.indexOf(0));
 }
 
+function newLeaseId() {
+  const out = Buffer.alloc(LEASE_ID_SIZE);
+  if (lib.fl_lease_new_id(out) < 0) throw new FencelockError("cannot make a lease ID: the system has no random numbers");
+  return out.toString("latin1", 0, out.indexOf(0));
+}
+
 module.exports = {
   Client, Lock, Election, FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument,
-  FenceError, fenced, idempotencyKey,
+  Superseded, FenceError, fenced, idempotencyKey, newLeaseId,
 };

@@ -1,21 +1,30 @@
 "use strict";
 /** @import { Session } from "./session" */
-const { isGeneratorFunction, isGeneratorObject } = require("node:util").types;
+const { isGeneratorFunction, isGeneratorObject, isSet } = require("node:util").types;
 const check = require("./arguments");
 const { LockLost } = require("./errors");
 const { lib, callbacks, listeners, listen } = require("./native");
 const { notify, warn } = require("./notices");
-const { MODES, errorAt, lossOf } = require("./values");
+const { MODES, errorAt, lossOf, membersOf, slotFrom } = require("./values");
 
 const OPTIONS = {
   wait: check.wait, shared: check.flag, permits: check.count, fast: check.flag, maxHold: check.milliseconds,
-  minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener,
+  minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
+  leaseId: check.text, newestOnly: check.flag,
 };
 const GENERATOR_REFUSED = "work must not be or return a generator, which would run after the release: " +
   "call acquire() and release() inside the generator";
 
 /** The method that `await using` calls. Compilers use the second symbol where Node.js lacks the first. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
+
+/** A lease often ends without a release by its object. @type {FinalizationRegistry<bigint>} */
+const droppedLeases = new FinalizationRegistry((handle) => lib.fl_lock_free(handle));
+
+/** @param {{shared?: boolean, permits?: number}} options */
+function nativeMode({ shared, permits }) {
+  return { mode: MODES.indexOf(permits ? "counted" : shared ? "shared" : "exclusive"), limit: permits };
+}
 
 class Lock {
   #session;
@@ -25,21 +34,24 @@ class Lock {
   #whileHeld = new AbortController();
   /** @type {Promise<void> | undefined} */
   #released;
+  /** The native lock must outlast them. @type {Set<Promise<unknown>>} */
+  #extensions = new Set();
 
-  /** @param {Session} session @param {string} name @param {import("./index").Mode} mode */
-  constructor(session, name, mode) {
+  /** @param {Session} session @param {string} name */
+  constructor(session, name) {
     this.#session = session;
     this.name = name;
-    this.mode = mode;
-    this.tier = "strict";
     this.signal = this.#whileHeld.signal;
   }
 
-  /** @param {Session} session @param {string} name @param {unknown} options */
-  static async acquire(session, name, options) {
-    const { wait = 0, shared, permits = 0, fast, maxHold = 0, minHold = 0, signal, onWaiter } =
-      check.options(options, "a lock", OPTIONS);
-    const lock = new Lock(session, check.text(name, "name"), permits ? "counted" : shared ? "shared" : "exclusive");
+  /** @param {Session} session @param {unknown} names @param {unknown} options */
+  static async acquire(session, names, options) {
+    const given = check.options(options, "a lock", OPTIONS);
+    const { wait, fast, maxHold, minHold, signal, onWaiter, value, lease, leaseId, newestOnly } = given;
+    const members = Array.isArray(names) || isSet(names) ? check.members(names, given) : undefined;
+    const name = members ? members[0].name : check.text(names, "name");
+    const target = members ? [members.map((each) => ({ name: each.name, ...nativeMode(each) })), members.length] : [name];
+    const lock = new Lock(session, name);
     lock.#number = listen({
       lost: (_lock, cause, by, reason) => lock.#lose(cause, by, reason),
       // The notice can come with the grant: the caller gets the lock first.
@@ -47,19 +59,33 @@ class Lock {
       waitFailed: (error) => warn(`still waiting for ${name}: ${errorAt(error).message}`),
     });
     try {
-      lock.#handle = await session.request(lib.fl_acquire_async, [name, {
-        mode: MODES.indexOf(lock.mode), limit: permits, wait_ms: wait, max_hold_ms: maxHold, min_hold_ms: minHold,
-        tier: fast ? 1 : 0, ctx: lock.#number, on_lost: callbacks.lost, on_waiter: onWaiter && callbacks.waiter,
-        on_wait_error: callbacks.waitFailed,
-      }], signal);
+      lock.#adopt(await session.request(members ? lib.fl_acquire_all_async : lib.fl_acquire_async, [...target, {
+        ...nativeMode(given), wait_ms: wait, max_hold_ms: maxHold, min_hold_ms: minHold, tier: fast ? 1 : 0,
+        value, lease_ms: lease, lease_id: leaseId, newest_only: newestOnly, ctx: lock.#number,
+        on_lost: callbacks.lost, on_waiter: onWaiter && callbacks.waiter, on_wait_error: callbacks.waitFailed,
+      }], signal));
       signal?.throwIfAborted(); // granted at the same moment
       lock.check(); // the event loop may have been blocked since the grant
     } catch (error) {
+      // Under an ID that the caller gave, another process may be working.
+      if (lock.leaseId && !leaseId) await releaseAfterError(lock);
       lock.#free();
       throw error;
     }
-    if (lock.token === 0) lock.tier = "fast";
     return lock;
+  }
+
+  /** A lease that was found by its ID can have more names and other modes than the request. @param {bigint} handle */
+  #adopt(handle) {
+    this.#handle = handle;
+    this.members = membersOf(handle);
+    this.mode = this.members.find(({ name }) => name === this.name)?.mode;
+    this.tier = this.token === 0 ? "fast" : "strict";
+    this.slot = slotFrom(lib.fl_lock_slot(handle));
+    this.leaseId = lib.fl_lock_lease_id(handle);
+    if (!this.leaseId) return;
+    this.#session.leases.add(this.#number);
+    droppedLeases.register(this, handle, this);
   }
 
   /** A closing client then waits for the release. @param {Lock} lock */
@@ -71,6 +97,7 @@ class Lock {
   /** @param {number} cause */
   #lose(cause, by = "", reason = "") {
     const message = `${this.name}: ${lib.fl_lost_cause_text(cause)}${by || reason ? ` (${by}: ${reason})` : ""}`;
+    this.#stopListening();
     this.#whileHeld.abort(new LockLost(message, { loss: lossOf(cause, by, reason) }));
   }
 
@@ -90,9 +117,14 @@ class Lock {
   }
 
   #free() {
+    droppedLeases.unregister(this);
     lib.fl_lock_free(this.#handle);
     this.#handle = null;
-    this.#session.working.delete(this);
+    this.#stopListening();
+  }
+
+  #stopListening() {
+    this.#session.leases.delete(this.#number);
     listeners.delete(this.#number);
   }
 
@@ -133,6 +165,22 @@ class Lock {
     lib.fl_lock_progress(this.#held());
   }
 
+  /** @param {number} lease */
+  async extend(lease) {
+    const args = [this.#held(), check.milliseconds(lease, "lease")];
+    /** @type {(client: unknown, ...rest: unknown[]) => number} */
+    const start = (_client, ...rest) => lib.fl_extend_async(...rest);
+    const extension = this.#session.request(start, args);
+    this.#extensions.add(extension);
+    try {
+      await extension;
+    } catch (error) {
+      throw this.#lossError() ?? error;
+    } finally {
+      this.#extensions.delete(extension);
+    }
+  }
+
   async release() {
     try {
       await this[asyncDispose]();
@@ -149,14 +197,27 @@ class Lock {
   }
 
   async #release() {
+    let canRetry = false;
     try {
       await this.#session.end(lib.fl_release_async, this.#handle, callbacks.released);
     } catch (error) {
-      if (error instanceof LockLost) throw this.#lossError() ?? error; // else the library retries
+      if (error instanceof LockLost) throw this.#lossError() ?? error;
+      if (!this.leaseId) return; // the library retries
+      this.#released = undefined;
+      canRetry = true;
+      throw error;
     } finally {
-      this.#free();
+      this.#session.working.delete(this);
+      if (!canRetry) await Promise.allSettled(this.#extensions).then(() => this.#free());
     }
   }
+}
+
+/** The first error counts. @param {Lock} lock */
+function releaseAfterError(lock) {
+  return lock.release().catch((error) => {
+    if (!(error instanceof LockLost)) warn(`the lease on ${lock.name} stays until its deadline: ${error.message}`);
+  });
 }
 
 /** LockLost in place of the AbortError that the lock's signal caused. @param {any} error @param {AbortSignal} signal */
@@ -178,7 +239,7 @@ async function runUnderLock(acquire, work) {
     result = await work(lock);
     if (isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSED);
   } catch (error) {
-    await lock.release().catch(() => {}); // the first error counts
+    await releaseAfterError(lock);
     throw explain(error, lock.signal);
   }
   await lock.release();

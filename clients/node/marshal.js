@@ -19,22 +19,33 @@ function readArray(pointer, type, length) {
   return Array.from({ length }, (_, i) => read(pointer + BigInt(i * type.size), type));
 }
 
+/** @param {Function} itemAt takes `owner` and an index, and returns null after the last item
+ * @param {bigint} owner @param {TypeObject} type */
+function readEach(itemAt, owner, type) {
+  const items = [];
+  for (let pointer; (pointer = itemAt(owner, items.length));) items.push(read(pointer, type));
+  return items;
+}
+
 /**
- * Copies a string or a structure to native memory. Missing fields are zero.
+ * Copies a string, a structure or an array of structures to native memory. Missing fields are zero.
  * @param {any} value @param {TypeObject} type of the pointer @param {bigint[]} blocks gets what the caller must free
  */
 function write(value, type, blocks) {
   const struct = /** @type {TypeObject} */ (type.ref);
-  const size = typeof value === "string" ? Buffer.byteLength(value) + 1 : struct.size;
+  const items = Array.isArray(value) ? value : [value];
+  const size = typeof value === "string" ? Buffer.byteLength(value) + 1 : items.length * struct.size;
   const block = koffi.alloc("char", size);
   blocks.push(block);
   if (typeof value === "string") return strcpy(block, value);
-  for (const field of Object.values(struct.members ?? {})) {
-    const given = value[field.name];
-    if (typeof given === "string" || (given && typeof given === "object"))
-      koffi.encode(block, field.offset, "void *", write(given, field.type, blocks));
-    else if (given)
-      koffi.encode(block, field.offset, field.type.name, given);
+  for (const [i, item] of items.entries()) {
+    for (const field of Object.values(struct.members ?? {})) {
+      const given = item[field.name], offset = i * struct.size + field.offset;
+      if (typeof given === "string" || (given && typeof given === "object"))
+        koffi.encode(block, offset, "void *", write(given, field.type, blocks));
+      else if (given)
+        koffi.encode(block, offset, field.type.name, given);
+    }
   }
   return block;
 }
@@ -56,4 +67,4 @@ function withStructures(call, parameters) {
   };
 }
 
-module.exports = { read, readArray, withStructures };
+module.exports = { read, readArray, readEach, withStructures };

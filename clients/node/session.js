@@ -39,6 +39,8 @@ class Session {
   elections = new Set();
   /** The locks of running withLock() calls. @type {Set<object>} */
   working = new Set();
+  /** The listeners of leases, which a closing client does not report as lost. @type {Set<number>} */
+  leases = new Set();
 
   /** @param {string | undefined} endpoints @param {object} options @param {Function} [onState] */
   constructor(endpoints, options, onState) {
@@ -156,7 +158,7 @@ class Session {
     this.#wake.destroy();
     if (!isMainThread) removeCleanupHook(koffi.node.env, abandon, client);
     lib.fl_client_free(client);
-    listeners.delete(this.#number);
+    for (const number of [this.#number, ...this.leases]) listeners.delete(number);
   }
 }
 

@@ -1,8 +1,10 @@
 "use strict";
 // Copies libfencelock's results into the values of index.d.ts.
 /** @import * as api from "./index" */
-const { FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable } = require("./errors");
-const { read, readArray } = require("./marshal");
+const {
+  FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
+} = require("./errors");
+const { read, readArray, readEach } = require("./marshal");
 const { lib, structs } = require("./native");
 
 const MODES = /** @type {api.Mode[]} */ (["", "exclusive", "shared", "counted"]);
@@ -12,7 +14,7 @@ const EVENT_KINDS = ["present", "granted", "ended", "caught_up", "restarted"];
 const ERRORS = {
   [-2]: InvalidArgument, [-8]: Unavailable, [-15]: LockTimeout, [-16]: Unavailable, [-17]: PermissionDenied,
   [-19]: LockLost, [-20]: LockLost, [-21]: LockLost, [-25]: LockTimeout, [-26]: Unavailable, [-27]: Unavailable,
-  [-30]: PermissionDenied, [-31]: PermissionDenied,
+  [-30]: PermissionDenied, [-31]: PermissionDenied, [-32]: Superseded,
 };
 
 /** @param {any} item @returns {number} */
@@ -20,12 +22,29 @@ function tokenOf(item) {
   return item.token || item.fast_token.value;
 }
 
+/** @param {number} slot */
+function slotFrom(slot) {
+  return slot < 0 ? undefined : slot;
+}
+
 /** @param {any} holder @returns {api.Holder} */
 function holderFrom(holder) {
   return {
     client: holder.client, token: tokenOf(holder), heldFor: holder.held_for_ms, leaseLeft: holder.lease_left_ms,
-    mode: MODES[holder.mode],
+    mode: MODES[holder.mode], value: holder.value ?? "", kind: lib.fl_hold_kind_name(holder.kind),
+    waitsFor: holder.waits_for ?? "", ...(holder.slot >= 0 && { slot: holder.slot }),
   };
+}
+
+/** @param {bigint} lock @returns {api.Member[]} */
+function membersOf(lock) {
+  return readEach(lib.fl_lock_member, lock, structs.fl_set_member).map(({ name, mode, limit, slot }) => (
+    { name, mode: MODES[mode], permits: limit, slot: slotFrom(slot) }));
+}
+
+/** @param {bigint | null} pointer @returns {api.Leader} */
+function leaderAt(pointer) {
+  return pointer ? read(pointer, structs.fl_leader) : { client: "", value: "", token: 0 };
 }
 
 /** @param {bigint} pointer */
@@ -50,7 +69,7 @@ function eventAt(pointer) {
   const { kind, name, client, cause, token, index, mode } = read(pointer, structs.fl_watch_event);
   return {
     kind: EVENT_KINDS[kind - 1], name: name ?? "", client: client ?? "", cause: cause ?? "", token, index,
-    mode: MODES[mode],
+    mode: MODES[mode], value: lib.fl_watch_event_value(pointer),
   };
 }
 
@@ -58,11 +77,13 @@ function eventAt(pointer) {
 function takeDescription(pointer) {
   const found = read(pointer, structs.fl_description);
   const holders = readArray(found.holders, structs.fl_holder, found.n_holders).map(holderFrom);
+  const blockers = readEach(lib.fl_description_blocker, pointer, structs.fl_holder).map(holderFrom);
   const waiters = readArray(found.waiters, structs.fl_waiter, found.n_waiters).map((waiter) => (
     { client: waiter.client, waitingFor: waiter.waiting_for_ms, mode: MODES[waiter.mode] }));
   lib.fl_description_free(pointer);
   return {
     holders, waiters, waiterCount: found.waiter_count, limit: found.limit, lockDelayLeft: found.lock_delay_left_ms,
+    blockers,
   };
 }
 
@@ -71,7 +92,7 @@ function takeListing(pointer) {
   const found = read(pointer, structs.fl_listing);
   const names = readArray(found.items, structs.fl_list_item, found.n_items).map((item) => ({
     name: item.name, mode: MODES[item.mode], holders: item.holders, waiters: item.waiters, client: item.client,
-    token: tokenOf(item), heldFor: item.held_for_ms,
+    token: tokenOf(item), heldFor: item.held_for_ms, value: item.value ?? "", kind: lib.fl_hold_kind_name(item.kind),
   }));
   lib.fl_listing_free(pointer);
   return { names, nextPage: found.next_page };
@@ -82,7 +103,7 @@ function takeHistory(pointer) {
   const found = read(pointer, structs.fl_history);
   const holds = readArray(found.holds, structs.fl_past_hold, found.n_holds).map((hold) => ({
     client: hold.client, identity: hold.identity, token: hold.token, mode: MODES[hold.mode], heldFor: hold.held_for_ms,
-    endedAgo: hold.ended_ago_ms, cause: hold.cause, by: hold.by, reason: hold.reason,
+    endedAgo: hold.ended_ago_ms, cause: hold.cause, by: hold.by, reason: hold.reason, value: hold.value,
   }));
   lib.fl_history_free(pointer);
   return {
@@ -90,4 +111,6 @@ function takeHistory(pointer) {
   };
 }
 
-module.exports = { MODES, errorAt, errorOf, lossOf, eventAt, takeDescription, takeListing, takeHistory };
+module.exports = {
+  MODES, slotFrom, membersOf, leaderAt, errorAt, errorOf, lossOf, eventAt, takeDescription, takeListing, takeHistory,
+};

@@ -1,6 +1,6 @@
 "use strict";
 /** @import { Session } from "./session" */
-const { eventAt } = require("./values");
+const { eventAt, leaderAt } = require("./values");
 
 /** With this many unread events, a watch stops reading from the server. */
 const BACKLOG_MAX = 1000;
@@ -26,7 +26,7 @@ async function* follow(session, start, args, signal) {
   };
   const request = session.start(start, args, signal, {
     event: (event) => add(eventAt(event)),
-    leader: (client, token) => add({ client: client ?? "", token }),
+    leader: (leader) => add(leaderAt(leader)),
   });
   request.answer.then(end, end);
   try {

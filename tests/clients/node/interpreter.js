@@ -2,11 +2,13 @@
 "use strict";
 const readline = require("node:readline");
 const { setImmediate: nextTurn } = require("node:timers/promises");
-const { Client, idempotencyKey } = require("fencelock");
+const { Client, idempotencyKey, newLeaseId } = require("fencelock");
 const { TestNode } = require("fencelock/testing");
 
-const NUMBERS = ["ttl", "lock_delay", "timeout", "wait", "permits", "max_hold", "min_hold", "need", "ago", "max", "for"];
-const FLAGS = ["shared", "fast", "cancelled", "listen"];
+const NUMBERS = [
+  "ttl", "lock_delay", "timeout", "wait", "permits", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
+];
+const FLAGS = ["shared", "fast", "cancelled", "listen", "newest_only"];
 const TYPES = {
   AbortError: "Cancelled", FencelockError: "Error", TypeError: "InvalidArgument", RangeError: "InvalidArgument",
 };
@@ -20,6 +22,13 @@ function parse(field) {
   return [key.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), value];
 }
 
+function memberFrom(text) {
+  const [, mode, name] = /^(\w+):(.*)$/s.exec(text);
+  return { name, shared: mode === "shared", permits: Number(mode) || 0 };
+}
+
+const withSlot = (item) => ({ ...item, slot: item.slot ?? -1 });
+
 function say(id, word, fields = {}) {
   const format = ([key, value]) =>
     `${key.replace(/[A-Z]/g, "_$&").toLowerCase()}=${typeof value === "boolean" ? Number(value) : value ?? ""}`;
@@ -30,7 +39,7 @@ function fieldsOf(error) {
   return {
     type: TYPES[error.name] ?? error.name, message: error.message.replace(/\s/g, " "), cause: error.loss?.cause,
     field: error.field ?? /^(\w+) must/.exec(error.message)?.[1], holder: error.holder?.client,
-    holderToken: error.holder?.token ?? 0,
+    holderToken: error.holder?.token ?? 0, holderValue: error.holder?.value,
   };
 }
 
@@ -49,13 +58,18 @@ const verbs = {
   },
   state: ({ state }) => ({ state }),
   close: (object) => object.close(),
-  async acquire(client, { name, cancelled, ...options }, id) {
+  async acquire(client, { name, names, cancelled, ...options }, id) {
     const signal = cancelled ? AbortSignal.abort() : signalOf(id);
-    const lock = await client.acquire(name, { ...options, signal, onWaiter: () => say(id, "waiter") });
+    const members = names?.split(",").filter(Boolean).map(memberFrom);
+    const lock = await client.acquire(members ?? name, { ...options, signal, onWaiter: () => say(id, "waiter") });
     lock.signal.addEventListener("abort", ({ target }) => say(id, "lost", target.reason.loss));
     objects.set(id, lock);
-    return { name: lock.name, token: lock.token, fastToken: lock.fastToken };
+    const { token, fastToken, slot, leaseId } = lock;
+    for (const member of lock.members) say(id, "member", withSlot(member));
+    return withSlot({ name: lock.name, token, fastToken, slot, leaseId });
   },
+  extend: (lock, { lease }) => lock.extend(lease),
+  lease_id: () => ({ leaseId: newLeaseId() }),
   cancel: (_object, _options, _id, of) => controllers.get(of).abort(),
   check(lock, { need }) {
     lock.check(need);
@@ -68,8 +82,9 @@ const verbs = {
     return nextTurn().then(() => globalThis.gc());
   },
   async describe(client, { name, ...options }, id) {
-    const { holders, waiters, ...counts } = await client.describe(name, options);
-    await sayEach(id, "holder", holders);
+    const { holders, blockers, waiters, ...counts } = await client.describe(name, options);
+    await sayEach(id, "holder", holders.map(withSlot));
+    await sayEach(id, "blocker", blockers.map(withSlot));
     await sayEach(id, "waiter", waiters);
     return counts;
   },

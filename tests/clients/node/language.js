@@ -25,7 +25,9 @@ after(async () => {
 test("every option names a value of the wrong type", async () => {
   const calls = {
     "wait shared permits fast maxHold minHold signal onWaiter": (options) => client.acquire("wrong", options),
-    "onElected onDeposed onLoss onError maxHold": (options) => client.election("wrong", options),
+    "value lease leaseId newestOnly": (options) => client.acquire(["wrong"], options),
+    "name shared permits": (options) => client.acquire([{ name: "wrong", ...options }]),
+    "onElected onDeposed onLoss onError maxHold value": (options) => client.election("wrong", options),
     "waiters fast signal": (options) => client.describe("wrong", options),
     "fast signal": (options) => client.names("wrong", options).next(),
     "ago max signal": (options) => client.history("wrong", options),
@@ -53,6 +55,32 @@ test("misplaced arguments work or are refused", async () => {
   async function* rows() { yield 1; }
   for (const work of [rows, () => rows()]) await assert.rejects(client.withLock("misplaced", work), /generator/);
   assert.deepEqual((await client.describe("misplaced")).holders, []);
+});
+
+test("a set is an array or a Set, and its strings have the mode of the options", async () => {
+  const modes = ({ members }) => members.map(({ mode }) => mode);
+  assert.deepEqual(await client.withLock(new Set(["set/b", { name: "set/a" }]), { shared: true }, modes),
+    ["exclusive", "shared"]);
+  for (const wrong of [null, undefined, 7, {}, ["set/b"]]) await assert.rejects(client.acquire(["set/a", wrong]), /names/);
+});
+
+test("a lease of no time is refused", () => assert.rejects(client.acquire("zero", { lease: 0 }), { field: "lease_ms" }));
+
+test("a lease that is cancelled at its grant ends, unless the caller gave its ID", async () => {
+  for (const leaseId of [undefined, fencelock.newLeaseId()]) {
+    const controller = new AbortController(), { signal } = controller;
+    signal.removeEventListener = () => controller.abort(); // called when the answer arrives
+    await assert.rejects(client.acquire("cancelled", { lease: 3600000, leaseId, signal }), { name: "AbortError" });
+    assert.equal((await client.describe("cancelled")).holders.length, leaseId ? 1 : 0);
+  }
+});
+
+test("a lease can be released during its extension", async () => {
+  const lock = await client.acquire("extended", { lease: 3600000 });
+  const extension = lock.extend(7200000).catch((error) => assert(error instanceof LockLost));
+  await Promise.all([extension, lock.release()]);
+  await assert.rejects(lock.extend(7200000), LockLost);
+  assert.deepEqual((await client.describe("extended")).holders, []);
 });
 
 test("an unknown option warns once", async () => {

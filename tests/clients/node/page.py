@@ -18,6 +18,7 @@ await once(server, "listening");
 const url = `http://127.0.0.1:${server.address().port}`;
 process.exitCode = 1;
 const schedule = (token) => client.close().then(() => process.exit(token > 0 ? 0 : 1));
+const transfer = ({ members }) => { process.exitCode = members.length === 3 ? 0 : 1; };
 const show = (kind) => kind === "caught_up" && process.exit(0);
 """
 

@@ -1,5 +1,5 @@
 // Compiled, never run: the types allow what the README shows, and refuse what cannot work.
-import { Client, LockTimeout, type Holder } from "fencelock";
+import { Client, LockTimeout, newLeaseId, type Holder } from "fencelock";
 import { TestNode } from "fencelock/testing";
 
 const client = new Client("127.0.0.1:3362", { ttl: 10000 });
@@ -18,6 +18,14 @@ export async function settle(signal: AbortSignal): Promise<Holder | undefined> {
   // @ts-expect-error: a number, not a text
   await client.acquire("invoice/1", { wait: "5s" });
   return undefined;
+}
+
+export async function freeze(): Promise<string> {
+  const lock = await client.acquire(["a", { name: "b", permits: 2 }], { lease: 60000, leaseId: newLeaseId() });
+  await lock.extend(60000);
+  // @ts-expect-error: only a counted lock has a slot
+  lock.slot.toFixed();
+  return (await client.describe(lock.members[0].name)).blockers[0].value;
 }
 
 export async function follow(): Promise<string | undefined> {

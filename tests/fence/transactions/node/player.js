@@ -33,7 +33,8 @@ const commands = {
   },
   async lock(_, key, name, mode) {
     clients[key] ??= new Client(undefined, { ttl: 600000, timeout: 60000 });
-    locks[key] = await clients[key].acquire(name, { wait: 60000, ...MODES[mode] });
+    const names = mode === "set" ? [`${name}/written`, { name: `${name}/read`, shared: true }] : name;
+    locks[key] = await clients[key].acquire(names, { wait: 60000, ...MODES[mode] });
     return String(locks[key].token);
   },
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
