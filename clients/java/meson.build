@@ -12,6 +12,7 @@ java_package = custom_target('java-package',
         'dev/fencelock/LockTimeout.java', 'dev/fencelock/Loss.java', 'dev/fencelock/ManagedWait.java',
         'dev/fencelock/Mode.java', 'dev/fencelock/NameInfo.java', 'dev/fencelock/PermissionDenied.java',
         'dev/fencelock/TestNode.java', 'dev/fencelock/Tier.java', 'dev/fencelock/Unavailable.java',
-        'dev/fencelock/Watch.java', 'dev/fencelock/WatchEvent.java', 'dev/fencelock/WorkConnection.java'),
+        'dev/fencelock/Watch.java', 'dev/fencelock/WatchEvent.java', 'dev/fencelock/WorkConnection.java',
+        'dev/fencelock/Member.java', 'dev/fencelock/Superseded.java'),
     command: [files('build'), '@INPUT@', '@OUTPUT@', licences])
 packages += java_package

@@ -8,11 +8,13 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 
 /** The conformance suite's interpreter for Java, with a thread for each command: ../conformance/README.md. */
 public class Interpreter extends Thread {
@@ -57,6 +59,8 @@ public class Interpreter extends Thread {
                 of(AutoCloseable.class).close();
             }
             case "acquire" -> acquire(name);
+            case "extend" -> of(Lock.class).extend(time("lease").orElseThrow());
+            case "lease_id" -> answer("lease_id", Client.newLeaseId());
             case "cancel" -> commands.get(arguments.get("of")).interrupt();
             case "check" -> {
                 of(Lock.class).check(need);
@@ -101,25 +105,44 @@ public class Interpreter extends Thread {
         keep(new Client(options));
     }
 
-    void acquire(String name) throws InterruptedException {
+    void acquire(String name) throws Exception {
         var options = new LockOptions().onWaiter(lock -> say("waiter"))
             .onLoss(loss -> say("lost", "cause", loss.cause(), "by", loss.by(), "reason", loss.reason()));
         if (flag("shared"))
             options.shared();
         if (flag("fast"))
             options.fast();
+        if (flag("newest_only"))
+            options.newestOnly();
         if (flag("cancelled"))
             interrupt();
         text("permits").map(Integer::valueOf).ifPresent(options::permits);
         time("max_hold").ifPresent(options::maxHold);
         time("min_hold").ifPresent(options::minHold);
-        Lock lock = keep(of(Client.class).acquire(name, time("wait").orElse(Duration.ZERO), options));
-        answer("name", lock.name(), "token", lock.token(), "fast_token", lock.fastToken());
+        text("value").ifPresent(options::value);
+        time("lease").ifPresent(options::lease);
+        text("lease_id").ifPresent(options::leaseId);
+        Client client = of(Client.class);
+        Duration wait = time("wait").orElse(Duration.ZERO);
+        Lock lock = keep(text("names").isEmpty() ? client.acquire(name, wait, options) : client.acquireSet(set(), wait, options));
+        sayEach("member", lock.members());
+        answer("name", lock.name(), "token", lock.token(), "fast_token", lock.fastToken(), "slot", lock.slot(),
+            "lease_id", lock.leaseId());
+    }
+
+    List<Member> set() {
+        return Stream.of(arguments.get("names").split(",")).filter(text -> !text.isEmpty()).map(text -> text.split(":", 2))
+            .map(parts -> switch (parts[0]) {
+                case "exclusive" -> Member.exclusive(parts[1]);
+                case "shared" -> Member.shared(parts[1]);
+                default -> Member.counted(parts[1], Integer.parseInt(parts[0]));
+            }).toList();
     }
 
     void describe(Client client, String name) throws Exception {
         Description found = flag("fast") ? client.describeFast(name) : client.describe(name);
         sayEach("holder", found.holders());
+        sayEach("blocker", found.blockers());
         sayEach("waiter", found.waiters());
         answer("waiter_count", found.waiterCount(), "limit", found.permits(), "lock_delay_left", found.lockDelayLeft());
     }
@@ -147,6 +170,7 @@ public class Interpreter extends Thread {
         if (flag("listen"))
             options.onError(error -> sayError("failed", error));
         time("max_hold").ifPresent(options::maxHold);
+        text("value").ifPresent(options::value);
         keep(of(Client.class).election(name, options));
     }
 
@@ -180,6 +204,7 @@ public class Interpreter extends Thread {
         Optional<Holder> holder = e instanceof LockTimeout timeout ? timeout.holder() : Optional.empty();
         say(word, "type", e instanceof InterruptedException ? "Cancelled" : type, "message", e.getMessage(),
             "holder", holder.map(Holder::client).orElse(""), "holder_token", holder.map(Holder::token).orElse(0L),
+            "holder_value", holder.map(Holder::value).orElse(""),
             "cause", e instanceof LockLost lost ? lost.loss().map(Loss::cause).orElse(null) : null,
             "field", e instanceof InvalidArgument invalid ? invalid.field() : null);
     }

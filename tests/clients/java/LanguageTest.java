@@ -10,6 +10,7 @@ import java.io.ByteArrayOutputStream;
 import java.io.ObjectInputStream;
 import java.io.ObjectOutputStream;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -69,6 +70,37 @@ public class LanguageTest {
             "credential", () -> new ClientOptions().endpoints(null).credential("a\0b"),
             "onError", () -> new ElectionOptions().onError(null)
         ).forEach((field, call) -> assertEquals(field, assertThrows(InvalidArgument.class, call).field()));
+    }
+
+    @Test
+    public void wrongSetsAndLeasesAreNamed() {
+        Map.<String, ThrowingRunnable>of(
+            "names", () -> client.acquireAll(Arrays.asList("a", null), ZERO),
+            "name", () -> Member.shared("a\0b"),
+            "value", () -> new LockOptions().value("a\0b"),
+            "leaseId", () -> new LockOptions().leaseId(null),
+            "lease_ms", () -> client.acquire("a", ZERO, new LockOptions().lease(ZERO))
+        ).forEach((field, call) -> assertEquals(field, assertThrows(InvalidArgument.class, call).field()));
+    }
+
+    @Test
+    public void theNamesOfASetHaveTheModeOfTheOptions() throws Exception {
+        try (Lock lock = client.acquireAll(List.of("set/🔒", "set/ａ"), ZERO, new LockOptions().shared())) {
+            assertEquals(List.of(Member.shared("set/ａ"), Member.shared("set/🔒")), lock.members());
+        }
+    }
+
+    @Test
+    public void aLeaseCanBeReleasedDuringItsExtension() throws Exception {
+        Duration hour = Duration.ofHours(1);
+        Lock lock = client.acquireSetAsync(List.of(Member.exclusive("extended")), ZERO, new LockOptions().lease(hour)).get();
+        lock.extendAsync(hour.multipliedBy(2)).get();
+        lock.check(hour);
+        var extension = lock.extendAsync(hour);
+        lock.close();
+        assertTrue(extension.handle((none, error) -> error == null || error.getCause() instanceof LockLost).get());
+        assertThrows(LockLost.class, () -> lock.extend(hour));
+        assertEquals(List.of(), client.describe("extended").holders());
     }
 
     @Test

@@ -46,6 +46,8 @@ public class VirtualThreads {
             calls.put("history", () -> client.history("a"));
             calls.put("watch", () -> client.watch("a").take());
             calls.put("observe", () -> client.observe("a").take());
+            Lock lease = client.acquire("extended", ZERO, new LockOptions().lease(Duration.ofHours(1)));
+            calls.put("Lock.extend", Executors.callable(() -> lease.extend(Duration.ofHours(2))));
             calls.put("Lock.close", Executors.callable(client.acquire("released", ZERO)::close));
             calls.put("Election.resign", Executors.callable(lead(client, "resigned")::resign));
             calls.put("Election.close", Executors.callable(lead(client, "left")::close));

@@ -12,6 +12,7 @@ WRAPPER = """
 import static org.junit.Assert.*;
 import dev.fencelock.*;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import org.springframework.context.annotation.*;
 import org.springframework.scheduling.annotation.*;

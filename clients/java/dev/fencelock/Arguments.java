@@ -1,6 +1,8 @@
 package dev.fencelock;
 
 import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
 
 /** Checks of the application's arguments, and their forms in C. */
 final class Arguments {
@@ -26,6 +28,13 @@ final class Arguments {
 
     static String optionalText(String value, String field) {
         return value == null ? null : text(value, field);
+    }
+
+    static <T> List<T> notEmpty(Collection<T> items, String field) {
+        List<T> list = required(items, field).stream().toList();
+        if (list.isEmpty() || list.contains(null))
+            throw new InvalidArgument(field, field + " must not be empty or contain null");
+        return list;
     }
 
     /** Rounds up: a positive time never becomes 0, which means the default or no wait. */

@@ -15,6 +15,7 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
+import java.util.function.Consumer;
 
 /**
  * An asynchronous native call. Threads wait for it in Java, so a virtual thread leaves its carrier, and a ForkJoinPool
@@ -72,6 +73,14 @@ final class Call extends CompletableFuture<Pointer> {
         } catch (CompletionException e) {
             return causeOf(e);
         }
+    }
+
+    /** For the application: ends as {@code step} does, which gets the failure or null. Cancelling does not skip the step. */
+    CompletableFuture<Void> finishAsync(Consumer<RuntimeException> step) {
+        return this.<Void>handleAsync((result, failure) -> {
+            step.accept((RuntimeException) failure);
+            return null;
+        }).copy();
     }
 
     Pointer result() {

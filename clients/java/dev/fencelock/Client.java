@@ -1,5 +1,6 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.notEmpty;
 import static dev.fencelock.Arguments.required;
 import static dev.fencelock.Arguments.text;
 import static dev.fencelock.FencelockLibrary.C;
@@ -19,6 +20,7 @@ import dev.fencelock.FencelockLibrary.NativeHistory;
 import dev.fencelock.FencelockLibrary.OnState;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -53,6 +55,7 @@ public final class Client implements AutoCloseable {
 
     /** A wait without a limit. */
     public static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+    private static final int LEASE_ID_SIZE = 40;
     private static final Map<Long, Client> clients = new ConcurrentHashMap<>();
     private static final OnState STATE = onDaemonThread((number, state, error) ->
         Optional.ofNullable(clients.get(number)).ifPresent(client -> client.changed(ClientState.values()[state], error)));
@@ -91,7 +94,7 @@ public final class Client implements AutoCloseable {
 
     /**
      * Reports the locks of this client as lost, waits for at most the client's timeout for their listeners and for other
-     * threads to close them, and releases the locks. Ends its waits, watches and elections.
+     * threads to close them, and releases the locks. Ends its waits, watches and elections. Leases stay.
      */
     @Override
     public void close() {
@@ -106,6 +109,7 @@ public final class Client implements AutoCloseable {
         });
         end.result();
         Election.endAll(this);
+        LockRequest.forgetAll(this);
         handle.close();
         clients.remove(number);
         listeners.endClose();
@@ -137,6 +141,31 @@ public final class Client implements AutoCloseable {
     /** {@link #acquire} without a waiting thread. {@code cancel()} or {@code orTimeout()} of this future ends the wait. */
     public CompletableFuture<Lock> acquireAsync(String name, Duration wait, LockOptions options) {
         return new LockRequest(this, name, wait, options).future();
+    }
+
+    /** Acquires one exclusive lock on several names, as {@link #acquireSet} does. */
+    public Lock acquireAll(Collection<String> names, Duration wait) throws InterruptedException {
+        return acquireAll(names, wait, new LockOptions());
+    }
+
+    /** Each name has the mode of the options. */
+    public Lock acquireAll(Collection<String> names, Duration wait, LockOptions options) throws InterruptedException {
+        return acquireSet(notEmpty(names, "names").stream().map(required(options, "options")::member).toList(), wait, options);
+    }
+
+    /**
+     * Acquires one lock on up to 64 names, each with its own mode: all or none, with one token. Sets cannot deadlock with
+     * each other. Otherwise as {@link #acquire}.
+     */
+    public Lock acquireSet(Collection<Member> names, Duration wait, LockOptions options) throws InterruptedException {
+        if (Thread.interrupted())
+            throw new InterruptedException();
+        return new LockRequest(this, notEmpty(names, "names"), wait, options).await();
+    }
+
+    /** {@link #acquireSet} in the way of {@link #acquireAsync}. */
+    public CompletableFuture<Lock> acquireSetAsync(Collection<Member> names, Duration wait, LockOptions options) {
+        return new LockRequest(this, notEmpty(names, "names"), wait, options).future();
     }
 
     /** Makes this process a candidate until the election is closed. */
@@ -204,6 +233,14 @@ public final class Client implements AutoCloseable {
         if (C.fl_idempotency_key(name, workItem, key, key.length) < 0)
             throw new InvalidArgument("name", "the name and the work item must not be empty");
         return FencelockLibrary.text(key);
+    }
+
+    /** For {@link LockOptions#leaseId}. Store it first, so that a lease whose answer is lost can still be found. */
+    public static String newLeaseId() {
+        var id = new byte[LEASE_ID_SIZE];
+        if (C.fl_lease_new_id(id) < 0)
+            throw new FencelockException("cannot make a lease ID: the system has no random numbers");
+        return FencelockLibrary.text(id);
     }
 
     Call start(Call call, Request request) {

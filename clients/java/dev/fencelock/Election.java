@@ -55,6 +55,7 @@ public final class Election implements AutoCloseable {
         request.on_error = onError;
         request.ctx = number;
         request.max_hold_ms = milliseconds(options.maxHold, "maxHold");
+        request.value = options.value;
         var election = new PointerByReference();
         var error = new ErrorInfo();
         elections.put(number, this);

@@ -1,5 +1,6 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.optionalText;
 import static dev.fencelock.Arguments.required;
 
 import java.time.Duration;
@@ -16,6 +17,7 @@ public final class ElectionOptions {
     Consumer<Loss> onLoss = loss -> { };
     Consumer<FencelockException> onError;
     Duration maxHold = Duration.ZERO;
+    String value;
 
     /** Called with the token when this process becomes the leader. */
     public ElectionOptions onElected(LongConsumer listener) {
@@ -38,6 +40,12 @@ public final class ElectionOptions {
     /** An attempt to become the leader failed, and is retried. Default: log each new error to "dev.fencelock". */
     public ElectionOptions onError(Consumer<FencelockException> listener) {
         onError = required(listener, "onError");
+        return this;
+    }
+
+    /** Observers see it while this process leads: its address, for example. */
+    public ElectionOptions value(String value) {
+        this.value = optionalText(value, "value");
         return this;
     }
 

@@ -5,7 +5,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Collections;
-import java.util.Comparator;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
@@ -41,23 +40,27 @@ public final class Fence {
     private final List<Lock> locks;
 
     private Fence(List<Claim> claims, List<Lock> locks) {
-        this.claims = claims;
+        this.claims = claims.stream().sorted().toList();
         this.locks = locks;
     }
 
-    /** The resource is the name of the lock. */
+    /** Fences each name of the lock by its mode, and the slot of a counted one. */
     public static Fence of(Lock lock) {
-        return of(lock, lock.name());
+        long token = tokenOf(lock);
+        return new Fence(lock.members().stream().flatMap(member -> claimsOf(member, token)).toList(), List.of(lock));
     }
 
     /** {@code resource} is what the lock protects. Each holder of a counted lock needs its own. */
     public static Fence of(Lock lock, String resource) {
-        if (lock.token() == 0)
-            throw new InvalidArgument("lock", lock.name() + ": 0 is no fencing token; use a strict lock, not a fast one");
-        if (lock.mode() == Mode.COUNTED && lock.name().equals(resource))
-            throw new InvalidArgument("resource", lock.name() + ": holders of a counted lock would refuse each other; pass a "
-                + "resource that only this holder writes");
-        return new Fence(List.of(claimOf(resource, lock.token(), lock.mode() == Mode.SHARED)), List.of(lock));
+        long token = tokenOf(lock);
+        List<Member> named = lock.members().stream().filter(member -> member.name().equals(resource)).toList();
+        List<Mode> modes = (named.isEmpty() ? lock.members() : named).stream().map(Member::mode).distinct().toList();
+        if (modes.size() > 1)
+            throw new InvalidArgument("resource", lock.name() + ": this set has several modes, so it cannot fence " + resource
+                + " as a whole");
+        if (!named.isEmpty() && modes.contains(Mode.COUNTED))
+            throw needsOwnResource(resource);
+        return new Fence(List.of(claimOf(resource, token, modes.contains(Mode.SHARED))), List.of(lock));
     }
 
     /** For {@link Election#token}, or the token of an exclusive lock that another process sent. 0 throws LockLost. */
@@ -69,9 +72,8 @@ public final class Fence {
 
     /** For a transaction under several locks. */
     public Fence and(Fence other) {
-        // Sorted, so that two transactions cannot deadlock on their fence rows.
-        var both = Stream.concat(claims.stream(), other.claims.stream()).sorted(Comparator.comparing(Claim::resource));
-        return new Fence(both.toList(), Stream.concat(locks.stream(), other.locks.stream()).toList());
+        return new Fence(Stream.concat(claims.stream(), other.claims.stream()).toList(),
+            Stream.concat(locks.stream(), other.locks.stream()).toList());
     }
 
     /** Runs the work in a fenced transaction on a connection of the pool. */
@@ -165,6 +167,26 @@ public final class Fence {
         }
         connection.setAutoCommit(wasAutoCommit);
         return result;
+    }
+
+    private static long tokenOf(Lock lock) {
+        if (lock.token() == 0)
+            throw new InvalidArgument("lock", lock.name() + ": 0 is no fencing token; use a strict lock, not a fast one");
+        return lock.token();
+    }
+
+    private static Stream<Claim> claimsOf(Member member, long token) {
+        var ofName = new Claim(member.name(), token, member.mode() != Mode.EXCLUSIVE);
+        if (member.mode() != Mode.COUNTED)
+            return Stream.of(ofName);
+        if (member.slot() == Lock.NO_SLOT)
+            throw needsOwnResource(member.name());
+        return Stream.of(ofName, new Claim(member.name() + FenceStore.SLOT_SEPARATOR + member.slot(), token, false));
+    }
+
+    private static InvalidArgument needsOwnResource(String name) {
+        return new InvalidArgument("resource", name + ": holders of a counted lock would refuse each other; pass a resource "
+            + "that only this holder writes");
     }
 
     private static Claim claimOf(String resource, long token, boolean isShared) {

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
@@ -19,12 +20,21 @@ enum FenceStore {
         "SELECT 1 FROM fencelock_fence, (SELECT ? AS name) WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?",
         List.of("fencelock: stale token"), List.of("no such table"), List.of("no such savepoint"));
 
-    record Claim(String resource, long token, boolean isShared) {
+    record Claim(String resource, long token, boolean isShared) implements Comparable<Claim> {
+        /** In byte order, as in all packages, so that two transactions cannot deadlock on their fence rows. */
+        @Override
+        public int compareTo(Claim other) {
+            return Arrays.compareUnsigned(resource.getBytes(UTF_8), other.resource.getBytes(UTF_8));
+        }
+
         LockLost lost(Throwable cause) {
             return new LockLost(resource + ": the database has seen a higher token than " + token, cause);
         }
     }
 
+    /** Between a name and its slot. No lock name has a control character. */
+    static final String SLOT_SEPARATOR = "\u001f";
+    private static final int MYSQL_RESOURCE_MAX = 512;
     private static final String ACTIVE_SQL_TRANSACTION = "25001";
     private static final List<String> UNCLAIMED = List.of("FL002", "32002");
 
@@ -89,6 +99,9 @@ enum FenceStore {
     }
 
     private void send(Connection connection, Claim claim, String sql) throws SQLException {
+        if (this == MYSQL && claim.resource.contains(SLOT_SEPARATOR)
+            && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
+            throw new InvalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name");
         try (var statement = connection.prepareStatement(sql)) {
             // MySQL compares bytes, which must not depend on the character set of a holder's connection.
             statement.setString(1, this == MYSQL ? HexFormat.of().formatHex(claim.resource.getBytes(UTF_8)) : claim.resource);

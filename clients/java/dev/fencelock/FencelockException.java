@@ -43,6 +43,7 @@ public class FencelockException extends RuntimeException {
             case -19, -20, -21 -> new LockLost(error);
             case -8, -16, -26, -27 -> new Unavailable(error);
             case -17, -30, -31 -> new PermissionDenied(error);
+            case -32 -> new Superseded(error);
             default -> new FencelockException(error);
         };
     }

@@ -13,7 +13,11 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.LongFunction;
+import java.util.stream.LongStream;
+import java.util.stream.Stream;
 
 /**
  * libfencelock's C interface: fencelock.h documents each field and function. A {@code ctx} is a number, because the
@@ -45,13 +49,16 @@ interface FencelockLibrary extends Library {
         return Native.toString(value, "UTF-8");
     }
 
-    @FieldOrder({"client", "token", "held_for_ms", "lease_left_ms", "mode", "fast_token", "reserved"})
+    @FieldOrder({"client", "token", "held_for_ms", "lease_left_ms", "mode", "fast_token", "value", "waits_for", "slot", "kind",
+        "reserved"})
     class NativeHolder extends Structure {
         public byte[] client = new byte[129];
         public long token, held_for_ms, lease_left_ms;
         public int mode;
         public long fast_token;
-        public long[] reserved = new long[4];
+        public String value, waits_for;
+        public int slot, kind;
+        public long[] reserved = new long[1];
     }
 
     @FieldOrder({"code", "retry_after_ms", "reason", "field", "message", "holder", "reserved"})
@@ -85,7 +92,7 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"mode", "limit", "wait_ms", "max_hold_ms", "on_lost", "ctx", "tier", "min_hold_ms", "on_waiter",
-        "on_wait_error", "reserved"})
+        "on_wait_error", "value", "lease_id", "lease_ms", "newest_only", "reserved"})
     class AcquireOptions extends Structure {
         public int mode, limit, wait_ms, max_hold_ms;
         public OnLost on_lost;
@@ -93,17 +100,35 @@ interface FencelockLibrary extends Library {
         public int tier, min_hold_ms;
         public OnWaiter on_waiter;
         public OnWaitError on_wait_error;
-        public long[] reserved = new long[5];
+        public String value, lease_id;
+        public int lease_ms;
+        public byte newest_only;
+        public long[] reserved = new long[2];
     }
 
-    @FieldOrder({"on_elected", "on_deposed", "on_error", "ctx", "max_hold_ms", "reserved"})
+    @FieldOrder({"name", "mode", "limit", "slot", "reserved"})
+    class SetMember extends Structure {
+        public String name;
+        public int mode, limit, slot;
+        public int[] reserved = new int[3];
+    }
+
+    @FieldOrder({"on_elected", "on_deposed", "on_error", "ctx", "max_hold_ms", "value", "reserved"})
     class NativeElectionOptions extends Structure {
         public OnElected on_elected;
         public OnDeposed on_deposed;
         public OnElectionError on_error;
         public long ctx;
         public int max_hold_ms;
-        public long[] reserved = new long[8];
+        public String value;
+        public long[] reserved = new long[7];
+    }
+
+    @FieldOrder({"client", "value", "token", "reserved"})
+    class NativeLeader extends Structure {
+        public String client, value;
+        public long token;
+        public long[] reserved = new long[4];
     }
 
     @FieldOrder({"client", "waiting_for_ms", "mode", "reserved"})
@@ -127,13 +152,17 @@ interface FencelockLibrary extends Library {
         public int waiter_count;
     }
 
-    @FieldOrder({"name", "mode", "limit", "holders", "waiters", "client", "token", "held_for_ms", "fast_token", "reserved"})
+    @FieldOrder({"name", "mode", "limit", "holders", "waiters", "client", "token", "held_for_ms", "fast_token", "value",
+        "kind", "blockers", "left_ms", "reserved"})
     class ListItem extends Structure {
         public String name;
         public int mode, limit, holders, waiters;
         public String client;
         public long token, held_for_ms, fast_token;
-        public long[] reserved = new long[4];
+        public String value;
+        public int kind, blockers;
+        public long left_ms;
+        public long[] reserved = new long[1];
     }
 
     @FieldOrder({"items", "n_items", "next_page", "log_index"})
@@ -144,14 +173,15 @@ interface FencelockLibrary extends Library {
         public long log_index;
     }
 
-    @FieldOrder({"client", "identity", "token", "mode", "held_for_ms", "ended_ago_ms", "cause", "by", "reason", "reserved"})
+    @FieldOrder({"client", "identity", "token", "mode", "held_for_ms", "ended_ago_ms", "cause", "by", "reason", "value",
+        "reserved"})
     class PastHold extends Structure {
         public String client, identity;
         public long token;
         public int mode;
         public long held_for_ms, ended_ago_ms;
-        public String cause, by, reason;
-        public long[] reserved = new long[4];
+        public String cause, by, reason, value;
+        public long[] reserved = new long[3];
     }
 
     @FieldOrder({"holds", "n_holds", "more", "complete_for_ms", "losses_complete_for_ms"})
@@ -178,6 +208,12 @@ interface FencelockLibrary extends Library {
         T first = Structure.newInstance(type, items);
         first.read();
         return List.of((T[]) first.toArray((int) count));
+    }
+
+    /** For a function that takes an index, and returns null after the last item. */
+    static <T extends Structure> Stream<T> copyEach(Class<T> type, LongFunction<Pointer> itemAt) {
+        return LongStream.iterate(0, i -> i + 1).mapToObj(itemAt).takeWhile(Objects::nonNull)
+            .map(item -> copy(type, item, 1).get(0));
     }
 
     // Structures are pointers here: JNA would write a Structure back to the constant memory of C.
@@ -210,7 +246,7 @@ interface FencelockLibrary extends Library {
     }
 
     interface OnLeader extends Callback {
-        void call(long ctx, Pointer client, long token);
+        void call(long ctx, Pointer leader);
     }
 
     interface OnLost extends Callback {
@@ -239,6 +275,13 @@ interface FencelockLibrary extends Library {
 
     int fl_acquire_async(Pointer client, String name, AcquireOptions options, OnDone done, long ctx, ErrorInfo error);
 
+    int fl_acquire_all_async(Pointer client, SetMember[] members, long count, AcquireOptions options, OnDone done, long ctx,
+                             ErrorInfo error);
+
+    int fl_extend_async(Pointer lock, int leaseMs, OnDone done, long ctx, ErrorInfo error);
+
+    int fl_lease_new_id(byte[] out);
+
     void fl_cancel(Pointer client, long ctx);
 
     int fl_release_async(Pointer lock, OnReleased done, long ctx);
@@ -251,6 +294,12 @@ interface FencelockLibrary extends Library {
 
     long fl_lock_fast_token(Pointer lock);
 
+    Pointer fl_lock_member(Pointer lock, long index);
+
+    int fl_lock_slot(Pointer lock);
+
+    String fl_lock_lease_id(Pointer lock);
+
     int fl_lock_lost_cause(Pointer lock);
 
     void fl_lock_delay_close(Pointer lock);
@@ -259,6 +308,8 @@ interface FencelockLibrary extends Library {
     int fl_idempotency_key(String name, String workItem, byte[] out, long size);
 
     int fl_describe_async(Pointer client, String name, int tier, int waitersMax, OnDone done, long ctx, ErrorInfo error);
+
+    Pointer fl_description_blocker(Pointer description, long index);
 
     void fl_description_free(Pointer description);
 
@@ -272,6 +323,8 @@ interface FencelockLibrary extends Library {
     void fl_history_free(Pointer history);
 
     int fl_watch_async(Pointer client, String name, byte isPrefix, OnEvent onEvent, OnDone done, long ctx, ErrorInfo error);
+
+    String fl_watch_event_value(Pointer event);
 
     void fl_watch_pause(Pointer client, long ctx, byte isPaused);
 
@@ -290,5 +343,5 @@ interface FencelockLibrary extends Library {
 
     int fl_election_close_async(Pointer election, OnDone done, long ctx);
 
-    int fl_election_observe_async(Pointer client, String name, OnLeader onLeader, OnDone done, long ctx, ErrorInfo error);
+    int fl_observe_leader_async(Pointer client, String name, OnLeader onLeader, OnDone done, long ctx, ErrorInfo error);
 }

@@ -24,13 +24,13 @@ public record History(List<Hold> holds, boolean more, Duration completeFor, Dura
      * @param by       the operator who ended it, with {@code reason}
      */
     public record Hold(String client, String identity, long token, Mode mode, Duration heldFor, Duration endedAgo,
-                       String cause, String by, String reason) {}
+                       String cause, String by, String reason, String value) {}
 
     static History of(NativeHistory history) {
         return new History(
             copy(PastHold.class, history.holds, history.n_holds).stream()
                 .map(h -> new Hold(h.client, h.identity, h.token, Mode.of(h.mode), Duration.ofMillis(h.held_for_ms),
-                    Duration.ofMillis(h.ended_ago_ms), h.cause, h.by, h.reason)).toList(),
+                    Duration.ofMillis(h.ended_ago_ms), h.cause, h.by, h.reason, h.value)).toList(),
             history.more != 0, Duration.ofMillis(history.complete_for_ms),
             Duration.ofMillis(history.losses_complete_for_ms));
     }

@@ -1,40 +1,78 @@
 package dev.fencelock;
 
+import static dev.fencelock.Arguments.milliseconds;
 import static dev.fencelock.Arguments.required;
 import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.copyEach;
 
 import com.sun.jna.Pointer;
+import dev.fencelock.FencelockLibrary.SetMember;
+import java.lang.ref.Cleaner;
+import java.lang.ref.Reference;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 
 /**
  * A lock that this process holds, made by {@link Client#acquire}. Holding a lock is never proof that you still hold it:
  * pass the token to every write, and let the store refuse lower tokens.
  */
 public final class Lock implements AutoCloseable {
+    /** The slot of a name that is not counted, and of any name with servers of release 0.1.0. */
+    public static final int NO_SLOT = -1;
+    /** A lease often ends without a release by its object. */
+    private static final Cleaner DROPPED_LEASES = Cleaner.create();
+
     private final LockRequest request;
     private final long token;
     private final long fastToken;
+    private final List<Member> members;
+    private final int slot;
+    private final String leaseId;
     private final Handle handle;
+    /** The owner and the running extensions: the last one closes the handle. */
+    private final AtomicInteger users = new AtomicInteger(1);
     private final AtomicBoolean isClosed = new AtomicBoolean();
 
     Lock(LockRequest request, Pointer lock) {
         this.request = request;
         token = C.fl_lock_token(lock);
         fastToken = C.fl_lock_fast_token(lock);
+        members = copyEach(SetMember.class, i -> C.fl_lock_member(lock, i)).map(Member::of).toList();
+        slot = C.fl_lock_slot(lock);
+        leaseId = C.fl_lock_lease_id(lock);
         handle = new Handle(lock, C::fl_lock_free);
+        if (!leaseId.isEmpty())
+            DROPPED_LEASES.register(this, handle::close);
     }
 
-    /** The name that was locked. */
+    /** The name that was locked. Of a set: the one that was given first. */
     public String name() {
         return request.name;
     }
 
+    /** Of {@link #name}. */
     public Mode mode() {
-        return request.mode;
+        return members.stream().filter(member -> member.name().equals(name())).findAny().orElse(members.get(0)).mode();
+    }
+
+    /** All names, in byte order. */
+    public List<Member> members() {
+        return members;
+    }
+
+    /** Which permit of a counted lock this is, from 0: no other holder has the same. Else {@link #NO_SLOT}. */
+    public int slot() {
+        return slot;
+    }
+
+    /** For {@link LockOptions#leaseId} in another process. Empty if the lock is not a lease. */
+    public String leaseId() {
+        return leaseId;
     }
 
     /** A cluster without Redis grants a strict lock in place of a fast one. */
@@ -57,7 +95,9 @@ public final class Lock implements AutoCloseable {
 
     /** The rest of the lease if no further heartbeat is acknowledged; zero: lost or released. */
     public Duration remaining() {
-        return Duration.ofMillis(handle.use(C::fl_lock_remaining_ms));
+        long ms = handle.use(C::fl_lock_remaining_ms);
+        Reference.reachabilityFence(this);
+        return Duration.ofMillis(ms);
     }
 
     /** Whether the lease lasts for longer than {@code need}. Sends nothing. */
@@ -90,9 +130,19 @@ public final class Lock implements AutoCloseable {
         handle.run(C::fl_lock_progress);
     }
 
+    /** Makes a lease last for at least this time from now; never shortens it. Throws LockLost if it has ended. */
+    public void extend(Duration lease) {
+        finishExtension(startExtension(lease).failure());
+    }
+
+    /** {@link #extend} for event loops. */
+    public CompletableFuture<Void> extendAsync(Duration lease) {
+        return startExtension(lease).finishAsync(this::finishExtension);
+    }
+
     /**
      * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. If the cluster does
-     * not answer, the release is retried in the background.
+     * not answer, the release is retried in the background; a lease throws instead, and you can call this again.
      */
     @Override
     public void close() {
@@ -104,24 +154,47 @@ public final class Lock implements AutoCloseable {
     public CompletableFuture<Void> closeAsync() {
         if (isClosed.getAndSet(true))
             return CompletableFuture.completedFuture(null);
-        return startRelease().<Void>handleAsync((result, failure) -> {
-            finishRelease(failure);
-            return null;
-        }).copy(); // cancelling the copy does not skip the step above
+        return startRelease().finishAsync(this::finishRelease);
     }
 
-    /** Releases the lock in the background, if it is still held. */
+    /** Releases the lock in the background, if it is still held and is not a lease. */
     void free() {
-        handle.close();
+        leave();
         request.forget();
+    }
+
+    private void leave() {
+        if (users.decrementAndGet() == 0)
+            handle.close();
+    }
+
+    private Call startExtension(Duration lease) {
+        int ms = milliseconds(lease, "lease");
+        users.incrementAndGet();
+        return handle.use(lock -> new Call().start((number, error) -> {
+            if (isClosed.get())
+                throw new LockLost(name() + " is released");
+            return C.fl_extend_async(lock, ms, Call.DONE, number, error);
+        }));
+    }
+
+    private void finishExtension(RuntimeException failure) {
+        Loss loss = loss().orElse(null);
+        leave();
+        if (failure != null)
+            throw loss != null ? lost(loss) : failure;
     }
 
     private Call startRelease() {
         return handle.use(lock -> new Call().start((number, error) -> C.fl_release_async(lock, Call.RELEASED, number)));
     }
 
-    private void finishRelease(Throwable failure) {
+    private void finishRelease(RuntimeException failure) {
         Loss loss = loss().orElse(null);
+        if (!leaseId.isEmpty() && failure != null && !(failure instanceof LockLost)) {
+            isClosed.set(false);
+            throw failure;
+        }
         free();
         if (loss == null && failure instanceof LockLost lost)
             throw lost;

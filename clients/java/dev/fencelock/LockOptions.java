@@ -1,7 +1,9 @@
 package dev.fencelock;
 
 import static dev.fencelock.Arguments.milliseconds;
+import static dev.fencelock.Arguments.optionalText;
 import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.text;
 import static dev.fencelock.Arguments.waitMilliseconds;
 
 import dev.fencelock.FencelockLibrary.AcquireOptions;
@@ -10,11 +12,15 @@ import java.util.function.Consumer;
 
 /** What kind of lock to acquire: {@code new LockOptions().shared()}. By default exclusive. */
 public final class LockOptions {
-    Mode mode = Mode.EXCLUSIVE;
+    private Mode mode = Mode.EXCLUSIVE;
     private int permits;
     private boolean isFast;
     private Duration maxHold = Duration.ZERO;
     private Duration minHold = Duration.ZERO;
+    private String value;
+    private int leaseMs;
+    private String leaseId;
+    private boolean isNewestOnly;
     Consumer<String> onLost;
     Consumer<Loss> onLoss;
     Consumer<Lock> onWaiter;
@@ -44,9 +50,40 @@ public final class LockOptions {
         return this;
     }
 
-    /** Nobody else can acquire the name for this time after the grant; at most ten minutes. */
+    /** Nobody else can acquire the name for this time after the grant; at most 30 days. */
     public LockOptions minHold(Duration minHold) {
         this.minHold = minHold;
+        return this;
+    }
+
+    /** Up to 1,024 bytes of text that others see with the hold. */
+    public LockOptions value(String value) {
+        this.value = optionalText(value, "value");
+        return this;
+    }
+
+    /**
+     * Holds the lock for this time without heartbeats, 1 second to 30 days. It outlasts the client and the process, until
+     * {@link Lock#close}.
+     */
+    public LockOptions lease(Duration lease) {
+        int ms = milliseconds(lease, "lease");
+        leaseMs = ms != 0 ? ms : 1; // the library refuses 1, but reads 0 as no lease
+        return this;
+    }
+
+    /**
+     * Alone: acquires nothing, but returns that existing lease, or throws LockLost. With {@link #lease}: an ID from
+     * {@link Client#newLeaseId}, so that another process can repeat the call.
+     */
+    public LockOptions leaseId(String leaseId) {
+        this.leaseId = text(leaseId, "leaseId");
+        return this;
+    }
+
+    /** Earlier waits with this option throw {@link Superseded}. */
+    public LockOptions newestOnly() {
+        isNewestOnly = true;
         return this;
     }
 
@@ -68,6 +105,10 @@ public final class LockOptions {
         return this;
     }
 
+    Member member(String name) {
+        return new Member(name, mode, permits, Lock.NO_SLOT);
+    }
+
     AcquireOptions toNative(Duration wait) {
         var options = new AcquireOptions();
         options.mode = mode.ordinal() + 1;
@@ -76,6 +117,10 @@ public final class LockOptions {
         options.max_hold_ms = milliseconds(maxHold, "maxHold");
         options.tier = isFast ? 1 : 0;
         options.min_hold_ms = milliseconds(minHold, "minHold");
+        options.value = value;
+        options.lease_ms = leaseMs;
+        options.lease_id = leaseId;
+        options.newest_only = (byte) (isNewestOnly ? 1 : 0);
         return options;
     }
 }

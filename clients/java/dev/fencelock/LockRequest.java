@@ -11,6 +11,7 @@ import dev.fencelock.FencelockLibrary.OnLost;
 import dev.fencelock.FencelockLibrary.OnWaitError;
 import dev.fencelock.FencelockLibrary.OnWaiter;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -29,9 +30,9 @@ final class LockRequest {
         request -> Listeners.warn("still waiting for " + request.name + ": " + FencelockException.at(error).getMessage())));
 
     final String name;
-    final Mode mode;
     final AtomicReference<Loss> loss = new AtomicReference<>();
     private final Client client;
+    private final boolean hasGivenLeaseId;
     private final Thread requester = Thread.currentThread();
     private final Consumer<String> onLost;
     private final Consumer<Loss> onLoss;
@@ -41,10 +42,18 @@ final class LockRequest {
     private volatile boolean isAwaited;
 
     LockRequest(Client client, String name, Duration wait, LockOptions options) {
+        this(client, name, List.of(), wait, options);
+    }
+
+    LockRequest(Client client, List<Member> set, Duration wait, LockOptions options) {
+        this(client, set.get(0).name(), set, wait, options);
+    }
+
+    private LockRequest(Client client, String name, List<Member> set, Duration wait, LockOptions options) {
         this.client = client;
         this.name = text(name, "name");
         AcquireOptions request = required(options, "options").toNative(wait);
-        mode = options.mode;
+        hasGivenLeaseId = request.lease_id != null;
         onLost = options.onLost;
         onLoss = options.onLoss;
         onWaiter = options.onWaiter;
@@ -53,7 +62,14 @@ final class LockRequest {
         request.on_wait_error = WAIT_FAILED;
         request.ctx = call.number;
         requests.put(call.number, this);
-        client.start(call, (c, number, error) -> C.fl_acquire_async(c, name, request, Call.DONE, number, error));
+        client.start(call, (c, number, error) -> set.isEmpty()
+            ? C.fl_acquire_async(c, name, request, Call.DONE, number, error)
+            : C.fl_acquire_all_async(c, Member.toNative(set), set.size(), request, Call.DONE, number, error));
+    }
+
+    /** A closing client does not report its leases as lost. */
+    static void forgetAll(Client client) {
+        requests.values().removeIf(request -> request.client == client);
     }
 
     /** Empty if the lock was released at this moment. */
@@ -69,7 +85,7 @@ final class LockRequest {
             return lock;
         } catch (InterruptedException e) {
             cancel();
-            call.thenAccept(C::fl_lock_free); // granted at this moment
+            call.thenAccept(pointer -> abandon(new Lock(this, pointer))); // granted at this moment
             throw e;
         } catch (ExecutionException e) {
             forget();
@@ -91,7 +107,7 @@ final class LockRequest {
             var lock = new Lock(this, pointer);
             granted.complete(lock);
             if (!answer.complete(lock))
-                lock.free();
+                abandon(lock);
         });
         return answer;
     }
@@ -109,6 +125,14 @@ final class LockRequest {
     private void cancel() {
         forget();
         client.cancel(call);
+    }
+
+    /** Under a lease ID that the caller gave, another process may be working. */
+    private void abandon(Lock lock) {
+        if (hasGivenLeaseId)
+            lock.free();
+        else
+            lock.closeAsync();
     }
 
     private void lost(Pointer lock, Loss loss) {

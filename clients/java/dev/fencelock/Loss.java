@@ -14,7 +14,7 @@ public record Loss(Cause cause, String by, String reason) implements Serializabl
     /** FL_LOST_* of fencelock.h, which explains them, in the same order. */
     public enum Cause {
         LEASE, EXPIRED, SESSION_END, FORCE_RELEASE, SESSION_UNKNOWN, NO_PROGRESS, SECOND_HOLDER, STRICT_ONLY, CREDENTIAL,
-        CLOSED, CLIENT_CLOSED
+        CLOSED, CLIENT_CLOSED, FORKED, LEASE_ENDED
     }
 
     static Loss of(int cause, String by, String reason) {

@@ -26,8 +26,7 @@ public final class Watch<T> implements AutoCloseable {
     private static final Map<Long, Watch<Leader>> observers = new ConcurrentHashMap<>();
     private static final OnEvent onEvent = onDaemonThread((number, event) ->
         watches.get(number).add(WatchEvent.of(copy(NativeWatchEvent.class, event, 1).get(0))));
-    private static final OnLeader onLeader = onDaemonThread((number, client, token) ->
-        observers.get(number).add(new Leader(client == null ? "" : client.getString(0, "UTF-8"), token)));
+    private static final OnLeader onLeader = onDaemonThread((number, leader) -> observers.get(number).add(Leader.at(leader)));
 
     private final Client client;
     private final Call call = new Call();
@@ -53,7 +52,7 @@ public final class Watch<T> implements AutoCloseable {
 
     static Watch<Leader> ofLeaders(Client client, String name) {
         return new Watch<>(client, observers, (c, number, error) ->
-            C.fl_election_observe_async(c, name, onLeader, Call.DONE, number, error));
+            C.fl_observe_leader_async(c, name, onLeader, Call.DONE, number, error));
     }
 
     /**

@@ -8,6 +8,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
@@ -102,7 +103,9 @@ public class Player {
             "counted", new LockOptions().permits(2), "fast", new LockOptions().fast());
         Client client = clients.computeIfAbsent(key, unused -> new Client(
             new ClientOptions().ttl(Duration.ofMinutes(10)).timeout(Duration.ofMinutes(1))));
-        locks.put(key, client.acquire(name, Duration.ofMinutes(1), options.get(mode)));
+        var set = List.of(Member.exclusive(name + "/written"), Member.shared(name + "/read"));
+        locks.put(key, mode.equals("set") ? client.acquireSet(set, Duration.ofMinutes(1), new LockOptions())
+            : client.acquire(name, Duration.ofMinutes(1), options.get(mode)));
         return String.valueOf(locks.get(key).token());
     }
 

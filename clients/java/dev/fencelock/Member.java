@@ -1,0 +1,46 @@
+package dev.fencelock;
+
+import static dev.fencelock.Arguments.required;
+import static dev.fencelock.Arguments.text;
+
+import dev.fencelock.FencelockLibrary.SetMember;
+import java.util.List;
+
+/**
+ * One name of a lock, for {@link Client#acquireSet} and in {@link Lock#members}.
+ *
+ * @param permits of a counted name
+ * @param slot    once a counted name is granted; else {@link Lock#NO_SLOT}
+ */
+public record Member(String name, Mode mode, int permits, int slot) {
+    public Member {
+        text(name, "name");
+        required(mode, "mode");
+    }
+
+    public static Member exclusive(String name) {
+        return new Member(name, Mode.EXCLUSIVE, 0, Lock.NO_SLOT);
+    }
+
+    public static Member shared(String name) {
+        return new Member(name, Mode.SHARED, 0, Lock.NO_SLOT);
+    }
+
+    public static Member counted(String name, int permits) {
+        return new Member(name, Mode.COUNTED, permits, Lock.NO_SLOT);
+    }
+
+    static Member of(SetMember member) {
+        return new Member(member.name, Mode.of(member.mode), member.limit, member.slot);
+    }
+
+    static SetMember[] toNative(List<Member> members) {
+        var array = (SetMember[]) new SetMember().toArray(members.size());
+        for (int i = 0; i < array.length; i++) {
+            array[i].name = members.get(i).name;
+            array[i].mode = members.get(i).mode.ordinal() + 1;
+            array[i].limit = members.get(i).permits;
+        }
+        return array;
+    }
+}
