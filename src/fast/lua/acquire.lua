@@ -3,10 +3,7 @@ local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
 local since = string.format('%.0f', now_ms)
 local few_prefixes = redis.call('ZRANGEBYSCORE', KEYS[2], since, '+inf', 'LIMIT', '0', '32')
--- A token is the microseconds since 1970, or the last token + 1. A plain counter could issue a token
--- twice after a failover lost its last value (C44).
-local next_token = math.max(tonumber(redis.call('GET', KEYS[1]) or 0) + 1, now_us)
-local last_token
+local next_token, last_token
 
 -- Of a long list, asks only for the beginnings of this name: a prefix has at most 64 bytes.
 local function strict_prefixes(name)
@@ -53,6 +50,14 @@ local function acquire(key, owner, request, ttl_ms, client, name)
             return {3}
         end
     end
+    -- Waiters poll alone, and usually in vain. In a batch, most locks are free.
+    local value = #KEYS == 3 and redis.call('GET', key)
+    if value then
+        return answer_held(key, value, owner, request, ttl_ms)
+    end
+    -- Microseconds since 1970, or the last token + 1. A plain counter could issue a token twice after
+    -- a failover lost its last value (C44).
+    next_token = next_token or math.max(tonumber(redis.call('GET', KEYS[1]) or 0) + 1, now_us)
     local token = string.format('%.0f', next_token)
     local ours = '1 ' .. owner .. ' ' .. request .. ' ' .. token .. ' ' .. ttl_ms .. ' ' .. since .. ' ' .. client
     local result = redis.pcall('SET', key, ours, 'NX', 'PX', ttl_ms)
@@ -61,7 +66,7 @@ local function acquire(key, owner, request, ttl_ms, client, name)
         return {1, next_token - 1}
     end
     -- A full server refuses SET also for a lock that is held.
-    local value = redis.pcall('GET', key)
+    value = redis.pcall('GET', key)
     if type(value) ~= 'string' then
         return result or value
     end
