@@ -80,7 +80,7 @@ class Options(Programs):
                             ("peer = 1=b:2", "ID twice"), ("peer_names = 1=a 1=b", "ID twice"),
                             (" rule = x", "--rules"), (" rules x", "KEY = VALUE"), ('zone = "a', "not closed"),
                             ("tls_client_certs = Require", "need TLS"), ("tls_client_ca = x", "need TLS"),
-                            ("redis = a\nredis_server_name = b", "need TLS"), ("listen = a.example", "IP address")):
+                            ("redis_server_name = b\nredis = a", "need TLS"), ("listen = a.example", "IP address")):
             said = self.check(NODE + line, code=64).stderr
             self.assertIn(cause, said)
             self.assertRegex(said, "line 4 of conf|conf[:,] line 4")
