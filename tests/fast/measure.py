@@ -2,6 +2,7 @@
 
     /usr/bin/python3 tests/fast/measure.py    # FENCELOCK_REDIS_SERVER=valkey-server for Valkey
 """
+import contextlib
 import json
 import os
 import signal
@@ -32,8 +33,9 @@ def compare_latency():
 def time_next_grant(what, actor, replica):
     actor.tell("acquire L 60000")
     give_up = time.monotonic() + 60
-    while replica("ROLE")[0] != "master" and time.monotonic() < give_up:
-        time.sleep(0.005)
+    with contextlib.suppress(EOFError, ConnectionError):  # Sentinel ends all connections with the promotion
+        while replica("ROLE")[0] != "master" and time.monotonic() < give_up:
+            time.sleep(0.005)
     promoted = time.monotonic()
     actor.hear("L", "granted")
     print(f"{what}: granted {time.monotonic() - promoted:.2f} s after the promotion")
