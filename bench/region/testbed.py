@@ -15,7 +15,7 @@ from cluster import BIN, cpu_seconds, free_ports, wait_for
 BUILD = Path(BIN).resolve().parent
 NODES = 5
 IDENTITIES = [f"service-{i:03}" for i in range(150)]
-CONNECTING_AT_ONCE = 32
+CONNECTING_AT_ONCE = 6  # on a busy machine, more TLS handshakes would time out
 METRICS_AGE_S = 0.3  # a node publishes its figures five times a second
 
 Figures = dict[str, float]

@@ -25,7 +25,7 @@
 #define DESCRIPTORS_EACH  10
 #define DESCRIPTORS_SPARE 32
 /* More handshakes at once would time out on a small machine. */
-#define CONNECTING_MAX 64
+#define CONNECTING_MAX 16
 #define READY_MAX      256
 #define WARMUP_NS      UINT64_C(1000000000)
 /* Limits memory if the cluster is slower than --rate. */
