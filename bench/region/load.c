@@ -29,6 +29,8 @@
 
 /* An open loop starts an acquire up to this late, which counts as latency. */
 #define TICK_NS 250000
+/* Further acquires wait here, which also counts. At an overloaded server they would time out. */
+#define OPEN_IN_FLIGHT_MAX 512
 /* To fill a cluster quickly, an instance sends this many acquires at once. */
 #define HOLD_BURST     64
 #define IDENTITIES_MAX 1000u
@@ -109,12 +111,13 @@ static void end_run(uint64_t now_us)
 static void advance(struct fl_turn_hook *hook)
 {
     uint64_t now_us = fl_monotonic_us();
+    uint64_t in_flight_max = run.is_open ? OPEN_IN_FLIGHT_MAX : run.pace;
 
     (void)hook;
     while (run.n_started < run.n_locks) {
         uint64_t due_us = run.is_open ? run.start_us + run.n_started * 1000000 / run.pace : now_us;
 
-        if (run.is_open ? due_us > now_us : run.n_started - run.n_ended >= run.pace)
+        if (due_us > now_us || run.n_started - run.n_ended >= in_flight_max)
             return;
         start_lock(due_us);
     }

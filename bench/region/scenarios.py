@@ -61,9 +61,9 @@ def play_region(options: Namespace, instances: int, round_trip_us: int = 0) -> N
         if options.held:
             run_together((sessions, "hold", options.held, 4096))
         strict = open_loop(options, sessions, STRICT_RATE)
+        measure(options, {"strict alone": strict})
         fast = open_loop(options, Load(Redis(bed, instances), instances), FAST_RATE)
-        measure(options, {"strict alone": strict}, {"fast alone": fast},
-                {"together: strict": strict, "together: fast": fast})
+        measure(options, {"fast alone": fast}, {"together: strict": strict, "together: fast": fast})
 
 
 def region(options: Namespace) -> None:
