@@ -7,6 +7,8 @@
 /* Reconnects soon after the first failure, which may be a restart, then with a random backoff. */
 #define BACKOFF_MS_FIRST 50
 #define BACKOFF_MS_MAX   1000
+/* A Sentinel needs up to a second to see its promotion, and reports it even later. */
+#define SENTINEL_BACKOFF_MS_MAX 500
 /* Response timeout: a part of the ttl, so that a renewal has time for another attempt. Doubles with
  * each failure, because immediate reconnects would slow down a busy server further. */
 #define RESPONSE_TIMEOUT_PART   3
@@ -30,11 +32,12 @@ static bool is_wanted(const struct fl_tier *tier, const struct fl_tier_shard *sh
 
 static uint64_t backoff_ms(struct fl_tier *tier, unsigned failures)
 {
+    bool has_sentinels = tier->shards->all[0].address == NULL;
     uint64_t most = BACKOFF_MS_FIRST;
 
     while (failures-- > 0 && most < BACKOFF_MS_MAX)
         most *= 2;
-    most = min_u64(most, BACKOFF_MS_MAX);
+    most = min_u64(most, has_sentinels ? SENTINEL_BACKOFF_MS_MAX : BACKOFF_MS_MAX);
     return fl_random_between(&tier->random, most / 2, most);
 }
 
