@@ -339,8 +339,9 @@ struct fl_acquire_options {
      * with this ID and name, or FL_E_LOST. */
     const char *lease_id;
     /* 1,000 to 30 days: holds the lock for this time without heartbeats. Only fl_release() ends it
-     * earlier: it outlasts fl_lock_free(), the client and the process. on_lost reports the
-     * deadline; only fl_extend() and fl_release() notice that somebody else has ended the lease. */
+     * earlier: it outlasts fl_lock_free(), the client and the process. on_lost reports the deadline
+     * while the client is open. Only fl_extend() and fl_release() notice that somebody else has
+     * ended the lease. */
     uint32_t lease_ms;
     /* Ends the name's earlier waits that have this option with FL_E_SUPERSEDED. Such a wait never
      * joins a queue twice: it lasts at most a day, and fails if its session ends or its name moves.

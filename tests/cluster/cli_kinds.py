@@ -127,6 +127,20 @@ class Kinds(unittest.TestCase):
         self.tool("release", self.file)
         self.assertEqual((old.returncode, new.communicate(timeout=PATIENCE)[0]), (75, "ran\n"))
 
+    def test_a_wait_follows_its_name_unless_it_is_for_the_newest_only(self):
+        self.name = "moving/deploy"
+        self.tool("placement", "move", "moving/", "c2")
+        self.lease()
+        waits = [self.start("acquire", self.name, "--lease", "1h", "--wait", "1h", "--hold-session", self.dir / "b"),
+                 self.start("run", self.name, "--wait", "1h", "--ttl", "2m", "--newest-only", "--", "true")]
+        self.await_waiters(2)
+        self.tool("placement", "move", "moving/", "c1")
+        sync = self.start("placement", "sync", "--wait", "1m")
+        table = f"http://{self.cluster.nodes['c2', 1]['http']}/v1/LockService/GetPlacement"
+        wait_for(lambda: rb"\nnext " in subprocess.check_output(["curl", "-sS", table]), "the move at the old home")
+        self.tool("release", self.file)
+        self.assertEqual([process.wait(PATIENCE) for process in (*waits, sync)], [0, 70, 0])
+
     def test_an_operator_sees_and_ends_a_minimum_hold(self):
         self.tool("run", self.name, "--at-least", "2d", "--client-name", "cron-1", "--", "true")
         self.tool("run", self.name, "--", "true", code=75, saying="by the minimum hold of cron-1")
