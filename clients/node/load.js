@@ -4,19 +4,40 @@ const fs = require("node:fs");
 const { createRequire } = require("node:module");
 const path = require("node:path");
 
-/** @returns {[typeof import("koffi"), string]} koffi, and the path of libfencelock */
+/** @returns {[typeof import("koffi"), string]} koffi, and the directory of the package */
 function locate() {
-  const file = path.join(__dirname, "libfencelock.so");
-  if (fs.existsSync(file)) return [require("koffi"), file];
+  const has = (/** @type {string} */ file) => fs.existsSync(path.join(__dirname, file));
+  if (has("libfencelock.so") || has("platforms/linux-x64/libfencelock.so")) return [require("koffi"), __dirname];
   try {
-    const installed = createRequire(path.resolve(file)).resolve("fencelock/libfencelock.so");
-    return [createRequire(installed)("koffi"), installed];
+    const installed = createRequire(path.resolve(__dirname, "load.js")).resolve("fencelock/load.js");
+    return [createRequire(installed)("koffi"), path.dirname(installed)];
   } catch (cause) {
     throw new Error(`cannot find Fencelock's native library from ${__dirname}: a bundle cannot contain it. ` +
       'Mark "fencelock" as external in the bundler, and install the package where the bundle runs', { cause });
   }
 }
 
-const [koffi, file] = locate();
+const [koffi, directory] = locate();
+const host = koffi.load(null);
 
-module.exports = { koffi, library: koffi.load(file), host: koffi.load(null) };
+function hasGlibc() {
+  try {
+    host.func("const char *gnu_get_libc_version()");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A package has the library of the machine that built it, or one for each platform. */
+function libraryFile() {
+  const platforms = path.join(directory, "platforms");
+  if (!fs.existsSync(platforms)) return path.join(directory, "libfencelock.so");
+  const platform = `${process.platform}-${process.arch}${process.platform === "linux" && !hasGlibc() ? "-musl" : ""}`;
+  const present = fs.readdirSync(platforms);
+  if (!present.includes(platform))
+    throw new Error(`Fencelock has no native library for ${platform}, only for ${present.join(", ")}`);
+  return path.join(platforms, platform, process.platform === "darwin" ? "libfencelock.dylib" : "libfencelock.so");
+}
+
+module.exports = { koffi, library: koffi.load(libraryFile()), host };

@@ -9,7 +9,7 @@ const { notify } = require("./notices");
 const { errorAt, errorOf } = require("./values");
 
 const STATES = ["idle", "connected", "disconnected", "closed"];
-const F_DUPFD_CLOEXEC = 1030;
+const F_DUPFD_CLOEXEC = process.platform === "darwin" ? 67 : 1030;
 const fcntl = host.func("int fcntl(int, int, ...)");
 
 // Heartbeats would keep the locks of a worker thread that has ended. The hook is native, because no JavaScript runs after

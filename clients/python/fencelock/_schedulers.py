@@ -66,7 +66,9 @@ class _Eventlet(_Green):
         super().__init__("eventlet", hub)
         self._jobs: Deque[Job] = deque()
         self._os = import_module("eventlet.patcher").original("os")
-        self._readable, self._writable = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        self._readable, self._writable = os.pipe()  # macOS has no pipe2()
+        os.set_blocking(self._readable, False)
+        os.set_blocking(self._writable, False)
         self._pid = os.getpid()
         self._listener = hub.add(hub.READ, self._readable, self._run_jobs, lambda *_: None, lambda: None)
 

@@ -4,6 +4,8 @@ import com.sun.jna.Callback;
 import com.sun.jna.CallbackThreadInitializer;
 import com.sun.jna.Library;
 import com.sun.jna.Native;
+import com.sun.jna.NativeLibrary;
+import com.sun.jna.Platform;
 import com.sun.jna.Pointer;
 import com.sun.jna.Structure;
 import com.sun.jna.Structure.FieldOrder;
@@ -29,13 +31,28 @@ interface FencelockLibrary extends Library {
 
     private static FencelockLibrary load() {
         try {
-            File file = Native.extractFromResourcePath("fencelock", FencelockLibrary.class.getClassLoader());
+            File file = Native.extractFromResourcePath(resource(), FencelockLibrary.class.getClassLoader());
             var library = Native.load(file.getPath(), FencelockLibrary.class, Map.of(OPTION_STRING_ENCODING, "UTF-8"));
             if (file.getName().endsWith(".tmp"))
                 file.delete(); // the copy from the jar: a killed JVM would leave it
             return library;
         } catch (IOException e) {
             throw new UncheckedIOException(e);
+        }
+    }
+
+    /** JNA chooses by system and processor, but does not know musl. */
+    private static String resource() {
+        String musl = "/" + Platform.RESOURCE_PREFIX + "-musl/libfencelock.so";
+        return FencelockLibrary.class.getResource(musl) == null || hasGlibc() ? "fencelock" : musl;
+    }
+
+    private static boolean hasGlibc() {
+        try {
+            NativeLibrary.getProcess().getFunction("gnu_get_libc_version");
+            return true;
+        } catch (UnsatisfiedLinkError e) {
+            return false;
         }
     }
 
