@@ -1,16 +1,18 @@
 """Generates the manual pages from the output of --help.
-Usage: make_pages.py TOOL DAEMON VERSION OUT_DIR"""
+Usage: make_pages.py TOOL DAEMON VERSION OUT_DIR
+FENCELOCK_EMULATOR is the program that runs them, if they are for another processor."""
 import os
 import re
 import subprocess
 import sys
 
 TOOL, DAEMON, VERSION, OUT = sys.argv[1:5]
+EMULATOR = os.environ.get("FENCELOCK_EMULATOR", "").split()
 OPTION = re.compile(r"^  (--\S+(?: \S+)?)\s{2,}(\S.*)$")
 
 
 def output_of(*command):
-    return subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
+    return subprocess.run([*EMULATOR, *command], check=True, capture_output=True, text=True).stdout.splitlines()
 
 
 def roff(text):
