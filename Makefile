@@ -3,7 +3,7 @@ BUILD := build
 CLIENTS := python node go java
 DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 
-.PHONY: build deps run test test-all browser-test demo lint format bench scale sim soak fuzz torture compare clients packages release-check clean
+.PHONY: build deps run test test-all browser-test demo lint format bench scale sim soak fuzz torture compare clients dist packages release-check clean
 
 # `make clients` may have configured the directory without the programs.
 build: deps $(BUILD)/build.ninja
@@ -41,16 +41,22 @@ clients:
 	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD) -Dtests=false -Dprograms=false
 	@ninja -C $(BUILD) $(CLIENTS:%=clients/%/package)
 
-# In build/packages: the Helm chart, and Debian packages of the last commit for this release of Debian or Ubuntu.
-packages:
-	@scripts/install-deps packages
-	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
-	@scripts/packages
+# In build/dist: static programs for any Linux, and the library and its packages for each platform (docs/install.md).
+dist:
+	@scripts/install-deps dist
+	@packaging/dist/build $(BUILD)
 
-# What must hold before a release, after `make test-all` (as root; docs/versions.md).
+# In build/packages: the Helm chart, and Debian packages of the last commit for this release of Debian or Ubuntu
+# (ARCH=arm64: cross-built).
+packages:
+	@scripts/install-deps packages $(ARCH)
+	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
+	@scripts/packages $(ARCH)
+
+# What must hold before a release, after `make test-all` (as root; docs/versions.md). CHECKS: only these.
 release-check:
 	@scripts/install-deps release
-	@scripts/release-check
+	@scripts/release-check $(CHECKS)
 
 # The paused holder, end to end (ARGS=--no-fence, ARGS="--store postgres").
 demo: build

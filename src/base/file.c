@@ -21,14 +21,16 @@ static int read_all(int fd, size_t bytes_max, struct fl_buf *content)
 
     if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && (uint64_t)file.st_size > bytes_max)
         return EFBIG;
-    while ((n = TEMP_FAILURE_RETRY(read(fd, part, sizeof part))) > 0) {
+    while ((n = read(fd, part, sizeof part)) != 0) {
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n < 0)
+            return errno;
         if (content->len + (size_t)n > bytes_max)
             return EFBIG;
         if (fl_buf_try_put(content, part, (size_t)n) < 0)
             return ENOMEM;
     }
-    if (n < 0)
-        return errno;
     if (fl_buf_try_put(content, "", 1) < 0)
         return ENOMEM;
     content->len--;

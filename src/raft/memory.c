@@ -95,12 +95,12 @@ static uint64_t left_of_groups(void)
 
 static uint64_t reusable_bytes(void)
 {
-#if defined(__GLIBC__) && __GLIBC_MINOR__ >= 33
+#if defined(HAVE_MALLINFO2) || (defined(__GLIBC__) && __GLIBC_MINOR__ >= 33)
     return mallinfo2().fordblks;
 #elif defined(__GLIBC__)
     return (unsigned)mallinfo().fordblks;
 #else
-    return 0; /* musl returns freed memory to the kernel */
+    return 0; /* musl does not say; it returns most freed memory to the kernel */
 #endif
 }
 

@@ -1,0 +1,108 @@
+"""Compiles with zig what Meson would compile with the machine's compiler. Meson cannot drive zig's linker."""
+import json
+import os
+import shlex
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from targets import HERE, INSIDE_LIBRARY, INSIDE_PROGRAMS, TOP, Target
+
+LIBRARY = "src/client/libfencelock.so.1.0.0"
+PROGRAMS = ["bin/fencelock", "bin/fencelockd"]
+COMPILE = ["-O2", "-g0", "-UNDEBUG", "-fPIC", "-fvisibility=hidden", "-ffunction-sections", "-fdata-sections",
+           "-fstack-protector-strong"]
+COMPAT = {
+    "musl": [],
+    "glibc": [f"-I{HERE}/compat/glibc"],
+    "macos": [f"-I{HERE}/compat/macos", "-include", "linux_api.h"],
+}
+EXPORTS = TOP / "src/client/fencelock.map"
+LINK_ELF = ["-shared", "-s", "-Wl,--gc-sections,-z,defs,-z,nodelete,-soname,libfencelock.so.1",
+            f"-Wl,--version-script,{EXPORTS}"]
+LINK_MACOS = ["-shared", "-s", "-Wl,-dead_strip,-install_name,@rpath/libfencelock.dylib"]
+# musl gives each thread this stack, else 128 KiB.
+LINK_PROGRAM = ["-static", "-pie", "-s", "-Wl,--gc-sections,-z,stack-size=8388608"]
+RULES = """
+rule compile
+  command = $zig $flags -MD -MF $out.d -c $in -o $out
+  depfile = $out.d
+  deps = gcc
+  description = $out
+rule link
+  command = $zig $flags $in $archives -o $out
+  description = $out
+"""
+
+
+def lines(*command: str | Path) -> list[str]:
+    return subprocess.check_output(command, text=True).splitlines()
+
+
+def variable(name: str, words: list[str]) -> str:
+    return f"{name} = {shlex.join(words).replace('$', '$$')}"
+
+
+class Build:
+    """A build directory of Meson. It gives the sources and their options; each target gets a folder in it."""
+
+    def __init__(self, directory: Path, sources: Path) -> None:
+        self.directory, self.sources = directory, sources
+        if not (directory / "build.ninja").exists():
+            lines("meson", "setup", "-Dtests=false", "--prefix=/usr/local", directory, TOP)
+        self.ninja("--quiet", "build.ninja")
+        entries = json.loads((directory / "compile_commands.json").read_text())
+        # An absolute path is a library's source on this machine.
+        self.entries = {entry["output"]: entry for entry in entries if not os.path.isabs(entry["file"])}
+        self.ninja("--quiet", *(file for file in self.inputs(LIBRARY, *PROGRAMS) if file.endswith((".c", ".h"))))
+        self.version: str = json.loads((directory / "meson-info/intro-projectinfo.json").read_text())["version"]
+
+    def ninja(self, *arguments: str) -> None:
+        jobs = os.environ.get("JOBS", len(os.sched_getaffinity(0)))
+        subprocess.check_call(["ninja", f"-j{jobs}", *arguments], cwd=self.directory)
+
+    def inputs(self, *products: str) -> list[str]:
+        return lines("ninja", "-C", self.directory, "-t", "inputs", *products)
+
+    def objects(self, *products: str) -> list[str]:
+        return [file for file in self.inputs(*products) if file in self.entries]
+
+    def installed(self) -> dict[str, Path]:
+        """What `meson install` copies, by its path below the prefix."""
+        files = json.loads((self.directory / "meson-info/intro-installed.json").read_text())
+        return {os.path.relpath(to, "/usr/local"): Path(file) for file, to in files.items()}
+
+    def file(self, target: Target, name: str) -> Path:
+        return self.directory / target.name / name
+
+    def compile(self, target: Target) -> None:
+        plan = self.directory / f"{target.name}.ninja"
+        plan.write_text("\n".join(self.plan(target)) + "\n")
+        self.ninja("-k0", "-f", plan.name)
+
+    def libraries(self, target: Target, names: list[str]) -> list[str]:
+        """Their paths change with their contents, and so do ninja's commands."""
+        return lines(HERE / "libraries", self.sources, target.zig, *names)
+
+    def plan(self, target: Target) -> Iterator[str]:
+        programs = PROGRAMS if target.has_programs else []
+        folders = self.libraries(target, INSIDE_PROGRAMS if programs else INSIDE_LIBRARY)
+        common = [*COMPILE, *COMPAT[target.system], *(f"-I{folder}/include" for folder in folders)]
+        yield f"builddir = {target.name}"
+        yield variable("zig", ["zig", "cc", "-target", target.zig])
+        yield RULES
+        for name in self.objects(LIBRARY, *programs):
+            own = [word for word in shlex.split(self.entries[name]["command"])
+                   if word.startswith(("-I", "-D", "-std", "-fno-")) and not word.startswith("-I/")]
+            yield f"build $builddir/{name}: compile {self.entries[name]['file']}"
+            yield variable("  flags", own + common)
+        yield from self.link(target.library, LIBRARY, LINK_MACOS if target.system == "macos" else LINK_ELF,
+                             self.libraries(target, INSIDE_LIBRARY))
+        for program in programs:
+            yield from self.link(program, program, LINK_PROGRAM, folders)
+
+    def link(self, name: str, product: str, flags: list[str], folders: list[str]) -> Iterator[str]:
+        objects = " ".join(f"$builddir/{file}" for file in self.objects(product))
+        yield f"build $builddir/{name}: link {objects} | {os.path.relpath(EXPORTS, self.directory)}"
+        yield variable("  flags", flags)
+        yield variable("  archives", sorted(str(file) for folder in folders for file in Path(folder).glob("lib/*.a")))
