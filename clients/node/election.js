@@ -2,8 +2,8 @@
 const check = require("./arguments");
 const { asyncDispose } = require("./lock");
 const { lib, callbacks, listeners, listen } = require("./native");
-const { notify, warn } = require("./notices");
-const { construct } = require("./session");
+const { notify, notifyAndWait, warn } = require("./notices");
+const { construct, stopping } = require("./session");
 const { errorAt, lossOf } = require("./values");
 
 const OPTIONS = {
@@ -34,8 +34,13 @@ class Election {
         notify(onElected, token);
       },
       deposed: (_election, cause) => {
-        notify(onDeposed, lib.fl_lost_cause_text(cause));
-        notify(onLoss, lossOf(cause));
+        const text = lib.fl_lost_cause_text(cause), loss = lossOf(cause);
+        if (loss.cause === "client_closed") {
+          this.#closeAfter(() => Promise.all([notifyAndWait(onDeposed, text), notifyAndWait(onLoss, loss)]));
+        } else {
+          notify(onDeposed, text);
+          notify(onLoss, loss);
+        }
       },
       failed: (_election, info) => {
         const error = errorAt(info);
@@ -80,7 +85,15 @@ class Election {
     return this.close();
   }
 
+  /** The closing client keeps the leadership meanwhile. @param {() => Promise<unknown>} stopWork */
+  #closeAfter(stopWork) {
+    lib.fl_election_delay_close(this.#handle);
+    this.#session.working.add(this);
+    stopping.run(this, stopWork).then(() => this.close());
+  }
+
   async #close() {
+    this.#session.working.delete(this);
     const handle = this.#handle;
     this.#handle = null;
     listeners.delete(this.#number);

@@ -95,7 +95,8 @@ export interface Member {
 export interface ElectionOptions {
   /** This process became the leader. */
   onElected?: (token: number) => void;
-  /** This process lost the leadership, and is a candidate again unless the client was closed. */
+  /** This process lost the leadership, and is a candidate again unless the client was closed. A closing client waits
+   * for the returned promise, for at most `timeout`, before another process can lead. */
   onDeposed?: (cause: string) => void;
   /** The same, with the cause as a value. */
   onLoss?: (loss: Loss) => void;

@@ -111,6 +111,7 @@ const FUNCTIONS = {
   fl_watch_pause: ["void", ["void *", "uintptr_t", "bool"]],
   fl_election_new: ["int", ["void *", "str", koffi.pointer(ElectionOptions), RESULT, ERROR]],
   fl_election_close_async: ["int", ["void *", ...DONE]],
+  fl_election_delay_close: ["void", ["void *"]],
   fl_election_free: ["void", ["void *"]],
   fl_election_is_leader: ["bool", ["void *", "uint32_t"]],
   fl_election_token: ["uint64_t", ["void *"]],

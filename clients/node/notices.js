@@ -7,9 +7,22 @@ function notify(listener, ...values) {
   if (listener) queueMicrotask(() => listener(...values));
 }
 
+/** The same; resolves when the listener and its promise have ended, in any way.
+ * @param {Function | undefined} listener @param {unknown} value @returns {Promise<void>} */
+function notifyAndWait(listener, value) {
+  return new Promise((resolve) => notify(() => {
+    let result;
+    try {
+      result = listener?.(value);
+    } finally {
+      Promise.resolve(result).finally(resolve);
+    }
+  }));
+}
+
 /** @param {string} message */
 function warn(message) {
   process.emitWarning(message, "FencelockWarning");
 }
 
-module.exports = { notify, warn };
+module.exports = { notify, notifyAndWait, warn };

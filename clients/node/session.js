@@ -1,5 +1,6 @@
 "use strict";
 /** @import { Listener } from "./native" */
+const { AsyncLocalStorage } = require("node:async_hooks");
 const net = require("node:net");
 const { isMainThread } = require("node:worker_threads");
 const { FencelockError } = require("./errors");
@@ -17,6 +18,9 @@ const fcntl = host.func("int fcntl(int, int, ...)");
 const addCleanupHook = host.func("int napi_add_env_cleanup_hook(void *, void *, void *)");
 const removeCleanupHook = host.func("int napi_remove_env_cleanup_hook(void *, void *, void *)");
 const abandon = library.symbol("fl_client_abandon");
+
+/** The election whose last listeners the running code is part of. @type {AsyncLocalStorage<{close(): unknown}>} */
+const stopping = new AsyncLocalStorage();
 
 /** Calls a native constructor. `number` is the new object's listener.
  * @param {Function} create @param {unknown[]} args @param {number} number @returns {bigint} */
@@ -37,7 +41,7 @@ class Session {
   #closing;
   /** @type {Set<{close(): Promise<void>}>} */
   elections = new Set();
-  /** The locks of running withLock() calls. @type {Set<object>} */
+  /** What close() waits for: the locks of withLock(), and deposed elections. @type {Set<object>} */
   working = new Set();
   /** The listeners of leases, which a closing client does not report as lost. @type {Set<number>} */
   leases = new Set();
@@ -146,6 +150,7 @@ class Session {
   }
 
   close() {
+    if (this.#closing) stopping.getStore()?.close(); // else the listener and the client would wait for each other
     this.#closing ??= this.#close(/** @type {bigint} */ (this.#client));
     return this.#closing;
   }
@@ -162,4 +167,4 @@ class Session {
   }
 }
 
-module.exports = { Session, construct };
+module.exports = { Session, construct, stopping };

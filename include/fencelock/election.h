@@ -56,6 +56,9 @@ FL_API void fl_election_free(struct fl_election *election);
  * client, but only once and before fl_client_free(). `done` is the election's last callback, and
  * runs after the release. In or after `done`, call fl_election_free(), which then does not wait. */
 FL_API int fl_election_close_async(struct fl_election *election, fl_done_callback done, void *ctx);
+/* As fl_lock_delay_close(), until this election is closed or freed. For an on_deposed with
+ * FL_LOST_CLIENT_CLOSED that returns before the work has stopped. */
+FL_API void fl_election_delay_close(struct fl_election *election);
 
 /* Returns true if this process is the leader and its lease lasts for at least another `need_ms`.
  * Does no I/O. */

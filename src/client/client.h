@@ -109,6 +109,7 @@ struct fl_client {
     bool is_stopping;
     struct fl_timer work_timer; /* while closing waits for work */
     uint64_t work_deadline_ms;
+    atomic_uint delaying_elections; /* fl_election_delay_close() */
 };
 
 struct fl_lock {

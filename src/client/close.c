@@ -12,15 +12,16 @@
 
 static bool has_running_work(struct fl_client *client)
 {
-    bool has_work = false;
+    bool has_work = client->delaying_elections > 0;
 
     pthread_mutex_lock(&client->mutex);
     FL_LIST_EACH(link, &client->granted)
     {
         const struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
 
-        has_work |= lock->delays_close && lock->has_owner && !client->is_abandoned;
+        has_work |= lock->delays_close && lock->has_owner;
     }
+    has_work &= !client->is_abandoned;
     pthread_mutex_unlock(&client->mutex);
     return has_work;
 }

@@ -25,6 +25,7 @@ struct fl_election {
     atomic_bool is_ending; /* set under the mutex */
     atomic_uint users;     /* the application until it ends the election, and the rounds */
     bool is_ended;         /* under the client's mutex: no callback follows */
+    bool delays_close;     /* under the mutex */
     int logged_code;
     struct fl_op pause_op;
     struct fl_timer pause;
@@ -255,6 +256,8 @@ static int end_election(struct fl_election *e, fl_done_callback done, void *ctx)
 
     pthread_mutex_lock(&e->mutex);
     was_ending = atomic_exchange(&e->is_ending, true);
+    if (!was_ending && e->delays_close)
+        e->client->delaying_elections--;
     pthread_mutex_unlock(&e->mutex);
     if (was_ending)
         return FL_E_CLOSED;
@@ -342,6 +345,17 @@ int fl_election_close_async(struct fl_election *e, fl_done_callback done, void *
     int r = done != NULL ? check_election(e, NULL) : FL_E_INVALID;
 
     return r < 0 ? r : end_election(e, done, ctx);
+}
+
+void fl_election_delay_close(struct fl_election *e)
+{
+    if (e == NULL || !fl_client__is_usable(e->client))
+        return;
+    pthread_mutex_lock(&e->mutex);
+    if (!e->is_ending && !e->delays_close)
+        e->client->delaying_elections++;
+    e->delays_close = true;
+    pthread_mutex_unlock(&e->mutex);
 }
 
 bool fl_election_is_leader(struct fl_election *e, uint32_t need_ms)

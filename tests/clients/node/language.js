@@ -131,6 +131,35 @@ test("closing waits only for a while for work that does not end", async () => {
   await assert.rejects(other.withLock("stubborn", { wait: Infinity }, () => other.close()), LockLost);
 });
 
+async function lead(name, timeout, listeners) {
+  const other = new Client(node.endpoints, { ttl: 3600000, timeout });
+  await new Promise((onElected) => other.election(name, { ...listeners, onElected }));
+  return other;
+}
+
+test("closing keeps a leadership until its listeners have ended", async () => {
+  for (const listener of ["onDeposed", "onLoss"]) {
+    let rival;
+    const other = await lead("stopping", 3600000, {
+      async [listener]() {
+        await lock.release();
+        rival = await client.acquire("stopping", { wait: 300 }).catch((error) => error);
+      },
+    });
+    const lock = await other.acquire("stopping/job");
+    await other.close();
+    assert(rival instanceof fencelock.LockTimeout);
+    assert.deepEqual((await client.describe("stopping")).holders, []);
+  }
+});
+
+test("closing ends although a listener awaits it, or never ends", async () => {
+  const awaited = await lead("awaited", 3600000, { onDeposed: () => nextTurn().then(() => awaited.close()) });
+  const endless = await lead("endless", 500, { onDeposed: () => new Promise(() => {}) });
+  await Promise.all([awaited.close(), endless.close()]);
+  assert.deepEqual((await client.describe("awaited")).holders, []);
+});
+
 test("queries without an answer leave the thread pool free, and a signal ends them", async () => {
   const silent = net.createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
   await once(silent, "listening");
