@@ -35,7 +35,7 @@ test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '25', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
 test('fencelock_sim_long', fencelock_sim, args: ['26', '--seeds', '35', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
-# Further seeds that have found something (docs/simulator.md). Histories change with the code, so what was found has tests of its own, too.
+# Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
 endforeach
