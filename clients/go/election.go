@@ -64,8 +64,8 @@ func (c *Client) isTemporary(err error) bool {
 // How long a loss waits for OnElected to return.
 const electedPatience = 500 * time.Millisecond
 
-// ElectionOptions are optional. The listeners run in order, and OnDeposed once for each loss. If OnElected still runs half a
-// second after a loss, it counts as the work, and OnDeposed runs beside it. So after a slow preparation, check IsLeader.
+// ElectionOptions are optional. The listeners run in order. If OnElected still runs half a second after a loss, it may be
+// the work or be about to start it. So OnDeposed then runs beside it, and again after it has returned.
 type ElectionOptions struct {
 	OnElected func(token uint64)
 	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
@@ -131,32 +131,38 @@ func (e *Election) lead(ctx context.Context, t *term) {
 		_ = e.Resign()
 		return
 	}
-	returned := make(chan struct{})
-	go e.awaitLoss(t, returned)
+	returned, early := make(chan struct{}), make(chan bool, 1)
+	go func() { early <- e.awaitLoss(t, returned) }()
 	if e.options.OnElected != nil {
 		e.options.OnElected(t.Token())
 	}
 	close(returned)
 	<-t.ended
+	if <-early && e.options.OnDeposed != nil {
+		e.options.OnDeposed(t.cause.Cause)
+	}
 }
 
-func (e *Election) awaitLoss(t *term, returned <-chan struct{}) {
+// awaitLoss returns whether it reported a loss before OnElected had returned.
+func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (early bool) {
 	select {
 	case <-t.lost:
 	case <-t.ended:
 	}
 	if !e.term.CompareAndSwap(t, nil) {
-		return // resigned
+		return false // resigned
 	}
 	select {
 	case <-returned:
 	case <-time.After(electedPatience):
 		log.Printf("fencelock: lost %s while OnElected still runs: it must stop, and start no work", t.name)
+		early = true
 	}
 	if e.options.OnDeposed != nil {
 		e.options.OnDeposed(t.cause.Cause)
 	}
 	_ = t.end()
+	return early
 }
 
 func (e *Election) lock() *Lock {

@@ -141,11 +141,12 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	}
 }
 
-func TestOnDeposedRunsOnceBesideWorkInOnElected(t *testing.T) {
+func TestOnDeposedRunsBesideAndAfterASlowOnElected(t *testing.T) {
+	var once sync.Once
 	events, stop := make(chan string, 9), make(chan struct{})
 	election, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
 		OnElected: func(uint64) { events <- "elected"; <-stop; events <- "returned" },
-		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; close(stop) }})
+		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; once.Do(func() { close(stop) }) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +155,7 @@ func TestOnDeposedRunsOnceBesideWorkInOnElected(t *testing.T) {
 	if err := node.Lose(t.Name()); err != nil {
 		t.Fatal(err)
 	}
-	for _, expected := range []string{"deposed", "returned", "elected"} {
+	for _, expected := range []string{"deposed", "returned", "deposed", "elected"} {
 		waitFor(t, expected, func() bool { return len(events) > 0 })
 		if event := <-events; event != expected {
 			t.Fatal(event, "instead of", expected)

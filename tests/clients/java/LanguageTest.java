@@ -210,7 +210,7 @@ public class LanguageTest {
             node.lose("job");
             assertEquals("lost", events.take());
             gate.complete(null);
-            assertEquals(List.of("returned", "elected"), List.of(events.take(), events.take()));
+            assertEquals(List.of("returned", "deposed"), List.of(events.take(), events.take()));
         }
     }
 

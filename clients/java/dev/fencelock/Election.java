@@ -81,10 +81,14 @@ public final class Election implements AutoCloseable {
         });
     }
 
-    /** onElected may be about to start the work, so onDeposed keeps its place after it. */
+    /** onElected may be about to start the work, so the calls in order stay. Programs count on one onDeposed for each loss. */
     private void deposed(Loss loss) {
-        Runnable tellDeposed = unlessClosed(once(() -> options.onDeposed.accept(loss.message())));
-        Runnable tellLoss = unlessClosed(once(() -> options.onLoss.accept(loss)));
+        var isDue = new AtomicBoolean(true);
+        Runnable tellDeposed = unlessClosed(() -> {
+            if (isDue.getAndSet(false))
+                options.onDeposed.accept(loss.message());
+        });
+        Runnable tellLoss = unlessClosed(() -> options.onLoss.accept(loss));
         overtakers.complete(List.of(loss.cause() == Loss.Cause.CLIENT_CLOSED ? tellDeposed : this::warnOfSlowListener, tellLoss));
         listeners.tellLoss(tellDeposed);
         listeners.tellLoss(tellLoss);
@@ -101,14 +105,6 @@ public final class Election implements AutoCloseable {
         else if (error.code() != lastErrorCode)
             Listeners.warn("cannot become the leader of " + name + ", retrying: " + error.getMessage());
         lastErrorCode = error.code();
-    }
-
-    private static Runnable once(Runnable listener) {
-        var isDue = new AtomicBoolean(true);
-        return () -> {
-            if (isDue.getAndSet(false))
-                listener.run();
-        };
     }
 
     private Runnable unlessClosed(Runnable listener) {

@@ -8,9 +8,8 @@ import java.util.function.Consumer;
 import java.util.function.LongConsumer;
 
 /**
- * Listeners run on the client's listener thread, in order. onDeposed and onLoss run once for each loss. If onElected outlasts a
- * loss by half a second, it counts as the work, and onLoss runs beside it: so after a slow preparation, check isLeader().
- * onDeposed runs early only if the client was closed.
+ * Listeners run on the client's listener thread, in order. onDeposed runs once for each loss. If onElected outlasts a loss by
+ * half a second, onLoss runs both during and after it; onDeposed runs early only if the client was closed.
  */
 public final class ElectionOptions {
     LongConsumer onElected = token -> { };
