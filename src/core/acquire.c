@@ -72,7 +72,7 @@ static void answer_repeated(struct fl_machine *m, const struct fl_command *comma
 
     if (!is_same_request(request_of(command, plan), fl_claim_request(m, handle))) {
         fl_machine_answer(m, command, FL_ANS_REQUEST_REUSED);
-    } else if (claim->has_extra && fl_extra(m, handle)->is_broken) {
+    } else if (fl_claim_is_broken(m, handle)) {
         fl_machine_answer_token(m, command, FL_ANS_ENDED, fl_claim_token(m, handle));
     } else {
         fl_claim_add_call(m, claim, command->call_id);

@@ -372,6 +372,11 @@ struct finished fl_claim_request(const struct fl_machine *m, fl_handle handle)
     };
 }
 
+bool fl_claim_is_broken(const struct fl_machine *m, fl_handle handle)
+{
+    return fl_claim_at(m, handle)->has_extra && fl_extra(m, handle)->is_broken;
+}
+
 /* A grant that reached its client, and SUPERSEDED, are remembered for every call, any other answer
  * only for the calls that sent the request. */
 static void remember(struct fl_machine *m, struct session *session, fl_handle handle,
@@ -386,7 +391,8 @@ static void remember(struct fl_machine *m, struct session *session, fl_handle ha
 
     finished.token = fl_claim_token(m, handle);
     finished.answer = (uint8_t)answer;
-    finished.was_released = cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED;
+    finished.was_released = (cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED) &&
+                            !fl_claim_is_broken(m, handle);
     finished.call_id = is_for_all ? 0 : claim->call_id & UINT16_MAX;
     if (session->is_lease)
         fl_lease_rest(m, session, answer == FL_ANS_SUPERSEDED ? claim->due->node.key : m->now_ms);

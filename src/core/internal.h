@@ -458,6 +458,8 @@ void fl_set_advance(struct fl_machine *m, fl_handle wait);
 void fl_set_give_up(struct fl_machine *m, fl_handle wait);
 /* The first hold of the live set with this token; 0: none. */
 fl_handle fl_set_find(const struct fl_machine *m, fl_token token);
+/* An operator has released another name of this hold's set. */
+bool fl_claim_is_broken(const struct fl_machine *m, fl_handle handle);
 /* I10 for a wait; for a hold, that it has its place among the others. */
 bool fl_set_is_in_order(const struct fl_machine *m, fl_handle claim);
 /* After a new placement table. */

@@ -111,10 +111,8 @@ bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease)
 /* The work limit may delay the end of a lease that has run out. */
 static bool is_held(const struct fl_machine *m, const struct session *lease)
 {
-    const struct extra *extra = lease->holds != 0 ? fl_extra(m, lease->holds) : NULL;
-
     return lease->holds != 0 && lease->due->node.key > m->now_ms &&
-           (extra == NULL || !extra->is_broken);
+           !fl_claim_is_broken(m, lease->holds);
 }
 
 void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *command)
@@ -138,9 +136,10 @@ void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *com
 static bool release(struct fl_machine *m, struct session *lease, const struct fl_command *command)
 {
     const struct finished *finished = fl_session_finished(lease, FL_LEASE_REQUEST_ID, 0);
+    bool was_lost = lease->holds != 0 && fl_claim_is_broken(m, lease->holds);
 
     if (fl_lease_end(m, lease, FL_CAUSE_RELEASED, command))
-        return true;
+        return !was_lost;
     if (finished != NULL)
         return finished->was_released;
     /* The release may have overtaken its acquire. */

@@ -110,8 +110,14 @@ void fl_machine__release(struct fl_machine *m, const struct fl_command *command)
     if (hold == 0)
         hold = find_own_set(m, lock, command->token, session);
     if (hold != 0) {
+        bool was_lost = fl_claim_is_broken(m, hold);
+
         lock = fl_machine__end_holds(m, hold, FL_CAUSE_RELEASED, command);
-        fl_machine_answer(m, command, FL_ANS_OK);
+        if (was_lost)
+            fl_machine_answer_token(m, command, FL_ANS_STALE_TOKEN,
+                                    current_token(m, fl_name_find(m, command->name)));
+        else
+            fl_machine_answer(m, command, FL_ANS_OK);
         fl_lock_grant_waiters(m, lock);
     } else if (was_released(session, command)) {
         fl_machine_answer(m, command, FL_ANS_OK);

@@ -463,7 +463,8 @@ static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enu
                         .wish = hash_of(&c->wish),
                         .answer = then,
                         .token = c->token,
-                        .released = cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED,
+                        .released = !c->broken &&
+                                    (cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED),
                         .call = was_told ? 0 : c->call_id};
     struct claim *rest;
 
@@ -896,9 +897,13 @@ static void apply_release(struct model *m, struct session *s, const struct fl_co
 {
     EACH_OF(h, m, claims)
     if (h->token == c->token && h->session == s && (h->broken || is_named(&h->name, c->name))) {
+        bool was_lost = h->broken;
         struct text name = end_holds(m, h, FL_CAUSE_RELEASED, c);
 
-        answer(m, c, FL_ANS_OK, 0);
+        if (was_lost)
+            answer_stale(m, c);
+        else
+            answer(m, c, FL_ANS_OK, 0);
         hand_on(m, str(&name));
         return;
     }
@@ -1097,6 +1102,8 @@ static void extend_lease(struct model *m, struct session *s, const struct fl_com
 static void release_lease(struct model *m, struct session *s, const struct fl_command *c)
 {
     const struct past *past = past_of(s, &(struct fl_command){.request_id = FL_LEASE_REQUEST_ID});
+    const struct claim *hold = claim_of(m, s, FL_LEASE_REQUEST_ID);
+    bool was_lost = hold != NULL && hold->broken;
     bool is_done = is_own_lease(s, c) &&
                    (end_lease(m, s, FL_CAUSE_RELEASED, c) || (past != NULL && past->released));
 
@@ -1104,7 +1111,7 @@ static void release_lease(struct model *m, struct session *s, const struct fl_co
         remember(s, (struct past){.request = FL_LEASE_REQUEST_ID, .answer = FL_ANS_ENDED});
         set_due(m, s, m->now_ms + FL_LEASE_REMEMBERED_MS);
     }
-    answer(m, c, is_done ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND, 0);
+    answer(m, c, is_done && !was_lost ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND, 0);
 }
 
 static void end_session(struct model *m, struct session *s, const struct fl_command *c,

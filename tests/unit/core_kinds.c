@@ -201,8 +201,9 @@ TEST_WITH(a_broken_set_keeps_its_other_names_until_the_release, struct story *s)
     RUN(s, FORCE_RELEASE, 0, .name = FL_STR("c"), .token = 3);
     assert_string_equal(state(s), "b:A");
     assert_int_equal(TRY(s, 'A', "abc"), FL_ANS_ENDED);
-    assert_int_equal(RELEASE(s, 'A', "a", 3), FL_ANS_OK);
+    assert_int_equal(RELEASE(s, 'A', "a", 3), FL_ANS_STALE_TOKEN);
     assert_string_equal(state(s), "");
+    assert_int_equal(RELEASE(s, 'A', "b", 3), FL_ANS_STALE_TOKEN);
 }
 
 TEST_WITH(a_page_may_end_inside_a_set, struct story *s)
