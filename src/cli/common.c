@@ -399,7 +399,9 @@ static const char *advice_for(const struct fl_error_info *error)
     case FL_E_STALE:
         return "To see the current holder, run fencelock describe NAME.";
     case FL_E_CONFLICT:
-        return "Use the current mode and limit of the lock, or wait until the lock is free.";
+        return strcmp(error->reason, "REQUEST_REUSED") == 0
+                   ? "Repeat the command with its first options."
+                   : "Use the current mode and limit of the lock, or wait until the lock is free.";
     case FL_E_CREDENTIAL:
         return strcmp(error->reason, "CREDENTIAL_MISSING") == 0
                    ? "Set FENCELOCK_CREDENTIAL_FILE, or credential_file in client.conf, to the "

@@ -7,8 +7,10 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/lease.h"
 
-#define POLL_MS 60000
+#define POLL_MS        60000
+#define FRESH_GRANT_MS 100
 
 void cli_lease_time(struct cli_common *common, const struct cli_option *option, char *text)
 {
@@ -42,12 +44,32 @@ static bool repeats(const struct lock_request *request, const struct keeper_reco
            strcmp(record->name, request->members[0].name) == 0;
 }
 
+/* A name of `request` that a lost set with this token still holds. NULL: none is known. */
+static const char *find_remainder(struct fl_client *client, const struct lock_request *request,
+                                  uint64_t token)
+{
+    const char *held = NULL;
+
+    for (size_t i = 0; i <= request->n_also && held == NULL; i++) {
+        struct fl_description *described;
+
+        if (fl_describe(client, request->members[i].name, false, 0, &described, NULL) < 0)
+            break;
+        for (size_t j = 0; j < described->n_holders; j++)
+            if (described->holders[j].token == token)
+                held = request->members[i].name;
+        fl_description_free(described);
+    }
+    return held;
+}
+
 int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
                             const char *path, int file)
 {
     struct keeper_record record;
     struct fl_error_info error;
     struct fl_lock *lock;
+    const char *remainder;
     int r;
 
     if (!keeper_read(file, &record) || record.lease_id[0] == '\0' || repeats(request, &record))
@@ -56,8 +78,12 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
         return common->exit_code;
     r = find_lease(common->client, record.name, record.lease_id, &lock, &error);
     fl_lock_free(lock);
+    remainder = r == FL_E_LOST ? find_remainder(common->client, request, record.token) : NULL;
     fl_client_free(common->client);
     common->client = NULL;
+    if (remainder != NULL)
+        return cli_error("the file %s stores a lost lease that still holds %s: release it first",
+                         path, remainder);
     if (r == 0)
         return cli_error("the file %s already stores a lease on %s: extend or release that lease",
                          path, record.name);
@@ -73,6 +99,20 @@ static void dispatch_until(void *client, uint64_t until_ms)
     fl_client_dispatch(client);
 }
 
+/* The answer to a repeated request is the rest of the first grant, but a script counts the whole
+ * time from the exit of this command. After an error, the lease is released if possible. */
+static int ensure_whole_time(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error)
+{
+    int r;
+
+    if (fl_lock_remaining_ms(lock) + FRESH_GRANT_MS >= fl_lease_validity_ms(lease_ms))
+        return 0;
+    r = fl_extend(lock, lease_ms, error);
+    if (r < 0)
+        fl_release(lock, NULL);
+    return r;
+}
+
 static int request_lease(struct fl_client *client, struct lock_request *request, const char *id,
                          struct fl_lock **ret_lock, struct fl_error_info *error)
 {
@@ -81,6 +121,13 @@ static int request_lease(struct fl_client *client, struct lock_request *request,
     request->options.lease_id = id;
     r = cli_acquire_lock(client, request, dispatch_until, client, ret_lock, error);
     request->options.lease_id = NULL;
+    if (r < 0)
+        return r;
+    r = ensure_whole_time(*ret_lock, request->options.lease_ms, error);
+    if (r < 0) {
+        fl_lock_free(*ret_lock);
+        *ret_lock = NULL;
+    }
     return r;
 }
 

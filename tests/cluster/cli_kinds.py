@@ -94,6 +94,22 @@ class Kinds(unittest.TestCase):
         self.tool("release", self.file)
         self.assertEqual(self.in_use(), [])
 
+    def test_a_repeated_acquire_gives_the_whole_time(self):
+        first = self.json("acquire", self.name, "--lease", "10m", "--hold-session", self.file)
+        self.file.write_text(self.file.read_text().partition("FENCELOCK_TOKEN")[0])
+        self.lease("--shared", code=70, saying="first options")
+        self.assertEqual(self.lease()["token"], first["token"])
+        self.assertGreater(self.json("extend", self.file)["lease_left_ms"], 3_000_000)
+
+    def test_a_lease_that_lost_one_name_keeps_its_file_and_its_release_reports_the_loss(self):
+        other = f"{self.name}/b"
+        lease = self.lease("--also", other)
+        self.tool("force-release", self.name, "--token", lease["token"], "--reason", "stuck")
+        self.tool("acquire", other, "--lease", "1h", "--hold-session", self.file, code=70, saying=f"holds {other}")
+        self.tool("release", self.file, code=76)
+        self.assertEqual(self.in_use(), [])
+        self.tool("release", "--lease-id", lease["lease_id"], "--name", other, code=76)
+
     def test_a_killed_wait_for_a_lease_leaves_the_queue(self):
         self.lease()
         wait = self.start("acquire", self.name, "--lease", "1h", "--wait", "1h", "--hold-session", self.dir / "b")
