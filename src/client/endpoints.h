@@ -1,4 +1,4 @@
-/* The addresses of nodes and Redis servers, as an application gives them. */
+/* The addresses of nodes, as an application gives them. */
 #ifndef FL_CLIENT_ENDPOINTS_H
 #define FL_CLIENT_ENDPOINTS_H
 
@@ -7,7 +7,7 @@
 
 /* As fl_endpoints_read(). If a scheme promises TLS and *tls is NULL, sets it to empty options,
  * which turn TLS on. */
-int fl_client__read_endpoints(const char *text, enum fl_port port, char **ret_list,
-                              const struct fl_client_tls **tls, struct fl_error_info *error);
+int fl_client__read_endpoints(const char *text, char **ret_list, const struct fl_client_tls **tls,
+                              struct fl_error_info *error);
 
 #endif
