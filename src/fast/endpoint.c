@@ -135,16 +135,32 @@ static void check_hello(struct fl_endpoint *endpoint, const redisReply *hello)
 }
 
 /* [HOST, PORT] */
+static bool read_primary(const redisReply *reply, char *address)
+{
+    uint64_t port;
+
+    if (!fl_str_to_number(fl_redis_text(reply, 1), UINT16_MAX, &port))
+        return false;
+    fl_redis_address(fl_redis_text(reply, 0), port, address);
+    return true;
+}
+
+bool fl_endpoint_has_old_primary(const struct fl_endpoint *endpoint, const redisReply *primary)
+{
+    char address[FL_REDIS_ADDRESS_SIZE];
+
+    return endpoint->state != FL_ENDPOINT_DOWN && !is_at_sentinel(endpoint) &&
+           read_primary(primary, address) && strcmp(address, endpoint->address) != 0;
+}
+
 static void connect_to_primary(struct fl_endpoint *endpoint, const redisReply *reply)
 {
     char address[FL_REDIS_ADDRESS_SIZE];
-    uint64_t port;
 
-    if (!fl_str_to_number(fl_redis_text(reply, 1), UINT16_MAX, &port)) {
+    if (!read_primary(reply, address)) {
         fail(endpoint, FL_FAST_CAUSE_NO_PRIMARY, "");
         return;
     }
-    fl_redis_address(fl_redis_text(reply, 0), port, address);
     fl_endpoint_drop(endpoint, "the sentinel has answered");
     endpoint->primary = NULL;
     open_connection(endpoint, address);

@@ -59,5 +59,7 @@ void fl_dialer_deinit(struct fl_dialer *dialer);
 /* Calls on_up or on_down later. `server` is NULL for FL_ENDPOINT_SENTINEL. */
 void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server);
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why);
+/* `primary` is a response to SENTINEL get-master-addr-by-name. */
+bool fl_endpoint_has_old_primary(const struct fl_endpoint *endpoint, const redisReply *primary);
 
 #endif

@@ -9,8 +9,9 @@
 /* The subscription to failovers. */
 struct fl_sentinel_watch {
     struct fl_endpoint endpoint;
-    struct fl_timer connect;
-    bool was_subscribed;
+    struct fl_timer check;
+    size_t n_due; /* addresses of primaries, in the order of the shards */
+    enum { FL_WATCH_SUBSCRIBING, FL_WATCH_SUBSCRIBED, FL_WATCH_POLLING } state;
 };
 
 /* Finds out whether the listed servers are nodes of one Redis Cluster. */

@@ -1,56 +1,78 @@
 /* Sentinels report failovers. An old primary can stay active for many seconds, and grant locks that
- * the new one grants too. */
+ * the new one grants too. So a silent Sentinel is replaced, and one that refuses the subscription
+ * is polled. */
 #include "base/alloc.h"
 #include "fast/internal.h"
 
-#define RETRY_MS 1000
+#define CHECK_INTERVAL_MS 1000
+#define SILENCE_MS_MAX    2500
 
-/* `name` has a new primary. Empty: any may have one, because we missed messages. */
 static void handle_failover(struct fl_fast *fast, struct fl_str name)
 {
     for (unsigned i = 0; i < fast->shards.n; i++)
-        if (name.len == 0 || fl_str_equal(fl_str_from(fast->shards.all[i].name), name))
+        if (fl_str_equal(fl_str_from(fast->shards.all[i].name), name))
             fl_tier_failover(&fast->tier, i, fl_loop_now_ms(fast->loop));
     fl_fast__settle(fast);
 }
 
-static void subscribe(struct fl_endpoint *endpoint)
+static void request_primaries(struct fl_fast *fast)
 {
-    fl_redis_send_words(endpoint->redis, "SUBSCRIBE", "+switch-master", NULL);
+    fast->sentinel.n_due = fast->shards.n;
+    for (unsigned i = 0; i < fast->shards.n; i++)
+        fl_redis_send_words(fast->sentinel.endpoint.redis, "SENTINEL", "get-master-addr-by-name",
+                            fast->shards.all[i].name, NULL);
 }
 
-/* ["subscribe", CHANNEL, 1], then ["message", CHANNEL, "NAME OLD-HOST PORT NEW-HOST PORT"]. */
+static void subscribe(struct fl_endpoint *endpoint)
+{
+    struct fl_fast *fast = endpoint->ctx;
+
+    fl_redis_set_timeout(endpoint->redis, SILENCE_MS_MAX);
+    request_primaries(fast); /* finds the failovers that we have missed */
+    fl_redis_send_words(endpoint->redis, "SUBSCRIBE", "+switch-master", NULL);
+    fast->sentinel.state = FL_WATCH_SUBSCRIBING;
+}
+
+/* A failover is ["message", CHANNEL, "NAME OLD-HOST PORT NEW-HOST PORT"]. */
 static void on_sentinel_message(struct fl_endpoint *endpoint, const redisReply *reply)
 {
     struct fl_fast *fast = endpoint->ctx;
+    struct fl_sentinel_watch *watch = &fast->sentinel;
     struct fl_str message = fl_redis_text(reply, 2);
 
-    if (message.len != 0) {
+    if (watch->n_due != 0) {
+        unsigned shard = (unsigned)(fast->shards.n - watch->n_due--);
+
+        if (fl_endpoint_has_old_primary(endpoint_of(fast, shard, FL_FAST_CONN_COMMANDS), reply))
+            handle_failover(fast, fl_str_from(fast->shards.all[shard].name));
+    } else if (watch->state == FL_WATCH_SUBSCRIBING) {
+        watch->state = reply->type == REDIS_REPLY_ERROR ? FL_WATCH_POLLING : FL_WATCH_SUBSCRIBED;
+    } else if (message.len != 0) {
         handle_failover(fast, (struct fl_str){message.data, strcspn(message.data, " ")});
-    } else if (fl_redis_number(reply, 2) != 0) {
-        if (fast->sentinel.was_subscribed)
-            handle_failover(fast, FL_STR(""));
-        fast->sentinel.was_subscribed = true;
     }
 }
 
+/* The next check connects to the next Sentinel. */
 static void on_sentinel_down(struct fl_endpoint *endpoint, enum fl_fast_cause cause,
                              const char *detail)
 {
-    struct fl_fast *fast = endpoint->ctx;
-
-    (void)cause, (void)detail;
-    /* Cannot fail: the timer is set. */
-    (void)fl_timer_set(fast->loop, &fast->sentinel.connect, fl_loop_now_ms(fast->loop) + RETRY_MS);
+    (void)endpoint, (void)cause, (void)detail;
 }
 
-static void connect_sentinel(struct fl_timer *timer, uint64_t now_ms)
+static void check_sentinel(struct fl_timer *timer, uint64_t now_ms)
 {
-    struct fl_fast *fast = FL_CONTAINER_OF(timer, struct fl_fast, sentinel.connect);
+    struct fl_fast *fast = FL_CONTAINER_OF(timer, struct fl_fast, sentinel.check);
+    struct fl_sentinel_watch *watch = &fast->sentinel;
 
-    (void)now_ms;
-    (void)fl_timer_set(fast->loop, timer, UINT64_MAX); /* keeps its memory */
-    fl_endpoint_connect(&fast->sentinel.endpoint, NULL);
+    (void)fl_timer_set(fast->loop, timer, now_ms + CHECK_INTERVAL_MS); /* keeps its memory */
+    if (watch->endpoint.state == FL_ENDPOINT_DOWN)
+        fl_endpoint_connect(&watch->endpoint, NULL);
+    if (watch->endpoint.state != FL_ENDPOINT_UP || watch->n_due != 0)
+        return;
+    if (watch->state == FL_WATCH_POLLING)
+        request_primaries(fast);
+    else if (watch->state == FL_WATCH_SUBSCRIBED) /* a refusal is a sign of life, too */
+        fl_redis_send_words(watch->endpoint.redis, "PING", NULL);
 }
 
 int fl_fast__watch_sentinels(struct fl_fast *fast)
@@ -64,12 +86,12 @@ int fl_fast__watch_sentinels(struct fl_fast *fast)
                                                              .use = FL_ENDPOINT_SENTINEL,
                                                              .handler = &handler,
                                                              .ctx = fast},
-                                                .connect = FL_TIMER_INIT(connect_sentinel)};
-    return fl_timer_set(fast->loop, &fast->sentinel.connect, fl_loop_now_ms(fast->loop));
+                                                .check = FL_TIMER_INIT(check_sentinel)};
+    return fl_timer_set(fast->loop, &fast->sentinel.check, fl_loop_now_ms(fast->loop));
 }
 
 void fl_fast__unwatch_sentinels(struct fl_fast *fast)
 {
-    fl_timer_clear(fast->loop, &fast->sentinel.connect);
+    fl_timer_clear(fast->loop, &fast->sentinel.check);
     fl_endpoint_drop(&fast->sentinel.endpoint, "the Sentinels are no longer needed");
 }

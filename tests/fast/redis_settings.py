@@ -12,7 +12,7 @@ import urllib.request
 import grpc
 
 from deployments import Monitored, node_options
-from rig import LOCK, PATIENCE, Actor, Redis, free_port, wait_for
+from rig import LOCK, PATIENCE, Actor, Proxy, Redis, Sentinel, free_port, wait_for
 
 from bed import Bed
 from cluster import TOOL
@@ -162,6 +162,28 @@ class Settings(Case):
         first.Release(session_id=session, name="b", fast_token=token)
         self.assertLessEqual({"fencelock_fast_overlaps_total 0", "fencelock_fast_vanished_total 0"},
                              set(self.metrics()))
+
+    def check_unannounced_failover(self, rights, silence):
+        """The old primary goes on granting locks, so only the Sentinel can tell."""
+        old, new = self.redis(), self.redis()
+        sentinel = self.enterContext(Sentinel(old))
+        sentinel("ACL", "SETUSER", "app", "on", ">secret", "+sentinel|get-master-addr-by-name", *rights)
+        proxy = self.enterContext(Proxy(sentinel.address))
+        actor = self.actor("shard", sentinels=f"redis://app:secret@{proxy.address}")
+        actor.acquire("L")
+        wait_for(lambda: sentinel("ACL", "LOG"), "a refused SUBSCRIBE or PING")
+        silence(proxy)
+        sentinel("SENTINEL", "REMOVE", "shard")
+        sentinel("SENTINEL", "MONITOR", "shard", "127.0.0.1", new.port, 1)
+        actor.hear("L", "lost")
+        actor.acquire("M")
+        self.assertEqual(new("KEYS", LOCK + "*"), [LOCK + "M"])
+
+    def test_a_sentinel_user_without_channels_follows_a_failover(self):
+        self.check_unannounced_failover([], lambda proxy: None)
+
+    def test_a_silent_connection_to_a_sentinel_is_replaced(self):
+        self.check_unannounced_failover(["+subscribe", "&*"], Proxy.freeze)
 
     def test_dev_starts_and_stops_a_redis(self):
         with dev() as started, Actor("", endpoints=started["endpoints"], ttl_ms=LONG_MS) as actor:
