@@ -74,7 +74,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
         (unary->last_error.code == FL_E_UNREACHABLE || unary->last_error.code == FL_E_NO_LEADER))
         error = unary->last_error;
     unary->last_error = error;
-    if (fl_home__retry(unary->cluster, &unary->route, &error, was_sent))
+    if (!unary->has_one_attempt && fl_home__retry(unary->cluster, &unary->route, &error, was_sent))
         return;
     fl_cluster__add_connect_error(unary->cluster, &error);
     end(unary, &error);

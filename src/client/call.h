@@ -11,6 +11,7 @@ struct fl_call {
     const ProtobufCMessage *request;        /* borrowed until `done` */
     const ProtobufCMessageDescriptor *type; /* of the response; NULL: it is not needed */
     bool is_repeatable;
+    bool has_one_attempt;
     bool reads_table;    /* any cluster may answer */
     uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
     /* Runs before each attempt, and may change the request and `route.name`. May be NULL. */

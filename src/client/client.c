@@ -366,6 +366,7 @@ int fl_client_new(const char *endpoints, const struct fl_client_options *options
     if (client == NULL)
         return fl_error_set_nomem(error);
     tls = options->tls;
+    client->redis.has_endpoints = endpoints != NULL;
     r = fl_client__read_endpoints(endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT,
                                   &plain_endpoints, &tls, error);
     if (r == FL_OK)

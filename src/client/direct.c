@@ -236,9 +236,23 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     return r;
 }
 
+static void refuse_other_keys(struct fl_lock *lock)
+{
+    struct fl_error_info error;
+
+    fl_error_set(&error, FL_E_UNSUPPORTED, reason_of(FL_E_UNSUPPORTED),
+                 "%s: FENCELOCK_REDIS would lock other keys than the gateways: add their %s to its "
+                 "URL, or unset it",
+                 lock->name, lock->cluster->direct.unequal_setting);
+    fl_lock__refused(lock, &error);
+    fl_lock__ended(lock);
+}
+
 static void start(struct fl_lock *lock)
 {
-    if (lock->cluster->direct.uses_redis)
+    if (lock->cluster->direct.unequal_setting != NULL)
+        refuse_other_keys(lock);
+    else if (lock->cluster->direct.uses_redis)
         acquire(lock);
     else
         fl_lock__acquire_in_session(lock); /* which reports errors */
@@ -277,6 +291,21 @@ static void withdraw_moved_waits(struct fl_cluster *cluster)
     }
 }
 
+static bool lacks(const char *own, const char *announced)
+{
+    return announced[0] != '\0' && (own == NULL || strcmp(own, announced) != 0);
+}
+
+static const char *unequal_setting(const struct fl_fast_config *config,
+                                   const Fencelock__V1__GetFastTierResponse *answer)
+{
+    if (answer->layout == NULL)
+        return NULL;
+    if (lacks(config->database, answer->layout->database))
+        return "redis_database";
+    return lacks(config->prefix, answer->layout->key_prefix) ? "redis_prefix" : NULL;
+}
+
 static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct fl_cluster *cluster = call->cluster;
@@ -285,13 +314,19 @@ static void on_fast_tier(struct fl_call *call, void *response, const struct fl_e
     struct fl_list taken;
 
     direct->is_asking = false;
-    if (error == NULL && !client->is_stopping) {
-        use_answer(cluster, response);
-        withdraw_moved_waits(cluster);
+    if (client->redis.config.servers != NULL) {
+        if (error == NULL)
+            direct->unequal_setting = unequal_setting(&client->redis.config, response);
+        direct->renew_at_ms = direct->unequal_setting != NULL ? 0 : UINT64_MAX;
+    } else {
+        if (error == NULL && !client->is_stopping) {
+            use_answer(cluster, response);
+            withdraw_moved_waits(cluster);
+        }
+        if (direct->uses_redis) /* without an answer: the same servers and table as before */
+            direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
     }
     fl_unpacked_free(response);
-    if (direct->uses_redis) /* without an answer: the same servers and table as before */
-        direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
     direct->next_ask_ms = fl_loop_now_ms(client->loop) + ASK_INTERVAL_MS;
     if (direct->fast != NULL && !fl_fast_is_idle(direct->fast))
         ask_gateway_later(cluster);
@@ -316,13 +351,14 @@ static bool ask_gateway(struct fl_cluster *cluster)
 
     if (cluster->direct.is_asking)
         return true;
-    /* The other half of the timeout is for the lock. */
+    /* The other half of the timeout is for the lock. Configured servers work without a gateway. */
     cluster->fast_tier_call =
         (struct fl_call){.cluster = cluster,
                          .path = FAST_TIER_PATH,
                          .request = &request.base,
                          .type = &fencelock__v1__get_fast_tier_response__descriptor,
                          .is_repeatable = true,
+                         .has_one_attempt = cluster->client->redis.config.servers != NULL,
                          .timeout_ms = cluster->client->timeout_ms / 2,
                          .done = on_fast_tier};
     cluster->direct.is_asking =
@@ -428,7 +464,7 @@ void fl_direct__init(struct fl_direct *direct, const struct fl_direct_options *o
     if (options->config.servers == NULL && !options->uses_gateway)
         return;
     direct->uses_redis = !options->uses_gateway;
-    direct->renew_at_ms = UINT64_MAX;
+    direct->renew_at_ms = direct->uses_redis && options->has_endpoints ? 0 : UINT64_MAX;
 }
 
 void fl_direct__deinit(struct fl_direct *direct)

@@ -10,6 +10,7 @@
 struct fl_direct_options {
     struct fl_fast_config config; /* owned, also its `tls`; without servers, a gateway names them */
     bool uses_gateway;            /* never connect to Redis */
+    bool has_endpoints;           /* the application has named its gateways */
 };
 
 /* From `given`, else from FENCELOCK_REDIS and so on. FL_E_NOMEM, FL_E_INVALID. */

@@ -67,6 +67,18 @@ class Settings(Case):
         self.assertEqual(bed.lock(1).GetFastTier().redis, [])
         self.assertNotIn("w=rd", bed.log(1) + str(bed.lock(1).GetFastTier()) + str(self.metrics()))
 
+    def test_own_servers_need_the_database_and_prefix_of_the_gateways(self):
+        address = self.redis().address
+        bed = self.bed(address, database=3, prefix="a:")
+        url = f"redis://{address}"
+        self.actor(url + "/3?prefix=a:", endpoints=bed.endpoints()).acquire("L")
+        for servers, setting in ((address, "database"), (url + "/2?prefix=a:", "database"), (url + "/3", "prefix")):
+            actor = self.actor(servers, endpoints=bed.endpoints())
+            for name in "LM":
+                _, reason, message = actor.refusal(name, LONG_MS)
+                self.assertEqual(reason, "REDIS_UNFIT")
+                self.assertIn("redis_" + setting, message)
+
     def test_bad_settings_are_explained_without_the_password(self):
         address = f"127.0.0.1:{free_port()}"
         url = f"redis://:hunter2@{address}"
