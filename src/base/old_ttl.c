@@ -11,10 +11,10 @@
 
 int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text, size_t text_size)
 {
-    uint32_t ms = known_ms > WAIT_MS_MIN ? known_ms : WAIT_MS_MIN;
+    uint32_t ms = vouched.is_given ? vouched.ms : WAIT_MS_MIN;
 
-    if (vouched.is_given)
-        ms = vouched.ms;
+    if (ms != 0 && ms < known_ms)
+        ms = known_ms;
     if (ms > WAIT_MS_MAX) {
         snprintf(
             text, text_size,
@@ -25,9 +25,9 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text,
     }
     snprintf(text, text_size, "Waiting %g s, until the locks of the old cluster have expired.%s",
              ms / 1e3,
-             vouched.is_given
+             vouched.is_given && ms == vouched.ms
                  ? ""
                  : " This is the longest TTL on record. If a client had a longer TTL or a lease, "
-                   "or all have expired already, interrupt and give --old-ttl TIME.");
+                   "interrupt and give --old-ttl TIME; if all have expired, --old-ttl 0.");
     return (int)ms;
 }

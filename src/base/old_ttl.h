@@ -7,7 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* --old-ttl: the operator's word that no old holder trusts a lock for longer, from now on. */
+/* --old-ttl: the longest TTL that the operator knows of. It does not hide a longer one on record.
+ * 0 is their word that no old holder trusts a lock any more. */
 struct fl_old_ttl {
     bool is_given;
     uint32_t ms;
