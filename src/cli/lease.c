@@ -190,10 +190,12 @@ int cli_release_lease(struct cli_common *common, const char *path,
     if (!cli_connect(common, NULL))
         return common->exit_code;
     r = fl_release_lease(common->client, record->name, record->lease_id, &error);
-    if (r == 0 || r == FL_E_LOST)
-        unlink(path);
-    /* Without a token, no work has relied on the lease. */
-    return r == 0 || (r == FL_E_LOST && record->token == 0) ? 0 : cli_request_error(common, &error);
+    /* Without a token, no work has relied on the lease. With one, the file stays: after wrong
+     * endpoints, it has the only ID of a lease that another cluster still holds. */
+    if (r < 0 && (r != FL_E_LOST || record->token != 0))
+        return cli_request_error(common, &error);
+    unlink(path);
+    return 0;
 }
 
 static int extend_lease(struct cli_common *common, const char *name, const char *id,

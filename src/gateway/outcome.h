@@ -21,7 +21,8 @@
       "the token is no longer current: the lock was released or lost, and another client may "     \
       "hold it now")                                                                               \
     X(LEASE_NOT_FOUND, NOT_FOUND,                                                                  \
-      "the lease has ended or was never granted, and another client may hold its lock now")        \
+      "the lease has ended or was never granted by this cluster: another client may hold its "     \
+      "lock")                                                                                      \
     X(SET_SPLIT, FAILED_PRECONDITION, "one cluster must grant all names of a set")                 \
     X(MODE_CONFLICT, FAILED_PRECONDITION, "the name is in use in another mode")                    \
     X(REQUEST_REUSED, FAILED_PRECONDITION,                                                         \

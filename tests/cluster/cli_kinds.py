@@ -76,7 +76,7 @@ class Kinds(unittest.TestCase):
         self.tool("extend", self.file, code=76)
         self.tool("force-release", self.name, "--token", self.lease()["token"], "--reason", "over")
         self.tool("release", self.file, code=76)
-        self.assertFalse(self.file.exists())
+        self.lease()
 
     def test_an_acquire_without_an_answer_can_be_repeated(self):
         self.lease("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "200ms", code=69, saying="may be held")
