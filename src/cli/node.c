@@ -224,7 +224,8 @@ static const char *left_of_addition(const struct node_command *o, const struct c
 
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
         return "is not reachable, and no node with an empty directory answers at its address with "
-               "this ID, or another membership change is still running";
+               "this ID, or a node of an old cluster still claims it (see its log), or another "
+               "membership change is still running";
     if (o->stays_standby && node->is_voter)
         return "is a voter";
     if (node->directories > 1 || (o->votes && !node->is_voter))

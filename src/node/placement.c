@@ -83,16 +83,29 @@ void fl_node_set_standing(struct fl_node *node, enum fl_standing standing)
     node->standing = standing;
 }
 
+/* The leases of a backup may have ended since, and their names moved. Only the table that enters
+ * the restored cluster tells. */
+static bool is_lease_in_doubt(const struct fl_node *node, const struct fl_placement *table,
+                              struct fl_session_id id)
+{
+    struct fl_session_info lease;
+
+    return fl_placement_find(table, node->instance) < 0 &&
+           fl_machine_session(node->machine, id, &lease) && lease.is_lease;
+}
+
 bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
                              const struct fl_request *request)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
 
-    if (node->standing == FL_STANDING_GOOD || table == NULL ||
-        (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE) ||
-        fl_call_home(table, node->instance, request) != NULL)
+    if (table == NULL || (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE))
         return false;
-    if (node->standing == FL_STANDING_UNCHECKED)
+    if (!is_lease_in_doubt(node, table, request->session) &&
+        (node->standing == FL_STANDING_GOOD ||
+         fl_call_home(table, node->instance, request) != NULL))
+        return false;
+    if (node->standing != FL_STANDING_REPLACED)
         fl_node__refuse(node, link, request, FL_REPLY_NOT_READY); /* the gateway sends it again */
     else
         fl_node__refuse_invalid(node, link, request, "name",

@@ -34,7 +34,8 @@ static int fail_in_use(const struct driver *d, const struct fl_placed_cluster *c
     return fl_driver__fail(
         d, FL_E_CONFLICT,
         "cluster %.*s has no table yet, and has names in use that another cluster may grant: check "
-        "its endpoints, or stop its clients; nothing was changed",
+        "its endpoints, or stop its clients and force-release what `ls` still shows there; nothing "
+        "was changed",
         FL_STR_ARGS(cluster->name));
 }
 

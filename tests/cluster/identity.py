@@ -111,6 +111,33 @@ class Identity(unittest.TestCase):
         self.assertGreater(election.token, before)
         watch.expect(token=election.token)
 
+    def test_a_restored_cluster_confirms_no_lease_before_it_is_in_the_table(self):
+        us = self.add_us()
+        moved = dict(name="us/moved/job", lease_ms=3_600_000, lease_id="12" * 16)
+        kept = dict(moved, name="us/job", lease_id="34" * 16)
+        self.assertTrue(us.get("Acquire", **moved)[2]["granted"])
+        granted, backup = us.get("Acquire", **kept)[2]["token"], us.back_up()
+        us.get("ReleaseLease", lease_id=moved["lease_id"])
+        self.eu.tool("placement", "move", "us/moved/", "eu")
+        us.kill()
+        us.restore(backup)
+        self.assertEqual(us.get("Acquire", **moved)[0], 503)
+        self.eu.tool("placement", "replace", "us", us.grpc, "--old-ttl", "0")
+        self.assertEqual(us.get("Acquire", **moved)[0], 421)
+        self.assertEqual(wait_for(lambda: us.get("Acquire", **kept)[2].get("token"), "the lease"), granted)
+
+    def test_the_ttl_of_sessions_does_not_vouch_for_leases(self):
+        self.eu.tool("acquire", "job", "--lease", "1h", "--hold-session", "file")
+        backup = self.eu.back_up()
+        self.eu.kill()
+        self.assertIn("holders of leases", self.eu.tool("restore", backup, "--node-id", "1", "--dir", "new",
+                                                        "--peer", f"1={self.eu.peer}", "--old-ttl", "1s", code=1))
+
+    def test_a_release_at_the_wrong_cluster_keeps_the_file_of_the_lease(self):
+        self.eu.tool("acquire", "job", "--lease", "1h", "--hold-session", "file")
+        self.assertIn("by this cluster", Site(self).create().tool("release", f"{self.eu.root}/file", code=76))
+        self.eu.tool("release", "file")
+
     def test_a_wait_leaves_a_cluster_that_was_switched_off_after_a_move(self):
         us = self.add_us()
         client = self.client(self.eu)

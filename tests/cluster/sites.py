@@ -18,10 +18,11 @@ class Site:
         self.root = test.enterContext(tempfile.TemporaryDirectory(prefix="fl-identity-"))
         test.addCleanup(self.kill)
 
-    def tool(self, *words, **more):
+    def tool(self, *words, code=0, **more):
         done = subprocess.run([TOOL, *words], env=dict(os.environ, FENCELOCK_ENDPOINTS=self.grpc), cwd=self.root,
                               capture_output=True, text=True, timeout=2 * PATIENCE, **more)
-        self.test.assertEqual(done.returncode, 0, done.stderr)
+        self.test.assertEqual(done.returncode, code, done.stderr)
+        return done.stderr
 
     def start(self, *options):
         self.process = subprocess.Popen(
@@ -50,9 +51,12 @@ class Site:
             self.process.kill()
             self.process.wait()
 
-    def get(self, call, expected=""):
+    def get(self, call, expected="", **body):
         request = urllib.request.Request(f"http://{self.http}/v1/LockService/{call}",
                                          headers={"Fencelock-Cluster": expected} if expected else {})
+        if body:
+            request.data = json.dumps(body).encode()
+            request.add_header("Content-Type", "application/json")
         try:
             response = urllib.request.urlopen(request, timeout=PATIENCE)
         except urllib.error.HTTPError as error:
