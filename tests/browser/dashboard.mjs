@@ -6,7 +6,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { chromium } from "playwright-core";
+import { launch } from "./launch.mjs";
 
 const PATIENCE = 30000;
 const TOOL = process.env.FENCELOCK_TOOL;
@@ -288,7 +288,7 @@ async function signingIn(desktop, phone) {
 
 async function main() {
   const cluster = await startCluster(), own = cluster.nodes[0], origin = `http://${own.http}`;
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args: ["--no-sandbox"] });
+  const browser = await launch();
   const complaints = [];
   const newPage = async (look) => (await browser.newContext(look)).newPage();
   const newDesktop = () => newPage({ viewport: { width: 1280, height: 860 } });

@@ -1,11 +1,11 @@
 // A browser for drill.py: shows one address at desk and phone size. Answers each line of JSON with what both pages show.
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { chromium } from "playwright-core";
+import { launch } from "./launch.mjs";
 
 const PATIENCE_MS = 120000;
 const SIZES = { desk: { width: 1280, height: 860 }, phone: { width: 390, height: 844 } };
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args: ["--no-sandbox"] });
+const browser = await launch();
 const pages = {}, errors = [];
 for (const [size, viewport] of Object.entries(SIZES)) {
   pages[size] = await browser.newPage({ viewport });
