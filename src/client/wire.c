@@ -512,6 +512,15 @@ static int code_of(const struct fl_rpc_status *status)
     }
 }
 
+/* How to retry with a request_id is advice for this library: its callers have none. */
+static void cut_retry_advice(char *message)
+{
+    char *advice = strstr(message, ": retry ");
+
+    if (advice != NULL && strstr(advice, "the same request_id") != NULL)
+        *advice = '\0';
+}
+
 int fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error)
 {
     int code = code_of(status);
@@ -520,6 +529,7 @@ int fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *erro
     fl_error_set(error, code, status->reason, "%s",
                  has_message ? status->message : fl_rpc_code_text(status->code));
     if (error != NULL) {
+        cut_retry_advice(error->message);
         error->retry_after_ms = status->retry_after_ms;
         fl_error_copy_text(error->field, sizeof error->field, status->field);
     }
