@@ -11,6 +11,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'cert.c',
     'certificate.c',
     'common.c',
+    'contended.c',
     'credential.c',
     'descendants.c',
     'describe.c',

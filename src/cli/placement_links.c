@@ -235,8 +235,7 @@ static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *
     fl_buf_deinit(&endpoints);
 }
 
-/* NULL: see the error. */
-static struct fl_client *client_at(struct cli_links *links, const struct fl_placed_cluster *cluster,
+struct fl_client *cli_links_client(struct cli_links *links, const struct fl_placed_cluster *cluster,
                                    struct fl_error_info *error)
 {
     struct fl_client_options options = {.timeout_ms = links->common->timeout_ms};
@@ -269,7 +268,7 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
 {
     struct fl_placement_info *info;
     struct fl_error_info error;
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
 
     if (client == NULL || fl_placement_get(client, &info, &error) < 0)
         return fail(&error, why);
@@ -285,7 +284,7 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
 static int set(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str table, char *why)
 {
     struct fl_error_info error = {0};
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
     char *text = text_new(table);
 
     if (client != NULL)
@@ -297,7 +296,7 @@ static int set(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str
 static int check_large(void *ctx, const struct fl_placed_cluster *cluster, char *why)
 {
     struct fl_error_info error;
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
     bool is_supported;
 
     if (client == NULL || fl_cluster_supports(client, "large_placement", &is_supported, &error) < 0)
@@ -312,7 +311,7 @@ static int check_large(void *ctx, const struct fl_placed_cluster *cluster, char 
 static int seal(void *ctx, const struct fl_placed_cluster *cluster, uint64_t version, char *why)
 {
     struct fl_error_info error;
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
 
     return client == NULL || fl_placement_seal(client, version, &error) < 0 ? fail(&error, why)
                                                                             : FL_OK;
@@ -330,7 +329,7 @@ static int list(void *ctx, const struct fl_placed_cluster *cluster, uint64_t ver
 {
     char **texts = fl_xcalloc(n_prefixes + 1, sizeof *texts), *page = fl_xstrdup("");
     struct fl_error_info error = {0};
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
     struct fl_placed_names *names;
     bool is_stale = false;
 
@@ -367,7 +366,7 @@ static int protection(void *ctx, const struct fl_placed_cluster *cluster, struct
                       struct fl_protection *ret_protection, char *why)
 {
     struct fl_error_info error;
-    struct fl_client *client = client_at(ctx, cluster, &error);
+    struct fl_client *client = cli_links_client(ctx, cluster, &error);
     const struct cli_site *site = site_at(ctx, cluster->endpoints);
     struct fl_placed_names *names = NULL;
     char *text = text_new(prefix);

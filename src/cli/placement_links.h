@@ -15,6 +15,9 @@ struct cli_links {
 
 extern const struct fl_placement_ops cli_placement_ops;
 
+/* Borrowed from the links. NULL: see the error. */
+struct fl_client *cli_links_client(struct cli_links *links, const struct fl_placed_cluster *cluster,
+                                   struct fl_error_info *error);
 void cli_links_deinit(struct cli_links *links);
 
 #endif

@@ -117,6 +117,12 @@ void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending
         json_array_remove(rows, max);
 }
 
+void cli_add_gap(json_t *document, const char *list, const char *why)
+{
+    json_array_append_new(json_object_get(document, "incomplete"),
+                          json_pack("{s:s, s:s}", "list", list, "why", why));
+}
+
 json_t *cli_other_homes_json(const struct fl_other_homes *homes)
 {
     json_t *names = json_array();

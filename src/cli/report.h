@@ -22,6 +22,8 @@ json_t *cli_claim_json(const struct fl_claim_item *item);
 /* Adds the row to at most `max` rows in the order of their number `key`. Takes the row. */
 void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending, size_t max);
 
+/* Says in the document's "incomplete" why one of its lists is not complete. */
+void cli_add_gap(json_t *document, const char *list, const char *why);
 json_t *cli_other_homes_json(const struct fl_other_homes *homes);
 /* Says on standard error which clusters the document's "other_homes" has, if any. */
 void cli_note_other_homes(const json_t *document);

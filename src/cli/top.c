@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "base/top.h"
+#include "cli/contended.h"
 #include "cli/report.h"
 
 #define NAMES_SHOWN   10
@@ -76,60 +77,6 @@ static void *watch_all(void *arg)
 
 /* ---- The lists of names. A look is the JSON of one update ---- */
 
-/* Says why a list is not complete. */
-static void add_gap(json_t *look, const char *list, const char *why)
-{
-    json_array_append_new(json_object_get(look, "incomplete"),
-                          json_pack("{s:s, s:s}", "list", list, "why", why));
-}
-
-/* `first` is the oldest holder, if there is one. */
-static json_t *contended_json(const struct fl_claim_item *first)
-{
-    bool is_held = first->token != 0;
-
-    return json_pack("{s:s, s:I, s:s, s:I, s:I}", "name", first->name, "waiters",
-                     (json_int_t)first->waiters, "client", is_held ? first->client : "",
-                     "held_for_ms", (json_int_t)(is_held ? first->for_ms : 0), "token",
-                     (json_int_t)first->token);
-}
-
-/* A list of waits has only the start of a long queue. */
-static void count_queue(struct fl_client *client, struct fl_claim_item *item)
-{
-    struct fl_description *description;
-
-    if (item->waiters < CLI_WAITS_MAX ||
-        fl_describe(client, item->name, false, 0, &description, NULL) < 0)
-        return;
-    item->waiters = description->waiter_count;
-    fl_description_free(description);
-}
-
-static void add_contended(struct fl_client *client, json_t *look)
-{
-    struct fl_claim_listing *waits;
-    struct fl_error_info error;
-
-    if (fl_list_waits(client, CLI_WAITS_MAX, &waits, &error) < 0) {
-        add_gap(look, "contended", error.message);
-        return;
-    }
-    for (size_t i = 0; i < waits->n_items; i++) {
-        if (i > 0 && strcmp(waits->items[i].name, waits->items[i - 1].name) == 0)
-            continue;
-        count_queue(client, &waits->items[i]);
-        cli_rank_row(json_object_get(look, "contended"), contended_json(&waits->items[i]),
-                     "waiters", true, NAMES_SHOWN);
-    }
-    if (waits->more)
-        add_gap(look, "contended", "too many requests wait to examine all");
-    if (waits->other_homes.n != 0)
-        add_gap(look, "contended", "other clusters grant names, too");
-    json_object_set_new(look, "has_deadlock", json_boolean(waits->n_steps != 0));
-    fl_claim_listing_free(waits);
-}
-
 static void add_busiest(struct screen *screen, json_t *look)
 {
     struct fl_top_entry entries[NAMES_SHOWN];
@@ -143,9 +90,9 @@ static void add_busiest(struct screen *screen, json_t *look)
                                         (size_t)entries[i].name.len, "grants",
                                         (json_int_t)entries[i].count));
     if (!screen->is_counting)
-        add_gap(look, "busiest",
-                screen->watch_error.code != 0 ? screen->watch_error.message
-                                              : "the count is starting");
+        cli_add_gap(look, "busiest",
+                    screen->watch_error.code != 0 ? screen->watch_error.message
+                                                  : "the count is starting");
     fl_top_fade(screen->busiest, 1 - (1 - FADE_PER_MINUTE) * (double)screen->interval_ms / 60000);
     pthread_mutex_unlock(&screen->mutex);
 }
@@ -250,10 +197,10 @@ static json_t *look_at(struct screen *screen, const struct fl_node_status *leade
                   (json_int_t)counts->waits, "busiest", "contended", "incomplete");
 
     if (leader != NULL) {
-        add_contended(screen->common->client, look);
+        cli_add_contended(screen->common, NAMES_SHOWN, look);
         add_busiest(screen, look);
     } else {
-        add_gap(look, "all", "only a leader knows the names and counts");
+        cli_add_gap(look, "all", "only a leader knows the names and counts");
     }
     return look;
 }
@@ -331,7 +278,8 @@ const struct cli_command cli_top = {
     .help = "Usage: fencelock top [OPTIONS]\n"
             "\n"
             "Shows the verdict of `fencelock status`, the nodes, the grants per second, the\n"
-            "most often granted locks and the longest queues, until ^C.\n"
+            "most often granted locks and the longest queues, until ^C. The two lists cover\n"
+            "all clusters of a placement table.\n"
             "\n"
             "Options:\n"
             "  --interval TIME            time between two updates (default 2s)\n"
