@@ -3,6 +3,8 @@
 #include "cli/cli.h"
 
 #define BLOCKERS_MAX 100 /* in a description */
+/* An outage of Redis delays the description of a strict lock by no more. */
+#define FAST_LOOK_MS 1000
 
 static json_t *holder_json(const struct fl_holder *h)
 {
@@ -112,6 +114,27 @@ static void print_text(const struct fl_description *d, const json_t *json)
         printf("and %u more: use --waiters\n", (unsigned)(d->waiter_count - d->n_waiters));
 }
 
+/* "free" would mislead a person whose job waits for the fast lock of the same name. */
+static void note_fast_lock(const struct cli_common *common, const char *name)
+{
+    struct fl_client_options options = {.timeout_ms = FAST_LOOK_MS};
+    struct fl_description *fast;
+    struct fl_error_info error;
+    struct fl_client *client;
+
+    fflush(stdout);
+    if (fl_client_new(common->endpoints, &options, &client, NULL) < 0)
+        return;
+    if (fl_describe_fast(client, name, &fast, &error) == FL_OK) {
+        if (fast->n_holders != 0 && fast->holders[0].fast_token.value != 0)
+            cli_error("the fast lock of this name is held: see it with --tier fast");
+        fl_description_free(fast);
+    } else if (error.code == FL_E_UNREACHABLE || error.code == FL_E_NO_LEADER) {
+        cli_error("no answer about the fast lock of this name, which may be held: try --tier fast");
+    }
+    fl_client_free(client);
+}
+
 static int describe(struct cli_common *common, int argc, char **argv)
 {
     uint32_t waiters_max = 10;
@@ -138,6 +161,8 @@ static int describe(struct cli_common *common, int argc, char **argv)
         cli_print_json(json_incref(json));
     else
         print_text(description, json);
+    if (!common->json && tier == FL_STRICT && !stale_ok && !description->is_held)
+        note_fast_lock(common, argv[optind]);
     json_decref(json);
     fl_description_free(description);
     return 0;

@@ -56,10 +56,9 @@ static void print_text(const json_t *json)
         puts("No holders are recorded.");
     if (json_is_true(json_object_get(json, "more")))
         puts("There are more holders: use --max or --ago.");
-    printf(
-        "Complete for locks that were released since %s, and for locks that were lost since %s.\n",
-        json_string_value(json_object_get(json, "complete_since")),
-        json_string_value(json_object_get(json, "losses_complete_since")));
+    printf("Complete for strict locks that were released since %s, or lost since %s.\n",
+           json_string_value(json_object_get(json, "complete_since")),
+           json_string_value(json_object_get(json, "losses_complete_since")));
 }
 
 static int history(struct cli_common *common, int argc, char **argv)
@@ -91,7 +90,8 @@ const struct cli_command cli_history = {
     .help = "Usage: fencelock history NAME [OPTIONS]\n"
             "\n"
             "Shows the current and past holders of the lock NAME, newest first. Times are in\n"
-            "UTC.\n"
+            "UTC. Time without a leader is not counted: a hold that lasted through an outage\n"
+            "began that much earlier than shown, and --ago can miss it.\n"
             "\n"
             "The leader keeps about 150,000 released and 150,000 lost locks of all names, and\n"
             "prints how far back they reach. Locks of the fast tier are not kept.\n"

@@ -1,3 +1,4 @@
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/report.h"
@@ -81,6 +82,9 @@ static int holds(struct cli_common *common, int argc, char **argv)
     if (r == 0)
         print_holds(common, document, max);
     json_decref(document);
+    if (r == FL_E_SESSION_GONE) /* the server's text is for the session's own client */
+        (void)snprintf(error.message, sizeof error.message,
+                       "this cluster has no session with this ID: see fencelock sessions");
     return r < 0 ? cli_request_error(common, &error) : 0;
 }
 
