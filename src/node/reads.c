@@ -452,6 +452,7 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     Fencelock__V1__StatusResponse response = FENCELOCK__V1__STATUS_RESPONSE__INIT;
     Fencelock__V1__StatusResponse__Node status = FENCELOCK__V1__STATUS_RESPONSE__NODE__INIT;
     Fencelock__V1__StatusResponse__Node *nodes[] = {&status};
+    const struct fl_placement *table = fl_machine_placement(node->machine);
     struct fl_machine_stats stats;
 
     fl_machine_stats(node->machine, &stats);
@@ -460,6 +461,8 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
         node->ops.fill_status(node->ctx, arena, &status);
     if (node->is_leader)
         status.role = (char *)"leader";
+    if (node->is_leader && table != NULL && fl_placement_find(table, node->instance) < 0)
+        status.refusal = (char *)"NOT_PLACED";
     if (node->is_leader && node->standing == FL_STANDING_REPLACED)
         status.refusal = (char *)"REPLACED";
     status.node_id = node->config.node_id;

@@ -131,7 +131,8 @@ export function overview(state, act, width) {
   const now = history.length > 1 ? rate(history.at(-2), history.at(-1), (m) => (m.node ? m.node.grants : null)) : null;
   // Only the leader's counts are current.
   const leader = status.nodes.find((n) => n.node_id === status.verdict.leader_id), figure = (key) => (leader ? count(leader[key]) : "unknown");
-  const parts = [h("div", { class: "tiles" }, node && tile("Grants per second", now === null ? "…" : count(now)), tile("Held", figure("holds")),
+  const grants = now === null ? "…" : count(now);
+  const parts = [h("div", { class: "tiles" }, node && tile("Grants per second", leader ? grants : "unknown"), tile("Held", figure("holds")),
     tile("Waiting requests", figure("waits")), tile("Names in use", figure("names")), tile("Sessions", figure("sessions"))), nodes(status)];
   parts.push(h("div", { class: "two" }, plots(history, width)));
   if (node && leader) {
