@@ -4,6 +4,7 @@ Prints how long each took to say the right thing. Run it with scripts/browser-te
 import concurrent.futures
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -121,7 +122,7 @@ class Outages(Rig):
         self.expect("majority-dead", 2, NO_LEADER, "sees 1 of 3 voters", (NO_LEADER, "a node is down"),
                     age="s old: .*leader")
         self.open(leader)
-        self.sees("majority-dead-overview", main=r"Held\s+unknown")
+        self.sees("majority-dead-overview", main=r"Grants per second\s+unknown\s+Held\s+unknown")
         self.bed.kill(leader)
         self.expect("all-dead", 2, "no node answers", "", ("no node answers", "a node is down"),
                     head="no answer", age="s old")
@@ -188,6 +189,21 @@ class Outages(Rig):
             self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
         self.bed.tool("placement", "sync")
         self.expect_health()
+
+    def test_the_table_drops_the_cluster(self):
+        self.start(Bed(3))
+        other = self.enterContext(Bed(1))
+        for session in self.bed.lock(1).ListSessions().sessions:
+            self.bed.tool("end-session", session.session_id, "--reason", "drill")
+        table = pathlib.Path(other.dir, "table")
+        table.write_text(f"version 0\ncoordinator us\ncluster eu {self.bed.endpoints()}\n"
+                         f"cluster us {other.endpoints()}\nprefix * us\n")
+        other.tool("placement", "apply", str(table))
+        table.write_text(re.sub("(?m)^cluster +eu .*", "", other.tool("placement", "show").stdout))
+        other.tool("placement", "apply", str(table))
+        self.bed.tool("placement", "sync", check=False)
+        refusal = "no new locks are granted"
+        self.expect("not-placed", 2, refusal, "not in the placement table", (refusal, "locks are refused"))
 
 
 class StuckJobs(Rig):

@@ -26,6 +26,14 @@ class Case(unittest.TestCase):
     def json(self, *args):
         return json.loads(self.bed.tool(*args, "--json").stdout)
 
+    def add_cluster(self):
+        """It is the coordinator, and grants the names with us/."""
+        other, table = self.enterContext(Bed(1, options=["--disk-reserve", "4MiB"])), self.directory() / "table"
+        table.write_text(f"version 0\ncoordinator us\ncluster eu {self.bed.endpoints()}\n"
+                         f"cluster us {other.endpoints()}\nprefix * eu\nprefix us/ us\n")
+        other.tool("placement", "apply", str(table))
+        return other
+
     def directory(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
@@ -50,11 +58,39 @@ class Verdicts(Case):
         queries = [self.bed.start_tool(*args, stderr=subprocess.PIPE)
                    for args in (["describe", "a"], ["history", "a"], ["ls"], ["sessions"], ["waits"], ["holds"])]
         for query in queries:
-            self.assertIn("leader", query.communicate()[1], query.args)
+            error = query.communicate()[1]
+            self.assertIn("leader", error, query.args)
+            self.assertNotIn("request_id", error)
             self.assertEqual(query.returncode, 69)
         self.bed.kill(1)
         for flags, code in ([], 69), (["--check"], 2), (["--check", "--local"], 64):
             self.assertEqual(self.bed.tool("status", "--timeout", "200ms", *flags, check=False).returncode, code)
+
+    def test_a_replaced_cluster_says_that_it_grants_nothing(self):
+        port, = free_ports(1)
+        self.start(1, "--http-listen", f"127.0.0.1:{port}")
+        other, successor = self.add_cluster(), self.enterContext(Bed(1, options=["--disk-reserve", "4MiB"]))
+
+        def expect(code, kind, grants):
+            def is_shown():
+                done = self.bed.tool("status", "--check", "--json", check=False)
+                problems = json.loads(done.stdout)["verdict"]["problems"]
+                with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
+                    return ((done.returncode, problems[0]["kind"]) == (code, kind)
+                            and f"\nfencelock_node_grants_locks {grants}\n" in metrics.read().decode())
+            wait_for(is_shown, kind)
+        expect(0, "NO_RULES", 1)
+        self.bed.kill(1)
+        other.tool("placement", "replace", "eu", successor.endpoints(), "--old-ttl", "0")
+        self.bed.start(1)
+        self.bed.leader()
+        expect(2, "REPLACED", 0)
+        self.assertIn("1 of 1 voters, but no new locks are granted", self.bed.tool("status").stdout)
+        self.bed.tool("placement", "sync", check=False)
+        self.bed.kill(1)
+        self.bed.start(1)
+        self.bed.leader()
+        expect(2, "NOT_PLACED", 0)
 
     def test_a_revocation_list_is_announced_before_it_expires(self):
         directory = self.directory()
@@ -113,6 +149,44 @@ class StuckJobs(Case):
         self.assertTrue(survivor.result().granted)
         for gone in two, "nonsense", "":
             self.assertIn("session", self.bed.tool("holds", gone, check=False).stderr)
+        self.assertIn("no session with this ID", self.bed.tool("holds", two, check=False).stderr)
+
+    def test_top_shows_the_queues_of_all_clusters_and_names_a_missing_one(self):
+        self.start(1)
+        other = self.add_cluster()
+        for bed, name, waiters in (self.bed, "a", 1), (other, "us/b", 2):
+            self.stub = bed.lock(1)
+            self.hold("holder", name)
+            for _ in range(waiters):
+                self.queue(self.hold("waiter"), name)
+            wait_for(lambda: self.stub.Describe(name=name).waiter_count == waiters, "the queue")
+
+        def contended():
+            top = self.json("top", "--iterations", "1")
+            return ([(row["name"], row["waiters"]) for row in top["contended"]],
+                    [gap["why"].partition(":")[0] for gap in top["incomplete"] if gap["list"] == "contended"])
+        self.assertEqual(contended(), ([("us/b", 2), ("a", 1)], []))
+        other.kill(1)
+        self.assertEqual(contended(), ([("a", 1)], ["cluster us"]))
+
+    def test_a_free_name_points_to_its_fast_lock(self):
+        port, = free_ports(1)
+        redis = self.enterContext(subprocess.Popen(
+            ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""],
+            cwd=self.directory(), stdout=subprocess.DEVNULL))
+        self.addCleanup(redis.kill)
+        self.start(1, "--redis", f"127.0.0.1:{port}")
+        self.bed.tool("run", "a", "--tier", "fast", "--wait", "1m", "--", "true")
+
+        def note():
+            done = self.bed.tool("describe", "a")
+            self.assertEqual(done.stdout, "free\n")
+            return done.stderr
+        wait_for(lambda: note() == "", "an answer of both tiers")
+        self.assertTrue(self.stub.Acquire(session_id=self.hold("warmer"), name="a", tier="FAST").granted)
+        wait_for(lambda: "is held: see it with --tier fast" in note(), "the fast lock")
+        redis.kill()
+        wait_for(lambda: "may be held" in note(), "the loss of Redis")
 
     def test_the_oldest_holds_and_the_search_cover_all_sessions(self):
         self.start(1)
