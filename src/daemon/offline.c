@@ -202,6 +202,10 @@ int fl_offline_restore(const struct fl_settings *settings)
               "were checked. Stop all old nodes before you start this one, or both clusters\n"
               "grant the same locks.\n",
               stderr);
+    if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
+        fl_machine_placement(source.machine) == NULL)
+        puts("This backup has no placement table, so the new cluster grants every name. If the\n"
+             "old one joined a table later, keep clients away until `placement replace` is done.");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source) && settings->options.redis != NULL)
         fputs("Warning: with the Redis of the old cluster, this copy shares its fast locks.\n"
               "Before you start it, remove `redis`, or set another `redis_prefix`.\n",

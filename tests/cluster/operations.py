@@ -145,7 +145,7 @@ class Procedures(Machines):
         tokens.append(self.token())
 
         self.lose(1)
-        self.type(RESTORE)
+        self.assertIn("has no placement table", self.type(RESTORE))
         self.start(START_ALONE)
         self.add(2)
         self.add(3)
