@@ -22,7 +22,11 @@ _PQTRANS_IDLE = 0
 
 def claim(cursor: Any, lock: Grant) -> None:
     """Call it once per lock, before the first read of protected data. Raises LockLost if the database has seen a higher
-    token: roll back, and acquire the lock again. Warns outside a transaction."""
+    token: roll back, and acquire the lock again. Warns outside a transaction, and of a shared or counted lock."""
+    first, *others = members_of(lock)
+    if not others and getattr(first, "mode", "") in ("shared", "counted") and getattr(first, "permits", 0) != 1:
+        warnings.warn(f"{lock.name}: this claim refuses the earlier holders of a {first.mode} lock, although they "
+                      "still hold it: use `with fencelock.fenced(connection, lock)`", FenceWarning, stacklevel=2)
     _call(cursor, "SELECT fencelock.claim(%s, %s)", lock)
     if _has_committed(cursor):
         warnings.warn("a claim outside a transaction protects no later write: use `with fencelock.fenced(connection, "
@@ -38,7 +42,7 @@ def check(cursor: Any, lock: Grant) -> None:
 
 
 def _call(cursor: Any, statement: str, lock: Grant) -> None:
-    """A single name is claimed in any mode: programs rely on that."""
+    """A single name is claimed in any mode: a shared check would not protect a program that writes under it."""
     for own in claims_of(lock, None) if len(members_of(lock)) > 1 else [Claim(lock.name, lock.token)]:
         _send(cursor, "SELECT fencelock.check_shared(%s, %s)" if own.is_shared else statement, own)
 

@@ -105,6 +105,16 @@ def outside_a_transaction_a_claim_warns_and_a_check_fails(driver, database, lock
         postgresql.claim(database.cursor(), stale_grant(database))
 
 
+@habit("psycopg-autocommit")
+def a_claim_that_refuses_other_holders_warns(_, database, lock):
+    with fencelock.Client(ttl=600, timeout=60) as client:
+        for mode, options in ("shared", {"shared": True}), ("counted", {"permits": 2}):
+            with client.lock(f"{lock.name}/{mode}", **options) as held, database.transaction():
+                with warns(f"holders of a {mode} lock"):
+                    postgresql.claim(database.cursor(), held)
+                postgresql.check(database.cursor(), held)
+
+
 @habit("psycopg-async")
 def claim_refuses_an_async_cursor(_, database, lock):
     with expect.assertRaisesRegex(TypeError, "async with"):
