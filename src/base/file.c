@@ -70,6 +70,11 @@ static struct fl_str find_credential(const char *text)
     return (struct fl_str){0};
 }
 
+bool fl_has_credential(const char *text)
+{
+    return find_credential(text).len != 0;
+}
+
 void fl_hide_credentials(char *message)
 {
     for (struct fl_str digits; (digits = find_credential(message)).len != 0;)
@@ -79,7 +84,7 @@ void fl_hide_credentials(char *message)
 static bool is_secret(const char *path)
 {
     return strstr(path, "-----BEGIN") != NULL || strstr(path, BEGIN_IN_BASE64) != NULL ||
-           find_credential(path).len != 0;
+           fl_has_credential(path);
 }
 
 const char *fl_path_shown(const char *path, char out[FL_PATH_SHOWN_BYTES])

@@ -17,6 +17,7 @@ int fl_file_read(const char *path, size_t bytes_max, struct fl_buf *ret_content,
 const char *fl_path_shown(const char *path, char out[FL_PATH_SHOWN_BYTES]);
 #define FL_PATH_SHOWN(path) fl_path_shown(path, (char[FL_PATH_SHOWN_BYTES]){0})
 
+bool fl_has_credential(const char *text);
 /* Overwrites credentials with stars, in a message that repeats what a user typed. */
 void fl_hide_credentials(char *message);
 

@@ -12,6 +12,7 @@
 #include <openssl/sha.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "base/str.h"
 #include "cli/cli.h"
 
@@ -115,6 +116,8 @@ static int credential(struct cli_common *common, int argc, char **argv)
     if (identity.len == 0 || identity.len > 128 || !fl_str_is_utf8(identity) ||
         fl_str_has_control(identity))
         return cli_usage_error(common, "IDENTITY must be 1 to 128 bytes of text");
+    if (fl_has_credential(identity.data))
+        return cli_usage_error(common, "IDENTITY must be a name such as payments, not a secret");
     return make(common, identity.data, days, file);
 }
 

@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/endpoint.h"
+#include "base/file.h"
 #include "base/lineage.h"
 #include "base/log.h"
 #include "base/str.h"
@@ -560,11 +561,39 @@ void fl_options_deinit(struct fl_options *o)
 
 /* --- Output --- */
 
+/* `sign` follows the word. Prefixes such as password:reset/ are usual, and stay visible. */
+static bool introduces_password(struct fl_str word, char sign)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
+        if ((rows[i].traits & SECRET) != 0 && fl_value_resembles(word, rows[i].name))
+            return true;
+    }
+    return fl_value_is(word, "requirepass masterauth redis-pass redis-pwd") ||
+           (sign == '=' && fl_value_resembles(word, "password"));
+}
+
+/* USER:PASSWORD, or a setting that was misspelt or joined to the line above. */
+static bool has_misplaced_secret(const struct row *row, const char *text)
+{
+    static const char signs[] = "=:, \t";
+    bool is_user = row->at == AT(redis_user) || row->at == AT(redis_sentinel_user);
+
+    if (fl_has_credential(text) || (is_user && strpbrk(text, signs) != NULL))
+        return true;
+    for (const char *sign; (sign = strpbrk(text, signs)) != NULL; text = sign + 1) {
+        if (introduces_password((struct fl_str){text, (size_t)(sign - text)}, *sign))
+            return true;
+    }
+    return false;
+}
+
 static const char *printable(const struct row *row, const char *text)
 {
     if (text == NULL)
         return "nothing";
-    return (row->traits & SECRET) != 0 ? "(hidden)" : text;
+    if ((row->traits & SECRET) != 0)
+        return "(hidden)";
+    return has_misplaced_secret(row, text) ? "(hidden: it seems to contain a secret)" : text;
 }
 
 unsigned fl_options_compare(const struct fl_options *before, const struct fl_options *after,

@@ -113,11 +113,23 @@ class Options(Programs):
                      self.call(*ls, f"--credential={secret}", code=64),
                      self.call(TOOL, "--password=abab", *ls[1:], code=64),
                      self.call(TOOL, secret, code=64),
+                     self.call(TOOL, "credential", secret, code=64),
                      self.call(*ls, "a/", f"fencelock_x,{secret},{secret}", code=64),
                      self.call(*ls, "--timeout", secret, code=64),
                      self.call(*ls, CREDENTIAL_FILE=secret, code=64),
                      self.call(*ls, CREDENTIAL=f"Bearer {secret}", code=64)):
             self.assertNotIn("abab", done.stdout + done.stderr)
+
+    def test_a_secret_in_another_setting_is_hidden(self):
+        strays = ("redis_pasword=abab", "redis_password:abab", "redis_pass=abab", "requirepass abab", "passwd=abab",
+                  "b/ redis_sentinel_password = abab", "fencelock_" + "ab" * 16)
+        for lines in ("redis_user = u:abab", "redis_user = u abab", "redis_sentinel_user = u:abab",
+                      *(f"strict_prefix = a/\n  {stray}" for stray in strays)):
+            done = self.check(f"{NODE}redis = a\nredis_sentinels = b\nredis_password = c\n"
+                              f"redis_sentinel_password = d\n{lines}")
+            self.assertIn("seems to contain a secret", done.stdout, lines)
+            self.assertNotIn("abab", done.stdout + done.stderr)
+        self.assertIn("= password:reset/,day=1/", self.check(NODE + "strict_prefix = password:reset/ day=1/").stdout)
 
     def test_a_key_in_base64_is_not_printed(self):
         self.call(TOOL, "cert", "node-1", "--host=localhost")
