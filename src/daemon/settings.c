@@ -142,13 +142,13 @@ void fl_settings_warn(const struct fl_settings *settings)
         fl_warn("daemon",
                 "the revocation lists in %s apply only to nodes: add those for clients to %s",
                 o->tls_ca, o->tls_client_ca);
-    /* Another process may have the rules: then the log soon shows their serial. */
-    if (o->rules == NULL && is_served)
-        fl_warn("daemon", "no access rules: any client on the network has full access; see "
-                          "\"rules\" in docs/security.md");
-    else if (o->rules == NULL && o->credentials != NULL)
-        fl_warn("daemon", "no access rules: any client has full access, even without a credential; "
-                          "see \"rules\" in docs/security.md");
+    /* The cluster keeps the rules of another process, or of an earlier start. */
+    if (o->rules == NULL && (is_served || o->credentials != NULL))
+        fl_warn("daemon",
+                "no access rules in these settings: unless the cluster already has rules, %s; see "
+                "\"rules\" in docs/security.md",
+                is_served ? "any client on the network has full access"
+                          : "any client has full access, even without a credential");
     if (o->tls_cert == NULL && !o->gateway && is_reachable(o->peer_listen))
         fl_warn("daemon", "no TLS on the peer port: anyone on the network can act as a node and "
                           "bypass the access rules; see \"tls_cert\" in docs/security.md");

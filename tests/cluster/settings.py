@@ -162,7 +162,7 @@ class Settings(unittest.TestCase):
             with open(path, "w") as file:
                 file.write(text)
         usual = ["node_id = 1", "dir = /nowhere", "peer = 1=127.0.0.1:1"]
-        for options, words in ((["listen = *:1"], "any client on the network has full access"),
+        for options, words in ((["listen = *:1"], "already has rules, any client on the network has full access"),
                                ([f"credentials = {credentials}"], "any client has full access, even without a credential"),
                                (["listen = *:1", f"credentials = {credentials}", f"rules = {rules}"],
                                 "clients send their credentials unencrypted"),
