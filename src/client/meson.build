@@ -58,6 +58,7 @@ client_threads_dep = declare_dependency(
 # with hidden visibility, and what comes out of the layers below is kept in by the linker.
 fencelock_lib = shared_library('fencelock',
     objects: client_threads_lib.extract_all_objects(recursive: false),
+    include_directories: public_inc, # for fencelock-uninstalled.pc
     dependencies: [rpc_client_dep, fast_dep, net_dep, proto_dep, placement_dep],
     link_args: ['-Wl,--exclude-libs,ALL', '-Wl,--version-script,' + meson.current_source_dir() / 'fencelock.map',
         '-Wl,-z,nodelete'], # threads may hang in DNS lookups or file reads

@@ -108,9 +108,15 @@ class Installed(unittest.TestCase):
             for program in (shared, static):
                 self.run_under_valgrind(program, cluster)
 
+    def test_a_program_also_builds_without_an_installation(self):
+        env = dict(os.environ, PKG_CONFIG_PATH=os.path.join(BUILD, "meson-uninstalled"))
+        flags = shlex.split(output_of("pkg-config", "--cflags", "--libs", "fencelock", env=env))
+        self.assertIn("libfencelock.so.1", output_of("ldd", self.compile("uninstalled", flags)))
+
     def test_each_public_header_stands_alone(self):
         headers = sorted(os.listdir(os.path.join(self.prefix, "include", "fencelock")))
-        self.assertEqual(headers, ["admin.h", "election.h", "fence_postgresql.h", "fence_sqlite.h", "fencelock.h"])
+        self.assertEqual(headers, ["admin.h", "election.h", "fence_postgresql.h", "fence_sqlite.h", "fencelock.h",
+                                   "inspect.h"])
         for language in ("c99", "c++11"):
             for header in headers:
                 source = os.path.join(self.dir, f"{header}.{'c' if language == 'c99' else 'cc'}")
