@@ -226,6 +226,24 @@ BEGIN
     END IF;
 END //
 
+-- Not an error: a program may only ask whether its token is current. A savepoint lasts exactly where
+-- row locks do: in a transaction, and in a trigger.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_warn_of_autocommit */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_warn_of_autocommit() SQL SECURITY DEFINER
+BEGIN
+    DECLARE has_committed BOOLEAN DEFAULT FALSE;
+    DECLARE CONTINUE HANDLER FOR 1305 SET has_committed = TRUE;
+
+    IF @@autocommit /*M! AND NOT @@in_transaction */ THEN
+        SAVEPOINT fencelock_probe;
+        RELEASE SAVEPOINT fencelock_probe;
+    END IF;
+    IF has_committed THEN
+        SIGNAL SQLSTATE '01000' SET MYSQL_ERRNO = 32006,
+            MESSAGE_TEXT = 'fencelock: a check outside a transaction protects nothing; START TRANSACTION first';
+    END IF;
+END //
+
 -- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
 -- transaction ends.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
@@ -252,6 +270,7 @@ BEGIN
     IF the_alias IS NOT NULL THEN
         CALL fencelock_claim_row(the_alias, own_token);
     END IF;
+    CALL fencelock_warn_of_autocommit();
 END //
 
 -- A reader's row lock stops only the claims on its own server. Fails if others can take claims,
@@ -315,6 +334,7 @@ BEGIN
     IF the_alias IS NOT NULL THEN
         CALL fencelock_share_row(the_alias, own_token);
     END IF;
+    CALL fencelock_warn_of_autocommit();
 END //
 
 -- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive

@@ -92,8 +92,20 @@ class Kit(MysqlSuite, unittest.TestCase):
                 self.fence("claim", name, token, on=sides[token % 2])
                 for side, how in itertools.product(sides, ("check", "check_shared")):
                     self.assert_fails(32001, how, name, token - 1, on=side)
+                    side.begin()
                     self.fence(how, name, token, on=side)
                     self.assertEqual(self.sql("SHOW WARNINGS", on=side), [])
+                    side.commit()
+
+    def test_a_check_warns_only_outside_a_transaction(self):
+        self.claim("a", NEW)
+        for how in "check", "check_shared":
+            call = f"CALL fencelock_{how}('a', {NEW})"
+            self.sql(f"CREATE TRIGGER on_{how} BEFORE UPDATE ON invoice FOR EACH ROW {call}")
+            self.assertRegex(self.server.sql(f"{call}; SHOW WARNINGS").stdout, r"^Warning\t32006\t.*outside.*\n$")
+            for protected in (f"BEGIN; {call}", f"SET autocommit = 0; {call}", f"XA START '{how}'; {call}",
+                              "UPDATE invoice SET paid = NOT paid"):
+                self.assertEqual(self.server.sql(f"{protected}; SHOW WARNINGS").stdout, "", protected)
 
     def test_a_trigger_claims_columns_of_bytes_and_of_latin1(self):
         self.setUp(f"ALTER DATABASE payouts CHARACTER SET latin1;\n{KIT}")
@@ -124,8 +136,10 @@ class Kit(MysqlSuite, unittest.TestCase):
                 with self.subTest(resource=resource, how=how, mode=mode):
                     with self.assertRaisesRegex(pymysql.Error, f"stale: {token} has"):
                         self.sql(f"CALL fencelock_{how}({resource}, {token - 1})", on=side)
+                    side.begin()
                     self.sql(f"CALL fencelock_{how}({resource}, {token})", on=side)
                     self.assertEqual(self.sql("SHOW WARNINGS", on=side), warnings[side])
+                    side.commit()
 
     def test_a_long_resource_is_refused_in_a_strict_mode(self):
         self.claim("x" * 512, 1)
