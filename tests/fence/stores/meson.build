@@ -30,7 +30,7 @@ foreach name, cases : {
     test('stores_' + name, system_python,
         args: ['-m', 'unittest', '-v', cases],
         env: stores_environment,
-        depends: [fencelock_tool, python_installed, dynalite],
+        depends: [fencelock_tool, fencelockd, python_installed, dynalite],
         suite: ['fence', 'long'], timeout: 1800, priority: 60)
 endforeach
 
@@ -39,5 +39,5 @@ test('stores_current_drivers', find_program('sh'),
     args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); exec "$bin/python" -m unittest -v "$@"',
         files('../../../scripts/conda-env'), 'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper'],
     env: stores_environment,
-    depends: [python_installed, dynalite],
+    depends: [fencelock_tool, fencelockd, python_installed, dynalite],
     suite: ['fence', 'long'], timeout: 1800, priority: 60)

@@ -72,6 +72,22 @@ class HelperTests:
         self.assertRaisesRegex(ValueError, "no fencing token", self.claim, next(invoices), 0)
         self.assertRaisesRegex(ValueError, "shared lock", self.claim, next(invoices), 1, mode="shared")
 
+    def test_sets_and_counted_locks_fence_a_record_or_are_refused(self):
+        node, invoice = self.enterContext(fencelock.testing.Node()), next(invoices)
+        client = self.enterContext(fencelock.Client(node.endpoints, ttl=600, timeout=60))
+        with client.lock("gpu", permits=2) as first, client.lock("gpu", permits=2) as second, \
+                client.lock_all(["a", "b"]) as both:
+            self.claim(invoice, first)
+            for earlier, later in (first, second), (second, both):
+                self.claim(invoice, later)
+                self.assertRaises(fencelock.LockLost, self.write, invoice, earlier)
+                self.write(invoice, later)
+        for names, options, text in ((["a", "b"], {"shared": True}, "shared lock"),
+                                     (["a", fencelock.Member("b", shared=True)], {}, "several modes"),
+                                     (["a", fencelock.Member("b", permits=2)], {}, "several modes")):
+            with client.lock_all(names, **options) as held:
+                self.assertRaisesRegex(fencelock.InvalidArgument, text, self.claim, invoice, held)
+
     def test_the_example(self):
         (example,) = texts.examples(self.heading, "python")
         names = {"fencelock": fencelock, **self.example_names}

@@ -23,7 +23,8 @@ class Refused(Exception):
 
 
 def lock(token, name="invoice/INV-55102", **more):
-    return types.SimpleNamespace(name=name, token=token, **more)
+    """A real lock in place of the token stays as it is."""
+    return token if hasattr(token, "token") else types.SimpleNamespace(name=name, token=token, **more)
 
 
 class Holder(threading.Thread):
