@@ -6,14 +6,14 @@ import sys
 import weakref
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Union
 
-from . import _native, _values
+from . import _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
 from ._arguments import lease_milliseconds, member_list
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
 from ._election import Election
 from ._errors import ClientClosed, Error, InvalidArgument
-from ._listeners import check_listeners
+from ._listeners import check_listeners, end_calling_listener
 from ._lock import Lock
 from ._native import lib
 from ._users import caller, thread
@@ -61,7 +61,7 @@ class Client:
 
     def close(self) -> None:
         """Ends elections, waits and watches. Reports the locks that are still held as lost, gives the `with` blocks of
-        other threads at most `timeout` to end, and releases the locks."""
+        other threads and the listeners of those losses at most `timeout` to end, and releases the locks."""
         run(self._close())
 
     def __enter__(self) -> Client:
@@ -141,14 +141,16 @@ class Client:
 
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
-                 on_error: Optional[Callable[[Error], object]] = None, value: Optional[str] = None) -> Election:
+                 on_error: Optional[Callable[[Error], object]] = None, value: Optional[str] = None,
+                 on_loss: Optional[Callable[[LostCause], object]] = None) -> Election:
         """Makes this process a candidate until the election is closed. The listeners run in order. They get the token,
         the cause, and the error of each failed attempt. Without on_error, errors go to the logger "fencelock".
-        on_deposed runs once for each loss, after on_elected: work inside on_elected must check is_leader().
+        on_deposed runs once for each loss, after on_elected. To stop work inside on_elected, use on_loss: if on_elected
+        outlasts a loss by half a second, on_loss runs both during and after it.
         Observers see the leader's `value`, such as its address."""
-        check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error)
+        check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error, on_loss=on_loss)
         return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error,
-                        optional_text(value, "value"))
+                        optional_text(value, "value"), on_loss)
 
     def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Description:
         """All holders of a name, and at most `waiters` waiters."""
@@ -189,6 +191,8 @@ class Client:
     def _close(self, blocks: bool = True) -> Steps[None]:
         self._connection.closer_id = self._connection.closer_id or id(thread() if blocks else caller())
         self._closed_by = self._closed_by or caller()
+        self._connection.awaits_listeners = not _schedulers.blocks_hub()
+        end_calling_listener()
         if not sys.is_finalizing():  # else callbacks have stopped, and _exit releases the locks
             yield self._connection.start_close()
 

@@ -9,6 +9,7 @@ from typing import Any, Callable, List, Optional, Set
 
 from . import _native
 from ._call import Call
+from ._deadlines import Deadlines
 from ._errors import Error, error_from
 from ._listeners import Listener, Listeners
 from ._native import ErrorInfo, Handle, lib
@@ -26,7 +27,9 @@ class Connection:
         self.handle = Handle()
         self.successors: List[Connection] = []  # after a fork, the first one replaces this one
         self.closer_id = 0  # of the thread or task that waits for the close
-        self.after_close: Set[Job] = set()
+        self.awaits_listeners = True  # at the close
+        self.deadlines = Deadlines()
+        self.after_close: Set[Job] = {self.deadlines.start}
         options, info = _native.ClientOptions.from_buffer_copy(options), ErrorInfo()
         number = options.ctx = next(_native.numbers)
         options.on_state = _native.on_state if on_state is not None else None

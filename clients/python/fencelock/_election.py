@@ -5,7 +5,7 @@ import contextlib
 import queue
 import sys
 from ctypes import byref
-from typing import TYPE_CHECKING, Any, Callable, List, Optional
+from typing import TYPE_CHECKING, Any, Callable, List, Optional, Set
 
 from . import _native, _schedulers
 from ._arguments import Seconds, milliseconds, text
@@ -14,6 +14,7 @@ from ._connection import Connection
 from ._errors import error_from, forked
 from ._listeners import Listener, Listeners, log
 from ._native import ErrorInfo, Handle, lib
+from ._schedulers import Job
 from ._values import LostCause, lost_cause
 from ._waiting import Steps, run, run_async
 
@@ -21,16 +22,15 @@ if TYPE_CHECKING:
     from ._client import Client
 
 _ELECTED_PATIENCE = 0.5  # seconds that on_elected can outlast its leadership unnoticed
-_CLOSE_PATIENCE = 2  # seconds that a closing client waits for on_deposed, which may itself be waiting for the close
 
 
 class Election:
     """Made by Client.election(). Ends with close(), with `with`, or with the client; not when nothing refers to it."""
 
     def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
-                 on_error: Listener = None, value: Optional[bytes] = None):
+                 on_error: Listener = None, value: Optional[bytes] = None, on_loss: Listener = None):
         self.name = name
-        self._candidate = _Candidate(client._connect(), name, on_elected, on_deposed, on_error)
+        self._candidate = _Candidate(client._connect(), name, on_elected, on_deposed, on_loss, on_error)
         self._candidate.join(text(name, "name"), max_hold_ms, value)
 
     def is_leader(self, need: Seconds = 0) -> bool:
@@ -75,13 +75,11 @@ class Election:
 
 class _Leadership:
     """One term. on_deposed runs once, after on_elected, which may be about to start the work. Only a closing client
-    cannot wait for that."""
+    cannot wait for that. on_loss also runs beside a slow on_elected, which may be the work."""
 
-    def __init__(self, name: str, listeners: Listeners, scheduler: _schedulers.Scheduler, on_deposed: Listener):
+    def __init__(self, name: str, listeners: Listeners, scheduler: _schedulers.Scheduler):
         self._name, self._listeners, self._scheduler = name, listeners, scheduler
-        self._due = {"on_deposed": on_deposed}  # the thread that removes the entry calls it
-        self._deposed = _schedulers.Scheduler().new_queue()
-        self._cause: Optional[LostCause] = None
+        self._overtakers: List[Job] = []
         self._is_announcing = self._is_over = False
 
     def announce(self, on_elected: Callable[..., object], token: int) -> None:
@@ -97,27 +95,11 @@ class _Leadership:
             self._is_over = True
             self._watch()
 
-    def lose(self, cause: LostCause) -> None:
-        """A closing client releases the lock when this returns."""
-        self._cause = cause
-        has_listener = self._due.get("on_deposed") is not None
-        self.end()
-        if has_listener:
-            self._listeners.call(self._depose)
-            if self._is_client_closed:
-                with contextlib.suppress(queue.Empty):
-                    self._deposed.get(timeout=_CLOSE_PATIENCE)
-
-    @property
-    def _is_client_closed(self) -> bool:
-        return self._cause is not None and self._cause.name == "client_closed"
-
-    def _depose(self) -> None:
-        if (on_deposed := self._due.pop("on_deposed", None)) is not None:
-            try:
-                self._listeners.run(on_deposed, (self._cause,))
-            finally:
-                self._deposed.put(None)
+    def report(self, job: Job, overtakes: bool) -> None:
+        """Before end()."""
+        self._listeners.call(job)
+        if overtakes:
+            self._overtakers.append(job)
 
     def _watch(self) -> None:
         if self._is_announcing and self._is_over and not sys.is_finalizing():
@@ -127,25 +109,34 @@ class _Leadership:
     def _notice_slow_listener(self) -> None:
         with contextlib.suppress(queue.Empty):
             self._scheduler.new_queue().get(timeout=_ELECTED_PATIENCE)  # a sleep that also suits green threads
-        if self._is_announcing and self._is_client_closed:
-            self._depose()
+        if self._is_announcing and self._overtakers:
+            for job in self._overtakers:
+                job()
         elif self._is_announcing:
             log.warning("the leadership of %s has ended, but on_elected still runs, and on_deposed cannot stop it: "
-                        "check is_leader() there, or work on another thread", self._name)
+                        "use on_loss, check is_leader() there, or work on another thread", self._name)
+
+
+def _once(job: Job) -> Job:
+    due = {"job": job}  # the thread that removes the entry calls it
+    return lambda: due.pop("job", lambda: None)()
 
 
 class _Candidate(Call):
     """The native election, as one call that is done when the election is closed."""
 
     def __init__(self, connection: Connection, name: str, on_elected: Listener, on_deposed: Listener,
-                 on_error: Listener):
+                 on_loss: Listener, on_error: Listener):
         super().__init__(Handle())
         self._connection, self._name, self._listeners = connection, name, Listeners(name)
-        self._on_elected, self._on_deposed, self._on_error = on_elected, on_deposed, on_error
+        self._on_elected, self._on_error = on_elected, on_error
+        self._stoppers = {role: listener for role, listener in (("on_deposed", on_deposed), ("on_loss", on_loss))
+                          if listener is not None}
+        self._stopped: Set[str] = set()  # those that a closing client no longer waits for
         self._closers: List[object] = []  # the first one closes
         self._logged_code = 0
         self._scheduler = _schedulers.current()
-        self._latest = _Leadership(name, self._listeners, self._scheduler, on_deposed)
+        self._latest = _Leadership(name, self._listeners, self._scheduler)
 
     def join(self, name: bytes, max_hold_ms: int, value: Optional[bytes]) -> None:
         options = _native.ElectionOptions(on_elected=_native.on_elected, on_deposed=_native.on_deposed,
@@ -184,6 +175,15 @@ class _Candidate(Call):
             self.start_plain(lib.fl_election_close_async)
         return self._closers[0] is closer
 
+    def _stop_work(self, role: str, cause: LostCause) -> None:
+        def close_after_last() -> None:
+            if cause.name == "client_closed":
+                self._stopped.add(role)
+                if len(self._stopped) == len(self._stoppers):
+                    self.start_close()
+
+        self._listeners.run_then(self._stoppers[role], cause, close_after_last, self._connection.closer_id)
+
     # ---- On the library's callback thread ----
 
     def finish(self) -> None:
@@ -193,12 +193,20 @@ class _Candidate(Call):
 
     def on_elected(self, _election: int, token: int) -> None:
         self._logged_code = 0
-        self._latest = _Leadership(self._name, self._listeners, self._scheduler, self._on_deposed)
+        self._latest = _Leadership(self._name, self._listeners, self._scheduler)
         if self._on_elected is not None:
             self._listeners.call(self._latest.announce, self._on_elected, token)
 
-    def on_deposed(self, _election: int, cause: int) -> None:
-        self._latest.lose(lost_cause(cause))
+    def on_deposed(self, _election: int, number: int) -> None:
+        cause = lost_cause(number)
+        is_closing = cause.name == "client_closed"
+        if "on_deposed" in self._stoppers:
+            self._latest.report(_once(lambda: self._stop_work("on_deposed", cause)), overtakes=is_closing)
+        if "on_loss" in self._stoppers:
+            self._latest.report(lambda: self._stop_work("on_loss", cause), overtakes=True)
+        self._latest.end()
+        if is_closing and self._stoppers and self._connection.awaits_listeners:
+            lib.fl_election_delay_close(self.target)
 
     def on_error(self, _election: int, info: Any) -> None:
         error = error_from(info.contents)

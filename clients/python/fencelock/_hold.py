@@ -89,6 +89,7 @@ class Hold(Call):
     def forget(self) -> None:
         """No listener runs from now on."""
         _native.handlers.pop(self.number, None)
+        self.connection.deadlines.leases.pop(self.number, None)
 
     def _start_release(self, is_eager: bool = False) -> Call:
         call = Call(self.result)
@@ -126,10 +127,13 @@ class Hold(Call):
             self.forget()
         elif self._is_abandoned:
             self.abandon()
+        elif self.is_lease:
+            self.connection.deadlines.leases[self.number] = self
         self.done.set()
 
     def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
-        if self.worker_ids and self.connection.closer_id not in self.worker_ids:
+        has_worker = self.worker_ids and self.connection.closer_id not in self.worker_ids
+        if has_worker:
             lib.fl_lock_delay_close(self.result)
         self._cause = lost_cause(cause, decode(by), decode(reason))
         keeps_names = self._cause.name in ("force_release", "session_unknown") and lib.fl_lock_member(self.result, 1)
@@ -137,7 +141,17 @@ class Hold(Call):
             self.forget()
         if self.interrupt is not None:
             self.interrupt()
-        self._losses.call(self.lost_listener, self._cause)
+        is_awaited = self._cause.name == "client_closed" and self.connection.awaits_listeners and not has_worker
+        if is_awaited and self.lost_listener is not None:
+            self._losses.call(self._losses.run_then, self.lost_listener, self._cause, self._start_release,
+                              self.connection.closer_id)
+            lib.fl_lock_delay_close(self.result)
+        else:
+            self._losses.call(self.lost_listener, self._cause)
+
+    def on_deadline(self) -> None:
+        if cause := lib.fl_lock_lost_cause(self.result):  # else it was released
+            self.on_lost(0, cause, b"", b"")
 
     def on_waiter(self, _lock: int) -> None:
         self.has_waiter = True

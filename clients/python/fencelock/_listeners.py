@@ -4,16 +4,21 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import threading
 from collections import deque
+from concurrent.futures import Future
+from contextvars import ContextVar
 from typing import Any, Awaitable, Callable, Deque, Dict, Optional, Set, Tuple
 
 from . import _schedulers
 from ._arguments import wrong_type
+from ._schedulers import Job
 from ._waiting import running_loop
 
 Listener = Optional[Callable[..., object]]
 log = logging.getLogger("fencelock")
 _tasks: Set[object] = set()  # a loop refers to its tasks only weakly
+_after_listener: ContextVar[Job] = ContextVar("fencelock_after_listener", default=lambda: None)
 
 
 def check_listeners(**listeners: object) -> None:
@@ -22,12 +27,18 @@ def check_listeners(**listeners: object) -> None:
             raise wrong_type(listener, field, "a function")
 
 
+def end_calling_listener() -> None:
+    """A closing client must not wait for a listener that itself waits for the close."""
+    _after_listener.get()()
+
+
 class Listeners:
     """Runs the listeners of one lock or election in order, on a thread that exists only meanwhile. A coroutine becomes
     a task of the loop in which this object was made."""
 
     def __init__(self, name: str):
         self._name, self._scheduler, self._loop = name, _schedulers.current(), running_loop()
+        self._loop_thread_id = id(threading.current_thread()) if self._loop else None
         self._pending: Deque[Tuple[Callable[..., object], Tuple[object, ...]]] = deque()
         self._idle: Dict[str, bool] = {"turn": True}  # the thread that removes the entry runs the listeners
 
@@ -48,16 +59,30 @@ class Listeners:
             self._idle["turn"] = True
             self._start()
 
-    def run(self, listener: Callable[..., object], arguments: Tuple[object, ...]) -> None:
-        """On the calling thread, outside the order."""
+    def run(self, listener: Callable[..., object], arguments: Tuple[object, ...]) -> Optional[Future[None]]:
+        """On the calling thread, outside the order. Returns the end of a listener that continues as a task."""
         try:
             result = listener(*arguments)
             if inspect.iscoroutine(result) and self._loop is not None:
-                asyncio.run_coroutine_threadsafe(self._await(result), self._loop)
-            elif inspect.iscoroutine(result):
+                return asyncio.run_coroutine_threadsafe(self._await(result), self._loop)
+            if inspect.iscoroutine(result):
                 asyncio.run(result)
         except Exception:
             log.exception("a listener of %s failed", self._name)
+        return None
+
+    def run_then(self, listener: Callable[..., object], argument: object, then: Job, closer_id: int) -> None:
+        """As run(), and calls `then` at least once when the listener has ended. Does not wait for a task that cannot
+        run: its loop has stopped, or belongs to the thread that blocks in close()."""
+        task, outer = None, _after_listener.set(then)
+        try:
+            task = self.run(listener, (argument,))
+        finally:
+            _after_listener.reset(outer)
+            if task and self._loop and self._loop.is_running() and self._loop_thread_id != closer_id:
+                task.add_done_callback(lambda _: then())
+            else:
+                then()
 
     async def _await(self, coroutine: Awaitable[Any]) -> None:
         task = asyncio.current_task()

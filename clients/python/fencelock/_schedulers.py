@@ -111,6 +111,12 @@ def current() -> Scheduler:
     return _THREADS
 
 
+def blocks_hub() -> bool:
+    """Whether a wait of the caller stops all green threads."""
+    green = green_thread()
+    return green is not None and current() is _THREADS and ("gevent" in sys.modules or "eventlet" in sys.modules)
+
+
 def _is_patched(patcher: str, question: str, module: str) -> bool:
     ask = getattr(sys.modules.get(patcher), question, None)
     return ask is not None and bool(ask(module))

@@ -106,6 +106,7 @@ class Hosts(Case):
             for thread in threads:
                 thread.join()
             print(len(tokens))
+            kept = client.lock(name + "/kept", on_lost=told.put).acquire()
             client.election(name, on_elected=lambda _: told.put(next(client.watch(name))), on_deposed=told.put)
             print(told.get(timeout=60).kind)
             signal.signal(signal.SIGALRM, lambda *_: client.close())

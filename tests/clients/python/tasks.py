@@ -151,6 +151,34 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
         async with self.aio.election(self.name, on_elected=tokens.put) as election:
             self.assertEqual(await asyncio.wait_for(tokens.get(), PATIENCE), election.token)
 
+    async def test_a_closing_client_awaits_its_listeners_before_it_releases(self):
+        async def stop_work(cause):
+            with self.assertRaises(fencelock.LockTimeout):
+                await self.lock.acquire(wait=0.3)
+            causes.append(cause.name)
+
+        causes = []
+        async with self.connect(fencelock.aio.Client) as client:
+            await until(client.election(self.name, on_deposed=stop_work).is_leader)
+        self.assertEqual((causes, self.tokens()), (["client_closed"], []))
+        async with self.connect(fencelock.aio.Client) as client:
+            lock = await client.lock(self.name, on_lost=stop_work).acquire()
+        self.assertEqual((causes, self.tokens()), (["client_closed"] * 2, []))
+        await lock.release()
+
+    async def test_a_close_that_blocks_the_loop_does_not_wait_for_a_task(self):
+        client, causes = fencelock.aio.Client(self.node.endpoints, ttl=3600, timeout=3600), asyncio.Queue()
+        await until(client.election(self.name, on_deposed=causes.put).is_leader)
+        client.close()
+        self.assertEqual((await asyncio.wait_for(causes.get(), PATIENCE)).name, "client_closed")
+
+    async def test_the_deadline_of_a_lease_stops_work_after_the_client_has_closed(self):
+        with self.assertRaises(fencelock.LockLost):
+            async with self.aio.lock(self.name, lease=2):
+                await self.aio.aclose()
+                await asyncio.sleep(PATIENCE)
+                self.fail("the work was not cancelled")
+
     async def test_unanswered_calls_need_no_threads(self):
         with socket.create_server(("127.0.0.1", 0)) as silent:
             async with fencelock.aio.Client("127.0.0.1:%d" % silent.getsockname()[1], timeout=3600) as client:

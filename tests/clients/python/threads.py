@@ -9,7 +9,6 @@ import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
-from unittest import mock
 
 from rig import PATIENCE, Case, wait_for
 
@@ -186,7 +185,30 @@ class Lifetime(Case):
             gate.release()
             self.assertEqual([events.get(timeout=PATIENCE) for _ in expected], expected)
 
-    @mock.patch("fencelock._election._CLOSE_PATIENCE", PATIENCE)
+    def test_on_loss_runs_during_and_after_a_slow_on_elected(self):
+        events, gate = queue.Queue(), threading.Event()
+        self.client.election(self.name, on_elected=lambda _: (events.put("elected"), gate.wait()),
+                             on_deposed=lambda _: events.put("deposed"), on_loss=lambda cause: events.put(cause.name))
+        self.assertEqual(events.get(timeout=PATIENCE), "elected")
+        self.node.lose(self.name)
+        self.assertEqual(events.get(timeout=PATIENCE), "force_release")
+        gate.set()
+        self.assertEqual([events.get(timeout=PATIENCE) for _ in range(3)], ["deposed", "force_release", "elected"])
+
+    def test_a_listener_of_a_closing_client_can_close_it_too(self):
+        client, events = fencelock.Client(self.node.endpoints, ttl=3600, timeout=3600), queue.Queue()
+
+        def close(cause):
+            client.close()
+            events.put(cause.name)
+
+        lock = client.lock(self.name + "/lock", on_lost=close).acquire()
+        client.election(self.name, on_elected=events.put, on_deposed=close)
+        events.get(timeout=PATIENCE)
+        threading.Thread(target=client.close, daemon=True).start()
+        self.assertEqual([events.get(timeout=PATIENCE) for _ in range(2)], ["client_closed"] * 2)
+        self.assertRaises(fencelock.LockLost, lock.release)
+
     def test_a_closing_client_stops_work_in_on_elected_before_it_releases(self):
         threads, stop, holders, other = queue.Queue(), threading.Event(), [], self.connect()
         self.client.election(self.name, on_elected=lambda _: (threads.put(threading.current_thread()), stop.wait()),
