@@ -52,6 +52,7 @@ type Client struct {
 	closing      sync.Once
 	stateChanged atomic.Pointer[chan struct{}]
 	wasConnected atomic.Bool
+	releases     backgroundWork // of leases, which would outlast the client
 }
 
 // NewClient checks the options. The first lock opens the connection.
@@ -76,6 +77,7 @@ func NewClient(options Options) (*Client, error) {
 // elections, and waits for the work of WithLock and Lead, then for the cluster, each for at most Options.Timeout.
 func (c *Client) Close() {
 	if c.exists() {
+		c.releases.wait()
 		c.closing.Do(c.backend.Close)
 	}
 }

@@ -16,6 +16,7 @@ import (
 // Lock is a lock that Client.Acquire granted.
 type Lock struct {
 	name       string
+	releases   *backgroundWork // of its client
 	hold       backend.Hold
 	grant      wire.AcquireResponse
 	contended  chan struct{}
@@ -144,13 +145,18 @@ func (l *Lock) Release() error {
 	return failure
 }
 
-// ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background.
+// ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background,
+// and Client.Close waits for that of a lease.
 func (l *Lock) ReleaseContext(ctx context.Context) error {
 	if ctx == nil {
 		return nilArgument("ctx")
 	}
 	released := make(chan error, 1)
-	go func() { released <- l.Release() }()
+	if release := func() { released <- l.Release() }; l != nil && l.LeaseID() != "" {
+		l.releases.start(release)
+	} else {
+		go release() // closing the session releases it, too
+	}
 	select {
 	case err := <-released:
 		return err

@@ -176,6 +176,27 @@ func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
 	}
 }
 
+func TestCloseCompletesTheReleaseOfALease(t *testing.T) {
+	client := connect(t, fencelock.Options{})
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = acquire(t, client, t.Name(), fencelock.Lease(time.Hour)).ReleaseContext(ctx)
+	client.Close()
+	acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Wait(0))
+}
+
+func TestASettingThatDisablesHTTP2IsNamed(t *testing.T) {
+	if fencelock.Native {
+		t.Skip("only net/http reads it")
+	}
+	t.Setenv("GODEBUG", "http2client=0")
+	client := connect(t, fencelock.Options{Timeout: 500 * time.Millisecond})
+	waitFor(t, "an error that names it", func() bool {
+		_, err := client.Describe(t.Name())
+		return err != nil && strings.Contains(err.Error(), "GODEBUG")
+	})
+}
+
 func TestAClosedClientLeavesNoGoroutine(t *testing.T) {
 	pprof.Do(context.Background(), pprof.Labels("test", t.Name()), func(context.Context) {
 		client := connect(t, fencelock.Options{Endpoints: fencelock.Endpoints(silentEndpoint(t), node.Endpoints)})

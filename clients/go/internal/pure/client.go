@@ -13,6 +13,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/placement"
+	"github.com/fencelock/fencelock/clients/go/internal/rpc"
 	"github.com/fencelock/fencelock/clients/go/internal/session"
 	"github.com/fencelock/fencelock/clients/go/internal/settings"
 )
@@ -26,6 +27,7 @@ type client struct {
 
 	connections context.Context // outlast the calls: closing a session needs them
 	disconnect  func()
+	resolver    *rpc.Resolver
 
 	mutex    sync.Mutex
 	isClosed bool
@@ -50,6 +52,7 @@ func New(options backend.Options, onState func(backend.State)) (backend.Client, 
 	c := &client{Settings: s, onState: onState, reported: backend.Idle, calls: map[context.Context]func(){},
 		holds: map[*hold]bool{}, newHomes: make(chan struct{})}
 	c.connections, c.disconnect = context.WithCancel(context.Background())
+	c.resolver = rpc.NewResolver(c.connections, s.Session.TTL)
 	c.configured = c.addCluster(s.ClusterID, s.Endpoints)
 	c.source = c.configured
 	return c, nil

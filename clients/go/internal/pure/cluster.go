@@ -34,7 +34,8 @@ type cluster struct {
 
 func (c *client) addCluster(id string, endpoints []string) *cluster {
 	k := &cluster{client: c, id: id, endpoints: endpoints, past: map[string]bool{}}
-	k.streams, k.queries = rpc.NewChannel(c.connections, c.Settings, k), rpc.NewChannel(c.connections, c.Settings, k)
+	k.streams = rpc.NewChannel(c.connections, c.Settings, c.resolver, k)
+	k.queries = rpc.NewChannel(c.connections, c.Settings, c.resolver, k)
 	k.session = session.New(c.Session, k)
 	k.tick = time.AfterFunc(clock.Never, func() { k.lockedStep(func() {}) })
 	c.clusters = append(c.clusters, k)

@@ -31,10 +31,8 @@ type Channel struct {
 	ctx      context.Context
 	settings *settings.Settings
 	cluster  Cluster
-
-	// Only for the goroutine that connects.
-	turn      int
-	addresses map[string][]string // by host; they outlast a failure of DNS
+	resolver *Resolver
+	turn     int // only for the goroutine that connects
 
 	mutex      sync.Mutex
 	link       *Link         // nil: none
@@ -44,9 +42,8 @@ type Channel struct {
 }
 
 // NewChannel returns a channel whose connections end with ctx.
-func NewChannel(ctx context.Context, s *settings.Settings, cluster Cluster) *Channel {
-	return &Channel{ctx: ctx, settings: s, cluster: cluster, turn: int(clock.Random() >> 48),
-		addresses: map[string][]string{}, abort: func() {}}
+func NewChannel(ctx context.Context, s *settings.Settings, resolver *Resolver, cluster Cluster) *Channel {
+	return &Channel{ctx: ctx, settings: s, cluster: cluster, turn: int(clock.Random() >> 48), resolver: resolver, abort: func() {}}
 }
 
 // Connect returns the current link, or tries each endpoint once.
@@ -104,6 +101,7 @@ func (c *Channel) Explain(err error) error {
 func (c *Channel) tryEndpoints() {
 	var link *Link
 	endpoints := c.cluster.Endpoints()
+	c.resolver.prepare(endpoints)
 	for i := 0; i < len(endpoints) && link == nil && c.ctx.Err() == nil; i++ {
 		c.turn++
 		if link = c.tryEndpoint(endpoints[c.turn%len(endpoints)], c.turn/len(endpoints)); link == nil {
@@ -123,8 +121,8 @@ func (c *Channel) tryEndpoint(endpoint string, round int) (link *Link) {
 	c.mutex.Lock()
 	c.abort = abort
 	c.mutex.Unlock()
-	host, port, _ := net.SplitHostPort(endpoint)
-	addresses, err := c.resolve(ctx, host)
+	name, port, _ := net.SplitHostPort(endpoint)
+	addresses, err := c.resolver.resolve(ctx, name)
 	for i := 0; i < len(addresses) && link == nil; i++ {
 		link, err = c.openLink(ctx, endpoint, net.JoinHostPort(addresses[(round+i)%len(addresses)], port))
 	}
@@ -135,24 +133,8 @@ func (c *Channel) tryEndpoint(endpoint string, round int) (link *Link) {
 		c.failure = nil
 	case fault.Has(err, fault.TLS):
 		c.failure = fault.New(fault.TLS, "", "%s: %v", endpoint, err)
-	case ctx.Err() == nil:
+	case ctx.Err() == nil || addresses == nil && c.failure == nil:
 		c.failure = fault.New(fault.Unreachable, "", "%s: %v", endpoint, err)
 	}
 	return link
-}
-
-// With known addresses, DNS gets only a part of the time in which a session must reach its next endpoint.
-func (c *Channel) resolve(ctx context.Context, host string) ([]string, error) {
-	known := c.addresses[host]
-	if known != nil {
-		var cancel func()
-		ctx, cancel = context.WithTimeout(ctx, clock.Min(c.settings.Session.TTL/12, time.Second))
-		defer cancel()
-	}
-	found, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil {
-		return known, err
-	}
-	c.addresses[host] = found
-	return found, nil
 }

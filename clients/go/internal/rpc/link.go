@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,8 @@ func (c *Channel) openLink(ctx context.Context, endpoint, address string) (*Link
 
 func (l *Link) explain(err error) error {
 	switch {
+	case len(l.transport.TLSNextProto) == 0 && strings.Contains(os.Getenv("GODEBUG"), "http2client=0"):
+		return errors.New("the client needs HTTP/2: remove http2client=0 from GODEBUG")
 	case l.channel.settings.TLS == nil && l.speaksTLS.Load():
 		return fault.New(fault.TLS, "", "the server requires TLS: set the CA that signed its certificate")
 	case strings.Contains(err.Error(), "remote error: tls"): // crypto/tls does not export the type
