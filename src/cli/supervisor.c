@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "cli/descendants.h"
 
@@ -126,6 +127,26 @@ static void set_number(const char *key, uint64_t value)
     set_text(key, value != 0 ? text : "");
 }
 
+/* POSIX gives a script without "#!" to the shell, but musl's execvp() does not. Returns errno. */
+static int execute(char *const *command)
+{
+    static const char *const shell[] = {"/bin/sh", "-c", "exec \"$0\" \"$@\""};
+    size_t n_shell = sizeof shell / sizeof *shell, n = 0;
+    char **argv;
+
+    execvp(command[0], command);
+    if (errno != ENOEXEC)
+        return errno;
+    while (command[n] != NULL)
+        n++;
+    argv = fl_xcalloc(n_shell + n + 1, sizeof *argv);
+    memcpy(argv, shell, sizeof shell);
+    memcpy(argv + n_shell, command, n * sizeof *argv);
+    execv(argv[0], argv);
+    free(argv);
+    return ENOEXEC;
+}
+
 /* Waits until the lock is granted, then executes the command. Forked before the client library
  * starts threads or opens descriptors. */
 static noreturn void become_command(const struct run_options *options, pid_t supervisor, int start)
@@ -146,8 +167,7 @@ static noreturn void become_command(const struct run_options *options, pid_t sup
     if (message.token != 0)
         add_token(message.token);
     sigprocmask(SIG_SETMASK, &options->command_mask, NULL);
-    execvp(options->command[0], options->command);
-    error = errno;
+    error = execute(options->command);
     cli_error("%s: %s", options->command[0], strerror(error));
     _exit(error == ENOENT ? CLI_EXIT_NO_COMMAND : CLI_EXIT_NOT_EXECUTABLE);
 }

@@ -42,6 +42,23 @@ static bool read_digest(struct fl_str text, uint8_t ret_digest[FL_DIGEST_BYTES])
     return true;
 }
 
+/* Z, +02, +0200 or +02:00; musl's strptime() lacks them. Returns the rest of the text, or NULL. */
+static const char *read_zone(const char *text, long *ret_offset_s)
+{
+    static const char *const formats[] = {[3] = "%H", [5] = "%H%M", [6] = "%H:%M"};
+    size_t len = strlen(text);
+    struct tm offset = {0};
+    const char *end;
+
+    if (*text == 'Z')
+        return text + 1;
+    if ((*text != '+' && *text != '-') || len > strlen("+02:00") || formats[len] == NULL)
+        return NULL;
+    end = strptime(text + 1, formats[len], &offset);
+    *ret_offset_s = (offset.tm_hour * 60L + offset.tm_min) * (*text == '-' ? -60 : 60);
+    return end;
+}
+
 /* A date without a time means its first moment, in UTC. Returns NULL, or the error. */
 static const char *read_expiry(char *rest, uint64_t *ret_ms)
 {
@@ -56,8 +73,10 @@ static const char *read_expiry(char *rest, uint64_t *ret_ms)
         end = strptime(item, "EXPIRES=%Y-%m-%d", &given);
     }
     day = given;
-    if (end != NULL && *end == 'T')
-        end = strptime(end, "T%H:%M:%S%z", &given);
+    if (end != NULL && *end == 'T') {
+        end = strptime(end, "T%H:%M:%S", &given);
+        end = end != NULL ? read_zone(end, &given.tm_gmtoff) : NULL;
+    }
     at = timegm(&day) + given.tm_hour * 3600L + given.tm_min * 60L + given.tm_sec - given.tm_gmtoff;
     if (end == NULL || *end != '\0' || at <= 0)
         return "has an invalid date: use expires=2027-01-31 or expires=2027-01-31T12:00:00Z";

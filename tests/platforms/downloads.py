@@ -199,6 +199,20 @@ class Programs(Download):
             self.assertEqual(refusals(bystander), set())
             bystander.close()
 
+    def test_the_tool_runs_a_script_that_names_no_interpreter(self):
+        script = self.directory() / "job"
+        script.write_text('echo "$FENCELOCK_NAME,$1"')
+        script.chmod(0o755)
+        with Cluster(nodes=1) as cluster:
+            self.assertEqual(output(self.program("fencelock"), "run", "L", "--timeout", "60s", "--", script, "a $b",
+                                    env=cluster.env), "L,a $b")
+
+    def test_the_daemon_reads_the_expiry_of_a_credential(self):
+        work = self.directory()
+        output(self.program("fencelock"), "credential", "ops", "--days", "90", "--add", work / "credentials")
+        output(self.program("fencelockd"), "--check-config", "--credentials", work / "credentials",
+               "--node-id", "1", "--peer", "1=127.0.0.1:3363", "--dir", work / "data")
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -269,7 +269,8 @@ static void write_credentials(struct typist *t)
         if (one_to(t, 2) == 1)
             word(t,
                  FORM(t, "expires=203?-01-15", "Expires=203?-01-15T00:00:00Z",
-                      "expires=203?-01-15T02:00:00+02:00"),
+                      "expires=203?-01-15T02:00:00+02:00", "expires=203?-01-14T20:30:00-0330",
+                      "expires=203?-01-15T09:00:00+09"),
                  one_to(t, 9));
         end_line(t);
     }
