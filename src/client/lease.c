@@ -116,6 +116,7 @@ static void send_lease_release(struct fl_lock *lock, struct fl_op *caller, call_
     fencelock__v1__release_lease_request__init(&c->release);
     c->release.lease_id = c->id;
     c->release.name = lock->name;
+    c->release.token = lock->request.token;
     c->query.call = (struct fl_call){.path = PATH "ReleaseLease",
                                      .request = &c->release.base,
                                      .is_repeatable = true,

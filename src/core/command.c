@@ -279,6 +279,7 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
         fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
         break;
     case FL_CMD_RELEASE_LEASE:
+        fl_codec_varint(codec, &c->token);
         fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
         break;
     case FL_CMD_SET_LEASE_MAX:

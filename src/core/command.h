@@ -47,7 +47,7 @@ struct fl_command {
 
     uint64_t request_id; /* ACQUIRE, CANCEL */
     struct fl_str name;  /* ACQUIRE, RELEASE, FORCE_RELEASE */
-    fl_token token;      /* RELEASE, FORCE_RELEASE; RAISE_TOKEN: the next token is above it */
+    fl_token token;      /* all releases; RAISE_TOKEN: the next token is above it */
 
     enum fl_mode mode;     /* ACQUIRE */
     uint32_t limit;        /* ACQUIRE of a counted name: 1 to FL_LIMIT_MAX */

@@ -133,6 +133,14 @@ void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *com
     }
 }
 
+/* A forgotten ID can be used again. Its former holder must not end the new lease. */
+static bool is_later_lease(const struct fl_machine *m, const struct session *lease, fl_token token)
+{
+    fl_handle claim = lease->holds != 0 ? lease->holds : lease->waits;
+
+    return token != 0 && claim != 0 && fl_claim_token(m, claim) != token;
+}
+
 static bool release(struct fl_machine *m, struct session *lease, const struct fl_command *command)
 {
     const struct finished *finished = fl_session_finished(lease, FL_LEASE_REQUEST_ID, 0);
@@ -141,7 +149,7 @@ static bool release(struct fl_machine *m, struct session *lease, const struct fl
     if (fl_lease_end(m, lease, FL_CAUSE_RELEASED, command))
         return !was_lost;
     if (finished != NULL)
-        return finished->was_released;
+        return finished->was_released && (command->token == 0 || command->token == finished->token);
     /* The release may have overtaken its acquire. */
     fl_session_remember(
         m, lease, &(struct finished){.request_id = FL_LEASE_REQUEST_ID, .answer = FL_ANS_ENDED});
@@ -156,6 +164,7 @@ void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *co
 
     if (lease == NULL)
         lease = lease_new(m, command);
-    is_released = may_use(lease, command) && release(m, lease, command);
+    is_released = may_use(lease, command) && !is_later_lease(m, lease, command->token) &&
+                  release(m, lease, command);
     fl_machine_answer(m, command, is_released ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
 }

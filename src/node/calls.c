@@ -286,8 +286,10 @@ READER(extend_lease)
 
 READER(release_lease)
 {
-    return read_lease_id(args, AS(ReleaseLeaseRequest)->lease_id) &&
-           read_prefix(args, "name", AS(ReleaseLeaseRequest)->name);
+    const Fencelock__V1__ReleaseLeaseRequest *q = AS(ReleaseLeaseRequest);
+
+    return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name) &&
+           (q->token == 0 || read_token(args, "token", q->token));
 }
 
 READER(release)

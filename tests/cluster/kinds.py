@@ -85,6 +85,15 @@ class Kinds(unittest.TestCase):
             waiting.cancel()
             wait_for(lambda: not stub.Describe(name="a/2").blocks, "the end of the wait")
 
+    def test_a_release_with_a_token_ends_only_that_lease(self):
+        with node() as (_, stub):
+            held = lease(stub, "a", "b")
+            refusal = error_of(lambda: stub.ReleaseLease(lease_id=held.lease_id, token=held.token + 1))
+            self.assertEqual(refusal[1], "LEASE_NOT_FOUND")
+            self.assertFalse(lease(stub, "a").granted)
+            stub.ReleaseLease(lease_id=held.lease_id, token=held.token)
+            self.assertTrue(lease(stub, "a", "b").granted)
+
     def test_quotas_count_each_name_and_each_block(self):
         with node("--client-holds", "3", "--prefix-holds", "z/=2") as (_, stub):
             self.assertEqual(error_of(lambda: lease(stub, "a", "b", "c", "d"))[1], "OVER_QUOTA")

@@ -1104,10 +1104,12 @@ static void release_lease(struct model *m, struct session *s, const struct fl_co
     const struct past *past = past_of(s, &(struct fl_command){.request_id = FL_LEASE_REQUEST_ID});
     const struct claim *hold = claim_of(m, s, FL_LEASE_REQUEST_ID);
     bool was_lost = hold != NULL && hold->broken;
-    bool is_done = is_own_lease(s, c) &&
-                   (end_lease(m, s, FL_CAUSE_RELEASED, c) || (past != NULL && past->released));
+    fl_token token = hold != NULL ? hold->token : past != NULL ? past->token : c->token;
+    bool is_meant = is_own_lease(s, c) && (c->token == 0 || c->token == token);
+    bool is_done =
+        is_meant && (end_lease(m, s, FL_CAUSE_RELEASED, c) || (past != NULL && past->released));
 
-    if (is_own_lease(s, c) && !is_done && past == NULL) {
+    if (is_meant && !is_done && past == NULL) {
         remember(s, (struct past){.request = FL_LEASE_REQUEST_ID, .answer = FL_ANS_ENDED});
         set_due(m, s, m->now_ms + FL_LEASE_REMEMBERED_MS);
     }

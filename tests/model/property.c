@@ -164,7 +164,9 @@ static void make_lease(struct fl_random *random, const struct step *step, struct
         *c = (struct fl_command){
             .type = FL_CMD_EXTEND_LEASE, .terms.lease_ms = lease_ms, .owner = owner};
     } else if (c->type == FL_CMD_RELEASE && fl_random_chance(random, 1, 3)) {
-        *c = (struct fl_command){.type = FL_CMD_RELEASE_LEASE, .owner = owner};
+        *c = (struct fl_command){.type = FL_CMD_RELEASE_LEASE,
+                                 .owner = owner,
+                                 .token = c->token % 4 == 0 ? c->token : 0};
     } else if (c->type == FL_CMD_NOTE_SILENCE) {
         *c = (struct fl_command){.type = FL_CMD_SET_LEASE_MAX, .terms.lease_ms = lease_ms + 200};
         return;

@@ -256,6 +256,22 @@ TEST_WITH(a_lease_starts_at_its_grant_and_ends_one_percent_late, struct story *s
     assert_true(fl_machine_next_due(s->m) == UINT64_MAX);
 }
 
+TEST_WITH(a_former_holder_ends_no_later_lease_with_its_id, struct story *s)
+{
+    ASK(s, 'L', "a", .terms.lease_ms = 1000);
+    at(s, 20000);
+    at(s, 20000 + FL_LEASE_REMEMBERED_MS);
+    TRY(s, 'A', "a");
+    ASK(s, 'L', "a", .wait_ms = 60000, .terms.lease_ms = 5000);
+    assert_int_equal(RUN(s, RELEASE_LEASE, 'L', .token = 1), FL_ANS_LEASE_NOT_FOUND);
+    RELEASE(s, 'A', "a", 2);
+    assert_int_equal(RUN(s, RELEASE_LEASE, 'L', .token = 1), FL_ANS_LEASE_NOT_FOUND);
+    assert_string_equal(state(s), "a:L");
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(RUN(s, RELEASE_LEASE, 'L', .token = 3), FL_ANS_OK);
+    assert_int_equal(RUN(s, RELEASE_LEASE, 'L', .token = 1), FL_ANS_LEASE_NOT_FOUND);
+}
+
 TEST_WITH(the_state_knows_the_longest_lease, struct story *s)
 {
     RUN(s, SET_LEASE_MAX, 0, .terms.lease_ms = 60000);

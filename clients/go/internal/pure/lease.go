@@ -121,7 +121,8 @@ func (l *lease) sendExtension(ctx context.Context, length time.Duration) (answer
 
 func (l *lease) sendRelease(ctx context.Context) error {
 	r := l.routeFor(l.Timeout)
-	_, err := call[wire.Empty](ctx, r, r.home, "ReleaseLease", wire.ReleaseLease{LeaseID: l.wanted.LeaseID, Name: l.wanted.Name})
+	_, err := call[wire.Empty](ctx, r, r.home, "ReleaseLease",
+		wire.ReleaseLease{LeaseID: l.wanted.LeaseID, Name: l.wanted.Name, Token: l.grant.Token})
 	return err
 }
 

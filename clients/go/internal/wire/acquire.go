@@ -115,4 +115,5 @@ type Extended struct {
 type ReleaseLease struct {
 	LeaseID string `pb:"1"`
 	Name    string `pb:"2"`
+	Token   uint64 `pb:"3"` // 0: any
 }
