@@ -12,10 +12,12 @@ LIBRARY = "src/client/libfencelock.so.1.0.0"
 PROGRAMS = ["bin/fencelock", "bin/fencelockd"]
 COMPILE = ["-O2", "-g0", "-UNDEBUG", "-fPIC", "-fvisibility=hidden", "-ffunction-sections", "-fdata-sections",
            "-fstack-protector-strong"]
-COMPAT = {
+COMPAT: dict[str, list[str]] = {
     "musl": [],
     "glibc": [f"-I{HERE}/compat/glibc"],
-    "macos": [f"-I{HERE}/compat/macos", "-include", "linux_api.h"],
+    # Nothing runs this library, and a deprecated function may be one that always fails.
+    "macos": [f"-I{HERE}/compat/macos", "-include", "linux_api.h", "-Werror=deprecated-declarations",
+              "-Wno-unused-command-line-argument"],
 }
 EXPORTS = TOP / "src/client/fencelock.map"
 LINK_ELF = ["-shared", "-s", "-Wl,--gc-sections,-z,defs,-z,nodelete,-soname,libfencelock.so.1",
