@@ -516,9 +516,14 @@ static int code_of(const struct fl_rpc_status *status)
 static void cut_retry_advice(char *message)
 {
     char *advice = strstr(message, ": retry ");
+    const char *cause;
 
-    if (advice != NULL && strstr(advice, "the same request_id") != NULL)
-        *advice = '\0';
+    if (advice == NULL || strstr(advice, "the same request_id") == NULL)
+        return;
+    cause = strstr(advice, " (");
+    if (cause == NULL)
+        cause = "";
+    memmove(advice, cause, strlen(cause) + 1);
 }
 
 int fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error)
