@@ -96,7 +96,18 @@ static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
                                                 [FL_FAST_LOST_STRICT_ONLY] = FL_LOST_STRICT_ONLY};
     struct fl_lock *lock = lock_of(hold);
 
-    fl_lock__lost(lock, causes[loss], "", "");
+    fl_lock__lost(lock, causes[loss], "",
+                  loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(hold->cause).remedy : "");
+}
+
+/* A holder that watches its lease stops before on_lost, and would never learn why. */
+static void on_renewal_refused(struct fl_fast_hold *hold, const char *why)
+{
+    struct fl_direct *direct = &lock_of(hold)->cluster->direct;
+
+    if (!direct->has_warned_of_renewal)
+        fprintf(stderr, "libfencelock: Redis refuses to renew %s: %s\n", hold->name, why);
+    direct->has_warned_of_renewal = true;
 }
 
 static void on_done(struct fl_fast_hold *hold)
@@ -119,8 +130,9 @@ static int use_config(struct fl_cluster *cluster, const struct fl_fast_config *c
 static void ask_gateway_later(struct fl_cluster *cluster)
 {
     struct fl_direct *direct = &cluster->direct;
+    const struct fl_direct_options *options = &cluster->client->redis;
 
-    if (cluster->client->redis.config.servers == NULL && !direct->is_asking &&
+    if ((options->config.servers == NULL || options->has_endpoints) && !direct->is_asking &&
         !cluster->client->is_stopping)
         (void)fl_timer_set(cluster->client->loop, &direct->ask_timer, direct->next_ask_ms);
 }
@@ -130,6 +142,7 @@ static void acquire(struct fl_lock *lock)
     static const struct fl_fast_handler handler = {.on_acquired = on_acquired,
                                                    .on_released = on_released,
                                                    .on_lost = on_lost,
+                                                   .on_renewal_refused = on_renewal_refused,
                                                    .on_done = on_done};
     struct fl_client *client = lock->client;
     struct fl_direct *direct = &lock->cluster->direct;
@@ -209,6 +222,37 @@ static int use_layout(const Fencelock__V1__GetFastTierResponse__Layout *layout,
     return FL_OK;
 }
 
+static int use_announced_servers(struct fl_cluster *cluster, struct fl_fast_config config,
+                                 bool needs_tls)
+{
+    int r = needs_tls && config.tls == NULL ? choose_tls(cluster, &config.tls) : FL_OK;
+
+    if (config.sentinels == NULL)
+        config.sentinels = cluster->client->redis.config.sentinels;
+    return r == FL_OK ? use_config(cluster, &config) : r;
+}
+
+static int use_own_servers(struct fl_cluster *cluster, const struct fl_fast_config *announced)
+{
+    struct fl_direct *direct = &cluster->direct;
+    struct fl_fast_config config = cluster->client->redis.config;
+
+    if (announced->servers[0] == '\0')
+        direct->check = (struct fl_direct_check){0};
+    else if (fl_direct__check(&config, announced, &direct->check) == FL_E_NOMEM)
+        return FL_E_NOMEM;
+    if (direct->check.is_unrelated && !direct->has_warned_of_servers) {
+        direct->has_warned_of_servers = true;
+        fprintf(
+            stderr,
+            "libfencelock: the gateways use Redis %s but FENCELOCK_REDIS is %s: two clients can "
+            "hold one lock, unless these are the same servers (then write THEIR_NAME=HOST:PORT)\n",
+            announced->servers, config.servers);
+    }
+    config.needs_cluster = direct->check.has_other_shards;
+    return use_config(cluster, &config);
+}
+
 static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
 {
     struct fl_fast_config config = cluster->client->redis.config;
@@ -222,12 +266,11 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
                 : FL_E_NOMEM;
 
     config.servers = servers;
-    if (answer->n_sentinels > 0)
-        config.sentinels = sentinels;
-    if (r == 0 && answer->tls && config.tls == NULL)
-        r = choose_tls(cluster, &config.tls);
-    if (r == 0)
-        r = use_config(cluster, &config);
+    config.sentinels = answer->n_sentinels > 0 ? sentinels : NULL;
+    if (r != FL_E_NOMEM && cluster->client->redis.config.servers != NULL)
+        r = use_own_servers(cluster, &config);
+    else if (r == 0)
+        r = use_announced_servers(cluster, config, answer->tls);
     if (r == 0)
         r = fl_fast_set_strict_prefixes(cluster->direct.fast, strict_prefixes);
     free(servers);
@@ -241,16 +284,16 @@ static void refuse_other_keys(struct fl_lock *lock)
     struct fl_error_info error;
 
     fl_error_set(&error, FL_E_UNSUPPORTED, reason_of(FL_E_UNSUPPORTED),
-                 "%s: FENCELOCK_REDIS would lock other keys than the gateways: add their %s to its "
+                 "%s: FENCELOCK_REDIS would lock other keys than the gateways: use their %s in its "
                  "URL, or unset it",
-                 lock->name, lock->cluster->direct.unequal_setting);
+                 lock->name, lock->cluster->direct.check.unequal_setting);
     fl_lock__refused(lock, &error);
     fl_lock__ended(lock);
 }
 
 static void start(struct fl_lock *lock)
 {
-    if (lock->cluster->direct.unequal_setting != NULL)
+    if (lock->cluster->direct.check.unequal_setting != NULL)
         refuse_other_keys(lock);
     else if (lock->cluster->direct.uses_redis)
         acquire(lock);
@@ -291,21 +334,6 @@ static void withdraw_moved_waits(struct fl_cluster *cluster)
     }
 }
 
-static bool lacks(const char *own, const char *announced)
-{
-    return announced[0] != '\0' && (own == NULL || strcmp(own, announced) != 0);
-}
-
-static const char *unequal_setting(const struct fl_fast_config *config,
-                                   const Fencelock__V1__GetFastTierResponse *answer)
-{
-    if (answer->layout == NULL)
-        return NULL;
-    if (lacks(config->database, answer->layout->database))
-        return "redis_database";
-    return lacks(config->prefix, answer->layout->key_prefix) ? "redis_prefix" : NULL;
-}
-
 static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct fl_cluster *cluster = call->cluster;
@@ -315,9 +343,9 @@ static void on_fast_tier(struct fl_call *call, void *response, const struct fl_e
 
     direct->is_asking = false;
     if (client->redis.config.servers != NULL) {
-        if (error == NULL)
-            direct->unequal_setting = unequal_setting(&client->redis.config, response);
-        direct->renew_at_ms = direct->unequal_setting != NULL ? 0 : UINT64_MAX;
+        if (error == NULL && !client->is_stopping)
+            (void)use_servers(cluster, response); /* without memory: as without an answer */
+        direct->renew_at_ms = direct->check.unequal_setting != NULL ? 0 : UINT64_MAX;
     } else {
         if (error == NULL && !client->is_stopping) {
             use_answer(cluster, response);

@@ -5,6 +5,7 @@
 #ifndef FL_CLIENT_DIRECT_H
 #define FL_CLIENT_DIRECT_H
 
+#include "client/direct_check.h"
 #include "client/direct_options.h"
 #include "fast/fast.h"
 
@@ -14,14 +15,15 @@ struct fl_cluster;
 struct fl_lock;
 
 struct fl_direct {
-    bool uses_redis;             /* else the session acquires fast locks */
-    const char *unequal_setting; /* of configured servers, compared with the gateway; NULL: none */
-    bool is_asking;              /* fl_cluster.fast_tier_call runs */
-    uint64_t renew_at_ms;        /* request the servers and the table again; UINT64_MAX: never */
-    struct fl_timer ask_timer;   /* requests them in the background, while Redis is in use */
-    uint64_t next_ask_ms;        /* on the clock of the loop */
-    struct fl_tls *system_tls;   /* owned; NULL: not needed yet */
-    struct fl_fast *fast;        /* NULL: not needed yet, or freed */
+    bool uses_redis;              /* else the session acquires fast locks */
+    struct fl_direct_check check; /* of configured servers */
+    bool has_warned_of_servers, has_warned_of_renewal;
+    bool is_asking;            /* fl_cluster.fast_tier_call runs */
+    uint64_t renew_at_ms;      /* request the servers and the table again; UINT64_MAX: never */
+    struct fl_timer ask_timer; /* requests them in the background, while Redis is in use */
+    uint64_t next_ask_ms;      /* on the clock of the loop */
+    struct fl_tls *system_tls; /* owned; NULL: not needed yet */
+    struct fl_fast *fast;      /* NULL: not needed yet, or freed */
     char owner[FL_FAST_OWNER_MAX + 1];
     uint64_t last_request;
     struct fl_list waits;     /* of fl_lock.wait: wait for a grant */

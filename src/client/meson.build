@@ -26,6 +26,7 @@ client_sources = client_pure + files(
     'cluster.c',
     'credential.c',
     'direct.c',
+    'direct_check.c',
     'direct_options.c',
     'election.c',
     'endpoints.c',

@@ -5,9 +5,9 @@
 
 static void write_batch(struct fl_fast *fast, const struct fl_fast_batch *batch, bool is_text)
 {
-    const struct fl_endpoint *endpoint =
-        endpoint_of(fast, batch->holds[0]->shard, FL_FAST_CONN_COMMANDS);
+    struct fl_endpoint *endpoint = endpoint_of(fast, batch->holds[0]->shard, FL_FAST_CONN_COMMANDS);
 
+    fl_endpoint_check_if_due(endpoint);
     fl_tier_written(&fast->tier, batch->holds, batch->n);
     fl_fast_scripts_send(endpoint->redis, keys_of(fast), batch, is_text);
 }

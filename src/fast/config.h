@@ -20,6 +20,7 @@ struct fl_fast_config {
     const char *database; /* a number */
     const char *prefix;   /* of all keys and channels */
     bool allows_eviction;
+    bool needs_cluster;   /* the list differs from the gateways', which only a cluster allows */
     bool needs_tls;       /* an address had rediss://, so the caller must set `tls` */
     struct fl_tls *tls;   /* of servers and sentinels, always borrowed; NULL: none */
     const char *tls_name; /* expected in their certificates; NULL: the host of each */

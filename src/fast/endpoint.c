@@ -10,6 +10,8 @@
 
 /* Response timeout while connecting. Later the tier checks for timeouts. */
 #define GREETING_TIMEOUT_MS 2000
+/* CONFIG SET can turn on eviction at any time. */
+#define CHECK_INTERVAL_MS 10000
 
 /* Responses arrive in this order. Another server may be behind the address of each new connection.
  * The checks are cheap, because all clients reconnect at once after an outage. */
@@ -134,6 +136,24 @@ static void check_hello(struct fl_endpoint *endpoint, const redisReply *hello)
         fail(endpoint, FL_FAST_CAUSE_REPLICA, "");
 }
 
+static void check_info(struct fl_endpoint *endpoint, const redisReply *info)
+{
+    if (info->type == REDIS_REPLY_STRING && fl_fast_may_evict(info->str))
+        fail(endpoint, FL_FAST_CAUSE_EVICTION, "");
+}
+
+void fl_endpoint_check_if_due(struct fl_endpoint *endpoint)
+{
+    uint64_t now_ms = fl_loop_now_ms(endpoint->dialer->loop);
+
+    if (now_ms < endpoint->next_check_ms || endpoint->n_until_info != 0 || endpoint->is_unchecked ||
+        endpoint->dialer->config.allows_eviction)
+        return;
+    endpoint->next_check_ms = now_ms + CHECK_INTERVAL_MS;
+    fl_redis_send_words(endpoint->redis, "INFO", "memory", NULL);
+    endpoint->n_until_info = fl_redis_pending(endpoint->redis);
+}
+
 /* [HOST, PORT] */
 static bool read_primary(const redisReply *reply, char *address)
 {
@@ -178,9 +198,8 @@ static void on_greeting_reply(struct fl_endpoint *endpoint, const redisReply *re
         connect_to_primary(endpoint, reply);
     else if (step == GREET_HELLO)
         check_hello(endpoint, reply);
-    else if (step == GREET_INFO && reply->type == REDIS_REPLY_STRING &&
-             fl_fast_may_evict(reply->str))
-        fail(endpoint, FL_FAST_CAUSE_EVICTION, "");
+    else if (step == GREET_INFO)
+        check_info(endpoint, reply);
     if (endpoint->redis != redis || endpoint->due_steps != 0)
         return;
     endpoint->state = FL_ENDPOINT_UP;
@@ -193,7 +212,9 @@ static void on_reply(void *ctx, const redisReply *reply)
 {
     struct fl_endpoint *endpoint = ctx;
 
-    if (endpoint->state == FL_ENDPOINT_UP)
+    if (endpoint->n_until_info != 0 && --endpoint->n_until_info == 0)
+        check_info(endpoint, reply);
+    else if (endpoint->state == FL_ENDPOINT_UP)
         endpoint->handler->on_reply(endpoint, reply);
     else if (endpoint->due_steps != 0)
         on_greeting_reply(endpoint, reply);
@@ -212,6 +233,8 @@ static void open_connection(struct fl_endpoint *endpoint, const char *address)
 
     endpoint->state = FL_ENDPOINT_GREETING;
     endpoint->due_steps = 0;
+    endpoint->n_until_info = 0;
+    endpoint->next_check_ms = fl_loop_now_ms(dialer->loop) + CHECK_INTERVAL_MS;
     endpoint->is_cluster = endpoint->is_unchecked = false;
     endpoint->is_nomem = FL_TURN_HOOK_INIT(tell_nomem);
     snprintf(endpoint->address, sizeof endpoint->address, "%s", address);

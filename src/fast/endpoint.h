@@ -49,6 +49,8 @@ struct fl_endpoint {
     unsigned sentinel;            /* the dialer's next_sentinel at that time */
     unsigned due_steps;           /* bits of enum greeting_step */
     unsigned n_replicas;          /* found behind this address so far */
+    uint64_t next_check_ms;
+    size_t n_until_info; /* responses up to that of a repeated INFO; 0: none is due */
 };
 
 /* FL_E_INVALID: see `why`. FL_E_NOMEM. Call fl_dialer_deinit() after an error, too. */
@@ -58,6 +60,8 @@ void fl_dialer_deinit(struct fl_dialer *dialer);
 
 /* Calls on_up or on_down later. `server` is NULL for FL_ENDPOINT_SENTINEL. */
 void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server);
+/* Call it before a command: at intervals, checks again whether the server may evict locks. */
+void fl_endpoint_check_if_due(struct fl_endpoint *endpoint);
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why);
 /* `primary` is a response to SENTINEL get-master-addr-by-name. */
 bool fl_endpoint_has_old_primary(const struct fl_endpoint *endpoint, const redisReply *primary);

@@ -124,6 +124,7 @@ int fl_fast_configure(struct fl_fast *fast, const struct fl_fast_config *config,
     fl_fast_shards_deinit(&fast->listed);
     fast->dialer = dialer;
     fast->listed = listed;
+    fast->tier.uses_tls = config->tls != NULL;
     return fl_fast__watch_sentinels(fast);
 }
 

@@ -50,6 +50,10 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
     [FL_FAST_CAUSE_MIXED_SERVERS] =
         {"mixed_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
          "list either nodes of one Redis Cluster, or independent primaries"},
+    [FL_FAST_CAUSE_OTHER_SERVERS] =
+        {"other_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+         "FENCELOCK_REDIS names other primaries than the gateways, so two clients could hold one "
+         "lock: unset it, or list each of theirs as THEIR_NAME=HOST:PORT"},
     [FL_FAST_CAUSE_PROXY] =
         {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
          "the server has shards, but hides them: turn on its Redis Cluster API"},

@@ -50,6 +50,11 @@ static void on_up(struct fl_endpoint *endpoint)
         return;
     }
     fast->discovery.is_independent = !endpoint->is_cluster;
+    if (fast->dialer.config.needs_cluster && !endpoint->is_cluster) {
+        fl_endpoint_drop(endpoint, "the gateways use other servers");
+        on_down(endpoint, FL_FAST_CAUSE_OTHER_SERVERS, "");
+        return;
+    }
     if (endpoint->use == FL_ENDPOINT_EVENTS && fast->on_release != NULL)
         fl_redis_send_words(endpoint->redis, "SUBSCRIBE",
                             fl_fast_key(keys_of(fast), 0, FL_FAST_KEY_RELEASED, "", channel), NULL);

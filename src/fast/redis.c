@@ -16,6 +16,7 @@ struct fl_redis {
     struct fl_conn *conn;
     redisReader *reader;
     struct fl_tls_terms terms;
+    size_t n_pending;
     bool has_no_reply;                      /* connected, but nothing received so far */
     const struct fl_redis_handler *handler; /* NULL: closed by the user */
     void *ctx;
@@ -46,6 +47,7 @@ static int on_read(struct fl_conn *conn, void *ctx, const uint8_t *data, size_t 
             return redis->reader->err == REDIS_ERR_OOM ? FL_E_NOMEM : FL_E_PROTOCOL;
         if (reply == NULL)
             break;
+        redis->n_pending -= redis->n_pending != 0;
         redis->handler->on_reply(redis->ctx, reply);
         freeReplyObject(reply);
     }
@@ -59,7 +61,11 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     (void)conn;
     /* This is how Redis treats clients without TLS. */
     if (redis->has_no_reply && redis->terms.tls == NULL && error == FL_E_CLOSED)
-        why = "the server closed the connection without an answer: does it require TLS?";
+        why = "the server closed the connection without an answer: does it require TLS? Is it a "
+              "proxy with no server behind it?";
+    /* Without TLS, Redis waits for the end of a line. */
+    if (error == FL_E_TIMEOUT && strstr(why, "TLS handshake") != NULL)
+        why = "TLS handshake timeout: is this a TLS port?";
     if (redis->handler != NULL)
         redis->handler->on_close(redis->ctx, error, why);
     redisReaderFree(redis->reader);
@@ -110,6 +116,7 @@ void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const si
     char *command = NULL;
     int len = (int)redisFormatCommandArgv(&command, argc, argv, lens);
 
+    redis->n_pending++;
     if (len < 0 || fl_conn_write(redis->conn, command, (size_t)len) == FL_E_NOMEM)
         fl_conn_close(redis->conn, FL_E_NOMEM, fl_error_text(FL_E_NOMEM));
     if (len >= 0)
@@ -131,6 +138,11 @@ void fl_redis_send_words(struct fl_redis *redis, ...)
     }
     va_end(words);
     fl_redis_send(redis, argc, argv, lens);
+}
+
+size_t fl_redis_pending(const struct fl_redis *redis)
+{
+    return redis->n_pending;
 }
 
 void fl_redis_set_timeout(struct fl_redis *redis, unsigned timeout_ms)

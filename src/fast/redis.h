@@ -33,6 +33,8 @@ void fl_redis_start_at_address(struct fl_redis *redis, unsigned nth);
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens);
 /* For arguments without zero bytes. The last one is NULL. */
 void fl_redis_send_words(struct fl_redis *redis, ...) __attribute__((sentinel));
+/* Commands without a response so far. Not for connections with subscriptions. */
+size_t fl_redis_pending(const struct fl_redis *redis);
 /* Closes the connection when nothing was received for this time; 0: never. */
 void fl_redis_set_timeout(struct fl_redis *redis, unsigned timeout_ms);
 /* No more callbacks. NULL is fine. */

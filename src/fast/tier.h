@@ -74,6 +74,9 @@ struct fl_fast_handler {
     void (*on_released)(struct fl_fast_hold *hold, const struct fl_fast_why *why);
     /* At most once, for a granted lock that was not released. */
     void (*on_lost)(struct fl_fast_hold *hold, enum fl_fast_loss loss);
+    /* Each time that Redis refuses a renewal with a permanent error. Must not call the tier. May be
+     * NULL. */
+    void (*on_renewal_refused)(struct fl_fast_hold *hold, const char *why);
     /* For a successful fl_fast_scan(), instead of on_acquired. */
     void (*on_scanned)(struct fl_fast_hold *hold, const struct fl_fast_page *page);
     /* The last callback, called once. The owner may free the hold. */
@@ -114,6 +117,7 @@ struct fl_fast_hold {
     uint64_t request;   /* unique for each request of the owner; retries keep the number */
     uint32_t ttl_ms, wait_ms;
     uint32_t timeout_ms; /* for a response, after wait_ms */
+    uint32_t errors_ms;  /* for temporary errors of Redis, after wait_ms; 0: timeout_ms */
     uint32_t least_ms;   /* minimum remaining lease of a grant; 0: ttl / 10 */
     const struct fl_fast_handler *handler;
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
@@ -125,6 +129,7 @@ struct fl_fast_hold {
     /* For the owner, while the lock is held. */
     uint64_t token;
     _Atomic uint64_t until_ms; /* end of the lease, CLOCK_BOOTTIME; changed by each renewal */
+    enum fl_fast_cause cause;  /* of the error in its last response; 0: none */
 
     /* Private to the tier. */
     enum fl_fast_state state;
@@ -240,6 +245,7 @@ struct fl_tier {
     const struct fl_tier_io *io;
     void *ctx;
     bool is_closing;
+    bool uses_tls;          /* for messages */
     bool follows_releases;  /* other processes may release our locks: fl_fast_follow_releases() */
     bool needs_slots;       /* the owners of the buckets may be outdated */
     bool needs_reroute;     /* an owner has changed */

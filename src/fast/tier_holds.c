@@ -131,6 +131,7 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->shard = owner_of(tier, hold);
     hold->redirects = 0;
     hold->loss = 0;
+    hold->cause = FL_FAST_CAUSE_NONE;
     hold->place = FL_FAST_IDLE;
     hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =
         hold->needs_text = hold->is_woken = hold->is_quiet = hold->is_asking = false;
@@ -213,15 +214,19 @@ void fl_tier__note_refusal(struct fl_tier *tier, const struct fl_fast_hold *hold
 {
     const struct fl_tier_shard *shard = state_of(tier, hold);
     const char *name = tier->shards->all[hold->shard].name;
-    bool is_known = shard->cause != FL_FAST_CAUSE_NONE;
+    /* The success of another lock ends the error of the shard, but not that of this one. */
+    enum fl_fast_cause cause = shard->cause != FL_FAST_CAUSE_NONE ? shard->cause : hold->cause;
+    const char *why = cause == shard->cause ? shard->why : fl_fast_fault_of(cause).remedy;
+    bool is_connecting = shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_CONNECTING;
 
-    tier->counts.refusals[is_known ? shard->cause : FL_FAST_CAUSE_TIMEOUT]++;
-    if (!is_known)
-        snprintf(text, REFUSAL_BYTES, "no answer from %.100s", name);
-    else if (shard->cause == FL_FAST_CAUSE_UNREACHABLE || shard->cause == FL_FAST_CAUSE_TIMEOUT)
-        snprintf(text, REFUSAL_BYTES, "no answer from %.100s: %s", name, shard->why);
+    tier->counts.refusals[cause != FL_FAST_CAUSE_NONE ? cause : FL_FAST_CAUSE_TIMEOUT]++;
+    if (cause == FL_FAST_CAUSE_NONE)
+        snprintf(text, REFUSAL_BYTES, "no answer from %.100s%s", name,
+                 is_connecting && tier->uses_tls ? " while connecting: is this a TLS port?" : "");
+    else if (cause == FL_FAST_CAUSE_UNREACHABLE || cause == FL_FAST_CAUSE_TIMEOUT)
+        snprintf(text, REFUSAL_BYTES, "no answer from %.100s: %s", name, why);
     else
-        snprintf(text, REFUSAL_BYTES, "Redis %.100s: %s", name, shard->why);
+        snprintf(text, REFUSAL_BYTES, "Redis %.100s: %s", name, why);
 }
 
 void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)

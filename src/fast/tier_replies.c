@@ -135,6 +135,11 @@ static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
         suspect_loss(tier, hold, reply, now_ms);
 }
 
+static bool has_time_for_errors(const struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    return hold->errors_ms == 0 || now_ms < hold->wait_until_ms + hold->errors_ms;
+}
+
 static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *error,
                    uint64_t now_ms)
 {
@@ -147,6 +152,10 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
         return;
     }
     fl_tier__note_cause(state_of(tier, hold), cause, error);
+    hold->cause = cause;
+    if (hold->state == FL_FAST_HELD && hold->last_command == FL_FAST_RENEW &&
+        fault.action == FL_FAST_REFUSE && hold->handler->on_renewal_refused != NULL)
+        hold->handler->on_renewal_refused(hold, state_of(tier, hold)->why);
     if (fault.action == FL_FAST_RECONNECT) {
         fl_tier__reconnect(tier, hold->shard, fault.remedy, now_ms);
         fl_tier__schedule_command(tier, hold, now_ms);
@@ -154,7 +163,8 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
         fl_tier__schedule_command(tier, hold, now_ms + GUARD_RETRY_MS);
     } else if (hold->loss != 0) {
         report_loss(tier, hold, now_ms); /* the holder must not wait for the explanation */
-    } else if (fault.action == FL_FAST_TRY_LATER || hold->state != FL_FAST_WAITING) {
+    } else if ((fault.action == FL_FAST_TRY_LATER && has_time_for_errors(hold, now_ms)) ||
+               hold->state != FL_FAST_WAITING) {
         /* Renewals and releases are retried until the lease has expired. */
         fl_tier__schedule_command(
             tier, hold, now_ms + fl_random_between(&tier->random, RETRY_MS_MIN, RETRY_MS_MAX));
@@ -221,6 +231,7 @@ static void succeeded(struct fl_tier *tier, struct fl_fast_hold *hold,
                       const struct fl_fast_reply *reply, uint64_t now_ms)
 {
     hold->redirects = 0;
+    hold->cause = FL_FAST_CAUSE_NONE;
     if (hold->state == FL_FAST_GUARDING)
         fl_tier__guard_stored(tier, hold, now_ms);
     else if (hold->last_command == FL_FAST_RECALL)

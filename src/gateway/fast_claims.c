@@ -10,6 +10,8 @@
 
 /* Timeout for Redis: the same as for a missing leader. */
 #define REDIS_TIMEOUT_MS 2000
+/* Shorter, so that a client learns the cause before its own timeout. It may retry. */
+#define REDIS_ERRORS_MS 700
 
 /* --- Claims, by session and name --- */
 
@@ -197,6 +199,7 @@ struct claim *fl_claim__new(struct fl_fast_link *link, const struct fl_request *
                                         .ttl_ms = FL_TTL_MS_MIN, /* until the session is known */
                                         .wait_ms = request->wait_ms,
                                         .timeout_ms = REDIS_TIMEOUT_MS,
+                                        .errors_ms = REDIS_ERRORS_MS,
                                         .handler = handler};
     fl_list_init(&claim->in_session);
     fl_list_init(&claim->calls);

@@ -71,10 +71,11 @@ static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
         [FL_FAST_LOST_STRICT_ONLY] = "the name is on the strict tier only",
         [FL_FAST_LOST_RELEASED] = "the session has released the lock through another gateway",
     };
+    const char *cause = loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(hold->cause).remedy : "";
 
     if (claim_of(hold)->session != NULL)
         fl_claim__count(claim_of(hold), false, false);
-    fl_claim__notify_lost(claim_of(hold), texts[loss]);
+    fl_claim__notify_lost(claim_of(hold), cause[0] != '\0' ? cause : texts[loss]);
 }
 
 static const struct fl_fast_handler handler = {

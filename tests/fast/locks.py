@@ -9,7 +9,7 @@ import sys
 import time
 import unittest
 
-from rig import LOCK, PATIENCE, SERVER, Actor, Proxy, Redis, free_port, wait_for
+from rig import LOCK, NO_GATEWAY, PATIENCE, SERVER, Actor, Proxy, Redis, free_port, wait_for
 
 CONFLICT, HELD, TIMEOUT, LOST, UNREACHABLE, NOSPACE, DENIED, UNSUPPORTED = -28, -25, -15, -20, -16, -8, -17, -23
 BY_LEASE, GONE, TAKEN = "1", "5", "7"  # enum fl_lost_cause
@@ -335,7 +335,7 @@ class Troubles(unittest.TestCase):
 
     @unittest.skipIf("FENCELOCK_MEMORY" not in os.environ, "a sanitizer has the allocator")
     def test_failed_allocations_are_reported_without_leaks(self):
-        done = subprocess.run([os.environ["FENCELOCK_MEMORY"], "127.0.0.1:1"], capture_output=True, text=True,
+        done = subprocess.run([os.environ["FENCELOCK_MEMORY"], NO_GATEWAY], capture_output=True, text=True,
                               env={**os.environ, "FENCELOCK_REDIS": self.redis().address}, timeout=PATIENCE)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertIn("out of memory", done.stdout)

@@ -11,8 +11,8 @@ import urllib.request
 
 import grpc
 
-from deployments import Monitored, node_options
-from rig import LOCK, PATIENCE, Actor, Proxy, Redis, Sentinel, free_port, wait_for
+from deployments import Monitored, RedisCluster, node_options
+from rig import LOCK, NO_GATEWAY, PATIENCE, Actor, Proxy, Redis, Sentinel, free_port, wait_for
 
 from bed import Bed
 from cluster import TOOL
@@ -30,6 +30,11 @@ def dev(*options):
             yield json.loads(process.stdout.readline())
         finally:
             process.terminate()
+
+
+def run(servers, endpoints, *options, command=("true",)):
+    return subprocess.run([TOOL, "run", "R", "--tier", "fast", "--endpoints", endpoints, *options, "--", *command],
+                          env={**os.environ, "FENCELOCK_REDIS": servers}, text=True, capture_output=True)
 
 
 class Case(unittest.TestCase):
@@ -78,6 +83,30 @@ class Settings(Case):
                 _, reason, message = actor.refusal(name, LONG_MS)
                 self.assertEqual(reason, "REDIS_UNFIT")
                 self.assertIn("redis_" + setting, message)
+
+    def test_own_servers_must_be_the_primaries_of_the_gateways(self):
+        a, b = self.redis().address, self.redis().address
+        endpoints = self.bed(f"a={a},b={b}").endpoints()
+        for servers in (f"a={a}", f"{a},{b}", f"a={b},b={a}", f"a={a},b={b},c={b}"):
+            self.assertIn("other primaries", run(servers, endpoints, "--timeout=60").stderr)
+        done = run(f"b={b},a={self.enterContext(Proxy(a)).address}", endpoints, "--timeout=60")
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+
+    def test_one_server_at_another_address_gets_a_warning(self):
+        address = self.redis().address
+        endpoints, proxy = self.bed(address).endpoints(), self.enterContext(Proxy(address)).address
+        for servers, warns in ((proxy, True), (f"{address}={proxy}", False), (f"{address}=redis://{proxy}", False),
+                               (f"main={address}", False)):
+            done = run(servers, endpoints, "--timeout=60")
+            self.assertEqual((done.returncode, "two clients" in done.stderr), (0, warns), done.stderr)
+        self.assertIn("redis_prefix", run(f"redis://{address}?prefix=a:", endpoints, "--timeout=60").stderr)
+
+    def test_own_servers_need_no_list_of_strict_prefixes(self):
+        redis = self.redis()
+        redis("ACL", "SETUSER", "default", "-zadd")  # as after FLUSHALL, but for good
+        bed = self.bed(redis.address, "--strict-prefix", "R")
+        wait_for(lambda: bed.lock(1).GetFastTier().strict_prefixes, "the prefix")
+        self.assertIn("only on the strict tier", run(redis.address, bed.endpoints(), "--timeout=60").stderr)
 
     def test_bad_settings_are_explained_without_the_password(self):
         address = f"127.0.0.1:{free_port()}"
@@ -207,6 +236,55 @@ class Settings(Case):
 
 
 class Changes(Case):
+    def test_eviction_is_noticed_on_an_open_connection(self):
+        redis = self.redis()
+        actor = self.actor(redis.address)
+        actor.acquire("L")
+        redis("CONFIG", "SET", "slowlog-log-slower-than", 0)
+
+        def is_checked_again():
+            self.assertEqual(actor.refusal("L")[1], "HELD")
+            return "'INFO', 'memory'" in str(redis("SLOWLOG", "GET", 20))
+        wait_for(is_checked_again, "a check that finds nothing")
+        redis("CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru")
+        wait_for(lambda: "may evict" in actor.refusal("L")[2], "the refusal")
+
+    def test_a_client_with_own_servers_notices_a_new_list(self):
+        old, new = self.redis(), self.redis()
+        bed = self.bed(old.address)
+        actor = self.actor(old.address, endpoints=bed.endpoints())
+        actor.acquire("L")
+        bed.terminate(1)
+        bed.options = node_options(f"{old.address},{new.address}")
+        bed.start(1)
+        wait_for(lambda: "other primaries" in actor.refusal("L")[2], "the refusal")
+
+    def test_own_servers_may_be_other_nodes_of_the_redis_cluster(self):
+        cluster = self.enterContext(RedisCluster(primaries=2))
+        done = run(cluster.address, self.bed(cluster.addresses).endpoints(), "--timeout=60")
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+
+    def test_a_moving_slot_is_named_through_a_gateway(self):
+        cluster = self.enterContext(RedisCluster(primaries=2))
+        endpoints = self.bed(cluster.addresses).endpoints()
+        self.actor(cluster.address).acquire("R")
+        source, _, slot = cluster.find("R")
+        cluster.begin_move(slot, source, cluster.other_than(source))
+        self.assertIn("a slot is moving", run("gateway", endpoints).stderr)
+
+    def test_the_tool_names_the_cause_of_a_failure(self):
+        redis = self.redis(min_replicas_to_write=1)
+        self.assertIn("too few replicas", run("gateway", self.bed(redis.address).endpoints()).stderr)
+        redis("CONFIG", "SET", "min-replicas-to-write", 0)
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        for timeout in ("1", "3"):
+            self.assertIn("a TLS port?", run(f"rediss://127.0.0.1:{silent}", NO_GATEWAY, "--timeout", timeout).stderr)
+        redis("ACL", "SETUSER", "default", "-pexpire")
+        self.assertIn("(PEXPIRE)", run(redis.address, NO_GATEWAY, command=("sleep", "60")).stderr)
+        redis("FLUSHALL")
+        redis("ACL", "SETUSER", "default", "-del")
+        self.assertIn("(DEL)", run(redis.address, NO_GATEWAY).stderr)
+
     def test_a_running_client_follows_a_new_server(self):
         old, new = self.redis(), self.redis()
         bed = self.bed(f"main={old.address}")

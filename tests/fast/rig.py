@@ -24,6 +24,9 @@ ACTOR = os.environ.get("FENCELOCK_FAST_ACTOR", os.path.join(ROOT, "build", "test
 CLOCK = os.environ.get("FENCELOCK_FAST_CLOCK", os.path.join(ROOT, "build", "tests", "fast", "libclock.so"))
 LOCK = "fencelock:lock:"
 PATIENCE = 60  # timeout for events that must happen
+REFUSING = socket.socket()  # never listens
+REFUSING.bind(("127.0.0.1", 0))
+NO_GATEWAY = "127.0.0.1:%d" % REFUSING.getsockname()[1]
 
 
 def free_port():
@@ -231,7 +234,7 @@ class Proxy:
 class Actor:
     """Connects to `servers`; with "" it gets them from a gateway (`endpoints`)."""
 
-    def __init__(self, servers, ttl_ms=2000, clients=1, name="actor", endpoints="127.0.0.1:1", **environment):
+    def __init__(self, servers, ttl_ms=2000, clients=1, name="actor", endpoints=NO_GATEWAY, **environment):
         variables = {k: v for k, v in os.environ.items() if not k.startswith("FENCELOCK_REDIS")}
         variables.update(FENCELOCK_REDIS=servers, FENCELOCK_ENDPOINTS=endpoints, **{"FENCELOCK_REDIS_" + k.upper(): v for k, v in environment.items()})
         self.process = subprocess.Popen([ACTOR, str(ttl_ms), str(clients), name], text=True, env=variables,

@@ -47,6 +47,22 @@ void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why)
     (void)endpoint, (void)why;
 }
 
+bool fl_endpoint_has_old_primary(const struct fl_endpoint *endpoint, const redisReply *primary)
+{
+    (void)endpoint, (void)primary;
+    return false;
+}
+
+void fl_endpoint_check_if_due(struct fl_endpoint *endpoint)
+{
+    (void)endpoint;
+}
+
+void fl_redis_set_timeout(struct fl_redis *redis, unsigned timeout_ms)
+{
+    (void)redis, (void)timeout_ms;
+}
+
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens)
 {
     (void)redis, (void)argc, (void)argv, (void)lens;

@@ -10,6 +10,12 @@ local function clock_us()
     return time[1] * 1000000 + time[2]
 end
 
+-- Returns the error, if any, with the command: Redis 7.0 does not say which one a user lacks.
+local function try(command, ...)
+    local result = redis.pcall(command, ...)
+    return type(result) == 'table' and result.err and {err = result.err .. ' (' .. command .. ')'}
+end
+
 local function theirs(value, left_ms, now_ms)
     local owner, _, token, _, since_ms, client = parse(value)
     return {2, left_ms, tonumber(token or 0), now_ms - (since_ms or now_ms), owner or '', client or ''}

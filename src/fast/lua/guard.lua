@@ -5,5 +5,4 @@ for prefix in string.gmatch(ARGV[1], '[^,]+') do
     redis.call('ZADD', KEYS[1], now_ms + 60000, prefix)
 end
 redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', now_ms)
-redis.call('PEXPIRE', KEYS[1], 60000)
-return {1}
+return try('PEXPIRE', KEYS[1], 60000) or {1}

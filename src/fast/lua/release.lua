@@ -10,7 +10,10 @@ local function release(key, owner, request, token, channel)
     if not is_ours(value, owner, request, token) then
         return {2}
     end
-    redis.call('DEL', key)
+    local refusal = try('DEL', key)
+    if refusal then
+        return refusal
+    end
     -- The user may have no right to channels. Waiters also poll.
     redis.pcall(ARGV[1], channel, '')
     if is_by_token then

@@ -6,5 +6,4 @@ end
 if not is_ours(value, ARGV[1], ARGV[2], ARGV[3]) then
     return {2}
 end
-redis.call('PEXPIRE', KEYS[1], ARGV[4])
-return {1}
+return try('PEXPIRE', KEYS[1], ARGV[4]) or {1}
