@@ -38,6 +38,7 @@ void fl_block_own(struct fl_machine *m, struct block *block, struct fl_session_i
         fl_map_insert(&m->block_owners, hash_of_id(m, id), owner);
         m->other_memory += sizeof *owner + client.len + 16;
     }
+    fl_list_append(&m->owned_blocks, &block->in_machine);
     block->owner = owner;
     fl_list_append(&owner->blocks, &block->in_owner);
     owner->client_usage->usage.holds++;
@@ -117,6 +118,9 @@ fl_handle fl_block_free(struct fl_machine *m, struct block *block)
     fl_usage__count_name(m, lock, false, -1);
     fl_slot_give(m, queue, block->slot);
     if (block->owner != NULL) {
+        if (m->next_block == &block->in_machine)
+            m->next_block = block->in_machine.next;
+        fl_list_remove(&block->in_machine);
         fl_due_free(m, block->due);
         disown(m, block->owner);
     }

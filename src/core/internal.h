@@ -70,6 +70,7 @@ struct block_owner {
 
 struct block {
     struct fl_list in_lock, in_owner;
+    struct fl_list in_machine; /* unless reserved */
     struct block_owner *owner; /* NULL: reserved */
     struct due *due;           /* owned; NULL: reserved */
     fl_token token;
@@ -189,6 +190,8 @@ struct fl_machine {
     struct order order;
     struct fl_heap due;
     struct fl_map extras, block_owners;
+    struct fl_list owned_blocks; /* by arrival */
+    struct fl_list *next_block;  /* the one that the digest reads next, or the head of the list */
     struct fl_list slot_tables;
     struct fl_hash_key hash_key;
 

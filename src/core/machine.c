@@ -302,6 +302,8 @@ struct fl_machine *fl_machine_new(const uint64_t hash_key[2])
     m->lease_max_ms = FL_TERMS_LEASE_MS_MAX;
     fl_list_init(&m->slot_tables);
     fl_slab_init(&m->blocks, sizeof(struct block));
+    fl_list_init(&m->owned_blocks);
+    m->next_block = &m->owned_blocks;
     fl_list_init(&m->live);
     fl_list_init(&m->dead);
     fl_names_init(m);

@@ -114,7 +114,7 @@ void fl_block_save(const struct fl_machine *m, struct fl_buf *buf, const struct 
     fl_buf_put_u8(buf, block->kind);
     fl_buf_put_u8(buf, block->mode);
     if (block->kind == FL_BLOCK_RESERVED) {
-        fl_buf_put_varint(buf, order[fl_claim_at(m, block->wait)->session]);
+        fl_buf_put_varint(buf, order != NULL ? order[fl_claim_at(m, block->wait)->session] : 0);
         fl_buf_put_u64(buf, fl_claim_at(m, block->wait)->request_id);
         return;
     }

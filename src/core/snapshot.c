@@ -32,6 +32,7 @@ enum record {
     RECORD_PREDECESSOR = 8, /* from level 2; comes before the sessions */
     RECORD_LEASES = 9,      /* from level 2; comes before the sessions */
     RECORD_BLOCK = 10,      /* from level 2; comes after the claims of its name */
+    RECORD_NEXT_BLOCK = 11, /* the same, for the block that the digest reads next */
 
     RECORD_LONGEST_TTL = 20, /* from level 2; if no live session has it */
 };
@@ -264,7 +265,9 @@ static void save_queue(struct saver *s, const struct lock_queue *queue)
     save_ring(s, queue->waiters);
     FL_LIST_EACH(at, &queue->blocks)
     {
-        fl_buf_put_u8(&s->buf, RECORD_BLOCK);
+        bool is_next = s->m->next_block == &fl_block_of(at)->in_machine;
+
+        fl_buf_put_u8(&s->buf, is_next ? RECORD_NEXT_BLOCK : RECORD_BLOCK);
         fl_block_save(s->m, &s->buf, fl_block_of(at), s->order);
         flush(s, PIECE_BYTES);
     }
@@ -326,6 +329,32 @@ static int digest(void *ctx, const void *data, size_t len)
     return FL_OK;
 }
 
+static void read_block(struct saver *s, const struct block *block)
+{
+    save_name(s, fl_lock_at(s->m, block->lock));
+    fl_block_save(s->m, &s->buf, block, NULL);
+}
+
+static void read_reservations(struct saver *s, fl_handle claim)
+{
+    if (!fl_claim_at(s->m, claim)->is_wait || !fl_claim_is_of_set(s->m, claim))
+        return;
+    FL_LIST_EACH(at, &fl_extra__find(s->m, claim)->reserved)
+    {
+        read_block(s, FL_CONTAINER_OF(at, struct block, in_owner));
+    }
+}
+
+/* They outlast their sessions, so they have a cycle of their own. */
+static void read_owned_blocks(struct fl_machine *m, struct saver *s, size_t max)
+{
+    if (m->next_block == &m->owned_blocks)
+        m->next_block = m->owned_blocks.next;
+    for (; m->next_block != &m->owned_blocks && s->buf.len < max;
+         m->next_block = m->next_block->next)
+        read_block(s, FL_CONTAINER_OF(m->next_block, struct block, in_machine));
+}
+
 /* Reads a session, and then all its claims. */
 static void read_next(struct fl_machine *m, struct saver *s)
 {
@@ -334,6 +363,7 @@ static void read_next(struct fl_machine *m, struct saver *s)
     if (m->next_read != 0) {
         save_name(s, fl_lock_at(m, fl_claim_at(m, m->next_read)->lock));
         save_claim(s, m->next_read);
+        read_reservations(s, m->next_read);
         m->next_read = fl_claim_next(m, m->next_read);
         return;
     }
@@ -365,6 +395,7 @@ void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
     for (uint64_t n = m->n_sessions != 0 ? m->n_sessions + m->n_holds + m->n_waits : 0;
          n != 0 && s.buf.len < max; n--)
         read_next(m, &s);
+    read_owned_blocks(m, &s, s.buf.len + max);
     flush(&s, 0);
     fl_buf_deinit(&s.buf);
 }
@@ -702,6 +733,18 @@ static int load_claim(struct loader *l, struct fl_reader *r)
                                                                    : FL_OK;
 }
 
+static int load_next_block(struct loader *l, struct fl_reader *r)
+{
+    struct fl_machine *m = l->m;
+    const struct fl_list *last = m->owned_blocks.prev;
+
+    if (fl_block_load(m, r, l->lock, &l->reservations) < 0 || m->owned_blocks.prev == last ||
+        m->next_block != &m->owned_blocks)
+        return FL_E_MALFORMED;
+    m->next_block = m->owned_blocks.prev;
+    return FL_OK;
+}
+
 static int load_record(struct loader *l, bool *ret_end)
 {
     struct fl_reader r = fl_reader_from(l->data + l->at, l->len - l->at);
@@ -738,6 +781,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_BLOCK:
         result = fl_block_load(l->m, &r, l->lock, &l->reservations);
+        break;
+    case RECORD_NEXT_BLOCK:
+        result = load_next_block(l, &r);
         break;
     case RECORD_SESSION:
         result = load_session(l, &r);
@@ -798,6 +844,17 @@ static int compare_dues(const void *a, const void *b)
     return (x->seq > y->seq) - (x->seq < y->seq);
 }
 
+static void order_block(struct fl_machine *m, const struct due *due)
+{
+    struct block *block;
+
+    if (due->kind != DUE_BLOCK)
+        return;
+    block = fl_slab_at(&m->blocks, due->owner);
+    fl_list_remove(&block->in_machine);
+    fl_list_append(&m->owned_blocks, &block->in_machine);
+}
+
 /* Events that are due at the same time happen in the order of arrival, also on a replica that was
  * restored from a snapshot. Two events with the same number are invalid, because their order would
  * be unknown. */
@@ -815,6 +872,7 @@ static int order_dues(struct fl_machine *m)
             result = FL_E_MALFORMED;
     }
     for (size_t i = 0; i < n; i++) {
+        order_block(m, FL_CONTAINER_OF(m->due.nodes[i], struct due, node));
         m->due.nodes[i]->place = 0;
         fl_heap_set(&ordered, m->due.nodes[i], m->due.nodes[i]->key);
     }

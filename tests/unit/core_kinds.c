@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "core/machine.h"
+#include "core/internal.h"
 
 #include "../model/reload.h"
 
@@ -381,6 +381,40 @@ TEST_WITH(the_largest_waiting_set_fits_a_snapshot, struct story *s)
                                        .also = {(const char *)also.data, also.len}}),
                          FL_ANS_QUEUED);
     fl_buf_deinit(&also);
+}
+
+static bool digests_part(struct story *s, struct story *other)
+{
+    for (int i = 0; i < 20; i++) {
+        other->now_ms = ++s->now_ms;
+        run(s, NULL);
+        apply(other, NULL);
+    }
+    return fl_machine_digest(s->m) != fl_machine_digest(other->m);
+}
+
+TEST_WITH(the_digest_covers_each_block, struct story *s)
+{
+    s->keeps_machine = true;
+    for (char name = 'z'; name > 'a'; name--) {
+        ASK(s, (uint64_t)name, ((char[]){name, 0}),
+            .terms = {.lease_ms = 1000, .min_hold_ms = 9000});
+        RUN(s, RELEASE_LEASE, (uint64_t)name, .token = 0);
+    }
+    WAIT(s, 'A', "ab");
+    for (const char *name = "abmz"; *name != '\0'; name++) {
+        struct story other = *s;
+        fl_handle lock;
+
+        other.m = reload(s->m, key);
+        assert_false(digests_part(s, &other));
+        lock = fl_name_find(other.m, (struct fl_str){name, 1});
+        assert_int_not_equal(lock, 0);
+        assert_int_equal(fl_name_need_queue(other.m, lock)->n_blocks, 1);
+        fl_block_of(fl_name_need_queue(other.m, lock)->blocks.next)->mode = FL_MODE_SHARED;
+        assert_true(digests_part(s, &other));
+        fl_machine_free(other.m);
+    }
 }
 
 SEEDED_BUGS(FL_BUG_KIND_SET_IN_GIVEN_ORDER, FL_BUG_KIND_SET_RESERVES_NOTHING,
