@@ -136,6 +136,19 @@ static fl_handle newest_waiter(const struct fl_machine *m, fl_handle lock)
     return newest != 0 && !fl_claim_is_dead(m, fl_claim_at(m, newest)) ? newest : 0;
 }
 
+bool fl_machine_newest_waiter(const struct fl_machine *m, struct fl_str name,
+                              struct fl_user *ret_user)
+{
+    fl_handle lock = fl_name_find(m, name), wait = lock != 0 ? newest_waiter(m, lock) : 0;
+    const struct session *session;
+
+    if (wait == 0)
+        return false;
+    session = fl_claim_session(m, fl_claim_at(m, wait));
+    *ret_user = fl_user_of(fl_session_owner(session), fl_session_client(session));
+    return true;
+}
+
 /* Whether the request has waited in an earlier call: then it is older than all who came since. */
 static bool has_waited(const struct session *session, uint64_t request_id)
 {

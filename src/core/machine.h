@@ -221,6 +221,7 @@ struct fl_session_info {
 bool fl_machine_session(const struct fl_machine *m, struct fl_session_id id,
                         struct fl_session_info *ret_info);
 /* Also of a lease that has just ended. Empty: none. */
+struct fl_str fl_machine_session_client(const struct fl_machine *m, struct fl_session_id id);
 struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_session_id id);
 /* Whether that request of a live session holds or waits. */
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
@@ -261,6 +262,9 @@ struct fl_user fl_user_of(struct fl_str identity, struct fl_str client_name);
 /* The sum over all its live sessions. */
 void fl_machine_client_usage(const struct fl_machine *m, struct fl_user client,
                              struct fl_usage *ret_usage);
+/* Whose wait a newest-only request for this name would end. False: nobody's. */
+bool fl_machine_newest_waiter(const struct fl_machine *m, struct fl_str name,
+                              struct fl_user *ret_user);
 /* Of one name; includes claims of dead sessions that were not removed yet. */
 void fl_machine_name_usage(const struct fl_machine *m, struct fl_str name,
                            struct fl_usage *ret_usage);
@@ -386,7 +390,7 @@ void fl_machine_stats(const struct fl_machine *m, struct fl_machine_stats *ret_s
 /* --- Snapshots --- */
 
 /* Replicas with different digests at the same index have different states. Each entry adds the
- * counters and the next part of the sessions and their claims, encoded as in a snapshot: 1 MB per
+ * counters and the next part of the sessions, claims and blocks, encoded as in a snapshot: 1 MB per
  * second of log time, in an endless cycle. So a flipped bit is found within one cycle, even in data
  * that is never used. What the digest covers may change only with the format level: otherwise an
  * upgrade would look like a fault. */

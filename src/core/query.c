@@ -42,6 +42,13 @@ bool fl_machine_session(const struct fl_machine *m, struct fl_session_id id,
     return true;
 }
 
+struct fl_str fl_machine_session_client(const struct fl_machine *m, struct fl_session_id id)
+{
+    const struct session *session = fl_session_find(m, id);
+
+    return session != NULL ? fl_session_client(session) : (struct fl_str){NULL, 0};
+}
+
 struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_session_id id)
 {
     const struct session *session = fl_session_find(m, id);

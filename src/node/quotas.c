@@ -156,6 +156,13 @@ static bool is_full(struct fl_node *node, enum fl_quota_kind kind, uint64_t used
     return fl_quota_is_full(kind, used, max, prefix, &node->quotas.refusal);
 }
 
+static void explain_set(struct fl_quota_refusal *refusal)
+{
+    size_t len = strlen(refusal->why);
+
+    snprintf(refusal->why + len, sizeof refusal->why - len, "; each name of this set counts, too");
+}
+
 /* --- Checks --- */
 
 static bool open_is_over(struct fl_node *node, const struct fl_request *request)
@@ -176,6 +183,19 @@ static bool is_free(const struct fl_usage *name, uint64_t reserved)
     return name->holds + name->waits + reserved == 0;
 }
 
+/* 1 if the request takes the place of a wait of this client (NULL: of any client), else 0. Without
+ * this credit, a full queue would refuse the newest request, and run an older one. */
+static unsigned count_superseded(const struct fl_node *node, const struct fl_request *request,
+                                 const struct fl_user *client)
+{
+    struct fl_user waiter;
+
+    return request->terms.newest_only && request->wait_ms != 0 &&
+           fl_machine_newest_waiter(node->machine, request->name, &waiter) &&
+           (client == NULL ||
+            (client->is_proven == waiter.is_proven && fl_str_equal(client->name, waiter.name)));
+}
+
 static bool client_is_over(struct fl_node *node, const struct fl_request *request, bool waits)
 {
     const struct fl_quotas *limits = &node->quotas.limits;
@@ -190,6 +210,7 @@ static bool client_is_over(struct fl_node *node, const struct fl_request *reques
     client = fl_user_of(session.owner, session.client);
     reserved = count_key(node, client.is_proven ? OF_PROVEN_CLIENT : OF_CLIENT, client.name);
     fl_machine_client_usage(node->machine, client, &usage);
+    usage.waits -= count_superseded(node, request, &client);
     return is_full(node, FL_QUOTA_CLIENT_HOLDS,
                    usage.holds + usage.waits + reserved + count_own(&node->quotas),
                    limits->client_holds, NULL) ||
@@ -197,7 +218,8 @@ static bool client_is_over(struct fl_node *node, const struct fl_request *reques
                              limits->client_waits, NULL));
 }
 
-static bool prefixes_are_over(struct fl_node *node, struct fl_str name, bool waits)
+static bool prefixes_are_over(struct fl_node *node, const struct fl_request *request,
+                              struct fl_str name, bool waits)
 {
     const struct fl_quotas *limits = &node->quotas.limits;
     struct fl_prefix_search search = fl_quotas_search(limits, name);
@@ -210,6 +232,8 @@ static bool prefixes_are_over(struct fl_node *node, struct fl_str name, bool wai
 
         reserved = count_key(node, OF_PREFIX, prefix);
         fl_machine_prefix_usage(node->machine, i, &usage);
+        if (usage.waits != 0) /* a new prefix is counted in steps */
+            usage.waits -= count_superseded(node, request, NULL);
         if (is_full(node, FL_QUOTA_PREFIX_HOLDS,
                     usage.holds + usage.waits + reserved + count_own(&node->quotas), quota->holds,
                     quota->prefix) ||
@@ -228,9 +252,10 @@ static bool name_is_over(struct fl_node *node, const struct fl_request *request,
 
     fl_machine_name_usage(node->machine, text, &name);
     waits = request->wait_ms != 0 && !is_free(&name, reserved);
+    name.waits -= count_superseded(node, request, NULL);
     return (waits && is_full(node, FL_QUOTA_NAME_WAITS, name.waits + reserved,
                              node->quotas.limits.name_waits, NULL)) ||
-           client_is_over(node, request, waits) || prefixes_are_over(node, text, waits);
+           client_is_over(node, request, waits) || prefixes_are_over(node, request, text, waits);
 }
 
 static bool acquire_is_over(struct fl_node *node, const struct fl_request *request)
@@ -239,8 +264,11 @@ static bool acquire_is_over(struct fl_node *node, const struct fl_request *reque
     struct fl_str also = request->terms.also;
 
     do {
-        if (name_is_over(node, request, part.name))
+        if (name_is_over(node, request, part.name)) {
+            if (request->terms.also.len != 0)
+                explain_set(&node->quotas.refusal);
             return true;
+        }
     } while (fl_part_next(&also, &part));
     return false;
 }

@@ -313,15 +313,6 @@ void fl_node__watch_entry_done(struct fl_node *node)
 
 /* --- Sending changes --- */
 
-static struct fl_str client_of(const struct fl_node *node, struct fl_session_id session)
-{
-    struct fl_session_info info;
-
-    if (!fl_machine_session(node->machine, session, &info))
-        return (struct fl_str){NULL, 0};
-    return info.client;
-}
-
 static void send_event(struct fl_node *node, struct watch *watch, struct fl_push *push)
 {
     if (push->value.len != 0 &&
@@ -338,7 +329,7 @@ static void send_change(struct fl_node *node, struct watch *watch, const struct 
         .tag = watch->tag,
         .index = change->index,
         .session = change->session,
-        .client = client_of(node, change->session),
+        .client = fl_machine_session_client(node->machine, change->session),
         .name = {change->name, change->name_len},
         .token = change->token,
         .mode = (enum fl_mode)change->mode,

@@ -107,6 +107,29 @@ class Kinds(unittest.TestCase):
             stub.EndSession(session_id=first.lease_id)
             self.assertTrue(waiting.result().granted and lease(stub, "d").granted)
 
+    def test_the_newest_request_takes_the_place_of_the_older_one_in_each_quota(self):
+        with node("--name-waits", "1", "--client-waits", "1", "--client-holds", "1", "--prefix-waits", "a=1",
+                  "--prefix-holds", "a=2") as (_, stub):
+            held = lease(stub, "a", client="holder")
+            deploy = {"name": "a", "lease_ms": HOUR, "newest_only": True}
+            older = queue(stub, "a", **deploy)
+            for other in {"newest_only": False}, {"client": "holder"}:
+                self.assertEqual(error_of(lambda: stub.Acquire(wait_ms=1, **{**deploy, **other}))[1], "OVER_QUOTA")
+            newer = queue(stub, "a", **deploy)
+            self.assertFalse(older.result().granted)
+            stub.ReleaseLease(lease_id=held.lease_id)
+            self.assertTrue(newer.result().granted)
+            self.assertRaisesRegex(grpc.RpcError, "each name of this set", lease, stub, "b", "c", client="other")
+
+    def test_a_watch_names_the_client_of_an_ended_lease(self):
+        with node() as (_, stub):
+            held = lease(stub, "a", client="job")
+            watch = stub.channel.unary_stream("/fencelock.v1.LockService/Watch")
+            events = watch(lock_pb2.WatchRequest(name="a").SerializeToString(), timeout=60)
+            next(events)
+            stub.ReleaseLease(lease_id=held.lease_id)
+            self.assertEqual(next(e for e in map(lock_pb2.WatchResponse.FromString, events) if e.token).client, "job")
+
     def test_rates_count_each_name(self):
         with node("--client-acquires", "1") as (_, stub):
             self.assertTrue(lease(stub, *map(str, range(64))).granted)
