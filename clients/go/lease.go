@@ -7,6 +7,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // Timers stop while the machine is suspended, but a lease runs on.
@@ -24,7 +25,7 @@ func Lease(length time.Duration) LockOption {
 }
 
 // LeaseID with Lease lets another process repeat the call. Without Lease, the call acquires nothing: it returns the
-// existing lease with this ID and name, or a *LockLost.
+// existing lease with this ID, name and mode, or a *LockLost.
 func LeaseID(id string) LockOption {
 	return func(o *lockOptions) {
 		if o.LeaseID = id; id == "" {
@@ -55,6 +56,14 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 		return l.cause
 	}
 	return publicError(err)
+}
+
+// ReleaseLease ends a lease by its ID and one of its names, also the rest of a lost set. *LockLost: it was lost before.
+func (c *Client) ReleaseLease(ctx context.Context, name, id string) error {
+	if err := c.check(ctx); err != nil {
+		return err
+	}
+	return publicError(c.backend.ReleaseLease(ctx, wire.ReleaseLease{LeaseID: id, Name: name}))
 }
 
 // watchDeadline continues after Client.Close, as the work under a lease may.

@@ -243,6 +243,9 @@ export class Client {
   /** All names in use that begin with `prefix`. */
   names(prefix?: string, options?: { fast?: boolean; signal?: AbortSignal }): AsyncGenerator<NameInfo, void, void>;
 
+  /** Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before. */
+  releaseLease(name: string, leaseId: string): Promise<void>;
+
   /** Who held a name, and why each hold ended. `ago`: start at that time. `max`: at most 1,000; default 100. */
   history(name: string, options?: { ago?: number; max?: number; signal?: AbortSignal }): Promise<History>;
 

@@ -56,6 +56,10 @@ class Client {
     return await runUnderLock(() => this.acquire(name, options), work);
   }
 
+  async releaseLease(name, leaseId) {
+    await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), text(leaseId, "leaseId")]);
+  }
+
   election(name, options) {
     return new Election(this.#session, name, options);
   }

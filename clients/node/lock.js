@@ -12,6 +12,8 @@ const OPTIONS = {
   minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
   leaseId: check.text, newestOnly: check.flag,
 };
+/** Timers stop while the machine is suspended, but a lease runs on. */
+const DEADLINE_CHECK_MAX_MS = 1000;
 const GENERATOR_REFUSED = "work must not be or return a generator, which would run after the release: " +
   "call acquire() and release() inside the generator";
 
@@ -75,7 +77,7 @@ class Lock {
     return lock;
   }
 
-  /** A lease that was found by its ID can have more names and other modes than the request. @param {bigint} handle */
+  /** A lease that was found by its ID can have more names than the request. @param {bigint} handle */
   #adopt(handle) {
     this.#handle = handle;
     this.members = membersOf(handle);
@@ -84,8 +86,15 @@ class Lock {
     this.slot = slotFrom(lib.fl_lock_slot(handle));
     this.leaseId = lib.fl_lock_lease_id(handle);
     if (!this.leaseId) return;
-    this.#session.leases.add(this.#number);
+    this.#session.leases.set(this.#number, () => this.#watchDeadline());
     droppedLeases.register(this, handle, this);
+  }
+
+  /** The work under a lease may continue after its client is closed. */
+  #watchDeadline() {
+    const left = lib.fl_lock_remaining_ms(this.#handle);
+    if (left > 0) setTimeout(() => this.#watchDeadline(), Math.min(left, DEADLINE_CHECK_MAX_MS)).unref();
+    else this.#lossError();
   }
 
   /** A closing client then waits for the release. @param {Lock} lock */

@@ -86,6 +86,7 @@ const FUNCTIONS = {
   fl_acquire_all_async:
     ["int", ["void *", koffi.pointer(SetMember), "size_t", koffi.pointer(AcquireOptions), ...DONE, ERROR]],
   fl_extend_async: ["int", ["void *", "uint32_t", ...DONE, ERROR]],
+  fl_release_lease_async: ["int", ["void *", "str", "str", ...DONE, ERROR]],
   fl_lease_new_id: ["int", ["void *"]],
   fl_release_async: ["int", ["void *", ...DONE]],
   fl_lock_free: ["void", ["void *"]],

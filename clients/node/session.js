@@ -43,8 +43,8 @@ class Session {
   elections = new Set();
   /** What close() waits for: the locks of withLock(), and deposed elections. @type {Set<object>} */
   working = new Set();
-  /** The listeners of leases, which a closing client does not report as lost. @type {Set<number>} */
-  leases = new Set();
+  /** Leases outlast the client: what each does after close(), by its listener. @type {Map<number, () => void>} */
+  leases = new Map();
 
   /** @param {string | undefined} endpoints @param {object} options @param {Function} [onState] */
   constructor(endpoints, options, onState) {
@@ -163,7 +163,8 @@ class Session {
     this.#wake.destroy();
     if (!isMainThread) removeCleanupHook(koffi.node.env, abandon, client);
     lib.fl_client_free(client);
-    for (const number of [this.#number, ...this.leases]) listeners.delete(number);
+    listeners.delete(this.#number);
+    for (const afterClose of this.leases.values()) afterClose();
   }
 }
 

@@ -336,7 +336,7 @@ struct fl_acquire_options {
     const char *value;
     /* With lease_ms: an ID from fl_lease_new_id(), so that another process can repeat the call;
      * NULL: the library chooses. Without lease_ms: acquires nothing, but returns the existing lease
-     * with this ID and name, or FL_E_LOST. */
+     * with this ID and name, or FL_E_LOST. If you give a mode, the lease must have it. */
     const char *lease_id;
     /* 1,000 to 30 days: holds the lock for this time without heartbeats. Only fl_release() ends it
      * earlier: it outlasts fl_lock_free(), the client and the process. on_lost reports the deadline
@@ -470,6 +470,8 @@ FL_API int fl_acquire_all_async(struct fl_client *client, const struct fl_set_me
 /* Free the lock in or after `done`, not before. */
 FL_API int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done,
                            void *ctx, struct fl_error_info *error);
+FL_API int fl_release_lease_async(struct fl_client *client, const char *name, const char *lease_id,
+                                  fl_done_callback done, void *ctx, struct fl_error_info *error);
 /* Cancels the acquires of this client that were started with `ctx`. Their callbacks still run: with
  * FL_E_CLOSED, or with the lock if it was granted first. */
 FL_API void fl_acquire_cancel(struct fl_client *client, const void *ctx);

@@ -24,6 +24,7 @@ struct fl_lease {
     char id[FL_LEASE_ID_SIZE];
     bool has_given_id; /* so another process may be working under this lease */
     bool is_released;
+    bool takes_any_mode;
     _Atomic uint64_t until_ms;
     struct fl_timer deadline;
     struct lease_call *acquire; /* until its answer */
@@ -156,13 +157,15 @@ static void on_deadline(struct fl_timer *timer, uint64_t now_ms)
         lose_lease(lease->lock);
 }
 
-int fl_lease__attach(struct fl_lock *lock, const char *id)
+int fl_lease__attach(struct fl_lock *lock, const char *id, bool takes_any_mode)
 {
     lock->lease = malloc(sizeof *lock->lease);
     if (lock->lease == NULL)
         return FL_E_NOMEM;
-    *lock->lease = (struct fl_lease){
-        .lock = lock, .has_given_id = id != NULL, .deadline = FL_TIMER_INIT(on_deadline)};
+    *lock->lease = (struct fl_lease){.lock = lock,
+                                     .has_given_id = id != NULL,
+                                     .takes_any_mode = takes_any_mode,
+                                     .deadline = FL_TIMER_INIT(on_deadline)};
     fl_error_copy_text(lock->lease->id, sizeof lock->lease->id, id);
     return FL_OK;
 }
@@ -212,7 +215,7 @@ static void end_acquire(struct lease_call *c, void *response, const struct fl_er
     end_call(&c->query.call, response, NULL);
 }
 
-/* The lease must have each name that the caller expects. It decides about the modes. */
+/* The lease must have each name that the caller expects, in its mode. It may have more. */
 static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseResponse *found,
                        struct fl_error_info *error)
 {
@@ -222,11 +225,17 @@ static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseRes
 
     for (; n < found->n_locks && n < FL_TERMS_PARTS_MAX; n++) {
         const Fencelock__V1__HeldLock *held = found->locks[n];
+        const struct fl_set_member *wanted = &request->members[n_matched];
 
         parts[n] = (struct fl_part){fl_str_from(held->name), held->mode, held->limit};
-        if (n_matched < request->n_members &&
-            strcmp(request->members[n_matched].name, held->name) == 0)
-            n_matched++;
+        if (n_matched == request->n_members || strcmp(wanted->name, held->name) != 0)
+            continue;
+        if (!lock->lease->takes_any_mode &&
+            (wanted->mode != parts[n].mode || wanted->limit != held->limit))
+            return fl_error_set_invalid(
+                error, "lease_id",
+                "belongs to a lease with another mode or limit: give those of its acquire");
+        n_matched++;
     }
     if (n_matched < request->n_members)
         return fl_error_set_invalid(error, "lease_id", "belongs to a lease on other names");
@@ -457,18 +466,47 @@ int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback do
     return r < 0 ? r : fl_job__start(lock->client, new_extension(lock, lease_ms), done, ctx, error);
 }
 
+struct release_by_id {
+    struct fl_query query;
+    Fencelock__V1__ReleaseLeaseRequest request;
+    char texts[];
+};
+
+static struct fl_job *new_release_by_id(const char *name, const char *lease_id)
+{
+    size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
+    struct release_by_id *release = calloc(1, sizeof *release + name_size + id_size);
+
+    if (release == NULL)
+        return NULL;
+    fencelock__v1__release_lease_request__init(&release->request);
+    release->request.name = memcpy(release->texts, name, name_size);
+    release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
+    release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
+    release->query.call = (struct fl_call){.path = PATH "ReleaseLease",
+                                           .request = &release->request.base,
+                                           .is_repeatable = true,
+                                           .done = fl_query__finish};
+    return &release->query.job;
+}
+
 int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
                      struct fl_error_info *error)
 {
-    Fencelock__V1__ReleaseLeaseRequest request = FENCELOCK__V1__RELEASE_LEASE_REQUEST__INIT;
     int r;
 
     if (name == NULL || lease_id == NULL)
         return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    request.name = (char *)name;
-    request.lease_id = (char *)lease_id;
-    (void)fl_call__unary(client, PATH "ReleaseLease", true, &request.base, NULL, &r, error);
+    (void)fl_job__run(client, new_release_by_id(name, lease_id), &r, error);
     return r;
+}
+
+int fl_release_lease_async(struct fl_client *client, const char *name, const char *lease_id,
+                           fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    if (name == NULL || lease_id == NULL)
+        return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
+    return fl_job__start(client, new_release_by_id(name, lease_id), done, ctx, error);
 }
 
 const char *fl_lock_lease_id(const struct fl_lock *lock)

@@ -8,7 +8,7 @@
 #include "client/client.h"
 
 /* Sets lock->lease, on any thread. `id` NULL: the library chooses. FL_E_NOMEM. */
-int fl_lease__attach(struct fl_lock *lock, const char *id);
+int fl_lease__attach(struct fl_lock *lock, const char *id, bool takes_any_mode);
 /* Acquires or finds the lease at lock->cluster. Ends with fl_lock__granted(), or with
  * fl_lock__refused() and fl_lock__ended(). */
 void fl_lease__acquire(struct fl_lock *lock);

@@ -41,6 +41,15 @@ static bool is_lease(const struct fl_acquire_options *options)
     return options->lease_ms != 0 || options->lease_id != NULL;
 }
 
+static bool has_no_mode(const struct fl_set_member *members, size_t n,
+                        const struct fl_acquire_options *options)
+{
+    for (size_t i = 0; i < n; i++)
+        if (members[i].mode != 0)
+            return false;
+    return options->mode == 0;
+}
+
 static bool uses_reserved(const struct fl_set_member *members, size_t n,
                           const struct fl_acquire_options *options)
 {
@@ -106,7 +115,7 @@ static struct fl_str copy_text(char **at, struct fl_str text)
 }
 
 static struct fl_lock *allocate_lock(struct fl_part first, const struct fl_terms *terms,
-                                     const struct fl_acquire_options *options)
+                                     const struct fl_acquire_options *options, bool takes_any_mode)
 {
     struct fl_lock *lock =
         calloc(1, sizeof *lock + first.name.len + terms->value.len + terms->also.len + 3);
@@ -125,7 +134,7 @@ static struct fl_lock *allocate_lock(struct fl_part first, const struct fl_terms
     lock->request.terms.value = copy_text(&at, terms->value);
     lock->request.terms.also = copy_text(&at, terms->also);
     if (fl_request__set_members(lock, parts, fl_parts_sort(first, terms->also, parts)) == FL_OK &&
-        (!is_lease(options) || fl_lease__attach(lock, options->lease_id) == FL_OK))
+        (!is_lease(options) || fl_lease__attach(lock, options->lease_id, takes_any_mode) == FL_OK))
         return lock;
     fl_request__free_lock(lock);
     return NULL;
@@ -154,7 +163,7 @@ struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t
     terms.also = (struct fl_str){(const char *)also.data, also.len};
     *ret_code = check_terms(first, &terms, options, error);
     if (*ret_code == FL_OK) {
-        lock = allocate_lock(first, &terms, options);
+        lock = allocate_lock(first, &terms, options, has_no_mode(members, n_members, options));
         *ret_code = lock != NULL ? FL_OK : fl_error_set_nomem(error);
     }
     fl_buf_deinit(&also);

@@ -83,7 +83,9 @@ def wait_milliseconds(value: Optional[Seconds]) -> int:
 
 
 def lease_milliseconds(value: Optional[Seconds]) -> int:
-    """C reads 0 as no lease: that lock would end with the process."""
+    """C reads 0 as no lease: that lock would end with the process. True would be one second."""
+    if isinstance(value, bool):
+        raise wrong_type(value, "lease", "a number of seconds or a timedelta")
     return 0 if value is None else max(milliseconds(value, "lease"), 1)
 
 

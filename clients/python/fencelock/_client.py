@@ -9,6 +9,7 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 from . import _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
 from ._arguments import lease_milliseconds, member_list
+from ._call import Call
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
 from ._election import Election
@@ -139,6 +140,10 @@ class Client:
 
         return decorator
 
+    def release_lease(self, name: str, lease_id: str) -> None:
+        """Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before."""
+        run(self._release_lease(name, lease_id))
+
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
                  on_error: Optional[Callable[[Error], object]] = None, value: Optional[str] = None,
@@ -195,6 +200,12 @@ class Client:
         end_calling_listener()
         if not sys.is_finalizing():  # else callbacks have stopped, and _exit releases the locks
             yield self._connection.start_close()
+
+    def _release_lease(self, name: str, lease_id: str) -> Steps[None]:
+        call = Call(self._connect().handle)
+        call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
+        yield call.done
+        call.check()
 
     def _describe(self, name: str, waiters: int = 100, fast: bool = False) -> Steps[Description]:
         return self._connect().query(

@@ -46,6 +46,9 @@ class Client(_client.Client):
     def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
         return cast(Lock, super().lock_all(names, **options))
 
+    async def release_lease(self, name: str, lease_id: str) -> None:  # type: ignore[override]
+        await run_async(self._release_lease(name, lease_id))
+
     async def describe(self, name: str, **options: Any) -> Description:  # type: ignore[override]
         return await run_async(self._describe(name, **options))
 

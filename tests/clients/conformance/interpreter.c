@@ -273,6 +273,12 @@ static int do_extend(struct command *c)
     return fl_extend_async(c->of->lock, number(c, "lease"), on_done, c, &error);
 }
 
+static int do_release_lease(struct command *c)
+{
+    return fl_release_lease_async(c->of->client, text(c, "name"), text(c, "lease_id"), on_done, c,
+                                  &error);
+}
+
 static int do_lease_id(struct command *c)
 {
     char id[FL_LEASE_ID_SIZE];
@@ -521,14 +527,31 @@ static const struct {
     const char *name;
     int (*start)(struct command *c); /* after a failure, the command has no answer yet */
 } verbs[] = {
-    {"client", do_client},     {"state", do_state},       {"close", do_close},
-    {"cancel", do_cancel},     {"block", do_block},       {"acquire", do_acquire},
-    {"check", do_check},       {"progress", do_progress}, {"release", do_release},
-    {"drop", do_drop},         {"key", do_key},           {"describe", do_describe},
-    {"names", do_names},       {"history", do_history},   {"watch", do_watch},
-    {"observe", do_observe},   {"elect", do_elect},       {"leads", do_leads},
-    {"resign", do_resign},     {"node", do_node},         {"hold", do_node_command},
-    {"free", do_node_command}, {"lose", do_node_command}, {"extend", do_extend},
+    {"client", do_client},
+    {"state", do_state},
+    {"close", do_close},
+    {"cancel", do_cancel},
+    {"block", do_block},
+    {"acquire", do_acquire},
+    {"check", do_check},
+    {"progress", do_progress},
+    {"release", do_release},
+    {"drop", do_drop},
+    {"key", do_key},
+    {"describe", do_describe},
+    {"names", do_names},
+    {"history", do_history},
+    {"watch", do_watch},
+    {"observe", do_observe},
+    {"elect", do_elect},
+    {"leads", do_leads},
+    {"resign", do_resign},
+    {"node", do_node},
+    {"hold", do_node_command},
+    {"free", do_node_command},
+    {"lose", do_node_command},
+    {"extend", do_extend},
+    {"release_lease", do_release_lease},
     {"lease_id", do_lease_id},
 };
 

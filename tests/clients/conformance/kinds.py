@@ -96,6 +96,29 @@ def an_extension_or_a_release_notices_the_loss_of_a_lease(s):
 
 
 @scenario
+def a_lease_is_found_only_in_its_own_mode(s):
+    client, modes = s.client(), [{}, {"shared": 1}, {"permits": 2}, {"permits": 3}]
+    for mode in modes:
+        lease_id = s.acquire(client, lease=HOUR, **mode).ok().result["lease_id"]
+        for other in modes:
+            if other != mode:
+                s.acquire(client, lease_id=lease_id, **other).fails("InvalidArgument", field="lease_id")
+        s.acquire(client, lease_id=lease_id, **mode).ok()
+        client("release_lease", name=s.name, lease_id=lease_id).ok()
+
+
+@scenario
+def another_client_releases_the_rest_of_a_lost_lease(s):
+    lease = acquire_set(s, s.client(), "exclusive:", "exclusive:/b", lease=HOUR).ok()
+    later, lease_id = s.client(), lease.result["lease_id"]
+    s.force_release(lease.token)
+    s.acquire(later, lease_id=lease_id).fails("LockLost")
+    assert names_in_use(s, later) == ["/b"]
+    later("release_lease", name=s.name, lease_id=lease_id).fails("LockLost")
+    assert names_in_use(s, later) == []
+
+
+@scenario
 def a_waiting_lease_ends_with_its_client(s):
     client, other = s.client(), s.client()
     s.acquire(other).ok()

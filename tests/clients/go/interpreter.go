@@ -255,6 +255,8 @@ func (c *command) run() (fields, error) {
 		return nil, c.of.object.(*fencelock.Lock).Release()
 	case "extend":
 		return nil, c.of.object.(*fencelock.Lock).Extend(c.ctx, c.time("lease"))
+	case "release_lease":
+		return nil, c.of.object.(*fencelock.Client).ReleaseLease(c.ctx, c.text["name"], c.text["lease_id"])
 	case "lease_id":
 		return fields{"lease_id": fencelock.NewLeaseID()}, nil
 	case "drop":

@@ -60,6 +60,7 @@ public class Interpreter extends Thread {
             }
             case "acquire" -> acquire(name);
             case "extend" -> of(Lock.class).extend(time("lease").orElseThrow());
+            case "release_lease" -> of(Client.class).releaseLease(name, text("lease_id").orElse(""));
             case "lease_id" -> answer("lease_id", Client.newLeaseId());
             case "cancel" -> commands.get(arguments.get("of")).interrupt();
             case "check" -> {

@@ -57,6 +57,15 @@ public class LanguageTest {
     }
 
     @Test
+    public void aLeaseReportsItsDeadlineAfterItsClientIsClosed() throws Exception {
+        var loss = new CompletableFuture<Loss>();
+        try (Client own = connect()) {
+            own.acquire("outlasting", ZERO, new LockOptions().lease(Duration.ofSeconds(3)).onLoss(loss::complete));
+        }
+        assertEquals(Loss.Cause.LEASE_ENDED, loss.get().cause());
+    }
+
+    @Test
     public void wrongArgumentsAreNamed() {
         Map.<String, ThrowingRunnable>of(
             "name", () -> client.election(null, new ElectionOptions()),

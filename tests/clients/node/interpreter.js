@@ -69,6 +69,7 @@ const verbs = {
     return withSlot({ name: lock.name, token, fastToken, slot, leaseId });
   },
   extend: (lock, { lease }) => lock.extend(lease),
+  release_lease: (client, { name, leaseId }) => client.releaseLease(name, leaseId),
   lease_id: () => ({ leaseId: newLeaseId() }),
   cancel: (_object, _options, _id, of) => controllers.get(of).abort(),
   check(lock, { need }) {

@@ -75,6 +75,14 @@ test("a lease that is cancelled at its grant ends, unless the caller gave its ID
   }
 });
 
+test("the signal of a lease fires at its deadline, also after close()", async () => {
+  const own = new Client(node.endpoints, { timeout: 60000 });
+  const { signal } = await own.acquire("outlasting", { lease: 5000 });
+  await own.close();
+  await client.withLock("outlasting", { wait: 60000 }, () => sleep(1));
+  assert.equal(signal.reason?.loss.cause, "lease_ended");
+});
+
 test("a lease can be released during its extension", async () => {
   const lock = await client.acquire("extended", { lease: 3600000 });
   const extension = lock.extend(7200000).catch((error) => assert(error instanceof LockLost));

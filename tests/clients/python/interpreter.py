@@ -104,6 +104,9 @@ class Command:
     def extend(self, lease):
         return self.of.extend(lease)
 
+    async def release_lease(self, name, lease_id):
+        await result(self.of.release_lease(name, lease_id))
+
     def lease_id(self):
         return {"lease_id": fencelock.new_lease_id()}
 

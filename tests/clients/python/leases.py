@@ -46,6 +46,9 @@ class Leases(Case):
         gc.collect()
         self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.2).acquire)
 
+    def test_a_lease_is_not_a_flag(self):
+        self.assertRaisesRegex(TypeError, "lease must be a number", self.client.lock, self.name, lease=True)
+
     def test_mistakes_are_named(self):
         for field, names, options in [("names", "ab", {}), ("names", {"a": "shared"}, {}), ("names", None, {}),
                                       ("name", ["a", 7], {}), ("name", ["a", ""], {}), ("value", ["a"], {"value": 7}),

@@ -48,6 +48,7 @@ type Client interface {
 	Acquire(context.Context, Request) (Hold, error)
 	Describe(context.Context, wire.DescribeRequest) (*wire.DescribeResponse, error)
 	List(context.Context, wire.ListRequest) ([]wire.ListItem, error)
+	ReleaseLease(context.Context, wire.ReleaseLease) error
 	History(context.Context, wire.HistoryRequest) (*wire.HistoryResponse, error)
 	// Watch calls handle on the caller's goroutine.
 	Watch(ctx context.Context, request wire.WatchRequest, handle func(*wire.Event) error) error

@@ -52,6 +52,13 @@ func (c *client) Acquire(ctx context.Context, r backend.Request) (backend.Hold, 
 	return k.listener.hold, nil
 }
 
+func (c *client) ReleaseLease(ctx context.Context, r wire.ReleaseLease) error {
+	_, err := c.newCall(nil).run(ctx, func(key unsafe.Pointer, m *memory, info *errorInfo) C.int {
+		return C.fl_release_lease_async(c.handle, m.text(r.Name), m.text(r.LeaseID), onDone, key, info)
+	})
+	return err
+}
+
 func (l listener) adopt(handle *C.struct_fl_lock) {
 	if l.hold.handle = handle; !l.IsLease() {
 		listeners.Store(handle, l)

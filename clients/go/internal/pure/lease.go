@@ -88,19 +88,23 @@ func (l *lease) acquire(ctx context.Context, w *wait) error {
 	})
 }
 
-// find needs each name that the caller expects. The lease decides about the modes, and may have more names.
+// find needs each name that the caller expects, in its mode. The lease may have more.
 func (l *lease) find(ctx context.Context) error {
 	found, until, err := l.sendExtension(ctx, 0)
 	if err != nil {
 		return err
 	}
-	isHeld := map[string]bool{}
+	byName := map[string]wire.Part{}
 	for _, part := range found.Locks {
-		isHeld[part.Name] = true
+		byName[part.Name] = part
 	}
 	for _, part := range l.wanted.Locks {
-		if !isHeld[part.Name] {
+		held, isHeld := byName[part.Name]
+		if !isHeld {
 			return fault.NewInvalid("lease_id", "lease_id belongs to a lease on other names")
+		}
+		if held.Mode != part.Mode || held.Limit != part.Limit {
+			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: give those of its acquire")
 		}
 	}
 	l.grant.Token, l.grant.Locks, l.until = found.Token, found.Locks, until
@@ -123,6 +127,11 @@ func (l *lease) sendRelease(ctx context.Context) error {
 	r := l.routeFor(l.Timeout)
 	_, err := call[wire.Empty](ctx, r, r.home, "ReleaseLease",
 		wire.ReleaseLease{LeaseID: l.wanted.LeaseID, Name: l.wanted.Name, Token: l.grant.Token})
+	return err
+}
+
+func (c *client) ReleaseLease(ctx context.Context, request wire.ReleaseLease) error {
+	_, err := callHome[wire.Empty](ctx, c, request.Name, "ReleaseLease", request)
 	return err
 }
 

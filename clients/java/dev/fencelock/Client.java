@@ -193,6 +193,12 @@ public final class Client implements AutoCloseable {
         return names(prefix, Tier.FAST);
     }
 
+    /** Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before. */
+    public void releaseLease(String name, String leaseId) {
+        start(new Call(), (client, n, error) ->
+            C.fl_release_lease_async(client, text(name, "name"), text(leaseId, "leaseId"), Call.DONE, n, error)).result();
+    }
+
     /** Who held a name, and why each hold ended: the latest 100 holds. */
     public History history(String name) {
         return history(name, Duration.ZERO, 100);

@@ -297,6 +297,8 @@ interface FencelockLibrary extends Library {
 
     int fl_extend_async(Pointer lock, int leaseMs, OnDone done, long ctx, ErrorInfo error);
 
+    int fl_release_lease_async(Pointer client, String name, String leaseId, OnDone done, long ctx, ErrorInfo error);
+
     int fl_lease_new_id(byte[] out);
 
     void fl_cancel(Pointer client, long ctx);

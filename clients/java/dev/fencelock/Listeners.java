@@ -86,6 +86,10 @@ final class Listeners {
         };
     }
 
+    static void tellAfterClose(Runnable listener) {
+        daemonThreads("fencelock-loss").newThread(listener).start();
+    }
+
     /** For errors that no listener gets. */
     static void warn(String message) {
         System.getLogger("dev.fencelock").log(System.Logger.Level.WARNING, message);

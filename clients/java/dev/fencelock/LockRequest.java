@@ -17,11 +17,14 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
 /** An acquire, and the notices about it and its lock. */
 final class LockRequest {
+    /** Timers stop while the machine is suspended, but a lease runs on. */
+    private static final long DEADLINE_CHECK_MAX_MS = 1000;
     private static final Map<Long, LockRequest> requests = new ConcurrentHashMap<>();
     private static final OnLost LOST = onDaemonThread((number, lock, cause, by, reason) -> find(number).ifPresent(
         request -> request.lost(lock, Loss.of(cause, by.getString(0, "UTF-8"), reason.getString(0, "UTF-8")))));
@@ -67,9 +70,12 @@ final class LockRequest {
             : C.fl_acquire_all_async(c, Member.toNative(set), set.size(), request, Call.DONE, number, error));
     }
 
-    /** A closing client does not report its leases as lost. */
+    /** The work under a lease may continue after its client is closed, so its listeners stay. */
     static void forgetAll(Client client) {
-        requests.values().removeIf(request -> request.client == client);
+        for (LockRequest request : requests.values()) {
+            if (request.client == client && requests.remove(request.call.number, request))
+                request.granted.thenAccept(request::watchDeadline);
+        }
     }
 
     /** Empty if the lock was released at this moment. */
@@ -140,11 +146,24 @@ final class LockRequest {
             C.fl_lock_delay_close(lock); // that thread may still be working
         this.loss.set(loss);
         forget();
-        var listeners = client.listeners.new Sequence();
+        tell(loss, client.listeners.new Sequence()::tellLoss);
+    }
+
+    private void watchDeadline(Lock lock) {
+        if (lock.leaseId().isEmpty() || onLost == null && onLoss == null)
+            return;
+        long ms = Math.min(lock.remaining().toMillis(), DEADLINE_CHECK_MAX_MS);
+        if (ms > 0)
+            CompletableFuture.delayedExecutor(ms, TimeUnit.MILLISECONDS, Runnable::run).execute(() -> watchDeadline(lock));
+        else
+            lock.loss().ifPresent(loss -> tell(loss, Listeners::tellAfterClose));
+    }
+
+    private void tell(Loss loss, Consumer<Runnable> run) {
         if (onLost != null)
-            listeners.tellLoss(() -> onLost.accept(loss.message()));
+            run.accept(() -> onLost.accept(loss.message()));
         if (onLoss != null)
-            listeners.tellLoss(() -> onLoss.accept(loss));
+            run.accept(() -> onLoss.accept(loss));
     }
 
     private void awaited() {
