@@ -3,6 +3,7 @@ package fault
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
@@ -102,6 +103,14 @@ var codeOfStatus = map[uint32]int{
 var codeOfReason = map[string]int{"SESSION_NOT_FOUND": SessionGone, "DISK_FULL": NoSpace, "MEMORY_FULL": NoSpace,
 	"STATES_DIFFER": NoSpace, WrongCluster: Unreachable, "STALE_TOKEN": Stale, "REQUEST_ENDED": Lost, "LEASE_NOT_FOUND": Lost}
 
+// How to retry with a request_id is advice for this package: its callers have none.
+func withoutRetryAdvice(message string) string {
+	if cause, advice, _ := strings.Cut(message, ": retry "); strings.Contains(advice, "the same request_id") {
+		return cause
+	}
+	return message
+}
+
 // FromStatus converts a server's error.
 func FromStatus(status wire.Status) error {
 	code := codeOfStatus[status.Code]
@@ -116,6 +125,6 @@ func FromStatus(status wire.Status) error {
 	if status.Message == "" {
 		status.Message = fmt.Sprint("the call failed with gRPC code ", status.Code)
 	}
-	return &Error{Code: code, Reason: status.Reason, Message: status.Message, Field: status.Field,
+	return &Error{Code: code, Reason: status.Reason, Message: withoutRetryAdvice(status.Message), Field: status.Field,
 		RetryAfter: status.RetryAfter}
 }
