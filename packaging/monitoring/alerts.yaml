@@ -22,6 +22,15 @@ groups:
             reaches no node.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#no-leader
 
+      - alert: FencelockLocksRefused
+        expr: group by (cluster, namespace, job) (fencelock_node_is_leader > fencelock_node_grants_locks)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.job }} grants no new locks
+          description: It has a leader, which refuses them. `fencelock status` says why.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#the-leader-refuses-locks
+
       # A rolling restart changes the leader a few times, but not for 15 minutes.
       - alert: FencelockLeaderChanges
         expr: max by (cluster, namespace, job) (changes(fencelock_node_term[10m])) > 3
@@ -102,6 +111,16 @@ groups:
           description: >-
             One in a hundred writes to the log takes longer than {{ $value | humanizeDuration }}. Several slow disks make
             every acquire slow.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
+
+      # FencelockDiskSlow sees only writes that have finished.
+      - alert: FencelockDiskHangs
+        expr: fencelock_node_disk_hangs == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} hangs
+          description: When a majority of the disks hangs, no locks are granted.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
 
       - alert: FencelockMemoryFull
@@ -191,9 +210,11 @@ groups:
           description: Clients cannot acquire the idle names of this move. Run `fencelock placement sync`.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-move-stays-open
 
-      # Lower the number if your certificates are valid for less than two weeks.
+      # "unless" spares short-lived certificates, as the verdict does. Release 0.1.0 lacks that metric.
       - alert: FencelockCertificateExpires
-        expr: fencelock_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: |
+          fencelock_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless fencelock_certificate_expires_soon == 0
         labels: {severity: warning}
         annotations:
           summary: A certificate of {{ $labels.instance }} expires soon
@@ -202,9 +223,10 @@ groups:
             nodes refuse this node.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon
 
-      # Lower the number if your lists are valid for less than two days.
       - alert: FencelockRevocationListExpires
-        expr: fencelock_revocation_list_expiry_timestamp_seconds - time() < 86400
+        expr: |
+          fencelock_revocation_list_expiry_timestamp_seconds - time() < 86400
+          unless fencelock_revocation_list_expires_soon == 0
         labels: {severity: critical}
         annotations:
           summary: A revocation list of {{ $labels.instance }} expires soon

@@ -95,6 +95,17 @@ tests:
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="0.1"}', values: '0+90x30'}
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="1"}', values: '0+100x30'}
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="+Inf"}', values: '0+100x30'}
+      - {series: 'fencelock_node_disk_hangs{job="disk hangs"}', values: '0x25 1x5'}
+      - {series: 'fencelock_node_is_leader{job="refuses"}', values: '1x30'}
+      - {series: 'fencelock_node_grants_locks{job="refuses"}', values: '1x25 0x5'}
+      - {series: 'fencelock_node_is_leader{job="grants"}', values: '1x30'}
+      - {series: 'fencelock_node_grants_locks{job="grants"}', values: '1x30'}
+      - {series: 'fencelock_node_is_leader{job="follows"}', values: '0x30'}
+      - {series: 'fencelock_node_grants_locks{job="follows"}', values: '0x30'}
+      - {series: 'fencelock_certificate_expiry_timestamp_seconds{job="short-lived"}', values: '80000x30'}
+      - {series: 'fencelock_certificate_expires_soon{job="short-lived"}', values: '0x30'}
+      - {series: 'fencelock_revocation_list_expiry_timestamp_seconds{job="short-lived"}', values: '80000x30'}
+      - {series: 'fencelock_revocation_list_expires_soon{job="short-lived"}', values: '0x30'}
       - {series: 'fencelock_node_memory_full{job="memory full"}', values: '0x25 1x5'}
       - {series: 'fencelock_zone_warning{job="zones", instance="1"}', values: '0x30'}
       - {series: 'fencelock_zone_warning{job="zones", instance="2"}', values: '0x10 1x20'}
@@ -117,6 +128,8 @@ tests:
           - {labels: '{alertname="FencelockStatesDiffer", job="differ"}', value: 1}
           - {labels: '{alertname="FencelockDiskFull", job="disk full"}', value: 1}
           - {labels: '{alertname="FencelockDiskSlow", job="disk slow"}', value: 1}
+          - {labels: '{alertname="FencelockDiskHangs", job="disk hangs"}', value: 1}
+          - {labels: '{alertname="FencelockLocksRefused", job="refuses"}', value: 1}
           - {labels: '{alertname="FencelockMemoryFull", job="memory full"}', value: 1}
           - {labels: '{alertname="FencelockZones", job="zones"}', value: 1}
           - {labels: '{alertname="FencelockSessionsExpire", job="lost"}', value: 1}

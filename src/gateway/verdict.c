@@ -214,10 +214,16 @@ static const char *time_left(struct review *r, uint64_t left_s)
     return text_of(r, "expires within %" PRIu64 " min", (left_s + 59) / 60);
 }
 
+bool fl_expires_soon(uint64_t from_s, uint64_t until_s, uint64_t now_s)
+{
+    return until_s <= now_s + EXPIRY_NOTICE_S &&
+           until_s <= now_s + (until_s - from_s) / EXPIRY_LIFETIME_PART;
+}
+
 static void review_expiry(struct review *r, const char *who, const Expiry *expiry)
 {
     uint64_t left_s = expiry->until_s > r->facts->now_s ? expiry->until_s - r->facts->now_s : 0;
-    bool is_late = left_s <= (expiry->until_s - expiry->from_s) / EXPIRY_LIFETIME_PART;
+    bool is_late = fl_expires_soon(expiry->from_s, expiry->until_s, r->facts->now_s);
     enum level level = is_late ? WARNING : NOTICE;
 
     if (left_s > EXPIRY_NOTICE_S)

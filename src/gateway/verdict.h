@@ -24,6 +24,9 @@ Fencelock__V1__Verdict *fl_verdict_of(struct fl_arena *arena,
                                       const Fencelock__V1__StatusResponse *status,
                                       const struct fl_verdict_facts *facts);
 
+/* Whether a certificate or revocation list with this lifetime needs an operator. Unix times. */
+bool fl_expires_soon(uint64_t from_s, uint64_t until_s, uint64_t now_s);
+
 struct fl_quorum {
     unsigned voters, up;
     int spare; /* voters that may still fail; negative: there is no majority */

@@ -254,8 +254,20 @@ static void put_gateway(struct fl_buf *out, const struct fl_metrics *metrics)
 
 /* --- Certificates --- */
 
+static double expiry_time(const struct fl_expiry *expiry)
+{
+    return (double)expiry->until_s;
+}
+
+static double expiry_warning(const struct fl_expiry *expiry)
+{
+    return fl_expires_soon((uint64_t)expiry->from_s, (uint64_t)expiry->until_s,
+                           fl_wall_ms() / 1000);
+}
+
 static void put_expiries(struct fl_buf *out, const struct fl_metrics *metrics, bool of_lists,
-                         const char *name, const char *help)
+                         double (*value)(const struct fl_expiry *), const char *name,
+                         const char *help)
 {
     struct fl_expiry expiries[FL_EXPIRIES_MAX];
     struct fl_gateway_stats stats;
@@ -267,17 +279,22 @@ static void put_expiries(struct fl_buf *out, const struct fl_metrics *metrics, b
         put_family(out, name, "gauge", help);
     for (size_t i = 0; i < n; i++)
         if (expiries[i].is_list == of_lists)
-            put_sample(out, name, LABELS("of", expiries[i].of), (double)expiries[i].until_s);
+            put_sample(out, name, LABELS("of", expiries[i].of), value(&expiries[i]));
 }
 
 static void put_certificates(struct fl_buf *out, const struct fl_metrics *metrics)
 {
     struct fl_tls_state clients, peers = {0};
 
-    put_expiries(out, metrics, false, "fencelock_certificate_expiry_timestamp_seconds",
+    put_expiries(out, metrics, false, expiry_time, "fencelock_certificate_expiry_timestamp_seconds",
                  "When a certificate in use expires, Unix time.");
-    put_expiries(out, metrics, true, "fencelock_revocation_list_expiry_timestamp_seconds",
+    put_expiries(out, metrics, true, expiry_time,
+                 "fencelock_revocation_list_expiry_timestamp_seconds",
                  "When the first revocation list of a CA file expires, Unix time.");
+    put_expiries(out, metrics, false, expiry_warning, "fencelock_certificate_expires_soon",
+                 "1 while the verdict warns of this certificate.");
+    put_expiries(out, metrics, true, expiry_warning, "fencelock_revocation_list_expires_soon",
+                 "1 while the verdict warns of a revocation list of this CA file.");
     if (metrics->tls == NULL)
         return;
     fl_tls_state(metrics->tls, &clients);
@@ -327,6 +344,8 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                "Index of the last log entry in the newest snapshot.", (double)s->snapshot_index);
     put_metric(out, "fencelock_node_disk_full", "gauge",
                "1 while new locks are refused because the disk is nearly full.", f->is_disk_full);
+    put_metric(out, "fencelock_node_disk_hangs", "gauge",
+               "1 while a write to the log does not finish.", s->disk_hangs);
     put_metric(out, "fencelock_node_memory_full", "gauge",
                "1 while new locks are refused because memory is nearly full.", f->is_memory_full);
     put_metric(out, "fencelock_zone_warning", "gauge",

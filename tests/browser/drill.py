@@ -155,6 +155,17 @@ class Outages(Rig):
         self.bed.free(3)
         self.expect_health()
 
+    def test_a_disk_hangs(self):
+        self.assertTrue(can_have_disks())
+        self.start(DiskBed(3))
+        self.bed.disks[3].ask("hang")
+        try:
+            self.bed.tool("run", "write", "--", "true", check=False)
+            self.expect("disk-hangs", 1, "3 of 3 voters", "the disk of node 3 hangs", (SURVIVES, "a disk hangs"))
+        finally:
+            self.bed.disks[3].ask("go")
+        self.expect_health()
+
     def test_redis_is_gone(self):
         port, = free_ports(1)
         bed = Bed(3, options=["--redis", f"127.0.0.1:{port}"])
