@@ -422,7 +422,18 @@ static const char *advice_for(const struct fl_error_info *error)
     }
 }
 
+bool cli_is_unreachable(const struct fl_error_info *error)
+{
+    return exit_code_of(error->code) == CLI_EXIT_UNREACHABLE;
+}
+
 int cli_request_error(const struct cli_common *common, const struct fl_error_info *error)
+{
+    return cli_request_error_with_verdict(common, error, NULL);
+}
+
+int cli_request_error_with_verdict(const struct cli_common *common,
+                                   const struct fl_error_info *error, json_t *verdict)
 {
     const char *advice = advice_for(error);
 
@@ -439,6 +450,8 @@ int cli_request_error(const struct cli_common *common, const struct fl_error_inf
                                           "token", (json_int_t)error->holder.token, "fast_token",
                                           (json_int_t)error->holder.fast_token.value, "held_for_ms",
                                           (json_int_t)error->holder.held_for_ms));
+        if (verdict != NULL)
+            json_object_set(document, "verdict", verdict);
         cli_print_json(document);
     }
     cli_error("%s", error->message[0] != '\0' ? error->message : fl_strerror(error->code));

@@ -118,15 +118,14 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
 static int report_failure(struct cli_common *common, const struct fl_error_info *error,
                           bool is_check)
 {
-    int code = cli_request_error(common, error);
-    json_t *verdict;
+    json_t *verdict = cli_is_unreachable(error) ? cli_verdict_json(NULL) : NULL;
+    int code = cli_request_error_with_verdict(common, error, verdict);
 
-    if (!is_check || code != CLI_EXIT_UNREACHABLE)
-        return code;
-    verdict = cli_verdict_json(NULL);
-    if (!common->json)
-        cli_print_verdict(verdict);
-    code = cli_verdict_exit_code(verdict);
+    if (is_check && verdict != NULL) {
+        if (!common->json)
+            cli_print_verdict(verdict);
+        code = cli_verdict_exit_code(verdict);
+    }
     json_decref(verdict);
     return code;
 }
