@@ -28,6 +28,13 @@ struct fl_verdict {
 /* Borrowed from a status of all nodes. NULL: the endpoint runs release 0.1.0. */
 FL_API const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *status);
 
+/* True: fast locks are in Redis, so lists of the strict tier lack them. Does not ask Redis. */
+FL_API int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error);
+
+/* True: the leader may have changed during `holds[index]`, whose `held_for_ms` can then lack the
+ * time of an outage. A leader of release 0.1.0 does not say. */
+FL_API bool fl_history_may_be_longer(const struct fl_history *history, size_t index);
+
 /* Clusters of the service that a list does not cover. */
 struct fl_other_homes {
     char *const *names;

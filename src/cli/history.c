@@ -4,6 +4,8 @@
 #include "base/clock.h"
 #include "cli/cli.h"
 
+#include <fencelock/inspect.h>
+
 static const struct cli_column columns[] = {
     {"FROM", "from"},     {"UNTIL", "until"},       {"TOKEN", "token"},
     {"HOLDER", "client"}, {"IDENTITY", "identity"}, {"CAUSE", "cause"},
@@ -39,11 +41,28 @@ static json_t *history_json(const char *name, const struct fl_history *history)
 {
     json_t *holds = json_array();
 
-    for (size_t i = 0; i < history->n_holds; i++)
-        json_array_append_new(holds, hold_json(&history->holds[i]));
+    for (size_t i = 0; i < history->n_holds; i++) {
+        json_t *hold = hold_json(&history->holds[i]);
+
+        if (fl_history_may_be_longer(history, i))
+            json_object_set_new(hold, "may_be_longer", json_true());
+        json_array_append_new(holds, hold);
+    }
     return json_pack("{s:s, s:o, s:b, s:o, s:o}", "name", name, "holds", holds, "more",
                      (int)history->more, "complete_since", time_json(history->complete_for_ms),
                      "losses_complete_since", time_json(history->losses_complete_for_ms));
+}
+
+static void print_late_starts(const json_t *holds)
+{
+    for (size_t i = 0; i < json_array_size(holds); i++) {
+        const json_t *hold = json_array_get(holds, i);
+
+        if (json_is_true(json_object_get(hold, "may_be_longer")))
+            printf("Token %" JSON_INTEGER_FORMAT " may be older than FROM says: "
+                   "time without a leader can be missing.\n",
+                   json_integer_value(json_object_get(hold, "token")));
+    }
 }
 
 static void print_text(const json_t *json)
@@ -54,6 +73,7 @@ static void print_text(const json_t *json)
         cli_print_sparse_table(holds, columns, FL_ARRAY_LEN(columns), FL_ARRAY_LEN(columns) - 1);
     else
         puts("No holders are recorded.");
+    print_late_starts(holds);
     if (json_is_true(json_object_get(json, "more")))
         puts("There are more holders: use --max or --ago.");
     printf("Complete for strict locks that were released since %s, or lost since %s.\n",
@@ -90,8 +110,8 @@ const struct cli_command cli_history = {
     .help = "Usage: fencelock history NAME [OPTIONS]\n"
             "\n"
             "Shows the current and past holders of the lock NAME, newest first. Times are in\n"
-            "UTC. Time without a leader is not counted: a hold that lasted through an outage\n"
-            "began that much earlier than shown, and --ago can miss it.\n"
+            "UTC. Time without a leader can be missing, so a hold that outlasted a leader is\n"
+            "marked: it may have begun earlier than shown, and --ago can miss it.\n"
             "\n"
             "The leader keeps about 150,000 released and 150,000 lost locks of all names, and\n"
             "prints how far back they reach. Locks of the fast tier are not kept.\n"

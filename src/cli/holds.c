@@ -49,12 +49,14 @@ static void print_holds(const struct cli_common *common, json_t *document, uint3
     while (json_array_size(rows) > max)
         json_array_remove(rows, json_array_size(rows) - 1);
     json_object_set_new(document, "more", json_boolean(has_more));
+    cli_mark_fast_locks(common->client, document);
     if (common->json) {
         cli_print_json(json_incref(document));
         return;
     }
     CLI_PRINT_TABLE(rows, columns);
     cli_note_other_homes(document);
+    cli_note_fast_locks(document);
     if (has_more)
         cli_error("only the oldest %u are shown: for more, use --max", max);
 }

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
-#include "cli/cli.h"
+#include "cli/report.h"
 
 #define PAGE_SIZE     1000
 #define FIXED_COLUMNS 7
@@ -61,6 +61,25 @@ static int collect(struct fl_client *client, enum fl_lock_tier tier, const char 
     return r;
 }
 
+static void print_names(const struct cli_common *common, enum fl_lock_tier tier, json_t *array,
+                        uint64_t max)
+{
+    bool has_more = json_array_remove(array, max) == 0;
+    json_t *document = json_pack("{s:O, s:b}", "names", array, "more", (int)has_more);
+
+    if (tier == FL_STRICT)
+        cli_mark_fast_locks(common->client, document);
+    if (common->json) {
+        cli_print_json(json_incref(document));
+    } else {
+        cli_print_sparse_table(array, columns, FL_ARRAY_LEN(columns), FIXED_COLUMNS);
+        cli_note_fast_locks(document);
+    }
+    if (has_more)
+        cli_error("there are more than these %" PRIu64 " locks: use --max or a longer prefix", max);
+    json_decref(document);
+}
+
 static int ls(struct cli_common *common, int argc, char **argv)
 {
     uint64_t max = 1000;
@@ -70,7 +89,6 @@ static int ls(struct cli_common *common, int argc, char **argv)
     const char *prefix = "";
     struct fl_error_info error;
     json_t *array;
-    bool has_more;
 
     if (!cli_parse(common, argc, argv, options) ||
         (optind < argc && !cli_parse_prefix(common, argv[optind])))
@@ -83,13 +101,8 @@ static int ls(struct cli_common *common, int argc, char **argv)
     common->exit_code = collect(common->client, tier, prefix, max + 1, array, &error) < 0
                             ? cli_request_error(common, &error)
                             : 0;
-    has_more = json_array_remove(array, max) == 0;
-    if (common->exit_code == 0 && common->json)
-        cli_print_json(json_pack("{s:O, s:b}", "names", array, "more", (int)has_more));
-    else if (common->exit_code == 0)
-        cli_print_sparse_table(array, columns, FL_ARRAY_LEN(columns), FIXED_COLUMNS);
-    if (has_more)
-        cli_error("there are more than these %" PRIu64 " locks: use --max or a longer prefix", max);
+    if (common->exit_code == 0)
+        print_names(common, tier, array, max);
     json_decref(array);
     return common->exit_code;
 }

@@ -141,3 +141,18 @@ void cli_note_other_homes(const json_t *document)
         cli_error("this list lacks cluster %s: ask it with --endpoints",
                   json_string_value(json_array_get(homes, i)));
 }
+
+void cli_mark_fast_locks(struct fl_client *client, json_t *document)
+{
+    bool has_redis;
+
+    if (fl_cluster_has_redis(client, &has_redis, NULL) < 0 || has_redis)
+        json_object_set_new(document, "omits_fast_locks", json_true());
+}
+
+void cli_note_fast_locks(const json_t *document)
+{
+    (void)fflush(stdout);
+    if (json_is_true(json_object_get(document, "omits_fast_locks")))
+        cli_error("this list omits fast locks: see them with fencelock ls --tier fast");
+}

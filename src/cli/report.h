@@ -27,6 +27,10 @@ void cli_add_gap(json_t *document, const char *list, const char *why);
 json_t *cli_other_homes_json(const struct fl_other_homes *homes);
 /* Says on standard error which clusters the document's "other_homes" has, if any. */
 void cli_note_other_homes(const json_t *document);
+/* For a list of the strict tier: sets "omits_fast_locks", also if the cluster does not say. */
+void cli_mark_fast_locks(struct fl_client *client, json_t *document);
+/* Says on standard error if the document has that mark. */
+void cli_note_fast_locks(const json_t *document);
 /* Prints a text of the object, escaped for a terminal, between two plain ones. */
 void cli_print_field(const char *before, const json_t *object, const char *key, const char *after);
 

@@ -40,6 +40,7 @@ static void print_waits(const json_t *document)
     }
     CLI_PRINT_TABLE(json_object_get(document, "requests"), columns);
     cli_note_other_homes(document);
+    cli_note_fast_locks(document);
     if (json_is_true(json_object_get(document, "more")))
         cli_error("more requests wait than are shown, and deadlocks may be missing: for one lock, "
                   "run fencelock describe NAME");
@@ -59,6 +60,7 @@ static int waits(struct cli_common *common, int argc, char **argv)
         return cli_request_error(common, &error);
     document = waits_json(listing);
     fl_claim_listing_free(listing);
+    cli_mark_fast_locks(common->client, document);
     if (common->json)
         cli_print_json(json_incref(document));
     else

@@ -18,6 +18,31 @@ static char *text_or_empty(const char *text)
     return (char *)(text != NULL ? text : "");
 }
 
+static Fencelock__V1__GetFastTierResponse *get_fast_tier(struct fl_client *client, int *ret_code,
+                                                         struct fl_error_info *error)
+{
+    Fencelock__V1__GetFastTierRequest request = FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
+
+    return fl_call__unary(client, "/fencelock.v1.LockService/GetFastTier", true, &request.base,
+                          &fencelock__v1__get_fast_tier_response__descriptor, ret_code, error);
+}
+
+int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error)
+{
+    Fencelock__V1__GetFastTierResponse *response;
+    int r;
+
+    if (ret == NULL)
+        return fl_error_set_null(error, "ret");
+    *ret = false;
+    response = get_fast_tier(client, &r, error);
+    if (response == NULL)
+        return r;
+    *ret = response->n_redis != 0 || response->layout != NULL;
+    fl_unpacked_free(response);
+    return FL_OK;
+}
+
 int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
                         struct fl_error_info *error)
 {
@@ -376,6 +401,13 @@ int fl_history_async(struct fl_client *client, const char *name, uint64_t ago_ms
     return fl_job__start(client, new_history(name, ago_ms, max), done, ctx, error);
 }
 
+bool fl_history_may_be_longer(const struct fl_history *history, size_t index)
+{
+    const struct history_box *box = (const struct history_box *)history;
+
+    return box != NULL && index < history->n_holds && box->response->holds[index]->may_be_longer;
+}
+
 void fl_history_free(struct fl_history *history)
 {
     struct history_box *box = (struct history_box *)history;
@@ -655,14 +687,12 @@ int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
                        void (*visit)(void *ctx, const char *prefix), void *ctx,
                        struct fl_error_info *error)
 {
-    Fencelock__V1__GetFastTierRequest request = FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
     Fencelock__V1__GetFastTierResponse *response;
     int r;
 
     if (ret_cluster_id == NULL)
         return fl_error_set_null(error, "ret_cluster_id");
-    response = fl_call__unary(client, "/fencelock.v1.LockService/GetFastTier", true, &request.base,
-                              &fencelock__v1__get_fast_tier_response__descriptor, &r, error);
+    response = get_fast_tier(client, &r, error);
     if (response == NULL)
         return r;
     *ret_cluster_id = strtoull(response->cluster_id, NULL, 16);

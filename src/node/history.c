@@ -43,6 +43,7 @@ struct past_hold {
     uint32_t before; /* like history_part.newest */
     uint16_t name_len, reason_len, value_len;
     uint8_t client_len, owner_len, actor_len, mode, cause;
+    bool may_be_longer;
     char texts[]; /* name, client, owner, actor, reason, value */
 };
 _Static_assert(FL_CLIENT_MAX <= UINT8_MAX && FL_IDENTITY_MAX <= UINT8_MAX,
@@ -91,6 +92,21 @@ void fl_node__history_begin(struct fl_node *node)
     clear_ring(&node->history.lost, current_moment(node));
 }
 
+void fl_node__history_set_term(struct fl_node *node, uint64_t term)
+{
+    struct history *history = &node->history;
+
+    history->is_dated = history->known_term != 0 && term >= history->known_term;
+    if (term != history->applied_term)
+        history->inherited_token = fl_machine_token(node->machine);
+    history->applied_term = term;
+}
+
+static bool is_inherited(const struct fl_node *node, fl_token token)
+{
+    return token <= node->history.inherited_token;
+}
+
 /* Otherwise the client released the lock, or closed the session. */
 static bool is_loss(enum fl_cause cause)
 {
@@ -129,6 +145,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
         .actor_len = (uint8_t)effect->actor.len,
         .mode = (uint8_t)effect->mode,
         .cause = (uint8_t)effect->cause,
+        .may_be_longer = is_inherited(node, effect->token),
     };
     *chain = (uint32_t)((uint8_t *)hold - part->ends.data) + 1;
     text = put_text(hold->texts, effect->name);
@@ -190,6 +207,7 @@ static void add_holder(void *ctx, const struct fl_request_info *info)
     hold->client = fl_arena_text(&history_query->arena, session.client);
     hold->identity = fl_arena_text(&history_query->arena, session.owner);
     hold->token = info->token;
+    hold->may_be_longer = is_inherited(history_query->node, info->token);
     hold->value = fl_arena_text(&history_query->arena, info->value);
     hold->mode = fl_wire_mode(info->mode);
 }
@@ -209,6 +227,7 @@ static void add_past_hold(struct history_query *history_query, const struct past
     if (hold == NULL)
         return;
     hold->token = past->token;
+    hold->may_be_longer = past->may_be_longer;
     hold->mode = fl_wire_mode((enum fl_mode)past->mode);
     hold->cause = fl_wire_cause((enum fl_cause)past->cause);
     hold->client = take_text(&history_query->arena, &text, past->client_len);

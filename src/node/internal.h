@@ -281,10 +281,16 @@ struct history {
     /* Whether the time of the present entry is known. Entries of older terms may be from before a
      * stop of all nodes, whose duration is unknown. */
     bool is_dated;
+    /* Log time can lose an outage only between two terms. Tokens above `inherited_token` were
+     * granted in `applied_term`. */
+    uint64_t applied_term;
+    fl_token inherited_token;
 };
 
 /* Clears the history: the state was replaced, or the first leader is known. */
 void fl_node__history_begin(struct fl_node *node);
+/* Before an entry of this term is applied. */
+void fl_node__history_set_term(struct fl_node *node, uint64_t term);
 void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect);
 void fl_node__history_deinit(struct fl_node *node);
 

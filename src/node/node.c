@@ -187,7 +187,7 @@ int fl_node_applied(struct fl_node *node, uint64_t now_ms, uint64_t index, uint6
     set_now(node, now_ms);
     node->applied_index = index;
     node->applying = is_ours(node, index, term) ? node->in_flight : NULL;
-    node->history.is_dated = node->history.known_term != 0 && term >= node->history.known_term;
+    fl_node__history_set_term(node, term);
     if (len > 0)
         r = fl_machine_apply(node->machine, index, term, data, len, fl_node__on_effect, node);
     if (r == FL_E_VERSION)

@@ -65,6 +65,11 @@ class Verdicts(Case):
         self.bed.kill(1)
         for flags, code in ([], 69), (["--check"], 2), (["--check", "--local"], 64):
             self.assertEqual(self.bed.tool("status", "--timeout", "200ms", *flags, check=False).returncode, code)
+        for flags, code in ([], 69), (["--check"], 2):
+            done = self.bed.tool("status", "--json", "--timeout", "200ms", *flags, check=False)
+            told = json.loads(done.stdout)
+            self.assertEqual((done.returncode, set(told)), (code, {"error", "verdict"}))
+            self.assertEqual(told["verdict"], {"level": "critical", "summary": "no node answers", "problems": []})
 
     def test_a_replaced_cluster_says_that_it_grants_nothing(self):
         port, = free_ports(1)
@@ -108,8 +113,10 @@ class Verdicts(Case):
         context = ssl.create_default_context(cafile=directory / "ca.crt")
         context.load_cert_chain(directory / "tester.crt", directory / "tester.key")
         with urllib.request.urlopen(f"https://127.0.0.1:{port}/metrics", context=context) as metrics:
-            self.assertIn(f'\nfencelock_revocation_list_expiry_timestamp_seconds{{of="ca"}} {until}\n',
-                          metrics.read().decode())
+            samples = metrics.read().decode().splitlines()
+        self.assertIn(f'fencelock_revocation_list_expiry_timestamp_seconds{{of="ca"}} {until}', samples)
+        self.assertIn('fencelock_revocation_list_expires_soon{of="ca"} 1', samples)
+        self.assertIn('fencelock_certificate_expires_soon{of="node"} 0', samples)
 
     def test_the_unit_hides_nothing_that_the_daemon_needs(self):
         unit = pathlib.Path(ROOT, "packaging/systemd/fencelockd.service.in").read_text()
@@ -128,6 +135,26 @@ class StuckJobs(Case):
         call = self.stub.future("Acquire", 600, session_id=session, name=name, wait_ms=500000)
         self.addCleanup(call.cancel)
         return call
+
+    def check_note_of_fast_locks(self, is_due, commands=(["ls"], ["waits"], ["holds"])):
+        for command in commands:
+            done = self.bed.tool(*command)
+            self.assertEqual("omits fast locks" in done.stderr, is_due, command)
+            self.assertNotIn("omits", done.stdout)
+            self.assertEqual(self.json(*command).get("omits_fast_locks", False), is_due, command)
+
+    def test_history_marks_a_hold_that_lasted_through_an_outage(self):
+        self.start(1)
+        self.hold("early", "a")
+        self.assertNotIn("may be older", self.bed.tool("history", "a").stdout)
+        self.bed.kill(1)
+        self.bed.start(1)
+        self.bed.leader()
+        hold, = self.json("history", "a")["holds"]
+        self.assertTrue(hold["may_be_longer"])
+        self.assertIn(f"Token {hold['token']} may be older", self.bed.tool("history", "a").stdout)
+        self.bed.tool("run", "b", "--", "true")
+        self.assertNotIn("may_be_longer", self.json("history", "b")["holds"][0])
 
     def test_a_deadlock_is_ended_with_an_id_from_a_narrow_terminal(self):
         self.start(1)
@@ -185,8 +212,11 @@ class StuckJobs(Case):
         wait_for(lambda: note() == "", "an answer of both tiers")
         self.assertTrue(self.stub.Acquire(session_id=self.hold("warmer"), name="a", tier="FAST").granted)
         wait_for(lambda: "is held: see it with --tier fast" in note(), "the fast lock")
+        self.check_note_of_fast_locks(True)
+        self.check_note_of_fast_locks(False, [["ls", "--tier", "fast"]])
         redis.kill()
         wait_for(lambda: "may be held" in note(), "the loss of Redis")
+        self.check_note_of_fast_locks(True)
 
     def test_the_oldest_holds_and_the_search_cover_all_sessions(self):
         self.start(1)
@@ -198,6 +228,7 @@ class StuckJobs(Case):
             oldest = self.json("holds", "--max", str(n))
             self.assertEqual(([r["name"] for r in oldest["requests"]], oldest["more"]), (names[:n], n < 60))
         self.assertIn("only the oldest 20", self.bed.tool("holds").stderr)
+        self.check_note_of_fast_locks(False)
         for search, found in ("ker-1", [1, 10, 11]), (sessions[5][:12], [5]), ("nobody", []):
             self.assertCountEqual([s["session_id"] for s in self.json("sessions", "--search", search)["sessions"]],
                                   [sessions[i] for i in found])

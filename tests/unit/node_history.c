@@ -91,6 +91,27 @@ TEST_WITH(time_without_a_leader_counts, struct rig *rig)
     assert_in_range(history(rig, "x", 0, 0)->holds[0]->ended_ago_ms, HOUR_MS, HOUR_MS + 1000);
 }
 
+TEST_WITH(only_holds_that_outlast_a_leader_may_be_longer, struct rig *rig)
+{
+    const History *told;
+    fl_token token;
+
+    rig_release(rig, "x", rig_hold(rig, 1, "x"));
+    token = rig_hold(rig, 2, "x");
+    assert_false(history(rig, "x", 0, 0)->holds[0]->may_be_longer);
+    rig_follow(rig);
+    rig_stall(rig, HOUR_MS);
+    rig_append(rig, fl_machine_now_ms(fl_node_machine(rig->node)) + 1, NULL, 0);
+    rig_lead(rig);
+    assert_true(history(rig, "x", 0, 0)->holds[0]->may_be_longer);
+    rig_release(rig, "x", token);
+    rig_hold(rig, 3, "x");
+    told = history(rig, "x", 0, 0);
+    assert_int_equal(told->n_holds, 3);
+    for (size_t i = 0; i < told->n_holds; i++)
+        assert_int_equal(told->holds[i]->may_be_longer, told->holds[i]->token == token);
+}
+
 /* The duration of a stop of all nodes is unknown. */
 TEST(holds_before_a_restart_of_all_nodes_are_not_in_the_history)
 {

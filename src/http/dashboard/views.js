@@ -212,7 +212,8 @@ export function described(d, act) {
 export function pastHolds(past) {
   return section("History", table([
     ["Holder", (o) => o.client || "(no name)"], ["Identity", (o) => o.identity || null], ["Value", value], ["Token", (o) => id(o.token), "number"],
-    ["Held for", (o) => duration(o.held_for_ms), "number"], ["Ended", (o) => (inWords(o.cause) ? `${duration(o.ended_ago_ms)} ago` : null), "number"],
+    ["Held for", (o) => (o.may_be_longer ? "at least " : "") + duration(o.held_for_ms), "number"],
+    ["Ended", (o) => (inWords(o.cause) ? `${duration(o.ended_ago_ms)} ago` : null), "number"],
     ["Cause", (o) => CAUSES[o.cause] || inWords(o.cause) || "still held"], ["By", (o) => o.by || null], ["Reason", (o) => o.reason || null]],
   past.holds, "No holders are recorded."),
   note((past.more ? "“fencelock history” has more. " : "") +
