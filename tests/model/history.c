@@ -263,6 +263,11 @@ void history_add(struct history *h, const struct fl_effect *e)
     }
 }
 
+void history_inherit(struct history *h, const struct fl_effect *grant)
+{
+    add(h, grant, false);
+}
+
 struct history *history_new(void)
 {
     return fl_xcalloc(1, sizeof(struct history));

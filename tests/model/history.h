@@ -12,6 +12,8 @@ void history_free(struct history *history);
 /* Sets the log time of the next effects. */
 void history_set_time(struct history *history, uint64_t now_ms);
 void history_add(struct history *history, const struct fl_effect *effect);
+/* A hold from before this history: a lease of a restored backup. */
+void history_inherit(struct history *h, const struct fl_effect *grant);
 /* The first violated rule, or NULL. */
 const char *history_fault(const struct history *history);
 

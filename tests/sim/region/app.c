@@ -13,8 +13,6 @@
 /* The checker stores this many requests per session. */
 #define REQUESTS_PER_SESSION (CHECKER_REQUESTS_MAX - 40)
 
-static const char *const names[APP_NAMES] = {"n0", "n1", "n2", "n3"};
-
 static void on_worker(void *ctx);
 static void settle(struct app *app);
 
@@ -147,15 +145,12 @@ static struct app_worker *worker_of(struct fl_client_request *request)
 static void hold_on(struct app_worker *worker)
 {
     struct app *app = worker->app;
-    struct checker_hold hold = {app->number, worker->request.id, worker->request.token,
-                                (enum fl_mode)worker->request.mode, worker->request.limit};
 
     app->counts.granted++;
     if (app->session.believe_until_ms <= process_now_ms(&app->process))
         timeline_fail(app->process.time, "T10: %s got a grant of %s after its lease",
                       app->process.name, worker->request.name);
-    checker_granted(app->truth->checker, app->number, worker->request.id, worker->request.token, 0);
-    checker_lock_on(app->truth->checker, worker->name, hold);
+    wish_granted(&worker->request, app->truth, app->number);
     worker->is_held = true;
     worker->state = WORKER_HOLDS;
     worker->will_release = false;
@@ -166,8 +161,7 @@ static void hold_on(struct app_worker *worker)
 static void hold_off(struct app_worker *worker)
 {
     if (worker->is_held)
-        checker_lock_off(worker->app->truth->checker, worker->name, worker->app->number,
-                         worker->request.id);
+        wish_given_up(&worker->request, worker->app->truth, worker->app->number);
     worker->is_held = false;
 }
 
@@ -176,12 +170,16 @@ static void on_refused(struct app_worker *worker, const struct fl_error_info *er
     struct app *app = worker->app;
 
     app->counts.refused++;
-    if (error->code == FL_E_HELD || error->code == FL_E_TIMEOUT)
+    if (error->code == FL_E_HELD || error->code == FL_E_TIMEOUT || error->code == FL_E_SUPERSEDED)
         app->done_us = now_us(app);
     if (error->code == FL_E_HELD)
         checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_HELD);
     else if (error->code == FL_E_TIMEOUT)
         checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_TIMED_OUT);
+    else if (error->code == FL_E_SUPERSEDED && !worker->request.terms.newest_only)
+        timeline_fail(app->process.time, "L7: a plain wait was superseded");
+    else if (error->code == FL_E_SUPERSEDED)
+        checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_SUPERSEDED);
 }
 
 static void on_belief(struct app *app, uint64_t until_ms)
@@ -308,12 +306,13 @@ static void check_holders(struct app *app, const Fencelock__V1__DescribeResponse
     fl_token sum = 0, expected;
 
     for (size_t i = 0; i < response->n_holders; i++)
-        sum += response->holders[i]->token;
+        sum += truth_holder_hash(response->holders[i]->token,
+                                 fl_str_from(response->holders[i]->value));
     if (truth_holders(app->truth, app->look_name, response->log_index, &expected) &&
         sum != expected)
         timeline_fail(app->process.time,
                       "L13, L15: a query shows other holders of %s than at entry %llu",
-                      names[app->look_name], (unsigned long long)response->log_index);
+                      wish_name(app->look_name), (unsigned long long)response->log_index);
 }
 
 static void hear_look(void *ctx, struct conn *conn, const void *data, size_t len)
@@ -356,7 +355,7 @@ static void look(struct app *app)
     if (app->look != NULL)
         conn_close(app->look, &app->process);
     app->look_name = (unsigned)timeline_between(app->process.time, 0, app->config->names - 1);
-    request.name = (char *)(uintptr_t)names[app->look_name];
+    request.name = (char *)(uintptr_t)wish_name(app->look_name);
     app->looked_us = now_us(app);
     app->look_committed = app->truth->committed;
     app->look = gateway_host_call(&app->gateways[app->host], &app->process, hear_look, app,
@@ -388,18 +387,8 @@ static void ask(struct app_worker *worker)
 {
     struct app *app = worker->app;
     struct timeline *t = app->process.time;
-    bool tries_once = timeline_one_in(t, 5);
 
-    worker->name = (unsigned)timeline_between(t, 0, app->config->names - 1);
-    worker->request = (struct fl_client_request){.name = names[worker->name], .mode = FL_EXCLUSIVE};
-    if (timeline_between(t, 0, 3) < app->config->shared)
-        worker->request.mode = FL_SHARED;
-    if (app->config->uses_counted && worker->name == app->config->names - 1) {
-        worker->request.mode = FL_COUNTED;
-        worker->request.limit = 2;
-    }
-    worker->request.wait_ms =
-        tries_once ? 0 : (uint32_t)timeline_between(t, 1, app->config->wait_ms_max);
+    worker->request = wish_draw(&worker->wish, app->config, t);
     do_ask(worker);
     if (worker->request.wait_ms > 0 && timeline_one_in(t, app->config->cancel_one_in))
         worker_in(worker, 0, worker->request.wait_ms);
@@ -440,7 +429,7 @@ static void on_write(void *ctx, uint64_t a, const void *data, size_t len)
 static void write_to_store(struct app_worker *worker)
 {
     struct app *app = worker->app;
-    struct store_write write = {worker->name, worker->request.token};
+    struct store_write write = {wish_number(worker->request.name), worker->request.token};
     uint64_t at_us = now_us(app) + timeline_between(app->process.time, 100, 5 * MS);
 
     if (worker->request.mode != FL_EXCLUSIVE)
@@ -537,9 +526,7 @@ void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t
 {
     struct app_worker *w = &app->workers[worker];
 
-    w->name = name;
-    w->request = (struct fl_client_request){
-        .name = names[name], .mode = mode, .limit = mode == FL_COUNTED ? 2 : 0, .wait_ms = wait_ms};
+    w->request = wish_plain(&w->wish, name, mode, wait_ms);
     do_ask(w);
 }
 

@@ -10,19 +10,21 @@
 #include "gateway_host.h"
 #include "linear.h"
 #include "truth.h"
+#include "wish.h"
 
 #define APP_WORKERS_MAX 6
-#define APP_NAMES       4
+#define APP_NAMES       WISH_NAMES_MAX
 
 struct app_config {
     uint32_t ttl_ms, wait_ms_max, hold_ms_max, think_ms_max, timeout_ms;
     unsigned workers;
     uint32_t lock_delay_ms;
     unsigned cancel_one_in, look_one_in;
-    unsigned names;    /* fewer names cause longer queues */
-    unsigned shared;   /* this many of four acquires are shared */
-    bool uses_counted; /* for the last name */
-    bool is_scripted;  /* its workers do only what the test says */
+    unsigned names;       /* fewer names cause longer queues */
+    unsigned shared;      /* this many of four acquires are shared */
+    unsigned term_one_in; /* for each of: a set, a value, newest only; 0: plain locks */
+    bool uses_counted;    /* for the last name */
+    bool is_scripted;     /* its workers do only what the test says */
 };
 
 struct app_counts {
@@ -60,9 +62,9 @@ struct app {
         struct app *app;
         struct fl_client_request request;
         enum { WORKER_IDLE, WORKER_ASKS, WORKER_HOLDS, WORKER_RELEASES } state;
-        unsigned name;
+        struct wish wish;
         uint64_t asked_us;
-        bool is_held;      /* the name, as reported to the checker */
+        bool is_held;      /* its names, as reported to the checker */
         bool will_release; /* at the next alarm; otherwise it writes */
         struct alarm alarm;
     } workers[APP_WORKERS_MAX];

@@ -52,9 +52,13 @@ void checker_restored(struct checker *j, uint64_t log_ms)
     j->log_ms = log_ms;
     for (size_t i = 0; i < CHECKER_NAMES_MAX; i++)
         j->names[i].n_holders = 0;
-    for (size_t i = 0; i < CHECKER_SESSIONS_MAX; i++)
-        if (j->sessions[i] != NULL)
+    for (size_t i = 0; i < CHECKER_SESSIONS_MAX; i++) {
+        /* The operator vouches that nobody relies on a lease: the backup lacks its later fate. */
+        if (j->sessions[i] != NULL && j->sessions[i]->is_lease)
+            *j->sessions[i] = (struct checker_session){.is_lease = true};
+        else if (j->sessions[i] != NULL)
             j->sessions[i]->is_ended = true;
+    }
 }
 
 static struct checker_request *request_of(struct checker *j, uint64_t session, uint64_t request)
@@ -69,6 +73,11 @@ static struct checker_request *request_of(struct checker *j, uint64_t session, u
 static struct checker_name *name_of(struct checker *j, struct fl_str name)
 {
     return &j->names[(unsigned)(name.data[1] - '0') % CHECKER_NAMES_MAX];
+}
+
+static unsigned bit_of(const struct checker *j, const struct checker_name *name)
+{
+    return 1u << (name - j->names);
 }
 
 static bool may_share(enum fl_mode a, enum fl_mode b)
@@ -111,17 +120,21 @@ static void on_grant(struct checker *j, const struct fl_effect *effect)
     }
     if (effect->mode == FL_MODE_COUNTED && name->n_holders >= effect->limit)
         timeline_fail(j->time, "L3: more holders than permits");
-    if (request->token != 0)
+    if (request->token != 0 && request->token != effect->token)
         timeline_fail(j->time, "L10: a request is granted twice");
     if (request->is_refused)
         timeline_fail(j->time, "L11: granted after the client got a refusal");
     if (session->is_ended)
         timeline_fail(j->time, "L8: granted to a session that has ended");
     request->token = effect->token;
+    request->names |= bit_of(j, name);
     if (name->n_holders < CHECKER_HOLDERS_MAX)
-        name->holders[name->n_holders++] =
-            (struct checker_hold){(uint32_t)effect->session.low, effect->request_id, effect->token,
-                                  effect->mode, effect->limit};
+        name->holders[name->n_holders++] = (struct checker_hold){(uint32_t)effect->session.low,
+                                                                 effect->request_id,
+                                                                 effect->token,
+                                                                 effect->mode,
+                                                                 effect->limit,
+                                                                 -1};
 }
 
 static void remove_hold(struct checker_hold *holds, size_t *n, uint64_t session, uint64_t request)
@@ -179,6 +192,14 @@ static bool still_believes(struct checker *j, const struct checker_hold *hold)
     return session_of(j, hold->session)->believed_until_us > j->time->now_us;
 }
 
+static void check_lease_length(struct checker *j, const struct checker_session *lease)
+{
+    /* Clocks are read in whole milliseconds. */
+    if (lease->expired_us != 0 && lease->expired_us + 2 * (uint64_t)MS < lease->lasts_until_us)
+        lease_broken(j, "T1: a lease ran out %llu us early",
+                     (unsigned long long)(lease->lasts_until_us - lease->expired_us));
+}
+
 /* Except for an operator's command, a hold may only end after its client stopped relying on it. */
 static void on_hold_end(struct checker *j, const struct fl_effect *effect)
 {
@@ -194,13 +215,23 @@ static void on_hold_end(struct checker *j, const struct fl_effect *effect)
             lease_broken(j, "T1: a hold ended (cause %d) while its client relies on it",
                          (int)effect->cause);
     }
+    if (effect->cause == FL_CAUSE_FORCED) {
+        j->forced++;
+        request->forced |= bit_of(j, name);
+        remove_hold(name->believers, &name->n_believers, effect->session.low, effect->request_id);
+    }
+    if (effect->is_lease && effect->cause == FL_CAUSE_EXPIRED) {
+        session_of(j, effect->session.low)->expired_us = j->time->now_us;
+        check_lease_length(j, session_of(j, effect->session.low));
+    }
     if (effect->cause == FL_CAUSE_ABANDONED) /* no client knows it: the request may be repeated */
         request->token = 0;
 }
 
 void checker_effect(struct checker *j, const struct fl_effect *effect)
 {
-
+    if (effect->is_lease && effect->type != FL_EFF_ANSWER)
+        session_of(j, effect->session.low)->is_lease = true;
     switch (effect->type) {
     case FL_EFF_GRANT:
         on_grant(j, effect);
@@ -250,6 +281,7 @@ void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum
     uint64_t slack = wait_us * RHO_PPM / 1000000 + MS;
 
     r->is_refused = true;
+    j->kinds[KIND_SUPERSEDED] += answer == FL_ANS_SUPERSEDED;
     /* A cancelled grant was released at once: only a later grant would be wrong. */
     if (r->token != 0 && answer != FL_ANS_CANCELLED)
         timeline_fail(j->time, "L11: the client got a refusal, but the lock was granted");
@@ -276,10 +308,16 @@ void checker_beat(struct checker *j, uint32_t number)
 static void check_believers(struct checker *j, struct checker_name *name)
 {
     size_t live = 0, exclusive = 0;
+    unsigned slots = 0;
 
     for (size_t i = 0; i < name->n_believers; i++) {
+        unsigned slot = name->believers[i].slot >= 0 ? 1u << name->believers[i].slot : 0;
+
         if (!still_believes(j, &name->believers[i]))
             continue;
+        if ((slots & slot) != 0)
+            lease_broken(j, "T1: two clients rely on the same slot");
+        slots |= slot;
         live++;
         exclusive += name->believers[i].mode == FL_MODE_EXCLUSIVE;
     }
@@ -299,10 +337,25 @@ void checker_believes(struct checker *j, uint32_t number, uint64_t until_us)
         check_believers(j, &j->names[i]);
 }
 
+void checker_lease_lasts(struct checker *j, uint32_t number, uint64_t from_us, uint32_t ms)
+{
+    struct checker_session *lease = session_of(j, number);
+    uint64_t until_us = from_us + (uint64_t)ms * MS;
+
+    if (until_us > lease->lasts_until_us)
+        lease->lasts_until_us = until_us;
+    check_lease_length(j, lease);
+}
+
 void checker_lock_on(struct checker *j, unsigned number, struct checker_hold hold)
 {
     struct checker_name *name = &j->names[number % CHECKER_NAMES_MAX];
+    const struct checker_request *request = request_of(j, hold.session, hold.request);
 
+    if ((request->names & bit_of(j, name)) == 0)
+        timeline_fail(j->time, "L10: a client got a set of which n%u was not granted", number);
+    if ((request->forced & bit_of(j, name)) != 0)
+        return;
     for (size_t i = 0; i < name->n_believers;) {
         if (still_believes(j, &name->believers[i]))
             i++;

@@ -16,20 +16,25 @@
 #define CHECKER_NAMES_MAX    8
 #define CHECKER_HOLDERS_MAX  32
 
+/* A run counts these, to show that it has drawn them. */
+enum checker_kind { KIND_SET, KIND_LEASE, KIND_VALUE, KIND_SLOT, KIND_SUPERSEDED, CHECKER_KINDS };
+
 struct checker_request {
     uint64_t id; /* reused after a while, or by chance where IDs are random */
     uint64_t asked_us, wait_ms;
     fl_token token;      /* from the grant in the log */
     fl_token told_token; /* from the first reply to the client */
     uint64_t told_index;
-    bool is_refused; /* the client got a final refusal */
+    unsigned names, forced; /* one bit for each name: granted; released by an operator */
+    bool is_refused;        /* the client got a final refusal */
 };
 
 struct checker_session {
     uint32_t ttl_ms;
-    bool is_open, is_ended;
+    bool is_open, is_ended, is_lease;
     uint64_t expired_us; /* when its expiry was committed; 0: not expired */
     uint64_t believed_until_us;
+    uint64_t lasts_until_us;   /* a lease must not run out before */
     uint64_t beat_us;          /* arrival of the last heartbeat at the leader */
     uint64_t beating_since_us; /* heartbeats without a gap of about half a TTL since then */
     struct checker_request requests[CHECKER_REQUESTS_MAX];
@@ -41,6 +46,7 @@ struct checker_hold {
     fl_token token;
     enum fl_mode mode;
     uint32_t limit; /* for mode counted */
+    int32_t slot;   /* as told to the client; negative: none */
 };
 
 struct checker_name {
@@ -59,7 +65,7 @@ struct checker {
     bool clocks_are_off;         /* clocks are outside the bound: do not check T1 and its
                                   * consequences */
     uint64_t overlaps;           /* how often T1 was violated then */
-    uint64_t grants, expiries, acks, reads;
+    uint64_t grants, expiries, acks, reads, forced, kinds[CHECKER_KINDS];
     struct checker_session *sessions[CHECKER_SESSIONS_MAX]; /* owned; NULL: unknown */
     struct checker_name names[CHECKER_NAMES_MAX];
 };
@@ -80,12 +86,14 @@ void checker_effect(struct checker *j, const struct fl_effect *effect); /* once 
 void checker_asked(struct checker *j, uint32_t session, uint64_t request, uint32_t wait_ms);
 void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_token token,
                      uint64_t index);
-/* The client got HELD, TIMED_OUT or CANCELLED. */
+/* The client got HELD, TIMED_OUT, CANCELLED or SUPERSEDED. */
 void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum fl_answer answer);
 /* A heartbeat arrived at the leader. */
 void checker_beat(struct checker *j, uint32_t session);
 /* A client relies on its session until then. */
 void checker_believes(struct checker *j, uint32_t session, uint64_t until_us);
+/* A lease was granted or extended for `ms`, at the request of a call that was sent at `from_us`. */
+void checker_lease_lasts(struct checker *j, uint32_t lease, uint64_t from_us, uint32_t ms);
 void checker_lock_on(struct checker *j, unsigned name, struct checker_hold hold);
 void checker_lock_off(struct checker *j, unsigned name, uint32_t session, uint64_t request);
 

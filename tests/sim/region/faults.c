@@ -207,6 +207,9 @@ static void cut_outside(struct region *g)
         for (unsigned i = 0; i < g->options.apps; i++)
             if (all || one_in(g, 2))
                 region_cut(g, &g->apps[i].process, &host->process, both_ways);
+        for (unsigned i = 0; i < g->options.lessees; i++)
+            if (one_in(g, 2))
+                region_cut(g, &g->lessees[i].process, &host->process, both_ways);
     }
 }
 
@@ -536,12 +539,36 @@ static void on_change(void *ctx, uint64_t a, const void *data, size_t len)
     timeline_in(&g->time, between(g, 0, g->options.change_every_us * 2), on_change, g, a);
 }
 
+static void force_release(void *ctx, const struct fl_request_info *hold)
+{
+    struct region *g = ctx;
+
+    rogue_force_release(&g->rogue, wish_name(wish_number(hold->name.data)), hold->token);
+}
+
+static void on_force(void *ctx, uint64_t a, const void *data, size_t len)
+{
+    struct region *g = ctx;
+    const char *name = wish_name((unsigned)between(g, 0, APP_NAMES));
+
+    (void)data;
+    (void)len;
+    g->happened[FAULT_FORCED] = g->checker.forced;
+    if (!g->has_faults)
+        return;
+    fl_machine_page_claims(g->truth.machine, fl_str_from(name), FL_HOLDERS, 1, NULL, force_release,
+                           g);
+    timeline_in(&g->time, between(g, 0, 2 * S), on_force, g, a);
+}
+
 void region_faults_begin(struct region *g)
 {
     g->has_faults = true;
     timeline_in(&g->time, S, on_fault, g, 0);
     if (g->options.has_changes)
         timeline_in(&g->time, 2 * S, on_change, g, 0);
+    if (g->options.has_force)
+        timeline_in(&g->time, 2 * S, on_force, g, 0);
 }
 
 void region_faults_end(struct region *g)

@@ -1,8 +1,8 @@
 # A simulated region: all layers with decisions, with their seeded bugs, on a simulated network, disks and clocks.
 region_sources = files(
     'app.c', 'caller.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
-    'gateway_host_rpc.c', 'linear.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
-    'region.c', 'replica.c', 'replica_checks.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c')
+    'gateway_host_rpc.c', 'lessee.c', 'linear.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
+    'region.c', 'replica.c', 'replica_checks.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c')
 region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []

@@ -300,6 +300,17 @@ static void check_state(struct region *g, const struct replica *r)
     timeline_mix(&g->time, hash);
 }
 
+/* The leader writes an entry each second while it remembers a lease: stops between two of them. */
+static void outlast_leases(struct region *g)
+{
+    uint64_t until_us = g->time.now_us + (uint64_t)LESSEE_LEASE_MS_MAX * MS;
+
+    while (!timeline_has_failed(&g->time) && g->time.now_us < until_us &&
+           (fl_machine_has_holds(g->truth.machine) ||
+            g->time.now_us - g->truth.facts[g->truth.committed].at_us < 800 * MS))
+        region_run(g, 50 * MS);
+}
+
 void region_check_end(struct region *g)
 {
     struct fl_member_info members[REPLICAS_MAX];
@@ -309,8 +320,11 @@ void region_check_end(struct region *g)
     region_enter(g, "all clients have stopped");
     for (unsigned i = 0; i < g->options.apps; i++)
         app_crash(&g->apps[i], timeline_one_in(&g->time, 2));
+    for (unsigned i = 0; i < g->options.lessees; i++)
+        lessee_stop(&g->lessees[i]);
     rogue_end(&g->rogue);
     region_run(g, REGION_SETTLE_US + ttl_us(g) * 3 / 2);
+    outlast_leases(g);
     linear_check(&g->linear, &g->time);
     leader = region_leader(g);
     if (leader == NULL)

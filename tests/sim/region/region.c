@@ -81,6 +81,11 @@ void region_draw(struct region_options *o, struct timeline *t)
     o->has_disk_errors = timeline_one_in(t, 4);
     o->has_full_disks = timeline_one_in(t, 5);
     o->has_limits = timeline_one_in(t, 4);
+    o->has_force = timeline_one_in(t, 3);
+    if (!timeline_one_in(t, 4)) {
+        o->app.term_one_in = (unsigned)between(t, 2, 6);
+        o->lessees = (unsigned)between(t, 1, REGION_LESSEES_MAX);
+    }
 }
 
 /* --- Building --- */
@@ -222,6 +227,10 @@ void region_init(struct region *g, uint64_t seed, const struct region_options *o
         app_init(&g->apps[i], &g->net, &g->truth, &g->fence, &g->linear, g->gateways,
                  g->options.gateways, &g->options.app);
     }
+    for (unsigned i = 0; i < g->options.lessees; i++) {
+        settle_down(g, &g->lessees[i].process, "lessee", i + 1);
+        lessee_init(&g->lessees[i], &g->truth, g->gateways, g->options.gateways, &g->options.app);
+    }
     settle_down(g, &g->rogue.process, "stranger", 1);
     rogue_init(&g->rogue, &g->net, &g->truth, g->gateways, g->options.gateways);
     settle_down(g, &g->caller.process, "caller", 1);
@@ -241,6 +250,8 @@ void region_start(struct region *g)
         gateway_host_start(&g->gateways[i], &config);
     for (unsigned i = 0; i < g->options.apps; i++)
         app_start(&g->apps[i]);
+    for (unsigned i = 0; i < g->options.lessees; i++)
+        lessee_start(&g->lessees[i]);
     rogue_start(&g->rogue, g->options.has_rogue);
 }
 

@@ -7,6 +7,7 @@
 #include "caller.h"
 #include "fence.h"
 #include "gateway_host.h"
+#include "lessee.h"
 #include "linear.h"
 #include "net.h"
 #include "replica.h"
@@ -15,10 +16,11 @@
 
 #define REGION_GATEWAYS_MAX 3
 #define REGION_APPS_MAX     8
+#define REGION_LESSEES_MAX  3
 
 /* Each of these may be chosen at random. */
 struct region_options {
-    unsigned nodes, gateways, apps; /* more nodes may be added */
+    unsigned nodes, gateways, apps, lessees; /* more nodes may be added */
     struct replica_config replica;
     struct app_config app;
     struct fl_router_config router;
@@ -28,7 +30,7 @@ struct region_options {
     bool has_restore;
     bool clocks_are_off; /* clocks are outside the bound: only the fence protects */
     bool has_cuts, has_crashes, has_pauses, has_power_cuts, has_loss, has_changes, has_slow_disks,
-        has_disk_errors, has_full_disks, has_rot, has_limits;
+        has_disk_errors, has_full_disks, has_rot, has_limits, has_force;
 };
 
 /* The faults. A run counts each, and reports those that never happened. */
@@ -70,6 +72,7 @@ struct region_options {
     X(PROMOTED, "a node is promoted")                                                              \
     X(REMOVED, "a node is removed")                                                                \
     X(HANDED_OVER, "a leader transfers leadership")                                                \
+    X(FORCED, "an operator releases a lock")                                                       \
     X(RESTORED, "all disks are lost, and a backup is restored")                                    \
     X(LATE_HEARTBEAT, "a heartbeat arrives during its session's expiry")
 
@@ -91,6 +94,7 @@ struct region {
     struct replica replicas[REPLICAS_MAX + 1]; /* [0] is not used */
     struct gateway_host gateways[REGION_GATEWAYS_MAX];
     struct app apps[REGION_APPS_MAX];
+    struct lessee lessees[REGION_LESSEES_MAX];
     struct rogue rogue;
     struct caller caller;
     unsigned n_processes;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin.pb-c.h"
 #include "base/alloc.h"
 #include "base/error.h"
 #include "lock.pb-c.h"
@@ -248,6 +249,18 @@ void rogue_beat_for(struct rogue *s, struct fl_session_id session)
         return;
     request.session_id = (char *)(uintptr_t)fl_session_id_format(session, text);
     make_call(s, CALL_OTHER, "/fencelock.v1.LockService/KeepAlive", &request.base);
+}
+
+void rogue_force_release(struct rogue *s, const char *name, fl_token token)
+{
+    Fencelock__V1__ForceReleaseRequest request = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
+
+    timeline_tell(s->process.time, "an operator releases %s, token %llu", name,
+                  (unsigned long long)token);
+    request.name = (char *)(uintptr_t)name;
+    request.token = token;
+    request.reason = "stuck";
+    make_call(s, CALL_OTHER, "/fencelock.v1.AdminService/ForceRelease", &request.base);
 }
 
 void rogue_end(struct rogue *s)

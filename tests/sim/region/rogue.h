@@ -31,6 +31,8 @@ void rogue_init(struct rogue *s, struct net *net, struct truth *truth,
 void rogue_start(struct rogue *s, bool is_active);
 /* Sends a heartbeat for another client's session, over its own connection. */
 void rogue_beat_for(struct rogue *s, struct fl_session_id session);
+/* Acts as an operator. */
+void rogue_force_release(struct rogue *s, const char *name, fl_token token);
 void rogue_end(struct rogue *s);
 
 #endif

@@ -34,6 +34,10 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
     totals->virtual_us += region->time.now_us;
     for (unsigned i = 0; i < REGION_FAULTS; i++)
         totals->happened[i] += region->happened[i];
+    for (unsigned i = 0; i < CHECKER_KINDS; i++)
+        totals->kinds[i] += region->checker.kinds[i];
+    if (region->options.app.term_one_in != 0)
+        totals->kinds_us += region->time.now_us;
     region_deinit(region);
     free(region);
 }
@@ -62,6 +66,10 @@ void seed_totals_print(const struct seed_totals *totals, double cpu_s)
            totals->seeds, totals->failed, hours, cpu_s, cpu_s > 0 ? hours / cpu_s * 60 : 0,
            totals->operations, totals->granted, seed_totals_faults(totals), totals->expiries,
            totals->refused_writes, totals->events);
+    printf("%.2f of these hours with all kinds: %" PRIu64 " sets, %" PRIu64 " leases, %" PRIu64
+           " values, %" PRIu64 " slots, %" PRIu64 " superseded waits\n",
+           (double)totals->kinds_us / 3.6e9, totals->kinds[KIND_SET], totals->kinds[KIND_LEASE],
+           totals->kinds[KIND_VALUE], totals->kinds[KIND_SLOT], totals->kinds[KIND_SUPERSEDED]);
     for (unsigned i = 0; i < REGION_FAULTS; i++)
         if (totals->happened[i] == 0)
             printf("never happened: %s\n", fault_names[i]);

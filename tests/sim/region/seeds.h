@@ -12,7 +12,8 @@ struct seed_result {
 
 struct seed_totals {
     uint64_t seeds, failed, operations, granted, events, expiries, refused_writes, virtual_us;
-    uint64_t happened[REGION_FAULTS];
+    uint64_t happened[REGION_FAULTS], kinds[CHECKER_KINDS];
+    uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,

@@ -217,7 +217,7 @@ void truth_backup_deinit(struct truth_backup *backup)
 
 /* Applies a restore to the model. */
 struct model_restore {
-    struct model *model;
+    struct truth *truth;
     uint64_t index, term, now_ms;
     struct fl_command commands[TRUTH_SESSIONS_MAX];
     size_t n;
@@ -232,12 +232,29 @@ static void expire(void *ctx, const struct fl_session_info *info)
         .type = FL_CMD_EXPIRE_SESSION, .session = info->id, .term = restore->term};
 }
 
-static void apply_to_model(struct model_restore *restore, struct truth *t)
+static void apply_to_model(struct model_restore *restore)
 {
-    struct fl_batch batch = {
-        .now_ms = restore->now_ms, .commands = restore->commands, .n = restore->n};
+    struct truth *t = restore->truth;
+    struct fl_batch batch = {.level = fl_machine_level(t->machine),
+                             .now_ms = restore->now_ms,
+                             .commands = restore->commands,
+                             .n = restore->n};
 
-    model_apply(restore->model, ++restore->index, restore->term, &batch, hear_model, t);
+    model_apply(t->model, ++restore->index, restore->term, &batch, hear_model, t);
+    restore->n = 0;
+}
+
+static void cancel_waiting_lease(void *ctx, const struct fl_session_info *info)
+{
+    struct model_restore *restore = ctx;
+
+    if (!info->is_lease || info->waits == 0)
+        return;
+    restore->commands[restore->n++] = (struct fl_command){.type = FL_CMD_CANCEL,
+                                                          .session = info->id,
+                                                          .request_id = FL_LEASE_REQUEST_ID,
+                                                          .abandon = true};
+    apply_to_model(restore);
 }
 
 static void restore_model(struct truth *t, const struct truth_backup *backup, uint64_t index,
@@ -245,19 +262,37 @@ static void restore_model(struct truth *t, const struct truth_backup *backup, ui
 {
     struct model_restore *restore = fl_xcalloc(1, sizeof *restore);
 
-    restore->model = t->model = model_copy(backup->model);
+    restore->truth = t;
+    t->model = model_copy(backup->model);
     restore->index = index;
     restore->term = fl_restore_term(backup->term);
     restore->now_ms = fl_machine_now_ms(t->machine);
+    fl_machine_page_sessions(t->machine, UINT32_MAX, &(uint32_t){0}, cancel_waiting_lease, restore);
     fl_machine_each_session(t->machine, expire, restore);
-    apply_to_model(restore, t);
-    restore->n = 0;
+    apply_to_model(restore);
     while (restore->index < index + 512) /* its names are released over several entries */
-        apply_to_model(restore, t);
+        apply_to_model(restore);
     restore->commands[0] = (struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = floor};
     restore->n = 1;
-    apply_to_model(restore, t);
+    apply_to_model(restore);
     free(restore);
+}
+
+static void inherit_hold(void *history, const struct fl_request_info *hold)
+{
+    history_inherit(history, &(struct fl_effect){.session = hold->session,
+                                                 .request_id = hold->request_id,
+                                                 .name = hold->name,
+                                                 .mode = hold->mode,
+                                                 .limit = hold->limit,
+                                                 .token = hold->token});
+}
+
+static void inherit_lease(void *ctx, const struct fl_session_info *lease)
+{
+    struct truth *t = ctx;
+
+    fl_machine_each_hold(t->machine, lease->id, FL_LEASE_REQUEST_ID, inherit_hold, t->history);
 }
 
 void truth_restored(struct truth *t, const struct truth_backup *backup, uint64_t index,
@@ -285,6 +320,7 @@ void truth_restored(struct truth *t, const struct truth_backup *backup, uint64_t
         t->changed_at[i] = t->committed;
     history_free(t->history);
     t->history = history_new();
+    fl_machine_page_sessions(t->machine, UINT32_MAX, &(uint32_t){0}, inherit_lease, t);
     checker_restored(t->checker, fl_machine_now_ms(t->machine));
 }
 
@@ -316,9 +352,14 @@ unsigned truth_leader(const struct truth *t)
     return t->leaders[t->last_term % TRUTH_TERMS_MAX].node;
 }
 
-static void add_token(void *ctx, const struct fl_request_info *info)
+uint64_t truth_holder_hash(fl_token token, struct fl_str value)
 {
-    *(fl_token *)ctx += info->token;
+    return fl_hash_mix64(token + fl_crc32c(0, value.data, value.len));
+}
+
+static void add_holder(void *ctx, const struct fl_request_info *info)
+{
+    *(fl_token *)ctx += truth_holder_hash(info->token, info->value);
 }
 
 bool truth_holders(const struct truth *t, unsigned name, uint64_t index, fl_token *ret_sum)
@@ -329,7 +370,7 @@ bool truth_holders(const struct truth *t, unsigned name, uint64_t index, fl_toke
     if (t->changed_at[name] > index || index > t->committed)
         return false;
     fl_machine_page_claims(t->machine, (struct fl_str){text, 2}, FL_HOLDERS, UINT32_MAX, NULL,
-                           add_token, ret_sum);
+                           add_holder, ret_sum);
     return true;
 }
 

@@ -85,7 +85,8 @@ void truth_leads(struct truth *truth, unsigned node, uint64_t term, const struct
                  uint64_t last, uint64_t applied);
 /* The node of the latest leader, or 0. */
 unsigned truth_leader(const struct truth *truth);
-/* The expected Describe result for "n0" to "n7" at `index`: the sum of the holders' tokens. False:
+uint64_t truth_holder_hash(fl_token token, struct fl_str value);
+/* The expected Describe result for "n0" to "n7" at `index`: the sum of the holders' hashes. False:
  * no longer known. */
 bool truth_holders(const struct truth *truth, unsigned name, uint64_t index, fl_token *ret_sum);
 /* Whether a later leader was elected before that moment. */
