@@ -161,8 +161,13 @@ static void add_details(struct fl_outcome *outcome, const struct fl_reply *reply
 
     switch (reason) {
     case FL_REASON_BAD_ARGUMENT:
-        fl_outcome_set_text(outcome, reason, "%.*s %.*s", FL_STR_ARGS(reply->field),
-                            FL_STR_ARGS(reply->text));
+        if (fl_str_equal(reply->field, FL_STR("call"))) /* its "this node" is not the endpoint */
+            fl_outcome_set_text(outcome, reason,
+                                "the leader's release does not know this call, or one of its "
+                                "options: upgrade all nodes first");
+        else
+            fl_outcome_set_text(outcome, reason, "%.*s %.*s", FL_STR_ARGS(reply->field),
+                                FL_STR_ARGS(reply->text));
         break;
     case FL_REASON_PERMISSION_DENIED: /* the node names the rule or quota */
     case FL_REASON_CREDENTIAL_MISSING:
