@@ -12,6 +12,7 @@ foreach name, needs : {
     'conversion_live': [['releases', 'long'], 120, []],
     'released_gateway': [['releases', 'long'], 120, []],
     'rolling_upgrade': [['releases', 'long'], 200, earlier_names],
+    'upgrade_kinds': [['releases', 'long'], 120, []],
     'mixed_programs': [['releases', 'long'], 400, all_clients],
 }
     test(name, system_python,

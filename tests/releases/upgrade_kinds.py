@@ -1,0 +1,126 @@
+"""Sets, leases, values and newest-only, while a cluster of a release without them is upgraded under load."""
+import collections
+import concurrent.futures
+import json
+import subprocess
+import threading
+import unittest
+import uuid
+
+import grpc
+
+from bed import DAEMON, Session, error_of
+from cluster import wait_for
+from rolling_upgrade import LEVEL_1, bed_of, contending_clients, make_leader, restart
+
+HOUR_MS = 3600000
+OPTIONS = {"set": {}, "lease": {"lease_ms": HOUR_MS}, "value": {"value": "v"}, "newest": {"newest_only": True},
+           "min-hold": {"min_hold_ms": HOUR_MS}}
+
+
+def ask(stub, session, option):
+    """In the form that lock.proto recommends. Returns the name and the token."""
+    name = f"new/{uuid.uuid4()}"
+    locks = [{"name": name}, {"name": f"{name}/2"}][:2 if option == "set" else 1]
+    return name, stub.Acquire(session_id="" if option == "lease" else session.id, locks=locks, **OPTIONS[option]).token
+
+
+class UpgradeKinds(unittest.TestCase):
+    def keep_asking(self, bed, session, stopping):
+        grants, errors = [], collections.Counter()
+        while not stopping.wait(0.1):
+            for i in bed.nodes:
+                for option in OPTIONS:
+                    try:
+                        grants.append((option, *ask(bed.lock(i), session, option)))
+                    except grpc.RpcError as error:
+                        errors[error.code().name] += 1
+        return grants, errors
+
+    def check_refusals(self, bed, session):
+        def reason(i, option):
+            code, why, _ = error_of(lambda: ask(bed.lock(i), session, option))
+            return code.name not in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and (why or code.name)
+
+        for i in bed.nodes:
+            for option in OPTIONS:
+                self.assertEqual(wait_for(lambda: reason(i, option), "an answer"), "BAD_ARGUMENT", (i, option))
+            for flag in "--also=new/b", "--value=v", "--newest-only":  # on a stream
+                done = bed.tool("run", "new/a", flag, "--wait=1m", "--timeout=60s", "--", "true", ids=[i], check=False)
+                self.assertIn("upgrade all nodes", done.stderr)
+        self.assertEqual(list(session.retry(lambda stub: stub.List(prefix="new/")).items), [])
+
+    def check_grant(self, session, option, name, token):
+        def describe(name):
+            return session.retry(lambda stub: stub.Describe(name=name))
+
+        holder, = describe(f"{name}/2" if option == "set" else name).holders
+        self.assertEqual((holder.token, holder.is_lease, holder.value == "v"),
+                         (token, option == "lease", option == "value"))
+        if option == "min-hold":
+            session.release(name, token)
+            self.assertGreater(describe(name).lock_delay_left_ms, HOUR_MS / 2)
+
+    def check_old_client(self, bed, session, tool):
+        def start(*args):
+            process = self.enterContext(subprocess.Popen([tool, *args, "--timeout=60s"], env=bed.environment(),
+                                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
+            self.addCleanup(process.kill)
+            return process
+
+        def wait_for_waiters(n):
+            wait_for(lambda: stub.Describe(name="z").waiter_count == n, f"{n} waiters")
+
+        def queue(**fields):
+            return stub.future("Acquire", 600, session_id=session.id, wait_ms=600000, **fields)
+
+        stub, file = bed.lock(bed.leader()), f"--hold-session={bed.dir}/old"
+        stub.Acquire(name="z", lease_ms=HOUR_MS, value="freeze", client="freezer")
+        session.release("blocked", session.acquire("blocked", min_hold_ms=HOUR_MS).token)
+        waits = [queue(locks=[{"name": "reserved"}, {"name": "z"}]), queue(name="z", newest_only=True)]
+        wait_for_waiters(2)
+        for name in "z", "blocked", "reserved":
+            self.assertEqual(start("acquire", name, file).wait(), 75, name)
+        old_waiter = start("acquire", "z", "--wait=10m", file)
+        wait_for_waiters(3)
+        waits.append(queue(name="z", newest_only=True))
+        self.assertFalse(waits[1].result().granted)
+        wait_for_waiters(3)
+        self.assertIsNone(old_waiter.poll())
+        old_waiter.terminate()
+        stub.Acquire(name="short", lease_ms=1000)
+        wait_for(lambda: not stub.Describe(name="short").held, "the lease to run out")
+        hold, = json.load(start("history", "short", "--json").stdout)["holds"]
+        self.assertIn("expired", hold["cause"])
+
+    def test_an_option_is_refused_or_kept(self):
+        bed, stopping = self.enterContext(bed_of(LEVEL_1)), threading.Event()
+        old, session = bed.programs[1], Session(bed, ttl_ms=600000)
+        self.addCleanup(session.crash)
+        permits = [session.acquire("gpu", mode="COUNTED", limit=4).token for _ in range(3)]
+        session.release("gpu", permits.pop(0))
+        asking = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(
+            self.keep_asking, bed, session, stopping)
+        self.addCleanup(stopping.set)
+        with contending_clients(bed) as history:
+            for i in 1, 2:
+                restart(bed, i, DAEMON)
+                for leader in 3, 1:
+                    make_leader(bed, leader)
+                    self.check_refusals(bed, session)
+            restart(bed, 3, DAEMON)
+            wait_for(lambda: len(session.retry(lambda stub: stub.List(prefix="new/")).items) > 40, "new kinds")
+            stopping.set()
+        grants, errors = asking.result()
+        print(f"{history.check()} plain grants; with options: {len(grants)} grants, {dict(errors)}")
+        self.assertEqual({option for option, *_ in grants}, set(OPTIONS))
+        for grant in grants:
+            self.check_grant(session, *grant)
+        permits.append(session.acquire("gpu", mode="COUNTED", limit=4).token)
+        holders = session.retry(lambda stub: stub.Describe(name="gpu")).holders
+        self.assertEqual([(holder.slot, holder.token) for holder in holders], list(enumerate(permits)))
+        self.check_old_client(bed, session, old.removesuffix("d"))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
