@@ -37,3 +37,13 @@ foreach language, player : {
         depends: [player[1], fencelock_tool, fencelockd],
         suite: player[2], timeout: 300, priority: 20)
 endforeach
+
+test('bank', system_python,
+    args: files('bank.py'),
+    env: {
+        'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+        'FENCELOCK_PACKAGE': python_installed.full_path(),
+        'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fence'.format(meson.project_source_root()),
+    },
+    depends: [python_installed, fencelock_tool, fencelockd],
+    suite: ['fence', 'long'], timeout: 900, priority: 70)
