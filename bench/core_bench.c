@@ -2,6 +2,7 @@
  * snapshots. Prints one figure per line.
  *
  *     core_bench [LOCKS]            2000000 held locks of 60-byte names by 1200 sessions
+ *     core_bench leases [LEASES]    1000000 leases of such names, by 1200 clients
  *     core_bench churn [ROUNDS] [STANDING]
  *                                   acquires and releases ROUNDS names (50000000) while STANDING
  *                                   others are held (100000): memory must not grow */
@@ -72,10 +73,20 @@ static void measure_snapshot(const struct rig *b)
     fl_buf_deinit(&buf);
 }
 
+static void measure_bytes(const struct rig *b, const char *what, uint64_t n, uint64_t holds,
+                          size_t before)
+{
+    struct fl_machine_stats stats;
+
+    fl_machine_stats(b->m, &stats);
+    FL_REQUIRE(stats.holds == holds);
+    printf("bytes per %s  %.1f by stats, %.1f by malloc\n", what, (double)stats.memory / (double)n,
+           (double)(rig_allocated() - before - b->batch.capacity) / (double)n);
+}
+
 static void grow(uint64_t n)
 {
     struct rig b;
-    struct fl_machine_stats stats;
     size_t before;
 
     rig_init(&b);
@@ -90,10 +101,7 @@ static void grow(uint64_t n)
     rig_submit(&b);
     printf("acquire              %.0f commands/s\n", (double)n / b.applying);
     printf("longest entry        %.2f ms, of %u acquires\n", b.longest * 1e3, BATCH);
-    fl_machine_stats(b.m, &stats);
-    FL_REQUIRE(stats.holds == n);
-    printf("bytes per held lock  %.1f by stats, %.1f by malloc\n", (double)stats.memory / (double)n,
-           (double)(rig_allocated() - before - b.batch.capacity) / (double)n);
+    measure_bytes(&b, "held lock", n, n, before);
     measure_snapshot(&b);
     rig_restart(&b);
     for (uint64_t i = 0; i < n; i++) {
@@ -104,6 +112,39 @@ static void grow(uint64_t n)
     rig_submit(&b);
     printf("release              %.0f commands/s, longest entry %.2f ms\n", (double)n / b.applying,
            b.longest * 1e3);
+    rig_deinit(&b);
+}
+
+static void leases(uint64_t n)
+{
+    struct fl_command c = {.type = FL_CMD_ACQUIRE,
+                           .request_id = FL_LEASE_REQUEST_ID,
+                           .mode = FL_MODE_EXCLUSIVE,
+                           .terms.lease_ms = 60000};
+    char name[64], client[32];
+    struct rig b;
+    size_t before;
+
+    rig_init(&b);
+    before = rig_allocated();
+    for (uint64_t i = 0; i < n; i++) {
+        snprintf(client, sizeof client, "checkout-worker-%04u", (unsigned)(i % SESSIONS));
+        c.session = rig_session(i);
+        c.name = rig_name(i, name);
+        c.client = c.owner = fl_str_from(client);
+        rig_add(&b, &c);
+        if (i % BATCH == BATCH - 1)
+            rig_submit(&b);
+    }
+    rig_submit(&b);
+    measure_bytes(&b, "held lease", n, n, before);
+    measure_snapshot(&b);
+    b.now_ms += 2 * (uint64_t)c.terms.lease_ms;
+    rig_restart(&b);
+    while (fl_machine_has_holds(b.m))
+        rig_submit(&b);
+    printf("all run out          %.2f s, longest entry %.2f ms\n", b.applying, b.longest * 1e3);
+    measure_bytes(&b, "ended lease", n, 0, before);
     rig_deinit(&b);
 }
 
@@ -156,6 +197,8 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "churn") == 0)
         churn(argc > 2 ? strtoull(argv[2], NULL, 10) : 50000000,
               argc > 3 ? strtoull(argv[3], NULL, 10) : 100000);
+    else if (argc > 1 && strcmp(argv[1], "leases") == 0)
+        leases(argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000);
     else
         grow(argc > 1 ? strtoull(argv[1], NULL, 10) : 2000000);
     return 0;

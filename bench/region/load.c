@@ -8,6 +8,7 @@
  *
  *     open LOCKS PER_SECOND    acquires at planned times, from which latency counts; then releases
  *     closed LOCKS IN_FLIGHT   acquires the next lock when one is released
+ *     sets LOCKS IN_FLIGHT     the same with sets of 8 names; strict only
  *     hold LOCKS IN_FLIGHT     acquires, and keeps the locks */
 #include "load.h"
 
@@ -46,7 +47,7 @@ static struct {
 } load;
 
 static struct run {
-    bool is_open, keeps;
+    bool is_open, keeps, takes_sets;
     uint64_t n_locks, pace; /* per second, or in flight */
     uint64_t n_started, n_ended, start_us;
     struct fl_histogram acquires;
@@ -85,6 +86,7 @@ static void start_lock(uint64_t due_us)
 
     lock->instance = load.instances[number];
     lock->due_us = due_us;
+    lock->is_set = run.takes_sets;
     snprintf(lock->name, sizeof lock->name, "service-%03u/settlement/customer/%08x/invoice/%011u",
              number % load.n_identities % IDENTITIES_MAX, (unsigned)getpid(), ++load.last_name);
     load.tier->acquire(lock);
@@ -144,11 +146,12 @@ static void begin_run(void *ctx, const uint8_t *data, size_t len)
         load_fail(line, "the previous run has not ended");
     run.is_open = strncmp(line, "open ", 5) == 0;
     run.keeps = strncmp(line, "hold ", 5) == 0;
+    run.takes_sets = strncmp(line, "sets ", 5) == 0 && load.tier == &load_strict;
     run.n_locks = strtoull(line + strcspn(line, " "), &rest, 10);
     run.pace = strtoull(rest, NULL, 10);
-    if (!(run.is_open || run.keeps || strncmp(line, "closed ", 7) == 0) || run.n_locks == 0 ||
-        run.pace == 0)
-        load_fail(line, "expected open, closed or hold, and two numbers above 0");
+    if (!(run.is_open || run.keeps || run.takes_sets || strncmp(line, "closed ", 7) == 0) ||
+        run.n_locks == 0 || run.pace == 0)
+        load_fail(line, "expected open, closed, sets or hold, and two numbers above 0");
     fl_histogram_init(&run.acquires);
     run.start_us = fl_monotonic_us();
     set_ticks(run.is_open ? TICK_NS : 0);

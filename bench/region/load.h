@@ -6,6 +6,7 @@
 #include "net/tls.h"
 
 #define LOAD_NAME_BYTES 60
+#define LOAD_SET_NAMES  8
 #define LOAD_TTL_MS     10000u
 #define LOAD_TIMEOUT_MS 30000u
 
@@ -13,6 +14,7 @@
 struct load_lock {
     void *instance;
     uint64_t due_us;
+    bool is_set;
     char name[LOAD_NAME_BYTES + 1];
 };
 

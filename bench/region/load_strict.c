@@ -1,4 +1,7 @@
 /* Strict locks: the session and the messages of libfencelock, on the generator's loop. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/hash.h"
@@ -6,9 +9,16 @@
 #include "load.h"
 #include "rpc/channel.h"
 
+struct set {
+    char names[LOAD_SET_NAMES][LOAD_NAME_BYTES + 1];
+    struct fl_set_member members[LOAD_SET_NAMES];
+    struct fl_buf also;
+};
+
 struct strict_lock {
     struct load_lock common;
     struct fl_client_request request;
+    struct set *set;             /* owned; NULL: one name */
     struct fl_turn_hook release; /* an effect must not call the session */
 };
 
@@ -89,6 +99,31 @@ static struct strict_lock *lock_of(const struct fl_session_effect *effect)
     return FL_CONTAINER_OF(effect->request, struct strict_lock, request);
 }
 
+/* The names differ in the first digit of their number, which is 0 in a single lock. */
+static void make_set(struct strict_lock *lock)
+{
+    struct set *set = lock->set = fl_xcalloc(1, sizeof *set);
+
+    for (unsigned i = 0; i < LOAD_SET_NAMES; i++) {
+        char *name = memcpy(set->names[i], lock->common.name, sizeof set->names[i]);
+
+        strrchr(name, '/')[1] = (char)('0' + i);
+        set->members[i] = (struct fl_set_member){.name = name, .mode = FL_EXCLUSIVE};
+        if (i > 0)
+            fl_part_put(&set->also, (struct fl_part){fl_str_from(name), FL_EXCLUSIVE, 0});
+    }
+    lock->request.members = set->members;
+    lock->request.n_members = LOAD_SET_NAMES;
+    lock->request.terms.also = (struct fl_str){(const char *)set->also.data, set->also.len};
+}
+
+static void free_set(struct set *set)
+{
+    if (set != NULL)
+        fl_buf_deinit(&set->also);
+    free(set);
+}
+
 static void on_effect(void *ctx, const struct fl_session_effect *effect)
 {
     struct instance *instance = ctx;
@@ -113,6 +148,7 @@ static void on_effect(void *ctx, const struct fl_session_effect *effect)
     case FL_SESSION_FX_LOST:
         load_fail(effect->request->name, fl_lost_cause_text(effect->cause));
     case FL_SESSION_FX_DONE:
+        free_set(lock_of(effect)->set);
         load_released(&lock_of(effect)->common);
         break;
     default:
@@ -152,6 +188,8 @@ static void acquire(struct load_lock *common)
 
     lock->request = (struct fl_client_request){
         .name = common->name, .mode = FL_EXCLUSIVE, .wait_ms = LOAD_TIMEOUT_MS};
+    if (common->is_set)
+        make_set(lock);
     lock->release = FL_TURN_HOOK_INIT(release);
     step(common->instance,
          (struct fl_session_event){.type = FL_SESSION_EV_ACQUIRE, .request = &lock->request});

@@ -46,9 +46,9 @@ def open_loop(options: Namespace, load: Load, rate: int) -> Run:
     return load, "open", max(1, round(rate / 2 * options.seconds)), rate // 2
 
 
-def closed_loop(options: Namespace, load: Load, in_flight: int) -> Run:
-    load.begin("closed", 100 + 10 * in_flight, in_flight)  # finds the number of locks that fills the time
-    return load, "closed", max(1, round(load.end()["operations/s"] / 2 * options.seconds)), in_flight
+def closed_loop(options: Namespace, load: Load, in_flight: int, kind: str = "closed") -> Run:
+    load.begin(kind, 100 + 10 * in_flight, in_flight)  # finds the number of locks that fills the time
+    return load, kind, max(1, round(load.end()["operations/s"] / 2 * options.seconds)), in_flight
 
 
 def play_region(options: Namespace, instances: int, round_trip_us: int = 0) -> None:
@@ -95,13 +95,22 @@ def connections(options: Namespace) -> None:
                           for n in (options.instances, 4)})
 
 
+def sets(options: Namespace) -> None:
+    """a set of 8 names against one lock, one at a time; no TLS"""
+    with Testbed(tls=False) as bed:
+        load = Load(Nodes(bed), 50)
+        compare(options, {"set of 8": closed_loop(options, load, 1, "sets"), "one lock": closed_loop(options, load, 1)})
+
+
 def release(options: Namespace) -> None:
-    """these nodes against those of a release: a lone acquire, and the region's strict load; no TLS"""
+    """these nodes against those of a release: a lone acquire, saturation, and the region's strict load; no TLS"""
     theirs = Path(options.against if os.path.isdir(options.against) else released.build(options.against)).resolve()
     with Testbed(tls=False) as bed:
         clusters = {"this tree": Nodes(bed), "release": Nodes(bed, theirs)}
         # Over many connections, since an acquire is faster at the leader's gateway than at the others.
         compare(options, {f"1 in flight, {name}": closed_loop(options, Load(nodes, 50), 1)
+                          for name, nodes in clusters.items()})
+        compare(options, {f"1,024 in flight, {name}": closed_loop(options, Load(nodes, 50), 1024)
                           for name, nodes in clusters.items()})
         compare(options, {f"{options.instances:,} connections, {name}":
                           open_loop(options, Load(nodes, options.instances), STRICT_RATE)
@@ -117,7 +126,7 @@ def python(options: Namespace) -> None:
                             "LD_LIBRARY_PATH": f"{BUILD}/src/client"}, check=True)
 
 
-SCENARIOS = {run.__name__: run for run in (saturation, region, distance, crowd, connections, python, release)}
+SCENARIOS = {run.__name__: run for run in (saturation, region, distance, crowd, connections, sets, python, release)}
 
 
 def read_options() -> Namespace:
