@@ -116,6 +116,17 @@ void caller_acquire(struct caller *caller, enum caller_call_kind kind, uint64_t 
     begin(caller, kind, "/fencelock.v1.LockService/Acquire", &request.base);
 }
 
+void caller_take_lease(struct caller *caller, uint32_t lease_ms)
+{
+    Fencelock__V1__AcquireRequest request = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+
+    caller->process.is_up = true;
+    request.name = NAME;
+    request.has_lease_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LEASE_MS_LEASE_MS;
+    request.lease_ms = lease_ms;
+    begin(caller, CALLER_HOLD, "/fencelock.v1.LockService/Acquire", &request.base);
+}
+
 void caller_look(struct caller *caller)
 {
     Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;

@@ -40,6 +40,8 @@ void caller_end(struct caller *caller, struct net *net);
  * request cannot be repeated. */
 void caller_acquire(struct caller *caller, enum caller_call_kind kind, uint64_t request_id,
                     uint32_t wait_ms);
+/* A CALLER_HOLD without a session. */
+void caller_take_lease(struct caller *caller, uint32_t lease_ms);
 void caller_look(struct caller *caller);
 /* Opens a stream with its own session, and then stays silent. */
 void caller_stream(struct caller *caller);

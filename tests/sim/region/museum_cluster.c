@@ -674,6 +674,32 @@ static void tokens_rise_over_a_restore(void)
     the_end();
 }
 
+/* An idle cluster whose clocks are as fast as they may be. Each restart of all nodes may add one
+ * tick of log time and an election to a lease, but not start it again. */
+static void a_lease_keeps_its_length_over_restarts(void)
+{
+    const uint32_t part_ms = 40000, parts = 4, restart_ms = 3000;
+
+    for (unsigned restarts = 0; restarts < parts; restarts += parts - 1) {
+        a_region_of(3);
+        for (unsigned i = 1; i <= 3; i++)
+            region->replicas[i].process.rate_ppm = 1000000 + RHO_PPM;
+        after(3000);
+        caller_take_lease(&region->caller, parts * part_ms);
+        for (unsigned i = 0; i < parts; i++) {
+            after(part_ms);
+            assert_true(fl_machine_has_holds(region->truth.machine));
+            if (i < restarts) {
+                the_power_goes_everywhere();
+                region_heal(region);
+            }
+        }
+        after(200 + restarts * restart_ms);
+        assert_false(fl_machine_has_holds(region->truth.machine));
+        the_end();
+    }
+}
+
 const struct exhibit museum_cluster[] = {
     EXHIBIT(a_bridge_keeps_a_leader_that_can_commit, NONE),
     EXHIBIT(a_deaf_leader_steps_down, NONE),
@@ -704,5 +730,6 @@ const struct exhibit museum_cluster[] = {
     EXHIBIT(a_restarted_node_has_caught_up_when_it_has_all_entries, NONE),
     EXHIBIT(a_leader_that_joined_meanwhile_is_followed, NONE),
     EXHIBIT(tokens_rise_over_a_restore, RESTORE_KEEPS_TOKEN),
+    EXHIBIT(a_lease_keeps_its_length_over_restarts, NONE),
     {0},
 };
