@@ -57,12 +57,42 @@ static bool has_other_owner(const struct fl_node *node, const struct fl_request 
            !fl_str_equal(info.owner, request->identity);
 }
 
+struct extension_check {
+    const struct fl_rules *rules;
+    struct fl_request request; /* with a name that its identity may not acquire, or none */
+};
+
+static void check_extended_name(void *ctx, const struct fl_request_info *hold)
+{
+    struct extension_check *check = ctx;
+
+    if (!fl_rules_allow(check->rules, check->request.identity, FL_RIGHT_ACQUIRE, hold->name))
+        check->request.name = hold->name;
+}
+
+/* More time needs the right to each name of the lease, whichever name the request has. */
+static bool authorize_extension(struct fl_node *node, struct link *link,
+                                const struct fl_request *request)
+{
+    struct extension_check check = {fl_machine_rules(node->machine), *request};
+
+    check.request.name = FL_STR("");
+    fl_machine_each_hold(node->machine, request->session, FL_LEASE_REQUEST_ID, check_extended_name,
+                         &check);
+    if (check.request.name.len == 0)
+        return true;
+    fl_node__deny(node, link, &check.request, FL_RIGHT_ACQUIRE);
+    return false;
+}
+
 bool fl_node__authorize(struct fl_node *node, struct link *link, const struct fl_request *request)
 {
     if (fl_call_has(request->type, FL_CALL_USES_SESSION) && has_other_owner(node, request)) {
         deny_session(node, link, request);
         return false;
     }
+    if (request->type == FL_REQ_EXTEND_LEASE && request->terms.lease_ms != 0)
+        return authorize_extension(node, link, request);
     if (fl_call_is_allowed(fl_machine_rules(node->machine), request) ||
         fl_node__is_repeated(node, request))
         return true;

@@ -1,6 +1,7 @@
 """Sets, leases, values and slots over plain gRPC, crossed with rules, quotas, rates, restarts and restores."""
 import contextlib
 import pathlib
+import signal
 import unittest
 import uuid
 
@@ -84,6 +85,18 @@ class Kinds(unittest.TestCase):
             self.assertEqual(wait_for(lambda: stub.Describe(name="a/2").blocks, "the wait")[0].waits_for, "")
             waiting.cancel()
             wait_for(lambda: not stub.Describe(name="a/2").blocks, "the end of the wait")
+
+    def test_more_time_needs_the_right_to_each_name(self):
+        with node(rules="anonymous acquire *\n") as (bed, stub):
+            both, one = lease(stub, "a/1", "b/1").lease_id, lease(stub, "a/2").lease_id
+            pathlib.Path(bed.dir, "rules").write_text("serial 2\nanonymous acquire a/\n")
+            bed.nodes[1].process.send_signal(signal.SIGHUP)
+            wait_for(lambda: bed.log(1).count("using the access rules") > 1, "the new rules")
+            with self.assertRaisesRegex(grpc.RpcError, "b/1"):
+                stub.ExtendLease(lease_id=both, name="a/1", lease_ms=2 * HOUR)
+            self.assertLessEqual(stub.ExtendLease(lease_id=both).lease_ms, HOUR)
+            self.assertGreater(stub.ExtendLease(lease_id=one, lease_ms=2 * HOUR).lease_ms, HOUR)
+            stub.ReleaseLease(lease_id=both)
 
     def test_a_release_with_a_token_ends_only_that_lease(self):
         with node() as (_, stub):
