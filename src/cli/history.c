@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -27,14 +28,17 @@ static json_t *time_json(uint64_t ago_ms)
 static json_t *hold_json(const struct fl_past_hold *hold)
 {
     bool is_held = hold->cause[0] == '\0';
+    bool is_expired_lease = strcmp(hold->cause, "session expired") == 0 && hold->reason[0] != '\0';
+    const char *cause = is_expired_lease ? hold->reason : hold->cause;
 
     return json_pack("{s:o, s:o, s:I, s:I, s:s, s:s, s:s, s:s, s:s, s:s, s:s*}", "from",
                      time_json(hold->ended_ago_ms + hold->held_for_ms), "until",
                      is_held ? json_string("") : time_json(hold->ended_ago_ms), "held_for_ms",
                      (json_int_t)hold->held_for_ms, "token", (json_int_t)hold->token, "mode",
                      cli_mode_text(hold->mode), "client", hold->client, "identity", hold->identity,
-                     "cause", is_held ? "still held" : hold->cause, "by", hold->by, "reason",
-                     hold->reason, "value", hold->value[0] != '\0' ? hold->value : NULL);
+                     "cause", is_held ? "still held" : cause, "by", hold->by, "reason",
+                     is_expired_lease ? "" : hold->reason, "value",
+                     hold->value[0] != '\0' ? hold->value : NULL);
 }
 
 static json_t *history_json(const char *name, const struct fl_history *history)

@@ -43,7 +43,7 @@ struct past_hold {
     uint32_t before; /* like history_part.newest */
     uint16_t name_len, reason_len, value_len;
     uint8_t client_len, owner_len, actor_len, mode, cause;
-    bool may_be_longer;
+    bool may_be_longer, is_lease;
     char texts[]; /* name, client, owner, actor, reason, value */
 };
 _Static_assert(FL_CLIENT_MAX <= UINT8_MAX && FL_IDENTITY_MAX <= UINT8_MAX,
@@ -146,6 +146,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
         .mode = (uint8_t)effect->mode,
         .cause = (uint8_t)effect->cause,
         .may_be_longer = is_inherited(node, effect->token),
+        .is_lease = effect->is_lease,
     };
     *chain = (uint32_t)((uint8_t *)hold - part->ends.data) + 1;
     text = put_text(hold->texts, effect->name);
@@ -235,6 +236,8 @@ static void add_past_hold(struct history_query *history_query, const struct past
     hold->by = take_text(&history_query->arena, &text, past->actor_len);
     hold->reason = take_text(&history_query->arena, &text, past->reason_len);
     hold->value = take_text(&history_query->arena, &text, past->value_len);
+    if (past->is_lease && past->cause == FL_CAUSE_EXPIRED) /* the API has one cause for both */
+        hold->reason = fl_arena_text(&history_query->arena, FL_STR("lease expired"));
 }
 
 /* Maximum holds visited by one request: some milliseconds, for a name that is locked all the

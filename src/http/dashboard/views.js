@@ -214,7 +214,8 @@ export function pastHolds(past) {
     ["Holder", (o) => o.client || "(no name)"], ["Identity", (o) => o.identity || null], ["Value", value], ["Token", (o) => id(o.token), "number"],
     ["Held for", (o) => (o.may_be_longer ? "at least " : "") + duration(o.held_for_ms), "number"],
     ["Ended", (o) => (inWords(o.cause) ? `${duration(o.ended_ago_ms)} ago` : null), "number"],
-    ["Cause", (o) => CAUSES[o.cause] || inWords(o.cause) || "still held"], ["By", (o) => o.by || null], ["Reason", (o) => o.reason || null]],
+    ["Cause", (o) => (o.cause === "SESSION_EXPIRED" && o.reason) || CAUSES[o.cause] || inWords(o.cause) || "still held"],
+    ["By", (o) => o.by || null], ["Reason", (o) => (o.cause !== "SESSION_EXPIRED" && o.reason) || null]],
   past.holds, "No holders are recorded."),
   note((past.more ? "“fencelock history” has more. " : "") +
     `The record covers releases of the last ${duration(past.complete_for_ms)}, and losses of the last ${duration(past.losses_complete_for_ms)}.`));
