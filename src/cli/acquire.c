@@ -105,7 +105,7 @@ static bool record_lock(const struct keeper *k, struct keeper_record *ret_record
     snprintf(ret_record->name, sizeof ret_record->name, "%s", k->name);
     fl_client_session_id(k->client, ret_record->session);
     cli_format_slots(&k->request, k->lock, &ret_record->slots);
-    return keeper_write(k->file, ret_record);
+    return keeper_write(k->file, ret_record, &k->request);
 }
 
 /* After a failure the lock stays held, so that `fencelock release` can be repeated. */
@@ -333,7 +333,7 @@ const struct cli_command cli_acquire = {
         "With --lease, no process stays behind: the lock is held until TIME is over or it\n"
         "is released. FILE then has FENCELOCK_LEASE_ID instead of a session. Only\n"
         "\"fencelock extend FILE\" and the release notice a loss. If no answer arrives,\n"
-        "repeat the command with the same FILE.\n"
+        "repeat the command with the same FILE, not a copy, on the same host.\n"
         "\n"
         "Options:\n"
         "  --hold-session FILE        file for the session and the token (required)\n"

@@ -6,11 +6,14 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define FILE_BYTES   65536
 #define REQUEST      "# release requested\n"
 #define CONFIRMATION "# released\n"
+#define ALSO         "# also \""
+#define ORIGIN_BYTES 320
 
 /* In single quotes, as a shell reads it: ' is '\''. */
 static void print_quoted(FILE *to, const char *text)
@@ -83,14 +86,44 @@ static bool append_lines(int file, void (*print)(FILE *to, const struct keeper_r
     return fclose(to) == 0 && write(file, text, strlen(text)) == (ssize_t)strlen(text);
 }
 
-bool keeper_write(int file, const struct keeper_record *record)
+/* The names are not checked yet: a line break must not end the comment. */
+static bool append_names(int file, const struct lock_request *request)
 {
-    return ftruncate(file, 0) == 0 && append_lines(file, print_kept, record);
+    for (size_t i = 1; i <= request->n_also; i++) {
+        const char *name = request->members[i].name;
+
+        if (dprintf(file, ALSO "%.*s\"\n", (int)strcspn(name, "\r\n"), name) < 0)
+            return false;
+    }
+    return true;
 }
 
-bool keeper_write_lease(int file, const struct keeper_record *record)
+/* A line that is different for a copy of the file. */
+static bool format_origin(int file, char out[ORIGIN_BYTES])
 {
-    return ftruncate(file, 0) == 0 && append_lines(file, print_lease, record) && fsync(file) == 0;
+    char host[256] = "";
+    struct stat status;
+
+    if (fstat(file, &status) < 0 || gethostname(host, sizeof host - 1) < 0)
+        return false;
+    snprintf(out, ORIGIN_BYTES, "# inode %ju on %s\n", (uintmax_t)status.st_ino, host);
+    return true;
+}
+
+bool keeper_write(int file, const struct keeper_record *record, const struct lock_request *request)
+{
+    return ftruncate(file, 0) == 0 && append_lines(file, print_kept, record) &&
+           append_names(file, request);
+}
+
+bool keeper_write_lease(int file, const struct keeper_record *record,
+                        const struct lock_request *request)
+{
+    char origin[ORIGIN_BYTES];
+
+    return ftruncate(file, 0) == 0 && append_lines(file, print_lease, record) &&
+           append_names(file, request) && format_origin(file, origin) &&
+           dprintf(file, "%s", origin) > 0 && fsync(file) == 0;
 }
 
 bool keeper_add_grant(int file, const struct keeper_record *record)
@@ -126,11 +159,12 @@ bool keeper_stop_earlier(int file, const struct keeper_record *record)
 
 bool keeper_read(int file, struct keeper_record *ret_record)
 {
-    char text[FILE_BYTES];
+    char text[FILE_BYTES], origin[ORIGIN_BYTES];
     ssize_t n = pread(file, text, sizeof text - 1, 0);
 
     *ret_record = (struct keeper_record){0};
     text[n > 0 ? n : 0] = '\0';
+    ret_record->is_original = format_origin(file, origin) && strstr(text, origin) != NULL;
     for (char *line = text, *next; *line != '\0'; line = next) {
         size_t length = strcspn(line, "\n");
 
@@ -151,6 +185,42 @@ bool keeper_read(int file, struct keeper_record *ret_record)
     }
     return ret_record->name[0] != '\0' && (ret_record->token != 0 || ret_record->fast_token != 0 ||
                                            ret_record->lease_id[0] != '\0');
+}
+
+void keeper_read_names(int file, const struct keeper_record *record, struct keeper_names *ret_names)
+{
+    char text[FILE_BYTES], *rest = text, *line;
+    ssize_t n = pread(file, text, sizeof text - 1, 0);
+
+    text[n > 0 ? n : 0] = '\0';
+    memcpy(ret_names->names[0], record->name, sizeof record->name);
+    ret_names->n = 1;
+    while (ret_names->n < FL_TERMS_PARTS_MAX && (line = strsep(&rest, "\n")) != NULL) {
+        const char *end = strrchr(line, '"');
+
+        line += strspn(line, " \t");
+        if (strncmp(line, ALSO, strlen(ALSO)) != 0)
+            continue;
+        line += strlen(ALSO);
+        if (end > line)
+            snprintf(ret_names->names[ret_names->n++], sizeof record->name, "%.*s",
+                     (int)(end - line), line);
+    }
+}
+
+void keeper_delete_lease(const char *path, const char *lease_id)
+{
+    struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+    struct keeper_record record;
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    bool is_in_use;
+
+    if (file < 0)
+        return;
+    is_in_use = fcntl(file, F_OFD_SETLK, &lock) < 0 && (errno == EAGAIN || errno == EACCES);
+    if (!is_in_use && keeper_read(file, &record) && strcmp(record.lease_id, lease_id) == 0)
+        unlink(path);
+    close(file);
 }
 
 int keeper_open(const char *path, struct keeper_record *ret_record)

@@ -22,11 +22,19 @@ struct keeper_record {
     char lost[128];                  /* why the lock was lost; empty: it is held */
     unsigned release_requests;
     bool is_released; /* by the keeper, on such a request */
+    bool is_original; /* of a lease: not a copy of the file that got its ID */
 };
 
-bool keeper_write(int file, const struct keeper_record *record);
+/* Of a set, or the only one. */
+struct keeper_names {
+    size_t n;
+    char names[FL_TERMS_PARTS_MAX][513];
+};
+
+bool keeper_write(int file, const struct keeper_record *record, const struct lock_request *request);
 /* Both return when the lines are on the disk. */
-bool keeper_write_lease(int file, const struct keeper_record *record);
+bool keeper_write_lease(int file, const struct keeper_record *record,
+                        const struct lock_request *request);
 bool keeper_add_grant(int file, const struct keeper_record *record);
 /* Adds a line to the file, which both sides open with O_APPEND. */
 void keeper_write_lost(int file, const char *why);
@@ -37,6 +45,10 @@ void keeper_confirm_release(int file);
 bool keeper_stop_earlier(int file, const struct keeper_record *record);
 /* False: no lock is recorded in the file. */
 bool keeper_read(int file, struct keeper_record *ret_record);
+void keeper_read_names(int file, const struct keeper_record *record,
+                       struct keeper_names *ret_names);
+/* Deletes the file, unless another acquire has begun to use it. */
+void keeper_delete_lease(const char *path, const char *lease_id);
 /* Opens and reads the file of a command. -1: a usage error, which is reported. */
 int keeper_open(const char *path, struct keeper_record *ret_record);
 /* False: errno is EAGAIN or EACCES if another process has locked the file. */

@@ -1,6 +1,7 @@
 #include "cli/lease.h"
 
 #include <errno.h>
+#include <fencelock/lease.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -21,10 +22,20 @@ void cli_lease_time(struct cli_common *common, const struct cli_option *option, 
                         text);
 }
 
-static int find_lease(struct fl_client *client, const char *name, const char *id,
+/* `token` 0: not known. */
+static int find_lease(struct fl_client *client, const char *name, const char *id, uint64_t token,
                       struct fl_lock **ret_lock, struct fl_error_info *error)
 {
-    return fl_acquire(client, name, &(struct fl_acquire_options){.lease_id = id}, ret_lock, error);
+    int r = fl_acquire(client, name, &(struct fl_acquire_options){.lease_id = id}, ret_lock, error);
+
+    if (r < 0 || token == 0 || fl_lock_token(*ret_lock) == token)
+        return r;
+    fl_lock_free(*ret_lock);
+    *ret_lock = NULL;
+    *error = (struct fl_error_info){.code = FL_E_LOST,
+                                    .reason = "LEASE_NOT_FOUND",
+                                    .message = "the lease has ended: a later lease has its ID"};
+    return FL_E_LOST;
 }
 
 /* `path` may be NULL. */
@@ -38,56 +49,74 @@ static json_t *lease_json(const struct fl_lock *lock, const char *path)
 
 /* ---- Acquire ---- */
 
+/* Never with a copy of the file: two jobs would get the same grant. */
 static bool repeats(const struct lock_request *request, const struct keeper_record *record)
 {
-    return request->options.lease_ms != 0 && record->lease_id[0] != '\0' && record->token == 0 &&
+    return request->options.lease_ms != 0 && record->is_original && record->token == 0 &&
            strcmp(record->name, request->members[0].name) == 0;
 }
 
-/* A name of `request` that a lost set with this token still holds. NULL: none is known. */
-static const char *find_remainder(struct fl_client *client, const struct lock_request *request,
-                                  uint64_t token)
+/* Fails if a lost set still holds a name, as far as this identity may read its names. */
+static int check_remainder(struct cli_common *common, const char *path, int file,
+                           const struct keeper_record *record)
 {
-    const char *held = NULL;
+    struct keeper_names set;
 
-    for (size_t i = 0; i <= request->n_also && held == NULL; i++) {
+    keeper_read_names(file, record, &set);
+    for (size_t i = 0; set.n > 1 && i < set.n; i++) {
         struct fl_description *described;
+        struct fl_error_info error;
+        bool is_held = false;
+        int r = fl_describe(common->client, set.names[i], false, 0, &described, &error);
 
-        if (fl_describe(client, request->members[i].name, false, 0, &described, NULL) < 0)
-            break;
+        if (r == FL_E_UNREACHABLE || r == FL_E_NO_LEADER)
+            return cli_request_error(common, &error);
+        if (r < 0)
+            continue;
         for (size_t j = 0; j < described->n_holders; j++)
-            if (described->holders[j].token == token)
-                held = request->members[i].name;
+            is_held |= described->holders[j].token == record->token;
         fl_description_free(described);
+        if (is_held)
+            return cli_error(
+                "the file %s stores a lost lease that still holds %s: release it first", path,
+                set.names[i]);
     }
-    return held;
+    return 0;
+}
+
+static int check_ended(struct cli_common *common, const char *path, int file,
+                       const struct keeper_record *record)
+{
+    struct fl_error_info error;
+    struct fl_lock *lock;
+    int r =
+        find_lease(common->client, record->name, record->lease_id, record->token, &lock, &error);
+
+    fl_lock_free(lock);
+    if (r == FL_E_LOST)
+        return check_remainder(common, path, file, record);
+    if (r < 0)
+        return cli_request_error(common, &error);
+    return cli_error("the file %s already stores a lease on %s: %s", path, record->name,
+                     record->is_original
+                         ? "extend or release that lease"
+                         : "it is a copy, so release that lease only if no other job uses it");
 }
 
 int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
                             const char *path, int file)
 {
     struct keeper_record record;
-    struct fl_error_info error;
-    struct fl_lock *lock;
-    const char *remainder;
-    int r;
+    int exit_code;
 
     if (!keeper_read(file, &record) || record.lease_id[0] == '\0' || repeats(request, &record))
         return 0;
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    r = find_lease(common->client, record.name, record.lease_id, &lock, &error);
-    fl_lock_free(lock);
-    remainder = r == FL_E_LOST ? find_remainder(common->client, request, record.token) : NULL;
+    exit_code = check_ended(common, path, file, &record);
     fl_client_free(common->client);
     common->client = NULL;
-    if (remainder != NULL)
-        return cli_error("the file %s stores a lost lease that still holds %s: release it first",
-                         path, remainder);
-    if (r == 0)
-        return cli_error("the file %s already stores a lease on %s: extend or release that lease",
-                         path, record.name);
-    return r == FL_E_LOST ? 0 : cli_request_error(common, &error);
+    return exit_code;
 }
 
 static void dispatch_until(void *client, uint64_t until_ms)
@@ -159,7 +188,7 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
     if (!is_repeat) {
         record = (struct keeper_record){0};
         snprintf(record.name, sizeof record.name, "%s", request->members[0].name);
-        if (fl_lease_new_id(record.lease_id) < 0 || !keeper_write_lease(file, &record))
+        if (fl_lease_new_id(record.lease_id) < 0 || !keeper_write_lease(file, &record, request))
             return cli_error("cannot write a lease ID to %s: %s", path, strerror(errno));
         request_lease(common->client, request, record.lease_id, &lock, &error);
     }
@@ -181,24 +210,31 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
 
 /* ---- Release and extend ---- */
 
-int cli_release_lease(struct cli_common *common, const char *path,
+int cli_release_lease(struct cli_common *common, const char *path, int file,
                       const struct keeper_record *record)
 {
     struct fl_error_info error;
-    int r;
+    struct keeper_names set;
+    int r = FL_E_LOST;
 
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    r = fl_release_lease(common->client, record->name, record->lease_id, &error);
-    /* Without a token, no work has relied on the lease. With one, the file stays: after wrong
-     * endpoints, it has the only ID of a lease that another cluster still holds. */
-    if (r < 0 && (r != FL_E_LOST || record->token != 0))
+    /* A name that a set has lost may have moved, and lead to another cluster. */
+    keeper_read_names(file, record, &set);
+    for (size_t i = 0; i < set.n && r == FL_E_LOST; i++)
+        r = fl_release_lease_by_token(common->client, set.names[i], record->lease_id, record->token,
+                                      &error);
+    /* After any error the file stays: with wrong endpoints, another cluster holds the lease. */
+    if (r == 0)
+        keeper_delete_lease(path, record->lease_id);
+    else if (r == FL_E_LOST && record->token == 0) /* no work has relied on it */
+        cli_error("this cluster holds no lease for %s: the file is kept", path);
+    else
         return cli_request_error(common, &error);
-    unlink(path);
     return 0;
 }
 
-static int extend_lease(struct cli_common *common, const char *name, const char *id,
+static int extend_lease(struct cli_common *common, const char *name, const char *id, uint64_t token,
                         uint32_t lease_ms)
 {
     struct fl_error_info error;
@@ -208,7 +244,7 @@ static int extend_lease(struct cli_common *common, const char *name, const char 
 
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    r = find_lease(common->client, name, id, &lock, &error);
+    r = find_lease(common->client, name, id, token, &lock, &error);
     if (r == 0 && lease_ms != 0)
         r = fl_extend(lock, lease_ms, &error);
     if (r == 0 && common->json)
@@ -237,13 +273,13 @@ static int extend(struct cli_common *common, int argc, char **argv)
     if (!cli_check_arguments(common, argc, argv, id == NULL, "FILE (or --lease-id and --name)"))
         return common->exit_code;
     if (id != NULL)
-        return extend_lease(common, name, id, lease_ms);
+        return extend_lease(common, name, id, 0, lease_ms);
     if (keeper_open(argv[optind], &record) < 0)
         return CLI_EXIT_USAGE;
     if (record.lease_id[0] == '\0')
         return cli_usage_error(common, "%s stores no lease: a background process renews its lock",
                                argv[optind]);
-    return extend_lease(common, record.name, record.lease_id, lease_ms);
+    return extend_lease(common, record.name, record.lease_id, record.token, lease_ms);
 }
 
 const struct cli_command cli_extend = {

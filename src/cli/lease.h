@@ -14,7 +14,7 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
 /* Needs common->client with the option `dispatch`. */
 int cli_acquire_lease(struct cli_common *common, struct lock_request *request, const char *path,
                       int file);
-int cli_release_lease(struct cli_common *common, const char *path,
+int cli_release_lease(struct cli_common *common, const char *path, int file,
                       const struct keeper_record *record);
 
 #endif

@@ -1,4 +1,5 @@
 /* `fencelock release`: releases the lock of `fencelock acquire`, or the locks of a session. */
+#include <fencelock/lease.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -88,6 +89,24 @@ static int release_fast(struct cli_common *common, const char *path, int file,
     return report_keeper_end(common, file, record);
 }
 
+/* The keeper of a lost set holds the other names until its own file is deleted, not a copy. */
+static int release_lost(struct cli_common *common, const char *path, int file,
+                        const struct keeper_record *record)
+{
+    struct fl_error_info error;
+    struct keeper_names set;
+
+    keeper_read_names(file, record, &set);
+    if (set.n > 1 && keeper_lock(file)) {
+        if (!cli_connect(common, NULL))
+            return common->exit_code;
+        if (fl_close_session(common->client, record->session, &error) < 0 && !is_lost(error.code))
+            return cli_request_error(common, &error);
+    }
+    unlink(path);
+    return report_lost(record);
+}
+
 static int release_file(struct cli_common *common, const char *path)
 {
     struct keeper_record record;
@@ -96,11 +115,13 @@ static int release_file(struct cli_common *common, const char *path)
     if (file < 0)
         return CLI_EXIT_USAGE;
     if (record.lease_id[0] != '\0')
-        return cli_release_lease(common, path, &record);
-    if (record.is_released || record.lost[0] != '\0') {
+        return cli_release_lease(common, path, file, &record);
+    if (record.is_released) {
         unlink(path);
-        return record.is_released ? 0 : report_lost(&record);
+        return 0;
     }
+    if (record.lost[0] != '\0')
+        return release_lost(common, path, file, &record);
     if (keeper_stop_earlier(file, &record))
         return report_keeper_end(common, file, &record);
     if (record.token != 0)
@@ -129,16 +150,15 @@ static int release(struct cli_common *common, int argc, char **argv)
     }
     if (!cli_check_arguments(common, argc, argv, 0, NULL))
         return common->exit_code;
-    if (lease_id != NULL && (name == NULL || session != NULL || token != 0))
-        return cli_usage_error(common,
-                               "use --lease-id with --name, and without --session or --token");
+    if (lease_id != NULL && (name == NULL || session != NULL))
+        return cli_usage_error(common, "use --lease-id with --name, and without --session");
     if (lease_id == NULL && (session == NULL || (name == NULL) != (token == 0)))
         return cli_usage_error(common,
                                "use --session alone, or --session, --name and --token together");
     if (!cli_connect(common, NULL))
         return common->exit_code;
     if (lease_id != NULL)
-        r = fl_release_lease(common->client, name, lease_id, &error);
+        r = fl_release_lease_by_token(common->client, name, lease_id, token, &error);
     else
         r = name != NULL ? fl_release_by_token(common->client, session, name, token, &error)
                          : fl_close_session(common->client, session, &error);
@@ -150,7 +170,7 @@ const struct cli_command cli_release = {
     .summary = "release a lock from \"fencelock acquire\"",
     .help = "Usage: fencelock release FILE [OPTIONS]\n"
             "       fencelock release --session ID [--name NAME --token TOKEN] [OPTIONS]\n"
-            "       fencelock release --lease-id ID --name NAME [OPTIONS]\n"
+            "       fencelock release --lease-id ID --name NAME [--token TOKEN] [OPTIONS]\n"
             "\n"
             "Releases the lock of \"fencelock acquire --hold-session FILE\" and deletes FILE.\n"
             "Any host or container can do this, even if the background process was killed. If\n"

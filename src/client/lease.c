@@ -1,5 +1,6 @@
 #include "client/lease.h"
 
+#include <fencelock/lease.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -472,7 +473,7 @@ struct release_by_id {
     char texts[];
 };
 
-static struct fl_job *new_release_by_id(const char *name, const char *lease_id)
+static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)
 {
     size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
     struct release_by_id *release = calloc(1, sizeof *release + name_size + id_size);
@@ -482,6 +483,7 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id)
     fencelock__v1__release_lease_request__init(&release->request);
     release->request.name = memcpy(release->texts, name, name_size);
     release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
+    release->request.token = token;
     release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
     release->query.call = (struct fl_call){.path = PATH "ReleaseLease",
                                            .request = &release->request.base,
@@ -490,15 +492,21 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id)
     return &release->query.job;
 }
 
-int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
-                     struct fl_error_info *error)
+int fl_release_lease_by_token(struct fl_client *client, const char *name, const char *lease_id,
+                              uint64_t token, struct fl_error_info *error)
 {
     int r;
 
     if (name == NULL || lease_id == NULL)
         return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    (void)fl_job__run(client, new_release_by_id(name, lease_id), &r, error);
+    (void)fl_job__run(client, new_release_by_id(name, lease_id, token), &r, error);
     return r;
+}
+
+int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
+                     struct fl_error_info *error)
+{
+    return fl_release_lease_by_token(client, name, lease_id, 0, error);
 }
 
 int fl_release_lease_async(struct fl_client *client, const char *name, const char *lease_id,
@@ -506,7 +514,7 @@ int fl_release_lease_async(struct fl_client *client, const char *name, const cha
 {
     if (name == NULL || lease_id == NULL)
         return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    return fl_job__start(client, new_release_by_id(name, lease_id), done, ctx, error);
+    return fl_job__start(client, new_release_by_id(name, lease_id, 0), done, ctx, error);
 }
 
 const char *fl_lock_lease_id(const struct fl_lock *lock)

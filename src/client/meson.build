@@ -84,6 +84,7 @@ install_headers(
     '../../include/fencelock/fence_sqlite.h',
     '../../include/fencelock/fencelock.h',
     '../../include/fencelock/inspect.h',
+    '../../include/fencelock/lease.h',
     subdir: 'fencelock')
 import('pkgconfig').generate(fencelock_lib,
     name: 'fencelock',

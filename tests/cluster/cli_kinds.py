@@ -1,4 +1,5 @@
 """Sets, leases, values, slots and newest-only with the tool, on two clusters of one node."""
+import fcntl
 import json
 import os
 import pathlib
@@ -105,10 +106,53 @@ class Kinds(unittest.TestCase):
         other = f"{self.name}/b"
         lease = self.lease("--also", other)
         self.tool("force-release", self.name, "--token", lease["token"], "--reason", "stuck")
-        self.tool("acquire", other, "--lease", "1h", "--hold-session", self.file, code=70, saying=f"holds {other}")
+        self.tool("acquire", self.name, "--lease", "1h", "--hold-session", self.file, code=70, saying=f"holds {other}")
         self.tool("release", self.file, code=76)
         self.assertEqual(self.in_use(), [])
         self.tool("release", "--lease-id", lease["lease_id"], "--name", other, code=76)
+
+    def test_a_copy_of_an_unanswered_file_does_not_get_the_same_grant(self):
+        first = self.lease()
+        original, self.file = self.file, self.dir / "copy"
+        self.file.write_text(original.read_text().partition("FENCELOCK_TOKEN")[0])
+        self.tool("acquire", self.name, "--lease", "1h", "--hold-session", self.file, code=70, saying="a copy")
+        self.tool("release", original)
+        self.assertNotEqual(self.lease()["lease_id"], first["lease_id"])
+
+    def test_a_file_with_another_token_does_not_reach_the_lease_with_its_id(self):
+        lease = self.lease()
+        self.file.write_text(self.file.read_text().replace("TOKEN=", "TOKEN=1"))
+        for command in "extend", "release":
+            self.tool(command, self.file, code=76, saying="has ended")
+        by_id = "release", "--lease-id", lease["lease_id"], "--name", self.name, "--token"
+        self.tool(*by_id, lease["token"] + 1, code=76)
+        self.assertEqual(self.in_use(), [self.name])
+        self.tool(*by_id, lease["token"])
+
+    def test_a_release_keeps_a_file_that_the_next_acquire_has_locked(self):
+        self.lease()
+        with self.file.open("a") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX)
+            self.tool("release", self.file)
+        self.tool("release", self.file)
+        self.assertFalse(self.file.exists())
+
+    def test_a_copied_file_releases_the_rest_of_a_set_whose_lost_name_has_moved(self):
+        for lost, option in ("left/a", "--lease"), ("gone/a", "--ttl"):
+            rest, file = f'{lost[:4]} "it\'s"', self.dir / option
+            token = self.json("acquire", lost, "--also", rest, option, "10m", "--hold-session", file)["token"]
+            self.tool("force-release", lost, "--token", token, "--reason", "stuck")
+            wait_for(lambda: option == "--lease" or "FENCELOCK_LOST" in file.read_text(), "the loss")
+            self.tool("placement", "move", lost[:5], "c2")
+            self.file.write_text(file.read_text(), newline="\r\n")
+            self.tool("release", self.file, code=76)
+            self.assertFalse(self.json("describe", rest)["held"])
+
+    def test_the_history_says_that_a_lease_expired(self):
+        url = f"http://{self.cluster.nodes['c2', 1]['http']}/v1/LockService/Acquire"
+        subprocess.check_output(["curl", "-fsS", url, "--json", json.dumps({"name": self.name, "lease_ms": 1000})])
+        wait_for(lambda: not self.in_use(), "the expiry")
+        self.assertEqual(self.json("history", self.name)["holds"][0]["cause"], "lease expired")
 
     def test_a_killed_wait_for_a_lease_leaves_the_queue(self):
         self.lease()
@@ -116,7 +160,8 @@ class Kinds(unittest.TestCase):
         self.await_waiters(1)
         wait.kill()
         self.await_waiters(0)
-        self.tool("release", self.dir / "b")
+        self.tool("release", self.dir / "b", saying="file is kept")
+        self.assertTrue((self.dir / "b").exists())
 
     def test_slots_reach_the_command_and_the_file(self):
         self.assertEqual(self.lease("--limit", "4")["slot"], 0)

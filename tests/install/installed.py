@@ -116,7 +116,7 @@ class Installed(unittest.TestCase):
     def test_each_public_header_stands_alone(self):
         headers = sorted(os.listdir(os.path.join(self.prefix, "include", "fencelock")))
         self.assertEqual(headers, ["admin.h", "election.h", "fence_postgresql.h", "fence_sqlite.h", "fencelock.h",
-                                   "inspect.h"])
+                                   "inspect.h", "lease.h"])
         for language in ("c99", "c++11"):
             for header in headers:
                 source = os.path.join(self.dir, f"{header}.{'c' if language == 'c99' else 'cc'}")
