@@ -50,7 +50,7 @@ static void try_endpoints(const char *text)
     for (int by_sentinels = 0; by_sentinels < 2; by_sentinels++) {
         if (fl_fast_shards_parse(text, by_sentinels != 0, &shards, why) != FL_OK)
             continue;
-        FL_REQUIRE(fl_fast_shard_of(&shards, FL_STR("n")) < shards.n);
+        FL_REQUIRE(shards.owners[fl_fast_bucket_of(&shards, FL_STR("n"))] < shards.n);
         fl_fast_shards_deinit(&shards);
     }
     fl_loop_free(loop);
