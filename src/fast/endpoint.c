@@ -24,6 +24,14 @@ static bool is_at_sentinel(const struct fl_endpoint *endpoint)
     return endpoint->primary != NULL || endpoint->use == FL_ENDPOINT_SENTINEL;
 }
 
+static void connect_to_sentinel(struct fl_endpoint *endpoint)
+{
+    const struct fl_fast_shards *sentinels = &endpoint->dialer->sentinels;
+
+    endpoint->sentinel = endpoint->dialer->next_sentinel;
+    open_connection(endpoint, sentinels->all[endpoint->sentinel % sentinels->n].address);
+}
+
 static void fail(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const char *detail)
 {
     char text[FL_FAST_WHY_BYTES];
@@ -38,7 +46,12 @@ static void fail(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const c
     }
     endpoint->n_replicas += cause == FL_FAST_CAUSE_REPLICA;
     fl_endpoint_drop(endpoint, "the greeting has failed");
-    endpoint->handler->on_down(endpoint, cause, detail);
+    /* Sentinels get new passwords one by one, so the refusal of one must not end the requests. */
+    if (endpoint->primary != NULL && fl_fast_fault_of(cause).action == FL_FAST_REFUSE &&
+        ++endpoint->n_refusals < endpoint->dialer->sentinels.n)
+        connect_to_sentinel(endpoint);
+    else
+        endpoint->handler->on_down(endpoint, cause, detail);
 }
 
 static void tell_nomem(struct fl_turn_hook *hook)
@@ -183,6 +196,7 @@ static void connect_to_primary(struct fl_endpoint *endpoint, const redisReply *r
     }
     fl_endpoint_drop(endpoint, "the sentinel has answered");
     endpoint->primary = NULL;
+    endpoint->n_refusals = 0;
     open_connection(endpoint, address);
 }
 
@@ -247,15 +261,12 @@ static void open_connection(struct fl_endpoint *endpoint, const char *address)
 
 void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server)
 {
-    const struct fl_fast_shards *sentinels = &endpoint->dialer->sentinels;
-
     if (server != NULL && server->address != NULL) {
         open_connection(endpoint, server->address);
         return;
     }
     endpoint->primary = server != NULL ? server->name : NULL;
-    endpoint->sentinel = endpoint->dialer->next_sentinel;
-    open_connection(endpoint, sentinels->all[endpoint->sentinel % sentinels->n].address);
+    connect_to_sentinel(endpoint);
 }
 
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why)

@@ -47,6 +47,7 @@ struct fl_endpoint {
     struct fl_turn_hook is_nomem; /* reports that memory ran out */
     const char *primary;          /* the name that a Sentinel is asked for; NULL: none */
     unsigned sentinel;            /* the dialer's next_sentinel at that time */
+    unsigned n_refusals;          /* by Sentinels, since one named the primary */
     unsigned due_steps;           /* bits of enum greeting_step */
     unsigned n_replicas;          /* found behind this address so far */
     uint64_t next_check_ms;
