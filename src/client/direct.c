@@ -232,6 +232,17 @@ static int use_announced_servers(struct fl_cluster *cluster, struct fl_fast_conf
     return r == FL_OK ? use_config(cluster, &config) : r;
 }
 
+static void warn_of_servers(struct fl_direct *direct, const char *variable, const char *own,
+                            const char *announced)
+{
+    if (!direct->has_warned_of_servers)
+        fprintf(stderr,
+                "libfencelock: the gateways use %s but %s is %s: two clients can hold one lock, "
+                "unless these are the same servers (then write THEIR_NAME=HOST:PORT)\n",
+                announced, variable, own);
+    direct->has_warned_of_servers = true;
+}
+
 static int use_own_servers(struct fl_cluster *cluster, const struct fl_fast_config *announced)
 {
     struct fl_direct *direct = &cluster->direct;
@@ -241,14 +252,11 @@ static int use_own_servers(struct fl_cluster *cluster, const struct fl_fast_conf
         direct->check = (struct fl_direct_check){0};
     else if (fl_direct__check(&config, announced, &direct->check) == FL_E_NOMEM)
         return FL_E_NOMEM;
-    if (direct->check.is_unrelated && !direct->has_warned_of_servers) {
-        direct->has_warned_of_servers = true;
-        fprintf(
-            stderr,
-            "libfencelock: the gateways use Redis %s but FENCELOCK_REDIS is %s: two clients can "
-            "hold one lock, unless these are the same servers (then write THEIR_NAME=HOST:PORT)\n",
-            announced->servers, config.servers);
-    }
+    if (direct->check.is_unrelated)
+        warn_of_servers(direct, "FENCELOCK_REDIS", config.servers, announced->servers);
+    else if (direct->check.has_other_sentinels)
+        warn_of_servers(direct, "FENCELOCK_REDIS_SENTINELS", config.sentinels,
+                        announced->sentinels);
     config.needs_cluster = direct->check.has_other_shards;
     return use_config(cluster, &config);
 }
@@ -259,13 +267,17 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     char *servers = answer->layout != NULL
                         ? join(answer->layout->servers, answer->layout->n_servers)
                         : join(answer->redis, answer->n_redis);
+    char *nodes = answer->layout != NULL
+                      ? join(answer->layout->cluster_nodes, answer->layout->n_cluster_nodes)
+                      : join(NULL, 0);
     char *sentinels = join(answer->sentinels, answer->n_sentinels);
     char *strict_prefixes = join(answer->strict_prefixes, answer->n_strict_prefixes);
-    int r = servers != NULL && sentinels != NULL && strict_prefixes != NULL
+    int r = servers != NULL && nodes != NULL && sentinels != NULL && strict_prefixes != NULL
                 ? use_layout(answer->layout, &config)
                 : FL_E_NOMEM;
 
     config.servers = servers;
+    config.cluster_nodes = nodes;
     config.sentinels = answer->n_sentinels > 0 ? sentinels : NULL;
     if (r != FL_E_NOMEM && cluster->client->redis.config.servers != NULL)
         r = use_own_servers(cluster, &config);
@@ -274,6 +286,7 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     if (r == 0)
         r = fl_fast_set_strict_prefixes(cluster->direct.fast, strict_prefixes);
     free(servers);
+    free(nodes);
     free(sentinels);
     free(strict_prefixes);
     return r;

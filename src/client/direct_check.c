@@ -40,20 +40,38 @@ static void compare_shards(const struct fl_fast_shards *a, const struct fl_fast_
     check->is_unrelated = n_names + n_renamed == 0;
 }
 
-int fl_direct__check(const struct fl_fast_config *own, const struct fl_fast_config *announced,
-                     struct fl_direct_check *ret_check)
+static int compare_lists(const char *own, bool has_own_names, const char *announced,
+                         bool has_announced_names, struct fl_direct_check *check)
 {
     struct fl_fast_shards ours = {0}, theirs = {0};
     char why[FL_FAST_WHY_BYTES];
-    int r = fl_fast_shards_parse(own->servers, own->sentinels != NULL, &ours, why);
+    int r = fl_fast_shards_parse(own, has_own_names, &ours, why);
 
     if (r == FL_OK)
-        r = fl_fast_shards_parse(announced->servers, announced->sentinels != NULL, &theirs, why);
-    if (r == FL_OK) {
-        ret_check->unequal_setting = unequal_setting(own, announced);
-        compare_shards(&ours, &theirs, ret_check);
-    }
+        r = fl_fast_shards_parse(announced, has_announced_names, &theirs, why);
+    if (r == FL_OK)
+        compare_shards(&ours, &theirs, check);
     fl_fast_shards_deinit(&ours);
     fl_fast_shards_deinit(&theirs);
+    return r;
+}
+
+int fl_direct__check(const struct fl_fast_config *own, const struct fl_fast_config *announced,
+                     struct fl_direct_check *ret_check)
+{
+    struct fl_direct_check servers = {0}, sentinels = {0}, nodes = {.is_unrelated = true};
+    int r = compare_lists(own->servers, own->sentinels != NULL, announced->servers,
+                          announced->sentinels != NULL, &servers);
+
+    if (r == FL_OK && own->sentinels != NULL && announced->sentinels != NULL)
+        r = compare_lists(own->sentinels, false, announced->sentinels, false, &sentinels);
+    if (r == FL_OK && own->sentinels == NULL && fl_str_from(announced->cluster_nodes).len != 0)
+        r = compare_lists(own->servers, false, announced->cluster_nodes, false, &nodes);
+    if (r == FL_OK)
+        *ret_check =
+            (struct fl_direct_check){.unequal_setting = unequal_setting(own, announced),
+                                     .has_other_shards = servers.has_other_shards,
+                                     .is_unrelated = servers.is_unrelated && nodes.is_unrelated,
+                                     .has_other_sentinels = sentinels.is_unrelated};
     return r;
 }

@@ -8,6 +8,7 @@ struct fl_direct_check {
     const char *unequal_setting; /* that changes all keys; NULL: none */
     bool has_other_shards;       /* as independent primaries, they would get other locks */
     bool is_unrelated;           /* no name or address is in both lists */
+    bool has_other_sentinels; /* the same for the Sentinels: many call their primary "mymaster" */
 };
 
 /* FL_E_INVALID, FL_E_NOMEM: `ret_check` is unchanged. */

@@ -16,6 +16,7 @@
 static const size_t text_offsets[] = {
     AT(servers),
     AT(sentinels),
+    AT(cluster_nodes),
     AT(login.user),
     AT(login.password),
     AT(login.password_file),

@@ -16,6 +16,8 @@ struct fl_fast_login {
 struct fl_fast_config {
     const char *servers;   /* HOST:PORT,...; see fast/shards.h */
     const char *sentinels; /* HOST:PORT,...; `servers` are then names of primaries */
+    /* From a gateway: primaries of the Redis Cluster, which may outlive all of `servers`. */
+    const char *cluster_nodes;
     struct fl_fast_login login, sentinel_login;
     const char *database; /* a number */
     const char *prefix;   /* of all keys and channels */
@@ -35,7 +37,7 @@ int fl_fast_config_read(const struct fl_fast_config *typed, struct fl_fast_confi
 int fl_fast_config_copy(const struct fl_fast_config *config, struct fl_fast_config *ret_copy);
 /* Only for the results of these two functions, also after an error. */
 void fl_fast_config_deinit(struct fl_fast_config *config);
-/* Ignores the logins. */
+/* Ignores the logins and `cluster_nodes`. */
 bool fl_fast_config_equal(const struct fl_fast_config *a, const struct fl_fast_config *b);
 /* NULL: the prefix is valid. */
 const char *fl_fast_prefix_fault(const char *prefix);

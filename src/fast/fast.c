@@ -8,6 +8,9 @@
 #include "base/alloc.h"
 #include "fast/internal.h"
 
+/* Of `cluster_nodes`. Each costs a new client a connection, and one may have failed just now. */
+#define SPARE_NODES 2
+
 /* ---- Life ---- */
 
 static void stop_lookups(struct fl_fast *fast)
@@ -99,17 +102,29 @@ void fl_fast__leave_cluster(struct fl_fast *fast)
         (void)fl_fast__take_shards(fast, &shards);
 }
 
+static bool is_configured(const struct fl_fast *fast, const struct fl_fast_config *config)
+{
+    const struct fl_fast_config *old = &fast->dialer.config;
+
+    /* Once the cluster is found, its nodes tell of each other. */
+    return fast->listed.n != 0 && fl_fast_config_equal(config, old) &&
+           (fast->shards.is_cluster ||
+            fl_str_equal(fl_str_from(config->cluster_nodes), fl_str_from(old->cluster_nodes)));
+}
+
 int fl_fast_configure(struct fl_fast *fast, const struct fl_fast_config *config, char *why)
 {
     struct fl_fast_shards listed = {0}, shards;
     struct fl_dialer dialer;
     int r;
 
-    if (fast->listed.n != 0 && fl_fast_config_equal(config, &fast->dialer.config))
+    if (is_configured(fast, config))
         return FL_OK;
     r = fl_dialer_init(&dialer, fast->loop, config, why);
     if (r == FL_OK)
         r = parse_servers(config, &listed, why);
+    if (r == FL_OK)
+        r = fl_fast_shards_extend(&listed, config->cluster_nodes, SPARE_NODES, why);
     if (r == FL_OK)
         r = parse_servers(config, &shards, why);
     if (r == FL_OK)

@@ -113,6 +113,30 @@ int fl_fast_shards_parse(const char *text, bool by_sentinels, struct fl_fast_sha
     return r;
 }
 
+static bool has_server(const struct fl_fast_shards *shards, struct fl_str address)
+{
+    for (size_t i = 0; i < shards->n; i++) {
+        if (fl_str_equal(fl_str_from(shards->all[i].name), address) ||
+            fl_str_equal(fl_str_from(shards->all[i].address), address))
+            return true;
+    }
+    return false;
+}
+
+int fl_fast_shards_extend(struct fl_fast_shards *shards, const char *addresses, size_t n, char *why)
+{
+    int r = FL_OK;
+
+    for (; r == FL_OK && n > 0 && addresses != NULL && *addresses != '\0'; n--) {
+        struct fl_str item = {addresses, strcspn(addresses, ",")};
+
+        if (shards->n < FL_FAST_SHARDS_MAX && !has_server(shards, item))
+            r = add(shards, item, false, why);
+        addresses += item.len + (addresses[item.len] != '\0');
+    }
+    return r;
+}
+
 unsigned fl_fast_shards_next(const struct fl_fast_shards *shards, unsigned bucket)
 {
     bool is_seen[FL_FAST_NODES_MAX] = {false};

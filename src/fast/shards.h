@@ -40,6 +40,10 @@ struct fl_fast_shards {
  * names. FL_E_INVALID: see `why` (256 bytes). FL_E_NOMEM. */
 int fl_fast_shards_parse(const char *text, bool by_sentinels, struct fl_fast_shards *ret_shards,
                          char *why);
+/* Adds those of the first `n` of `addresses` ("HOST:PORT,"; may be NULL) that a parsed list lacks,
+ * while it has room. Errors as above; then call fl_fast_shards_deinit(). */
+int fl_fast_shards_extend(struct fl_fast_shards *shards, const char *addresses, size_t n,
+                          char *why);
 void fl_fast_shards_deinit(struct fl_fast_shards *shards);
 unsigned fl_fast_bucket_of(const struct fl_fast_shards *shards, struct fl_str name);
 /* The lowest bucket after `bucket` that is the first of its shard; n_buckets: there is none. */

@@ -43,9 +43,23 @@ static bool needs_layout(const struct fl_fast *fast)
            has_unchecked_server(fast);
 }
 
-static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fast_config *config,
+static char **ready_servers(const struct fl_fast *fast, struct fl_arena *arena, size_t *ret_n)
+{
+    char **names = fl_arena_alloc(arena, FL_FAST_SHARDS_MAX * sizeof *names);
+    struct fl_fast_server server;
+
+    *ret_n = 0;
+    for (size_t i = 0; *ret_n < FL_FAST_SHARDS_MAX && fl_fast_server(fast, i, &server); i++) {
+        if (server.is_ready)
+            names[(*ret_n)++] = fl_arena_text(arena, fl_str_from(server.name));
+    }
+    return names;
+}
+
+static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fast *fast,
                                                              struct fl_arena *arena)
 {
+    const struct fl_fast_config *config = fl_fast_config_of(fast);
     FL_WIRE_NEW(arena, layout, GetFastTierResponse__Layout, GET_FAST_TIER_RESPONSE__LAYOUT);
 
     layout->servers = split_list(arena, config->servers, &layout->n_servers);
@@ -53,6 +67,8 @@ static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fas
     layout->key_prefix = fl_arena_text(arena, fl_str_from(config->prefix));
     layout->allow_eviction = config->allows_eviction;
     layout->sentinel_login = config->sentinels != NULL && config->sentinel_login.password != NULL;
+    if (fl_fast_is_cluster(fast))
+        layout->cluster_nodes = ready_servers(fast, arena, &layout->n_cluster_nodes);
     return layout;
 }
 
@@ -62,7 +78,7 @@ void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *are
     const struct fl_fast_config *config = fl_fast_config_of(link->fast);
 
     if (needs_layout(link->fast))
-        response->layout = layout_of(config, arena);
+        response->layout = layout_of(link->fast, arena);
     else
         response->redis = split_list(arena, config->servers, &response->n_redis);
     response->sentinels = split_list(arena, config->sentinels, &response->n_sentinels);

@@ -7,7 +7,8 @@ import threading
 import unittest
 
 from deployments import RedisCluster, replicate
-from rig import ROOT, Actor, Redis, wait_for
+from redis_settings import run
+from rig import ROOT, Actor, Proxy, Redis, wait_for
 
 from bed import Bed
 from fast_tier import FAST
@@ -103,6 +104,16 @@ class Slots(Case):
         for i in range(6):  # the first name chooses the first server
             self.actor(f"a={dead.address},b={self.cluster.address}").acquire(f"dead/{i}", LONG_MS)
 
+    def test_clients_learn_the_nodes_that_the_gateway_has_found(self):
+        seed = self.enterContext(Proxy(self.cluster.address))
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", seed.address]))
+        wait_for(lambda: len(bed.lock(1).GetFastTier().layout.cluster_nodes) == 3, "the primaries")
+        seed.is_closed = True
+        self.actor("", endpoints=bed.endpoints()).acquire("learnt", LONG_MS)
+        self.assertEqual(self.actor().refusal("learnt")[1], "HELD")
+        done = run(self.cluster.primaries[2].address, bed.endpoints(), "--timeout=60")
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+
     def test_a_database_is_refused(self):
         _, reason, message = self.actor(f"redis://{self.cluster.address}/2").refusal("L", LONG_MS)
         self.assertEqual(reason, "REDIS_UNFIT")
@@ -183,6 +194,7 @@ class Changes(Case):
         self.assertGreater(int(waiter.hear("L", "granted")[0]), token)
         wait_for(lambda: bed.tool("describe", "L", "--tier", "fast", check=False).returncode == 0, "the gateway")
         self.assertEqual(listed(bed, ""), ["L"])
+        self.actor("", endpoints=bed.endpoints()).acquire("newcomer", LONG_MS)
         self.assert_no_loss(holder)
 
     def test_locks_survive_a_killed_primary(self):

@@ -7,6 +7,7 @@ import socket
 import subprocess
 import tempfile
 import unittest
+import unittest.mock
 import urllib.request
 
 import grpc
@@ -100,6 +101,26 @@ class Settings(Case):
             done = run(servers, endpoints, "--timeout=60")
             self.assertEqual((done.returncode, "two clients" in done.stderr), (0, warns), done.stderr)
         self.assertIn("redis_prefix", run(f"redis://{address}?prefix=a:", endpoints, "--timeout=60").stderr)
+
+    def test_other_sentinels_with_the_same_primary_name_get_a_warning(self):
+        theirs, other = (self.enterContext(Sentinel(self.redis())).address for _ in "ab")
+        endpoints, proxy = self.bed("shard", sentinels=theirs).endpoints(), self.enterContext(Proxy(theirs)).address
+        for sentinels, warns in ((other, True), (f"{proxy},{theirs}", False), (f"{theirs}={proxy}", False)):
+            with unittest.mock.patch.dict(os.environ, FENCELOCK_REDIS_SENTINELS=sentinels):
+                done = run("shard", endpoints, "--timeout=60")
+            self.assertEqual((done.returncode, "two clients" in done.stderr), (0, warns), done.stderr)
+
+    def test_one_sentinel_that_accepts_the_login_is_enough(self):
+        redis = self.redis()
+        sentinels = {password: self.enterContext(Sentinel(redis)) for password in ("old", "new")}
+        addresses = ",".join(sentinel.address for sentinel in sentinels.values())
+        for password, sentinel in sentinels.items():
+            sentinel("ACL", "SETUSER", "default", ">" + password)
+        for password in sentinels:
+            self.actor("shard", sentinels=addresses, sentinel_password=password).acquire(password, LONG_MS)
+        sentinels["new"].kill()
+        actor = self.actor("shard", sentinels=addresses, sentinel_password="new")
+        self.assertEqual(actor.refusal("L", LONG_MS)[1], "REDIS_DENIED")
 
     def test_own_servers_need_no_list_of_strict_prefixes(self):
         redis = self.redis()
