@@ -106,7 +106,7 @@ static uint64_t response_due_ms(const struct fl_tier_shard *shard)
     if (fl_list_is_empty(&shard->sent))
         return UINT64_MAX;
     oldest = hold_of(fl_list_first(&shard->sent));
-    timeout_ms = oldest->ttl_ms / RESPONSE_TIMEOUT_PART;
+    timeout_ms = usable_ttl_ms(oldest) / RESPONSE_TIMEOUT_PART;
     for (unsigned i = shard->conns[FL_FAST_CONN_COMMANDS].failures; i > 0; i--)
         timeout_ms = min_u64(timeout_ms * 2, RESPONSE_TIMEOUT_MS_MAX);
     return oldest->sent_ms + min_u64(timeout_ms, RESPONSE_TIMEOUT_MS_MAX);

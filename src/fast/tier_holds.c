@@ -67,10 +67,22 @@ static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
     }
 }
 
+/* The lease has ended, but the owner's client may still rely on the key. */
+static bool is_still_promised(const struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    return hold->is_quiet && hold->until_ms != 0 && now_ms >= hold->until_ms &&
+           now_ms < hold->until_ms + hold->least_ms;
+}
+
 void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     bool is_text = hold->needs_text;
 
+    if (is_still_promised(hold, now_ms) && !tier->is_closing) {
+        move_to(&state_of(tier, hold)->idle, hold, FL_FAST_IDLE);
+        fl_tier__schedule_command(tier, hold, hold->until_ms + hold->least_ms);
+        return;
+    }
     hold->last_command = command_for(hold);
     hold->sent_ms = now_ms;
     hold->batch_len = 0;

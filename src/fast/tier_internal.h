@@ -18,6 +18,12 @@ struct fl_fast_queue {
     char name[];
 };
 
+/* The owner promises least_ms to its own client at any time, so it cannot use that part itself. */
+static inline uint32_t usable_ttl_ms(const struct fl_fast_hold *hold)
+{
+    return hold->ttl_ms - hold->least_ms;
+}
+
 static inline struct fl_fast_hold *hold_of(struct fl_list *link)
 {
     return FL_CONTAINER_OF(link, struct fl_fast_hold, place_link);

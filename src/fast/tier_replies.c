@@ -2,7 +2,7 @@
 #include "base/lease.h"
 #include "fast/tier_internal.h"
 
-/* The default for fl_fast_hold.least_ms, as a part of the ttl. */
+/* A grant needs at least this part of its lease. */
 #define LEAST_LEASE_PART 10
 /* Delay after a temporary error of a server. */
 #define RETRY_MS_MIN   50
@@ -11,11 +11,16 @@
 
 static const struct fl_fast_why success = {.text = ""};
 
+static uint64_t lease_end_ms(const struct fl_fast_hold *hold)
+{
+    return hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms) - hold->least_ms;
+}
+
 static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t token,
                     uint64_t now_ms)
 {
-    uint64_t until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
-    uint32_t least_ms = hold->least_ms != 0 ? hold->least_ms : hold->ttl_ms / LEAST_LEASE_PART;
+    uint64_t until_ms = lease_end_ms(hold);
+    uint32_t least_ms = usable_ttl_ms(hold) / LEAST_LEASE_PART;
 
     if (until_ms < now_ms + least_ms) {
         tier->counts.late_grants++;
@@ -29,7 +34,7 @@ static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t to
     hold->token = token;
     hold->until_ms = until_ms;
     tier->counts.grants++;
-    fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
+    fl_tier__schedule_command(tier, hold, hold->sent_ms + usable_ttl_ms(hold) / 3);
     hold->handler->on_acquired(hold, &success);
 }
 
@@ -105,8 +110,8 @@ static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
                     const struct fl_fast_reply *reply, uint64_t now_ms)
 {
     if (reply->type == FL_FAST_REPLY_OURS) {
-        hold->until_ms = hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
-        fl_tier__schedule_command(tier, hold, hold->sent_ms + hold->ttl_ms / 3);
+        hold->until_ms = lease_end_ms(hold);
+        fl_tier__schedule_command(tier, hold, hold->sent_ms + usable_ttl_ms(hold) / 3);
         return;
     }
     suspect_loss(tier, hold, reply, now_ms);

@@ -4,8 +4,8 @@
  *   K1  A lock belongs to a session of the cluster: the gateway asks the leader once for the
  *       session, and the leader reports its end. Then all locks of the session here are released.
  *   K2  A Redis key lives longer than the client relies on its lock, even if this gateway dies:
- *       each renewal sets one and a half session TTLs, and a key with less than one TTL left is no
- *       grant.
+ *       each renewal sets two session TTLs. Each heartbeat promises the client one TTL, so a lock
+ *       whose key has less left is reported as lost, and its key stays for that time.
  *   K3  The gateway that acquired a lock keeps it. When the session is resumed at another gateway,
  *       the lock is released here, and the client does not see it there.
  *   K4  The client is notified of a lost lock: when the key is gone or has another owner, when

@@ -22,7 +22,7 @@ bool fl_fast_link__has_other_owner(const struct fast_session *session, struct fl
 /* K2. */
 static uint32_t key_ttl_ms(const struct fast_session *session)
 {
-    return session->ttl_ms + session->ttl_ms / 2;
+    return 2 * session->ttl_ms;
 }
 
 void fl_claim__begin(struct claim *claim)

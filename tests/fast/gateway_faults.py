@@ -105,7 +105,7 @@ class Faults(unittest.TestCase):
         wait_for(lambda: not self.is_there("M"), "what was asked for to be over")
 
     def test_after_a_long_partition_new_locks_are_renewed(self):
-        holder = self.stream(ttl_ms=1000)
+        holder = self.stream(ttl_ms=1500)
         token = self.hold(holder)
         self.ways[1].is_closed = True
         self.ways[1].cut()

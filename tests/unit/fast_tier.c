@@ -265,9 +265,29 @@ TEST_WITH(an_owner_can_set_the_minimum_remaining_lease, struct sim *sim)
     sim->now += 1001;
     ours(sim, 7);
     expect(sim, "connect ask\nacquire L#1\nacquire L#1\n");
-    sim->now += 1000;
+    sim->now += 400;
     ours(sim, 7);
     expect(sim, "#1 granted 7\n");
+}
+
+TEST_WITH(a_key_stays_for_the_minimum_lease_after_the_loss_is_reported, struct sim *sim)
+{
+    acquire(sim, "L", 0)->least_ms = 4000;
+    up(sim, FL_FAST_CONN_COMMANDS);
+    ours(sim, 7);
+    until(sim, 3000);
+    ours(sim, 0);
+    expect(sim, "connect ask\nacquire L#1\n#1 granted 7\nrenew L#1\n");
+    until(sim, 3000 + BELIEF - 4001);
+    expect(sim, "renew L#1\ndrop ask: request timeout\nconnect ask\n");
+    until(sim, 3000 + BELIEF - 4000);
+    expect(sim, "#1 lost: lease\n");
+    up(sim, FL_FAST_CONN_COMMANDS);
+    until(sim, 3000 + BELIEF - 1);
+    expect(sim, "");
+    until(sim, 3000 + BELIEF);
+    ours(sim, 0);
+    expect(sim, "release L#1\n#1 done\n");
 }
 
 TEST_WITH(holds_are_renewed_every_third_of_the_ttl, struct sim *sim)

@@ -197,7 +197,7 @@ TEST_WITH(a_redis_key_outlives_the_clients_lease, struct rig *rig)
     struct fl_rpc_call *call;
 
     call = holding(rig);
-    assert_int_equal(asked->ttl_ms, 15000);
+    assert_int_equal(asked->ttl_ms, 20000);
     assert_int_equal(asked->least_ms, 10000);
     response = call_read(call, &fencelock__v1__acquire_response__descriptor);
     assert_true(response->granted && response->token == 0 && response->fast_token == 7);
