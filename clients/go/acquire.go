@@ -145,7 +145,8 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	}
 	c.wasConnected.Store(true)
 	lock.adopt(hold, wanted.Locks[0])
-	if err := ctx.Err(); err != nil && wanted.LeaseID == "" { // granted while the wait was cancelled
+	// Granted while the wait was cancelled. A release would not undo a minimum hold, so then the grant counts.
+	if err := ctx.Err(); err != nil && wanted.LeaseID == "" && wanted.MinHold == 0 {
 		_ = lock.ReleaseContext(ctx)
 		return nil, err
 	}

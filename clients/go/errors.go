@@ -59,7 +59,7 @@ const (
 	LostExpired        LostCause = "expired"         // the servers received no heartbeat for the TTL
 	LostSessionEnd     LostCause = "session_end"     // an operator ended the session
 	LostForceRelease   LostCause = "force_release"   // an operator released the lock
-	LostSessionUnknown LostCause = "session_unknown" // the lock was lost while the client was disconnected
+	LostSessionUnknown LostCause = "session_unknown" // lost while the client was disconnected, or by the fast tier
 	LostNoProgress     LostCause = "no_progress"     // no progress within MaxHold
 	LostSecondHolder   LostCause = "second_holder"   // Redis granted the fast lock to another client, too
 	LostStrictOnly     LostCause = "strict_only"     // the name is now reserved for the strict tier
@@ -75,8 +75,10 @@ func lockLost(format string, arguments ...any) *LockLost {
 
 func newLoss(name string, from fault.Loss) *LockLost {
 	loss := lockLost("%s: %s", name, from.Cause.Text)
-	if from.By != "" || from.Reason != "" {
+	if from.By != "" {
 		loss.Message += fmt.Sprintf(" (%s: %s)", from.By, from.Reason)
+	} else if from.Reason != "" {
+		loss.Message += fmt.Sprintf(" (%s)", from.Reason)
 	}
 	loss.Cause, loss.By, loss.ByReason = LostCause(from.Cause.Name), from.By, from.Reason
 	return loss

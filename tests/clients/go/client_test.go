@@ -119,6 +119,44 @@ func TestTheContextEndsTheWait(t *testing.T) {
 	acquire(t, client, "busy") // nobody is left in the queue
 }
 
+// endsAtGrant is cancelled as soon as the name has a holder.
+type endsAtGrant struct {
+	context.Context
+	observer *fencelock.Client
+	name     string
+}
+
+func (c endsAtGrant) Err() error {
+	if found, err := c.observer.Describe(c.name); err == nil && len(found.Holders) > 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestAGrantWithAMinimumHoldCountsAfterALateCancel(t *testing.T) {
+	client := connect(t, fencelock.Options{})
+	ctx := endsAtGrant{context.Background(), connect(t, fencelock.Options{}), t.Name()}
+	if _, err := client.Acquire(ctx, t.Name(), fencelock.MinHold(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestASilentEndpointIsNamed(t *testing.T) {
+	if fencelock.Native {
+		t.Skip("libfencelock has its own messages")
+	}
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	client := connect(t, fencelock.Options{Endpoints: silent.Addr().String(), TTL: time.Second, Timeout: time.Second / 2})
+	waitFor(t, "the address in the error", func() bool {
+		_, err := client.Acquire(context.Background(), t.Name())
+		return strings.Contains(err.Error(), silent.Addr().String())
+	})
+}
+
 func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	client, other := connect(t, fencelock.Options{TTL: time.Hour}), connect(t, fencelock.Options{})
 	manual := acquire(t, client, "closing/manual")

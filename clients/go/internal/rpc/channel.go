@@ -135,6 +135,8 @@ func (c *Channel) tryEndpoint(endpoint string, round int) (link *Link) {
 		c.failure = fault.New(fault.TLS, "", "%s: %v", endpoint, err)
 	case ctx.Err() == nil || addresses == nil && c.failure == nil:
 		c.failure = fault.New(fault.Unreachable, "", "%s: %v", endpoint, err)
+	case c.failure == nil: // the session has less patience than connectTimeout
+		c.failure = fault.New(fault.Unreachable, "", "%s did not answer: is this a gRPC port?", endpoint)
 	}
 	return link
 }

@@ -177,6 +177,8 @@ var causes = map[wire.Cause]fault.Cause{wire.SessionEnded: fault.SessionEnded, w
 func lossOf(m *wire.Lost, cause fault.Cause) fault.Loss {
 	if known, ok := causes[m.Cause]; ok {
 		cause = known
+	} else if m.Token == 0 && m.FastToken != 0 {
+		cause = fault.Forgotten
 	}
 	return fault.Loss{Cause: cause, By: m.By, Reason: m.Reason}
 }

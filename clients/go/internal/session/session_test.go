@@ -157,3 +157,9 @@ func TestASetThatIsLostBeforeItsGrantLeavesNoMinimumHold(t *testing.T) {
 	s.at(600, response{Lost: &wire.Lost{Name: "a", RequestID: r.Wanted.RequestID, Token: 7}}, "granted lost:session_unknown")
 	s.at(600, func() { s.Withdraw(r) }, "Cancel Release")
 }
+
+func TestTheLossOfAFastLockDoesNotBlameTheConnection(t *testing.T) {
+	if loss := lossOf(&wire.Lost{Name: "a", FastToken: 7}, fault.SessionUnknown); loss.Cause != fault.Forgotten {
+		t.Fatal(loss)
+	}
+}
