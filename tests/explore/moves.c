@@ -353,7 +353,7 @@ struct answer {
 };
 
 /* What an operator wants. */
-struct plan {
+struct goal {
     enum { SYNC, MOVE, REPLACE } type;
     unsigned cluster; /* MOVE: the new home; REPLACE: the lost cluster */
     unsigned via;     /* REPLACE: another cluster; MOVE: the ID of the table, if it is the first */
@@ -362,7 +362,7 @@ struct plan {
 
 #define DRIVER_STATES_MAX 4194304u
 static struct driver {
-    struct plan plan;
+    struct goal plan;
     uint32_t parent; /* without the last answer; 0: there is none yet */
     struct answer answer;
     struct request next;
@@ -490,7 +490,7 @@ static const struct fl_placement_ops ops = {get,        set,   seal,    list,
                                             protection, greet, wall_ms, .say = say};
 static const struct fl_str endpoints[CLUSTERS] = {{"c0:1", 4}, {"c1:1", 4}, {"c2:1", 4}};
 
-static int run_plan(struct run *run, const struct plan *plan, char why[FL_PLACEMENT_WHY_BYTES])
+static int run_plan(struct run *run, const struct goal *plan, char why[FL_PLACEMENT_WHY_BYTES])
 {
     struct fl_placement *wanted = NULL;
     char text[256];
@@ -546,7 +546,7 @@ static void replay(struct driver *driver)
 /* Returns 0 when the round is over. */
 static uint32_t add_driver(const struct driver *new_driver)
 {
-    const struct plan *plan = &new_driver->plan;
+    const struct goal *plan = &new_driver->plan;
     const struct answer *answer = &new_driver->answer;
     struct memo *memo = remember(
         new_driver->parent == 0
@@ -625,7 +625,7 @@ static struct action {
     enum action_type type;
     unsigned index; /* of a cluster, a driver or a late table */
     unsigned how;
-    struct plan plan;
+    struct goal plan;
 } actions[64];
 static unsigned n_actions;
 
@@ -685,7 +685,7 @@ static uint32_t read_tables(uint32_t driver)
     return driver;
 }
 
-static void start_driver(struct plan plan)
+static void start_driver(struct goal plan)
 {
     const struct table *table = &tables[clusters[state->clusters[0]].table];
 
@@ -748,7 +748,7 @@ static void found(unsigned home)
     struct run run = {.world = state->clusters};
     char why[FL_PLACEMENT_WHY_BYTES] = "";
 
-    if (run_plan(&run, &(struct plan){MOVE, home, 1}, why) != FL_OK)
+    if (run_plan(&run, &(struct goal){MOVE, home, 1}, why) != FL_OK)
         broken(why);
 }
 
@@ -923,7 +923,7 @@ static int replace(uint32_t world[CLUSTERS], unsigned lost, char *why)
 
     while (via == lost || clusters[world[via]].is_lost)
         via++;
-    return run_plan(&run, &(struct plan){REPLACE, lost, via, 1024 * (REPLACEMENTS + 1)}, why);
+    return run_plan(&run, &(struct goal){REPLACE, lost, via, 1024 * (REPLACEMENTS + 1)}, why);
 }
 
 /* P5: without failures, one run completes what others have left. */
@@ -945,7 +945,7 @@ const char *world_inspect(void)
         if (clusters[world[i]].is_lost)
             r = replace(world, i, why);
     if (r == FL_OK)
-        r = run_plan(&run, &(struct plan){SYNC}, why);
+        r = run_plan(&run, &(struct goal){SYNC}, why);
     if (r == FL_E_CONFLICT && strstr(why, "replace c0 ") != NULL) /* as the message says */
         r = replace(world, 0, why);
     for (unsigned i = 0; i < CLUSTERS; i++) {
