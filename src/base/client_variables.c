@@ -9,9 +9,14 @@
 
 #define PREFIX "FENCELOCK_"
 
+#ifdef __APPLE__
+#include <crt_externs.h>
+#define fl_process_environment (*_NSGetEnviron())
+#else
 /* libc's other name for `environ`, which is empty in the language packages
  * (clients/native/libc_variables.c). */
 extern char **fl_process_environment __asm__("__environ");
+#endif
 
 static const char *const variables[] = {
     "FENCELOCK_ENDPOINTS",

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,6 +15,20 @@
 
 #define st_mtim st_mtimespec
 #define st_ctim st_ctimespec
+
+static inline void *mempcpy(void *to, const void *from, size_t size)
+{
+    return (char *)memcpy(to, from, size) + size;
+}
+
+static inline void *memrchr(const void *bytes, int wanted, size_t size)
+{
+    for (const unsigned char *at = bytes; size > 0; size--) {
+        if (at[size - 1] == (unsigned char)wanted)
+            return (void *)(at + size - 1);
+    }
+    return NULL;
+}
 
 static inline char *secure_getenv(const char *name)
 {
