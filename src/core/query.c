@@ -343,7 +343,7 @@ bool fl_machine_page_claims(const struct fl_machine *m, struct fl_str name, unsi
         return false;
     place = place != NULL ? place : &none;
     /* A client brings it, perhaps from another replica: it may name anything. */
-    at = place->key <= m->claims.next_fresh ? (fl_handle)place->key : 0;
+    at = fl_slab_is_readable(&m->claims, place->key) ? (fl_handle)place->key : 0;
     if (at != 0 && fl_claim_at(m, at)->lock == handle &&
         fl_claim_rank(fl_claim_at(m, at)) == place->rank)
         at = next_claim(m, which, at);

@@ -220,3 +220,45 @@ TEST_WITH(deleted_names_free_their_memory, struct story *s)
     assert_int_equal(late.memory, early.memory);
     assert_int_equal(rig_allocated(), given_early);
 }
+
+/* Acquires or releases the long names [from, to). The token of name i is i + 1. */
+static void run_on_names(struct story *s, struct fl_command command, unsigned from, unsigned to)
+{
+    char name[501];
+
+    command.session = rig_session(0);
+    command.name = (struct fl_str){name, sizeof name - 1};
+    for (unsigned i = from; i < to; i++) {
+        snprintf(name, sizeof name, "%0500u", i);
+        if (command.type == FL_CMD_ACQUIRE)
+            command.request_id = i + 1;
+        else
+            command.token = i + 1;
+        run(s, command);
+    }
+}
+
+TEST_WITH(a_name_that_stays_does_not_keep_the_memory_of_released_ones, struct story *s)
+{
+    const struct fl_command take = {.type = FL_CMD_ACQUIRE, .mode = FL_MODE_EXCLUSIVE};
+    const unsigned n = 40000;
+    struct fl_machine_stats full, after;
+
+    run_on_names(s, take, 0, n);
+    acquire(s, 1, 1, FL_MODE_EXCLUSIVE, 0);
+    fl_machine_stats(s->rig.m, &full);
+    run_on_names(s, (struct fl_command){.type = FL_CMD_RELEASE}, 0, n - 1);
+    fl_machine_stats(s->rig.m, &after);
+    assert_int_equal(after.holds, 2);
+    assert_in_range(after.memory, 0, full.memory / 2);
+
+    /* A client's page may have ended with a claim whose memory is freed. */
+    for (uint64_t key = 0; key < UINT64_C(2) * n; key += 1000) {
+        struct fl_request_place place = {.key = key};
+        unsigned token = n;
+
+        fl_machine_page_claims(s->rig.m, FL_STR("L"), FL_HOLDERS, 64, &place, count_holder, &token);
+        assert_int_equal(token, n + 1);
+    }
+    run_on_names(s, take, n, n + n / 4); /* into the freed chunks */
+}
