@@ -164,13 +164,17 @@ class Clients(Download):
 
 class Programs(Download):
     def test_they_form_a_cluster_with_an_ordinary_node(self):
-        bed, tokens = Bed(nodes=3, certs=Certs(str(self.directory())), options=["--snapshot-every", "4"]), []
+        bed, tokens = Bed(nodes=3, certs=Certs(str(self.directory())), options=["--snapshot-every", "16"]), []
         bed.programs = {i: self.program("fencelockd", cpu) for i, cpu in enumerate(EMULATOR, 1)}
         with bed:
             for leader, cpu in enumerate(EMULATOR, 1):
                 bed.tool("transfer-leader", "--to", str(leader), "--timeout", "60s")
                 tokens.append(int(output(self.program("fencelock", cpu), "run", "L", "--timeout", "60s", "--",
                                          "printenv", "FENCELOCK_TOKEN", env=bed.environment(), cwd="/")))
+                session = Session(bed, ttl_ms=60000)
+                for k in range(32):
+                    session.acquire(f"n/{k}")
+                session.close()
                 wait_for(lambda: list(Path(bed.nodes[leader].dir).rglob("snapshot-" + "[0-9]" * 20)), "a snapshot")
                 bed.kill(leader)
                 bed.start(leader)
@@ -190,11 +194,13 @@ class Programs(Download):
                                        f'exec prlimit --data={160 << 20} {self.program("fencelockd")} "$@"')
         with bed:
             greedy, bystander = Session(bed, ttl_ms=60000), Session(bed, ttl_ms=60000)
+            bystander.acquire("stays/".ljust(500, "x"))
             while not (reasons := refusals(greedy)):
                 error_of(lambda: bystander.acquire(f"stays/{next(numbers)}"))
             self.assertEqual(reasons, {"MEMORY_FULL"})
             print(f"memory was short after {next(numbers)} locks")
             greedy.close()
+            wait_for(lambda: int(bed.statuses(1)[1]["holds"]) < 1000, "the end of its holds")
             wait_for(lambda: bed.tool("run", "L", "--", "true", check=False).returncode == 0, "a new lock")
             self.assertEqual(refusals(bystander), set())
             bystander.close()
