@@ -118,7 +118,7 @@ struct fl_fast_hold {
     uint32_t ttl_ms, wait_ms;
     uint32_t timeout_ms; /* for a response, after wait_ms */
     uint32_t errors_ms;  /* for temporary errors of Redis, after wait_ms; 0: timeout_ms */
-    uint32_t least_ms;   /* minimum remaining lease of a grant; 0: ttl / 10 */
+    uint32_t least_ms;   /* the key outlasts the lease by this time */
     const struct fl_fast_handler *handler;
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
         unsigned bucket; /* stands for its shard, in all processes */
