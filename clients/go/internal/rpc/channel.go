@@ -136,7 +136,7 @@ func (c *Channel) tryEndpoint(endpoint string, round int) (link *Link) {
 	case ctx.Err() == nil || addresses == nil && c.failure == nil:
 		c.failure = fault.New(fault.Unreachable, "", "%s: %v", endpoint, err)
 	case c.failure == nil: // the session has less patience than connectTimeout
-		c.failure = fault.New(fault.Unreachable, "", "%s did not answer: is this a gRPC port?", endpoint)
+		c.failure = fault.New(fault.Unreachable, "", "%s did not answer: the server is stalled or cut off, or this is not a gRPC port", endpoint)
 	}
 	return link
 }

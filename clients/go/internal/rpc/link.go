@@ -65,7 +65,7 @@ func (l *Link) explain(err error) error {
 	case strings.Contains(err.Error(), "remote error: tls"): // crypto/tls does not export the type
 		return fault.New(fault.TLS, "", "the server refused TLS: check the client's certificate (%v)", err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return errors.New("no HTTP/2 response: is this a gRPC port?")
+		return errors.New("no HTTP/2 response: the server is stalled or cut off, or this is not a gRPC port")
 	}
 	return err
 }
