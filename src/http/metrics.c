@@ -195,7 +195,7 @@ static void put_redis(struct fl_buf *out, const struct fl_gateway *gateway,
                        1);
     put_family(out, "fencelock_fast_refusals_total", "counter",
                "Requests that failed because of Redis.");
-    for (int cause = FL_FAST_CAUSE_NONE + 1; cause < FL_FAST_CAUSES; cause++)
+    for (enum fl_fast_cause cause = FL_FAST_CAUSE_NONE + 1; cause < FL_FAST_CAUSES; cause++)
         put_sample(out, "fencelock_fast_refusals_total",
                    LABELS("cause", fl_fast_fault_of(cause).label), (double)counts->refusals[cause]);
     put_metric(out, "fencelock_fast_overlaps_total", "counter",

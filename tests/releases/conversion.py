@@ -58,7 +58,8 @@ class Case(unittest.TestCase):
                    cwd=self.old)
 
     def restore(self, *options):
-        return run(TOOL, "restore", "backup.flb", "--old-ttl=0", *stored.as_first_node(self.bed), *options, cwd=self.old)
+        return run(TOOL, "restore", "backup.flb", "--old-ttl=0", *stored.as_first_node(self.bed), *options,
+                   cwd=self.old)
 
     def files(self):
         return {path: (path.stat().st_size, read(path)) for path in self.old.rglob("*") if path.is_file()}

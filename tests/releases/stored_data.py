@@ -84,7 +84,8 @@ class StoredData(unittest.TestCase):
                 stub = bed.lock(bed.leader())
                 names = [f"snapshot/{name}" for name in ("exclusive", "shared", "counted", "delayed")]
                 delayed = {"limit": 0, "is_delayed": True, "holders": [], "waiters": []}
-                self.assertEqual(stored.observe(stub, names), {"locks": dict.fromkeys(names, delayed), "sessions": {}})
+                locks = {**dict.fromkeys(names, delayed), "snapshot/counted": {**delayed, "limit": 2}}
+                self.assertEqual(stored.observe(stub, names), {"locks": locks, "sessions": {}})
                 self.assertGreater(stored.next_token(stub, "snapshot/next"), max(facts["token"], 2**40))
                 self.assertEqual(error_of(lambda: stored.next_token(stub, "forbidden"))[0].name, "UNAUTHENTICATED")
 
