@@ -9,7 +9,8 @@ explore = executable('explore', 'arena.c', 'explore.c', 'world.c',
     include_directories: [src_inc, include_directories('../model')],
     link_args: arena_args,
     dependencies: [placement_dep, bugs_dep])
-test('explore', explore, suite: 'sim', protocol: 'exitcode', timeout: 300, priority: 10)
+test('explore', explore, args: ['100000'], suite: 'sim', protocol: 'exitcode', timeout: 300, priority: 10)
+test('explore_long', explore, suite: ['sim', 'long'], protocol: 'exitcode', timeout: 300, priority: 30)
 test('explore_bugs', explore, args: ['--bugs'], suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300, priority: 10)
 
 # The same search for names that move between clusters, within the bounds that moves.c explains. Arguments, STATES (more than there are), suites, seconds.
