@@ -12,9 +12,9 @@ java_tests = custom_target('java-tests',
         '-cp', java_jars, '@INPUT@'])
 java_classes = java_tests.full_path() + ':' + java_jars
 java = ['java', '-XX:TieredStopAtLevel=1', '-cp', java_classes]
-# Pause.java needs its loop compiled at once. With -Xbatch, compiling anything else would stall commands.
-java_interpreter = ['java', '-Xbatch', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints', '-XX:CompileCommand=quiet',
-    '-XX:CompileCommand=compileonly,Pause::spin', '-cp', java_classes, 'Interpreter']
+# Pause.java needs its loop compiled at once.
+java_interpreter = ['java', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints', '-XX:CompileCommand=quiet',
+    '-XX:CompileCommand=BackgroundCompilation,Pause::spin,false', '-cp', java_classes, 'Interpreter']
 foreach name, command : {
     'client_java': [java, 'org.junit.runner.JUnitCore', 'ClientTest', 'LanguageTest', 'SpringTest'],
     'layouts_java': ['/usr/bin/python3', layouts_py, java, 'Layouts'],
