@@ -8,7 +8,7 @@ foreach name : ['crash_states', 'crash_damage', 'crash_calls']
         link_with: crash_support,
         dependencies: [raft_dep])}
 endforeach
-test('crash_states', crash_tests['crash_states'], args: ['1', '10'], suite: 'crash', protocol: 'exitcode', timeout: 300)
+test('crash_states', crash_tests['crash_states'], args: ['1', '4'], suite: 'crash', protocol: 'exitcode', timeout: 300)
 test('crash_states_long', crash_tests['crash_states'], suite: ['crash', 'long'], protocol: 'exitcode', timeout: 300)
 test('crash_damage', crash_tests['crash_damage'], suite: 'crash', protocol: 'exitcode', timeout: 300)
 test('crash_calls', crash_tests['crash_calls'], suite: 'crash', protocol: 'exitcode', timeout: 300)

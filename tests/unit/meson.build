@@ -66,7 +66,8 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
                 include_directories: [src_inc, include_directories('../../bench')],
                 c_args: unit_args,
                 dependencies: group[2] + [cmocka])}
-            test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode', timeout: 120)
+            test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode', timeout: 120,
+                priority: noun == 'client_threads' ? 35 : 0)
         endforeach
     endforeach
 endforeach

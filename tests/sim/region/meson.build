@@ -32,8 +32,8 @@ museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c'
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 
 # Fixed seeds: a failure is always the fault of the change. `make test-all`, `make sim` and `make soak` take fresh ones.
-test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '25', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
-test('fencelock_sim_long', fencelock_sim, args: ['26', '--seeds', '35', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
+test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
+test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
