@@ -329,7 +329,7 @@ class Clients(Programs):
 
     def test_a_second_list_of_endpoints_is_not_joined_to_the_first(self):
         self.write("client.conf", f"endpoints = 127.0.0.1:1\ncredential_file = secret\nendpoints =\n {self.endpoint}\n")
-        self.assertIn("line 4 is ignored", self.call(*self.ls, "--endpoints", self.endpoint, code=77).stderr)
+        self.assertRegex(self.call(*self.ls, "--endpoints", self.endpoint, code=64).stderr, "line 4.* is set twice")
 
     def test_tool_and_library_together_name_a_misspelt_variable_once(self):
         done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTAIL=self.secret, code=77)
