@@ -147,7 +147,7 @@ static int take_entry(struct reader *reader, const struct fl_conf_entry *entry)
     /* Also for lists: a second one may belong to another cluster. */
     if (*value != NULL && reader->key_lines[setting - settings] != entry->key_line) {
         if (setting == &settings[ENDPOINTS] && strcmp(*value, text) != 0)
-            return refuse_entry(reader, entry, "is set twice: list all in one line, or remove one");
+            return refuse_entry(reader, entry, "endpoints is set twice: keep only one list");
         fl_warnings_add(reader->warnings, "%s: line %u is ignored: an earlier line sets %s",
                         FL_PATH_SHOWN(reader->path), entry->line, setting->name);
         return FL_OK;
