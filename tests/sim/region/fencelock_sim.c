@@ -1,10 +1,11 @@
 /* A whole region in one process on one seed: docs/simulator.md tells what is simulated and what is
  * asked of it.
  *
- *     fencelock-sim SEED [--seeds N | --seconds N] [--trace] [--quiet]    SEED: a number, or
- * "fresh" fencelock-sim SEED --twice [--seeds N]          each twice: the same hash fencelock-sim
- * --bugs [--seeds N]                the table of seeded bugs (kill_table.h) fencelock-sim SEED
- * --bug NAME                   one bug
+ *     fencelock-sim SEED [--seeds N | --seconds N | --hours N]   SEED: a number, or "fresh"
+ *     fencelock-sim SEED --kinds       only seeds that draw more than plain locks
+ *     fencelock-sim SEED --twice       each twice: the same hash
+ *     fencelock-sim SEED --bug NAME    one bug
+ *     fencelock-sim --bugs             the table of seeded bugs (kill_table.h)
  *
  * One line for each run; its hash is the history's. Fails when a property did not hold. */
 #include <getopt.h>
@@ -22,8 +23,9 @@
 
 struct wishes {
     uint64_t first, count;
-    time_t seconds; /* 0: `count` says how many */
-    bool is_telling, is_quiet, twice;
+    time_t seconds; /* of real time; or 0 */
+    double hours;   /* of virtual time; or 0. Without either, `count` says how many */
+    bool is_telling, is_quiet, twice, kinds_only;
     const char *ledger, *commit; /* appends a line there; or NULL */
 };
 
@@ -69,6 +71,16 @@ static void add_to_ledger(const struct wishes *wishes, const struct seed_totals 
     fclose(file);
 }
 
+static bool wants_more(const struct wishes *wishes, uint64_t done, const struct seed_totals *totals,
+                       time_t end)
+{
+    if (wishes->seconds > 0 && time(NULL) >= end)
+        return false;
+    if (wishes->hours > 0)
+        return seed_totals_hours(totals) < wishes->hours;
+    return wishes->seconds > 0 || done < wishes->count;
+}
+
 static int run_seeds(const struct wishes *wishes)
 {
     struct seed_totals totals = {0};
@@ -76,8 +88,12 @@ static int run_seeds(const struct wishes *wishes)
     time_t end = time(NULL) + wishes->seconds;
     bool is_good = true;
 
-    for (uint64_t i = 0; wishes->seconds > 0 ? time(NULL) < end : i < wishes->count; i++)
-        is_good = run_seed(wishes, wishes->first + i, &totals) && is_good;
+    for (uint64_t seed = wishes->first, done = 0; wants_more(wishes, done, &totals, end); seed++) {
+        if (wishes->kinds_only && !seed_draws_kinds(seed))
+            continue;
+        is_good = run_seed(wishes, seed, &totals) && is_good;
+        done++;
+    }
     printf("seeds from %" PRIu64 ": ", wishes->first);
     seed_totals_print(&totals, seconds_of_cpu() - begun_s);
     if (wishes->ledger != NULL)
@@ -87,10 +103,10 @@ static int run_seeds(const struct wishes *wishes)
 
 static void usage(void)
 {
-    fprintf(stderr,
-            "usage: fencelock-sim SEED [--seeds N | --seconds N] [--trace] [--quiet] [--twice]\n"
-            "                          [--ledger FILE --commit ID] [--bug NAME]\n"
-            "       fencelock-sim --bugs [--seeds N]\n");
+    fprintf(stderr, "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
+                    "                          [--kinds] [--trace] [--quiet] [--twice]\n"
+                    "                          [--ledger FILE --commit ID] [--bug NAME]\n"
+                    "       fencelock-sim --bugs [--seeds N]\n");
     exit(2);
 }
 
@@ -109,7 +125,8 @@ int main(int argc, char **argv)
         {"trace", no_argument, NULL, 't'},        {"quiet", no_argument, NULL, 'q'},
         {"twice", no_argument, NULL, '2'},        {"bugs", no_argument, NULL, 'b'},
         {"bug", required_argument, NULL, 'B'},    {"ledger", required_argument, NULL, 'l'},
-        {"commit", required_argument, NULL, 'c'}, {NULL, 0, NULL, 0}};
+        {"commit", required_argument, NULL, 'c'}, {"hours", required_argument, NULL, 'h'},
+        {"kinds", no_argument, NULL, 'k'},        {NULL, 0, NULL, 0}};
     struct wishes wishes = {.commit = "-"};
     bool bugs = false;
     int option;
@@ -121,6 +138,12 @@ int main(int argc, char **argv)
             break;
         case 's':
             wishes.seconds = strtol(optarg, NULL, 10);
+            break;
+        case 'h':
+            wishes.hours = strtod(optarg, NULL);
+            break;
+        case 'k':
+            wishes.kinds_only = true;
             break;
         case 't':
             wishes.is_telling = true;

@@ -6,12 +6,25 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "fake_system.h"
 
 static const char *const fault_names[] = {
 #define X(name, what) what,
     REGION_FAULT_TABLE(X)
 #undef X
 };
+
+bool seed_draws_kinds(uint64_t seed)
+{
+    struct region_options options;
+    struct timeline time;
+
+    timeline_init(&time, seed);
+    fake_system_begin(&time); /* draws a number first, as in region_init() */
+    region_draw(&options, &time);
+    timeline_deinit(&time);
+    return options.app.term_one_in != 0;
+}
 
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result)

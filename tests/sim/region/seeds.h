@@ -16,6 +16,8 @@ struct seed_totals {
     uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 
+/* Whether its clients ask for more than plain locks. */
+bool seed_draws_kinds(uint64_t seed);
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result);
 uint64_t seed_totals_faults(const struct seed_totals *totals);
