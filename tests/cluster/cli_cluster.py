@@ -7,7 +7,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import PATIENCE, TOOL, Cluster, start_on_terminal, wait_for
+from cluster import PATIENCE, TOOL, Cluster, shown_on_terminal, wait_for
 
 
 class ClusterTest(unittest.TestCase):
@@ -181,16 +181,8 @@ class ClusterTest(unittest.TestCase):
         name = "narrow/" + "x" * 200
         self.hold(name)
         self.assertIn(name, self.cluster.tool("ls", "narrow/", check=True).stdout)
-        process, terminal = start_on_terminal([TOOL, "ls", "narrow/"], self.cluster.env, columns=72)
-        shown = b""
-        try:
-            while data := os.read(terminal, 10000):
-                shown += data
-        except OSError:
-            pass  # it has ended
-        self.assertEqual(process.wait(PATIENCE), 0)
-        os.close(terminal)
-        lines = shown.decode().splitlines()
+        shown = shown_on_terminal([TOOL, "ls", "narrow/"], self.cluster.env, columns=72)
+        lines = shown.splitlines()
         self.assertGreaterEqual(len(lines), 2, shown)
         self.assertTrue(all(len(line) <= 72 for line in lines), lines)
         self.assertIn("\u2026", lines[1])

@@ -70,6 +70,20 @@ def start_on_terminal(command, env, columns=80):
     return process, terminal
 
 
+def shown_on_terminal(command, env, columns):
+    """All output of a command that succeeds. One read is not enough, even after its end: a terminal delivers late."""
+    process, terminal = start_on_terminal(command, env, columns)
+    shown = b""
+    try:
+        while data := os.read(terminal, 10000):
+            shown += data
+    except OSError:
+        pass  # it has ended
+    assert process.wait(PATIENCE) == 0, shown
+    os.close(terminal)
+    return shown.decode()
+
+
 def cpu_seconds(pid):
     with open(f"/proc/{pid}/stat") as stat:
         fields = stat.read().rsplit(")", 1)[1].split()

@@ -1,6 +1,5 @@
 """What the tool tells an engineer on call. tests/browser/drill.py has more outages."""
 import json
-import os
 import pathlib
 import random
 import re
@@ -15,7 +14,7 @@ import grpc
 
 from bed import Bed, Stub
 from certs import Certs
-from cluster import ROOT, TOOL, free_ports, start_on_terminal, wait_for
+from cluster import ROOT, TOOL, free_ports, shown_on_terminal, wait_for
 
 
 class Case(unittest.TestCase):
@@ -81,7 +80,7 @@ class Verdicts(Case):
                 done = self.bed.tool("status", "--check", "--json", check=False)
                 problems = json.loads(done.stdout)["verdict"]["problems"]
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
-                    return ((done.returncode, problems[0]["kind"]) == (code, kind)
+                    return ((done.returncode, [p["kind"] for p in problems[:1]]) == (code, [kind])
                             and f"\nfencelock_node_grants_locks {grants}\n" in metrics.read().decode())
             wait_for(is_shown, kind)
         expect(0, "NO_RULES", 1)
@@ -168,10 +167,8 @@ class StuckJobs(Case):
                          [("holds", "b"), ("waits", "a")])
         self.assertEqual([self.json("waits", "--max", n)["more"] for n in "12"], [True, False])
         self.assertIn("deadlocks may be missing", self.bed.tool("waits", "--max", "1").stderr)
-        process, terminal = start_on_terminal([TOOL, "waits"], self.bed.environment(), columns=40)
-        self.addCleanup(os.close, terminal)
-        process.wait()
-        shown = re.search(r"two +a +(\S+)", os.read(terminal, 4096).decode())[1]
+        screen = shown_on_terminal([TOOL, "waits"], self.bed.environment(), columns=40)
+        shown = re.search(r"two +a +(\S+)", screen)[1]
         self.bed.tool("end-session", shown, "--reason", "deadlock")
         self.assertTrue(survivor.result().granted)
         for gone in two, "nonsense", "":
