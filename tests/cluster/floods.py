@@ -138,7 +138,20 @@ class Floods(unittest.TestCase):
             pass
         return held
 
+    def use_up_descriptors(self):
+        """Unlike a flood of bytes, this reaches the limit at any speed: an idle connection has no timeout."""
+        pid = self.bed.nodes[self.leader].process.pid
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (SESSIONS + 600, limits[1]))
+        try:
+            held = self.hold(None, PREFACE + SETTINGS_OF_CLIENT, 400)
+            wait_for(self.evicted, "an eviction")
+        finally:
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        return held
+
     def floods(self):
+        yield "more connections than descriptors", self.use_up_descriptors
         for name, data in FLOODS:
             yield name, lambda data=data: self.flood(data)
         ports = {"clients": self.bed.grpc_ports, "nodes": self.bed.peer_ports, "people": self.http_ports}
@@ -195,7 +208,6 @@ class Floods(unittest.TestCase):
                     self.assertLess(max(healthz[seen:]), HEALTHZ_MAX)
                     for s in held or []:
                         s.close()
-            self.assertGreater(self.evicted(), 0)
             self.assertEqual(self.bed.statuses(self.leader)[self.leader]["term"], term)
         finally:
             over.set()
