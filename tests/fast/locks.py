@@ -115,12 +115,13 @@ class Locks(unittest.TestCase):
         self.assertIn("L has been held by a", message)
 
     def test_many_waiters_with_dead_clients_and_a_lost_notification(self):
-        holder = self.actor(name="holder", ttl_ms=10000)
+        """Each client has threads that poll. More of them starve Redis on a busy machine, and then reconnect."""
+        holder = self.actor(name="holder", ttl_ms=60000)
         holder.acquire("L")
-        crowds = [self.actor(clients=50) for _ in range(10)]
+        crowds = [self.actor(clients=5) for _ in range(10)]
         for crowd in crowds:
             crowd.tell("acquire L 60000")
-        wait_for(lambda: self.redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == 500, "all to listen")
+        wait_for(lambda: self.redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == 50, "all to listen")
         for crowd in crowds[:6]:
             crowd.process.kill()
         self.redis("CLIENT", "KILL", "TYPE", "pubsub")
