@@ -139,7 +139,7 @@ func (e *Election) lead(ctx context.Context, t *term) {
 	close(returned)
 	<-t.ended
 	if <-early && e.options.OnDeposed != nil {
-		e.options.OnDeposed(t.cause.Cause)
+		e.options.OnDeposed(t.cause.Loss().Cause)
 	}
 }
 
@@ -159,7 +159,7 @@ func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (early bool) {
 		early = true
 	}
 	if e.options.OnDeposed != nil {
-		e.options.OnDeposed(t.cause.Cause)
+		e.options.OnDeposed(t.cause.Loss().Cause)
 	}
 	_ = t.end()
 	return early

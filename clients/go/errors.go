@@ -35,6 +35,16 @@ type LockTimeout struct {
 	Holder *Holder // nil: unknown
 }
 
+var holderDetails annex[Holder, HolderDetails]
+
+// Details adds the value, slot and kind to Holder. It is nil unless Holder comes from the cluster.
+func (e *LockTimeout) Details() *HolderDetails {
+	if details, ok := holderDetails.get(e.Holder); ok {
+		return &details
+	}
+	return nil
+}
+
 // Is is for errors.Is.
 func (e *LockTimeout) Is(target error) bool { return target == context.DeadlineExceeded }
 
@@ -45,9 +55,27 @@ type Superseded struct{ Failure }
 type LockLost struct {
 	Failure
 	Work error // what the function of WithLock returned
+}
 
-	Cause        LostCause // empty: unknown, released, or the lease is only too short
-	By, ByReason string    // if an operator caused the loss: who, and why
+// Loss says how a lock was lost.
+type Loss struct {
+	Cause      LostCause // empty: unknown, released, or the lease is only too short
+	By, Reason string    // if an operator caused the loss: who, and why
+}
+
+var losses annex[LockLost, Loss]
+
+// Loss belongs to the pointer: to copy the error, use e.WithLoss(e.Loss()).
+func (e *LockLost) Loss() Loss {
+	loss, _ := losses.get(e)
+	return loss
+}
+
+// WithLoss returns a copy of the error that has this Loss.
+func (e *LockLost) WithLoss(loss Loss) *LockLost {
+	copied := *e
+	losses.put(&copied, loss)
+	return &copied
 }
 
 // LostCause says why a lock was lost.
@@ -80,8 +108,7 @@ func newLoss(name string, from fault.Loss) *LockLost {
 	} else if from.Reason != "" {
 		loss.Message += fmt.Sprintf(" (%s)", from.Reason)
 	}
-	loss.Cause, loss.By, loss.ByReason = LostCause(from.Cause.Name), from.By, from.Reason
-	return loss
+	return loss.WithLoss(Loss{LostCause(from.Cause.Name), from.By, from.Reason})
 }
 
 func (e *LockLost) Error() string {
@@ -151,10 +178,12 @@ func publicError(err error) error {
 	case fault.None:
 		return err
 	case fault.Held, fault.Timeout:
-		holder := newHolder(info.Holder)
+		details := newHolder(info.Holder)
+		holder := details.Holder
 		if holder.Token == 0 {
 			return &LockTimeout{failure, nil}
 		}
+		holderDetails.put(&holder, details)
 		return &LockTimeout{failure, &holder}
 	case fault.Lost, fault.Stale, fault.SessionGone:
 		return &LockLost{Failure: failure}

@@ -64,9 +64,9 @@ func (l *Lock) loss() *LockLost {
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	defer func() {
 		if loss, failure := l.release(); loss != nil {
-			withWork := *loss
+			withWork := loss.WithLoss(loss.Loss())
 			withWork.Work = err
-			err = &withWork
+			err = withWork
 		} else if err == nil {
 			err = failure
 		} else if failure != nil {
@@ -139,7 +139,7 @@ func (l *Lock) Release() error {
 		return nilArgument("lock")
 	}
 	loss, failure := l.release()
-	if loss != nil && loss.Cause != LostClientClosed {
+	if loss != nil && loss.Loss().Cause != LostClientClosed {
 		return loss
 	}
 	return failure

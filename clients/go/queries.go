@@ -14,10 +14,6 @@ type Holder struct {
 	HeldFor   time.Duration
 	LeaseLeft time.Duration // until a lease or block ends, or the session without a heartbeat; 0: unknown
 	Mode      string        // "exclusive", "shared" or "counted"
-	Value     string
-	Slot      int    // see Lock.Slot
-	Kind      string // "session" or "lease"; of a blocker: "min_hold", "lock_delay" or "reserved"
-	WaitsFor  string // "reserved": the name that its set waits for
 }
 
 // Waiter waits for a lock.
@@ -34,7 +30,6 @@ type Description struct {
 	WaiterCount   int
 	Limit         int           // permits of a counted lock
 	LockDelayLeft time.Duration // nobody can acquire the name before
-	Blockers      []Holder      // the oldest 100 that exclude others without holding the lock
 }
 
 // NameInfo is a name in use.
@@ -45,31 +40,6 @@ type NameInfo struct {
 	Client           string // of the oldest holder, else of the oldest blocker
 	Token            uint64
 	HeldFor          time.Duration
-	Value, Kind      string // as in Holder
-}
-
-func newHolder(h wire.Holder) Holder {
-	holder := Holder{Client: h.Client, Token: wire.Token(h.Token, h.FastToken), HeldFor: h.HeldFor, LeaseLeft: h.LeaseLeft,
-		Mode: h.Mode.String(), Value: h.Value, Slot: slotOf(h.Slot), Kind: "session"}
-	if h.IsLease {
-		holder.Kind = "lease"
-	}
-	return holder
-}
-
-var blockKinds = map[wire.BlockKind]string{wire.MinHold: "min_hold", wire.LockDelay: "lock_delay", wire.Reserved: "reserved"}
-
-func newBlocker(b wire.Block) Holder {
-	return Holder{Client: b.Client, Token: b.Token, LeaseLeft: b.Left, Mode: b.Mode.String(), Slot: slotOf(b.Slot),
-		Kind: blockKinds[b.Kind], WaitsFor: b.WaitsFor}
-}
-
-func newNameInfo(i wire.ListItem) NameInfo {
-	h := newHolder(wire.Holder{Client: i.Client, Token: i.Token, FastToken: i.FastToken, Mode: i.Mode, IsLease: i.LeaseLeft != 0})
-	if i.Holders == 0 && i.Block != nil {
-		h = newBlocker(*i.Block)
-	}
-	return NameInfo{i.Name, h.Mode, int(i.Holders), int(i.Waiters), h.Client, h.Token, i.HeldFor, i.Value, h.Kind}
 }
 
 // Describe returns the holders and waiters of a name.
@@ -93,24 +63,11 @@ func (c *Client) DescribeFastContext(ctx context.Context, name string) (*Descrip
 }
 
 func (c *Client) describe(ctx context.Context, name string, tier wire.Tier) (*Description, error) {
-	if err := c.check(ctx); err != nil {
+	found, err := c.inspect(ctx, name, tier)
+	if err != nil {
 		return nil, err
 	}
-	found, err := c.backend.Describe(ctx, wire.DescribeRequest{Name: name, Tier: tier})
-	if err != nil {
-		return nil, publicError(err)
-	}
-	d := &Description{WaiterCount: int(found.WaiterCount), Limit: int(found.Limit), LockDelayLeft: found.LockDelayLeft}
-	for _, h := range found.Holders {
-		d.Holders = append(d.Holders, newHolder(h))
-	}
-	for _, w := range found.Waiters {
-		d.Waiters = append(d.Waiters, Waiter{w.Client, w.WaitingFor, w.Mode.String()})
-	}
-	for _, b := range found.Blocks {
-		d.Blockers = append(d.Blockers, newBlocker(b))
-	}
-	return d, nil
+	return &found.Description, nil
 }
 
 // Names returns all names in use that begin with prefix.
@@ -134,14 +91,11 @@ func (c *Client) FastNamesContext(ctx context.Context, prefix string) ([]NameInf
 }
 
 func (c *Client) names(ctx context.Context, prefix string, tier wire.Tier) (names []NameInfo, _ error) {
-	if err := c.check(ctx); err != nil {
-		return nil, err
+	found, err := c.inspectNames(ctx, prefix, tier)
+	for _, details := range found {
+		names = append(names, details.NameInfo)
 	}
-	items, err := c.backend.List(ctx, wire.ListRequest{Prefix: prefix, Tier: tier})
-	for _, i := range items {
-		names = append(names, newNameInfo(i))
-	}
-	return names, publicError(err)
+	return names, err
 }
 
 // Hold is a current or past hold of a name.

@@ -121,12 +121,12 @@ export interface Holder {
   /** Until the session expires without a heartbeat, or the lease or delay ends. 0: unknown. */
   leaseLeft: number;
   mode: Mode;
-  value: string;
+  value?: string;
   /** Of a counted lock. */
   slot?: number;
-  kind: HoldKind;
+  kind?: HoldKind;
   /** "reserved": the name for which its set waits. */
-  waitsFor: string;
+  waitsFor?: string;
 }
 
 export interface Waiter {
@@ -145,7 +145,7 @@ export interface Description {
   /** Nobody can acquire the name before. */
   lockDelayLeft: number;
   /** They exclude others without holding the lock. */
-  blockers: Holder[];
+  blockers?: Holder[];
 }
 
 export interface NameInfo {
@@ -157,8 +157,8 @@ export interface NameInfo {
   client: string;
   token: number;
   heldFor: number;
-  value: string;
-  kind: HoldKind;
+  value?: string;
+  kind?: HoldKind;
 }
 
 /** Why a lock was lost. fencelock.h explains the causes. */

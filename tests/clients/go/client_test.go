@@ -171,7 +171,7 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	})
 	acquire(t, other, "closing", fencelock.Wait(30*time.Second))
 	var lost *fencelock.LockLost
-	if !errors.As(err, &lost) || lost.Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
+	if !errors.As(err, &lost) || lost.Loss().Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
 		t.Fatal(err)
 	}
 	if err := manual.Release(); err != nil {
@@ -209,7 +209,7 @@ func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
 		<-ctx.Done()
 		return nil
 	}, fencelock.Lease(8*time.Second), fencelock.NewestOnly())
-	if lost, ok := err.(*fencelock.LockLost); !ok || lost.Cause != fencelock.LostLeaseEnded {
+	if lost, ok := err.(*fencelock.LockLost); !ok || lost.Loss().Cause != fencelock.LostLeaseEnded {
 		t.Fatal(err)
 	}
 }

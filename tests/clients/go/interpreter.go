@@ -81,10 +81,10 @@ func errorFields(err error) fields {
 	switch e := err.(type) {
 	case *fencelock.LockTimeout:
 		if e.Holder != nil {
-			f["holder"], f["holder_token"], f["holder_value"] = e.Holder.Client, e.Holder.Token, e.Holder.Value
+			f["holder"], f["holder_token"], f["holder_value"] = e.Holder.Client, e.Holder.Token, e.Details().Value
 		}
 	case *fencelock.LockLost:
-		f["cause"], f["by"], f["reason"] = e.Cause, e.By, e.ByReason
+		f["cause"], f["by"], f["reason"] = e.Loss().Cause, e.Loss().By, e.Loss().Reason
 	case *fencelock.InvalidArgument:
 		f["field"] = e.Field
 	case *fencelock.Failure:
@@ -172,8 +172,34 @@ func choose[T any](condition bool, yes, no T) T {
 	return no
 }
 
+func (c *command) inspect(client *fencelock.Client) (*fencelock.Inspection, error) {
+	if !c.flag("fast") {
+		return client.Inspect(context.Background(), c.text["name"])
+	}
+	d, err := client.DescribeFast(c.text["name"])
+	if err != nil {
+		return nil, err
+	}
+	found := &fencelock.Inspection{Description: *d}
+	for _, h := range d.Holders {
+		found.Holders = append(found.Holders, fencelock.HolderDetails{Holder: h})
+	}
+	return found, nil
+}
+
+func (c *command) inspectNames(client *fencelock.Client) (found []fencelock.NameDetails, _ error) {
+	if !c.flag("fast") {
+		return client.InspectNames(context.Background(), c.text["prefix"])
+	}
+	names, err := client.FastNames(c.text["prefix"])
+	for _, n := range names {
+		found = append(found, fencelock.NameDetails{NameInfo: n})
+	}
+	return found, err
+}
+
 func (c *command) describe(client *fencelock.Client) (fields, error) {
-	d, err := choose(c.flag("fast"), client.DescribeFast, client.Describe)(c.text["name"])
+	d, err := c.inspect(client)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +215,7 @@ func (c *command) describe(client *fencelock.Client) (fields, error) {
 }
 
 func (c *command) names(client *fencelock.Client) (fields, error) {
-	names, err := choose(c.flag("fast"), client.FastNames, client.Names)(c.text["prefix"])
+	names, err := c.inspectNames(client)
 	for _, n := range names {
 		c.say("name", fields{"name": n.Name, "mode": n.Mode, "holders": n.Holders, "waiters": n.Waiters,
 			"client": n.Client, "token": n.Token, "held_for": n.HeldFor, "value": n.Value, "kind": n.Kind})

@@ -142,14 +142,19 @@ public class Interpreter extends Thread {
 
     void describe(Client client, String name) throws Exception {
         Description found = flag("fast") ? client.describeFast(name) : client.describe(name);
-        sayEach("holder", found.holders());
-        sayEach("blocker", found.blockers());
+        if (flag("fast")) {
+            sayEach("holder", found.holders());
+        } else {
+            Inspection details = client.inspect(name);
+            sayEach("holder", details.holders());
+            sayEach("blocker", details.blockers());
+        }
         sayEach("waiter", found.waiters());
         answer("waiter_count", found.waiterCount(), "limit", found.permits(), "lock_delay_left", found.lockDelayLeft());
     }
 
     void names(Client client, String prefix) throws Exception {
-        sayEach("name", (flag("fast") ? client.fastNames(prefix) : client.names(prefix)).toList());
+        sayEach("name", (flag("fast") ? client.fastNames(prefix) : client.inspectNames(prefix)).toList());
     }
 
     void history(Client client, String name) throws Exception {
@@ -205,7 +210,7 @@ public class Interpreter extends Thread {
         Optional<Holder> holder = e instanceof LockTimeout timeout ? timeout.holder() : Optional.empty();
         say(word, "type", e instanceof InterruptedException ? "Cancelled" : type, "message", e.getMessage(),
             "holder", holder.map(Holder::client).orElse(""), "holder_token", holder.map(Holder::token).orElse(0L),
-            "holder_value", holder.map(Holder::value).orElse(""),
+            "holder_value", holder.flatMap(known -> ((LockTimeout) e).details()).map(HolderDetails::value).orElse(""),
             "cause", e instanceof LockLost lost ? lost.loss().map(Loss::cause).orElse(null) : null,
             "field", e instanceof InvalidArgument invalid ? invalid.field() : null);
     }

@@ -25,8 +25,17 @@ export async function freeze(): Promise<string> {
   await lock.extend(60000);
   // @ts-expect-error: only a counted lock has a slot
   lock.slot.toFixed();
-  return (await client.describe(lock.members[0].name)).blockers[0].value;
+  return (await client.describe(lock.members[0].name)).blockers?.[0].value ?? "";
 }
+
+// A fake that was written for release 0.1.0.
+const holder: Holder = { client: "a", token: 1, heldFor: 0, leaseLeft: 0, mode: "shared" };
+export const fake: Pick<Client, "describe" | "names"> = {
+  describe: async () => ({ holders: [holder], waiters: [], waiterCount: 0, limit: 0, lockDelayLeft: 0 }),
+  async *names() {
+    yield { name: "a", mode: "shared", holders: 1, waiters: 0, client: "a", token: 1, heldFor: 0 };
+  },
+};
 
 export async function follow(): Promise<string | undefined> {
   await using node = await TestNode.start();

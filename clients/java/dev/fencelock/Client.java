@@ -46,7 +46,7 @@ import java.util.stream.Stream;
  * Heartbeats run on a native thread, so a garbage collection does not lose a lock.
  */
 public final class Client implements AutoCloseable {
-    private record Page(List<NameInfo> names, String next) {}
+    private record Page(List<NameDetails> names, String next) {}
 
     /** Starts an asynchronous native call. */
     interface Request {
@@ -175,22 +175,32 @@ public final class Client implements AutoCloseable {
 
     /** The holders and waiters of a name. */
     public Description describe(String name) {
-        return describe(name, Tier.STRICT);
+        return inspect(name).summary();
     }
 
     /** The same for the fast tier. */
     public Description describeFast(String name) {
-        return describe(name, Tier.FAST);
+        return inspect(name, Tier.FAST).summary();
     }
 
     /** All names in use that begin with {@code prefix}. */
     public Stream<NameInfo> names(String prefix) {
-        return names(prefix, Tier.STRICT);
+        return inspectNames(prefix).map(NameDetails::summary);
     }
 
     /** The same for the fast tier. */
     public Stream<NameInfo> fastNames(String prefix) {
-        return names(prefix, Tier.FAST);
+        return inspectNames(prefix, Tier.FAST).map(NameDetails::summary);
+    }
+
+    /** {@link #describe} with values, slots, and those who block the name. */
+    public Inspection inspect(String name) {
+        return inspect(name, Tier.STRICT);
+    }
+
+    /** {@link #names} with values and kinds. */
+    public Stream<NameDetails> inspectNames(String prefix) {
+        return inspectNames(prefix, Tier.STRICT);
     }
 
     /** Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before. */
@@ -288,14 +298,14 @@ public final class Client implements AutoCloseable {
         }
     }
 
-    private Description describe(String name, Tier tier) {
-        return query(NativeDescription.class, C::fl_description_free, Description::of,
+    private Inspection inspect(String name, Tier tier) {
+        return query(NativeDescription.class, C::fl_description_free, Inspection::of,
             (client, n, error) -> C.fl_describe_async(client, text(name, "name"), tier.ordinal(), 100, Call.DONE, n, error));
     }
 
-    private Stream<NameInfo> names(String prefix, Tier tier) {
+    private Stream<NameDetails> inspectNames(String prefix, Tier tier) {
         Function<String, Page> read = page -> query(Listing.class, C::fl_listing_free, listing -> new Page(
-            copy(ListItem.class, listing.items, listing.n_items).stream().map(NameInfo::of).toList(), listing.next_page),
+            copy(ListItem.class, listing.items, listing.n_items).stream().map(NameDetails::of).toList(), listing.next_page),
             (client, n, error) ->
                 C.fl_list_names_async(client, text(prefix, "prefix"), tier.ordinal(), page, 1000, Call.DONE, n, error));
         return Stream.iterate(read.apply(""), Objects::nonNull, page -> page.next.isEmpty() ? null : read.apply(page.next))

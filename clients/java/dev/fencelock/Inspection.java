@@ -1,0 +1,38 @@
+package dev.fencelock;
+
+import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.copy;
+import static dev.fencelock.FencelockLibrary.copyEach;
+import static dev.fencelock.FencelockLibrary.text;
+
+import dev.fencelock.Description.Waiter;
+import dev.fencelock.FencelockLibrary.NativeDescription;
+import dev.fencelock.FencelockLibrary.NativeHolder;
+import dev.fencelock.FencelockLibrary.NativeWaiter;
+import java.time.Duration;
+import java.util.List;
+
+/**
+ * A {@link Description} with details.
+ *
+ * @param waiters       the first 100 of {@code waiterCount}
+ * @param permits       of a counted lock
+ * @param lockDelayLeft nobody can acquire the name before
+ * @param blockers      they exclude others without holding the lock
+ */
+public record Inspection(List<HolderDetails> holders, List<Waiter> waiters, int waiterCount, int permits,
+                         Duration lockDelayLeft, List<HolderDetails> blockers) {
+    Description summary() {
+        return new Description(holders.stream().map(HolderDetails::summary).toList(), waiters, waiterCount, permits,
+            lockDelayLeft);
+    }
+
+    static Inspection of(NativeDescription d) {
+        return new Inspection(
+            copy(NativeHolder.class, d.holders, d.n_holders).stream().map(HolderDetails::of).toList(),
+            copy(NativeWaiter.class, d.waiters, d.n_waiters).stream()
+                .map(w -> new Waiter(text(w.client), Duration.ofMillis(w.waiting_for_ms), Mode.of(w.mode))).toList(),
+            d.waiter_count, d.limit, Duration.ofMillis(d.lock_delay_left_ms),
+            copyEach(NativeHolder.class, i -> C.fl_description_blocker(d.getPointer(), i)).map(HolderDetails::of).toList());
+    }
+}
