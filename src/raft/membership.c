@@ -106,6 +106,21 @@ static bool is_too_old(const struct fl_membership *ms, const struct fl_newcomer 
     return newcomer->server != 0 && newcomer->level < ms->level;
 }
 
+/* A directory that was replaced before it heard of the cluster is still empty, and can be added
+ * again. The goal that removed it must go first. False: there is none. */
+static bool withdraw_replacement(struct fl_membership *ms, const struct fl_member_list *list,
+                                 uint64_t server)
+{
+    for (const struct fl_member_info *member = list->at; member != list->at + list->n; member++) {
+        if (member->goal.replaces != server)
+            continue;
+        (void)fl_engine_set_goal(ms->engine, ms->now_ms, member->id, member->address,
+                                 (struct fl_member_goal){.votes = member->goal.votes});
+        return true;
+    }
+    return false;
+}
+
 /* FL_E_BUSY: not yet. */
 static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newcomer)
 {
@@ -120,6 +135,8 @@ static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newc
         if (fl_server_node(list.at[i].id) == newcomer->node &&
             !is_silent_for(ms, list.at[i].id, newcomer->silence_ms))
             return FL_E_BUSY;
+    if (withdraw_replacement(ms, &list, newcomer->server))
+        return FL_E_BUSY;
     r = fl_engine_set_goal(ms->engine, ms->now_ms, newcomer->server, newcomer->address,
                            newcomer->goal);
     if (r == FL_OK && newest_of(&list, newcomer->node) != NULL)

@@ -4,6 +4,7 @@ operator_sim = executable('operator-sim', 'operator.c', 'site.c', '../../crash/m
     c_args: seeded_args,
     dependencies: [raft_dep, bugs_dep])
 test('operator_sim', operator_sim, args: ['1', '100'], suite: 'sim', timeout: 600)
+test('operator_sim_story', operator_sim, suite: 'sim', timeout: 600)
 test('operator_sim_long', operator_sim, args: ['101', '5000'], suite: ['sim', 'long'], timeout: 1800)
 foreach bug : ['INIT_IGNORES_MEMBERS', 'INIT_DOES_NOT_LISTEN', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT']
     test('operator_sim_' + bug.to_lower(), operator_sim, args: [bug], suite: 'sim', timeout: 600)

@@ -6,7 +6,8 @@
  * a restore, and that there is no cluster if none of its members can reach the nodes of an `init`.
  *
  *     operator-sim FIRST COUNT   runs these seeds; a single one prints the logs
- *     operator-sim BUG           succeeds if a seed finds this seeded bug */
+ *     operator-sim BUG           succeeds if a seed finds this seeded bug
+ *     operator-sim               plays a story that few seeds find */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -321,6 +322,34 @@ static bool passes(uint64_t seed)
     return site->failure == NULL;
 }
 
+/* Node 4 is replaced before it hears of the cluster, so its directory is still empty. */
+static bool replaced_node_can_be_added_again(void)
+{
+    static struct site site;
+
+    site_init(&site, 1);
+    start_all(&site);
+    init(&site);
+    grow(&site, 3);
+    order(&site, FL_REQ_ADD_NODE, 4, site_addresses[4], "standby", 0);
+    for (unsigned i = 0; i < POLL_MS && !knows_member(find_leader(&site), 4); i++)
+        site_run(&site, 1);
+    host_cut_off(&site.hosts[4]);
+    site_run(&site, POLL_MS);
+    site_require(&site, knows_member(&site.hosts[1], 4), "node 4 is not added");
+    order(&site, FL_REQ_ADD_NODE, 1, site_addresses[1], "same", 4);
+    site_run(&site, SITE_TTL_MS);
+    site_require(&site, !knows_member(&site.hosts[1], 4), "node 4 is not replaced");
+    site_require(&site, fl_member_instance(site.hosts[4].member) == 0, "node 4 is not empty");
+    start_all(&site);
+    order(&site, FL_REQ_ADD_NODE, 4, site_addresses[4], "voter", 0);
+    site_run(&site, PATIENCE_MS / 6);
+    site_require(&site, want_voters(&site, 4), "node 4 is replaced a second time");
+    puts(site.failure != NULL ? site.failure : "node 4 votes");
+    site_deinit(&site);
+    return site.failure == NULL;
+}
+
 static bool finds_bug(enum fl_bug bug)
 {
     for (uint64_t seed = 1; seed <= SEEDS_PER_BUG; seed++) {
@@ -338,11 +367,13 @@ int main(int argc, char **argv)
     uint64_t first, count, failed = 0;
 
     fl_log_set_level(FL_LOG_NONE);
+    if (argc == 1)
+        return replaced_node_can_be_added_again() ? EXIT_SUCCESS : EXIT_FAILURE;
     if (argc == 2 && fl_bug_find(argv[1]) != FL_BUG_NONE)
         return finds_bug(fl_bug_find(argv[1])) ? EXIT_SUCCESS : EXIT_FAILURE;
     if (argc != 3 || !fl_str_to_number(fl_str_from(argv[1]), INT64_MAX, &first) ||
         !fl_str_to_number(fl_str_from(argv[2]), INT64_MAX, &count)) {
-        fprintf(stderr, "usage: operator-sim FIRST COUNT | operator-sim BUG\n");
+        fprintf(stderr, "usage: operator-sim [FIRST COUNT | BUG]\n");
         return EXIT_FAILURE;
     }
     if (count == 1)
