@@ -11,6 +11,7 @@
 #include "lock.pb-c.h"
 
 #define PLACEMENT_PATH "/fencelock.v1.LockService/GetPlacement"
+#define FAST_TIER_PATH "/fencelock.v1.LockService/GetFastTier"
 
 static void prepare_read(struct fl_cluster *cluster, struct fl_call *call)
 {
@@ -49,15 +50,61 @@ static void reconnect(void *ctx, struct fl_target *target)
     fl_cluster__reconnect(fl_cluster__of(target));
 }
 
+/* The rest of the time is for the request that waits. */
+static uint32_t read_timeout_ms(const struct fl_client *client)
+{
+    return 1 + client->timeout_ms / 4;
+}
+
+static void end_read(struct fl_call *call, const char *id, const char *table)
+{
+    if (call->client->is_stopping)
+        return;
+    if (table != NULL) /* else the routing reads again */
+        (void)fl_home__learn(call->cluster, id, table);
+    fl_routing_read_ended(&call->client->routing, &call->cluster->target, fl_client_now_ms());
+}
+
+static void on_gateway_table(struct fl_call *call, void *response,
+                             const struct fl_error_info *error)
+{
+    const Fencelock__V1__GetFastTierResponse *answer = response;
+
+    if (error == NULL && answer->placement[0] != '\0')
+        end_read(call, answer->cluster_id, answer->placement);
+    else
+        end_read(call, NULL, NULL);
+    fl_unpacked_free(response);
+}
+
+/* Only a leader answers GetPlacement. Without one, the gateway's copy leads a new client to the
+ * other clusters. False: not needed, or not possible. */
+static bool read_gateway_table(struct fl_call *call)
+{
+    static const Fencelock__V1__GetFastTierRequest request =
+        FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
+    struct fl_client *client = call->client;
+
+    if (client->is_stopping || client->routing.table != NULL ||
+        call->cluster->target.announced == 0)
+        return false;
+    prepare_read(call->cluster, call);
+    call->path = FAST_TIER_PATH;
+    call->request = &request.base;
+    call->type = &fencelock__v1__get_fast_tier_response__descriptor;
+    call->done = on_gateway_table;
+    call->timeout_ms = read_timeout_ms(client);
+    return fl_call__try_start(client, call) == FL_OK;
+}
+
 static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__GetPlacementResponse *answer = response;
 
-    if (!call->client->is_stopping) {
-        if (error == NULL) /* else the routing reads again */
-            (void)fl_home__learn(call->cluster, answer->cluster_id, answer->table);
-        fl_routing_read_ended(&call->client->routing, &call->cluster->target, fl_client_now_ms());
-    }
+    if (error == NULL)
+        end_read(call, answer->cluster_id, answer->table);
+    else if (!read_gateway_table(call))
+        end_read(call, NULL, NULL);
     fl_unpacked_free(response);
 }
 
@@ -70,7 +117,7 @@ static int read_table(void *ctx, struct fl_target *target)
         return FL_E_CLOSED;
     prepare_read(fl_cluster__of(target), call);
     call->done = on_table;
-    call->timeout_ms = 1 + client->timeout_ms / 4; /* the rest is for the request that waits */
+    call->timeout_ms = read_timeout_ms(client);
     return fl_call__try_start(client, call);
 }
 

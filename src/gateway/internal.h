@@ -125,12 +125,12 @@ bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_requ
 /* The outcome of a request that was not sent to a node because of `error`; its home comes first. */
 void fl_gateway__not_sent(const struct fl_gateway *gateway, const struct fl_request *request,
                           int error, struct fl_outcome *outcome);
-/* For a read or a release of another cluster's name: its WRONG_HOME, for free(). Else NULL. */
+/* For a call about another cluster's name: its WRONG_HOME, for free(). Else NULL. */
 struct fl_outcome *fl_gateway__elsewhere(const struct fl_gateway *gateway,
                                          const struct fl_request *request);
 /* Replaces the status of a failure that says nothing about such a name. Borrows `elsewhere`. */
 void fl_gateway__prefer_home(const struct fl_outcome *elsewhere, enum fl_request_type type,
-                             struct fl_outcome *failure);
+                             bool may_be_repeated, struct fl_outcome *failure);
 /* False: no node has reported yet whether there is a table. */
 bool fl_gateway__knows_placement(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 /* False: another cluster's Redis has fast locks on this name. */

@@ -64,7 +64,6 @@ void fl_gateway__not_sent(const struct fl_gateway *gateway, const struct fl_requ
         fl_outcome_of_error(outcome, error);
 }
 
-/* An acquire is left to the leader: it may repeat one that was granted. */
 struct fl_outcome *fl_gateway__elsewhere(const struct fl_gateway *gateway,
                                          const struct fl_request *request)
 {
@@ -73,7 +72,7 @@ struct fl_outcome *fl_gateway__elsewhere(const struct fl_gateway *gateway,
 
     if (request->type == FL_REQ_RELEASE && request->name.len != 0)
         home = fl_placement_elsewhere(gateway->placement, gateway->instance, request->name, false);
-    else if (request->type != FL_REQ_ACQUIRE)
+    else
         home = fl_call_home(gateway->placement, gateway->instance, request);
     if (home == NULL)
         return NULL;
@@ -83,14 +82,22 @@ struct fl_outcome *fl_gateway__elsewhere(const struct fl_gateway *gateway,
 }
 
 void fl_gateway__prefer_home(const struct fl_outcome *elsewhere, enum fl_request_type type,
-                             struct fl_outcome *failure)
+                             bool may_be_repeated, struct fl_outcome *failure)
 {
     bool is_not_held =
         failure->reason == FL_REASON_SESSION_NOT_FOUND || failure->reason == FL_REASON_STALE_TOKEN;
 
-    if (elsewhere != NULL &&
-        (type == FL_REQ_RELEASE ? is_not_held : failure->reason == FL_REASON_NO_LEADER))
+    if (elsewhere == NULL ||
+        !(type == FL_REQ_RELEASE ? is_not_held : failure->reason == FL_REASON_NO_LEADER))
+        return;
+    if (type != FL_REQ_ACQUIRE || !may_be_repeated) {
         failure->status = elsewhere->status;
+        return;
+    }
+    /* WRONG_HOME is final, but a leader with a newer table may have granted an earlier attempt. */
+    failure->status.home = elsewhere->status.home;
+    failure->status.home_endpoints = elsewhere->status.home_endpoints;
+    failure->status.home_url = elsewhere->status.home_url;
 }
 
 bool fl_gateway__is_home(const struct fl_gateway *gateway, const struct fl_request *request,

@@ -127,8 +127,9 @@ static json_t *error_of(unsigned http_status, const char *code, const char *reas
 static unsigned http_status_of(const struct fl_rpc_status *status)
 {
     bool is_wrong_cluster = fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER"));
+    bool is_wrong_home = fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_HOME"));
 
-    return status->home != NULL || is_wrong_cluster ? 421 : http_statuses[status->code];
+    return is_wrong_home || is_wrong_cluster ? 421 : http_statuses[status->code];
 }
 
 /* {"error": {"code": 400, "status": "INVALID_ARGUMENT", "reason": ..., "message": ..., "field":
