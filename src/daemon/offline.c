@@ -156,13 +156,37 @@ static int check_stopped(const struct fl_settings *settings, const struct fl_res
     return r;
 }
 
+/* `placement replace` asks only the endpoints in the table, which may be mistyped or outdated. */
+static void warn_of_old_members(const struct fl_settings *settings,
+                                const struct fl_restore_source *source)
+{
+    struct fl_probed nodes[FL_PROBED_MAX];
+    const char *at = source->members;
+    unsigned n = 0;
+
+    while (n < FL_PROBED_MAX && fl_handshake_next_member(&at, &nodes[n].id, nodes[n].address))
+        n++;
+    (void)fl_cluster_probe(settings, false, nodes, n);
+    for (unsigned i = 0; i < n; i++)
+        if (nodes[i].answer.instance != 0 && nodes[i].answer.instance == source->instance)
+            fprintf(stderr,
+                    "Warning: the old cluster still runs at %s. Stop all its nodes before\n"
+                    "`placement replace`, or both clusters grant the same locks.\n",
+                    nodes[i].address);
+}
+
 /* Asks again afterwards: a supervisor may have restarted the old nodes. */
 static int outwait_holders(const struct fl_settings *settings, const struct fl_restore *restore,
                            const struct fl_restore_source *source, struct fl_store_fault *fault)
 {
     int r = fl_restore_check(restore, source, fault);
     int wait_ms = r < 0 ? r : fl_restore_wait_ms(restore, source, fault->text);
+    uint32_t lease_max_ms = settings->options.quotas.lease_max_ms;
 
+    /* Who limits leases uses them, perhaps only since the backup. */
+    if (wait_ms > 0 && (uint32_t)wait_ms < lease_max_ms && lease_max_ms < FL_TERMS_LEASE_MS_MAX)
+        wait_ms =
+            fl_old_ttl_wait_ms(restore->old_ttl, lease_max_ms, fault->text, sizeof fault->text);
     if (wait_ms <= 0)
         return wait_ms;
     puts(fault->text);
@@ -202,13 +226,16 @@ int fl_offline_restore(const struct fl_settings *settings)
               "were checked. Stop all old nodes before you start this one, or both clusters\n"
               "grant the same locks.\n",
               stderr);
+    else if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
+        warn_of_old_members(settings, &source);
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
-        fl_machine_placement(source.machine) == NULL)
+        fl_machine_placement(source.machine) == NULL && !settings->options.require_placement)
         puts("This backup has no placement table, so the new cluster grants every name. If the\n"
-             "old one joined a table later, keep clients away until `placement replace` is done.");
+             "old one joined a table later, start all nodes with --require-placement.");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source) && settings->options.redis != NULL)
         fputs("Warning: with the Redis of the old cluster, this copy shares its fast locks.\n"
-              "Before you start it, remove `redis`, or set another `redis_prefix`.\n",
+              "Before you start it, remove `redis`, or set another `redis_prefix` and\n"
+              "`redis_is_separate`.\n",
               stderr);
     fl_machine_free(source.machine);
     return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;

@@ -370,6 +370,9 @@ static const struct row rows[] = {
      "prefix of all keys in Redis; clusters that share a Redis need different ones"},
     {"redis-allow-eviction", set_flag, AT(redis_allow_eviction), 0, 0, FLAG, NULL, "no",
      "yes or no", "accept a Redis that may evict locks, which can then have two holders"},
+    {"redis-is-separate", set_flag, AT(redis_is_separate), 0, 0, FLAG, NULL, "no", "yes or no",
+     "after a restore under another --cluster name: you vouch that no other cluster uses these "
+     "keys"},
     {"redis-ca", set_path, AT(redis_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH ", or system",
      "CA certificates of Redis and Sentinels; turns on TLS for them"},
     {"redis-cert", set_path, AT(redis_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
@@ -403,6 +406,11 @@ static const struct row rows[] = {
      "the same as several --gateway-name"},
     {"cluster-id", set_cluster_id, AT(cluster_id), 0, 0, 0, "ID", NULL, "16 hexadecimal digits",
      "the ID of the existing cluster: form no new one, and refuse the directory of another"},
+    {"require-placement", set_flag, AT(require_placement), 0, 0, FLAG, NULL, "no", "yes or no",
+     "this is one of several clusters: grant no strict lock without a placement table"},
+    {"confirm-placement", set_flag, AT(confirm_placement), 0, 0, FLAG, NULL, "no", "yes or no",
+     "after a start, grant no strict lock until another cluster confirms that this one was not "
+     "replaced"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
      "at start, form a new cluster if all peers have empty directories, like `fencelock init`"},
     {"bootstrap-wait", set_small_number, AT(bootstrap_wait_ms), 0, 60000, TIME, "TIME", "1500",

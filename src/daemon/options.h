@@ -28,6 +28,7 @@ struct fl_options {
     bool old_cluster_stopped;
     struct fl_old_ttl old_ttl;
     uint64_t cluster_id; /* 0: any */
+    bool require_placement, confirm_placement;
     char *directory, *cluster, *listen, *peer_listen;
     char *zone;        /* empty or NULL: none */
     char *http_listen; /* NULL: no HTTP port */
@@ -50,7 +51,7 @@ struct fl_options {
     char *redis_ca, *redis_cert, *redis_key; /* TLS if either of the first two is set */
     char *redis_server_name, *redis_password_file, *redis_database, *redis_prefix;
     char *redis_sentinel_user, *redis_sentinel_password, *redis_sentinel_password_file;
-    bool redis_allow_eviction;
+    bool redis_allow_eviction, redis_is_separate;
     struct fl_fast_config fast; /* these settings in their plain form, without `tls` */
     uint32_t election_timeout_ms, auto_replace_ms, commit_interval_ms, bootstrap_wait_ms;
     uint64_t snapshot_every, snapshot_bytes, disk_reserve;

@@ -21,10 +21,12 @@
 #include "daemon/standing.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
+#include "net/address.h"
 #include "net/dialer.h"
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "raft/driver.h"
+#include "raft/restore.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
 #define DRAIN_MS  1000
@@ -520,6 +522,11 @@ static void node_receive_from_gateway(void *ctx, const uint8_t *data, size_t len
 
 static int check_cluster_id(const struct fl_options *o, uint64_t instance, char *why)
 {
+    if (o->bootstrap && o->cluster_id == 0 && instance != 0 && !fl_address_is_loopback(o->listen))
+        fl_warn("daemon",
+                "with bootstrap, a lost or unmounted disk begins a second cluster, which grants "
+                "held locks again: remove bootstrap, or set cluster_id = %016llx",
+                (unsigned long long)instance);
     if (o->cluster_id == 0 || instance == 0 || instance == o->cluster_id)
         return FL_OK;
     snprintf(why, WHY_BYTES,
@@ -527,6 +534,18 @@ static int check_cluster_id(const struct fl_options *o, uint64_t instance, char 
              "or after a restore set the new ID",
              o->directory, (unsigned long long)instance, (unsigned long long)o->cluster_id);
     return FL_E_WRONG_PEER;
+}
+
+static int check_copy(const struct fl_options *o, char *why)
+{
+    if (o->redis == NULL || o->redis_is_separate || !fl_restore_made_copy(o->directory))
+        return FL_OK;
+    snprintf(why, WHY_BYTES,
+             "%.200s was restored from a cluster of another name, whose fast locks may be in this "
+             "Redis: remove `redis`, or vouch with --redis-is-separate that no other cluster uses "
+             "it with this redis_prefix",
+             o->directory);
+    return FL_E_INVALID;
 }
 
 static int start_member(struct process *p, char *why)
@@ -558,8 +577,10 @@ static int start_member(struct process *p, char *why)
         .listen = o->peer_listen,
         .tls = fl_certificates_peers(&p->certificates),
     };
-    int r;
+    int r = check_copy(o, why);
 
+    if (r < 0)
+        return r;
     for (unsigned i = 0; i < o->n_peers; i++)
         peers[i] = (struct fl_member_peer){o->peers[i].id, o->peers[i].address};
     r = fl_driver_new(p->loop, &config, &p->driver, why);
@@ -703,6 +724,9 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.drained = fl_mailbox_new(p.loop, on_gateway_drained, &p);
     p.gateway.to_main = p.drained;
     if (p.driver != NULL) {
+        const struct fl_standing_terms terms = {.needs_table = options->require_placement,
+                                                .needs_witness = options->confirm_placement};
+
         p.from_gateway = fl_mailbox_new(p.loop, node_receive_from_gateway, &p);
         p.gateway.to_node = FL_OUTBOX_INIT(p.gateway.loop, p.from_gateway);
         p.to_gateway = FL_OUTBOX_INIT(p.loop, p.gateway.from_node);
@@ -710,7 +734,8 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
         p.standing = fl_standing_check_new(p.loop, p.driver,
                                            fl_certificates_clients(&p.certificates) != NULL
                                                ? p.certificates.peers.terms.tls
-                                               : NULL);
+                                               : NULL,
+                                           terms);
     }
     FL_REQUIRE(pthread_create(&p.gateway.pthread, NULL, run_gateway, &p.gateway) == 0);
     fl_settings_warn(settings);

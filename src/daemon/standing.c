@@ -25,16 +25,21 @@ struct question {
     struct fl_rpc_channel *channel; /* owned; NULL: not asked */
     uint64_t instance;
     uint64_t version; /* of its table; 0: unknown */
+    bool is_witness;  /* `replace` cannot succeed without telling that cluster */
+    bool is_restored; /* its table may be that of a backup */
 };
 
 struct fl_standing_check {
     struct fl_loop *loop;
     struct fl_driver *driver;
     struct fl_tls *tls;
+    struct fl_standing_terms terms;
     struct fl_timer timer;
     struct question questions[FL_PLACEMENT_CLUSTERS_MAX];
     unsigned n_open;
     bool lacks_answer; /* there are other clusters, and none has answered */
+    bool has_witness;  /* one has answered since the start */
+    bool has_warned;
     uint64_t ask_at_ms;
     uint64_t absent_from; /* the newest version that is known to lack this cluster */
     enum fl_standing standing;
@@ -55,6 +60,7 @@ static bool on_cluster(void *ctx, const struct fl_lineage *cluster, uint64_t ver
     struct question *question = ctx;
 
     question->version = fl_lineage_has(cluster, question->instance) ? version : 0;
+    question->is_restored = cluster->ids[0] != question->instance;
     return true;
 }
 
@@ -73,13 +79,16 @@ static void on_answer(struct fl_rpc_client_call *call, void *ctx,
     (void)call, (void)was_sent;
     check->n_open--;
     check->lacks_answer = check->lacks_answer && question->version == 0;
+    if (question->is_witness && question->version != 0 && !question->is_restored &&
+        fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER")))
+        check->has_witness = true;
     if (fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_NOT_PLACED)) &&
         question->version > check->absent_from)
         check->absent_from = question->version;
 }
 
 static void ask(struct fl_standing_check *check, struct question *question,
-                const struct fl_placed_cluster *cluster)
+                const struct fl_placed_cluster *cluster, bool is_witness)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = ignore_message,
                                                        .on_done = on_answer};
@@ -94,7 +103,8 @@ static void ask(struct fl_standing_check *check, struct question *question,
     struct fl_rpc_client_call *call;
     uint8_t *request;
 
-    *question = (struct question){.check = check, .instance = cluster->instance};
+    *question =
+        (struct question){.check = check, .instance = cluster->instance, .is_witness = is_witness};
     snprintf(endpoints, sizeof endpoints, "%.*s", FL_STR_ARGS(cluster->endpoints));
     if (fl_rpc_channel_new(check->loop, &config, &question->channel, why) < 0)
         return;
@@ -125,13 +135,24 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
     if (standing == FL_STANDING_REPLACED && check->standing != standing)
         fl_error("daemon",
                  "this cluster was replaced or removed: version %" PRIu64
-                 " of the placement table lacks it. It refuses all acquires: stop its nodes",
+                 " of the placement table lacks it. It refuses all acquires, and tells its "
+                 "holders: stop its nodes",
                  check->absent_from);
-    if (check->standing == FL_STANDING_UNCHECKED && check->lacks_answer)
+    if (standing == FL_STANDING_GOOD && check->standing != standing && check->lacks_answer)
         fl_warn("daemon", "cannot tell whether this cluster was replaced: no other cluster of the "
                           "placement table answers. Granting its names, and asking again");
     check->standing = standing;
     fl_node_set_standing(fl_driver_node(check->driver), standing);
+}
+
+static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
+{
+    if (!check->has_warned)
+        fl_warn("daemon", "granting nothing until another cluster confirms that this one was not "
+                          "replaced. If you know that, restart without confirm_placement");
+    check->has_warned = true;
+    if (check->ask_at_ms > now_ms + ANSWER_MS)
+        check->ask_at_ms = now_ms + ANSWER_MS;
 }
 
 static void on_tick(struct fl_timer *timer, uint64_t now_ms)
@@ -151,23 +172,32 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
         check->lacks_answer = table->n_clusters > 1;
         for (unsigned i = 0; i < table->n_clusters; i++)
             if (i != (unsigned)self)
-                ask(check, &check->questions[i], &table->clusters[i]);
+                ask(check, &check->questions[i], &table->clusters[i],
+                    i == table->coordinator || (unsigned)self == table->coordinator);
     }
     if (check->absent_from > table->version)
         set_standing(check, FL_STANDING_REPLACED);
+    else if (check->n_open == 0 && check->terms.needs_witness && !check->has_witness &&
+             check->standing != FL_STANDING_GOOD && table->n_clusters > 1)
+        await_witness(check, now_ms);
     else if (check->n_open == 0)
         set_standing(check, FL_STANDING_GOOD);
 }
 
 struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_driver *driver,
-                                                struct fl_tls *tls)
+                                                struct fl_tls *tls, struct fl_standing_terms terms)
 {
     struct fl_standing_check *check = fl_xalloc(sizeof *check);
     uint64_t now_ms = fl_loop_update_now_ms(loop);
 
-    *check = (struct fl_standing_check){
-        .loop = loop, .driver = driver, .tls = tls, .timer = FL_TIMER_INIT(on_tick)};
-    if (fl_driver_instance(driver) != 0)
+    *check = (struct fl_standing_check){.loop = loop,
+                                        .driver = driver,
+                                        .tls = tls,
+                                        .terms = terms,
+                                        .timer = FL_TIMER_INIT(on_tick)};
+    if (terms.needs_table)
+        set_standing(check, FL_STANDING_NEEDS_TABLE);
+    else if (fl_driver_instance(driver) != 0 || terms.needs_witness)
         set_standing(check, FL_STANDING_UNCHECKED);
     else /* an empty directory has no outdated table */
         check->ask_at_ms = now_ms + ASK_EVERY_MS;

@@ -11,9 +11,15 @@
 
 struct fl_standing_check;
 
+/* What the operator demands before the first grant, also at the cost of an outage. */
+struct fl_standing_terms {
+    bool needs_table;
+    bool needs_witness; /* an answer of the coordinator; in the coordinator, of any other cluster */
+};
+
 /* On the driver's loop. All arguments are borrowed. `tls` NULL: without TLS. */
 struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_driver *driver,
-                                                struct fl_tls *tls);
+                                                struct fl_tls *tls, struct fl_standing_terms terms);
 void fl_standing_check_free(struct fl_standing_check *check); /* NULL is fine */
 
 #endif

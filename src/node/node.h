@@ -155,7 +155,12 @@ void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms);
 void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal);
 
 /* What the other clusters of the placement table say about this one. */
-enum fl_standing { FL_STANDING_GOOD, FL_STANDING_UNCHECKED, FL_STANDING_REPLACED };
+enum fl_standing {
+    FL_STANDING_GOOD,
+    FL_STANDING_UNCHECKED,
+    FL_STANDING_NEEDS_TABLE, /* unchecked, and it grants nothing without a table */
+    FL_STANDING_REPLACED,
+};
 /* With a table, only GOOD (default) accepts acquires. */
 void fl_node_set_standing(struct fl_node *node, enum fl_standing standing);
 

@@ -99,8 +99,16 @@ bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
 
-    if (table == NULL || (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE))
+    if (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE)
         return false;
+    if (table == NULL && node->standing != FL_STANDING_NEEDS_TABLE)
+        return false;
+    if (table == NULL) {
+        fl_node__refuse_invalid(node, link, request, "name",
+                                "is not granted here yet, because this cluster requires a "
+                                "placement table: run `fencelock placement replace` or `apply`");
+        return true;
+    }
     if (!is_lease_in_doubt(node, table, request->session) &&
         (node->standing == FL_STANDING_GOOD ||
          fl_call_home(table, node->instance, request) != NULL))

@@ -410,12 +410,25 @@ FL_SERVE(set_rules)
 
 /* --- Heartbeats and watches --- */
 
+/* Whether the session has names that the successor of this cluster grants by now. */
+static bool is_dispossessed(const struct fl_node *node, struct fl_session_id id)
+{
+    struct fl_session_info info;
+
+    return node->standing == FL_STANDING_REPLACED && fl_machine_session(node->machine, id, &info) &&
+           (info.holds != 0 || info.waits != 0);
+}
+
 /* The heartbeat counts from now on, even if the confirmation fails. */
 FL_SERVE(keep_alive)
 {
     struct pending *p = fl_node__pending_new(node, link, request);
     struct live_session *live = fl_node__live_session(node, request->session);
 
+    if (is_dispossessed(node, request->session)) {
+        fl_node__answer_plain(node, p, FL_ANS_SESSION_NOT_FOUND);
+        return;
+    }
     if (!node->is_ready) /* start its confirmation now, and check the session's owner later */
         keep_frame(p, request);
     if (live != NULL) {

@@ -75,6 +75,11 @@ static int check_one_cluster(const struct driver *d, const struct fl_placed_clus
     size_t n = d->ops->greet(d->ctx, cluster->endpoints, &greetings);
 
     for (size_t i = 0; i < n; i++) {
+        if (greetings[i].instance == 0 && d->wanted != NULL)
+            fl_driver__say(d,
+                           "Warning: cluster %.*s does not answer at %.*s. Correct a mistyped "
+                           "endpoint: `placement replace` would overlook that node.",
+                           FL_STR_ARGS(cluster->name), FL_STR_ARGS(greetings[i].endpoint));
         if (greetings[i].instance == 0)
             continue;
         if (first == NULL)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -18,6 +19,8 @@
 #define WHY_BYTES 512
 /* No cluster ever reaches this many entries or elections. */
 #define NUMBER_MAX (UINT64_C(1) << 62)
+/* An empty file in the directory of a test copy. */
+#define COPY_MARKER "restored-copy"
 
 /* --- The directory --- */
 
@@ -49,6 +52,31 @@ int fl_restore_check(const struct fl_restore *restore, const struct fl_restore_s
                                     fault->text);
 }
 
+/* An interrupted restore may have had another cluster name. */
+static int mark_copy(const struct fl_store_files *files, bool is_copy, struct fl_store_fault *fault)
+{
+    struct fl_disk *disk = files->disk;
+    char path[FL_STORE_PATH_MAX];
+    int r = is_copy ? disk->open(disk, fl_store__path(files, COPY_MARKER, path),
+                                 FL_DISK_WRITE | FL_DISK_CREATE)
+                    : fl_store__unlink(files, COPY_MARKER);
+
+    if (r < 0)
+        return fl_store__refuse_io(files, fault, r, "writing", COPY_MARKER);
+    if (is_copy)
+        disk->close(disk, r);
+    return FL_OK;
+}
+
+bool fl_restore_made_copy(const char *directory)
+{
+    struct fl_store_files files;
+    char path[FL_STORE_PATH_MAX];
+
+    return fl_store__files_init(&files, directory, NULL) == FL_OK &&
+           access(fl_store__path(&files, COPY_MARKER, path), F_OK) == 0;
+}
+
 int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
     struct fl_store_fault fault;
@@ -59,6 +87,8 @@ int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source
         r = fl_restore_prepare(restore, source, fault.text);
     if (r == FL_OK)
         r = fl_target_begin(&target, &fault);
+    if (r == FL_OK)
+        r = mark_copy(&target.files, fl_restore_is_copy(restore, source), &fault);
     if (r == FL_OK)
         r = fl_restore_fill(restore, source->machine, source->term, fault.text);
     if (r == FL_OK)

@@ -29,6 +29,9 @@ int fl_restore_check(const struct fl_restore *restore, const struct fl_restore_s
 int fl_restore_create(const struct fl_restore *restore, struct fl_restore_source *source,
                       char *why);
 
+/* Whether the directory was restored under another cluster name. */
+bool fl_restore_made_copy(const char *directory);
+
 /* Writes the files of the new node, with this state. */
 int fl_restore_fill(const struct fl_restore *restore, const struct fl_machine *machine,
                     uint64_t term, char *why);

@@ -240,6 +240,7 @@ class Mistakes(Machines):
         self.type(elsewhere, 2, refusal="does not answer")
         self.assertFalse((self.root / "data2").exists())
         self.lose(1)
+        self.type(elsewhere + " --old-ttl 1s --lease-max 2h", 2, refusal="2.0 hours")
         self.start_alone()
         self.type(elsewhere, 2, refusal="if it is unrelated")
         self.type(elsewhere + " --old-cluster-stopped", 2)
@@ -285,6 +286,9 @@ class Mistakes(Machines):
         self.type(RESTORE + " --cluster drill", 2, refusal="at the address of an old node")
         shared = for_node(RESTORE, 1, 7) + " --cluster drill --redis 10.0.0.7:3362 2>&1"
         self.assertIn("shares its fast locks", self.type(shared, 7))
+        with_redis = for_node(START_ALONE, 1, 7) + " --cluster drill --redis 10.0.0.6:3362"
+        self.type(with_redis, 7, refusal="--redis-is-separate")
+        self.start(with_redis + " --redis-is-separate", 7)
         self.assertIn("separate copy", self.type(for_node(RESTORE, 1, 2) + " --cluster drill", 2))
         self.start(for_node(START_ALONE, 1, 2) + " --cluster drill", 2)
         before = self.token()

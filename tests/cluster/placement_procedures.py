@@ -9,7 +9,9 @@ import tempfile
 import time
 import unittest
 
-from backup import Restored, backup
+import grpc
+
+from backup import Restored, backup, restore
 from bed import Bed, Session, error_of, lock_pb2
 from cluster import BIN, PATIENCE, TOOL, Cluster, Proxy, wait_for
 
@@ -211,6 +213,13 @@ class Mistakes(Operator):
         us.kill(2), us.kill(3)
         wait_for(lambda: error_of(lambda: us.lock(1).Describe(name="us/job"))[1] == "NO_LEADER", "no leader")
         self.assertEqual(error_of(lambda: us.lock(1).Describe(name="job"))[1], "WRONG_HOME")
+        acquire = {"session_id": "s_" + "1" * 32, "name": "job"}
+        self.assertEqual(error_of(lambda: us.lock(1).Acquire(**acquire))[1], "WRONG_HOME")
+        with self.assertRaises(grpc.RpcError) as repeatable:
+            us.lock(1).Acquire(request_id=1, **acquire)
+        trailers = dict(repeatable.exception.trailing_metadata())
+        self.assertEqual((trailers["fencelock-reason"], trailers["fencelock-home"]), ("NO_LEADER", "eu"))
+        self.do("fencelock run job --wait 20s -- true", us.endpoints([1]))
         self.refuse("replace us new-1:3362 --old-is-stopped", "still answers", eu, new)
         self.refuse("replace us eu-1:3362", "is the cluster eu", eu, new)
 
@@ -279,6 +288,45 @@ class Mistakes(Operator):
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
         self.assertIn("was replaced", self.shell(run, us.endpoints()).stderr)
         token(eu, "us/job")
+
+    def test_a_cluster_can_wait_for_confirmation_and_tells_its_holders_by_itself(self):
+        eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
+        self.create()
+        session = us.lock(1).create_session(ttl_ms=600000)
+        eu.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
+        wait_for(lambda: "granting nothing until" in us.log(1), "the silence of eu")
+        self.assertEqual(error_of(lambda: us.lock(1).Acquire(session_id=session, name="us/job"))[1], "NO_LEADER")
+        eu.start(1), eu.leader(), token(us, "us/job")
+        self.assertTrue(us.lock(1).Acquire(session_id=session, name="us/job").granted)
+        us.kill(1)
+        self.do("fencelock placement replace us new-1:3362 --old-ttl 0")
+        us.start(1, "--confirm-placement"), us.leader()
+        wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
+        self.assertEqual(error_of(lambda: us.lock(1).KeepAlive(session_id=session))[1], "SESSION_NOT_FOUND")
+
+    def test_a_backup_from_before_the_table_grants_nothing_where_a_table_is_required(self):
+        self.start("eu")
+        old = self.start("us", "--require-placement")
+        path, _ = backup(old)
+        self.create()
+        last = token(old, "us/job")
+        old.kill(1)
+        us = self.beds["us"] = self.enterContext(Restored(path))
+        us.kill(1), us.start(1, "--require-placement"), us.leader()
+        self.assertIn("requires a placement table", self.shell("fencelock run job -- true", us.endpoints()).stderr)
+        self.do("fencelock placement replace us us-1:3362 --old-ttl 0")
+        self.assertGreater(token(us, "us/job"), last)
+
+    def test_nodes_that_replace_might_overlook_are_named(self):
+        self.start("eu")
+        us, new = self.start("us"), Bed(nodes=1)
+        self.addCleanup(new.__exit__)
+        self.write_table()
+        table, closed = self.dir / "FILE", f"127.0.0.1:{new.peer_ports[1]}"
+        table.write_text(table.read_text().replace(us.endpoints(), f"{us.endpoints()},{closed}"))
+        self.assertIn(f"us does not answer at {closed}", self.do("fencelock placement apply FILE"))
+        wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
+        self.assertIn(f"still runs at 127.0.0.1:{us.peer_ports[1]}", restore(new, backup(us)[0]).stderr)
 
     def test_replace_keeps_rules_and_strict_prefixes(self):
         (self.dir / "rules").write_text("serial 1\nanonymous all *\n")
