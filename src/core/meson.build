@@ -8,6 +8,7 @@ core_sources = files(
     'extra.c',
     'grant.c',
     'handle_set.c',
+    'handover.c',
     'home.c',
     'lease.c',
     'level.c',

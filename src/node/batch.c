@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "core/handover.h"
 #include "node/internal.h"
 
 #define BATCH_BYTES_MAX (1024u * 1024)
@@ -85,16 +86,6 @@ static size_t size_of(const struct fl_command *command)
            command->terms.value.len + command->terms.also.len;
 }
 
-static bool hands_over(const struct fl_node *node, const struct fl_command *command)
-{
-    struct fl_usage usage;
-
-    if (command->type != FL_CMD_RELEASE)
-        return false;
-    fl_machine_name_usage(node->machine, command->name, &usage);
-    return usage.waits != 0;
-}
-
 void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
                         struct pending *owner)
 {
@@ -118,7 +109,7 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
         owner->batch = batch;
         owner->slot = (uint32_t)batch->n;
     }
-    batch->hands_over = batch->hands_over || hands_over(node, command);
+    batch->hands_over = batch->hands_over || fl_machine_hands_over(node->machine, command);
     batch->n++;
     batch->bytes += size_of(command);
 }

@@ -5,7 +5,7 @@
 /* With fewer requests in progress, a pause saves too little. */
 #define AWAITED_MIN 6
 /* A larger entry saves little more, and the disks would idle while its clients work. */
-#define AWAITED_MAX 64
+#define AWAITED_MAX 128
 /* One in this many clients may be slow, or may not return. */
 #define STRAGGLER_SHARE 8
 

@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define FL_PACE_PAUSE_MS_MAX 3
+#define FL_PACE_PAUSE_MS_MAX 5
 
 struct fl_pace {
     uint32_t interval_ms; /* the option commit_interval */

@@ -68,10 +68,13 @@ TEST_WITH(after_a_burst_a_lone_client_waits_once, struct rig *rig)
     commit_entry_of(rig, 1);
 }
 
-TEST_WITH(a_large_batch_does_not_wait, struct rig *rig)
+TEST(a_large_batch_does_not_wait)
 {
-    commit_entry_of(rig, RIG_BATCH_MAX);
-    commit_entry_of(rig, 64);
+    struct fl_pace pace = {0};
+
+    fl_pace_applied(&pace, 1000, 500, 0);
+    assert_int_equal(fl_pace_next_ms(&pace, 127, false), 1000 + FL_PACE_PAUSE_MS_MAX);
+    assert_int_equal(fl_pace_next_ms(&pace, 128, false), 0);
 }
 
 TEST_WITH(only_a_release_with_a_waiter_ends_the_pause, struct rig *rig)
@@ -91,6 +94,61 @@ TEST_WITH(only_a_release_with_a_waiter_ends_the_pause, struct rig *rig)
     assert_int_equal(rig->now_ms, before + FL_PACE_PAUSE_MS_MAX);
 }
 
+/* Session 2 waits for "b", and the leader pauses. */
+static void wait_and_pause(struct rig *rig)
+{
+    rig_open(rig, 2, TTL);
+    rig_acquire(rig, 2, 1, "b", TTL);
+    commit_entry_of(rig, 16);
+    acquire_new_names(rig, 1);
+    assert_false(is_writing(rig));
+}
+
+static fl_token hold_a_and_b(struct rig *rig, uint64_t session, uint32_t lease_ms)
+{
+    struct fl_buf also = FL_BUF_INIT;
+    uint64_t tag;
+
+    fl_node_set_level(rig->node, 2);
+    rig_settle(rig);
+    fl_part_put(&also, (struct fl_part){FL_STR("b"), FL_MODE_EXCLUSIVE, 0});
+    tag = rig_ask(rig, 1,
+                  (struct fl_request){.type = FL_REQ_ACQUIRE,
+                                      .session = rig_session(session),
+                                      .request_id = FL_LEASE_REQUEST_ID,
+                                      .name = FL_STR("a"),
+                                      .mode = FL_MODE_EXCLUSIVE,
+                                      .terms = {.also = fl_buf_str(&also), .lease_ms = lease_ms}});
+    fl_buf_deinit(&also);
+    rig_settle(rig);
+    assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
+    return rig_reply(rig, tag)->token;
+}
+
+TEST_WITH(a_waiter_for_any_name_of_a_released_set_ends_the_pause, struct rig *rig)
+{
+    fl_token token = hold_a_and_b(rig, 1, 0);
+    uint64_t before;
+
+    wait_and_pause(rig);
+    before = rig->now_ms;
+    rig_release(rig, "a", token);
+    assert_int_equal(rig->now_ms, before);
+}
+
+TEST_WITH(a_waiter_for_a_released_lease_ends_the_pause, struct rig *rig)
+{
+    char id[FL_SESSION_ID_TEXT_SIZE];
+
+    fl_session_id_format(rig_session(3), id);
+    hold_a_and_b(rig, 3, TTL);
+    wait_and_pause(rig);
+    rig_call(rig, "", FL_REQ_RELEASE_LEASE,
+             RIG_MESSAGE(ReleaseLeaseRequest, release_lease_request, .lease_id = id, .name = "a"));
+    rig_flush(rig);
+    assert_true(is_writing(rig));
+}
+
 /* An entry takes 1 ms: without pauses, there would be 120. */
 TEST_WITH(independent_clients_share_fewer_entries, struct rig *rig)
 {
@@ -105,7 +163,7 @@ TEST_WITH(independent_clients_share_fewer_entries, struct rig *rig)
             rig_commit(rig);
         rig_flush(rig);
     }
-    assert_in_range(rig->last - before, 120 / 5, 120 / 3);
+    assert_in_range(rig->last - before, 120 / (FL_PACE_PAUSE_MS_MAX + 2), 120 / 3);
 }
 
 static void confirm_among_many_sessions(struct rig *rig)

@@ -1,0 +1,33 @@
+#include "core/handover.h"
+
+#include "core/internal.h"
+
+static bool has_waiter(const struct fl_machine *m, fl_handle lock)
+{
+    const struct lock_queue *queue = lock != 0 ? fl_lock_queue(m, fl_lock_at(m, lock)) : NULL;
+
+    return queue != NULL && queue->n_waiters != 0;
+}
+
+/* Of the request that begins with `claim`, which may be 0. */
+static bool any_name_has_waiter(const struct fl_machine *m, fl_handle claim)
+{
+    for (; claim != 0 && !fl_claim_at(m, claim)->is_wait; claim = fl_claim_follower(m, claim)) {
+        if (has_waiter(m, fl_claim_at(m, claim)->lock))
+            return true;
+    }
+    return false;
+}
+
+bool fl_machine_hands_over(const struct fl_machine *m, const struct fl_command *command)
+{
+    const struct session *lease;
+
+    if (m->n_waits == 0)
+        return false;
+    if (command->type == FL_CMD_RELEASE)
+        return has_waiter(m, fl_name_find(m, command->name)) ||
+               any_name_has_waiter(m, fl_set_find(m, command->token));
+    lease = command->type == FL_CMD_RELEASE_LEASE ? fl_session_find(m, command->session) : NULL;
+    return lease != NULL && any_name_has_waiter(m, fl_claim_find(m, lease, FL_LEASE_REQUEST_ID));
+}
