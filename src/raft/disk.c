@@ -97,6 +97,12 @@ static void real_write_out(struct fl_disk *disk, int file, uint64_t offset, uint
                           SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
 }
 
+static void real_read_ahead(struct fl_disk *disk, int file, uint64_t offset, uint64_t size)
+{
+    (void)disk;
+    (void)posix_fadvise(file, (off_t)offset, (off_t)size, POSIX_FADV_WILLNEED);
+}
+
 static int real_rename(struct fl_disk *disk, const char *from, const char *to)
 {
     (void)disk;
@@ -186,6 +192,7 @@ struct fl_disk *fl_disk_real(void)
         .size = real_size,
         .sync = real_sync,
         .write_out = real_write_out,
+        .read_ahead = real_read_ahead,
         .rename = real_rename,
         .unlink = real_unlink,
         .make_directory = real_make_directory,

@@ -33,6 +33,8 @@ struct fl_disk {
      * were started before. This guarantees nothing, but it keeps the sync of a large file short,
      * and so also concurrent syncs of other files. */
     void (*write_out)(struct fl_disk *disk, int file, uint64_t offset, uint64_t size);
+    /* Starts to read a range into the cache, without waiting. May be NULL. */
+    void (*read_ahead)(struct fl_disk *disk, int file, uint64_t offset, uint64_t size);
     int (*rename)(struct fl_disk *disk, const char *from, const char *to);
     int (*unlink)(struct fl_disk *disk, const char *path);
     int (*make_directory)(struct fl_disk *disk, const char *path); /* FL_E_EXISTS */

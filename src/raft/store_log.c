@@ -15,7 +15,8 @@
 /* How much of the spare segment is prepared between two writes. Small, because appends wait. */
 #define PREPARE_BYTES (UINT64_C(2) << 20)
 
-#define SPARE_NAME "spare.tmp"
+#define SPARE_NAME       "spare.tmp"
+#define READ_AHEAD_BYTES (UINT64_C(64) * 1024)
 /* The step sizes for filling the spare segment with zeros, and for removing files. */
 #define SPARE_STEP_BYTES (UINT64_C(1) << 20)
 #define SPARE_ZERO_BYTES (UINT64_C(64) * 1024)
@@ -400,6 +401,16 @@ static size_t room(struct fl_log *log)
     return size > (uint64_t)log->tail + MARK_SIZE ? (size_t)(size - log->tail - MARK_SIZE) : 0;
 }
 
+/* A write to part of a page waits until the page is read, and the kernel may have dropped the zeros
+ * of the segment from its cache. */
+static void read_ahead(const struct fl_log *log, size_t written)
+{
+    struct fl_disk *disk = log->files->disk;
+
+    if (disk->read_ahead != NULL && log->tail % READ_AHEAD_BYTES < written)
+        disk->read_ahead(disk, log->file, log->tail, 2 * READ_AHEAD_BYTES);
+}
+
 size_t fl_log__write(struct fl_log *log, uint8_t *records, size_t len)
 {
     size_t done = 0;
@@ -413,6 +424,7 @@ size_t fl_log__write(struct fl_log *log, uint8_t *records, size_t len)
             break;
         done += (size_t)n;
     }
+    read_ahead(log, done);
     return done;
 }
 
