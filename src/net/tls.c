@@ -898,6 +898,14 @@ int fl_tls_stream_handshake(struct fl_tls_stream *s)
     return SSL_get_error(s->ssl, r) == SSL_ERROR_WANT_READ ? 0 : fail_by_reason(s);
 }
 
+/* SSL_get_error() needs an empty queue. ERR_clear_error() visits all its slots, also unused ones.
+ */
+static void clear_errors_if_any(void)
+{
+    if (ERR_peek_error() != 0)
+        ERR_clear_error();
+}
+
 long fl_tls_stream_read(struct fl_tls_stream *s, uint8_t *data, size_t size)
 {
     USING_OPENSSL;
@@ -905,7 +913,7 @@ long fl_tls_stream_read(struct fl_tls_stream *s, uint8_t *data, size_t size)
 
     if (s->in_len == 0 && !SSL_has_pending(s->ssl))
         return 0; /* SSL_read() would allocate a record's buffer to find that out */
-    ERR_clear_error();
+    clear_errors_if_any();
     n = SSL_read(s->ssl, data, (int)size);
     if (n > 0)
         return n;
@@ -922,7 +930,7 @@ long fl_tls_stream_read(struct fl_tls_stream *s, uint8_t *data, size_t size)
 int fl_tls_stream_write(struct fl_tls_stream *s, const uint8_t *data, size_t len)
 {
     USING_OPENSSL;
-    ERR_clear_error();
+    clear_errors_if_any();
     while (len > 0) {
         int n = SSL_write(s->ssl, data, len < INT32_MAX ? (int)len : INT32_MAX);
 
