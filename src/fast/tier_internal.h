@@ -15,6 +15,10 @@ struct fl_fast_queue {
     struct fl_list waiters;     /* of fl_fast_hold.queue */
     unsigned shard;
     uint64_t hash;
+    /* A series of races for the lock that other processes have won. */
+    uint64_t winner_token, first_race_ms, last_race_ms;
+    unsigned n_races;
+    bool is_resting; /* unsubscribed, until the next attempt */
     char name[];
 };
 
@@ -99,10 +103,9 @@ void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, 
 bool fl_tier__join_queue(struct fl_tier *tier, struct fl_fast_hold *hold);
 /* Maximum delay until the next attempt for a held lock. */
 uint64_t fl_tier__poll_ms(struct fl_tier *tier);
-/* Joins the queue of the lock, or keeps its position. `lease_left_ms` is that of the current
- * holder. FL_E_NOMEM. */
-int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t lease_left_ms,
-                           uint64_t now_ms);
+/* Joins the queue of the lock, or keeps its position. FL_E_NOMEM. */
+int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
+                           const struct fl_fast_holder *holder, uint64_t now_ms);
 /* Leaves the queue. The next waiter sends its command after `next_in_ms`. */
 void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t next_in_ms,
                           uint64_t now_ms);

@@ -10,6 +10,11 @@
  * (C42). */
 #define POLL_MS_MIN 500
 #define POLL_MS_MAX 900
+/* Each release wakes all waiting processes, and all but one try in vain. So a process that loses
+ * several races in quick succession stays out of the next ones. */
+#define RACES_BEFORE_REST 3
+#define RACE_GAP_MS_MAX   50
+#define REST_MS_MAX       100
 
 static const struct fl_hash_key queue_key = {1, 2}; /* constant: the names are trusted */
 
@@ -91,10 +96,36 @@ uint64_t fl_tier__poll_ms(struct fl_tier *tier)
     return fl_random_between(&tier->random, POLL_MS_MIN, POLL_MS_MAX);
 }
 
-int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t lease_left_ms,
-                           uint64_t now_ms)
+static void set_resting(struct fl_tier *tier, struct fl_fast_queue *queue, bool is_resting)
 {
-    uint64_t again_ms = fl_tier__poll_ms(tier);
+    if (queue->is_resting != is_resting)
+        listen_for(tier, queue, !is_resting);
+    queue->is_resting = is_resting;
+}
+
+/* Returns how long to rest, or 0. The lock may be free meanwhile, so a rest is no longer than the
+ * series before it. */
+static uint64_t note_refusal(struct fl_tier *tier, struct fl_fast_queue *queue, uint64_t token,
+                             uint64_t now_ms)
+{
+    if (token == queue->winner_token)
+        return 0;
+    if (queue->n_races == 0 ||
+        (!queue->is_resting && now_ms > queue->last_race_ms + RACE_GAP_MS_MAX)) {
+        queue->n_races = 0;
+        queue->first_race_ms = now_ms;
+    }
+    queue->winner_token = token;
+    queue->last_race_ms = now_ms;
+    if (++queue->n_races % RACES_BEFORE_REST != 0)
+        return 0;
+    return fl_random_between(&tier->random, 0, min_u64(now_ms - queue->first_race_ms, REST_MS_MAX));
+}
+
+int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
+                           const struct fl_fast_holder *holder, uint64_t now_ms)
+{
+    uint64_t again_ms = fl_tier__poll_ms(tier), rest_ms;
 
     if (hold->waits_in == NULL && !fl_tier__join_queue(tier, hold)) {
         struct fl_fast_queue *queue = begin_queue(tier, hold);
@@ -105,8 +136,15 @@ int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint
     }
     if (hold != first_waiter(hold->waits_in))
         return FL_OK;
+    rest_ms = note_refusal(tier, hold->waits_in, holder->token, now_ms);
+    set_resting(tier, hold->waits_in, rest_ms != 0);
+    if (rest_ms != 0) {
+        again_ms = rest_ms;
+        hold->is_woken = false;
+    }
     /* A dead holder sends no notification: retry when its key has expired. */
-    hold->retry_ms = now_ms + (lease_left_ms < again_ms ? lease_left_ms + 1 : again_ms);
+    hold->retry_ms =
+        now_ms + (holder->lease_left_ms < again_ms ? holder->lease_left_ms + 1 : again_ms);
     return FL_OK;
 }
 
@@ -120,17 +158,20 @@ void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint6
         return;
     fl_list_remove(&hold->queue);
     hold->waits_in = NULL;
-    if (fl_list_is_empty(&queue->waiters))
+    if (fl_list_is_empty(&queue->waiters)) {
         end_queue(tier, queue);
-    else if (was_first)
+    } else if (was_first) {
+        queue->n_races = 0;
+        set_resting(tier, queue, false);
         fl_tier__schedule_command(tier, first_waiter(queue), now_ms + next_in_ms);
+    }
 }
 
 void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, uint64_t now_ms)
 {
     struct fl_fast_queue *queue = find_queue(tier, name);
 
-    if (queue == NULL)
+    if (queue == NULL || queue->is_resting)
         return;
     /* An attempt in progress may have reached the server before the release. */
     first_waiter(queue)->is_woken = true;

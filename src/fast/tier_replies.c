@@ -50,7 +50,7 @@ static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
     hold->is_unsure = false;
     if (hold->is_last) {
         fl_tier__refuse(tier, hold, &why, now_ms);
-    } else if (fl_tier__stay_in_queue(tier, hold, holder->lease_left_ms, now_ms) < 0) {
+    } else if (fl_tier__stay_in_queue(tier, hold, holder, now_ms) < 0) {
         fl_tier__refuse_as(tier, hold, FL_E_NOMEM, fl_error_text(FL_E_NOMEM), now_ms);
     } else {
         if (hold->is_woken)

@@ -425,6 +425,52 @@ TEST_WITH(a_waiter_tries_again_after_a_notification, struct sim *sim)
     expect(sim, "unlisten L\n#1 granted 9\n");
 }
 
+static void lose_race(struct sim *sim, uint64_t after_ms)
+{
+    const struct fl_fast_reply reply = {.type = FL_FAST_REPLY_OTHERS,
+                                        .holder = {.token = sim->now, .lease_left_ms = 9000}};
+
+    until(sim, sim->now + after_ms);
+    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
+    expect(sim, "acquire L#1\n");
+    fl_tier_reply(&sim->tier, 0, &reply, sim->now);
+}
+
+static void wait_and_rest(struct sim *sim)
+{
+    acquire(sim, "L", 60000);
+    up(sim, FL_FAST_CONN_COMMANDS);
+    up(sim, FL_FAST_CONN_EVENTS);
+    others(sim, 9000);
+    expect(sim, "connect ask\nacquire L#1\nlisten L\n");
+    for (int i = 0; i < 5; i++)
+        lose_race(sim, 51); /* too rare for a rest */
+    lose_race(sim, 20);
+    lose_race(sim, 20);
+    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
+    expect(sim, "unlisten L\n");
+    until(sim, sim->now + 40);
+    expect(sim, "acquire L#1\n");
+}
+
+TEST_WITH(a_waiter_rests_after_lost_races_and_then_listens_again, struct sim *sim)
+{
+    wait_and_rest(sim);
+    others(sim, 9000);
+    expect(sim, "listen L\n");
+    lose_race(sim, 1);
+}
+
+TEST_WITH(the_next_waiter_does_not_inherit_a_rest, struct sim *sim)
+{
+    wait_and_rest(sim);
+    acquire(sim, "L", 60000);
+    ours(sim, 9);
+    expect(sim, "listen L\n#1 granted 9\n");
+    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
+    expect(sim, "acquire L#2\n");
+}
+
 TEST_WITH(a_lost_notification_delays_less_than_a_second, struct sim *sim)
 {
     acquire(sim, "L", 60000);
