@@ -82,9 +82,10 @@ static void on_acquired(struct fl_fast_hold *hold, const struct fl_fast_why *fro
 static void on_released(struct fl_fast_hold *hold, const struct fl_fast_why *from)
 {
     struct fl_lock *lock = lock_of(hold);
-    struct fl_error_info error;
+    struct fl_error_info error = {0};
 
-    set_error(lock, from, &error);
+    if (from->code != 0)
+        set_error(lock, from, &error);
     fl_lock__released(lock, &error);
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "fast/password.h"
 
 /* Response timeout while connecting. Later the tier checks for timeouts. */
@@ -155,6 +156,12 @@ static void check_info(struct fl_endpoint *endpoint, const redisReply *info)
         fail(endpoint, FL_FAST_CAUSE_EVICTION, "");
 }
 
+/* Scattered, or the clients that connected together would all stall the server at once. */
+static uint64_t next_check_ms(uint64_t now_ms)
+{
+    return now_ms + CHECK_INTERVAL_MS - fl_hash_mix64(now_ms) % (CHECK_INTERVAL_MS / 2);
+}
+
 void fl_endpoint_check_if_due(struct fl_endpoint *endpoint)
 {
     uint64_t now_ms = fl_loop_now_ms(endpoint->dialer->loop);
@@ -162,7 +169,7 @@ void fl_endpoint_check_if_due(struct fl_endpoint *endpoint)
     if (now_ms < endpoint->next_check_ms || endpoint->n_until_info != 0 || endpoint->is_unchecked ||
         endpoint->dialer->config.allows_eviction)
         return;
-    endpoint->next_check_ms = now_ms + CHECK_INTERVAL_MS;
+    endpoint->next_check_ms = next_check_ms(now_ms);
     fl_redis_send_words(endpoint->redis, "INFO", "memory", NULL);
     endpoint->n_until_info = fl_redis_pending(endpoint->redis);
 }
@@ -248,7 +255,7 @@ static void open_connection(struct fl_endpoint *endpoint, const char *address)
     endpoint->state = FL_ENDPOINT_GREETING;
     endpoint->due_steps = 0;
     endpoint->n_until_info = 0;
-    endpoint->next_check_ms = fl_loop_now_ms(dialer->loop) + CHECK_INTERVAL_MS;
+    endpoint->next_check_ms = next_check_ms(fl_loop_now_ms(dialer->loop));
     endpoint->is_cluster = endpoint->is_unchecked = false;
     endpoint->is_nomem = FL_TURN_HOOK_INIT(tell_nomem);
     snprintf(endpoint->address, sizeof endpoint->address, "%s", address);

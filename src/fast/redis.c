@@ -111,16 +111,32 @@ void fl_redis_start_at_address(struct fl_redis *redis, unsigned nth)
     fl_conn_start_at_address(redis->conn, nth);
 }
 
+/* "*3\r\n" or "$12\r\n". False: out of memory. */
+static bool write_length(struct fl_conn *conn, char type, size_t len)
+{
+    char line[sizeof "$18446744073709551615\r\n"], *end = line + sizeof line, *at = end;
+
+    *--at = '\n';
+    *--at = '\r';
+    do
+        *--at = (char)('0' + len % 10);
+    while ((len /= 10) != 0);
+    *--at = type;
+    return fl_conn_write(conn, at, (size_t)(end - at)) != FL_E_NOMEM;
+}
+
+/* Not redisFormatCommandArgv(), which calls sprintf() for each argument. */
 void fl_redis_send(struct fl_redis *redis, int argc, const char **argv, const size_t *lens)
 {
-    char *command = NULL;
-    int len = (int)redisFormatCommandArgv(&command, argc, argv, lens);
+    bool has_memory = write_length(redis->conn, '*', (size_t)argc);
 
     redis->n_pending++;
-    if (len < 0 || fl_conn_write(redis->conn, command, (size_t)len) == FL_E_NOMEM)
+    for (int i = 0; i < argc && has_memory; i++)
+        has_memory = write_length(redis->conn, '$', lens[i]) &&
+                     fl_conn_write(redis->conn, argv[i], lens[i]) != FL_E_NOMEM &&
+                     fl_conn_write(redis->conn, "\r\n", 2) != FL_E_NOMEM;
+    if (!has_memory)
         fl_conn_close(redis->conn, FL_E_NOMEM, fl_error_text(FL_E_NOMEM));
-    if (len >= 0)
-        redisFreeCommand(command);
 }
 
 void fl_redis_send_words(struct fl_redis *redis, ...)

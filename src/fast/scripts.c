@@ -223,6 +223,11 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
         ret_reply->error = from->str;
         return;
     }
+    if (from->type == REDIS_REPLY_INTEGER && from->integer >= 0) {
+        ret_reply->type = FL_FAST_REPLY_OURS;
+        ret_reply->token = (uint64_t)from->integer;
+        return;
+    }
     if (read_page(from, &ret_reply->page))
         ret_reply->type = FL_FAST_REPLY_PAGE;
     if (from->type != REDIS_REPLY_ARRAY || from->elements == 0 ||

@@ -1,7 +1,13 @@
 -- KEYS: token counter, strict prefixes, locks. ARGV, for each lock: owner, request, ttl, client, name.
+
+-- '%.0f' is slow, and '%d' has 32 bits on some servers.
+local function decimal(number)
+    return number < 1e9 and tostring(number) or string.format('%d%09d', number / 1e9, number % 1e9)
+end
+
 local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
-local since = string.format('%.0f', now_ms)
+local since = decimal(now_ms)
 local few_prefixes = redis.call('ZRANGEBYSCORE', KEYS[2], since, '+inf', 'LIMIT', '0', '32')
 local next_token, last_token
 
@@ -31,7 +37,7 @@ local function answer_held(key, value, by_owner, by_request, new_ttl_ms)
     if owner == by_owner and request == by_request then
         -- A repeated request gets the same grant, with a new lease.
         redis.call('PEXPIRE', key, new_ttl_ms)
-        return {1, tonumber(token)}
+        return tonumber(token)
     end
     local left_ms = redis.call('PTTL', key)
     if ttl_ms and (left_ms < 0 or left_ms > tonumber(ttl_ms)) then
@@ -50,23 +56,18 @@ local function acquire(key, owner, request, ttl_ms, client, name)
             return {3}
         end
     end
-    -- Waiters poll alone, and usually in vain. In a batch, most locks are free.
-    local value = #KEYS == 3 and redis.call('GET', key)
-    if value then
-        return answer_held(key, value, owner, request, ttl_ms)
-    end
     -- Microseconds since 1970, or the last token + 1. A plain counter could issue a token twice after
     -- a failover lost its last value (C44).
     next_token = next_token or math.max(tonumber(redis.call('GET', KEYS[1]) or 0) + 1, now_us)
-    local token = string.format('%.0f', next_token)
+    local token = decimal(next_token)
     local ours = '1 ' .. owner .. ' ' .. request .. ' ' .. token .. ' ' .. ttl_ms .. ' ' .. since .. ' ' .. client
     local result = redis.pcall('SET', key, ours, 'NX', 'PX', ttl_ms)
     if result and result.ok then
         last_token, next_token = token, next_token + 1
-        return {1, next_token - 1}
+        return next_token - 1
     end
     -- A full server refuses SET also for a lock that is held.
-    value = redis.pcall('GET', key)
+    local value = redis.pcall('GET', key)
     if type(value) ~= 'string' then
         return result or value
     end

@@ -21,7 +21,7 @@ local function release(key, owner, request, token, channel)
         redis.pcall('SET', KEYS[2], owner, 'PX', ARGV[6])
         redis.pcall('PUBLISH', ARGV[7], owner .. ' ' .. token .. ' ' .. ARGV[8])
     end
-    return {1}
+    return 0
 end
 
 local answers = {}
