@@ -17,6 +17,7 @@ STRICT_RATE, FAST_RATE = 5400, 12600  # operations a second: half acquires, half
 COLUMNS = {"operations/s": ",.0f", "p50 ms": ".2f", "p99 ms": ".2f", "server cores": ".2f", "generator cores": ".2f",
            "disk writes/s": ",.0f"}
 SPARE_DESCRIPTORS = 200
+WARM_UP_IN_FLIGHT = 16
 
 
 def print_row(title: str, cells: list[str]) -> None:
@@ -29,6 +30,10 @@ def measure(options: Namespace, *turns: dict[str, Run]) -> list[Figures]:
     for turn in turns * options.rounds:
         for title, figures in zip(turn, run_together(*turn.values())):
             results[title].append(figures)
+    return print_medians(results)
+
+
+def print_medians(results: dict[str, list[Figures]]) -> list[Figures]:
     medians = [{column: statistics.median(figures[column] for figures in rounds) for column in COLUMNS}
                for rounds in results.values()]
     print_row("", list(COLUMNS))
@@ -37,9 +42,24 @@ def measure(options: Namespace, *turns: dict[str, Run]) -> list[Figures]:
     return medians
 
 
-def compare(options: Namespace, runs: dict[str, Run]) -> None:
-    first, second = measure(options, *({title: run} for title, run in runs.items()))
+def print_ratio(first: Figures, second: Figures) -> None:
     print_row("ratio", [f"{first[column] / second[column]:.2f}" if second[column] else "-" for column in COLUMNS])
+
+
+def compare(options: Namespace, runs: dict[str, Run]) -> None:
+    print_ratio(*measure(options, *({title: run} for title, run in runs.items())))
+
+
+def compare_apart(options: Namespace, rate: int, clusters: dict[str, tuple[Path, int]]) -> None:
+    """Starts each cluster (its build and connections) anew for each run: its heartbeats would slow the other one."""
+    results: dict[str, list[Figures]] = {title: [] for title in clusters}
+    for title, (build, instances) in [*clusters.items()] * options.rounds:
+        with Testbed(tls=False) as bed:
+            load = Load(Nodes(bed, build), instances)
+            load.begin("closed", options.instances, WARM_UP_IN_FLIGHT)
+            load.end()
+            results[title] += run_together(open_loop(options, load, rate))
+    print_ratio(*print_medians(results))
 
 
 def open_loop(options: Namespace, load: Load, rate: int) -> Run:
@@ -57,13 +77,13 @@ def play_region(options: Namespace, instances: int, round_trip_us: int = 0) -> N
     print(f"{instances:,} connections to each tier, {options.held:,} held locks, "
           f"{'no TLS' if options.plain else 'TLS, 150 identities with rules'}", flush=True)
     with Testbed(tls=not options.plain) as bed:
+        fast = open_loop(options, Load(Redis(bed, instances), instances), FAST_RATE)
+        measure(options, {"fast alone": fast})  # first, since sessions are never idle
         sessions = Load(Nodes(bed, round_trip_us=round_trip_us), instances)
         if options.held:
             run_together((sessions, "hold", options.held, 4096))
         strict = open_loop(options, sessions, STRICT_RATE)
-        measure(options, {"strict alone": strict})
-        fast = open_loop(options, Load(Redis(bed, instances), instances), FAST_RATE)
-        measure(options, {"fast alone": fast}, {"together: strict": strict, "together: fast": fast})
+        measure(options, {"strict alone": strict}, {"together: strict": strict, "together: fast": fast})
 
 
 def region(options: Namespace) -> None:
@@ -90,9 +110,7 @@ def saturation(options: Namespace) -> None:
 
 def connections(options: Namespace) -> None:
     """18,000 strict operations a second, over many connections and over four; no TLS"""
-    with Testbed(tls=False) as bed:
-        compare(options, {f"{n:,} connections": open_loop(options, Load(Nodes(bed), n), STRICT_RATE + FAST_RATE)
-                          for n in (options.instances, 4)})
+    compare_apart(options, STRICT_RATE + FAST_RATE, {f"{n:,} connections": (BUILD, n) for n in (options.instances, 4)})
 
 
 def sets(options: Namespace) -> None:
@@ -105,16 +123,16 @@ def sets(options: Namespace) -> None:
 def release(options: Namespace) -> None:
     """these nodes against those of a release: a lone acquire, saturation, and the region's strict load; no TLS"""
     theirs = Path(options.against if os.path.isdir(options.against) else released.build(options.against)).resolve()
+    builds = {"this tree": BUILD, "release": theirs}
     with Testbed(tls=False) as bed:
-        clusters = {"this tree": Nodes(bed), "release": Nodes(bed, theirs)}
+        clusters = {name: Nodes(bed, build) for name, build in builds.items()}
         # Over many connections, since an acquire is faster at the leader's gateway than at the others.
         compare(options, {f"1 in flight, {name}": closed_loop(options, Load(nodes, 50), 1)
                           for name, nodes in clusters.items()})
         compare(options, {f"1,024 in flight, {name}": closed_loop(options, Load(nodes, 50), 1024)
                           for name, nodes in clusters.items()})
-        compare(options, {f"{options.instances:,} connections, {name}":
-                          open_loop(options, Load(nodes, options.instances), STRICT_RATE)
-                          for name, nodes in clusters.items()})
+    compare_apart(options, STRICT_RATE, {f"{options.instances:,} connections, {name}": (build, options.instances)
+                                         for name, build in builds.items()})
 
 
 def python(options: Namespace) -> None:
