@@ -571,6 +571,9 @@ static void reduce(const struct driver *driver, struct answer *answer)
 {
     uint32_t first = 0;
 
+    /* Who replaces the coordinator reads the tokens again after the seal, and they only rise. */
+    if (driver->plan.type == REPLACE && driver->plan.cluster == 0 && !driver->has_sealed)
+        answer->token = 0;
     if (driver->plan.type == REPLACE || driver->next.type != GET)
         return;
     answer->token = 0;
@@ -711,6 +714,8 @@ static void continue_request(uint32_t *driver, unsigned how)
     struct answer answer = {.code = FL_E_UNREACHABLE};
 
     if (*driver == 0 || (next->type == SET && !is_within_bounds((uint32_t)next->arg)))
+        return;
+    if (how != 0 && next->type == GET) /* the driver would give up, or read all clusters again */
         return;
     if ((how & ARRIVES_LATER) != 0) {
         if (next->type != SET)
