@@ -13,7 +13,7 @@ static const struct cli_column columns[] = {
     {"WAITERS", "waiters"}, {"TOKEN", "token"},   {"SESSION", "session_id"},
 };
 
-/* Adds at least `wanted` requests to the document, if there are so many. `session` NULL: the oldest
+/* Adds at least `wanted` requests to the document, if that many exist. `session` NULL: the oldest
  * holds. */
 static int collect_holds(struct fl_client *client, const char *session, uint32_t wanted,
                          json_t *document, struct fl_error_info *error)

@@ -1,5 +1,6 @@
 """libfencelock as a distribution would have it: installed into a folder, found by pkg-config, linked shared and static,
 used by a newcomer's program under valgrind. Usage: installed.py BUILD_DIR"""
+import json
 import os
 import re
 import shlex
@@ -113,6 +114,17 @@ class Installed(unittest.TestCase):
         flags = shlex.split(output_of("pkg-config", "--cflags", "--libs", "fencelock", env=env))
         self.assertIn("libfencelock.so.1", output_of("ldd", self.compile("uninstalled", flags)))
 
+    def test_the_page_for_c_leads_to_a_fenced_write(self):
+        with open(os.path.join(TOP, "docs", "c.md")) as file:
+            exports, program, commands = re.findall(r"(?ms)^```\w+\n(.*?)^```$", file.read())
+        work = tempfile.mkdtemp(dir=self.dir)
+        os.symlink(os.path.abspath(BUILD), os.path.join(work, "build"))
+        with Cluster(nodes=1) as cluster:
+            with open(os.path.join(work, "pay.c"), "w") as file:
+                file.write(program.replace("127.0.0.1:3362", cluster.endpoints))
+            script = f"PATH=$PWD/build/bin:$PATH\n{exports}{commands}sqlite3 pay.db 'SELECT * FROM paid'"
+            self.assertEqual(output_of("bash", "-ec", script, cwd=work), "17\n")
+
     def test_each_public_header_stands_alone(self):
         headers = sorted(os.listdir(os.path.join(self.prefix, "include", "fencelock")))
         self.assertEqual(headers, ["admin.h", "election.h", "fence_postgresql.h", "fence_sqlite.h", "fencelock.h",
@@ -177,8 +189,9 @@ class Installed(unittest.TestCase):
             holder.communicate()
 
     def test_the_programs_are_installed(self):
+        version = json.loads(output_of("meson", "introspect", BUILD, "--projectinfo"))["version"]
         for program in ("fencelock", "fencelockd"):
-            self.assertIn("0.1.0", output_of(os.path.join(self.prefix, "bin", program), "--version"))
+            self.assertIn(version, output_of(os.path.join(self.prefix, "bin", program), "--version"))
 
 
 unittest.main(verbosity=2)

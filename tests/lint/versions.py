@@ -18,6 +18,7 @@ VERSIONS = {
     "package.json": r'"version": "(.+)"',
     "packaging/kubernetes/fencelock/Chart.yaml": r"^(?:version|appVersion): (.+)$",
     "tests/clients/go/build": r"\$module@v([\d.]+)",
+    "tests/clients/node/package-lock.json": r"fencelock-(.+)\.tgz",
     "tests/clients/node/package.json": r"fencelock-(.+)\.tgz",
 }
 
