@@ -8,7 +8,7 @@ DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 # `make clients` may have configured the directory without the programs.
 build: deps $(BUILD)/build.ninja
 	@grep -q '^build bin/fencelockd' $(BUILD)/build.ninja || meson configure $(BUILD) -Dprograms=true
-	@ninja -C $(BUILD)
+	@ninja -C $(BUILD) product
 
 $(BUILD)/build.ninja:
 	@meson setup $(BUILD) -Dtests=false

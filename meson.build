@@ -77,6 +77,12 @@ subdir('packaging')
 install_data('completions/fencelock',
     install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 subdir('examples')
+# For `make build`. Ninja's default also has all that any test needs, once the tests are configured.
+product = [fencelock_tool, fencelockd, fencelock_lib, fencelock_static_lib, manual_pages]
+foreach name, program : example_programs
+    product += program
+endforeach
+alias_target('product', product)
 subdir('bench/region')
 subdir('clients')
 if get_option('tests')
