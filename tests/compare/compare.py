@@ -22,6 +22,7 @@ BUILD = os.path.dirname(BIN)
 CLIENT = os.path.join(BUILD, "tests", "compare", "client")
 RESULTS = os.path.join(BUILD, "comparison")
 PACKAGES = ("redis-server", "postgresql", "etcd-server", "zookeeper")
+LIMITING_SHARE = 0.45  # of all CPU time: the client takes about as much as the servers
 WAYS = {
     "redis": ("One Redis key", servers.Redis),
     "redlock": ("Redlock, five Redis servers", lambda: servers.Redis(5)),
@@ -76,7 +77,8 @@ def test_speed(options):
         hand_overs, longest_ms = contender.median(speed.WAITERS)
         speeds.append([contender.title, f"{contender.median((1, 0))[1]:.2f} ms",
                        "overloaded" if most < speed.EQUAL_LOAD[1] else f"{p99_ms:.1f} ms", f"{cpu_us:,.0f} us",
-                       f"{most:,.0f}", f"{client_share * 100:.0f} %" + (": it limits" if client_share > 0.5 else "")])
+                       f"{most:,.0f}",
+                       f"{client_share * 100:.0f} %" + (": it limits" if client_share > LIMITING_SHARE else "")])
         waits.append([contender.title, f"{hand_overs:,.0f}", f"{longest_ms:,.0f} ms"])
     return [table(["", "acquire, alone", f"p99 at {speed.EQUAL_LOAD[1]} locks/s", "CPU time per lock at this rate",
                    "most locks/s", "client's share of CPU time then"], speeds),
