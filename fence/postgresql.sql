@@ -46,6 +46,16 @@ BEGIN
 END
 $$;
 
+-- Has only the rows of claim_slot(), by their name.
+DO $$
+BEGIN
+    IF to_regclass('fencelock.fence_slots') IS NULL THEN
+        CREATE INDEX fence_slots ON fencelock.fence (split_part(resource, chr(31), 1))
+            WHERE resource ~ (chr(31) || '[0-9]+$');
+    END IF;
+END
+$$;
+
 COMMENT ON TABLE fencelock.fence IS
     'The highest fencing token seen for each resource. Never delete a row while an old holder may still write.';
 
@@ -58,6 +68,20 @@ BEGIN
               HINT = 'Another client holds the lock now. Do not repeat the write: acquire the lock again first.';
 END
 $$;
+
+-- Fails with FL001 if a slot of the resource has a higher token. Sees only committed permits.
+CREATE OR REPLACE FUNCTION fencelock.refuse_after_permit(resource text, token bigint) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = off AS $$ -- a scan would make serializable claims conflict
+BEGIN
+    IF strpos(resource, chr(31)) > 0 THEN -- a slot has no slots
+        RETURN;
+    END IF;
+    PERFORM fencelock.refuse($1, $2, f.token) FROM fencelock.fence f
+        WHERE split_part(f.resource, chr(31), 1) = $1 AND f.resource ~ (chr(31) || '[0-9]+$') AND f.token > $2;
+END
+$$;
+
+GRANT EXECUTE ON FUNCTION fencelock.refuse_after_permit TO PUBLIC; -- claim() may have another owner
 
 -- Stores `token` for the resource, or fails if a higher token has been seen. Returns the previous
 -- token (NULL: none).
@@ -74,6 +98,7 @@ BEGIN
     INSERT INTO fencelock.fence AS f (resource, token) VALUES (claim.resource, claim.token)
         ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING;
     IF FOUND THEN
+        PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
         RETURN NULL;
     END IF;
     SELECT f.token INTO before FROM fencelock.fence f WHERE f.resource = claim.resource FOR UPDATE;
@@ -84,6 +109,7 @@ BEGIN
     IF before > claim.token THEN
         PERFORM fencelock.refuse(claim.resource, claim.token, before);
     END IF;
+    PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
     UPDATE fencelock.fence f
         SET token = claim.token, checked_in = txid_current(), checked_at = now(),
             claimed_at = CASE WHEN f.token < claim.token THEN now() ELSE f.claimed_at END
@@ -102,6 +128,7 @@ BEGIN
     UPDATE fencelock.fence f SET checked_in = txid_current(), checked_at = now()
         WHERE f.resource = "check".resource AND f.token = "check".token;
     IF FOUND THEN
+        PERFORM fencelock.refuse_after_permit("check".resource, "check".token);
         RETURN;
     END IF;
     SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = "check".resource;

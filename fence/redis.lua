@@ -78,5 +78,27 @@ local function write(keys, args)
     return redis.call(args[2], keys[2], unpack(args, 3))
 end
 
+-- For counted locks: the first key is the fence of the name, and is only checked. The slot has a
+-- fence key of its own.
+--
+--     FCALL fencelock_claim_slot 2 fence:{gpu} slot:{gpu}:3 417
+--     FCALL fencelock_write_slot 3 fence:{gpu} slot:{gpu}:3 job:{gpu}:3 417 SET done
+local function for_slot(action)
+    return function(keys, args)
+        local token = parse(args[1])
+        if #keys < 2 or keys[1] == keys[2] or keys[1] == keys[3] or not token then
+            return redis.error_reply('FENCELOCK_ARGUMENT a slot needs a key of its own after that of its name, ' ..
+                                     'and a token above 0')
+        end
+        local seen = redis.call('GET', keys[1])
+        if seen and tonumber(seen) > token then
+            return stale(keys[1], args[1], seen)
+        end
+        return action({unpack(keys, 2)}, args)
+    end
+end
+
 redis.register_function('fencelock_claim', claim)
 redis.register_function('fencelock_write', write)
+redis.register_function('fencelock_claim_slot', for_slot(claim))
+redis.register_function('fencelock_write_slot', for_slot(write))

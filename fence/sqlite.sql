@@ -45,6 +45,9 @@ BEGIN
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
         FROM fencelock_fence WHERE token > NEW.token
             AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB));
+    SELECT RAISE(ABORT, 'fencelock: stale token: a later permit has been seen; acquire the lock again')
+        FROM fencelock_fence WHERE token > NEW.token
+            AND resource >= NEW.resource || char(31) || '0' AND resource < NEW.resource || char(31) || ':';
     INSERT INTO fencelock_fence (resource, token) VALUES (NEW.resource, NEW.token)
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token, claimed_at = CURRENT_TIMESTAMP
         WHERE excluded.token > fencelock_fence.token;
@@ -56,6 +59,9 @@ BEGIN
     SELECT RAISE(ABORT, 'fencelock: stale token: a higher one has been seen; acquire the lock again')
         FROM fencelock_fence WHERE token > NEW.token
             AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB));
+    SELECT RAISE(ABORT, 'fencelock: stale token: a later permit has been seen; acquire the lock again')
+        FROM fencelock_fence WHERE token > NEW.token
+            AND resource >= NEW.resource || char(31) || '0' AND resource < NEW.resource || char(31) || ':';
     SELECT RAISE(ABORT, 'fencelock: the token was not claimed; claim it before the first read')
         WHERE NOT EXISTS (SELECT 1 FROM fencelock_fence WHERE token = NEW.token
             AND resource IN (NEW.resource, CAST(NEW.resource AS TEXT), CAST(NEW.resource AS BLOB)));

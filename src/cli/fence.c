@@ -103,7 +103,7 @@ const struct cli_command cli_fence = {
             "rights. This command needs no cluster.\n"
             "\n"
             "For a set, fence each name with the one token, in byte order. For a permit, the\n"
-            "SQL kits have claim_slot(NAME, SLOT, TOKEN).\n"
+            "SQL kits have claim_slot(NAME, SLOT, TOKEN), and Redis fencelock_claim_slot.\n"
             "\n"
             "STORE is " STORES ".\n"
             "\n"

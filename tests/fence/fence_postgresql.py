@@ -18,6 +18,15 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
             CREATE TABLE ledger (id int PRIMARY KEY, paid int NOT NULL, by_token bigint);
             INSERT INTO ledger VALUES (1, 0, NULL);""")
 
+    def test_a_permit_fences_out_an_earlier_exclusive_holder(self):
+        self.server.sql(self.call("claim_slot", "0, 3"))
+        self.assertIn(self.stale, self.try_call("claim", 2).stderr)
+        self.server.sql(self.call("claim", 4))
+        self.server.sql(self.call("claim_slot", "12, 5"))
+        for how in "claim", "check":
+            self.assertIn(self.stale, self.try_call(how, 4).stderr)
+        self.server.sql("SELECT fencelock.claim('in', 1)")
+
     def test_a_claim_fails_if_its_row_is_deleted(self):
         self.server.sql("SELECT fencelock.claim('inv', 5)")
         deleting, claiming = self.server.session(), self.server.session()

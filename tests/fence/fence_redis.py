@@ -48,6 +48,20 @@ class FenceTest(unittest.TestCase):
     def pay(self, token):
         return self.redis("FCALL", "fencelock_write", 2, FENCE, DATA, token, "INCRBY", 1)
 
+    def test_each_slot_has_its_own_token_until_an_exclusive_claim(self):
+        def claim(slot, token):
+            return self.redis("FCALL", "fencelock_claim_slot", 2, FENCE, slot, token)
+
+        def pay(slot, token):
+            return self.redis("FCALL", "fencelock_write_slot", 3, FENCE, slot, DATA, token, "INCR")
+
+        self.assertEqual([claim(1, 5), claim(0, 4), claim(0, 6), pay(1, 5)], ["OK", "OK", "OK", "1"])
+        self.assertIn("FENCELOCK_STALE", pay(0, 4))
+        self.assertIn("FENCELOCK_ARGUMENT", claim(FENCE, 9))
+        self.claim(7)
+        for refused in claim(0, 6), pay(0, 6):
+            self.assertIn("FENCELOCK_STALE", refused)
+
     def test_a_claim_rejects_a_stale_writer_before_the_new_holder_writes(self):
         self.assertEqual(self.claim(7), "OK")
         self.assertEqual(self.pay(7), "1")

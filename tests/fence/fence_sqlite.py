@@ -41,6 +41,14 @@ class FenceTest(unittest.TestCase):
     def paid(self):
         return self.db.execute("SELECT paid FROM ledger").fetchone()[0]
 
+    def test_a_permit_fences_out_an_earlier_exclusive_holder(self):
+        self.pay(4)
+        self.db.execute("INSERT INTO fencelock_claim_slot VALUES ('inv', 92, 5)")
+        for how in "claim", "check":
+            with self.assertRaisesRegex(sqlite3.IntegrityError, "stale token"):
+                self.db.execute(f"INSERT INTO fencelock_{how} VALUES ('inv', 4)")
+        self.db.execute("INSERT INTO fencelock_claim VALUES ('in', 1)")
+
     def test_each_slot_has_its_own_token_until_an_exclusive_claim(self):
         claim = "INSERT INTO fencelock_claim_slot VALUES ('inv', ?, ?)"
         self.db.executemany(claim, [(1, 5), ("0", 4), (0.0, 6), (1, 5)])

@@ -102,7 +102,7 @@ static void try_postgresql_set(PGconn *db)
         PQclear(PQexec(db, "BEGIN"));
         expect("a set", fl_pq_fence(db, lock, &error), 0, &error);
         expect("it claims", fl_pq_check(db, "written", fl_lock_token(lock), &error), 0, &error);
-        expect("not a counted name", fl_pq_claim(db, "gpu", 1, &error), 0, &error);
+        expect("not a counted name", fl_pq_check_shared(db, "gpu", 1, &error), 0, &error);
         fl_pq_claim(db, later_claims[i].resource, fl_lock_token(lock) + 1, NULL);
         expect("after a later claim", fl_pq_fence(db, lock, &error), later_claims[i].code, &error);
         PQclear(PQexec(db, "ROLLBACK"));
