@@ -1,5 +1,6 @@
 #include "cli/keeper.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,6 +14,7 @@
 #define REQUEST      "# release requested\n"
 #define CONFIRMATION "# released\n"
 #define ALSO         "# also \""
+#define CLUSTER      "# cluster "
 #define ORIGIN_BYTES 320
 
 /* In single quotes, as a shell reads it: ' is '\''. */
@@ -57,6 +59,8 @@ static void print_grant(FILE *to, const struct keeper_record *record)
     if (record->slots.first[0] != '\0')
         fprintf(to, "FENCELOCK_SLOT=%s\nFENCELOCK_SLOTS='%s'\n", record->slots.first,
                 record->slots.all);
+    if (record->cluster[0] != '\0')
+        fprintf(to, CLUSTER "%s\n", record->cluster);
 }
 
 static void print_kept(FILE *to, const struct keeper_record *record)
@@ -164,6 +168,9 @@ bool keeper_read(int file, struct keeper_record *ret_record)
 
     *ret_record = (struct keeper_record){0};
     text[n > 0 ? n : 0] = '\0';
+    for (ssize_t i = 0; i < n; i++)
+        ret_record->has_text |= !isspace((unsigned char)text[i]) && text[i] != '\0';
+    ret_record->mentions_lease = strstr(text, "FENCELOCK_LEASE_ID") != NULL;
     ret_record->is_original = format_origin(file, origin) && strstr(text, origin) != NULL;
     for (char *line = text, *next; *line != '\0'; line = next) {
         size_t length = strcspn(line, "\n");
@@ -174,6 +181,7 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         sscanf(line, "FENCELOCK_FAST_TOKEN=%" SCNu64, &ret_record->fast_token);
         sscanf(line, "FENCELOCK_SESSION=%39[^\r\n]", ret_record->session);
         sscanf(line, "FENCELOCK_LEASE_ID=%39[^ \t\r\n]", ret_record->lease_id);
+        sscanf(line, CLUSTER "%16[0-9a-f]", ret_record->cluster);
         sscanf(line, "FENCELOCK_KEEPER=%ld", &ret_record->pid);
         ret_record->release_requests += strncmp(line, REQUEST, strlen(REQUEST)) == 0;
         if (strncmp(line, CONFIRMATION, strlen(CONFIRMATION)) == 0)

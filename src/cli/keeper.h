@@ -16,13 +16,15 @@
 struct keeper_record {
     char name[513], session[40];
     char lease_id[FL_LEASE_ID_SIZE]; /* empty: not a lease */
-    struct slot_texts slots;         /* only written */
-    uint64_t token, fast_token;      /* 0: none */
-    long pid;                        /* of the keeper; valid only in its PID namespace */
-    char lost[128];                  /* why the lock was lost; empty: it is held */
+    char cluster[17];           /* the ID of the cluster that was asked for a lease; or empty */
+    struct slot_texts slots;    /* only written */
+    uint64_t token, fast_token; /* 0: none */
+    long pid;                   /* of the keeper; valid only in its PID namespace */
+    char lost[128];             /* why the lock was lost; empty: it is held */
     unsigned release_requests;
-    bool is_released; /* by the keeper, on such a request */
-    bool is_original; /* of a lease: not a copy of the file that got its ID */
+    bool is_released;              /* by the keeper, on such a request */
+    bool has_text, mentions_lease; /* also set for a file that records no lock */
+    bool is_original;              /* of a lease: not a copy of the file that got its ID */
 };
 
 /* Of a set, or the only one. */

@@ -1,6 +1,7 @@
 #include "cli/lease.h"
 
 #include <errno.h>
+#include <fencelock/admin.h>
 #include <fencelock/lease.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -45,6 +46,41 @@ static json_t *lease_json(const struct fl_lock *lock, const char *path)
                      fl_lock_lease_id(lock), "token", (json_int_t)fl_lock_token(lock),
                      "lease_left_ms", (json_int_t)fl_lock_remaining_ms(lock), "slot",
                      cli_slot_json(fl_lock_slot(lock)), "file", path);
+}
+
+/* ---- The cluster of a file ---- */
+
+/* After an error, the file names no cluster: that is no reason to give up a grant. */
+static void note_cluster(struct fl_client *client, struct keeper_record *record)
+{
+    struct fl_placement_info *info;
+
+    if (fl_placement_get(client, &info, NULL) < 0)
+        return;
+    snprintf(record->cluster, sizeof record->cluster, "%s", info->cluster_id);
+    fl_placement_info_free(info);
+}
+
+/* Fails unless a lease that was not found has ended. One that is found needs no check: a restored
+ * cluster has a new ID, and the old leases. */
+static int check_cluster(struct cli_common *common, const char *path,
+                         const struct keeper_record *record)
+{
+    struct fl_placement_info *info;
+    struct fl_error_info error;
+    int exit_code = 0;
+
+    if (record->cluster[0] == '\0')
+        return 0;
+    if (fl_placement_get(common->client, &info, &error) < 0)
+        return cli_request_error(common, &error);
+    if (strcmp(info->cluster_id, record->cluster) != 0 &&
+        strstr(info->table, record->cluster) == NULL)
+        exit_code = cli_error("the file %s stores a lease of cluster %s, but the endpoints reach "
+                              "%s: correct them, or delete the file if that cluster is gone",
+                              path, record->cluster, info->cluster_id);
+    fl_placement_info_free(info);
+    return exit_code;
 }
 
 /* ---- Acquire ---- */
@@ -93,8 +129,11 @@ static int check_ended(struct cli_common *common, const char *path, int file,
         find_lease(common->client, record->name, record->lease_id, record->token, &lock, &error);
 
     fl_lock_free(lock);
-    if (r == FL_E_LOST)
-        return check_remainder(common, path, file, record);
+    if (r == FL_E_LOST) {
+        int exit_code = check_cluster(common, path, record);
+
+        return exit_code != 0 ? exit_code : check_remainder(common, path, file, record);
+    }
     if (r < 0)
         return cli_request_error(common, &error);
     return cli_error("the file %s already stores a lease on %s: %s", path, record->name,
@@ -107,9 +146,16 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
                             const char *path, int file)
 {
     struct keeper_record record;
+    bool is_lease = keeper_read(file, &record) && record.lease_id[0] != '\0';
+    bool is_foreign = record.has_text && record.session[0] == '\0';
     int exit_code;
 
-    if (!keeper_read(file, &record) || record.lease_id[0] == '\0' || repeats(request, &record))
+    /* Without a lease, scripts rely on acquire to overwrite any file. */
+    if (!is_lease && (record.mentions_lease || (is_foreign && request->options.lease_ms != 0)))
+        return cli_error("the file %s is damaged, or was not written by \"fencelock acquire\": "
+                         "use another file, or delete it if it stores no lease",
+                         path);
+    if (!is_lease || repeats(request, &record))
         return 0;
     if (!cli_connect(common, NULL))
         return common->exit_code;
@@ -142,16 +188,18 @@ static int ensure_whole_time(struct fl_lock *lock, uint32_t lease_ms, struct fl_
     return r;
 }
 
-static int request_lease(struct fl_client *client, struct lock_request *request, const char *id,
-                         struct fl_lock **ret_lock, struct fl_error_info *error)
+static int request_lease(struct fl_client *client, struct lock_request *request,
+                         struct keeper_record *record, struct fl_lock **ret_lock,
+                         struct fl_error_info *error)
 {
     int r;
 
-    request->options.lease_id = id;
+    request->options.lease_id = record->lease_id;
     r = cli_acquire_lock(client, request, dispatch_until, client, ret_lock, error);
     request->options.lease_id = NULL;
     if (r < 0)
         return r;
+    note_cluster(client, record);
     r = ensure_whole_time(*ret_lock, request->options.lease_ms, error);
     if (r < 0) {
         fl_lock_free(*ret_lock);
@@ -181,16 +229,15 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
     struct fl_error_info error;
     struct fl_lock *lock = NULL;
     int exit_code = 0;
-    bool is_repeat =
-        keeper_read(file, &record) && repeats(request, &record) &&
-        request_lease(common->client, request, record.lease_id, &lock, &error) != FL_E_LOST;
+    bool is_repeat = keeper_read(file, &record) && repeats(request, &record) &&
+                     request_lease(common->client, request, &record, &lock, &error) != FL_E_LOST;
 
     if (!is_repeat) {
         record = (struct keeper_record){0};
         snprintf(record.name, sizeof record.name, "%s", request->members[0].name);
         if (fl_lease_new_id(record.lease_id) < 0 || !keeper_write_lease(file, &record, request))
             return cli_error("cannot write a lease ID to %s: %s", path, strerror(errno));
-        request_lease(common->client, request, record.lease_id, &lock, &error);
+        request_lease(common->client, request, &record, &lock, &error);
     }
     if (lock == NULL)
         return report_refusal(common, path, is_repeat, &error);
@@ -224,6 +271,8 @@ int cli_release_lease(struct cli_common *common, const char *path, int file,
     for (size_t i = 0; i < set.n && r == FL_E_LOST; i++)
         r = fl_release_lease_by_token(common->client, set.names[i], record->lease_id, record->token,
                                       &error);
+    if (r == FL_E_LOST && !common->json)
+        (void)check_cluster(common, path, record);
     /* After any error the file stays: with wrong endpoints, another cluster holds the lease. */
     if (r == 0)
         keeper_delete_lease(path, record->lease_id);
@@ -265,6 +314,7 @@ static int extend(struct cli_common *common, int argc, char **argv)
                                          {"name", cli_text, (void *)&name},
                                          {0}};
     struct keeper_record record;
+    int exit_code;
 
     if (!cli_parse(common, argc, argv, options))
         return common->exit_code;
@@ -279,7 +329,10 @@ static int extend(struct cli_common *common, int argc, char **argv)
     if (record.lease_id[0] == '\0')
         return cli_usage_error(common, "%s stores no lease: a background process renews its lock",
                                argv[optind]);
-    return extend_lease(common, record.name, record.lease_id, record.token, lease_ms);
+    exit_code = extend_lease(common, record.name, record.lease_id, record.token, lease_ms);
+    if (exit_code == CLI_EXIT_LOST && !common->json)
+        (void)check_cluster(common, argv[optind], &record);
+    return exit_code;
 }
 
 const struct cli_command cli_extend = {
