@@ -68,27 +68,44 @@ bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name)
     return info.holders + info.waiters > 1;
 }
 
+/* A name that a waiting set has not reached counts as used, so that the set keeps one home. Beyond
+ * this many, sets end with SET_SPLIT. */
+#define AWAITED_MAX 1000
+
 struct stayed {
     const struct fl_machine *m;
     void (*visit)(void *ctx, struct fl_str name, bool is_used);
     void *ctx;
+    struct fl_str awaited[AWAITED_MAX];
+    size_t n_awaited;
 };
+
+static int compare_names(const void *a, const void *b)
+{
+    return fl_str_compare(*(const struct fl_str *)a, *(const struct fl_str *)b);
+}
 
 static void visit_stayed(void *ctx, struct fl_str name, unsigned home)
 {
     const struct stayed *stayed = ctx;
 
-    if ((int)home == stayed->m->placed.self)
+    if ((int)home == stayed->m->placed.self &&
+        bsearch(&name, stayed->awaited, stayed->n_awaited, sizeof name, compare_names) == NULL)
         stayed->visit(stayed->ctx, name, fl_name_find(stayed->m, name) != 0);
 }
 
 void fl_machine_each_stayed(const struct fl_machine *m,
                             void (*visit)(void *ctx, struct fl_str name, bool is_used), void *ctx)
 {
-    struct stayed stayed = {m, visit, ctx};
+    struct stayed stayed = {.m = m, .visit = visit, .ctx = ctx};
 
-    if (m->placed.table != NULL)
-        fl_placement_each_name(&m->placed.table->now, visit_stayed, &stayed);
+    if (m->placed.table == NULL)
+        return;
+    stayed.n_awaited = fl_sets_idle_names(m, stayed.awaited, AWAITED_MAX);
+    qsort(stayed.awaited, stayed.n_awaited, sizeof *stayed.awaited, compare_names);
+    for (size_t i = 0; i < stayed.n_awaited; i++)
+        visit(ctx, stayed.awaited[i], true);
+    fl_placement_each_name(&m->placed.table->now, visit_stayed, &stayed);
 }
 
 enum fl_answer fl_machine__refuse_home(const struct fl_machine *m, struct fl_str name, bool is_used)

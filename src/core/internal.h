@@ -467,6 +467,8 @@ bool fl_claim_is_broken(const struct fl_machine *m, fl_handle handle);
 bool fl_set_is_in_order(const struct fl_machine *m, fl_handle claim);
 /* After a new placement table. */
 void fl_sets_end_split(struct fl_machine *m);
+/* Idle names that would move without the rest of their waiting set: at most `max`, borrowed. */
+size_t fl_sets_idle_names(const struct fl_machine *m, struct fl_str *ret_names, size_t max);
 
 /* --- Blocks (block.c) --- */
 

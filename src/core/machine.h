@@ -244,7 +244,7 @@ bool fl_machine_would_leave(const struct fl_machine *m, struct fl_str name);
 /* Whether the driver of a move must know that this name is in use. Without a table: every name.
  * During a move: it would leave. Otherwise: it stayed, and is contended. */
 bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name);
-/* Names that stayed here after a move, because they were in use then. */
+/* Names that stayed here because they were in use at a move, or must stay for a waiting set. */
 void fl_machine_each_stayed(const struct fl_machine *m,
                             void (*visit)(void *ctx, struct fl_str name, bool is_used), void *ctx);
 

@@ -206,3 +206,47 @@ void fl_sets_end_split(struct fl_machine *m)
         }
     }
 }
+
+static bool will_be_split(const struct fl_placement *table, const struct plan *plan)
+{
+    for (unsigned i = 1; fl_placement_is_moving(table) && i < plan->n; i++)
+        if (fl_placement_home(&table->next, plan->parts[i].name) !=
+            fl_placement_home(&table->next, plan->parts[0].name))
+            return true;
+    return false;
+}
+
+static size_t idle_names(const struct fl_machine *m, fl_handle wait, struct fl_str *ret_names,
+                         size_t max)
+{
+    struct plan plan;
+    size_t n = 0;
+
+    read_plan(m, wait, &plan);
+    if (will_be_split(m->placed.table, &plan))
+        return 0;
+    for (unsigned i = plan.first + 1; i < plan.n && n < max; i++) {
+        struct fl_str name = plan.parts[i].name;
+
+        if (fl_name_find(m, name) == 0 &&
+            (fl_machine_would_leave(m, name) || fl_placement_has_stayed(m->placed.table, name)))
+            ret_names[n++] = name;
+    }
+    return n;
+}
+
+size_t fl_sets_idle_names(const struct fl_machine *m, struct fl_str *ret_names, size_t max)
+{
+    size_t n = 0;
+
+    FL_LIST_EACH(at, &m->live)
+    {
+        const struct session *session = FL_CONTAINER_OF(at, struct session, in_list);
+
+        for (fl_handle wait = session->waits; wait != 0 && session->n_promised != 0 && n < max;
+             wait = fl_claim_next(m, wait))
+            if (fl_claim_is_of_set(m, wait))
+                n += idle_names(m, wait, ret_names + n, max - n);
+    }
+    return n;
+}

@@ -79,6 +79,30 @@ class Kinds(unittest.TestCase):
         self.tool("release", self.file, code=76)
         self.lease()
 
+    def refuse_acquire(self, *options, saying):
+        before = self.file.read_bytes()
+        self.tool("acquire", self.name + "/next", "--hold-session", self.file, *options, code=70, saying=saying)
+        self.assertEqual(self.file.read_bytes(), before)
+
+    def test_a_damaged_file_of_a_lease_is_not_overwritten(self):
+        self.file.write_text("\n")
+        self.lease()
+        text = self.file.read_text()
+        for damaged in text[:40], "export " + text:
+            self.file.write_text(damaged)
+            self.refuse_acquire(saying="is damaged")
+        self.file.write_text(text, encoding="utf-16")
+        self.refuse_acquire("--lease", "1h", saying="is damaged")
+
+    def test_another_service_does_not_take_a_lease_for_ended(self):
+        self.lease()
+        with Cluster(nodes=1) as other:
+            endpoints = "--endpoints", other.env["FENCELOCK_ENDPOINTS"]
+            self.refuse_acquire(*endpoints, "--lease", "1h", saying="but the endpoints reach")
+            for command in "extend", "release":
+                self.tool(command, self.file, *endpoints, code=76, saying="but the endpoints reach")
+        self.tool("release", self.file)
+
     def test_an_acquire_without_an_answer_can_be_repeated(self):
         self.lease("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "200ms", code=69, saying="may be held")
         unanswered = self.file.read_text()
@@ -201,6 +225,19 @@ class Kinds(unittest.TestCase):
         wait_for(lambda: rb"\nnext " in subprocess.check_output(["curl", "-sS", table]), "the move at the old home")
         self.tool("release", self.file)
         self.assertEqual([process.wait(PATIENCE) for process in (*waits, sync)], [0, 70, 0])
+
+    def test_a_waiting_set_outlasts_the_move_of_its_prefix(self):
+        self.name = "whole/b"
+        self.lease()
+        wait = self.start("run", "whole/a", "--also", "whole/b", "--also", "whole/c", "--wait", "1h", "--ttl", "2m",
+                          "--", "true")
+        self.await_waiters(1)
+        self.tool("placement", "move", "whole/", "c2")
+        self.tool("placement", "sync")
+        self.tool("release", self.file)
+        self.assertEqual(wait.wait(PATIENCE), 0)
+        self.tool("placement", "sync")
+        self.assertNotIn("whole/c", self.tool("placement", "show"))
 
     def test_an_operator_sees_and_ends_a_minimum_hold(self):
         self.tool("run", self.name, "--at-least", "2d", "--client-name", "cron-1", "--", "true")
