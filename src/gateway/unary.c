@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "gateway/aliases.h"
 #include "gateway/answers.h"
 #include "gateway/cycles.h"
@@ -281,15 +282,25 @@ static const ProtobufCMessage *name_actor(const struct fl_unary *unary,
     return (const ProtobufCMessage *)(void *)copy;
 }
 
+/* A retry with the ID of an earlier call would be ended by the cancel of that call. So IDs are
+ * counted, from a random start because of other gateways. With many counters, other requests do not
+ * make one wrap while a cancel is on its way. */
+static uint16_t new_call_id(struct fl_gateway *gateway, const struct fl_request *request)
+{
+    uint64_t hash =
+        fl_hash_mix64(request->session.high ^ request->session.low ^ request->request_id);
+    uint16_t *last = &gateway->call_ids[hash % FL_ARRAY_LEN(gateway->call_ids)];
+
+    *last = (uint16_t)(1 + (*last != 0 ? *last : fl_gateway__new_request_id()) % UINT16_MAX);
+    return *last;
+}
+
 /* Sets the fields that the gateway chooses. */
 static void fill_request(struct fl_unary *unary, struct fl_request *request,
                          const ProtobufCMessage *message, struct fl_arena *arena)
 {
     if (request->type == FL_REQ_OPEN_SESSION)
         request->session = fl_gateway__new_session_id();
-    if (request->type == FL_REQ_ACQUIRE)
-        request->call_id = unary->call_id =
-            (uint16_t)(1 + fl_gateway__new_request_id() % UINT16_MAX);
     if (request->type == FL_REQ_ACQUIRE && request->request_id == 0) {
         request->request_id = fl_gateway__new_request_id();
         unary->is_own_request_id = true;
@@ -301,6 +312,8 @@ static void fill_request(struct fl_unary *unary, struct fl_request *request,
         request->session = fl_gateway__new_session_id();
         unary->is_own_request_id = true;
     }
+    if (request->type == FL_REQ_ACQUIRE)
+        request->call_id = unary->call_id = new_call_id(unary->gateway, request);
     unary->aliases = fl_aliases_read(unary->gateway, &unary->caller, message);
     if (fl_request_has_body(request->type)) {
         message = name_actor(unary, fl_aliases_remove(arena, message), arena);
