@@ -466,7 +466,9 @@ static const struct fl_watch_event *take_event(struct item *item)
         item->event = (struct fl_watch_event){.kind = (int)response->kind,
                                               .name = response->name,
                                               .client = response->client,
-                                              .cause = fl_wire_cause_text(response->cause),
+                                              .cause = response->cause_text[0] != '\0'
+                                                           ? response->cause_text
+                                                           : fl_wire_cause_text(response->cause),
                                               .token = response->token,
                                               .index = response->index,
                                               .mode = (int)response->mode};

@@ -162,7 +162,10 @@ static void send_event(struct fl_watch *watch, const struct fl_push *push)
     response.name = fl_arena_text(&arena, push->name);
     response.token = push->token;
     response.client = fl_arena_text(&arena, push->client);
-    response.value = fl_arena_text(&arena, push->value);
+    if (push->granted)
+        response.value = fl_arena_text(&arena, push->value);
+    else
+        response.cause_text = fl_arena_text(&arena, push->value);
     response.mode = fl_wire_mode(push->mode);
     response.cause = fl_wire_cause(push->cause);
     response.index = push->index;

@@ -227,7 +227,7 @@ struct fl_push {
     bool granted; /* for WATCH: a hold began (else: ended, for `cause`) */
     bool present; /* for WATCH, with granted: held already when the watch started */
     struct fl_str actor, reason, text;
-    struct fl_str value; /* for WATCH, from level 2 */
+    struct fl_str value; /* for WATCH, from level 2; without granted: a more exact cause */
 };
 
 /* Encodes the fields of the push's type; the others are zero. */

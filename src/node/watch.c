@@ -50,7 +50,7 @@ struct change {
     uint64_t index;
     struct fl_session_id session;
     fl_token token;
-    uint8_t mode, cause, granted;
+    uint8_t mode, cause, granted, is_lease;
     uint16_t name_len, value_len;
     char name[]; /* then the value */
 };
@@ -167,6 +167,7 @@ void fl_node__watch_record(struct fl_node *node, const struct fl_effect *effect)
         .mode = (uint8_t)effect->mode,
         .cause = (uint8_t)effect->cause,
         .granted = effect->type == FL_EFF_GRANT,
+        .is_lease = effect->is_lease,
         .name_len = (uint16_t)effect->name.len,
         .value_len = (uint16_t)value_len,
     };
@@ -338,6 +339,8 @@ static void send_change(struct fl_node *node, struct watch *watch, const struct 
         .value = {change->name + change->name_len, change->value_len},
     };
 
+    if (change->is_lease && change->cause == FL_CAUSE_EXPIRED) /* the API has one cause for both */
+        push.value = FL_STR("lease expired");
     send_event(node, watch, &push);
 }
 

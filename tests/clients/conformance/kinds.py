@@ -32,8 +32,12 @@ def await_waiter(s, client, suffix):
 
 @scenario
 def a_lease_is_lost_for_its_holder_before_another_client_gets_it(s):
+    watch = s.client()("watch", name=s.name)
+    watch.next("event").has(kind="caught_up")
     lease = s.acquire(s.client(), lease=8000).ok()
+    watch.next("event").has(kind="granted")
     assert s.acquire(s.client(), wait=MINUTE).token > lease.token
+    watch.next("event").has(kind="ended", cause="lease expired", value="")
     lease("check", need=0).fails("LockLost", cause="lease_ended")
     lease.next("lost").has(cause="lease_ended")
     lease("extend", lease=HOUR).fails("LockLost")

@@ -125,6 +125,9 @@ func (f *feed) attempt(ctx context.Context) error {
 	}
 	request := wire.WatchRequest{Name: f.names.text, IsPrefix: f.names.isPrefix, FromIndex: f.index}
 	return rpc.Stream(ctx, link, "Watch", request, func(event *wire.Event) error {
+		if event.CauseText != "" {
+			event.Cause = wire.Cause(event.CauseText)
+		}
 		if f.hasNewSender() {
 			return errRestart
 		}

@@ -128,6 +128,8 @@ type Event struct {
 	Cause  Cause     `pb:"6"`
 	Index  uint64    `pb:"7"`
 	Value  string    `pb:"9"`
+
+	CauseText string `pb:"10"` // if not empty, more exact than Cause
 }
 
 // Placement is the response of GetPlacement.
