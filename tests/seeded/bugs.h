@@ -68,6 +68,19 @@
     X(KIND_ANY_WAIT_SUPERSEDES, "a plain waiter ends the newest one")                              \
     X(KIND_RETRY_SUPERSEDES, "a repeated old wait ends a newer one")                               \
     X(KIND_SUPERSEDED_NOT_FINAL, "a superseded request queues again")                              \
+    X(KIND_QUOTA_OF_FIRST_NAME, "a set passes a quota with its first name")                        \
+    X(KIND_WAITING_SET_COUNTS_ONCE, "a waiting set counts as one name")                            \
+    X(KIND_LEASE_WITHOUT_QUOTA, "no quota refuses a lease")                                        \
+    X(KIND_BLOCK_WITHOUT_QUOTA, "a minimum hold counts for no quota")                              \
+    X(KIND_SET_RATED_ONCE, "a set counts once for the rate of its client")                         \
+    X(KIND_RATE_OF_FIRST_NAME, "only the first name of a set has a rate")                          \
+    X(KIND_LEASE_OUTWAITS_CALL, "a lease waits on after its call has ended")                       \
+    X(KIND_WAIT_UNREPORTED, "a lease does not say how long its call waited")                       \
+    X(KIND_REPEAT_GETS_WHOLE_TIME, "a repeated call is told the time of the grant")                \
+    X(KIND_RESTORE_ENDS_LEASES, "a restore ends the leases of the backup")                         \
+    X(KIND_RESTORE_GRANTS_LEASE, "a restore grants a lease whose call is gone")                    \
+    X(KIND_LONGEST_LEASE_UNKNOWN, "a restore does not learn how long leases can be")               \
+    X(KIND_MOVE_SPLITS_WHOLE_SET, "the idle names of a waiting set move alone")                    \
     X(KIND_IDLE_TIME_UNWRITTEN, "a restart forgets idle log time (L14)")                           \
     X(PLACEMENT_FLOOR_IGNORED, "tokens of a name fall when it moves (L1)")                         \
     X(PLACEMENT_GRANTS_WHILE_MOVING, "an idle name is granted while it moves (P1)")                \

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "core/internal.h"
+#include "raft/restore_state.h"
 
 #include "../model/reload.h"
 
@@ -237,6 +238,22 @@ TEST_WITH(a_move_ends_the_wait_of_a_set_that_it_separates, struct story *s)
     assert_string_equal(state(s), "b:A");
 }
 
+static void show_used(void *ctx, struct fl_str name, bool is_used)
+{
+    SHOW((struct story *)ctx, "%.*s%s", FL_STR_ARGS(name), is_used ? "" : "?");
+}
+
+TEST_WITH(a_waiting_set_keeps_its_names_only_if_all_move, struct story *s)
+{
+    PLACE(s, 1, "");
+    TRY(s, 'A', "ab");
+    WAIT(s, 'B', "bc");
+    WAIT(s, 'C', "ad");
+    PLACE(s, 2, "next prefix * us\nnext prefix a eu\n");
+    fl_machine_each_stayed(s->m, show_used, s);
+    assert_string_equal(s->text, "c");
+}
+
 /* --- Leases --- */
 
 TEST_WITH(a_lease_starts_at_its_grant_and_ends_one_percent_late, struct story *s)
@@ -279,6 +296,17 @@ TEST_WITH(the_state_knows_the_longest_lease, struct story *s)
     assert_int_equal(fl_machine_longest_ttl_ms(s->m), 10000);
     ASK(s, 'L', "a", .terms.lease_ms = 1000);
     assert_int_equal(fl_machine_longest_ttl_ms(s->m), 60000);
+}
+
+TEST_WITH(a_restore_keeps_held_leases_and_grants_no_waiting_one, struct story *s)
+{
+    ASK(s, 'L', "a", .terms.lease_ms = 1000);
+    TRY(s, 'A', "b");
+    ASK(s, 'M', "b", .wait_ms = 5000, .terms.lease_ms = 1000);
+    fl_restore_state(s->m, s->index, 1, 100);
+    s->index = fl_machine_index(s->m);
+    at(s, 900);
+    assert_string_equal(state(s), "a:L");
 }
 
 TEST_WITH(only_its_owner_uses_a_lease, struct story *s)
@@ -428,4 +456,6 @@ SEEDED_BUGS(FL_BUG_KIND_SET_IN_GIVEN_ORDER, FL_BUG_KIND_SET_RESERVES_NOTHING,
             FL_BUG_KIND_BLOCK_FREES_SLOT, FL_BUG_KIND_BLOCK_CLOSES_ALL, FL_BUG_KIND_SLOT_NOT_LOWEST,
             FL_BUG_KIND_OLD_HOLDS_LACK_SLOTS, FL_BUG_KIND_VALUE_LOST_IN_QUEUE,
             FL_BUG_KIND_ANY_WAIT_SUPERSEDES, FL_BUG_KIND_RETRY_SUPERSEDES,
-            FL_BUG_KIND_SUPERSEDED_NOT_FINAL)
+            FL_BUG_KIND_SUPERSEDED_NOT_FINAL, FL_BUG_KIND_RESTORE_ENDS_LEASES,
+            FL_BUG_KIND_RESTORE_GRANTS_LEASE, FL_BUG_KIND_LONGEST_LEASE_UNKNOWN,
+            FL_BUG_KIND_MOVE_SPLITS_WHOLE_SET)

@@ -131,6 +131,59 @@ TEST_WITH(a_disconnected_call_is_abandoned_at_once_if_it_cannot_be_repeated, str
     assert_int_equal(rig_count(rig, FL_REQ_CANCEL), 1);
 }
 
+TEST_WITH(no_retry_has_the_id_of_an_earlier_call, struct rig *rig)
+{
+    uint16_t last = 0;
+
+    for (int i = 0; i < 8; i++) {
+        acquire(rig, 11, 60000);
+        if (last != 0) /* so all other IDs come first */
+            assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.call_id, last % UINT16_MAX + 1);
+        last = rig_last(rig, FL_REQ_ACQUIRE)->request.call_id;
+        assert_int_not_equal(last, 0);
+    }
+}
+
+static struct fl_rpc_call *lease_two(struct rig *rig, const char *first, const char *second)
+{
+    Fencelock__V1__AcquireRequest q = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+    Fencelock__V1__AcquireRequest__Part a = FENCELOCK__V1__ACQUIRE_REQUEST__PART__INIT, b = a;
+    struct fl_rpc_call *call = call_open(rig, LOCK("Acquire"));
+
+    a.name = (char *)(uintptr_t)first;
+    b.name = (char *)(uintptr_t)second;
+    q.locks = (Fencelock__V1__AcquireRequest__Part *[]){&a, &b};
+    q.n_locks = 2;
+    q.lease_id = (char *)SESSION_TEXT;
+    q.has_lease_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_LEASE_MS_LEASE_MS;
+    q.has_wait_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS_WAIT_MS;
+    q.lease_ms = q.wait_ms = 60000;
+    call_send(call, &q.base);
+    return call;
+}
+
+TEST_WITH(a_waiting_lease_is_abandoned_as_soon_as_its_call_breaks, struct rig *rig)
+{
+    call_gone(lease_two(rig, "a", "b"), FL_RPC_GONE_LOST);
+    assert_int_equal(rig_count(rig, FL_REQ_CANCEL), 1);
+}
+
+TEST_WITH(each_name_of_a_set_counts_for_the_rate_of_its_client, struct rig *rig)
+{
+    rig_restart(rig, &(struct fl_gateway_config){.rates.per_s[FL_RATE_CLIENT] = 2});
+    for (unsigned i = 0; i < FL_RATES_BURST_S; i++)
+        assert_false(lease_two(rig, "a", "b")->is_finished);
+    assert_ended(lease_two(rig, "c", "d"), FL_RPC_RESOURCE_EXHAUSTED, "RATE_LIMITED");
+}
+
+TEST_WITH(a_set_counts_for_the_rate_of_each_name, struct rig *rig)
+{
+    rig_restart(rig, &(struct fl_gateway_config){.rates.per_s[FL_RATE_NAME] = 1});
+    for (unsigned i = 0; i < FL_RATES_BURST_S; i++)
+        assert_false(lease_two(rig, "a", "z")->is_finished);
+    assert_ended(lease_two(rig, "b", "z"), FL_RPC_RESOURCE_EXHAUSTED, "RATE_LIMITED");
+}
+
 TEST_WITH(an_unsent_call_needs_no_cancel, struct rig *rig)
 {
     rig_push_leader(rig, 1, 0, 5);
@@ -400,4 +453,5 @@ TEST_WITH(former_holders_get_the_operators_name, struct rig *rig)
     assert_ended(call, FL_RPC_OK, "");
 }
 
-SEEDED_BUGS(FL_BUG_GATEWAY_KEEPS_ABANDONED)
+SEEDED_BUGS(FL_BUG_GATEWAY_KEEPS_ABANDONED, FL_BUG_KIND_SET_RATED_ONCE,
+            FL_BUG_KIND_RATE_OF_FIRST_NAME, FL_BUG_KIND_LEASE_OUTWAITS_CALL)

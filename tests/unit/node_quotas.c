@@ -14,6 +14,7 @@ static struct rig *setup(void)
 {
     struct rig *rig = rig_new(0);
 
+    fl_node_set_level(rig->node, fl_format_level);
     rig_lead(rig);
     rig_open(rig, 1, TTL);
     rig_open(rig, 2, TTL); /* of the same client */
@@ -248,6 +249,57 @@ TEST_WITH(prefix_quotas_survive_a_leader_change, struct rig *rig)
     assert_true(rig_has_reply(rig, other, FL_ANS_GRANTED));
 }
 
+/* Each character is a name. */
+static bool is_refused(struct rig *rig, const char *names, struct fl_terms terms)
+{
+    struct fl_buf also = FL_BUF_INIT;
+    uint64_t tag;
+
+    for (const char *name = names + 1; *name != '\0'; name++)
+        fl_part_put(&also, (struct fl_part){{name, 1}, FL_MODE_EXCLUSIVE, 0});
+    terms.also = fl_buf_str(&also);
+    tag = rig_ask(rig, 1,
+                  (struct fl_request){
+                      .type = FL_REQ_ACQUIRE,
+                      .session = rig_session(terms.lease_ms != 0 ? (uint64_t)names[0] : 2),
+                      .request_id = terms.lease_ms != 0 ? FL_LEASE_REQUEST_ID : (uint64_t)names[0],
+                      .name = {names, 1},
+                      .mode = FL_MODE_EXCLUSIVE,
+                      .wait_ms = 5000,
+                      .terms = terms});
+    fl_buf_deinit(&also);
+    rig_settle(rig);
+    assert_false(rig_has_status(rig, tag, FL_REPLY_INVALID));
+    return rig_has_status(rig, tag, FL_REPLY_OVER_QUOTA);
+}
+
+TEST_WITH(each_name_of_a_set_counts_also_while_it_waits, struct rig *rig)
+{
+    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 4});
+    rig_hold(rig, 1, "a");
+    assert_true(is_refused(rig, "bcde", (struct fl_terms){0}));
+    assert_false(is_refused(rig, "abc", (struct fl_terms){0}));
+    assert_true(is_refused(rig, "z", (struct fl_terms){0}));
+}
+
+TEST_WITH(a_lease_counts, struct rig *rig)
+{
+    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    assert_false(is_refused(rig, "a", (struct fl_terms){.lease_ms = 9000}));
+    assert_true(is_refused(rig, "b", (struct fl_terms){.lease_ms = 9000}));
+}
+
+TEST_WITH(a_minimum_hold_counts_until_it_ends, struct rig *rig)
+{
+    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    assert_false(is_refused(rig, "a", (struct fl_terms){.min_hold_ms = 500}));
+    release(rig, 2, "a", 1);
+    rig_settle(rig);
+    assert_true(is_refused(rig, "b", (struct fl_terms){0}));
+    rig_live(rig, 700);
+    assert_false(is_refused(rig, "c", (struct fl_terms){0}));
+}
+
 TEST_WITH(releases_are_never_refused, struct rig *rig)
 {
     uint64_t held, tags[4];
@@ -270,4 +322,6 @@ TEST_WITH(releases_are_never_refused, struct rig *rig)
     assert_int_equal(count_status(rig, tags, 4, FL_REPLY_ANSWER), 4);
 }
 
-SEEDED_BUGS(FL_BUG_NODE_QUOTA_IGNORES_BATCH, FL_BUG_NODE_REFUSES_WHAT_WAITS)
+SEEDED_BUGS(FL_BUG_NODE_QUOTA_IGNORES_BATCH, FL_BUG_NODE_REFUSES_WHAT_WAITS,
+            FL_BUG_KIND_QUOTA_OF_FIRST_NAME, FL_BUG_KIND_WAITING_SET_COUNTS_ONCE,
+            FL_BUG_KIND_LEASE_WITHOUT_QUOTA, FL_BUG_KIND_BLOCK_WITHOUT_QUOTA)

@@ -703,6 +703,51 @@ TEST_WITH(log_time_is_written_each_minute_while_a_lock_is_held, struct rig *rig)
     assert_int_equal(rig->last, last + 3);
 }
 
+static uint64_t ask_lease(struct rig *rig, uint64_t link)
+{
+    uint64_t tag = rig_ask(rig, link,
+                           (struct fl_request){.type = FL_REQ_ACQUIRE,
+                                               .session = rig_session(77),
+                                               .request_id = FL_LEASE_REQUEST_ID,
+                                               .call_id = (uint16_t)link,
+                                               .name = FL_STR("leased"),
+                                               .mode = FL_MODE_EXCLUSIVE,
+                                               .wait_ms = 60000,
+                                               .terms.lease_ms = 60000});
+
+    rig_settle(rig);
+    return tag;
+}
+
+static uint32_t waited_ms(struct rig *rig, uint64_t tag)
+{
+    assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
+    return ((const Fencelock__V1__AcquireResponse *)rig_response(rig, tag))->waited_ms;
+}
+
+TEST(each_call_for_a_lease_learns_its_own_wait_and_the_time_left)
+{
+    struct rig *rig = rig_new(0);
+    uint64_t tag;
+    fl_token token;
+
+    fl_node_set_level(rig->node, fl_format_level);
+    rig_lead(rig);
+    rig_open(rig, 1, 60000);
+    for (uint64_t link = 1; link <= 2; link++)
+        rig_ask(rig, link, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    token = rig_hold(rig, 1, "leased");
+    tag = ask_lease(rig, 1);
+    rig_live(rig, 2000);
+    rig_release(rig, "leased", token);
+    rig_live(rig, 1000);
+    assert_in_range(waited_ms(rig, tag), 2000, 2100);
+    tag = ask_lease(rig, 2);
+    assert_in_range(waited_ms(rig, tag), 0, 100);
+    assert_in_range(rig_reply(rig, tag)->ttl_ms, 58900, 59100);
+    rig_free(rig);
+}
+
 SEEDED_BUGS(FL_BUG_NODE_ACK_WITHOUT_CONFIRM, FL_BUG_NODE_CONFIRM_BEGUN_BEFORE_RECEIPT,
             FL_BUG_NODE_NO_GRACE, FL_BUG_NODE_GRACE_HALVED, FL_BUG_NODE_NOTE_IGNORED,
             FL_BUG_NODE_ACK_BEFORE_NOTE_CLEARED, FL_BUG_NODE_TABLE_KEPT,
@@ -711,4 +756,5 @@ SEEDED_BUGS(FL_BUG_NODE_ACK_WITHOUT_CONFIRM, FL_BUG_NODE_CONFIRM_BEGUN_BEFORE_RE
             FL_BUG_NODE_READ_BEFORE_APPLIED, FL_BUG_NODE_REPLY_MATCHED_BY_INDEX,
             FL_BUG_NODE_HEARTBEAT_BEHIND_BATCH, FL_BUG_NODE_QUEUES_WITHOUT_END,
             FL_BUG_NODE_SHEDS_THE_QUIET, FL_BUG_NODE_LOG_TIME_OF_OWN_CLOCK,
-            FL_BUG_NODE_WORKS_WITHOUT_CAUSE, FL_BUG_KIND_IDLE_TIME_UNWRITTEN)
+            FL_BUG_NODE_WORKS_WITHOUT_CAUSE, FL_BUG_KIND_IDLE_TIME_UNWRITTEN,
+            FL_BUG_KIND_WAIT_UNREPORTED, FL_BUG_KIND_REPEAT_GETS_WHOLE_TIME)
