@@ -15,10 +15,12 @@
 #include "../seeded/bugs.h"
 
 #define SEEDED_BUGS(...)                                                                           \
-    int main(void)                                                                                 \
+    int main(int argc, char **argv)                                                                \
     {                                                                                              \
         static const enum fl_bug bugs[] = {__VA_ARGS__};                                           \
                                                                                                    \
+        if (argc > 1)                                                                              \
+            return run_named(bugs, sizeof bugs / sizeof *bugs, argv[1]);                           \
         return run_seeded(bugs, sizeof bugs / sizeof *bugs);                                       \
     }
 
@@ -39,6 +41,16 @@ static inline int run_seeded(const enum fl_bug *bugs, size_t n_bugs)
     }
     fl_bug_on = FL_BUG_NONE;
     return failed;
+}
+
+/* The same for one bug, which must be one of `bugs`. */
+static inline int run_named(const enum fl_bug *bugs, size_t n_bugs, const char *name)
+{
+    for (size_t i = 0; i < n_bugs; i++)
+        if (bugs[i] == fl_bug_find(name))
+            return run_seeded(&bugs[i], 1);
+    fprintf(stderr, "these tests do not look for %s\n", name);
+    return 1;
 }
 #else
 #define SEEDED_BUGS(...)

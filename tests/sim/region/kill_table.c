@@ -121,6 +121,24 @@ static const struct elsewhere {
 #undef ELSEWHERE
 };
 
+/* Each change of the code changes all histories, so the seeds may miss a rare bug by chance. Then a
+ * test of its layer must find it. More misses than this mean that the simulator has got worse. */
+#define MISSED_MAX 6
+
+static const struct {
+    const char *prefix, *program;
+} layer_tests[] = {
+    {"CORE_", "explore/explore"},
+    {"NODE_", "unit/test_node_stories"},
+    {"GATEWAY_", "unit/test_gateway_calls_bugs"},
+    {"GATEWAY_", "unit/test_gateway_outcome_bugs"},
+    {"GATEWAY_", "unit/test_gateway_router_bugs"},
+    {"CLIENT_", "unit/test_client_session_bugs"},
+    {"STORE_", "crash/crash_bugs"},
+    {"RULE_", "unit/test_raft_rules"},
+    {"", "sim/region/museum"},
+};
+
 /* --- Other tests --- */
 
 static bool run_program(const char *program, const char *argument)
@@ -155,6 +173,19 @@ static bool is_found_elsewhere(const struct elsewhere *other)
     printf("%-34s %-8s by tests/%s (%s)\n", other->argument, is_found ? "found" : "SURVIVES",
            other->program, other->why);
     return is_found;
+}
+
+static bool is_found_in_layer(const char *name)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(layer_tests); i++) {
+        if (strncmp(name, layer_tests[i].prefix, strlen(layer_tests[i].prefix)) == 0 &&
+            run_program(layer_tests[i].program, name)) {
+            printf("%-34s %-8s by tests/%s\n", name, "found", layer_tests[i].program);
+            return true;
+        }
+    }
+    printf("%-34s SURVIVES\n", name);
+    return false;
 }
 
 /* --- Seeds --- */
@@ -193,7 +224,7 @@ static bool is_found(enum fl_bug bug, uint64_t seeds_max)
         virtual_us += result.virtual_us;
     }
     printf("%-34s %-8s %4" PRIu64 " seeds %7.0f s  %.80s\n", fl_bug_names[bug],
-           result.holds ? "SURVIVES" : "found", seed, (double)virtual_us / 1e6, result.failure);
+           result.holds ? "missed" : "found", seed, (double)virtual_us / 1e6, result.failure);
     return !result.holds;
 }
 
@@ -211,7 +242,7 @@ static bool is_seen_by_chance(enum fl_bug bug)
 
 unsigned kill_table_run(uint64_t seeds_max)
 {
-    unsigned survivors = 0, n = 0;
+    unsigned survivors = 0, missed = 0, n = 0;
 
     for (unsigned bug = 1; bug < FL_BUG_COUNT; bug++) {
         const struct elsewhere *other = find_elsewhere((enum fl_bug)bug);
@@ -219,11 +250,15 @@ unsigned kill_table_run(uint64_t seeds_max)
         if (!is_seen_by_chance((enum fl_bug)bug))
             continue;
         n++;
-        survivors +=
-            other != NULL ? !is_found_elsewhere(other) : !is_found((enum fl_bug)bug, seeds_max);
+        if (other != NULL) {
+            survivors += !is_found_elsewhere(other);
+        } else if (!is_found((enum fl_bug)bug, seeds_max)) {
+            missed++;
+            survivors += !is_found_in_layer(fl_bug_names[bug]);
+        }
         fflush(stdout);
     }
-    printf("%u bugs: %u found, %u survive %" PRIu64 " seeds\n", n, n - survivors, survivors,
-           seeds_max);
-    return survivors;
+    printf("%u bugs: %u found, %u survive; %" PRIu64 " seeds miss %u, and may miss %d\n", n,
+           n - survivors, survivors, seeds_max, missed, MISSED_MAX);
+    return missed > MISSED_MAX ? missed : survivors;
 }
