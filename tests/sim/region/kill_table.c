@@ -148,6 +148,7 @@ static bool run_program(const char *program, const char *argument)
     int status;
 
     snprintf(path, sizeof path, "%s/%s", TESTS_BUILT, program);
+    fflush(stdout); /* or the child prints it again */
     child = fork();
     FL_REQUIRE(child >= 0);
     if (child == 0) {
