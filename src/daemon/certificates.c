@@ -168,10 +168,19 @@ struct fl_expiry_source fl_certificates_expiries(const struct fl_certificates *c
 
 static void warn_if_untrusted(const struct fl_certificates *c)
 {
+    const struct fl_options *o = &c->settings->options;
+    const char *address = o->gateway ? NULL : fl_options_peer(o, o->node_id);
     char why[FL_TLS_WHY_BYTES];
 
-    if (tls_of(c, PEERS) != NULL && !fl_tls_trusts_itself(tls_of(c, PEERS), why))
+    if (tls_of(c, PEERS) == NULL)
+        return;
+    if (!fl_tls_trusts_itself(tls_of(c, PEERS), why))
         fl_warn("tls", "nodes with the same tls_ca will refuse this process: %s", why);
+    if (address != NULL && !fl_peer_tls_proves_node(&c->peers, o->node_id, address))
+        fl_warn("tls",
+                "other nodes will refuse this node: tls_cert must be for its peer_name or, without "
+                "one, for the host of %s",
+                address);
 }
 
 static void warn_before_all_expiries(struct fl_certificates *c)

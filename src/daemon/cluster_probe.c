@@ -18,7 +18,7 @@ struct probe {
     struct fl_handshake ours;
     struct fl_timer timeout;
     unsigned n_open;
-    bool is_late;
+    bool is_late, uses_tls;
     const struct fl_probed *found;
     struct probe_peer {
         struct probe *probe;
@@ -77,7 +77,9 @@ static int on_greeting(struct probe_peer *peer, const uint8_t *data, size_t len)
     if (verdict != FL_PEER_WELCOME)
         snprintf(answer->why, FL_PROBE_WHY_BYTES, "node %llu at %s: %s",
                  (unsigned long long)peer->node->id, peer->node->address,
-                 fl_peer_verdict_text(verdict));
+                 verdict == FL_PEER_UNPROVEN && theirs.members[0] == '\0'
+                     ? "it does not know the members of its cluster yet"
+                     : fl_peer_verdict_text(verdict));
     else if (!agrees)
         snprintf(answer->why, FL_PROBE_WHY_BYTES,
                  "node %llu at %.150s was started with other peers: %.300s",
@@ -108,6 +110,9 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
 static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
 {
     struct probe_peer *peer = ctx;
+    const char *hint = peer->probe->uses_tls
+                           ? FL_HANDSHAKE_SILENT_HINT
+                           : "; if it uses TLS, pass a node's --config" FL_HANDSHAKE_SILENT_HINT;
 
     (void)c;
     peer->connection = NULL;
@@ -116,8 +121,7 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
     if (!peer->node->answer.is_greeted && peer->probe->found == NULL)
         snprintf(peer->node->answer.why, FL_PROBE_WHY_BYTES,
                  "node %llu at %s does not answer: %s%s", (unsigned long long)peer->node->id,
-                 peer->node->address, why,
-                 peer->was_open && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "");
+                 peer->node->address, why, peer->was_open && error == FL_E_CLOSED ? hint : "");
     if (--peer->probe->n_open == 0)
         fl_timer_clear(peer->probe->loop, &peer->probe->timeout);
 }
@@ -174,6 +178,7 @@ const struct fl_probed *fl_cluster_probe(const struct fl_settings *settings, boo
     FL_REQUIRE(probe.loop != NULL);
     init_handshake(&probe.ours, options, forms);
     fl_certificates_init(&certificates, settings);
+    probe.uses_tls = fl_certificates_peers(&certificates) != NULL;
     for (unsigned i = 0; i < n; i++) {
         nodes[i].answer = (struct fl_probe_answer){0};
         probe.peers[i] = (struct probe_peer){.probe = &probe, .node = &nodes[i]};

@@ -138,7 +138,7 @@ static void collect_variable(struct collector *c, struct fl_str variable, const 
     snprintf(place, sizeof place, "the environment variable %.*s", FL_STR_ARGS(variable));
     if (fl_value_resembles(name, "config") && !fl_value_is(name, "client-config"))
         fl_warnings_add(&c->options->warnings, "%s is ignored: use --config FILE", place);
-    if (row == NULL)
+    if (row == NULL || fl_value_is(name, "credential credential-file")) /* those of clients */
         return;
     for (size_t i = 0; row->name[i] != '\0'; i++)
         meant[strlen(ENV_PREFIX) + i] = (char)(row->name[i] == '-' ? '_' : toupper(row->name[i]));

@@ -180,6 +180,9 @@ static int remote_meet(void *ctx, const struct fl_handshake *theirs, const char 
     verdict = fl_handshake_check(theirs, cluster_id, 0, remote->node_id);
     if (verdict == FL_PEER_WELCOME)
         verdict = theirs->verdict;
+    /* A node cannot recognize our certificate before it knows the members of its cluster. */
+    if (verdict == FL_PEER_UNPROVEN && (theirs->instance == 0 || theirs->members[0] == '\0'))
+        return FL_E_BUSY;
     if (verdict == FL_PEER_WELCOME) {
         r = check_instance(remote, theirs->instance);
         verdict = r == FL_E_WRONG_PEER ? FL_PEER_WRONG_CLUSTER : FL_PEER_WELCOME;

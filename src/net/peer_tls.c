@@ -32,6 +32,14 @@ bool fl_peer_tls_is_node(const struct fl_peer_tls *peers, const struct fl_conn *
     return name != NULL && fl_conn_matches_name(c, name);
 }
 
+bool fl_peer_tls_proves_node(const struct fl_peer_tls *peers, uint64_t id, const char *address)
+{
+    struct fl_address parsed;
+    const char *name = name_of(peers, id, address, &parsed);
+
+    return name != NULL && fl_tls_matches_name(peers->terms.tls, name);
+}
+
 bool fl_peer_tls_is_gateway(const struct fl_peer_tls *peers, const struct fl_conn *c)
 {
     for (size_t i = 0; i < peers->n_names; i++) {

@@ -25,6 +25,8 @@ void fl_peer_tls_dial(const struct fl_peer_tls *peers, struct fl_conn *c, uint64
 /* Whether the peer's certificate is valid for node `id` at `address`. */
 bool fl_peer_tls_is_node(const struct fl_peer_tls *peers, const struct fl_conn *c, uint64_t id,
                          const char *address);
+/* The same for our own certificate. */
+bool fl_peer_tls_proves_node(const struct fl_peer_tls *peers, uint64_t id, const char *address);
 /* Whether the peer's certificate is valid for a name configured for gateways. */
 bool fl_peer_tls_is_gateway(const struct fl_peer_tls *peers, const struct fl_conn *c);
 

@@ -632,6 +632,14 @@ void fl_tls_state(struct fl_tls *tls, struct fl_tls_state *ret_state)
 
 static int verify_own_certificate(int is_good, X509_STORE_CTX *ctx)
 {
+    X509 *cert = X509_STORE_CTX_get0_cert(ctx);
+
+    if (is_good && X509_STORE_CTX_get_error_depth(ctx) == 0 &&
+        (X509_check_purpose(cert, X509_PURPOSE_SSL_SERVER, 0) != 1 ||
+         X509_check_purpose(cert, X509_PURPOSE_SSL_CLIENT, 0) != 1)) { /* a peer is both */
+        X509_STORE_CTX_set_error(ctx, X509_V_ERR_INVALID_PURPOSE);
+        return 0;
+    }
     return verify_not_revoked(is_good, ctx, X509_STORE_CTX_get_app_data(ctx));
 }
 

@@ -41,7 +41,7 @@ class Secured(unittest.TestCase):
             with open(os.path.join(cls.dir, f"host{i}", "etc", "fencelockd.conf"), "w") as file:
                 file.write(cls.on_host(i, example + options))
             cls.start(i)
-        cls.run_page(begin, 1)
+        cls.init_said = cls.run_page("exec 2>&1\n" + begin, 1)
 
     @classmethod
     def on_host(cls, i, text):
@@ -89,6 +89,12 @@ class Secured(unittest.TestCase):
         except urllib.error.HTTPError as error:
             with error:
                 return error.code
+
+    def test_no_good_certificate_is_blamed(self):
+        self.assertNotIn("certificate", self.init_said)
+        for i in NODES:
+            with open(os.path.join(self.dir, f"host{i}", "stderr")) as log:
+                self.assertNotRegex(log.read(), "gateway: .*rejected our certificate|will refuse")
 
     def test_the_page_s_cluster_serves_its_teams_and_nobody_else(self):
         wait_for(lambda: self.tool("status", who="ops")[0] == 0, "the cluster")

@@ -141,6 +141,7 @@ class Options(Programs):
     def test_a_setting_that_does_not_count_is_reported(self):
         self.assertIn("needs its own line", self.check(NODE + "strict_prefix = a/ rules=x").stderr)
         self.assertEqual(self.check(NODE + "strict_prefix = zone=eu/, day=1/").stderr, "")
+        self.assertEqual(self.check(NODE, CREDENTIAL="x", CREDENTIAL_FILE="x", CA="x", ENDPOINTS="x").stderr, "")
         self.env.update(FENCELOCKD="x", FENCELOCKD_OPTS="x", FENCELOCKD_RULES="x")
         self.assertRegex(self.check(NODE).stderr, r"^.*FENCELOCKD_RULES .* did you mean FENCELOCK_RULES\?\n$")
 
@@ -260,6 +261,24 @@ class Certificates(Programs):
                       KEY="certs/node-1.key")
             self.assertEqual("a certificate counts as" in (self.dir / "log1").read_text(), length > 128)
         self.await_log('counts as "ops"')
+
+    def test_a_certificate_that_other_nodes_refuse_is_reported(self):
+        self.assertIn("must be for its peer_name", self.check(NODE + TLS, "--peer-name=1=other").stderr)
+        self.assertIn("the host of 127.0.0.2:1", self.check(NODE + TLS, "--peer=1=127.0.0.2:1").stderr)
+        self.assertNotIn("refuse", self.check(NODE + TLS, "--peer=1=127.0.0.2:1", "--peer-name=1=localhost").stderr)
+        for uses, said in ("serverAuth", "key usage"), ("clientAuth", "key usage"), ("serverAuth,clientAuth", "^$"):
+            self.call(*"openssl req -x509 -key certs/node-1.key -out certs/node-1.crt -subj /O=node -CA certs/ca.crt "
+                       "-CAkey certs/ca.key -addext subjectAltName=IP:127.0.0.1 -addext".split(),
+                      f"extendedKeyUsage={uses}")
+            self.assertRegex(self.check(NODE + TLS).stderr, said)
+
+    def test_init_without_a_certificate_names_tls(self):
+        peer = f"127.0.0.1:{free_ports(1)[0]}"
+        self.start(NODE + TLS, f"--peer=1={peer}", peer=peer)
+        with open(self.dir / "log-init", "w") as log:
+            init = self.enterContext(subprocess.Popen([TOOL, "init", f"--peer=1={peer}"], env=self.env, stderr=log))
+        self.addCleanup(init.kill)
+        self.await_log("if it uses TLS", node="-init")
 
     def test_peers_are_checked_by_their_uri(self):
         self.call(*"openssl req -x509 -key certs/node-1.key -out certs/node-1.crt -subj /O=node -CA certs/ca.crt "
