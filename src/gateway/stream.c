@@ -395,6 +395,8 @@ static void on_heartbeat_done(struct fl_routed_request *routed, enum fl_routed_r
     if (fl_outcome_of(&outcome, how, reply) &&
         !acknowledge(stream, stream->heartbeat_seq, reply->ttl_ms))
         return;
+    if (how == FL_ROUTED_REPLIED && reply->must_resume && !stream->opening.is_pending)
+        request_page(stream, (struct fl_request_place){0}); /* G10 */
     if (!stream->has_next_heartbeat)
         return;
     stream->has_next_heartbeat = false;

@@ -161,6 +161,8 @@ struct live_session {
     struct fl_list in_due;     /* `due` or `expired` */
     struct fl_list held;       /* pending.in_place: unacknowledged heartbeats */
     struct link *stream_link;  /* the link of its stream; may be NULL */
+    bool is_stream_behind;     /* it may have missed a grant or a loss since its last resume */
+    fl_token told_token;       /* of the last answered grant: a set has an effect for each name */
     struct fl_list in_stream_link;
     struct fl_list end_waiters; /* pending.in_place: AWAIT_SESSION_END requests */
     uint64_t admitted_index;    /* applied index at its last acquire under load */

@@ -90,6 +90,8 @@ static void acknowledge(struct fl_node *node, const struct live_session *live, s
     struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_OK);
 
     reply.ttl_ms = live->ttl_ms;
+    reply.must_resume =
+        p->link->knows_level_2 && (live->is_stream_behind || live->stream_link != p->link);
     fl_node__answer(node, p, &reply);
 }
 
@@ -163,6 +165,8 @@ void fl_node__live_heartbeat(struct fl_node *node, struct pending *p)
 void fl_node__live_set_stream(struct live_session *live, struct link *link)
 {
     fl_list_remove(&live->in_stream_link);
+    if (live->stream_link != NULL && live->stream_link != link)
+        live->is_stream_behind = true;
     live->stream_link = link;
     if (link != NULL)
         fl_list_append(&link->streams, &live->in_stream_link);

@@ -267,6 +267,10 @@ static void code_answer(struct fl_codec *c, struct fl_reply *reply)
             fl_codec_bool(c, &reply->more);
             code_place(c, &reply->place);
             code_slots(c, reply);
+        } else if (reply->request_type == FL_REQ_KEEP_ALIVE && has_tail(c, reply->must_resume)) {
+            fl_codec_bool(c, &reply->must_resume);
+            if (!reply->must_resume)
+                c->from->failed = true;
         }
         break;
     case FL_REQ_ACQUIRE:

@@ -165,6 +165,7 @@ struct fl_reply {
     struct fl_str holder_client;
     fl_token holder_token;
     uint32_t holder_for_ms;
+    bool must_resume; /* for KEEP_ALIVE, from level 2: a stream on this link may lack news (G10) */
 
     struct fl_reply_request { /* for RESUME_SESSION: holds, then waits */
         struct fl_str name;

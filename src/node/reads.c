@@ -288,6 +288,11 @@ static void add_resumed(void *ctx, const struct fl_request_info *info)
                                                                      .slot = info->slot};
 }
 
+static bool is_first_page(struct fl_request_place place)
+{
+    return place.key == 0 && place.rank == 0 && place.visited == 0;
+}
+
 FL_SERVE(resume)
 {
     struct fl_reply reply = {.tag = request->tag,
@@ -300,8 +305,11 @@ FL_SERVE(resume)
     size_t n;
 
     if (fl_machine_session(node->machine, request->session, &info) && !info.is_lease) {
-        if (live != NULL)
+        if (live != NULL) {
             fl_node__live_resumed(node, live, link);
+            if (is_first_page(request->place))
+                live->is_stream_behind = false;
+        }
         n = (size_t)info.holds + info.waits;
         reply.ttl_ms = info.ttl_ms;
         reply.requests =

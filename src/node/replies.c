@@ -456,12 +456,42 @@ static struct pending *waiter_of(const struct fl_node *node, const struct fl_eff
     return fl_node__waiters_find(node, effect->session, effect->request_id);
 }
 
-static void on_grant(struct fl_node *node, const struct fl_effect *effect)
+/* The acquire that gets this grant without a wait, or NULL. */
+static struct pending *acquirer_of(const struct fl_node *node, const struct fl_effect *effect)
 {
+    const struct batch *batch = node->applying;
     struct pending *p;
 
-    while ((p = waiter_of(node, effect)) != NULL)
+    if (batch == NULL || effect->command < 0 || (size_t)effect->command >= batch->n)
+        return NULL;
+    p = batch->owners[effect->command];
+    if (p == NULL || p->type != FL_REQ_ACQUIRE || p->request_id != effect->request_id)
+        return NULL;
+    return fl_session_id_equal(p->session, effect->session) ? p : NULL;
+}
+
+/* False for a request from a stream that its client has left. */
+static bool reaches_client(const struct live_session *live, const struct pending *p)
+{
+    return live != NULL && p != NULL && (p->call_id != 0 || p->link == live->stream_link);
+}
+
+static void on_grant(struct fl_node *node, const struct fl_effect *effect)
+{
+    struct live_session *live = fl_node__live_session(node, effect->session);
+    struct pending *p = acquirer_of(node, effect);
+    bool is_told = reaches_client(live, p);
+
+    while ((p = waiter_of(node, effect)) != NULL) {
+        is_told = is_told || reaches_client(live, p);
         answer_outcome(node, p, effect, FL_ANS_GRANTED);
+    }
+    if (live != NULL) {
+        if (is_told)
+            live->told_token = effect->token;
+        else if (live->told_token != effect->token)
+            live->is_stream_behind = true;
+    }
     if (effect->waiters > 0)
         push_effect(node, effect, FL_PUSH_CONTENDED);
 }

@@ -184,6 +184,23 @@ TEST_WITH(a_heartbeat_is_acknowledged_only_after_the_node_did, struct rig *rig)
     assert_int_equal(rig_count(rig, FL_REQ_KEEP_ALIVE), 2);
 }
 
+/* G10 */
+TEST_WITH(a_stream_lists_its_holds_again_if_the_leader_says_so, struct rig *rig)
+{
+    struct fl_rpc_call *call = opened(rig, NULL);
+
+    for (unsigned i = 0; i < 3; i++) {
+        say_heartbeat(call, i + 1);
+        rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE),
+                  (struct fl_reply){.ttl_ms = 10000, .must_resume = i > 0});
+        hear(call, HEARS(KEEP_ALIVE_ACK));
+        assert_int_equal(rig_count(rig, FL_REQ_RESUME_SESSION), i > 0);
+    }
+    rig_reply(rig, &rig->requests[rig->n_requests - 2],
+              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+    assert_string_equal(hear(call, HEARS(OPENED))->opened->page_token, "");
+}
+
 TEST_WITH(acquires_and_releases_are_pipelined_and_answered_by_their_ids, struct rig *rig)
 {
     const response_t *response;

@@ -253,6 +253,64 @@ TEST_WITH(the_end_of_a_session_is_sent_to_its_last_link, struct rig *rig)
         assert_int_equal(frame->link, frame->push.session.high == rig_session(1).high ? 2 : 1);
 }
 
+static const struct fl_reply *ask_for_session(struct rig *rig, uint64_t link,
+                                              struct fl_request request)
+{
+    uint64_t tag;
+
+    request.session = rig_session(1);
+    tag = rig_ask(rig, link, request);
+    rig_live(rig, 50);
+    return rig_reply(rig, tag);
+}
+
+static bool must_resume(struct rig *rig)
+{
+    return ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_KEEP_ALIVE})->must_resume;
+}
+
+/* G10 */
+TEST_WITH(a_stream_is_told_to_resume_after_a_late_resume_elsewhere, struct rig *rig)
+{
+    const struct fl_request resume = {.type = FL_REQ_RESUME_SESSION};
+
+    ask_for_session(rig, 2, resume);
+    assert_false(must_resume(rig)); /* a gateway of level 1 could not decode it */
+    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    assert_true(must_resume(rig));
+    ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_RESUME_SESSION, .place.rank = 1});
+    assert_true(must_resume(rig));
+    ask_for_session(rig, 1, resume);
+    assert_false(must_resume(rig));
+    ask_for_session(rig, 2, resume);
+    fl_node_link_down(rig->node, rig->now_ms, 2);
+    assert_true(must_resume(rig));
+}
+
+TEST_WITH(a_stream_is_told_to_resume_after_a_grant_that_missed_it, struct rig *rig)
+{
+    struct fl_request late = {.type = FL_REQ_ACQUIRE,
+                              .request_id = 3,
+                              .name = FL_STR("x"),
+                              .mode = FL_MODE_EXCLUSIVE,
+                              .wait_ms = 60000};
+    fl_token token = rig_hold(rig, 1, "x");
+
+    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    rig_acquire(rig, 1, 2, "x", 60000);
+    ask_for_session(rig, 2, late);
+    rig_release(rig, "x", token);
+    assert_false(must_resume(rig));
+    rig_release(rig, "x", last_token(rig));
+    assert_true(must_resume(rig));
+    ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_RESUME_SESSION});
+    assert_false(must_resume(rig));
+    late.request_id++;
+    late.name = FL_STR("free");
+    ask_for_session(rig, 2, late);
+    assert_true(must_resume(rig));
+}
+
 TEST_WITH(a_holder_is_notified_of_a_waiter, struct rig *rig)
 {
     const struct rig_frame *frame;
