@@ -47,9 +47,10 @@ struct bench {
     unsigned n_clients, n_connections, seconds;
     uint64_t rate, names;
     uint32_t ttl_ms;
-    enum fl_lock_tier tier;
-    struct fl_client **clients; /* owned; one for each connection */
+    enum fl_lock_tier tier, granted_tier; /* without Redis, all locks are strict */
+    struct fl_client **clients;           /* owned; one for each connection */
     struct fl_histogram acquires, releases;
+    uint64_t answered; /* within the measured time, whenever they were due */
     uint64_t errors, not_granted;
     struct fl_error_info first_error;
     double cores; /* CPU time of this process per second of load */
@@ -95,6 +96,13 @@ static bool is_measured(const struct bench *bench, uint64_t at_ns)
     return at_ns >= bench->measure_from_ns && at_ns < bench->stop_ns;
 }
 
+static void note_answer(const struct worker *worker, struct fl_histogram *latencies, uint64_t at_ns)
+{
+    worker->bench->answered += is_measured(worker->bench, at_ns);
+    if (is_measured(worker->bench, worker->due_ns))
+        fl_histogram_record(latencies, at_ns - worker->due_ns);
+}
+
 static void note_error(struct bench *bench, const struct fl_error_info *error)
 {
     if (bench->errors++ == 0)
@@ -110,8 +118,8 @@ static void on_released(void *ctx, struct fl_lock *lock, int code,
     fl_lock_free(lock);
     if (code < 0)
         note_error(bench, error);
-    else if (is_measured(bench, worker->due_ns))
-        fl_histogram_record(&bench->releases, now_ns() - worker->due_ns);
+    else
+        note_answer(worker, &bench->releases, now_ns());
     finish(worker);
 }
 
@@ -130,8 +138,9 @@ static void on_acquired(void *ctx, int code, struct fl_lock *lock,
         finish(worker);
         return;
     }
-    if (is_measured(bench, worker->due_ns))
-        fl_histogram_record(&bench->acquires, now - worker->due_ns);
+    if (fl_lock_token(lock) != 0)
+        bench->granted_tier = FL_STRICT;
+    note_answer(worker, &bench->acquires, now);
     worker->due_ns = now; /* a release is due when its acquire is answered */
     if (fl_release_async(lock, on_released, worker) == 0)
         return;
@@ -342,6 +351,10 @@ static json_t *histogram_json(const struct fl_histogram *histogram)
 static void print_histogram(const char *what, const struct fl_histogram *histogram)
 {
     printf("%-8s", what);
+    if (histogram->n == 0) {
+        puts("  none measured");
+        return;
+    }
     for (size_t i = 0; i < FL_ARRAY_LEN(percentiles); i++)
         printf("  %s %.3f ms", percentiles[i].key,
                (double)fl_histogram_at(histogram, percentiles[i].part) / 1e6);
@@ -350,7 +363,7 @@ static void print_histogram(const char *what, const struct fl_histogram *histogr
 
 static double per_second(const struct bench *bench)
 {
-    return (double)(bench->acquires.n + bench->releases.n) / bench->seconds;
+    return (double)bench->answered / bench->seconds;
 }
 
 static void print_json(const struct bench *bench, const char *cpu)
@@ -358,12 +371,13 @@ static void print_json(const struct bench *bench, const char *cpu)
     json_t *json = json_pack(
         "{s:{s:s, s:i}, s:{s:s, s:s, s:i, s:i, s:i, s:I, s:I}, s:f, s:I, s:I, s:I, s:o, s:o}",
         "machine", "cpu", cpu, "cores", (int)sysconf(_SC_NPROCESSORS_ONLN), "parameters", "tier",
-        bench->tier == FL_FAST ? "fast" : "strict", "loop", bench->rate != 0 ? "open" : "closed",
-        "clients", (int)bench->n_clients, "connections", (int)bench->n_connections, "seconds",
-        (int)bench->seconds, "rate", (json_int_t)bench->rate, "names", (json_int_t)bench->names,
-        "operations_per_second", per_second(bench), "errors", (json_int_t)bench->errors,
-        "not_granted", (json_int_t)bench->not_granted, "skipped", (json_int_t)bench->skipped,
-        "acquire", histogram_json(&bench->acquires), "release", histogram_json(&bench->releases));
+        bench->granted_tier == FL_FAST ? "fast" : "strict", "loop",
+        bench->rate != 0 ? "open" : "closed", "clients", (int)bench->n_clients, "connections",
+        (int)bench->n_connections, "seconds", (int)bench->seconds, "rate", (json_int_t)bench->rate,
+        "names", (json_int_t)bench->names, "operations_per_second", per_second(bench), "errors",
+        (json_int_t)bench->errors, "not_granted", (json_int_t)bench->not_granted, "skipped",
+        (json_int_t)bench->skipped, "acquire", histogram_json(&bench->acquires), "release",
+        histogram_json(&bench->releases));
 
     json_object_set_new(json, "generator_cores", json_real(bench->cores));
     if (bench->errors > 0)
@@ -376,7 +390,7 @@ static void print_text(const struct bench *bench, const char *cpu)
     char error[sizeof bench->first_error.message];
 
     printf("machine  %s, %ld cores\n", cpu, sysconf(_SC_NPROCESSORS_ONLN));
-    printf("tier     %s\n", bench->tier == FL_FAST ? "fast" : "strict");
+    printf("tier     %s\n", bench->granted_tier == FL_FAST ? "fast" : "strict");
     if (bench->rate != 0)
         printf("load     open loop, %" PRIu64 " operations/s", bench->rate);
     else
@@ -404,6 +418,8 @@ static int report(const struct bench *bench)
 {
     char cpu[200];
 
+    if (bench->granted_tier != bench->tier)
+        cli_error("warning: measured strict locks, because the cluster has no Redis");
     read_cpu_model(cpu, sizeof cpu);
     if (bench->common->json)
         print_json(bench, cpu);
@@ -414,6 +430,7 @@ static int report(const struct bench *bench)
 
 static void measure(struct bench *bench)
 {
+    bench->granted_tier = bench->tier;
     fl_histogram_init(&bench->acquires);
     fl_histogram_init(&bench->releases);
     if (connect_all(bench)) {

@@ -7,7 +7,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import PATIENCE, TOOL, Cluster, shown_on_terminal, wait_for
+from cluster import PATIENCE, TOOL, Cluster, Proxy, shown_on_terminal, wait_for
 
 
 class ClusterTest(unittest.TestCase):
@@ -159,6 +159,19 @@ class ClusterTest(unittest.TestCase):
         self.assertGreater(told["generator_cores"], 0)
         self.assertEqual(told["skipped"], 0)
         self.assertEqual(told["acquire"]["n"], 100)
+
+    def test_bench_counts_late_answers_as_latency_but_not_as_throughput(self):
+        proxy = Proxy(self.cluster.endpoints.split(",")[0], delay_s=0.6)  # the first grant takes two round trips
+        self.addCleanup(proxy.close)
+        told = self.cluster.json("bench", "--seconds", "1", "--rate", "2", "--connections", "1", "--ttl", "1m",
+                                 "--timeout", "1m", "--endpoints", proxy.endpoint)
+        self.assertEqual((told["acquire"]["n"], told["operations_per_second"]), (1, 0))
+
+    def test_bench_names_the_tier_that_it_got_and_no_latency_without_a_sample(self):
+        done = self.cluster.tool("bench", "--seconds", "1", "--rate", "1", "--tier", "fast", check=True)
+        self.assertIn("tier     strict", done.stdout)
+        self.assertIn("acquire   none measured", done.stdout)
+        self.assertIn("no Redis", done.stderr)
 
     def test_top_shows_the_busiest_and_the_most_contended_names(self):
         holder = self.hold("top/hot")
