@@ -165,12 +165,16 @@ def read_options() -> Namespace:
     if not 0 < options.seconds <= 86400 or options.rounds < 1 or options.instances < 5 or options.held < 0:
         parser.error("--seconds must be above 0 and at most a day, --rounds at least 1, --instances at least 5, "
                      "--held at least 0")
+    if os.path.isdir(options.against) and not Path(options.against, "bin/fencelockd").exists():
+        parser.error(f"--against: {options.against} is not a build directory: it has no bin/fencelockd")
     return options
 
 
 def main() -> None:
     options = read_options()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the servers
+    for stop in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        if signal.getsignal(stop) != signal.SIG_IGN:  # as under nohup
+            signal.signal(stop, lambda number, _: sys.exit(128 + number))  # stops the servers
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     print(f"{os.cpu_count()} processors, load average {os.getloadavg()[0]:.1f}. Latencies are those of acquires.")

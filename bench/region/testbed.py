@@ -43,6 +43,7 @@ class Testbed(contextlib.ExitStack):
             (self.dir / "rules").write_text(f"serial 1\n{rules}{IDENTITIES[0]} read *\n")
 
     def start(self, *command: object) -> "subprocess.Popen[str]":
+        command = ("setpriv", "--pdeathsig=KILL", *command)  # also ends if this process is killed
         process = self.enter_context(subprocess.Popen([str(word) for word in command], cwd=self.dir, env=self.env,
                                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         self.callback(process.kill)

@@ -135,12 +135,16 @@ def read_options():
     options = parser.parse_args()
     if not 0.1 <= options.seconds <= 30 or options.rounds < 1:  # nothing renews the leases of etcd
         parser.error("--seconds must be from 0.1 to 30, and --rounds at least 1")
+    if not os.path.exists(CLIENT):
+        parser.error(f"{CLIENT} is missing: run `make compare`")
     return options
 
 
 def main():
     options = read_options()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the servers
+    for stop in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        if signal.getsignal(stop) != signal.SIG_IGN:  # as under nohup
+            signal.signal(stop, lambda number, _: sys.exit(128 + number))  # stops the servers
     load_average = os.getloadavg()[0]
     faults = test_faults() if options.speed is None else []
     speeds, plot = test_speed(options)
