@@ -381,7 +381,7 @@ static void break_links(struct replica *r)
 }
 
 /* L11: the request fills the quota that it is refused for when the gateway repeats it. */
-static void a_client_that_was_refused_holds_nothing(void)
+static void a_repeated_request_is_not_refused_for_its_own_hold(void)
 {
     struct replica *first;
 
@@ -401,9 +401,8 @@ static void a_client_that_was_refused_holds_nothing(void)
     for (unsigned i = 1; i <= 3; i++)
         region->replicas[i].disk_factor = 1;
     after(3000);
-    asks(BOB, 60000);
-    after(59000); /* Ann's session lives, and does other things */
-    assert_true(holds(ANN) || holds(BOB));
+    assert_int_equal(counts_of(ANN)->refused, 0);
+    assert_true(holds(ANN));
     the_end();
 }
 
@@ -425,7 +424,7 @@ const struct exhibit museum_clients[] = {
     EXHIBIT(two_threads_of_a_client_exclude_each_other, CORE_SESSION_REENTERS),
     EXHIBIT(another_kind_of_lock_is_refused_at_once, CORE_OTHER_KIND_WAITS),
     EXHIBIT(a_lost_answer_is_the_same_grant, NONE),
-    EXHIBIT(a_client_that_was_refused_holds_nothing, NODE_REFUSES_WHAT_WAITS),
+    EXHIBIT(a_repeated_request_is_not_refused_for_its_own_hold, NODE_REFUSES_WHAT_WAITS),
     EXHIBIT(a_waiter_that_died_holds_nothing_up, NONE),
     EXHIBIT(a_wait_keeps_its_place_over_a_failover, NONE),
     EXHIBIT(a_late_release_frees_nobody, CORE_RELEASE_IGNORES_TOKEN),
