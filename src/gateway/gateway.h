@@ -1,6 +1,6 @@
 /* A gateway: serves LockService and AdminService to clients, and sends their requests to nodes over
  * links. Runs on the loop that it gets, and only there. It has no persistent state: a session
- * survives its gateway, and a client's stream survives a leader change (README.md, G1 to G9).
+ * survives its gateway, and a client's stream survives a leader change (README.md, G1 to G10).
  *
  * A link carries frames to one node, in order (node/message.h): through a mailbox to the node in
  * this process, through the peer port to others. The owner of a link calls fl_gateway_link_up(),
