@@ -11,7 +11,8 @@
  *   N1  A heartbeat is acknowledged only after a quorum confirmed our leadership later than the
  *       heartbeat arrived (T2).
  *   N2  A new leader gives every session a full TTL, or the rest of it if the log notes that the
- *       session is silent. Heartbeats of earlier terms do not count (T3).
+ *       session is silent. Heartbeats of earlier terms do not count (T3), nor those whose link
+ *       breaks before the term's first entry is applied: they were never acknowledged.
  *   N3  An expiry contains its term, and only the leader that decided it proposes it (T4).
  *   N4  No heartbeat is acknowledged between the proposal of a session's expiry and its outcome
  *       (T5), nor while the log notes that the session is silent: the next leader would give it

@@ -152,6 +152,29 @@ TEST_WITH(a_new_leader_gives_silent_sessions_only_the_rest_of_their_ttl, struct 
     assert_true(!rig_is_alive(rig, 1));
 }
 
+TEST_WITH(a_heartbeat_to_a_new_leader_counts_unless_its_link_breaks_first, struct rig *rig)
+{
+    uint64_t kept, lost;
+
+    rig_lead(rig);
+    rig_open(rig, 1, TTL);
+    rig_open(rig, 2, TTL);
+    rig_live(rig, TTL / 2 + 500);
+    rig_follow(rig);
+    rig_elect(rig);
+    kept = rig_beat(rig, 1);
+    lost =
+        rig_ask(rig, 2, (struct fl_request){.type = FL_REQ_KEEP_ALIVE, .session = rig_session(2)});
+    rig_flush(rig);
+    rig_confirm(rig);
+    fl_node_link_down(rig->node, rig->now_ms, 2);
+    rig_append_empty(rig);
+    rig_live(rig, TTL - 200);
+    assert_true(rig_has_reply(rig, kept, FL_ANS_OK) && rig_is_alive(rig, 1));
+    assert_null(rig_reply(rig, lost));
+    assert_false(rig_is_alive(rig, 2));
+}
+
 TEST_WITH(dead_sessions_expire_despite_frequent_elections, struct rig *rig)
 {
     rig_lead(rig);

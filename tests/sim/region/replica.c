@@ -589,6 +589,7 @@ static void do_frame(struct replica *r, const void *data, size_t len)
     (void)len;
     if (frame->data == NULL) {
         frame->link->conn = NULL;
+        replica__note_link_down(r, frame->link->id);
         fl_member_link_down(r->member, now_ms(r), frame->link->id);
         return;
     }

@@ -135,6 +135,7 @@ struct replica {
     uint64_t last_round, confirmed_round;
     struct replica_heard {
         uint64_t term, at_ms; /* in the time of its own clock */
+        uint64_t link;
         uint64_t expiring_term, expiring_index;
         uint64_t acked_term, acked_us; /* arrival of the last acknowledged heartbeat */
         uint64_t freed_us;             /* its heartbeats may have waited until then, for N4 */
@@ -208,6 +209,7 @@ void replica__check_acknowledged(struct replica *r, uint64_t index);
 void replica__check_recovered(struct replica *r, const struct fl_store_recovered *found);
 void replica__check_proposal(struct replica *r, const void *data, size_t len, uint64_t index);
 void replica__note_request(struct replica *r, uint64_t link, const void *data, size_t len);
+void replica__note_link_down(struct replica *r, uint64_t link);
 void replica__check_frame(struct replica *r, uint64_t link, const uint8_t *data, size_t len);
 /* A confirmation of leadership starts, or succeeded. */
 void replica__note_round(struct replica *r, uint64_t round);

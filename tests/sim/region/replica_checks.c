@@ -325,6 +325,15 @@ void replica__note_request(struct replica *r, uint64_t link, const void *data, s
     heard = heard_of(r, request.session.low);
     heard->term = r->term;
     heard->at_ms = now_ms;
+    heard->link = link;
+}
+
+/* N2: a leader that does not know its sessions yet loses their heartbeats with the link. */
+void replica__note_link_down(struct replica *r, uint64_t link)
+{
+    for (unsigned i = 0; i < REPLICA_SESSIONS && r->leads && r->settled_ms == 0; i++)
+        if (r->heard[i].link == link)
+            r->heard[i].term = 0;
 }
 
 /* N8, N4: a heartbeat waits only for its confirmation, or for the end of a silence noted in the
