@@ -27,7 +27,8 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text,
              ms / 1e3,
              vouched.is_given && ms == vouched.ms
                  ? ""
-                 : " This is the longest TTL on record. If a client had a longer TTL or a lease, "
-                   "interrupt and give --old-ttl TIME; if all have expired, --old-ttl 0.");
+                 : " This is the longest TTL on record, which may lack some. Interrupt if clients "
+                   "had a longer TTL (give --old-ttl TIME) or leases (stop their holders first). "
+                   "If all have expired, give --old-ttl 0.");
     return (int)ms;
 }

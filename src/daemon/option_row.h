@@ -22,6 +22,7 @@ enum trait {
     SIZE = 1 << 10,
     PREFIX = 1 << 11,
     ENDPOINT = 1 << 12, /* `max` is its enum fl_port */
+    SECONDS = 1 << 13,  /* a TIME whose bare number counts seconds, as in the tool */
 };
 
 /* The name, the valid values and the field of an option. */

@@ -64,7 +64,8 @@ static const char *put_plain(struct fl_options *o, const struct fl_option_value 
         return put_endpoint(o, value->row, item, plain);
     if ((traits & PREFIX) != 0)
         return put_prefix(o, value, item, plain);
-    if (((traits & TIME) != 0 && fl_value_time(text, 1, &number)) ||
+    if (((traits & TIME) != 0 &&
+         fl_value_time(text, (traits & SECONDS) != 0 ? 1000 : 1, &number)) ||
         ((traits & SIZE) != 0 && fl_value_size(text, &number))) {
         fl_buf_printf(plain, "%" PRIu64, number);
         return NULL;

@@ -426,8 +426,10 @@ static const struct row rows[] = {
      "with --restore: start new tokens above T, the highest one in use"},
     {"old-cluster-stopped", set_flag, AT(old_cluster_stopped), 0, 0, FLAG, NULL, "no", "yes or no",
      "with --restore: you vouch that what answers at an old address grants none of these locks"},
-    {"old-ttl", set_old_ttl, AT(old_ttl.ms), 0, 3600000, TIME, "TIME", NULL, "a time up to 1h",
-     "with --restore: wait this long for old locks to expire, not the longest TTL in the backup"},
+    {"old-ttl", set_old_ttl, AT(old_ttl.ms), 0, FL_TERMS_LEASE_MS_MAX, TIME | SECONDS, "TIME", NULL,
+     "a time up to 30d",
+     "with --restore: wait this long for old locks, or for a longer TTL in the backup; 0: all have "
+     "expired. A bare number counts seconds"},
     {"check-backup", set_path, AT(check_backup), 0, 0, PATH, "FILE", NULL, A_PATH,
      "check whether a backup is valid, and exit"},
     {"gateway", set_flag, AT(gateway), 0, 0, FLAG, NULL, "no", "yes or no",

@@ -241,6 +241,8 @@ class Mistakes(Machines):
         self.assertFalse((self.root / "data2").exists())
         self.lose(1)
         self.type(elsewhere + " --old-ttl 1s --lease-max 2h", 2, refusal="2.0 hours")
+        self.type(elsewhere + " --old-ttl 7200", 2, refusal="2.0 hours")
+        self.type(elsewhere + " --old-ttl 2d", 2, refusal="48.0 hours")
         self.start_alone()
         self.type(elsewhere, 2, refusal="if it is unrelated")
         self.type(elsewhere + " --old-cluster-stopped", 2)
