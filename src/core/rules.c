@@ -50,6 +50,7 @@ void fl_missing_rule(struct fl_str identity, enum fl_right right, struct fl_str 
 {
     char who[FL_IDENTITY_MAX + 8], what[160], family[120];
     const char *verb = fl_right_text(right);
+    bool is_for_session = right == FL_RIGHT_ACQUIRE && name.len == 0;
 
     if (name.len == 0)
         name = FL_STR("*");
@@ -66,6 +67,11 @@ void fl_missing_rule(struct fl_str identity, enum fl_right right, struct fl_str 
                  verb, what);
     else if (right == FL_RIGHTS_ALL)
         snprintf(ret_text, FL_MISSING_RULE_BYTES, "no access rule gives \"%s\" any right", who);
+    else if (is_for_session) /* a rule for "*" would give far more than it needs */
+        snprintf(ret_text, FL_MISSING_RULE_BYTES,
+                 "no access rule gives \"%s\" the right \"acquire\" on any name; add a rule like: "
+                 "%s acquire PREFIX/",
+                 who, who);
     else
         snprintf(
             ret_text, FL_MISSING_RULE_BYTES,

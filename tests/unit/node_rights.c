@@ -130,6 +130,14 @@ static void assert_denied(const struct rig *rig, uint64_t tag, const char *text)
 
 /* --- Sessions --- */
 
+TEST_WITH(the_refusal_of_a_session_suggests_no_rule_for_all_names, struct rig *rig)
+{
+    set_usual_rules(rig);
+    assert_denied(rig, open_session(rig, "reports", 1),
+                  "no access rule gives \"reports\" the right \"acquire\" on any name; add a rule "
+                  "like: reports acquire PREFIX/");
+}
+
 TEST_WITH(a_session_is_only_usable_by_its_owner, struct rig *rig)
 {
     static const enum fl_request_type uses[] = {
