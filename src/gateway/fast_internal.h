@@ -20,7 +20,9 @@ struct fast_session {
     char owner[FL_IDENTITY_MAX + 1]; /* the identity that may use it; empty: any */
     uint32_t ttl_ms;                 /* 0: not known yet */
     struct fl_routed_request routed; /* GET_SESSION, then AWAIT_SESSION_END */
-    struct fl_list claims;           /* claim.in_session */
+    uint64_t moved_ms;               /* when the leader last reported a resume at another gateway */
+    struct fl_timer move_check;
+    struct fl_list claims; /* claim.in_session */
     fl_token released[RELEASED_TOKENS];
     unsigned n_released;
 };

@@ -7,7 +7,8 @@
  *       each renewal sets two session TTLs. Each heartbeat promises the client one TTL, so a lock
  *       whose key has less left is reported as lost, and its key stays for that time.
  *   K3  The gateway that acquired a lock keeps it. When the session is resumed at another gateway,
- *       the lock is released here, and the client does not see it there.
+ *       the client does not see the lock there, and it is released once its stream here has ended.
+ *       A client that still uses this stream keeps the lock: the other gateway was outdated (G10).
  *   K4  The client is notified of a lost lock: when the key is gone or has another owner, when
  *       Redis does not answer in time, when the name now allows only strict locks, and when this
  *       gateway stops.

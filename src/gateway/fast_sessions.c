@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "gateway/fast_internal.h"
 
+#define MOVE_CHECK_MS 100
+
 static uint64_t now_ms(const struct fl_fast_link *link)
 {
     return fl_loop_now_ms(link->gateway->loop);
@@ -78,6 +80,7 @@ static void session_free(struct fast_session *session)
 
     FL_REQUIRE(fl_list_is_empty(&session->claims));
     fl_router_abandon(link->gateway->router, &session->routed);
+    fl_timer_clear(link->gateway->loop, &session->move_check);
     fl_map_remove(&link->sessions, fl_gateway__hash_session(session->id), session);
     free(session);
 }
@@ -112,16 +115,41 @@ static void refuse_all(struct fast_session *session, enum fl_reply_status status
 
 static void await_session_end(struct fast_session *session);
 
+/* K3. Only a message a TTL later shows that the client has stayed: after a pause, this gateway
+ * first reads old ones. Polls, since a stream can end while a claim sends it an answer. */
+static void check_move(struct fl_timer *timer, uint64_t at_ms)
+{
+    struct fast_session *session = FL_CONTAINER_OF(timer, struct fast_session, move_check);
+    struct fl_gateway *gateway = session->link->gateway;
+    uint64_t received_ms = fl_gateway__stream_received_ms(gateway, session->id);
+
+    if (received_ms == 0)
+        end_session(session, FL_ANS_CANCELLED);
+    else if (received_ms <= session->moved_ms + session->ttl_ms)
+        FL_REQUIRE(fl_timer_set(gateway->loop, timer, at_ms + MOVE_CHECK_MS) == FL_OK);
+}
+
+static void note_move(struct fast_session *session)
+{
+    session->moved_ms = now_ms(session->link);
+    FL_REQUIRE(fl_timer_set(session->link->gateway->loop, &session->move_check,
+                            session->moved_ms) == FL_OK);
+    await_session_end(session);
+}
+
 static void on_session_end(struct fl_routed_request *routed, enum fl_routed_result how,
                            const struct fl_reply *reply)
 {
+    bool is_answered = how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER;
     struct fast_session *session = FL_CONTAINER_OF(routed, struct fast_session, routed);
     struct fl_fast_link *link = session->link;
 
     if (how == FL_ROUTED_STOPPED)
         return;
-    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER)
-        end_session(session, reply->answer == FL_ANS_OK ? FL_ANS_CANCELLED : reply->answer);
+    if (is_answered && reply->answer == FL_ANS_OK)
+        note_move(session);
+    else if (is_answered)
+        end_session(session, reply->answer);
     else if (fl_router_leaderless_ms(link->gateway->router, now_ms(link)) > session->ttl_ms)
         end_session(session, FL_ANS_SESSION_NOT_FOUND); /* without a leader, it must have expired */
     else
@@ -177,6 +205,7 @@ struct fast_session *fl_fast_link__get_session(struct fl_fast_link *link, struct
     session = fl_xcalloc(1, sizeof *session);
     session->link = link;
     session->id = id;
+    session->move_check = FL_TIMER_INIT(check_move);
     fl_list_init(&session->claims);
     session->routed.done = on_session_info;
     if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
@@ -197,6 +226,7 @@ void fl_fast_link__free_sessions(struct fl_fast_link *link)
         for (struct claim *claim; (claim = first_claim(session)) != NULL;)
             fl_claim__drop(claim);
         fl_router_abandon(link->gateway->router, &session->routed);
+        fl_timer_clear(link->gateway->loop, &session->move_check);
         free(session);
     }
     fl_map_deinit(&link->sessions);

@@ -110,6 +110,8 @@ extern const struct fl_rpc_handler fl_gateway__unary_handler;
 extern const struct fl_rpc_handler fl_gateway__stream_handler;
 /* For struct fl_router_ops; `gateway` is a struct fl_gateway. */
 void fl_gateway__streams_push(void *gateway, const struct fl_push *push);
+/* When the session's stream here last received a message; 0: it has no stream here. */
+uint64_t fl_gateway__stream_received_ms(const struct fl_gateway *gateway, struct fl_session_id id);
 /* The leader or its link is new: tell it which sessions have a stream here. */
 void fl_gateway__streams_resume(void *gateway);
 

@@ -105,6 +105,13 @@ static struct stream *find_stream(const struct fl_gateway *gateway, struct fl_se
     return fl_map_find(&gateway->sessions, fl_gateway__hash_session(id), has_session, &id);
 }
 
+uint64_t fl_gateway__stream_received_ms(const struct fl_gateway *gateway, struct fl_session_id id)
+{
+    const struct stream *stream = find_stream(gateway, id);
+
+    return stream != NULL ? stream->received_ms : 0;
+}
+
 static void unlist(struct stream *stream)
 {
     if (stream->is_listed)

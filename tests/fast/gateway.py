@@ -77,6 +77,9 @@ class Gateway(unittest.TestCase):
         self.assertEqual([h.fast_token for h in again.opened.holds], [token])
         elsewhere = Stream(self.bed, 2, resume=stream.id)
         self.assertEqual(list(elsewhere.opened.holds), [])
+        again.acquire("c", 2)  # for all that the first gateway knows, the client is still there
+        self.assertFalse(again.hear("acquired").response.granted)
+        again.leave()
         wait_for(lambda: self.is_free("c"), "the first gateway to give it back")
         elsewhere.leave()
 

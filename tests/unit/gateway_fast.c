@@ -175,20 +175,25 @@ static struct fl_rpc_call *acquire(struct rig *rig, const char *name)
 }
 
 /* Until the lock "a" is granted with token 7. */
-static struct fl_rpc_call *holding(struct rig *rig)
+static struct fl_rpc_call *holding_for(struct rig *rig, uint32_t ttl_ms)
 {
     struct fl_rpc_call *call;
 
     call = acquire(rig, "a");
     rig_wait(rig, has_asked_who, rig);
     rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION),
-              (struct fl_reply){.ttl_ms = 10000, .holder_client = FL_STR("resizer")});
+              (struct fl_reply){.ttl_ms = ttl_ms, .holder_client = FL_STR("resizer")});
     rig_wait(rig, has_asked_redis, NULL);
     assert_string_equal(asked->owner, SESSION_TEXT);
     assert_string_equal(asked->client, "resizer");
     grant(7);
     rig_wait(rig, is_finished, call);
     return call;
+}
+
+static struct fl_rpc_call *holding(struct rig *rig)
+{
+    return holding_for(rig, 10000);
 }
 
 TEST_WITH(a_redis_key_outlives_the_clients_lease, struct rig *rig)
@@ -222,11 +227,81 @@ TEST_WITH(locks_of_an_ended_session_are_released, struct rig *rig)
     assert_int_equal(n_forgotten, 1);
 }
 
+static bool has_forgotten(void *ctx)
+{
+    (void)ctx;
+    return n_forgotten > 0;
+}
+
+static void report_move(struct rig *rig)
+{
+    rig_reply(rig, rig_last(rig, FL_REQ_AWAIT_SESSION_END), (struct fl_reply){.answer = FL_ANS_OK});
+}
+
 TEST_WITH(locks_of_a_session_that_moved_to_another_gateway_are_released, struct rig *rig)
 {
     holding(rig);
-    rig_reply(rig, rig_last(rig, FL_REQ_AWAIT_SESSION_END), (struct fl_reply){.answer = FL_ANS_OK});
+    report_move(rig);
+    rig_wait(rig, has_forgotten, NULL);
     assert_int_equal(n_forgotten, 1);
+}
+
+static struct fl_rpc_call *resume(struct rig *rig)
+{
+    Fencelock__V1__OpenSessionRequest__Resume part =
+        FENCELOCK__V1__OPEN_SESSION_REQUEST__RESUME__INIT;
+    Fencelock__V1__OpenSessionRequest q = FENCELOCK__V1__OPEN_SESSION_REQUEST__INIT;
+    struct fl_rpc_call *stream = call_open(rig, "/fencelock.v1.LockService/OpenSession");
+
+    part.session_id = (char *)SESSION_TEXT;
+    q.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_RESUME;
+    q.resume = &part;
+    call_send(stream, &q.base);
+    rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
+              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 600000});
+    return stream;
+}
+
+static void send_heartbeat(struct fl_rpc_call *stream)
+{
+    Fencelock__V1__OpenSessionRequest__Heartbeat part =
+        FENCELOCK__V1__OPEN_SESSION_REQUEST__HEARTBEAT__INIT;
+    Fencelock__V1__OpenSessionRequest q = FENCELOCK__V1__OPEN_SESSION_REQUEST__INIT;
+
+    q.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_KEEP_ALIVE;
+    q.keep_alive = &part;
+    call_send(stream, &q.base);
+}
+
+/* Long enough for a check of the move. */
+#define SHORT_MS 200
+
+TEST_WITH(a_moved_session_keeps_its_locks_until_its_stream_here_ends, struct rig *rig)
+{
+    struct fl_rpc_call *stream = resume(rig);
+
+    holding_for(rig, 600000);
+    report_move(rig);
+    send_heartbeat(stream); /* it may be old */
+    rig_pass(rig, SHORT_MS);
+    assert_int_equal(n_forgotten, 0);
+    call_gone(stream, FL_RPC_GONE_LOST);
+    rig_wait(rig, has_forgotten, NULL);
+}
+
+TEST_WITH(a_client_that_stays_keeps_its_locks_after_a_late_resume_elsewhere, struct rig *rig)
+{
+    struct fl_rpc_call *stream = resume(rig);
+
+    holding_for(rig, SHORT_MS / 2);
+    report_move(rig);
+    rig_pass(rig, SHORT_MS);
+    send_heartbeat(stream);
+    rig_pass(rig, SHORT_MS);
+    call_gone(stream, FL_RPC_GONE_LOST); /* the client may come back */
+    rig_pass(rig, SHORT_MS);
+    assert_int_equal(n_forgotten, 0);
+    assert_int_equal(rig_count(rig, FL_REQ_AWAIT_SESSION_END), 2);
 }
 
 static struct fl_rpc_call *release(struct rig *rig, uint64_t token)

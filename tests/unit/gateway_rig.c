@@ -441,16 +441,22 @@ void rig_wait(struct rig *rig, bool (*is_true)(void *ctx), void *ctx)
 
 static bool is_over(void *ctx)
 {
-    return fl_monotonic_us() > *(const uint64_t *)ctx;
+    const struct waiting *waiting = ctx;
+
+    return fl_loop_now_ms(waiting->rig->loop) > waiting->until_ms;
+}
+
+void rig_pass(struct rig *rig, uint64_t ms)
+{
+    rig_wait(rig, is_over,
+             &(struct waiting){.rig = rig, .until_ms = fl_loop_update_now_ms(rig->loop) + ms});
 }
 
 void rig_deinit(struct rig *rig)
 {
-    uint64_t until_us = fl_monotonic_us() + 1000000;
-
     fl_gateway_free(rig->gateway);
     if (rig->has_redis) /* the rest is freed in the background within half a second */
-        rig_wait(rig, is_over, &until_us);
+        rig_pass(rig, 1000);
     forget_calls();
     rig_forget_requests(rig);
     fl_loop_free(rig->loop);

@@ -56,6 +56,8 @@ void rig_respond(struct rig *rig, const struct rig_request *to, const ProtobufCM
 const void *rig_message(const struct rig_request *request);
 /* Runs the loop until `is_true(ctx)`; fails after ten seconds. */
 void rig_wait(struct rig *rig, bool (*is_true)(void *ctx), void *ctx);
+/* Runs the loop for this time. */
+void rig_pass(struct rig *rig, uint64_t ms);
 
 /* --- Calls, as their client sees them --- */
 
