@@ -185,6 +185,14 @@ class Settings(Case):
             actor.tell("\n".join(f"release {name}" for name in names))
             self.assertEqual([name for name in names if actor.hear(name, "released") != ["0"]], ["our/30"])
 
+    def test_no_lock_stays_if_its_token_cannot_be_stored(self):
+        redis = self.redis()
+        redis(*"ACL SETUSER app on >secret ~* &* +@all -set".split(), f"(~{LOCK}* +set)")
+        actor = self.actor(f"redis://app:secret@{redis.address}")
+        actor.tell("\n".join(f"acquire {name} 0" for name in "abc"))
+        self.assertEqual([actor.hear(name, "refused")[1] for name in "abc"], ["REDIS_DENIED"] * 3)
+        self.assertEqual(redis("KEYS", "*"), [])
+
     def test_announced_tls_is_used_without_a_ca(self):
         door = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         door.settimeout(PATIENCE)

@@ -9,7 +9,7 @@ local now_us = clock_us()
 local now_ms = math.floor(now_us / 1000)
 local since = decimal(now_ms)
 local few_prefixes = redis.call('ZRANGEBYSCORE', KEYS[2], since, '+inf', 'LIMIT', '0', '32')
-local next_token, last_token
+local first_token, next_token, last_token
 
 -- Of a long list, asks only for the beginnings of this name: a prefix has at most 64 bytes.
 local function strict_prefixes(name)
@@ -63,7 +63,7 @@ local function acquire(key, owner, request, ttl_ms, client, name)
     local ours = '1 ' .. owner .. ' ' .. request .. ' ' .. token .. ' ' .. ttl_ms .. ' ' .. since .. ' ' .. client
     local result = redis.pcall('SET', key, ours, 'NX', 'PX', ttl_ms)
     if result and result.ok then
-        last_token, next_token = token, next_token + 1
+        first_token, last_token, next_token = first_token or next_token, token, next_token + 1
         return next_token - 1
     end
     -- A full server refuses SET also for a lock that is held.
@@ -78,7 +78,14 @@ local answers = {}
 for i = 1, #KEYS - 2 do
     answers[i] = acquire(KEYS[2 + i], unpack(ARGV, 5 * i - 4, 5 * i))
 end
-if last_token then
-    redis.call('SET', KEYS[1], last_token)
+local refusal = last_token and try('SET', KEYS[1], last_token)
+if refusal then
+    -- Nobody would release these locks, and their tokens could be issued again.
+    for i, answer in ipairs(answers) do
+        if type(answer) == 'number' and answer >= first_token then
+            redis.pcall('DEL', KEYS[2 + i])
+        end
+    end
+    return refusal
 end
 return #answers == 1 and answers[1] or answers
