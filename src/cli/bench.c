@@ -22,7 +22,7 @@
 
 #define CONNECTIONS_MAX 20000
 /* Of a client: its event loop, its pipe for callbacks, and its sockets. */
-#define DESCRIPTORS_EACH  10
+#define DESCRIPTORS_EACH  12
 #define DESCRIPTORS_SPARE 32
 /* More handshakes at once would time out on a small machine. */
 #define CONNECTING_MAX 16
@@ -98,8 +98,13 @@ static bool is_measured(const struct bench *bench, uint64_t at_ns)
 
 static void note_answer(const struct worker *worker, struct fl_histogram *latencies, uint64_t at_ns)
 {
-    worker->bench->answered += is_measured(worker->bench, at_ns);
-    if (is_measured(worker->bench, worker->due_ns))
+    struct bench *bench = worker->bench;
+    /* A closed loop has no other request that would show a stall from the warm-up on. */
+    bool outlasts_warmup = !worker->is_open_loop && worker->due_ns < bench->measure_from_ns &&
+                           at_ns >= bench->measure_from_ns;
+
+    bench->answered += is_measured(bench, at_ns);
+    if (is_measured(bench, worker->due_ns) || outlasts_warmup)
         fl_histogram_record(latencies, at_ns - worker->due_ns);
 }
 
@@ -248,7 +253,6 @@ static void run_load(struct bench *bench)
         run_closed_loop(bench);
     bench->cores = (double)(clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_before_ns) /
                    (double)(now_ns() - start_ns);
-    await_outstanding(bench, 0);
 }
 
 /* ---- Clients ---- */
@@ -435,7 +439,9 @@ static void measure(struct bench *bench)
     fl_histogram_init(&bench->releases);
     if (connect_all(bench)) {
         open_sessions(bench);
-        run_load(bench);
+        if (bench->errors == 0)
+            run_load(bench);
+        await_outstanding(bench, 0);
         bench->common->exit_code = report(bench);
     }
     disconnect_all(bench);

@@ -166,6 +166,9 @@ class ClusterTest(unittest.TestCase):
         told = self.cluster.json("bench", "--seconds", "1", "--rate", "2", "--connections", "1", "--ttl", "1m",
                                  "--timeout", "1m", "--endpoints", proxy.endpoint)
         self.assertEqual((told["acquire"]["n"], told["operations_per_second"]), (1, 0))
+        told = self.cluster.json("bench", "--seconds", "1", "--clients", "1", "--connections", "1", "--ttl", "1m",
+                                 "--timeout", "1m", "--endpoints", proxy.endpoint)
+        self.assertGreater(told["acquire"]["max_us"], 2 * 600000)  # the first one, from the warm-up
 
     def test_bench_names_the_tier_that_it_got_and_no_latency_without_a_sample(self):
         done = self.cluster.tool("bench", "--seconds", "1", "--rate", "1", "--tier", "fast", check=True)
