@@ -13,13 +13,17 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text,
 {
     uint32_t ms = vouched.is_given ? vouched.ms : WAIT_MS_MIN;
 
+    /* A long lease hides the longest TTL on record, so the operator must give that. */
+    if (known_ms > WAIT_MS_MAX && vouched.have_leases_ended && vouched.is_given)
+        known_ms = 0;
     if (ms != 0 && ms < known_ms)
         ms = known_ms;
     if (ms > WAIT_MS_MAX) {
         snprintf(
             text, text_size,
             "holders of leases may trust them for %.1f hours after the old cluster stopped. Stop "
-            "them or wait, then vouch with --old-ttl 0; nothing was changed",
+            "them or wait, then give both --leases-ended and --old-ttl TIME, the longest TTL of "
+            "the other clients (at most 1h); nothing was changed",
             ms / 3600e3);
         return FL_E_INVALID;
     }

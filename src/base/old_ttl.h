@@ -11,11 +11,12 @@
  * 0 is their word that no old holder trusts a lock any more. */
 struct fl_old_ttl {
     bool is_given;
+    bool have_leases_ended; /* --leases-ended: no holder trusts a lease any more */
     uint32_t ms;
 };
 
-/* Returns the milliseconds to wait. `known_ms` is the longest TTL that the caller found. `text` is
- * for the operator, in both cases.
+/* Returns the milliseconds to wait. `known_ms` is the longest TTL or lease that the caller found.
+ * `text` is for the operator, in both cases.
  *   FL_E_INVALID  too long for a command to wait */
 int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text, size_t text_size);
 

@@ -56,6 +56,7 @@ const struct cli_command cli_restore = {
             "  --old-cluster-stopped      what answers at an old address is no old node\n"
             "  --old-ttl TIME             wait this long (10s) for old locks, or for a longer\n"
             "                             TTL in the backup. 0: all have expired\n"
+            "  --leases-ended             no holder trusts an old lease any more\n"
             "  --cluster NAME             another name than the old one makes a test copy\n"
             "\n"
             "All options of fencelockd are accepted: see \"fencelockd --help\".\n"

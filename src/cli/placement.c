@@ -410,6 +410,7 @@ static int placement(struct cli_common *common, int argc, char **argv)
         {"protection-may-differ", cli_flag, &task.may_protection_differ},
         {"old-is-stopped", cli_flag, &task.is_old_stopped},
         {"old-ttl", cli_time, &task.old_ttl.ms},
+        {"leases-ended", cli_flag, &task.old_ttl.have_leases_ended},
         {"min-token", cli_u64, &task.min_token, 1, UINT64_MAX},
         {0}};
     const struct verb *verb = NULL;
@@ -426,8 +427,10 @@ static int placement(struct cli_common *common, int argc, char **argv)
     if (verb->run != replace && (task.is_old_stopped || task.min_token != 0))
         return cli_usage_error(common, "--old-is-stopped and --min-token are only for replace");
     task.old_ttl.is_given = task.old_ttl.ms != UINT32_MAX;
-    if (task.old_ttl.is_given && verb->run != replace && verb->run != apply)
-        return cli_usage_error(common, "--old-ttl is only for replace and apply");
+    if ((task.old_ttl.is_given || task.old_ttl.have_leases_ended) && verb->run != replace &&
+        verb->run != apply)
+        return cli_usage_error(common,
+                               "--old-ttl and --leases-ended are only for replace and apply");
     if (task.wait_ms == UINT32_MAX)
         task.wait_ms = verb->run == sync_all ? SYNC_WAIT_MS : 0;
     n = argc - ++optind;
@@ -471,6 +474,8 @@ const struct cli_command cli_placement = {
             "                             cluster are stopped for good\n"
             "  --old-ttl TIME             replace: wait this long (10s) for old locks, or\n"
             "                             for a longer known TTL. 0: all have expired\n"
+            "  --leases-ended             replace: you vouch that no holder trusts an old\n"
+            "                             lease any more\n"
             "  --min-token N              replace: you vouch that no token was above "
             "N\n" CLI_COMMON_HELP "\n"
             "Examples:\n"

@@ -184,7 +184,8 @@ static int outwait_holders(const struct fl_settings *settings, const struct fl_r
     uint32_t lease_max_ms = settings->options.quotas.lease_max_ms;
 
     /* Who limits leases uses them, perhaps only since the backup. */
-    if (wait_ms > 0 && (uint32_t)wait_ms < lease_max_ms && lease_max_ms < FL_TERMS_LEASE_MS_MAX)
+    if (wait_ms > 0 && (uint32_t)wait_ms < lease_max_ms && !restore->old_ttl.have_leases_ended &&
+        lease_max_ms < FL_TERMS_LEASE_MS_MAX)
         wait_ms =
             fl_old_ttl_wait_ms(restore->old_ttl, lease_max_ms, fault->text, sizeof fault->text);
     if (wait_ms <= 0)

@@ -23,6 +23,9 @@ enum trait {
     PREFIX = 1 << 11,
     ENDPOINT = 1 << 12, /* `max` is its enum fl_port */
     SECONDS = 1 << 13,  /* a TIME whose bare number counts seconds, as in the tool */
+
+    VOUCHES =
+        1 << 14, /* true for one restore: in a file, it would disable a guard for later ones */
 };
 
 /* The name, the valid values and the field of an option. */

@@ -105,6 +105,12 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
                  row != NULL ? row->name : "help");
         return FL_E_INVALID;
     }
+    if ((row->traits & VOUCHES) != 0) {
+        snprintf(c->why, WHY_BYTES,
+                 "%s would apply to every restore: remove it, and give --%s to the command", place,
+                 row->name);
+        return FL_E_INVALID;
+    }
     given = add_given(c, FILES, row, text_of(c, row, entry, place), place);
     given->value.is_quoted = entry->is_quoted;
     given->path = path;

@@ -243,6 +243,8 @@ class Mistakes(Machines):
         self.type(elsewhere + " --old-ttl 1s --lease-max 2h", 2, refusal="2.0 hours")
         self.type(elsewhere + " --old-ttl 7200", 2, refusal="2.0 hours")
         self.type(elsewhere + " --old-ttl 2d", 2, refusal="48.0 hours")
+        (self.root / "conf").write_text("old_ttl = 0\n")
+        self.type(elsewhere + " --config conf", 2, refusal="would apply to every restore")
         self.start_alone()
         self.type(elsewhere, 2, refusal="if it is unrelated")
         self.type(elsewhere + " --old-cluster-stopped", 2)

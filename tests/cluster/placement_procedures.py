@@ -250,16 +250,33 @@ class Mistakes(Operator):
         before = state(eu)
         for line in (f"restore alone.flb --cluster bed --node-id 1 --dir new --peer 1=127.0.0.1:{us.peer_ports[1]}",
                      "placement replace us us-1:3362 --endpoints eu-1:3362"):
-            with subprocess.Popen([os.path.abspath(TOOL), *self.localize(line).split()], cwd=self.dir, text=True,
-                                  stdout=subprocess.PIPE) as command:
-                try:
-                    self.assertIn("Waiting 2400 s", command.stdout.readline())
-                    self.assertRaises(subprocess.TimeoutExpired, command.wait, 0.5)
-                finally:
-                    command.kill()
+            self.assert_waits(line, "Waiting 2400 s")
         self.assertEqual(state(eu), before)
         self.assertFalse((self.dir / "new").exists())
         self.refuse("replace us us-1:3362 --old-ttl 2h", "2.0 hours", eu)
+
+    def assert_waits(self, line, *texts):
+        with subprocess.Popen([os.path.abspath(TOOL), *self.localize(line).split()], cwd=self.dir, text=True,
+                              stdout=subprocess.PIPE) as command:
+            try:
+                for text in texts:
+                    self.assertIn(text, command.stdout.readline())
+                self.assertRaises(subprocess.TimeoutExpired, command.wait, 0.5)
+            finally:
+                command.kill()
+
+    def test_ended_leases_leave_the_wait_for_other_locks(self):
+        eu, us = self.start("eu"), self.start("us")
+        wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
+        self.assertTrue(us.lock(1).Acquire(name="us/job", lease_ms=1000).granted)
+        os.rename(backup(us)[0], self.dir / "alone.flb")
+        self.create()
+        self.lose_and_restore("us")
+        for line in (f"restore alone.flb --cluster bed --node-id 1 --dir new --peer 1=127.0.0.1:{us.peer_ports[1]}",
+                     "placement replace us us-1:3362 --endpoints eu-1:3362"):
+            for half in ("--old-ttl 40m", "--leases-ended"):
+                self.assertIn("give both", self.shell(f"fencelock {line} {half}", eu.endpoints()).stderr)
+            self.assert_waits(f"{line} --old-ttl 40m --leases-ended", "Waiting 2400 s")
 
     def test_replace_notices_a_cluster_that_returns_while_it_waits(self):
         eu, us, new = self.start("eu"), self.start("us"), self.start("new")
