@@ -229,6 +229,9 @@ int fl_offline_restore(const struct fl_settings *settings)
               stderr);
     else if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
         warn_of_old_members(settings, &source);
+    if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
+        puts("The new cluster grants nothing until you enter it into the placement table: run\n"
+             "`fencelock placement replace` with the --endpoints of another cluster.");
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
         fl_machine_placement(source.machine) == NULL && !settings->options.require_placement)
         puts("This backup has no placement table, so the new cluster grants every name. If the\n"

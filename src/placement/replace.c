@@ -183,17 +183,20 @@ static int outwait_holders(struct driver *d, struct replacement *rep)
 /* All refusals come before the wait. */
 static int prepare_heirs(struct driver *d, struct replacement *rep)
 {
-    bool has_heir = false;
+    unsigned n_heirs = 0;
     int r = FL_OK;
 
     for (unsigned i = 0; i < d->table->n_clusters && r == FL_OK; i++) {
         if (!is_heir(d, rep, i))
             continue;
-        has_heir = true;
+        n_heirs++;
         r = check_protection(d, rep, i);
     }
-    if (r < 0 || !has_heir)
+    if (r < 0 || n_heirs == 0)
         return r;
+    if (n_heirs == d->table->n_clusters)
+        fl_driver__say(d, "Warning: only a backup has this table. If a cluster was added since, "
+                          "this would take its names: interrupt, and give its --endpoints.");
     r = find_floor(d, rep);
     return r < 0 ? r : outwait_holders(d, rep);
 }

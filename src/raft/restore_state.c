@@ -55,6 +55,14 @@ static bool had_address(const struct fl_restore_source *source, const char *addr
     return false;
 }
 
+/* Another name may also be a forgotten --cluster. */
+static bool may_be_mistaken(const struct fl_restore *restore,
+                            const struct fl_restore_source *source)
+{
+    return had_address(source, restore->address) ||
+           strcmp(restore->cluster, FL_CLUSTER_NAME_DEFAULT) == 0;
+}
+
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,
                        char *why)
 {
@@ -65,11 +73,12 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     if (r < 0)
         return r;
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
-        had_address(source, restore->address)) {
+        may_be_mistaken(restore, source)) {
         snprintf(why, WHY_BYTES,
                  "the old cluster was not named \"%.100s\", so this would be a copy that grants "
-                 "the names of all clusters, at the address of an old node: give the old "
-                 "--cluster, or another address; nothing was changed",
+                 "the names of all clusters, under the default name or at the address of an old "
+                 "node: give the old "
+                 "--cluster, or for a test another name and address; nothing was changed",
                  restore->cluster);
         return FL_E_INVALID;
     }
@@ -87,7 +96,8 @@ int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore
 {
     /* With a table, nothing is granted before `placement replace`, which waits. */
     if (!restore->old_ttl.is_given &&
-        (fl_restore_is_copy(restore, source) || fl_machine_placement(source->machine) != NULL))
+        ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
+         fl_machine_placement(source->machine) != NULL))
         return 0;
     return fl_old_ttl_wait_ms(restore->old_ttl, fl_machine_longest_ttl_ms(source->machine), text,
                               WHY_BYTES);

@@ -12,6 +12,8 @@
 /* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */
 #define FL_RESTORE_INDEX_JUMP (UINT64_C(1) << 32)
 
+#define FL_CLUSTER_NAME_DEFAULT "fencelock"
+
 struct fl_restore {
     const char *backup; /* a file, or the directory of a survivor */
     const char *directory, *cluster;

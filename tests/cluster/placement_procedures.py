@@ -265,6 +265,23 @@ class Mistakes(Operator):
             finally:
                 command.kill()
 
+    def test_a_forgotten_cluster_name_does_not_skip_the_wait(self):
+        us = self.start("us")
+        wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
+        us.tool("run", "us/job", "--ttl", "40m", "--", "true")
+        os.rename(backup(us)[0], self.dir / "alone.flb")
+        us.kill(1)
+        restore = "restore alone.flb --node-id 1 --dir new --peer 1=127.0.0.1:"
+        self.assert_waits(f"{restore}{us.grpc_ports[1]}", "Waiting 2400 s")
+        self.assert_waits(f"{restore}{us.peer_ports[1]} --cluster bad", "Waiting 2400 s")
+
+    def test_replace_warns_if_no_remaining_cluster_knows_the_table(self):
+        self.start("eu"), self.start("us")
+        self.create()
+        self.lose_and_restore("eu"), self.lose_and_restore("us")
+        self.assert_waits("placement replace eu eu-1:3362 us us-1:3362 --endpoints eu-1:3362 --old-ttl 40m",
+                          "only a backup has this table", "Waiting 2400 s")
+
     def test_ended_leases_leave_the_wait_for_other_locks(self):
         eu, us = self.start("eu"), self.start("us")
         wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
