@@ -39,7 +39,6 @@ struct fl_standing_check {
     unsigned n_open;
     bool lacks_answer; /* there are other clusters, and none has answered */
     bool has_witness;  /* one has answered since the start */
-    bool has_warned;
     uint64_t ask_at_ms;
     uint64_t absent_from; /* the newest version that is known to lack this cluster */
     enum fl_standing standing;
@@ -147,10 +146,10 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
 
 static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
 {
-    if (!check->has_warned)
+    if (check->standing != FL_STANDING_UNCONFIRMED)
         fl_warn("daemon", "granting nothing until another cluster confirms that this one was not "
                           "replaced. If you know that, restart without confirm_placement");
-    check->has_warned = true;
+    set_standing(check, FL_STANDING_UNCONFIRMED);
     if (check->ask_at_ms > now_ms + ANSWER_MS)
         check->ask_at_ms = now_ms + ANSWER_MS;
 }

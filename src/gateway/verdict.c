@@ -27,8 +27,9 @@ struct kind {
 };
 
 static const struct kind
-    not_formed = {"NOT_FORMED", "For a new cluster, run `fencelock init`. To join an existing one, "
-                                "run `fencelock node add` there."},
+    not_formed = {"NOT_FORMED",
+                  "Only if there never was a cluster, run `fencelock init`. To join one, run "
+                  "`fencelock node add` there. If its data is lost, restore a backup."},
     no_leader =
         {"NO_LEADER",
          "Start the nodes that are down. If they run, check the network between their peer ports."},
@@ -49,7 +50,12 @@ static const struct kind
     versions = {"MIXED_VERSIONS", "Finish the upgrade, one node at a time."},
     move_open = {"MOVE_OPEN",
                  "If this lasts longer than a minute, run `fencelock placement sync`."},
-    unplaced = {"NOT_PLACED", "Run `fencelock placement replace`."},
+    unplaced = {"NOT_PLACED",
+                "Run `fencelock placement replace` with the --endpoints of another cluster. For an "
+                "additional cluster, run `fencelock placement apply`."},
+    unconfirmed = {"UNCONFIRMED",
+                   "Repair or upgrade the other clusters. If you know that this one was not "
+                   "replaced, restart its nodes without `confirm_placement`."},
     replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
@@ -296,8 +302,10 @@ static void review_leader(struct review *r)
         add_refusal(r, &states_differ, "the voters have different lock states");
     if (strcmp(leader->refusal, replaced.name) == 0)
         add_refusal(r, &replaced, "another cluster has replaced this one");
-    else if (r->facts->is_unplaced)
+    else if (r->facts->is_unplaced || strcmp(leader->refusal, unplaced.name) == 0)
         add_refusal(r, &unplaced, "this cluster is not in the placement table");
+    else if (strcmp(leader->refusal, unconfirmed.name) == 0)
+        add_refusal(r, &unconfirmed, "no other cluster has confirmed the place of this one");
     if (r->facts->is_moving)
         add_problem(r, WARNING, &move_open, "a move is open: its idle names cannot be acquired");
     if (leader->zone_warning[0] != '\0')

@@ -160,6 +160,7 @@ enum fl_standing {
     FL_STANDING_GOOD,
     FL_STANDING_UNCHECKED,
     FL_STANDING_NEEDS_TABLE, /* unchecked, and it grants nothing without a table */
+    FL_STANDING_UNCONFIRMED, /* it needs an answer that has not come */
     FL_STANDING_REPLACED,
 };
 /* With a table, only GOOD (default) accepts acquires. */

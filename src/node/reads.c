@@ -469,7 +469,10 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
         node->ops.fill_status(node->ctx, arena, &status);
     if (node->is_leader)
         status.role = (char *)"leader";
-    if (node->is_leader && table != NULL && fl_placement_find(table, node->instance) < 0)
+    if (node->is_leader && node->standing == FL_STANDING_UNCONFIRMED)
+        status.refusal = (char *)"UNCONFIRMED";
+    if (node->is_leader && (table != NULL ? fl_placement_find(table, node->instance) < 0
+                                          : node->standing == FL_STANDING_NEEDS_TABLE))
         status.refusal = (char *)"NOT_PLACED";
     if (node->is_leader && node->standing == FL_STANDING_REPLACED)
         status.refusal = (char *)"REPLACED";

@@ -330,6 +330,7 @@ class Mistakes(Operator):
         eu.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         wait_for(lambda: "granting nothing until" in us.log(1), "the silence of eu")
         self.assertEqual(error_of(lambda: us.lock(1).Acquire(session_id=session, name="us/job"))[1], "NO_LEADER")
+        self.assertIn("without `confirm_placement`", self.shell("fencelock status", us.endpoints()).stdout)
         eu.start(1), eu.leader(), token(us, "us/job")
         self.assertTrue(us.lock(1).Acquire(session_id=session, name="us/job").granted)
         us.kill(1)
@@ -348,6 +349,7 @@ class Mistakes(Operator):
         us = self.beds["us"] = self.enterContext(Restored(path))
         us.kill(1), us.start(1, "--require-placement"), us.leader()
         self.assertIn("requires a placement table", self.shell("fencelock run job -- true", us.endpoints()).stderr)
+        self.assertEqual(self.shell("fencelock status --check", us.endpoints()).returncode, 2)
         self.do("fencelock placement replace us us-1:3362 --old-ttl 0")
         self.assertGreater(token(us, "us/job"), last)
 
