@@ -91,4 +91,6 @@ endif
 if get_option('tests') and not meson.is_cross_build()
     subdir('bench')
 endif
-subdir('tests/compare')
+if get_option('tests') or get_option('compare')
+    subdir('tests/compare')
+endif
