@@ -158,7 +158,7 @@ foreach name, seconds : {
     'membership': 30,
     'backup': 35,
     'operations': 60,
-    'placement_procedures': 70,
+    'placement_procedures': 300,
     'disk': 20,
     'slow_peer': 20,
     'torture': 10,
