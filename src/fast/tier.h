@@ -277,6 +277,7 @@ int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_m
 void fl_tier_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_forget(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+void fl_tier_supersede(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* Abandons all requests, and accepts no new ones. */
 void fl_tier_close(struct fl_tier *tier, uint64_t now_ms);
 /* Ends all remaining requests at once, without any server: calls on_done for each. */

@@ -34,7 +34,7 @@ static bool matches_key(const void *value, const void *key)
 
     return fl_session_id_equal(claim->session->id, k->request->session) &&
            fl_str_equal(fl_str_from(claim->name), k->request->name) &&
-           (k->token != 0 ? claim->hold.token == k->token : claim->hold.request == k->request_id);
+           (k->token != 0 ? claim->hold.token == k->token : claim->request_id == k->request_id);
 }
 
 struct claim *fl_claim__find(const struct fl_fast_link *link, const struct fl_request *request,
@@ -111,7 +111,7 @@ void fl_claim__add_call(struct claim *claim, const struct fl_request *request)
 void fl_claim__answer(struct claim *claim, enum fl_answer answer)
 {
     struct fl_reply reply = {
-        .answer = answer, .request_id = claim->hold.request, .mode = FL_MODE_EXCLUSIVE};
+        .answer = answer, .request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE};
 
     if (answer == FL_ANS_GRANTED) {
         reply.token = claim->hold.token;
@@ -142,7 +142,7 @@ void fl_claim__answer_held(struct claim *claim, enum fl_answer answer,
                            const struct fl_fast_holder *holder)
 {
     struct fl_reply reply = {
-        .answer = answer, .request_id = claim->hold.request, .mode = FL_MODE_EXCLUSIVE};
+        .answer = answer, .request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE};
 
     if (holder != NULL) {
         if (fl_claim__may_read(claim, fl_str_from(claim->name)))
@@ -157,7 +157,7 @@ void fl_claim__notify_lost(struct claim *claim, const char *why)
 {
     struct fl_push push = {.type = FL_PUSH_LOST,
                            .tier = FL_TIER_FAST,
-                           .request_id = claim->hold.request,
+                           .request_id = claim->request_id,
                            .name = fl_str_from(claim->name),
                            .token = claim->hold.token,
                            .cause = FL_CAUSE_FORGOTTEN,
@@ -189,12 +189,12 @@ struct claim *fl_claim__new(struct fl_fast_link *link, const struct fl_request *
     claim->link = link;
     claim->name = fl_xcalloc(request->name.len + 1, 1);
     memcpy(claim->name, request->name.data, request->name.len);
+    claim->request_id = request->request_id;
     claim->call_id = request->call_id;
     snprintf(claim->identity, sizeof claim->identity, "%.*s", FL_STR_ARGS(request->identity));
     claim->hold = (struct fl_fast_hold){.name = claim->name,
                                         .owner = claim->owner,
                                         .client = claim->client,
-                                        .request = request->request_id,
                                         .token = request->token,
                                         .ttl_ms = FL_TTL_MS_MIN, /* until the session is known */
                                         .wait_ms = request->wait_ms,

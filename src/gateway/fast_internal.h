@@ -21,7 +21,8 @@ struct fast_session {
     uint32_t ttl_ms;                 /* 0: not known yet */
     struct fl_routed_request routed; /* GET_SESSION, then AWAIT_SESSION_END */
     uint64_t moved_ms;               /* when the leader last reported a resume at another gateway */
-    struct fl_timer move_check;
+    struct fl_timer move_check, stream_check;
+    unsigned n_streamless; /* checks in a row that found no stream here */
     struct fl_list claims; /* claim.in_session */
     fl_token released[RELEASED_TOKENS];
     unsigned n_released;
@@ -33,9 +34,10 @@ struct claim {
     struct fl_fast_link *link;
     struct fast_session *session; /* NULL: abandoned */
     struct fl_list in_session;
-    struct fl_list calls; /* calls that wait for an answer */
-    char *name;           /* owned */
-    uint16_t call_id;
+    struct fl_list calls;               /* calls that wait for an answer */
+    char *name;                         /* owned */
+    uint64_t request_id;                /* of the client; Redis gets hold.request (K7) */
+    uint16_t call_id;                   /* 0: it came on a stream */
     char identity[FL_IDENTITY_MAX + 1]; /* of the caller */
     /* Copied from the session, because Redis still needs them when the session is already freed. */
     char owner[FL_SESSION_ID_TEXT_SIZE];
@@ -56,6 +58,7 @@ struct fl_fast_link {
     struct fl_quotas quotas;
     struct fl_map usage; /* counters for quotas */
     struct fl_hash_key usage_key;
+    uint64_t last_attempt;  /* starts at random (K7) */
     struct fl_buf requests; /* received in this turn of the loop: each frame with its length */
     struct fl_turn_hook turn;
     uint64_t next_check_ms;

@@ -98,6 +98,8 @@ int fl_fast_link_new(struct fl_gateway *gateway, const struct fl_fast_config *co
     link->turn = FL_TURN_HOOK_INIT(on_turn);
     fl_gateway__new_hash_key(key);
     link->usage_key = (struct fl_hash_key){key[0], key[1]};
+    fl_gateway__new_hash_key(key);
+    link->last_attempt = key[0] >> 1;
     *ret_link = link;
     return FL_OK;
 }
@@ -189,7 +191,7 @@ void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *ar
         if (claim->hold.state == FL_FAST_HELD || claim->hold.state == FL_FAST_WAITING)
             all[reply->n_requests++] = (struct fl_reply_request){
                 .name = fl_str_from(claim->name),
-                .request_id = claim->hold.request,
+                .request_id = claim->request_id,
                 .mode = FL_MODE_EXCLUSIVE,
                 .token = claim->hold.state == FL_FAST_HELD ? claim->hold.token : 0,
                 .tier = FL_TIER_FAST};

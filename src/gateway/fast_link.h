@@ -9,13 +9,17 @@
  *   K3  The gateway that acquired a lock keeps it. When the session is resumed at another gateway,
  *       the client does not see the lock there, and it is released once its stream here has ended.
  *       A client that still uses this stream keeps the lock: the other gateway was outdated (G10).
+ *       The leader may miss a move, so a stream's locks also end after a TTL without a stream here.
  *   K4  The client is notified of a lost lock: when the key is gone or has another owner, when
  *       Redis does not answer in time, when the name now allows only strict locks, and when this
  *       gateway stops.
  *   K5  The leader does not see these requests, so the gateway authorizes them: by the cluster's
  *       access rules (calls.c), and by the session's owner that the leader reported.
  *   K6  Quotas count only the locks at this gateway. A release through another gateway is
- *       reported to this one by Redis. */
+ *       reported to this one by Redis.
+ *   K7  The clean-up of a failed attempt does not delete the key of its retry. A retry here ends
+ *       that clean-up, and each attempt of a stream has a number of its own in Redis. Only unary
+ *       calls at different gateways share a key, and so a grant. */
 #ifndef FL_GATEWAY_FAST_LINK_H
 #define FL_GATEWAY_FAST_LINK_H
 

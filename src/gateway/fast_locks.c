@@ -51,15 +51,14 @@ static void on_released(struct fl_fast_hold *hold, const struct fl_fast_why *why
 
     if (session != NULL)
         fl_claim__count(claim, false, false);
-    if (why->code == FL_OK) {
-        if (session != NULL)
-            session->released[session->n_released++ % RELEASED_TOKENS] = hold->token;
+    if (session != NULL && why->code != FL_E_LOST) /* without an answer, the release continues */
+        session->released[session->n_released++ % RELEASED_TOKENS] = hold->token;
+    if (why->code == FL_OK)
         fl_claim__answer(claim, FL_ANS_OK);
-    } else if (why->code == FL_E_LOST) {
+    else if (why->code == FL_E_LOST)
         fl_claim__answer(claim, FL_ANS_STALE_TOKEN);
-    } else {
+    else
         fl_claim__refuse(claim, FL_REPLY_FAST_FAILED, why->text);
-    }
 }
 
 static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
@@ -96,7 +95,7 @@ static void reply_plain(struct fl_fast_link *link, const struct fl_request *requ
 }
 
 /* For requests that Redis must answer. */
-static void submit(struct fl_fast_link *link, const struct fl_request *request)
+static void submit(struct fl_fast_link *link, const struct fl_request *request, uint64_t attempt)
 {
     struct fast_session *session = fl_fast_link__get_session(link, request->session);
     struct claim *claim;
@@ -106,6 +105,7 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request)
         return;
     }
     claim = fl_claim__new(link, request, &handler);
+    claim->hold.request = attempt;
     claim->session = session;
     fl_list_append(&session->claims, &claim->in_session);
     fl_map_insert(&link->claims, fl_claim__hash(session->id, request->name), claim);
@@ -113,12 +113,28 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request)
         fl_claim__begin(claim);
 }
 
+/* K7. Returns the number that the retry has in Redis. */
+static uint64_t succeed_claim(struct claim *earlier)
+{
+    uint64_t attempt = earlier->hold.request;
+
+    earlier->request_id = 0; /* further retries must find the new claim */
+    if (earlier->hold.token != 0)
+        return ++earlier->link->last_attempt;
+    fl_fast_supersede(earlier->link->fast, &earlier->hold);
+    return attempt;
+}
+
 void fl_fast_link__acquire(struct fl_fast_link *link, const struct fl_request *request)
 {
     struct claim *claim = fl_claim__find(link, request, request->request_id, 0);
 
-    if (claim == NULL || claim->hold.state == FL_FAST_RELEASING) {
-        submit(link, request);
+    if (claim == NULL) {
+        submit(link, request, request->call_id != 0 ? request->request_id : ++link->last_attempt);
+        return;
+    }
+    if (claim->hold.state == FL_FAST_RELEASING) {
+        submit(link, request, succeed_claim(claim));
         return;
     }
     claim->call_id = request->call_id;
@@ -148,7 +164,7 @@ void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *r
     } else if (was_released(link, request)) {
         reply_plain(link, request, FL_REPLY_ANSWER, FL_ANS_OK);
     } else {
-        submit(link, request);
+        submit(link, request, 0);
     }
 }
 
@@ -176,7 +192,7 @@ static struct claim *find_request(const struct fl_fast_link *link, const struct 
     {
         struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
 
-        if (claim->hold.request == request->request_id)
+        if (claim->request_id == request->request_id)
             return claim;
     }
     return NULL;

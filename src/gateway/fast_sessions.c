@@ -7,11 +7,51 @@
 #include "base/assert.h"
 #include "gateway/fast_internal.h"
 
-#define MOVE_CHECK_MS 100
+#define MOVE_CHECK_MS         100
+#define STREAM_CHECKS_PER_TTL 4
 
 static uint64_t now_ms(const struct fl_fast_link *link)
 {
     return fl_loop_now_ms(link->gateway->loop);
+}
+
+/* --- Locks of a stream that has ended (K3) --- */
+
+static struct claim *first_of_stream(const struct fast_session *session)
+{
+    FL_LIST_EACH(at, &session->claims)
+    {
+        struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
+
+        if (claim->call_id == 0 && !claim->hold.by_token)
+            return claim;
+    }
+    return NULL;
+}
+
+static void plan_stream_check(struct fast_session *session)
+{
+    FL_REQUIRE(fl_timer_set(session->link->gateway->loop, &session->stream_check,
+                            now_ms(session->link) + session->ttl_ms / STREAM_CHECKS_PER_TTL) ==
+               FL_OK);
+}
+
+static void check_stream(struct fl_timer *timer, uint64_t at_ms)
+{
+    struct fast_session *session = FL_CONTAINER_OF(timer, struct fast_session, stream_check);
+    bool has_stream = fl_gateway__stream_received_ms(session->link->gateway, session->id) != 0;
+
+    (void)at_ms;
+    session->n_streamless = has_stream ? 0 : session->n_streamless + 1;
+    /* The first of these checks can come right after the stream's end; one more is the margin. */
+    if (session->n_streamless > STREAM_CHECKS_PER_TTL + 1) {
+        for (struct claim *claim; (claim = first_of_stream(session)) != NULL;) {
+            fl_claim__answer(claim, FL_ANS_CANCELLED);
+            fl_claim__drop(claim);
+        }
+    }
+    if (first_of_stream(session) != NULL)
+        plan_stream_check(session);
 }
 
 /* --- Starting a request, once the session is known --- */
@@ -44,6 +84,10 @@ void fl_claim__begin(struct claim *claim)
         fl_claim__free(claim);
         return;
     }
+    if (!is_release && claim->call_id == 0) {
+        claim->session->n_streamless = 0;
+        plan_stream_check(claim->session);
+    }
     fl_claim__count(claim, !is_release, false);
     fl_session_id_format(claim->session->id, claim->owner);
     memcpy(claim->client, claim->session->client, sizeof claim->client);
@@ -74,13 +118,19 @@ struct fast_session *fl_fast_link__find_session(const struct fl_fast_link *link,
     return fl_map_find(&link->sessions, fl_gateway__hash_session(id), has_id, &id);
 }
 
+static void clear_checks(struct fast_session *session)
+{
+    fl_timer_clear(session->link->gateway->loop, &session->move_check);
+    fl_timer_clear(session->link->gateway->loop, &session->stream_check);
+}
+
 static void session_free(struct fast_session *session)
 {
     struct fl_fast_link *link = session->link;
 
     FL_REQUIRE(fl_list_is_empty(&session->claims));
     fl_router_abandon(link->gateway->router, &session->routed);
-    fl_timer_clear(link->gateway->loop, &session->move_check);
+    clear_checks(session);
     fl_map_remove(&link->sessions, fl_gateway__hash_session(session->id), session);
     free(session);
 }
@@ -206,6 +256,7 @@ struct fast_session *fl_fast_link__get_session(struct fl_fast_link *link, struct
     session->link = link;
     session->id = id;
     session->move_check = FL_TIMER_INIT(check_move);
+    session->stream_check = FL_TIMER_INIT(check_stream);
     fl_list_init(&session->claims);
     session->routed.done = on_session_info;
     if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
@@ -226,7 +277,7 @@ void fl_fast_link__free_sessions(struct fl_fast_link *link)
         for (struct claim *claim; (claim = first_claim(session)) != NULL;)
             fl_claim__drop(claim);
         fl_router_abandon(link->gateway->router, &session->routed);
-        fl_timer_clear(link->gateway->loop, &session->move_check);
+        clear_checks(session);
         free(session);
     }
     fl_map_deinit(&link->sessions);

@@ -83,6 +83,24 @@ class Gateway(unittest.TestCase):
         wait_for(lambda: self.is_free("c"), "the first gateway to give it back")
         elsewhere.leave()
 
+    def test_a_former_gateway_does_not_delete_the_key_of_a_repeated_request(self):
+        former = Stream(self.bed, 1)
+        former.acquire("repeated", 1)
+        first = former.hear("acquired").response.fast_token
+        present = Stream(self.bed, 2, resume=former.id)
+        present.acquire("repeated", 1, wait_ms=60000)
+        former.leave()
+        second = present.hear("acquired").response.fast_token
+        self.assertGreater(second, first)
+        self.assertEqual(self.redis("GET", LOCK + "repeated").split()[3], str(second))
+        present.leave()
+
+    def test_a_unary_call_gets_the_same_grant_at_another_gateway(self):
+        session = self.bed.lock(1).create_session(ttl_ms=60000)
+        first, second = (self.bed.lock(i).Acquire(session_id=session, name="unary", tier=FAST, request_id=1) for i in (1, 2))
+        self.assertEqual((second.granted, second.fast_token), (True, first.fast_token))
+        self.bed.lock(1).CloseSession(session_id=session)
+
     def test_invalid_requests_are_refused_with_a_reason(self):
         told = self.bed.lock(1).GetFastTier()
         self.assertEqual((list(told.redis), list(told.strict_prefixes)), ([self.redis.address], ["payout/"]))

@@ -104,6 +104,17 @@ class Faults(unittest.TestCase):
         self.ways[1].delay_s = 0
         wait_for(lambda: not self.is_there("M"), "what was asked for to be over")
 
+    def test_the_clean_up_of_a_failed_attempt_spares_the_key_of_its_retry(self):
+        session = self.session()
+        self.acquire(session, "warm")
+        request = dict(session_id=session.id, name="L", tier=FAST, request_id=1)
+        self.ways[1].delay_s = 3  # longer than the gateway waits
+        self.assertEqual(error_of(lambda: self.bed.lock(1).Acquire(**request))[:2], FAILED)
+        self.ways[1].delay_s = 0
+        token = self.acquire(session, request_id=1)
+        self.acquire(session, "later")  # after the clean-up, on the same connection
+        self.assertEqual(self.redis("GET", LOCK + "L").split()[3], str(token))
+
     def test_after_a_long_partition_new_locks_are_renewed(self):
         holder = self.stream(ttl_ms=1500)
         token = self.hold(holder)

@@ -1,4 +1,4 @@
-/* The rules K1 to K6 of the fast tier on Redis (gateway/fast_link.h). The test simulates the leader
+/* The rules K1 to K7 of the fast tier on Redis (gateway/fast_link.h). The test simulates the leader
  * and Redis. */
 #include "gateway_rig.h"
 #include "seeded.h"
@@ -105,6 +105,12 @@ void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     (void)fast;
     n_forgotten++;
+    hold->handler->on_done(hold);
+}
+
+void fl_fast_supersede(struct fl_fast *fast, struct fl_fast_hold *hold)
+{
+    (void)fast;
     hold->handler->on_done(hold);
 }
 
@@ -302,6 +308,38 @@ TEST_WITH(a_client_that_stays_keeps_its_locks_after_a_late_resume_elsewhere, str
     rig_pass(rig, SHORT_MS);
     assert_int_equal(n_forgotten, 0);
     assert_int_equal(rig_count(rig, FL_REQ_AWAIT_SESSION_END), 2);
+}
+
+static void send_acquire(struct rig *rig, struct fl_rpc_call *stream, uint32_t ttl_ms)
+{
+    Fencelock__V1__AcquireRequest part = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+    Fencelock__V1__OpenSessionRequest q = FENCELOCK__V1__OPEN_SESSION_REQUEST__INIT;
+
+    part.name = (char *)"a";
+    part.tier = FENCELOCK__V1__TIER__FAST;
+    part.has_request_id_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID;
+    part.request_id = 5;
+    q.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_ACQUIRE;
+    q.acquire = &part;
+    call_send(stream, &q.base);
+    rig_wait(rig, has_asked_who, rig);
+    rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION), (struct fl_reply){.ttl_ms = ttl_ms});
+    rig_wait(rig, has_asked_redis, NULL);
+}
+
+/* The acquire may have waited in the socket of a paused gateway, while its client moved. */
+TEST_WITH(a_lock_does_not_outlast_its_stream_for_long_without_a_report, struct rig *rig)
+{
+    struct fl_rpc_call *stream = resume(rig);
+
+    send_acquire(rig, stream, SHORT_MS / 2);
+    grant(7);
+    rig_pass(rig, SHORT_MS);
+    assert_int_equal(n_forgotten, 0);
+    call_gone(stream, FL_RPC_GONE_LOST);
+    rig_pass(rig, SHORT_MS / 2);
+    assert_int_equal(n_forgotten, 0);
+    rig_wait(rig, has_forgotten, NULL);
 }
 
 static struct fl_rpc_call *release(struct rig *rig, uint64_t token)
