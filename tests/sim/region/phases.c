@@ -30,8 +30,11 @@ void region_run(struct region *g, uint64_t us)
 
 static bool has_last_change(const struct region *g, const struct replica *r)
 {
-    uint64_t change = g->truth.facts[g->truth.committed].log.change;
+    uint64_t change;
 
+    if (g->truth.committed == 0) /* the faults have prevented any leader */
+        return true;
+    change = g->truth.facts[g->truth.committed].log.change;
     return replica__promised(r, change, g->truth.facts[change].log.term);
 }
 
