@@ -236,12 +236,6 @@ void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
     fl_fast__settle(fast);
 }
 
-void fl_fast_supersede(struct fl_fast *fast, struct fl_fast_hold *hold)
-{
-    fl_tier_supersede(&fast->tier, hold, fl_loop_now_ms(fast->loop));
-    fl_fast__settle(fast);
-}
-
 const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
 {
     return &fast->tier.counts;

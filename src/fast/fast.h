@@ -69,9 +69,6 @@ struct fl_str fl_fast_page_lock(const struct fl_fast_page *page, size_t nth,
                                 struct fl_fast_holder *ret_holder);
 /* Abandons a request: cancels a wait, or releases a grant. Only on_done is called. */
 void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold);
-/* Ends the clean-up of a request that failed, because a retry takes over its key. Only on_done is
- * called. */
-void fl_fast_supersede(struct fl_fast *fast, struct fl_fast_hold *hold);
 
 const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast);
 /* The nth server. False: no more servers. With fl_fast_enforce_strict_prefixes() all are connected.

@@ -193,15 +193,6 @@ void fl_tier_forget(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
     fl_tier_tick(tier, now_ms);
 }
 
-/* A release that was sent already precedes the retry on its connection. */
-void fl_tier_supersede(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
-{
-    FL_REQUIRE(hold->state == FL_FAST_RELEASING && hold->is_quiet);
-    hold->give_up_ms = now_ms;
-    fl_tier__plan(tier, hold);
-    fl_tier_tick(tier, now_ms);
-}
-
 static bool is_any(const struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
     (void)tier, (void)hold;

@@ -119,6 +119,9 @@ struct fl_fast_hold {
     uint32_t timeout_ms; /* for a response, after wait_ms */
     uint32_t errors_ms;  /* for temporary errors of Redis, after wait_ms; 0: timeout_ms */
     uint32_t least_ms;   /* the key outlasts the lease by this time */
+    /* Another hold may have got this key with the same request. So only a release deletes it; after
+     * other ends it expires. The owner may clear this. */
+    bool is_shared;
     const struct fl_fast_handler *handler;
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
         unsigned bucket; /* stands for its shard, in all processes */
@@ -277,7 +280,6 @@ int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_m
 void fl_tier_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_forget(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
-void fl_tier_supersede(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* Abandons all requests, and accepts no new ones. */
 void fl_tier_close(struct fl_tier *tier, uint64_t now_ms);
 /* Ends all remaining requests at once, without any server: calls on_done for each. */

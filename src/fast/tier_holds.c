@@ -177,8 +177,11 @@ void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, u
 {
     hold->state = FL_FAST_RELEASING;
     hold->is_quiet = true;
-    hold->give_up_ms = now_ms + hold->ttl_ms;
-    fl_tier__send_command(tier, hold, now_ms);
+    hold->give_up_ms = hold->is_shared ? now_ms : now_ms + hold->ttl_ms;
+    if (hold->is_shared)
+        fl_tier__plan(tier, hold);
+    else
+        fl_tier__send_command(tier, hold, now_ms);
 }
 
 bool fl_tier__abandon(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)

@@ -17,9 +17,9 @@
  *       access rules (calls.c), and by the session's owner that the leader reported.
  *   K6  Quotas count only the locks at this gateway. A release through another gateway is
  *       reported to this one by Redis.
- *   K7  The clean-up of a failed attempt does not delete the key of its retry. A retry here ends
- *       that clean-up, and each attempt of a stream has a number of its own in Redis. Only unary
- *       calls at different gateways share a key, and so a grant. */
+ *   K7  The clean-up of a failed attempt does not delete the key of its retry. Each attempt of a
+ *       stream has a number of its own in Redis. Unary calls of one request share a key, and so a
+ *       grant: only a release, or the end or move of the session, deletes it. Else it expires. */
 #ifndef FL_GATEWAY_FAST_LINK_H
 #define FL_GATEWAY_FAST_LINK_H
 

@@ -95,7 +95,7 @@ static void reply_plain(struct fl_fast_link *link, const struct fl_request *requ
 }
 
 /* For requests that Redis must answer. */
-static void submit(struct fl_fast_link *link, const struct fl_request *request, uint64_t attempt)
+static void submit(struct fl_fast_link *link, const struct fl_request *request, bool is_shared)
 {
     struct fast_session *session = fl_fast_link__get_session(link, request->session);
     struct claim *claim;
@@ -105,7 +105,8 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request, 
         return;
     }
     claim = fl_claim__new(link, request, &handler);
-    claim->hold.request = attempt;
+    claim->hold.request = is_shared ? request->request_id : ++link->last_attempt; /* K7 */
+    claim->hold.is_shared = is_shared;
     claim->session = session;
     fl_list_append(&session->claims, &claim->in_session);
     fl_map_insert(&link->claims, fl_claim__hash(session->id, request->name), claim);
@@ -113,28 +114,14 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request, 
         fl_claim__begin(claim);
 }
 
-/* K7. Returns the number that the retry has in Redis. */
-static uint64_t succeed_claim(struct claim *earlier)
-{
-    uint64_t attempt = earlier->hold.request;
-
-    earlier->request_id = 0; /* further retries must find the new claim */
-    if (earlier->hold.token != 0)
-        return ++earlier->link->last_attempt;
-    fl_fast_supersede(earlier->link->fast, &earlier->hold);
-    return attempt;
-}
-
 void fl_fast_link__acquire(struct fl_fast_link *link, const struct fl_request *request)
 {
     struct claim *claim = fl_claim__find(link, request, request->request_id, 0);
 
-    if (claim == NULL) {
-        submit(link, request, request->call_id != 0 ? request->request_id : ++link->last_attempt);
-        return;
-    }
-    if (claim->hold.state == FL_FAST_RELEASING) {
-        submit(link, request, succeed_claim(claim));
+    if (claim == NULL || claim->hold.state == FL_FAST_RELEASING) {
+        if (claim != NULL)
+            claim->request_id = 0; /* further retries must find the new claim */
+        submit(link, request, request->call_id != 0 && (claim == NULL || claim->hold.is_shared));
         return;
     }
     claim->call_id = request->call_id;
@@ -159,12 +146,13 @@ void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *r
 
     if (claim != NULL) {
         fl_claim__add_call(claim, request);
+        claim->hold.is_shared = false;
         if (claim->hold.state != FL_FAST_OVER) /* else it still waits for its session */
             fl_fast_release(link->fast, &claim->hold);
     } else if (was_released(link, request)) {
         reply_plain(link, request, FL_REPLY_ANSWER, FL_ANS_OK);
     } else {
-        submit(link, request, 0);
+        submit(link, request, false);
     }
 }
 
@@ -182,9 +170,11 @@ void fl_fast_link__on_release(void *ctx, struct fl_str owner, struct fl_str name
     fl_claim__drop(claim);
 }
 
+/* The latest, if a client has used one ID for several names. */
 static struct claim *find_request(const struct fl_fast_link *link, const struct fl_request *request)
 {
     const struct fast_session *session = fl_fast_link__find_session(link, request->session);
+    struct claim *found = NULL;
 
     if (session == NULL)
         return NULL;
@@ -193,9 +183,9 @@ static struct claim *find_request(const struct fl_fast_link *link, const struct 
         struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
 
         if (claim->request_id == request->request_id)
-            return claim;
+            found = claim;
     }
-    return NULL;
+    return found;
 }
 
 void fl_fast_link__cancel(struct fl_fast_link *link, const struct fl_request *request)

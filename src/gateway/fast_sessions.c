@@ -142,10 +142,11 @@ static struct claim *first_claim(const struct fast_session *session)
     return at != NULL ? FL_CONTAINER_OF(at, struct claim, in_session) : NULL;
 }
 
-/* Sends `answer` to all waiting calls, and frees the session. */
+/* Sends `answer` to all waiting calls, releases the locks, and frees the session. */
 static void end_session(struct fast_session *session, enum fl_answer answer)
 {
     for (struct claim *claim; (claim = first_claim(session)) != NULL;) {
+        claim->hold.is_shared = false;
         fl_claim__answer(claim, answer);
         fl_claim__drop(claim);
     }
@@ -201,7 +202,7 @@ static void on_session_end(struct fl_routed_request *routed, enum fl_routed_resu
     else if (is_answered)
         end_session(session, reply->answer);
     else if (fl_router_leaderless_ms(link->gateway->router, now_ms(link)) > session->ttl_ms)
-        end_session(session, FL_ANS_SESSION_NOT_FOUND); /* without a leader, it must have expired */
+        refuse_all(session, FL_REPLY_NOT_LEADER); /* only other gateways can keep it alive */
     else
         await_session_end(session);
 }

@@ -115,6 +115,18 @@ class Faults(unittest.TestCase):
         self.acquire(session, "later")  # after the clean-up, on the same connection
         self.assertEqual(self.redis("GET", LOCK + "L").split()[3], str(token))
 
+    def test_a_failed_call_spares_the_key_of_its_retry_at_another_gateway(self):
+        session = self.session()
+        self.acquire(session, "warm")
+        request = dict(session_id=session.id, name="L", tier=FAST, request_id=1)
+        self.ways[1].delay_s = 3
+        self.assertEqual(error_of(lambda: self.bed.lock(1).Acquire(**request))[:2], FAILED)
+        token = session.retry(lambda _: self.bed.lock(2).Acquire(**request)).fast_token
+        self.ways[1].delay_s = 0
+        for name in ("after the late answer", "after a clean-up"):
+            self.acquire(session, name)
+        self.assertEqual(self.redis("GET", LOCK + "L").split()[3], str(token))
+
     def test_after_a_long_partition_new_locks_are_renewed(self):
         holder = self.stream(ttl_ms=1500)
         token = self.hold(holder)

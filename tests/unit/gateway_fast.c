@@ -108,12 +108,6 @@ void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
     hold->handler->on_done(hold);
 }
 
-void fl_fast_supersede(struct fl_fast *fast, struct fl_fast_hold *hold)
-{
-    (void)fast;
-    hold->handler->on_done(hold);
-}
-
 void fl_fast_free(struct fl_fast *fast, unsigned wait_ms, void (*on_freed)(void *ctx), void *ctx)
 {
     (void)fast;
