@@ -23,7 +23,8 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text,
             text, text_size,
             "holders of leases may trust them for %.1f hours after the old cluster stopped. Stop "
             "them or wait, then give both --leases-ended and --old-ttl TIME, the longest TTL of "
-            "the other clients (at most 1h); nothing was changed",
+            "the other clients (at most 1h), which a lease hides in the record; nothing was "
+            "changed",
             ms / 3600e3);
         return FL_E_INVALID;
     }

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/token_line.h"
 #include "core/command.h"
+#include "placement/placement.h"
 #include "raft/engine.h"
 #include "raft/formation.h"
 #include "raft/stored_state.h"
@@ -55,11 +56,14 @@ static bool had_address(const struct fl_restore_source *source, const char *addr
     return false;
 }
 
-/* Another name may also be a forgotten --cluster. */
+/* Another name may also be a forgotten --cluster, or mean the backup of the wrong cluster. */
 static bool may_be_mistaken(const struct fl_restore *restore,
                             const struct fl_restore_source *source)
 {
-    return had_address(source, restore->address) ||
+    const struct fl_placement *table = fl_machine_placement(source->machine);
+
+    return (table != NULL && fl_placement_find_name(table, fl_str_from(restore->cluster)) >= 0) ||
+           had_address(source, restore->address) ||
            strcmp(restore->cluster, FL_CLUSTER_NAME_DEFAULT) == 0;
 }
 
@@ -75,10 +79,10 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
         may_be_mistaken(restore, source)) {
         snprintf(why, WHY_BYTES,
-                 "the old cluster was not named \"%.100s\", so this would be a copy that grants "
-                 "the names of all clusters, under the default name or at the address of an old "
-                 "node: give the old "
-                 "--cluster, or for a test another name and address; nothing was changed",
+                 "the cluster of this backup was not named \"%.100s\", so this would be a copy "
+                 "that grants the names of all clusters, under a name in use or at the address of "
+                 "an old node: check the backup and --cluster. For a test, give a new name and "
+                 "address; nothing was changed",
                  restore->cluster);
         return FL_E_INVALID;
     }
@@ -91,6 +95,24 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     return FL_OK;
 }
 
+static void raise_to_ttl(void *ctx, const struct fl_session_info *info)
+{
+    struct fl_old_ttl *vouched = ctx;
+
+    if (!info->is_lease && vouched->ms != 0 && vouched->ms < info->ttl_ms)
+        vouched->ms = info->ttl_ms;
+}
+
+/* A lease can hide the longest TTL on record, but not those of open sessions. */
+static struct fl_old_ttl old_ttl_of(const struct fl_restore *restore,
+                                    const struct fl_restore_source *source)
+{
+    struct fl_old_ttl vouched = restore->old_ttl;
+
+    fl_machine_each_session(source->machine, raise_to_ttl, &vouched);
+    return vouched;
+}
+
 int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
                        char *text)
 {
@@ -99,8 +121,8 @@ int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore
         ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
          fl_machine_placement(source->machine) != NULL))
         return 0;
-    return fl_old_ttl_wait_ms(restore->old_ttl, fl_machine_longest_ttl_ms(source->machine), text,
-                              WHY_BYTES);
+    return fl_old_ttl_wait_ms(old_ttl_of(restore, source),
+                              fl_machine_longest_ttl_ms(source->machine), text, WHY_BYTES);
 }
 
 uint64_t fl_restore_term(uint64_t term)

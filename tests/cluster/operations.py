@@ -138,9 +138,9 @@ class Procedures(Machines):
         self.type(KEEP_SURVIVOR)
         self.type(RESTORE_SURVIVOR, refusal="is in use")
         self.kill(1)
-        self.type("cp -a data1.old before")
+        self.type("cp -a data1.lost before")
         self.type(RESTORE_SURVIVOR)
-        self.type("diff -r data1.old before")
+        self.type("diff -r data1.lost before")
         self.start(START_ALONE)
         tokens.append(self.token())
 
@@ -288,6 +288,7 @@ class Mistakes(Machines):
         self.type("fencelock placement apply table")
         self.type("fencelock backup backup.flb")
         self.type(RESTORE + " --cluster drill", 2, refusal="at the address of an old node")
+        self.type(for_node(RESTORE, 1, 6) + " --cluster eu", 6, refusal="a name in use")
         shared = for_node(RESTORE, 1, 7) + " --cluster drill --redis 10.0.0.7:3362 2>&1"
         self.assertIn("shares its fast locks", self.type(shared, 7))
         with_redis = for_node(START_ALONE, 1, 7) + " --cluster drill --redis 10.0.0.6:3362"

@@ -286,6 +286,7 @@ class Mistakes(Operator):
         eu, us = self.start("eu"), self.start("us")
         wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
         self.assertTrue(us.lock(1).Acquire(name="us/job", lease_ms=1000).granted)
+        us.lock(1).create_session(ttl_ms=1200000)
         os.rename(backup(us)[0], self.dir / "alone.flb")
         self.create()
         self.lose_and_restore("us")
@@ -294,6 +295,8 @@ class Mistakes(Operator):
             for half in ("--old-ttl 40m", "--leases-ended"):
                 self.assertIn("give both", self.shell(f"fencelock {line} {half}", eu.endpoints()).stderr)
             self.assert_waits(f"{line} --old-ttl 40m --leases-ended", "Waiting 2400 s")
+        self.assert_waits("restore alone.flb --node-id 1 --dir new --cluster bed --old-ttl 1s --leases-ended "
+                          f"--peer 1=127.0.0.1:{us.peer_ports[1]}", "Waiting 1200 s")
 
     def test_replace_notices_a_cluster_that_returns_while_it_waits(self):
         eu, us, new = self.start("eu"), self.start("us"), self.start("new")
