@@ -15,6 +15,7 @@
 #include "convert/convert.h"
 #include "convert/probe.h"
 #include "daemon/cluster_probe.h"
+#include "daemon/option_row.h"
 #include "raft/backup.h"
 #include "raft/store_files.h"
 
@@ -30,6 +31,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .backup = backup,
         .directory = o->directory,
         .cluster = o->cluster,
+        .has_default_name = strcmp(o->cluster, fl_option_row_find(FL_STR("cluster"))->preset) == 0,
         .node_id = o->node_id,
         .address = fl_options_peer(o, o->node_id),
         .token_floor = o->min_token,

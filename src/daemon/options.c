@@ -16,7 +16,6 @@
 #include "net/address.h"
 #include "net/handshake.h"
 #include "raft/gossip.h"
-#include "raft/restore_state.h"
 
 /* --- Values, in the form of fl_option_value_read() --- */
 
@@ -324,8 +323,8 @@ static const struct row rows[] = {
      "a number from 1 to 65535", "ID of this node"},
     {"dir", set_path, AT(directory), 0, 0, PATH, "DIR", NULL, A_PATH,
      "data directory of this node"},
-    {"cluster", set_text, AT(cluster), 0, 64, NAME, "NAME", FL_CLUSTER_NAME_DEFAULT,
-     "1 to 64 bytes of text", "name of the cluster, the same on every node"},
+    {"cluster", set_text, AT(cluster), 0, 64, NAME, "NAME", "fencelock", "1 to 64 bytes of text",
+     "name of the cluster, the same on every node"},
     {"zone", set_zone, AT(zone), 0, 0, NAME, "NAME", NULL, "at most 63 bytes of text",
      "zone of this machine, e.g. eu-1a; `fencelock status` warns if one zone has too many nodes"},
     {"listen", set_address, AT(listen), 0, FL_PORT_CLIENT, ENDPOINT, "HOST:PORT", "127.0.0.1:3362",

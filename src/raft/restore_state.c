@@ -63,8 +63,7 @@ static bool may_be_mistaken(const struct fl_restore *restore,
     const struct fl_placement *table = fl_machine_placement(source->machine);
 
     return (table != NULL && fl_placement_find_name(table, fl_str_from(restore->cluster)) >= 0) ||
-           had_address(source, restore->address) ||
-           strcmp(restore->cluster, FL_CLUSTER_NAME_DEFAULT) == 0;
+           had_address(source, restore->address) || restore->has_default_name;
 }
 
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,

@@ -12,11 +12,10 @@
 /* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */
 #define FL_RESTORE_INDEX_JUMP (UINT64_C(1) << 32)
 
-#define FL_CLUSTER_NAME_DEFAULT "fencelock"
-
 struct fl_restore {
     const char *backup; /* a file, or the directory of a survivor */
     const char *directory, *cluster;
+    bool has_default_name; /* `cluster` may have been forgotten */
     uint64_t node_id;
     const char *address;  /* the address of its peer port for other nodes */
     uint64_t token_floor; /* --min-token; 0: none */
