@@ -302,7 +302,8 @@ static int enter(struct driver *d, struct replacement *rep)
                : r;
 }
 
-/* The new clusters need the table now. The others only send clients to them. */
+/* The other clusters get the table first: if the coordinator is lost next, only they know of the
+ * new ones. Those that do not answer must not block the repair. */
 static int spread(struct driver *d, const struct replacement *rep)
 {
     uint32_t named = 0;
@@ -315,12 +316,14 @@ static int spread(struct driver *d, const struct replacement *rep)
     for (unsigned i = 0; i < d->table->n_clusters; i++)
         if (find_named(rep, d->table->clusters[i].name) != NULL)
             named |= UINT32_C(1) << i;
-    r = fl_driver__copy(d, named);
-    if (r == FL_OK && fl_driver__copy(d, ~named) < 0)
+    r = fl_driver__copy(d, ~named);
+    if (r == FL_E_EXISTS || r == FL_E_CONFLICT) /* a new coordinator may not know this table */
+        return r;
+    if (r < 0)
         fl_driver__say(
             d, "Not all clusters have the new table, so run `fencelock placement sync` later: %s",
             d->why);
-    return r;
+    return fl_driver__copy(d, named);
 }
 
 static int find_table(struct driver *d, struct replacement *rep)

@@ -450,6 +450,8 @@ struct driving {
     bool is_dead;
     struct fl_greeting greetings[2];
     const struct fl_placement *rival; /* the table of another operator, who is faster */
+    void (*before_second_set)(struct world *w);
+    unsigned n_sets;
 };
 
 static void apply_rival(struct driving *driving);
@@ -555,6 +557,8 @@ static int set(void *ctx, const struct fl_placed_cluster *cluster, struct fl_str
 
     (void)why;
     apply_rival(driving);
+    if (++driving->n_sets == 2 && driving->before_second_set != NULL)
+        driving->before_second_set(w);
     if (r < 0) {
         struct late *late = &w->late[below(w, LATE_MAX)];
 
@@ -1071,6 +1075,35 @@ TEST(a_move_that_an_interrupted_replacement_blocks_can_be_completed)
 }
 
 /* `fencelock placement show` has `name` lines then. */
+static void lose_and_replace_coordinator(struct world *w)
+{
+    lose(w, 0);
+    repair(w);
+}
+
+TEST(no_cluster_is_entered_behind_the_back_of_a_new_coordinator)
+{
+    const struct fl_placed_cluster spare = {cluster_names[1], FL_STR("c3:1")};
+    const struct fl_placement_task task = {
+        .endpoints = FL_STR("c0:1"), .replacements = &spare, .n_replacements = 1};
+    struct world *w = fl_xalloc(sizeof *w);
+    struct driving driving = {.w = w, .before_second_set = lose_and_replace_coordinator};
+    char why[FL_PLACEMENT_WHY_BYTES] = "";
+
+    world_init(w, 1);
+    w->is_quiet = true;
+    assert_int_equal(apply_text(w,
+                                "version 0\ncoordinator c0\ncluster c0 c0:1\ncluster c1 "
+                                "c1:1\ncluster c2 c2:1\nprefix * c1\n",
+                                NULL),
+                     FL_OK);
+    lose(w, 1);
+    assert_int_equal(fl_placement_drive(&ops, &driving, &task, why), FL_E_EXISTS);
+    assert_null(fl_machine_placement(w->clusters[3].m));
+    world_deinit(w);
+    free(w);
+}
+
 TEST(a_table_with_names_that_stayed_can_be_changed)
 {
     struct world *w = fl_xalloc(sizeof *w);
