@@ -98,6 +98,7 @@ static struct fl_str text_of(const struct fl_buf *buf)
     return (struct fl_str){(const char *)buf->data, buf->len};
 }
 
+/* At most once in an expression: compilers evaluate operands in different orders. */
 static unsigned below(struct world *w, unsigned n)
 {
     return (unsigned)fl_random_between(&w->random, 0, n - 1);
@@ -363,8 +364,8 @@ static uint32_t members(const struct world *w)
 static void lose(struct world *w, unsigned at)
 {
     struct cluster *cluster = &w->clusters[at];
-    struct fl_machine *backup =
-        w->clusters[below(w, 4) != 0 ? at : below(w, CLUSTERS)].backups[below(w, BACKUPS)];
+    const struct cluster *source = below(w, 4) != 0 ? cluster : &w->clusters[below(w, CLUSTERS)];
+    struct fl_machine *backup = source->backups[below(w, BACKUPS)];
     struct fl_str text;
 
     w->is_founded |= __builtin_popcount(members(w)) == PLACED;
@@ -403,16 +404,21 @@ static void replace(struct world *w);
 /* Something that happens anywhere, at any time. */
 static void event(struct world *w)
 {
+    unsigned drawn;
+
     switch (below(w, 16)) {
     case 0:
-        expire(w, below(w, CLUSTERS), below(w, CLIENTS));
+        drawn = below(w, CLIENTS);
+        expire(w, below(w, CLUSTERS), drawn);
         break;
     case 1:
         restart(w, below(w, CLUSTERS));
         break;
     case 2:
-        w->clusters[below(w, CLUSTERS)].is_cut_off = below(w, 10) == 0;
-        w->clusters[below(w, CLUSTERS)].lacks_leader = below(w, 10) == 0;
+        drawn = below(w, 10);
+        w->clusters[below(w, CLUSTERS)].is_cut_off = drawn == 0;
+        drawn = below(w, 10);
+        w->clusters[below(w, CLUSTERS)].lacks_leader = drawn == 0;
         break;
     case 3:
         deliver_late(w);
@@ -439,7 +445,8 @@ static void event(struct world *w)
         release(w, below(w, NAMES));
         break;
     default:
-        new_request(w, below(w, CLUSTERS), below(w, NAMES));
+        drawn = below(w, NAMES);
+        new_request(w, below(w, CLUSTERS), drawn);
     }
 }
 
@@ -714,9 +721,11 @@ static struct fl_placement *some_table(struct world *w)
             continue;
         n += snprintf(text + n, sizeof text - (size_t)n, "prefix %s c%u", prefixes[i],
                       below(w, PLACED));
-        if (below(w, 3) == 0)
-            n += snprintf(text + n, sizeof text - (size_t)n, "*%u c%u", 1 + below(w, 3),
-                          below(w, PLACED));
+        if (below(w, 3) == 0) {
+            unsigned other = below(w, PLACED);
+
+            n += snprintf(text + n, sizeof text - (size_t)n, "*%u c%u", 1 + below(w, 3), other);
+        }
         text[n++] = '\n';
         text[n] = '\0';
     }
