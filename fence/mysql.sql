@@ -75,7 +75,10 @@ BEGIN
                 ' TO ', QUOTE(User), '@', QUOTE(Host)))
             INTO @fencelock_grants FROM mysql.procs_priv
             WHERE Db = DATABASE() AND Routine_type = 'PROCEDURE' AND Proc_priv <> ''
-                AND Routine_name IN ('fencelock_claim', 'fencelock_check', 'fencelock_check_shared');
+                -- Grants outlive DROP DATABASE, and cannot be given again without their procedure.
+                AND Routine_name IN (SELECT kit.routine_name FROM information_schema.routines kit
+                    WHERE kit.routine_schema = DATABASE() AND kit.routine_name IN (
+                        'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared'));
         CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
     END IF;
 END //

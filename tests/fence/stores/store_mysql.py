@@ -190,6 +190,14 @@ class Kit(MysqlSuite, unittest.TestCase):
             self.assert_fails(32001, "check_shared", "café", OLD, on=self.sides[0])
             self.assertRaisesRegex(pymysql.Error, "denied", self.sql, "DELETE FROM fencelock_fence", on=self.sides[0])
 
+    def test_a_reload_keeps_the_grants_on_each_procedure_for_applications(self):
+        self.sql("CREATE USER reloaded@localhost")
+        for how in "claim", "claim_slot", "check", "check_shared":
+            self.sql(f"GRANT EXECUTE ON PROCEDURE fencelock_{how} TO reloaded@localhost")
+        grants = sorted(self.sql("SHOW GRANTS FOR reloaded@localhost"))
+        self.load(KIT)
+        self.assertEqual(sorted(self.sql("SHOW GRANTS FOR reloaded@localhost")), grants)
+
 
 class SetUps(MysqlSuite, unittest.TestCase):
     dump_options = ()
