@@ -21,12 +21,17 @@
 /* A request that is refused sooner than this found no leader: its time without a leader
  * continues. */
 #define REFUSED_SOON_MS 1000
+/* A probe is a ping behind this many requests: its answer says that the node has read them. */
+#define PROBE_REQUESTS 4096
+#define PROBE_LATE_MS  100
 
 struct link {
     uint64_t node_id;
     bool is_local, is_up;
     uint64_t received_ms, pinged_ms; /* pinged_ms 0: no ping is unanswered */
     struct fl_list sent;             /* fl_routed_request.in_place, in order of sending */
+    uint64_t probe_tag, probed_ms;   /* probe_tag 0: no probe is unanswered */
+    size_t n_since_probe;
 };
 
 struct fl_router {
@@ -113,6 +118,29 @@ static void queue_request(struct fl_router *router, struct fl_routed_request *ro
     fl_list_prepend(before, &routed->in_place);
 }
 
+/* Sends a request whose answer is ignored. */
+static void send_oneway(struct fl_router *router, unsigned link, struct fl_request *request)
+{
+    request->tag = ++router->last_tag;
+    fl_buf_clear(&router->scratch);
+    fl_buf_put_u8(&router->scratch, FL_LINK_REQUEST);
+    fl_request_encode(&router->scratch, request);
+    router->ops.send(router->ctx, link, router->scratch.data, router->scratch.len);
+}
+
+static void probe_link(struct fl_router *router, uint64_t now_ms, unsigned number)
+{
+    struct link *link = &router->links[number];
+
+    if (link->is_local || number == FL_ROUTER_FAST_LINK || ++link->n_since_probe < PROBE_REQUESTS ||
+        link->probe_tag != 0)
+        return;
+    send_oneway(router, number, &(struct fl_request){.type = FL_REQ_PING});
+    link->probe_tag = router->last_tag;
+    link->probed_ms = now_ms;
+    link->n_since_probe = 0;
+}
+
 static void send_to_link(struct fl_router *router, uint64_t now_ms,
                          struct fl_routed_request *routed, unsigned link)
 {
@@ -122,6 +150,7 @@ static void send_to_link(struct fl_router *router, uint64_t now_ms,
     fl_map_insert(&router->by_tag, fl_hash_mix64(routed->tag), routed);
     fl_list_append(&router->links[link].sent, &routed->in_place);
     router->ops.send(router->ctx, link, routed->frame, routed->len);
+    probe_link(router, now_ms, link);
 }
 
 /* Uses a new tag each time, so that a late answer to an earlier one is ignored (G3), and the rest
@@ -141,16 +170,6 @@ static void resend_to_link(struct fl_router *router, uint64_t now_ms,
     set_frame(router, routed, &request);
     free(old);
     send_to_link(router, now_ms, routed, link);
-}
-
-/* Sends a request whose answer is ignored. */
-static void send_oneway(struct fl_router *router, unsigned link, struct fl_request *request)
-{
-    request->tag = ++router->last_tag;
-    fl_buf_clear(&router->scratch);
-    fl_buf_put_u8(&router->scratch, FL_LINK_REQUEST);
-    fl_request_encode(&router->scratch, request);
-    router->ops.send(router->ctx, link, router->scratch.data, router->scratch.len);
 }
 
 /* For UNWATCH and WATCH_MORE. */
@@ -178,6 +197,14 @@ static struct link *reachable_leader(struct fl_router *router)
     struct link *link = leader_link(router);
 
     return link != NULL && link->is_up ? link : NULL;
+}
+
+bool fl_router_is_congested(struct fl_router *router, uint64_t now_ms)
+{
+    const struct link *link = reachable_leader(router);
+
+    return link != NULL && link->probe_tag != 0 && link->n_since_probe >= PROBE_REQUESTS &&
+           now_ms >= link->probed_ms + PROBE_LATE_MS;
 }
 
 static void send_waiting(struct fl_router *router, uint64_t now_ms)
@@ -300,6 +327,8 @@ static int on_reply(struct fl_router *router, uint64_t now_ms, struct link *link
     routed = find_sent(router, reply.tag);
     if (routed == NULL || &router->links[routed->link] != link || routed->is_watching) {
         /* The answer to a ping or to an abandoned request. */
+        if (reply.tag == link->probe_tag)
+            link->probe_tag = 0;
         if (reply.request_type == FL_REQ_PING && reply.status == FL_REPLY_ANSWER)
             on_leader_report(router, now_ms, link, reply.leader_id, reply.term);
         fl_reply_deinit(&reply);
@@ -455,6 +484,7 @@ void fl_router_link_up(struct fl_router *router, uint64_t now_ms, unsigned numbe
     link->is_up = true;
     link->received_ms = now_ms;
     link->pinged_ms = 0;
+    link->probe_tag = 0;
     if (link->node_id == router->leader_id)
         leader_changed(router, now_ms);
 }

@@ -148,6 +148,8 @@ uint64_t fl_router_leader(const struct fl_router *router); /* its node ID; 0: un
 bool fl_router_has_leader(const struct fl_router *router); /* known, and its link is up */
 /* Time without a reachable leader; 0: one is reachable. */
 uint64_t fl_router_leaderless_ms(const struct fl_router *router, uint64_t now_ms);
+/* Whether requests queue on the link to the leader, and so delay the heartbeats behind them. */
+bool fl_router_is_congested(struct fl_router *router, uint64_t now_ms);
 size_t fl_router_pending(const struct fl_router *router); /* number of pending requests */
 
 #endif

@@ -439,6 +439,8 @@ static bool refuse_if_overloaded(struct stream *stream, const uint8_t *data, siz
         (stream->gateway->fast != NULL &&
          fl_wire_number(message, ACQUIRE_TIER) == FENCELOCK__V1__TIER__FAST))
         return false;
+    if (fl_router_is_congested(stream->gateway->router, now_ms(stream)))
+        fl_throttle_congested(&stream->throttle, now_ms(stream));
     retry_ms = fl_throttle_take(&stream->throttle, now_ms(stream));
     if (retry_ms == 0)
         return false;

@@ -2,6 +2,8 @@
 
 /* After this time without a refusal, the overload has ended. */
 #define FORGET_MS 2000u
+/* Per interval: enough for a normal client, and almost nothing for a flood. */
+#define CONGESTED_MAX 16u
 
 /* Rises faster the longer the leader refuses nothing: after a long overload the limit may be close
  * to zero, while the leader is idle. */
@@ -49,4 +51,11 @@ void fl_throttle_refused(struct fl_throttle *throttle, uint64_t now_ms)
     if (throttle->max == 0)
         throttle->max = 1;
     throttle->cut_ms = now_ms;
+}
+
+void fl_throttle_congested(struct fl_throttle *throttle, uint64_t now_ms)
+{
+    throttle->refused_ms = now_ms;
+    if (throttle->max == 0 || throttle->max > CONGESTED_MAX)
+        throttle->max = CONGESTED_MAX;
 }

@@ -25,5 +25,7 @@ struct fl_throttle {
 uint32_t fl_throttle_take(struct fl_throttle *throttle, uint64_t now_ms);
 /* The leader refused an acquire as BUSY. */
 void fl_throttle_refused(struct fl_throttle *throttle, uint64_t now_ms);
+/* Acquires queue before the leader, whose refusals would come too late: the limit falls at once. */
+void fl_throttle_congested(struct fl_throttle *throttle, uint64_t now_ms);
 
 #endif

@@ -547,6 +547,61 @@ TEST_WITH(a_retired_link_gives_its_requests_to_the_next_leader, struct world *w)
     assert_int_equal(last_sent(w)->link, 1);
 }
 
+/* Afterwards `w->sent` has only what the last request caused. */
+static void ask_many(struct world *w, unsigned n)
+{
+    struct asked asked;
+
+    for (unsigned i = 0; i < n; i++) {
+        w->n_sent = 0;
+        assert_int_equal(ask_acquire(w, &asked, 1 + i, 0), FL_OK);
+        fl_router_abandon(w->router, &asked.routed);
+    }
+}
+
+/* Returns the probe, which is late and has a long queue behind it. */
+static struct sent congest(struct world *w)
+{
+    struct sent probe;
+
+    ask_many(w, 4096);
+    probe = *last_sent(w);
+    assert_int_equal(probe.type, FL_REQ_PING);
+    ask_many(w, 4096);
+    assert_false(fl_router_is_congested(w->router, w->now_ms + 99)); /* a burst */
+    w->now_ms += 100;
+    assert_true(fl_router_is_congested(w->router, w->now_ms));
+    return probe;
+}
+
+TEST_WITH(a_link_is_congested_until_its_node_has_read_the_probe, struct world *w)
+{
+    struct sent probe;
+
+    push_leader(w, 0, 2, 5);
+    probe = congest(w);
+    reply_granted(w, last_sent(w), 42);
+    assert_true(fl_router_is_congested(w->router, w->now_ms));
+    reply(w, 1,
+          &(struct fl_reply){
+              .tag = probe.tag, .request_type = FL_REQ_PING, .leader_id = 2, .term = 5});
+    assert_true(fl_router_has_leader(w->router));
+    assert_false(fl_router_is_congested(w->router, w->now_ms));
+    ask_many(w, 100);
+    assert_false(fl_router_is_congested(w->router, w->now_ms + 1000)); /* a stall, without load */
+}
+
+TEST_WITH(congestion_ends_with_its_connection, struct world *w)
+{
+    push_leader(w, 0, 2, 5);
+    congest(w);
+    fl_router_link_down(w->router, w->now_ms, 1);
+    fl_router_link_up(w->router, w->now_ms, 1);
+    push_leader(w, 1, 2, 5);
+    assert_true(fl_router_has_leader(w->router));
+    assert_false(fl_router_is_congested(w->router, w->now_ms));
+}
+
 TEST_WITH(an_invalid_message_closes_the_link, struct world *w)
 {
     static const uint8_t bad[] = {FL_LINK_REPLY, 0xff, 0xff, 0xff};

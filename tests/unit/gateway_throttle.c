@@ -116,3 +116,16 @@ TEST(the_limit_ends_with_the_overload)
     now_ms += 2000;
     assert_int_equal(send_requests(&throttle, &now_ms, 1000), 1000);
 }
+
+TEST(congestion_stops_a_flood_at_once_but_no_quiet_client)
+{
+    struct fl_throttle throttle = {0};
+    uint64_t now_ms = 1000;
+
+    fl_throttle_congested(&throttle, now_ms);
+    assert_int_equal(send_requests(&throttle, &now_ms, 10000), 16);
+    fl_throttle_congested(&throttle, now_ms);
+    assert_int_equal(send_requests(&throttle, &now_ms, 10), 10);
+    now_ms += 2000;
+    assert_int_equal(send_requests(&throttle, &now_ms, 10000), 10000);
+}
