@@ -75,13 +75,16 @@ bench: build
 	@ninja -C $(BUILD) bench/region/load bench/region/delay
 	@scripts/bench $(ARGS)
 
-# Very many sessions, waiters and locks: 20,000 sessions, 50,000 waiters, one session of 200,000 locks.
+# Very many sessions, waiters and locks, and overload: the section "Scale" of docs/performance.md.
 scale:
 	@scripts/install-deps test
 	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
 	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD)
 	@$(BUILD)/bench/core_scale
+	@for load in 1000000 leases churn; do $(BUILD)/bench/core_bench $$load || exit; done
 	@scripts/scale all
+	@scripts/overload flood
+	@scripts/scale-2m
 
 # A whole region in one process on one seed (ARGS="42 --trace"; docs/simulator.md).
 sim:

@@ -7,9 +7,11 @@
 
 #define NAME  "scale/queue"
 #define PARTS 5
+/* Sessions that send their waits at a time: the leader refuses a flood. */
+#define WINDOW 10
 
 static struct {
-    uint64_t n_queued, n_granted, released_ns, part_ns;
+    uint64_t n_asked, n_queued, n_granted, released_ns, part_ns;
     struct fl_histogram hand_overs;
 } queue;
 
@@ -31,14 +33,17 @@ static void on_open(void *ctx)
     swarm_acquire(&load->swarm.members[0], 1, NAME, 0);
 }
 
-static void begin_to_wait(struct load *load)
+static void queue_more(struct load *load)
 {
     uint64_t n = load->sessions - 1;
 
-    for (uint64_t i = 0; i < load->waiters; i++)
-        swarm_acquire(&load->swarm.members[1 + i % n], 2 + i, NAME, 86400000);
-    for (uint64_t i = 0; i < n; i++)
-        ask_for_mark(&load->swarm.members[1 + i]);
+    for (; queue.n_asked < n && queue.n_asked < queue.n_queued + WINDOW; queue.n_asked++) {
+        struct member *member = &load->swarm.members[1 + queue.n_asked];
+
+        for (uint64_t i = queue.n_asked; i < load->waiters; i += n)
+            swarm_acquire(member, 2 + i, NAME, 86400000);
+        ask_for_mark(member);
+    }
 }
 
 static void release(struct load *load, struct member *member, uint64_t request_id, uint64_t token)
@@ -73,14 +78,16 @@ static void on_acquired(void *ctx, struct member *member, uint64_t request_id, b
     if (!granted) {
         load_end(load, "somebody was refused");
     } else if (request_id == UINT32_MAX) {
-        if (++queue.n_queued < load->sessions - 1)
+        if (++queue.n_queued < load->sessions - 1) {
+            queue_more(load);
             return;
+        }
         load_say(load, "%llu wait", (unsigned long long)load->waiters);
         queue.part_ns = swarm_now_ns();
         release(load, &load->swarm.members[0], 1, first_token);
     } else if (member->number == 0) {
         first_token = token;
-        begin_to_wait(load);
+        queue_more(load);
     } else {
         fl_histogram_record(&queue.hand_overs, swarm_now_ns() - queue.released_ns);
         queue.n_granted++;
@@ -94,9 +101,16 @@ static void on_acquired(void *ctx, struct member *member, uint64_t request_id, b
     }
 }
 
+static void on_refused(void *ctx, struct member *member, uint64_t request_id)
+{
+    (void)member, (void)request_id;
+    load_end(ctx, "a request failed");
+}
+
 void load_queue(struct load *load)
 {
-    struct swarm_config callbacks = {.on_all_open = on_open, .on_acquired = on_acquired};
+    struct swarm_config callbacks = {
+        .on_all_open = on_open, .on_acquired = on_acquired, .on_refused = on_refused};
 
     if (load->waiters < PARTS)
         load->waiters = PARTS;
