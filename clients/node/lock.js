@@ -105,7 +105,8 @@ class Lock {
 
   /** @param {number} cause */
   #lose(cause, by = "", reason = "") {
-    const message = `${this.name}: ${lib.fl_lost_cause_text(cause)}${by || reason ? ` (${by}: ${reason})` : ""}`;
+    const detail = by ? `${by}: ${reason}` : reason;
+    const message = `${this.name}: ${lib.fl_lost_cause_text(cause)}${detail ? ` (${detail})` : ""}`;
     this.#stopListening();
     this.#whileHeld.abort(new LockLost(message, { loss: lossOf(cause, by, reason) }));
   }

@@ -76,8 +76,7 @@
     X(WATCH_INTERRUPTED, ABORTED, "the watch missed changes: start it again without from_index")   \
     X(STRICT_ONLY, FAILED_PRECONDITION,                                                            \
       "this cluster allows only strict locks for this name: omit tier")                            \
-    X(FAST_TIER_FAILED, UNAVAILABLE,                                                               \
-      "the fast tier does not answer: retry with the same request_id")                             \
+    X(FAST_TIER_FAILED, UNAVAILABLE, "the fast tier failed: retry with the same request_id")       \
     X(WRONG_HOME, FAILED_PRECONDITION, "another cluster grants this name")                         \
     X(WRONG_CLUSTER, FAILED_PRECONDITION,                                                          \
       "the request expects another cluster: check the endpoints")                                  \

@@ -156,7 +156,8 @@ def leader_from(leader: _native.Leader) -> Leader:
 
 
 def lost_cause(number: int, by: str = "", reason: str = "") -> LostCause:
-    text = decode(lib.fl_lost_cause_text(number)) + (f" ({by}: {reason})" if by or reason else "")
+    detail = f"{by}: {reason}" if by else reason
+    text = decode(lib.fl_lost_cause_text(number)) + (f" ({detail})" if detail else "")
     return LostCause(text, decode(lib.fl_lost_cause_name(number)), by, reason)
 
 

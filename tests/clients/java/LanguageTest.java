@@ -66,6 +66,12 @@ public class LanguageTest {
     }
 
     @Test
+    public void aLossTellsItsReasonWithoutAnOperator() {
+        assertEquals("the session expired (why)", new Loss(Loss.Cause.EXPIRED, "", "why").message());
+        assertEquals("the session expired", new Loss(Loss.Cause.EXPIRED, "", "").message());
+    }
+
+    @Test
     public void wrongArgumentsAreNamed() {
         Map.<String, ThrowingRunnable>of(
             "name", () -> client.election(null, new ElectionOptions()),

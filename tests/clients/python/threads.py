@@ -13,6 +13,7 @@ from datetime import timedelta
 from rig import PATIENCE, Case, wait_for
 
 import fencelock
+from fencelock._values import lost_cause
 
 
 class SharedObject(Case):
@@ -313,3 +314,9 @@ class Values(Case):
             for error in [lost.exception, busy.exception, *made]:
                 self.assertEqual((repr(clone(error)), vars(clone(error))), (repr(error), vars(error)))
             self.assertEqual(clone(lost.exception).cause.name, "force_release")
+
+    def test_a_loss_tells_its_reason_without_an_operator(self):
+        expired = 2
+        self.assertEqual(lost_cause(expired, reason="why"), "the session expired (why)")
+        self.assertEqual(lost_cause(expired, "ops", "why"), "the session expired (ops: why)")
+        self.assertEqual(lost_cause(expired), "the session expired")

@@ -23,6 +23,7 @@ public record Loss(Cause cause, String by, String reason) implements Serializabl
 
     /** In words. */
     public String message() {
-        return C.fl_lost_cause_text(cause.ordinal() + 1) + (by.isEmpty() ? "" : " (" + by + ": " + reason + ")");
+        String detail = by.isEmpty() ? reason : by + ": " + reason;
+        return C.fl_lost_cause_text(cause.ordinal() + 1) + (detail.isEmpty() ? "" : " (" + detail + ")");
     }
 }
