@@ -522,7 +522,7 @@ static noreturn void supervise(struct supervisor *s)
         if (s->have_all_ended)
             release_and_exit(s);
         if (s->kill_at_ms == 0 && s->main_process < 0) {
-            cli_error("the process that renews the lock was killed: stopping the command");
+            cli_error("the main process of `fencelock run` was killed: stopping the command");
             stop(s, SIGKILL);
         }
         if (s->kill_at_ms == 0)
