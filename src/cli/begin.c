@@ -41,7 +41,7 @@ const struct cli_command cli_restore = {
             "                         --peer ID=HOST:PORT [OPTIONS]\n"
             "\n"
             "Creates the first node of a new cluster from the backup FILE, and exits. DIR\n"
-            "must be empty or missing. Then start fencelockd with DIR, start the other nodes\n"
+            "must hold no node's data. Then start fencelockd with DIR, start the other nodes\n"
             "with empty directories, and add them with \"fencelock node add\".\n"
             "\n"
             "Without a backup, give OLD_DIR: the data directory of a stopped surviving node.\n"

@@ -108,6 +108,12 @@ class Backups(unittest.TestCase):
         self.assertIn("nothing was changed", done.stderr)
         bed.__exit__()
 
+    def test_a_restored_node_logs_the_new_id(self):
+        with Bed(nodes=1) as bed:
+            path, _ = backup(bed)
+        with Restored(path) as bed:
+            self.assertIn(f"of cluster {bed.lock(1).GetPlacement().cluster_id}", bed.log(1))
+
     def test_a_cluster_of_several_grants_nothing_until_it_has_replaced_the_lost_one(self):
         table = "version 0\ncoordinator {0}\ncluster a {1}\ncluster b {2}\nprefix * a\nprefix b/ b\n"
         for lost, other in (("b", "a"), ("a", "b")):  # `a` is the coordinator
