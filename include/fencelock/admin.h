@@ -161,9 +161,12 @@ FL_API int fl_placement_get(struct fl_client *client, struct fl_placement_info *
                             struct fl_error_info *error);
 /* The longest TTL of the cluster's sessions so far, also before a restore; 0: not known. */
 FL_API uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info);
+/* The ID of the cluster whose backup this one began with; empty: none known. Borrowed from `info`.
+ */
+FL_API const char *fl_placement_restored_from(const struct fl_placement_info *info);
 FL_API void fl_placement_info_free(struct fl_placement_info *info);
-/* The following calls about placement are for `fencelock placement` of the same release, and can
- * change. */
+
+/* The following calls are single steps of `fencelock placement`, which knows their safe order. */
 
 /* Stores a table with a higher version. FL_E_CONFLICT if the cluster refuses it: `error->message`
  * says why. Use `fencelock placement apply`, which changes all clusters in a safe order. */

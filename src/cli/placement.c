@@ -192,8 +192,7 @@ static int apply_table(const struct cli_common *common, struct fl_placement_task
         asked.endpoints = wanted->clusters[wanted->coordinator].endpoints;
     /* The coordinator may have the new table when another cluster does not answer. */
     if (!is_quiet && (code == 0 || (code == CLI_EXIT_UNREACHABLE && !common->json)))
-        print_result(common, code != 0 && wanted != NULL ? read_versions(common, wanted)
-                                                         : read_clusters(common, &asked));
+        print_result(common, read_clusters(common, &asked));
     free(wanted);
     return code;
 }
@@ -469,7 +468,8 @@ const struct cli_command cli_placement = {
             "  --wait TIME                wait for the release of contended names, and move\n"
             "                             them (default 2s for sync, otherwise 0)\n"
             "  --protection-may-differ    continue although the new cluster has other\n"
-            "                             access rules or strict prefixes\n"
+            "                             access rules or strict prefixes, or began with\n"
+            "                             the backup of another cluster\n"
             "  --old-is-stopped           replace: you vouch that silent nodes of the lost\n"
             "                             cluster are stopped for good\n"
             "  --old-ttl TIME             replace: wait this long (10s) for old locks, or\n"

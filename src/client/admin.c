@@ -603,6 +603,11 @@ uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
     return info != NULL ? ((const struct placement_box *)info)->response->longest_ttl_ms : 0;
 }
 
+const char *fl_placement_restored_from(const struct fl_placement_info *info)
+{
+    return info != NULL ? ((const struct placement_box *)info)->response->restored_from : "";
+}
+
 void fl_placement_info_free(struct fl_placement_info *info)
 {
     struct placement_box *box = (struct placement_box *)info;

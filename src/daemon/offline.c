@@ -16,6 +16,7 @@
 #include "convert/probe.h"
 #include "daemon/cluster_probe.h"
 #include "daemon/option_row.h"
+#include "placement/placement.h"
 #include "raft/backup.h"
 #include "raft/store_files.h"
 
@@ -78,6 +79,20 @@ static int print_valid_backup(const char *path, struct fl_store_fault *fault)
     return FL_OK;
 }
 
+/* The cluster's own name is stored only as a hash. */
+static void print_origin(const struct fl_restore_source *source)
+{
+    const struct fl_placement *table = fl_machine_placement(source->machine);
+    int self = table != NULL ? fl_placement_find(table, source->instance) : -1;
+
+    if (source->instance == 0)
+        return;
+    printf("It belongs to cluster %016" PRIx64, source->instance);
+    if (self >= 0)
+        printf(", %.*s in its placement table", FL_STR_ARGS(table->clusters[self].name));
+    puts(".");
+}
+
 /* Does all of a restore that depends on its source. */
 int fl_offline_check_backup(const struct fl_options *options)
 {
@@ -98,6 +113,8 @@ int fl_offline_check_backup(const struct fl_options *options)
                restore.backup, source.index, fl_machine_token(source.machine));
     else if (r == FL_OK)
         r = print_valid_backup(restore.backup, &fault);
+    if (r == FL_OK)
+        print_origin(&source);
     fl_machine_free(source.machine);
     return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
 }

@@ -125,12 +125,15 @@ bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
 FL_SERVE(get_placement)
 {
     Fencelock__V1__GetPlacementResponse response = FENCELOCK__V1__GET_PLACEMENT_RESPONSE__INIT;
+    const struct fl_predecessors *predecessors = fl_machine_predecessors(node->machine);
     struct fl_arena arena;
 
     fl_arena_init(&arena);
     response.table = fl_call_placement(&arena, fl_machine_placement(node->machine),
                                        fl_machine_rules(node->machine), request->identity);
     response.cluster_id = fl_call_cluster_id(&arena, node->instance);
+    response.restored_from =
+        fl_call_cluster_id(&arena, predecessors->n != 0 ? predecessors->ids[0] : 0);
     response.token = fl_machine_token(node->machine);
     response.longest_ttl_ms = fl_machine_longest_ttl_ms(node->machine);
     response.version_min = fl_machine_placement_min(node->machine);

@@ -23,10 +23,11 @@
 
 /* What one cluster has. */
 struct fl_placement_copy {
-    struct fl_buf table;  /* empty: none */
-    uint64_t instance;    /* the cluster's ID */
-    uint64_t token;       /* its token counter */
-    uint64_t version_min; /* it refuses lower versions; 0: no limit */
+    struct fl_buf table;    /* empty: none */
+    uint64_t instance;      /* the cluster's ID */
+    uint64_t restored_from; /* that of the cluster whose backup it began with; 0: none known */
+    uint64_t token;         /* its token counter */
+    uint64_t version_min;   /* it refuses lower versions; 0: no limit */
     uint32_t longest_ttl_ms;
 };
 

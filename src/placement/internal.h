@@ -23,7 +23,7 @@ struct driver {
 struct cluster_state {
     struct fl_placement *table; /* owned; NULL: none */
     uint64_t version;           /* of the table; 0: none */
-    uint64_t instance, token, version_min;
+    uint64_t instance, restored_from, token, version_min;
     uint32_t longest_ttl_ms;
 };
 

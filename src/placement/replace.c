@@ -38,6 +38,27 @@ static uint64_t max_of(uint64_t a, uint64_t b)
 
 /* --- Reading --- */
 
+/* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.
+ * The backup's own table still names a cluster that was replaced since. */
+static int check_origin(const struct driver *d, const struct fl_placed_cluster *heir,
+                        const struct cluster_state *state)
+{
+    const struct fl_placement *table =
+        fl_placement_find(d->table, state->restored_from) >= 0 ? d->table : state->table;
+    int origin = table != NULL ? fl_placement_find(table, state->restored_from) : -1;
+
+    if (state->restored_from == 0 || origin < 0 ||
+        fl_str_equal(table->clusters[origin].name, heir->name) || d->task->may_protection_differ)
+        return FL_OK;
+    return fl_driver__fail(d, FL_E_CONFLICT,
+                           "the new cluster %.*s was restored from a backup of %.*s, so it knows "
+                           "neither the leases nor "
+                           "the access rules of %.*s: check the endpoints and the backup, or give "
+                           "--protection-may-differ; nothing was changed",
+                           FL_STR_ARGS(heir->name), FL_STR_ARGS(table->clusters[origin].name),
+                           FL_STR_ARGS(heir->name));
+}
+
 static int read_cluster(const struct driver *d, struct replacement *rep, unsigned i,
                         struct cluster_state *ret_state)
 {
@@ -58,6 +79,8 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
         present->instance = 0;
         r = fl_driver__identify(d, present, ret_state);
         present->instance = ret_state->instance;
+        if (r == FL_OK && named != NULL && present->instance != d->table->clusters[i].instance)
+            r = check_origin(d, present, ret_state);
     } else if (r < 0) {
         return fl_driver__fail(
             d, r, "%.200s. If %.*s is lost too, add its name and new endpoints to this command",

@@ -64,6 +64,7 @@ int fl_driver__get(const struct driver *d, const struct fl_placed_cluster *clust
     int r = fl_driver__result(d, cluster, d->ops->get(d->ctx, cluster, &copy, why), why);
 
     *ret_state = (struct cluster_state){.instance = copy.instance,
+                                        .restored_from = copy.restored_from,
                                         .token = copy.token,
                                         .version_min = copy.version_min,
                                         .longest_ttl_ms = copy.longest_ttl_ms};

@@ -377,6 +377,21 @@ class Mistakes(Operator):
         self.refuse("replace us new-1:3362", "lacks the strict prefixes", eu, self.start("new", *rules))
         self.do("fencelock placement replace us new-1:3362 --old-ttl 0 --protection-may-differ")
 
+    def test_replace_refuses_the_backup_of_another_cluster(self):
+        self.start("eu"), self.start("us"), self.start("ap")
+        self.create("cluster ap ap-1:3362\n")
+        old, _ = backup(self.beds["ap"], "old")
+        ap_id = self.beds["ap"].lock(1).GetPlacement().cluster_id
+        self.assertIn(f"cluster {ap_id}, ap in its placement table", self.do(f"fencelockd --check-backup {old}"))
+        self.lose_and_restore("us"), self.lose_and_restore("ap")
+        self.refuse("replace us ap-1:3362 --old-ttl 0", "us was restored from a backup of ap", *self.beds.values())
+        self.do("fencelock placement replace us us-1:3362 ap ap-1:3362 --old-ttl 0")
+        self.beds["us"].kill(1)
+        self.beds["us"] = self.enterContext(Restored(old))  # of a cluster that has left the table
+        self.refuse("replace us us-1:3362 --old-ttl 0", "us was restored from a backup of ap", *self.beds.values())
+        self.do("fencelock placement replace us us-1:3362 --old-ttl 0 --protection-may-differ")
+        self.do("fencelock placement replace us us-1:3362")
+
     def test_a_cluster_id_chooses_one_cluster(self):
         eu, us = self.start("eu"), self.start("us")
         both, us_id = f"{eu.endpoints()},{us.endpoints()}", us.lock(1).GetPlacement().cluster_id

@@ -77,6 +77,13 @@ class PlacementTest(unittest.TestCase):
         self.assertRegex(done.stdout, r"^Placement table version 1, clusters: c1, c2, c3 \(no endpoint can be reached: ")
         self.assertEqual(self.show(), self.table)
 
+    def test_a_failed_change_reports_the_stored_table(self):
+        self.cluster.kill(("c3", 1))
+        renamed = re.sub(r"\bc3\b", "c4", re.sub(r" id=\w+", "", self.table))
+        done = apply(self.cluster, renamed, "--timeout", "2s")
+        self.assertEqual(done.returncode, 69, done.stderr)
+        self.assertRegex(done.stdout, r"^Placement table version 1, clusters: c1, c2, c3 ")
+
 
 class MoveTest(unittest.TestCase):
     def test_a_lock_in_use_stays_until_it_is_released(self):
