@@ -112,9 +112,8 @@ static const struct {
     [FL_LOST_EXPIRED] = {"expired", "the session expired"},
     [FL_LOST_SESSION_END] = {"session_end", "the session was ended by an operator"},
     [FL_LOST_FORCE_RELEASE] = {"force_release", "the lock was taken by an operator"},
-    [FL_LOST_SESSION_UNKNOWN] =
-        {"session_unknown",
-         "the lock was lost while the client was disconnected, or by the fast tier"},
+    [FL_LOST_SESSION_UNKNOWN] = {"session_unknown",
+                                 "the lock was lost while the client was disconnected"},
     [FL_LOST_NO_PROGRESS] = {"no_progress", "no progress was reported for max_hold_ms"},
     [FL_LOST_SECOND_HOLDER] = {"second_holder", "Redis granted the lock to another client before "
                                                 "this lease ended: both held it for a time"},

@@ -9,7 +9,7 @@ var (
 	Expired        = Cause{"expired", "the session expired"}
 	SessionEnded   = Cause{"session_end", "the session was ended by an operator"}
 	ForceReleased  = Cause{"force_release", "the lock was taken by an operator"}
-	SessionUnknown = Cause{"session_unknown", "the lock was lost while the client was disconnected, or by the fast tier"}
+	SessionUnknown = Cause{"session_unknown", "the lock was lost while the client was disconnected"}
 	Forgotten      = Cause{"session_unknown", "the fast tier lost the lock"}
 	NoProgress     = Cause{"no_progress", "no progress was reported for max_hold_ms"}
 	BadCredential  = Cause{"credential", "the lease expired: the credential is no longer accepted"}
