@@ -572,6 +572,27 @@ TEST_WITH(an_overloaded_leader_gets_few_more_acquires_than_it_accepts, struct ri
     assert_int_equal(rig_count(rig, FL_REQ_RELEASE), 1);
 }
 
+/* G9. The leader answers nothing, so no refusal can start the throttle. */
+TEST_WITH(a_congested_link_gets_heartbeats_and_few_acquires, struct rig *rig)
+{
+    struct fl_rpc_call *call = opened(rig, NULL);
+    uint64_t id = 1;
+
+    for (; id <= 2 * 4096; id++) {
+        rig_forget_requests(rig);
+        say_acquire(call, id, "invoice/1");
+    }
+    assert_false(call_has_message(call)); /* a burst is not refused */
+    rig_pass(rig, 2 * FL_THROTTLE_INTERVAL_MS);
+    rig_forget_requests(rig);
+    for (unsigned i = 0; i < 20; i++)
+        say_acquire(call, id++, "invoice/1");
+    assert_int_equal(rig_count(rig, FL_REQ_ACQUIRE), 16);
+    assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "BUSY");
+    say_heartbeat(call, 1);
+    assert_int_equal(rig_count(rig, FL_REQ_KEEP_ALIVE), 1);
+}
+
 TEST_WITH(the_home_comes_before_overload, struct rig *rig)
 {
     static const struct fl_gateway_config small = {.router = {.requests_max = 4}};
