@@ -87,9 +87,10 @@ static void print_origin(const struct fl_restore_source *source)
 
     if (source->instance == 0)
         return;
-    printf("It belongs to cluster %016" PRIx64, source->instance);
+    printf("The data is from the cluster with the ID %016" PRIx64, source->instance);
     if (self >= 0)
-        printf(", %.*s in its placement table", FL_STR_ARGS(table->clusters[self].name));
+        printf(", which the placement table names \"%.*s\"",
+               FL_STR_ARGS(table->clusters[self].name));
     puts(".");
 }
 

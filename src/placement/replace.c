@@ -51,10 +51,9 @@ static int check_origin(const struct driver *d, const struct fl_placed_cluster *
         fl_str_equal(table->clusters[origin].name, heir->name) || d->task->may_protection_differ)
         return FL_OK;
     return fl_driver__fail(d, FL_E_CONFLICT,
-                           "the new cluster %.*s was restored from a backup of %.*s, so it knows "
-                           "neither the leases nor "
-                           "the access rules of %.*s: check the endpoints and the backup, or give "
-                           "--protection-may-differ; nothing was changed",
+                           "the new cluster %.*s was restored from a backup of %.*s, so it lacks "
+                           "the leases and access rules of the lost %.*s: check the endpoints and "
+                           "the backup, or give --protection-may-differ; nothing was changed",
                            FL_STR_ARGS(heir->name), FL_STR_ARGS(table->clusters[origin].name),
                            FL_STR_ARGS(heir->name));
 }

@@ -657,7 +657,7 @@ int fl_member_start(struct fl_member *m, const struct fl_member_config *config, 
     } else {
         fl_member__know_cluster(m, fl_store_instance(m->store));
         if (fl_store_instance(m->store) != 0)
-            fl_info("member", "this node has data of cluster %016llx",
+            fl_info("member", "starting with the stored data of cluster %016llx",
                     (ull)fl_store_instance(m->store));
         m->votes_from_ms = now_ms + m->membership.election_timeout_ms;
     }

@@ -382,7 +382,7 @@ class Mistakes(Operator):
         self.create("cluster ap ap-1:3362\n")
         old, _ = backup(self.beds["ap"], "old")
         ap_id = self.beds["ap"].lock(1).GetPlacement().cluster_id
-        self.assertIn(f"cluster {ap_id}, ap in its placement table", self.do(f"fencelockd --check-backup {old}"))
+        self.assertIn(f'{ap_id}, which the placement table names "ap"', self.do(f"fencelockd --check-backup {old}"))
         self.lose_and_restore("us"), self.lose_and_restore("ap")
         self.refuse("replace us ap-1:3362 --old-ttl 0", "us was restored from a backup of ap", *self.beds.values())
         self.do("fencelock placement replace us us-1:3362 ap ap-1:3362 --old-ttl 0")
