@@ -48,6 +48,38 @@ bool fl_machine_would_leave(const struct fl_machine *m, struct fl_str name)
            !is_here(&table->next, m->placed.self, name);
 }
 
+struct departure {
+    const struct fl_machine *m;
+    struct fl_str prefix;
+    bool is_found;
+};
+
+static void note_departure(void *ctx, struct fl_str text, bool is_prefix, uint32_t old_clusters)
+{
+    struct departure *departure = ctx;
+
+    if ((old_clusters >> departure->m->placed.self & 1) == 0)
+        return;
+    if (fl_str_has_prefix(text, departure->prefix))
+        departure->is_found |= is_prefix || fl_name_find(departure->m, text) == 0;
+    else
+        departure->is_found |= is_prefix && fl_str_has_prefix(departure->prefix, text);
+}
+
+bool fl_machine_may_have_left(const struct fl_machine *m, struct fl_str name, bool is_prefix)
+{
+    const struct fl_placement *table = m->placed.table;
+    struct departure departure = {m, name, false};
+
+    if (!is_prefix)
+        return fl_machine_would_leave(m, name) && fl_name_find(m, name) == 0;
+    if (table == NULL || !fl_placement_is_moving(table) || m->placed.self < 0 ||
+        fl_placement_homes_of_prefix(&table->next, name) == UINT32_C(1) << m->placed.self)
+        return false;
+    fl_placement_compare(table, &table->now, table, &table->next, note_departure, &departure);
+    return departure.is_found;
+}
+
 bool fl_machine__is_draining(const struct fl_machine *m, struct fl_str name)
 {
     return m->level >= 2 && fl_machine_would_leave(m, name) &&

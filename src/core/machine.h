@@ -60,7 +60,7 @@ enum fl_answer {
     FL_ANS_DENIED,           /* ACQUIRE: no access rule allows it to the session's owner */
     FL_ANS_OLD_RULES,        /* SET_RULES: the serial is not above that of the current rules */
     FL_ANS_WRONG_HOME,       /* ACQUIRE: another cluster grants this name */
-    FL_ANS_NAME_MOVING,      /* ACQUIRE: the name is moving to another cluster; not remembered, so
+    FL_ANS_NAME_MOVING,      /* the name is moving to another cluster; not remembered, so
                                 that the same request can be repeated */
     FL_ANS_OLD_PLACEMENT,    /* SET_PLACEMENT: not the next version */
     FL_ANS_OTHER_PLACEMENT,  /* SET_PLACEMENT: this cluster is not in the table, or has the table of
@@ -241,6 +241,9 @@ bool fl_machine_is_elsewhere(const struct fl_machine *m, struct fl_str name);
 
 /* Whether the open move takes the name to another cluster, once it is idle. */
 bool fl_machine_would_leave(const struct fl_machine *m, struct fl_str name);
+/* Whether another cluster may already grant the name, or some name with this prefix: the open move
+ * takes it away and it is idle here. The new home may learn the end of the move first. */
+bool fl_machine_may_have_left(const struct fl_machine *m, struct fl_str name, bool is_prefix);
 /* Whether the driver of a move must know that this name is in use. Without a table: every name.
  * During a move: it would leave. Otherwise: it stayed, and is contended. */
 bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name);

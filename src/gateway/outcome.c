@@ -194,6 +194,12 @@ static void add_details(struct fl_outcome *outcome, const struct fl_reply *reply
     case FL_REASON_WRONG_HOME:
         fl_outcome_set_home(outcome, &reply->home);
         break;
+    case FL_REASON_NAME_MOVING:
+        if (reply->request_type != FL_REQ_ACQUIRE)
+            fl_outcome_set_text(outcome, reason,
+                                "names are moving to another cluster, which may grant them "
+                                "already: retry shortly");
+        break;
     case FL_REASON_SET_SPLIT:
     case FL_REASON_FAST_TIER_FAILED:
         fl_outcome_set_text(outcome, reason, "%s (%.*s)", sentence, FL_STR_ARGS(reply->text));

@@ -315,6 +315,9 @@ void fl_node__refuse(struct fl_node *node, struct link *link, const struct fl_re
 /* True: refused, because another cluster may have taken the place of this one. */
 bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
                              const struct fl_request *request);
+/* For FL_CALL_AT_HOME. True: refused, because the name may have holders in another cluster. */
+bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
+                              const struct fl_request *request);
 /* Sends OVER_QUOTA with the result of the last fl_node__is_over_quota(). */
 void fl_node__refuse_quota(struct fl_node *node, struct link *link,
                            const struct fl_request *request);

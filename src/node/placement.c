@@ -58,6 +58,8 @@ char **fl_call_other_homes(struct fl_arena *arena, const struct fl_placement *ta
     uint32_t homes = table != NULL ? fl_placement_homes_of_prefix(&table->now, prefix) : 0;
     char **names = NULL;
 
+    if (table != NULL && fl_placement_is_moving(table)) /* they may know the end of the move */
+        homes |= fl_placement_homes_of_prefix(&table->next, prefix);
     *ret_n = 0;
     for (unsigned i = 0; homes != 0; i++, homes >>= 1) {
         if ((homes & 1) == 0 || table->clusters[i].instance == instance)
@@ -98,13 +100,15 @@ bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
                              const struct fl_request *request)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
+    const char *field = request->type == FL_REQ_LIST ? "prefix" : "name";
 
-    if (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE)
+    if (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE &&
+        fl_calls[request->type].way != FL_CALL_READS)
         return false;
     if (table == NULL && node->standing != FL_STANDING_NEEDS_TABLE)
         return false;
     if (table == NULL) {
-        fl_node__refuse_invalid(node, link, request, "name",
+        fl_node__refuse_invalid(node, link, request, field,
                                 "is not granted here yet, because this cluster requires a "
                                 "placement table: run `fencelock placement replace` or `apply`");
         return true;
@@ -116,9 +120,35 @@ bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
     if (node->standing != FL_STANDING_REPLACED)
         fl_node__refuse(node, link, request, FL_REPLY_NOT_READY); /* the gateway sends it again */
     else
-        fl_node__refuse_invalid(node, link, request, "name",
+        fl_node__refuse_invalid(node, link, request, field,
                                 "is no longer granted here, because this cluster was replaced: use "
                                 "the endpoints of another cluster, and stop these nodes");
+    return true;
+}
+
+static bool may_have_left(const struct fl_node *node, const struct fl_request *request)
+{
+    if (request->name.len == 0 && !request->is_prefix) /* a lease, by its ID alone */
+        return false;
+    /* A resumed watch only gets changes, and is interrupted by the end of the move. */
+    if (request->type == FL_REQ_WATCH && request->from_index != 0)
+        return false;
+    /* A lease that waits for a set may not have reached the name yet. */
+    return fl_machine_may_have_left(node->machine, request->name, request->is_prefix) &&
+           !fl_machine_has_request(node->machine, request->session, FL_LEASE_REQUEST_ID);
+}
+
+bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
+                              const struct fl_request *request)
+{
+    struct fl_reply moving = {
+        .tag = request->tag, .request_type = request->type, .answer = FL_ANS_NAME_MOVING};
+
+    if (request->stale_ok)
+        return false;
+    if (!may_have_left(node, request))
+        return fl_node__lacks_standing(node, link, request);
+    fl_node__send_reply(node, link, &moving);
     return true;
 }
 

@@ -579,9 +579,11 @@ static void start_read(struct fl_node *node, struct link *link, const struct fl_
 
 void fl_node__serve(struct fl_node *node, struct link *link, const struct fl_request *request)
 {
-    if (fl_call_has(request->type, FL_CALL_AT_HOME) && is_foreign(node, request))
+    bool needs_home = fl_call_has(request->type, FL_CALL_AT_HOME);
+
+    if (needs_home && is_foreign(node, request))
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
-    else
+    else if (!needs_home || !fl_node__lacks_knowledge(node, link, request))
         fl_calls[request->type].serve(node, link, request);
 }
 

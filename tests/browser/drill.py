@@ -199,6 +199,11 @@ class Outages(Rig):
             self.assertIn("lacks cluster us", self.bed.tool(command).stderr)
             self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
         self.bed.tool("placement", "sync")
+        table = self.bed.lock(1).GetPlacement().table
+        self.bed.lock(1).SetPlacement(table=table.replace("version 3", "version 4") + "next prefix * us\n")
+        self.open(1, "names")
+        self.sees("names-moving", main="settler.*lacks other clusters: us")
+        self.bed.tool("placement", "sync")
         self.expect_health()
 
     def test_the_table_drops_the_cluster(self):

@@ -159,6 +159,7 @@ foreach name, seconds : {
     'backup': 35,
     'operations': 60,
     'placement_procedures': 300,
+    'half_moved': 15,
     'disk': 20,
     'slow_peer': 20,
     'torture': 10,

@@ -325,6 +325,9 @@ class Mistakes(Operator):
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
         self.assertIn("was replaced", self.shell(run, us.endpoints()).stderr)
         token(eu, "us/job")
+        self.assertIn("was replaced", self.shell("fencelock describe us/job", us.endpoints()).stderr)
+        self.assertEqual(error_of(lambda: us.lock(1).List(prefix="us/"))[1:], ("BAD_ARGUMENT", "prefix"))
+        self.assertFalse(us.lock(1).Describe(name="us/job", stale_ok=True).held)
 
     def test_a_cluster_can_wait_for_confirmation_and_tells_its_holders_by_itself(self):
         eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
@@ -352,6 +355,7 @@ class Mistakes(Operator):
         us = self.beds["us"] = self.enterContext(Restored(path))
         us.kill(1), us.start(1, "--require-placement"), us.leader()
         self.assertIn("requires a placement table", self.shell("fencelock run job -- true", us.endpoints()).stderr)
+        self.assertIn("requires a placement table", self.shell("fencelock describe job", us.endpoints()).stderr)
         self.assertEqual(self.shell("fencelock status --check", us.endpoints()).returncode, 2)
         self.do("fencelock placement replace us us-1:3362 --old-ttl 0")
         self.assertGreater(token(us, "us/job"), last)

@@ -84,6 +84,7 @@
     X(KIND_IDLE_TIME_UNWRITTEN, "a restart forgets idle log time (L14)")                           \
     X(PLACEMENT_FLOOR_IGNORED, "tokens of a name fall when it moves (L1)")                         \
     X(PLACEMENT_GRANTS_WHILE_MOVING, "an idle name is granted while it moves (P1)")                \
+    X(PLACEMENT_READS_WHILE_MOVING, "the old home calls a moved name free (P9)")                   \
     X(PLACEMENT_LIST_BEFORE_COPY, "names in use are read before new ones stop (P1, P5)")           \
     X(PLACEMENT_REPLACE_WITHOUT_SEAL, "an old table arrives after a new coordinator's (P1)")       \
     X(PLACEMENT_USED_NAMES_MOVE, "a name in use moves (P1)")                                       \

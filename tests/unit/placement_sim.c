@@ -201,6 +201,27 @@ static void check_version(struct world *w, struct cluster *cluster)
     fl_buf_put(&w->versions[i].text, text.data, text.len);
 }
 
+/* What a node would answer to Describe, and to List with each prefix of a held name. */
+static void check_reads(const struct world *w, unsigned at)
+{
+    const struct fl_machine *m = w->clusters[at].m;
+    const struct fl_placement *table = m != NULL ? fl_machine_placement(m) : NULL;
+
+    for (unsigned i = 0; i < NAMES && table != NULL; i++) {
+        struct fl_str name = fl_str_from(names[i]);
+        bool is_refused;
+
+        if (w->holds[i].cluster == 0 || w->holds[i].cluster == at + 1 ||
+            fl_placement_elsewhere(table, w->clusters[at].instance, name, false) != NULL)
+            continue;
+        is_refused = fl_machine_may_have_left(m, name, false);
+        for (size_t len = 0; len <= name.len; len++)
+            is_refused &= fl_machine_may_have_left(m, (struct fl_str){name.data, len}, true);
+        if (!is_refused)
+            broken(w, "P9: a cluster calls a name free that another has granted");
+    }
+}
+
 static enum fl_answer apply(struct world *w, unsigned at, const struct fl_command *command)
 {
     struct cluster *cluster = &w->clusters[at];
@@ -219,6 +240,8 @@ static enum fl_answer apply(struct world *w, unsigned at, const struct fl_comman
     if (fl_machine_check(cluster->m, why, sizeof why) != FL_OK)
         broken(w, why);
     check_version(w, cluster);
+    for (unsigned i = 0; i < CLUSTERS; i++)
+        check_reads(w, i);
     return cluster->answer;
 }
 
@@ -1140,4 +1163,5 @@ TEST(a_table_with_names_that_stayed_can_be_changed)
 SEEDED_BUGS(FL_BUG_PLACEMENT_FLOOR_IGNORED, FL_BUG_PLACEMENT_GRANTS_WHILE_MOVING,
             FL_BUG_PLACEMENT_LIST_BEFORE_COPY, FL_BUG_PLACEMENT_REPLACE_WITHOUT_SEAL,
             FL_BUG_PLACEMENT_USED_NAMES_MOVE, FL_BUG_PLACEMENT_TRUSTS_ADDRESS,
-            FL_BUG_PLACEMENT_FIRST_APPLY_BLIND, FL_BUG_PLACEMENT_ERROR_MEANS_LOST)
+            FL_BUG_PLACEMENT_FIRST_APPLY_BLIND, FL_BUG_PLACEMENT_ERROR_MEANS_LOST,
+            FL_BUG_PLACEMENT_READS_WHILE_MOVING)

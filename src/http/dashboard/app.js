@@ -152,7 +152,9 @@ const pages = {
     frame("Names", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"),
       h("select", { name: "tier", "aria-label": "Tier", change: (event) => event.target.form.requestSubmit() },
         h("option", { value: "" }, "Strict locks"), h("option", { value: "FAST" }, "Fast locks")));
-    const list = await getPages("LockService/List", { prefix, tier, ...pageOf(query) }, "items", PAGE_SIZE);
+    const listNames = (more) => getPages("LockService/List", { prefix, tier, ...pageOf(query), ...more }, "items", PAGE_SIZE);
+    // During a move, show what this node has. The page names the clusters that the list lacks.
+    const list = await listNames().catch((error) => (error.reason === "NAME_MOVING" ? listNames({ stale_ok: true }) : Promise.reject(error)));
     const lock = name ? await get("LockService/Describe", { name, tier }) : null;
     const past = lock?.tier === "STRICT" ? await get("LockService/History", { name, max: 20 }) : null;
     return () => fillFrame([lock && views.described(lock, act), past && views.pastHolds(past)], views.names(list, prefix, act));

@@ -84,6 +84,7 @@ static const struct elsewhere {
     ELSEWHERE(PLACEMENT_FLOOR_IGNORED, "unit/test_placement_sim", "there is one cluster here"),
     ELSEWHERE(PLACEMENT_GRANTS_WHILE_MOVING, "unit/test_placement_sim",
               "there is one cluster here"),
+    ELSEWHERE(PLACEMENT_READS_WHILE_MOVING, "unit/test_placement_sim", "there is one cluster here"),
     ELSEWHERE(PLACEMENT_LIST_BEFORE_COPY, "unit/test_placement_sim", "there is one cluster here"),
     ELSEWHERE(PLACEMENT_REPLACE_WITHOUT_SEAL, "unit/test_placement_sim",
               "there is one cluster here"),
