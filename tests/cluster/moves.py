@@ -1,5 +1,4 @@
 """All names move between two clusters while clients hold them, wait for them, and acquire free ones."""
-import itertools
 import random
 import subprocess
 import time
@@ -8,6 +7,7 @@ import unittest
 
 import history
 import linear
+from bed import Stub
 from cluster import Cluster, wait_for
 from recorder import Recorder
 
@@ -15,6 +15,9 @@ from recorder import Recorder
 class Moves(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster(nodes=3, clusters=2))
+        self.stubs = [Stub(endpoints.split(",")[0]) for endpoints in self.cluster.clusters.values()]
+        for stub in self.stubs:
+            self.addCleanup(stub.close)
         self.lines = []
         bed = types.SimpleNamespace(endpoints=lambda: self.cluster.endpoints, environment=lambda: self.cluster.env)
         self.clients = Recorder(bed, "M", self.lines, clients=24, names=40, think=40, wait=60000, readers=2)
@@ -34,8 +37,10 @@ class Moves(unittest.TestCase):
         self.clients.finish()
         # No session ends here. load.c suspects it whenever another cluster grants a lock.
         names = history.read(line for line in self.lines if "-earlier " not in line)
+        # The waiters of a name that moves queue again, in any order (docs/placement.md).
+        rules = [rule for rule in history.RULES if rule is not history.first_come_first_served]
         for name in names.values():
-            self.assertEqual([fault for rule in history.RULES for fault in rule(name)] + list(linear.search(name)), [])
+            self.assertEqual([fault for rule in rules for fault in rule(name)] + list(linear.search(name)), [])
             for op in name.acquires + name.releases + name.describes:
                 self.assertTrue(op.result == "ok" or op.result == "no" and op.wait_ms == 0, vars(op))
         self.assertEqual(list(history.nothing_is_lost(names)), [])
@@ -50,21 +55,23 @@ class Moves(unittest.TestCase):
         self.check()
 
     def test_sync_completes_an_interrupted_move(self):
-        """Killed at a random moment. The test ends after three moves that were open then."""
-        began = time.monotonic()
-        self.cluster.tool("placement", "move", "*", "c2", check=True)
-        duration_s, n_open, homes = time.monotonic() - began, 0, itertools.cycle(["c1", "c2"])
-        while n_open < 3:
-            home = next(homes)
+        """The kill comes later if it was too early, and earlier if it was too late, until five moves were open."""
+        delay_s, n_open = 0.05, 0
+        while n_open < 5:
+            home = "c2" if "\nprefix * c1\n" in self.table() else "c1"
             move = self.cluster.start("placement", "move", "*", home, stdout=subprocess.DEVNULL)
-            time.sleep(random.uniform(0, duration_s))
+            time.sleep(delay_s)
             move.kill()
             move.wait()
-            is_open = "\nnext " in self.table()
-            self.cluster.tool("placement", "sync", check=True)
-            self.assertNotIn("\nnext ", self.table())
+            is_open = any("\nnext " in stub.GetPlacement().table for stub in self.stubs)
             if is_open:
-                self.assertIn(f"\nprefix * {home}\n", self.table())
+                time.sleep(0.5)  # clients meet clusters with different tables
+            self.cluster.tool("placement", "sync", check=True)
+            table = self.table()
+            self.assertNotIn("\nnext ", table)
+            has_moved = f"\nprefix * {home}\n" in table
+            self.assertTrue(has_moved or not is_open, table)
+            delay_s *= random.uniform(1, 1.4) ** (-1 if has_moved and not is_open else 1)
             n_open += is_open
             self.work()
         self.check()
