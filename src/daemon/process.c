@@ -69,6 +69,7 @@ struct gateway_thread {
     struct fl_mailbox *from_node; /* on the gateway's loop */
     struct fl_outbox to_node;     /* the node's loop */
     struct fl_driver *driver;     /* of the node, only for its metrics and cluster ID; NULL: none */
+    _Atomic bool is_confirmed;    /* by the node's thread: daemon/standing.h */
 
     /* The node's thread triggers `stop` twice: first to drain, then to end. In between, the gateway
      * reports "drained" and the node closes its link, so no more frames arrive. */
@@ -471,6 +472,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .audit = fl_audit_log_write,
         .cluster = thread->options->cluster,
         .expiries = fl_certificates_expiries(thread->certificates),
+        .is_confirmed = &thread->is_confirmed,
     };
     struct fl_fast_config redis = thread->options->fast;
     struct fl_site_config site = {
@@ -728,7 +730,8 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.gateway.to_main = p.drained;
     if (p.driver != NULL) {
         const struct fl_standing_terms terms = {.needs_table = options->require_placement,
-                                                .needs_witness = options->confirm_placement};
+                                                .needs_witness = options->confirm_placement,
+                                                .is_confirmed = &p.gateway.is_confirmed};
 
         p.from_gateway = fl_mailbox_new(p.loop, node_receive_from_gateway, &p);
         p.gateway.to_node = FL_OUTBOX_INIT(p.gateway.loop, p.from_gateway);

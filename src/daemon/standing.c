@@ -37,8 +37,9 @@ struct fl_standing_check {
     struct fl_timer timer;
     struct question questions[FL_PLACEMENT_CLUSTERS_MAX];
     unsigned n_open;
+    unsigned n_silent; /* in this round: clusters that have not answered as themselves */
     bool lacks_answer; /* there are other clusters, and none has answered */
-    bool has_witness;  /* one has answered since the start */
+    bool has_witness;  /* since the start: one that is confirmed itself, or all clusters */
     uint64_t ask_at_ms;
     uint64_t absent_from; /* the newest version that is known to lack this cluster */
     enum fl_standing standing;
@@ -78,9 +79,13 @@ static void on_answer(struct fl_rpc_client_call *call, void *ctx,
     (void)call, (void)was_sent;
     check->n_open--;
     check->lacks_answer = check->lacks_answer && question->version == 0;
-    if (question->is_witness && question->version != 0 && !question->is_restored &&
-        fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER")))
-        check->has_witness = true;
+    if (question->version != 0 && !question->is_restored &&
+        fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER"))) {
+        /* Clusters that were replaced together must not confirm each other. */
+        bool is_confirmed = fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_CONFIRMED));
+
+        check->has_witness |= --check->n_silent == 0 || (question->is_witness && is_confirmed);
+    }
     if (fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_NOT_PLACED)) &&
         question->version > check->absent_from)
         check->absent_from = question->version;
@@ -141,13 +146,14 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
         fl_warn("daemon", "cannot tell whether this cluster was replaced: no other cluster of the "
                           "placement table answers. Granting its names, and asking again");
     check->standing = standing;
+    *check->terms.is_confirmed = standing == FL_STANDING_GOOD;
     fl_node_set_standing(fl_driver_node(check->driver), standing);
 }
 
 static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
 {
     if (check->standing != FL_STANDING_UNCONFIRMED)
-        fl_warn("daemon", "granting nothing until another cluster confirms that this one was not "
+        fl_warn("daemon", "granting nothing until the other clusters confirm that this one was not "
                           "replaced. If you know that, restart without confirm_placement");
     set_standing(check, FL_STANDING_UNCONFIRMED);
     if (check->ask_at_ms > now_ms + ANSWER_MS)
@@ -169,6 +175,7 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
     if (check->n_open == 0 && now_ms >= check->ask_at_ms) {
         check->ask_at_ms = now_ms + ASK_EVERY_MS;
         check->lacks_answer = table->n_clusters > 1;
+        check->n_silent = table->n_clusters - 1;
         for (unsigned i = 0; i < table->n_clusters; i++)
             if (i != (unsigned)self)
                 ask(check, &check->questions[i], &table->clusters[i],

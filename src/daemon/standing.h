@@ -14,7 +14,10 @@ struct fl_standing_check;
 /* What the operator demands before the first grant, also at the cost of an outage. */
 struct fl_standing_terms {
     bool needs_table;
-    bool needs_witness; /* an answer of the coordinator; in the coordinator, of any other cluster */
+    /* An answer of the coordinator (in the coordinator: of any other cluster) that is confirmed
+     * itself, or answers of all clusters. */
+    bool needs_witness;
+    _Atomic bool *is_confirmed; /* borrowed; the result, for the gateway's thread */
 };
 
 /* On the driver's loop. All arguments are borrowed. `tls` NULL: without TLS. */

@@ -50,6 +50,8 @@ struct fl_gateway_config {
     void *audit_ctx;
     const char *cluster; /* its name, for Status; may be NULL */
     struct fl_expiry_source expiries;
+    /* May be NULL; borrowed. The node in this process takes its cluster for not replaced. */
+    const _Atomic bool *is_confirmed;
 };
 
 /* On failure `why` (256 bytes) has the reason. Copies the strings of `config`. */

@@ -4,11 +4,14 @@
 
 #include "gateway/internal.h"
 
-static bool knows_as_absent(const struct fl_gateway *gateway, uint64_t instance)
+/* What this cluster can say about another one; NULL: nothing. */
+static const char *testimony(const struct fl_gateway *gateway, uint64_t instance)
 {
-    return gateway->placement != NULL &&
-           fl_placement_find(gateway->placement, gateway->instance) >= 0 &&
-           fl_placement_find(gateway->placement, instance) < 0;
+    if (gateway->placement == NULL || fl_placement_find(gateway->placement, gateway->instance) < 0)
+        return NULL;
+    if (fl_placement_find(gateway->placement, instance) < 0)
+        return FL_FIELD_NOT_PLACED;
+    return gateway->is_confirmed != NULL && *gateway->is_confirmed ? FL_FIELD_CONFIRMED : NULL;
 }
 
 bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,
@@ -31,8 +34,8 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                                 ? ", which was restored from it: open a new session there"
                                 : ", whose tokens may be lower: check the endpoints. If you "
                                   "created a new cluster on purpose, restart this client");
-    if (named.n != 0 && knows_as_absent(gateway, named.ids[0]))
-        outcome->status.field = FL_FIELD_NOT_PLACED;
+    if (named.n != 0)
+        outcome->status.field = testimony(gateway, named.ids[0]);
     return false;
 }
 

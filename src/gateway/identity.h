@@ -10,6 +10,8 @@ struct fl_gateway;
 
 /* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one. */
 #define FL_FIELD_NOT_PLACED "placement"
+/* Its table has the expected one, and its node knows that its own cluster was not replaced. */
+#define FL_FIELD_CONFIRMED "placed"
 
 /* `expected` is the header fencelock-cluster; empty: any cluster. Call it before the check of the
  * credential, which another cluster may not know. False: `outcome` has the error. */
