@@ -274,18 +274,24 @@ static uint64_t pause_end_ms(struct fl_routing *routing, struct fl_target *targe
 
 void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
 {
+    bool is_still_home = false;
+
     target->is_reading = false;
     reroute(routing);
     FL_LIST_EACH(link, &routing->waiting)
     {
         struct fl_client_route *route = route_of(link);
 
-        if (route->target == target && route->send_at_ms == UINT64_MAX)
-            schedule(routing, route, pause_end_ms(routing, target, now_ms));
+        if (route->target != target || route->send_at_ms != UINT64_MAX)
+            continue;
+        schedule(routing, route, pause_end_ms(routing, target, now_ms));
+        is_still_home = true;
     }
+    if (is_still_home) /* a replaced cluster refuses its names, and lacks the newer table */
+        fl_routing_unreachable(routing, target, now_ms);
 }
 
-static bool has_news(const struct fl_routing *routing, const struct fl_target *target)
+bool fl_routing_has_news(const struct fl_routing *routing, const struct fl_target *target)
 {
     return target->announced > (routing->table != NULL ? routing->table->version : 0);
 }
@@ -296,7 +302,7 @@ static void renew_table(struct fl_routing *routing, struct fl_target *target, ui
     bool continues = target->renew_ms != 0 && now_ms < target->renew_at_ms + RENEW_MS_MAX;
 
     if (now_ms < target->renew_at_ms || target->is_reading ||
-        (routing->source == target && !has_news(routing, target)))
+        (routing->source == target && !fl_routing_has_news(routing, target)))
         return;
     if (!continues)
         target->renew_ms = RENEW_MS_MIN;
@@ -304,7 +310,7 @@ static void renew_table(struct fl_routing *routing, struct fl_target *target, ui
         target->renew_ms *= 2;
     target->renew_at_ms = now_ms + target->renew_ms;
     (void)read_table(routing, routing->source);
-    if (has_news(routing, target))
+    if (fl_routing_has_news(routing, target))
         (void)read_table(routing, target);
 }
 
@@ -363,7 +369,7 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     fl_lineage_add(&target->past, cluster->ids + 1, cluster->n - 1);
     if (target == routing->configured)
         routing->source = target; /* the nearest */
-    if (has_news(routing, target))
+    if (fl_routing_has_news(routing, target))
         renew_table(routing, target, now_ms);
     return true;
 }

@@ -114,6 +114,8 @@ void fl_routing_follow(struct fl_routing *routing, struct fl_follower *follower)
  * is another cluster, so do not use the response. */
 bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
                      const struct fl_lineage *cluster, uint64_t version, uint64_t now_ms);
+/* Whether the cluster has announced a newer table: a prefix may have more homes than are known. */
+bool fl_routing_has_news(const struct fl_routing *routing, const struct fl_target *target);
 /* An endpoint of `target` sent its ID (0: none) and its table ("": none). FL_E_NOMEM;
  * FL_E_PROTOCOL: invalid table. Then the routing keeps the table that it has. */
 int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint64_t instance,

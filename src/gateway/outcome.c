@@ -141,9 +141,15 @@ static enum fl_reason reason_of_reply(const struct fl_reply *reply)
 
 void fl_outcome_set_home(struct fl_outcome *outcome, const struct fl_reply_home *home)
 {
-    fl_outcome_set_text(outcome, FL_REASON_WRONG_HOME,
-                        "cluster \"%.*s\" grants this name: open a session at %.*s",
-                        FL_STR_ARGS(home->name), FL_STR_ARGS(home->endpoints));
+    if (home->name.len != 0)
+        fl_outcome_set_text(outcome, FL_REASON_WRONG_HOME,
+                            "cluster \"%.*s\" grants this name: open a session at %.*s",
+                            FL_STR_ARGS(home->name), FL_STR_ARGS(home->endpoints));
+    else
+        fl_outcome_set_text(outcome, FL_REASON_WRONG_HOME,
+                            "this cluster was replaced or removed: stop its nodes, and ask another "
+                            "one, such as %.*s",
+                            FL_STR_ARGS(home->endpoints));
     snprintf(outcome->home, sizeof outcome->home, "%.*s", FL_STR_ARGS(home->name));
     snprintf(outcome->home_endpoints, sizeof outcome->home_endpoints, "%.*s",
              FL_STR_ARGS(home->endpoints));

@@ -163,7 +163,7 @@ enum fl_standing {
     FL_STANDING_UNCONFIRMED, /* it needs an answer that has not come */
     FL_STANDING_REPLACED,
 };
-/* With a table, only GOOD (default) accepts acquires. */
+/* With a table, only GOOD (default) accepts acquires and other calls about its names. */
 void fl_node_set_standing(struct fl_node *node, enum fl_standing standing);
 
 #endif

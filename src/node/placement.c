@@ -82,6 +82,8 @@ char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
 
 void fl_node_set_standing(struct fl_node *node, enum fl_standing standing)
 {
+    if (standing == FL_STANDING_REPLACED && node->standing != standing)
+        fl_node__watches_end_by_change(node);
     node->standing = standing;
 }
 
@@ -96,33 +98,44 @@ static bool is_lease_in_doubt(const struct fl_node *node, const struct fl_placem
            fl_machine_session(node->machine, id, &lease) && lease.is_lease;
 }
 
+/* It does not know its successor, but the other clusters do. */
+static void refuse_as_replaced(struct fl_node *node, struct link *link,
+                               const struct fl_request *request, const struct fl_placement *table)
+{
+    bool is_coordinator = table->clusters[table->coordinator].instance == node->instance;
+    struct fl_placed_cluster other =
+        table->clusters[(table->coordinator + is_coordinator) % table->n_clusters];
+
+    other.name = FL_STR("");
+    fl_node__refuse_home(node, link, request, &other);
+}
+
 bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
                              const struct fl_request *request)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
-    const char *field = request->type == FL_REQ_LIST ? "prefix" : "name";
+    bool is_in_doubt;
 
-    if (request->type != FL_REQ_ACQUIRE && request->type != FL_REQ_EXTEND_LEASE &&
-        fl_calls[request->type].way != FL_CALL_READS)
+    if (request->type != FL_REQ_ACQUIRE && !fl_call_has(request->type, FL_CALL_AT_HOME))
         return false;
     if (table == NULL && node->standing != FL_STANDING_NEEDS_TABLE)
         return false;
     if (table == NULL) {
-        fl_node__refuse_invalid(node, link, request, field,
+        fl_node__refuse_invalid(node, link, request,
+                                request->type == FL_REQ_LIST ? "prefix" : "name",
                                 "is not granted here yet, because this cluster requires a "
                                 "placement table: run `fencelock placement replace` or `apply`");
         return true;
     }
-    if (!is_lease_in_doubt(node, table, request->session) &&
-        (node->standing == FL_STANDING_GOOD ||
-         fl_call_home(table, node->instance, request) != NULL))
+    is_in_doubt =
+        request->type != FL_REQ_RELEASE_LEASE && is_lease_in_doubt(node, table, request->session);
+    if (!is_in_doubt && (node->standing == FL_STANDING_GOOD ||
+                         fl_call_home(table, node->instance, request) != NULL))
         return false;
     if (node->standing != FL_STANDING_REPLACED)
         fl_node__refuse(node, link, request, FL_REPLY_NOT_READY); /* the gateway sends it again */
     else
-        fl_node__refuse_invalid(node, link, request, field,
-                                "is no longer granted here, because this cluster was replaced: use "
-                                "the endpoints of another cluster, and stop these nodes");
+        refuse_as_replaced(node, link, request, table);
     return true;
 }
 
@@ -146,8 +159,10 @@ bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
 
     if (request->stale_ok)
         return false;
+    if (fl_node__lacks_standing(node, link, request))
+        return true;
     if (!may_have_left(node, request))
-        return fl_node__lacks_standing(node, link, request);
+        return false;
     fl_node__send_reply(node, link, &moving);
     return true;
 }

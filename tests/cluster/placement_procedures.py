@@ -1,5 +1,6 @@
 """The commands of docs/placement.md as they are written, and what an operator can get wrong in them."""
 import configparser
+import functools
 import os
 import pathlib
 import re
@@ -319,15 +320,19 @@ class Mistakes(Operator):
         eu.start(1), eu.leader(), us.kill(1)
         self.do("fencelock placement replace us new-1:3362 --old-ttl 0")
         us.start(1)
-        run = "fencelock run us/job --wait 1m -- true"
-        if self.shell(run, us.endpoints()).returncode == 0:  # only if eu was too slow
+        us.leader()
+        if error_of(lambda: us.lock(1).Acquire(name="us/early", lease_ms=1000))[1] is None:  # only if eu was too slow
             self.assertEqual(us.log(1).count("cannot tell whether"), 2)
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
-        self.assertIn("was replaced", self.shell(run, us.endpoints()).stderr)
-        token(eu, "us/job")
-        self.assertIn("was replaced", self.shell("fencelock describe us/job", us.endpoints()).stderr)
-        self.assertEqual(error_of(lambda: us.lock(1).List(prefix="us/"))[1:], ("BAD_ARGUMENT", "prefix"))
-        self.assertFalse(us.lock(1).Describe(name="us/job", stale_ok=True).held)
+        last = token(eu, "us/job")
+        self.assertGreater(token(us, "us/job"), last)
+        old, lease = us.lock(1), {"lease_id": "0123456789abcdef" * 2}
+        for call in (lambda: old.Acquire(name="us/job", lease_ms=1000, **lease), lambda: old.ReleaseLease(**lease),
+                     lambda: old.Describe(name="us/job"), lambda: old.List(prefix="us/")):
+            self.assertEqual(error_of(call)[1], "WRONG_HOME")
+        self.assertFalse(old.Describe(name="us/job", stale_ok=True).held)
+        eu.kill(1)
+        self.assertIn("was replaced", self.shell("fencelock describe us/job --timeout 2s", us.endpoints()).stderr)
 
     def test_a_cluster_can_wait_for_confirmation_and_tells_its_holders_by_itself(self):
         eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
@@ -344,6 +349,24 @@ class Mistakes(Operator):
         us.start(1, "--confirm-placement"), us.leader()
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
         self.assertEqual(error_of(lambda: us.lock(1).KeepAlive(session_id=session))[1], "SESSION_NOT_FOUND")
+
+    def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
+        eu, us, ap, _, _ = map(self.start, ("eu", "us", "ap", "eu2", "us2"))
+        self.create("cluster ap ap-1:3362\nprefix ap/ ap\n")
+        token(eu, "job")
+        ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
+        token(us, "us/job")  # the running coordinator is enough
+        ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
+        self.do("fencelock placement replace eu eu2-1:3362 us us2-1:3362 --old-ttl 0", ap.endpoints())
+        ap.kill(1)
+        for bed in eu, us:
+            bed.start(1, "--confirm-placement"), bed.leader()
+        for _ in range(2):  # each refusal takes longer than a round of questions
+            for bed, name in (eu, "job"), (us, "us/job"):
+                call = functools.partial(bed.lock(1).Acquire, name=name, lease_ms=1000)
+                self.assertEqual(error_of(call)[1], "NO_LEADER")
+        ap.start(1)
+        wait_for(lambda: all("was replaced or removed" in bed.log(1) for bed in (eu, us)), "the answer of ap")
 
     def test_a_backup_from_before_the_table_grants_nothing_where_a_table_is_required(self):
         self.start("eu")

@@ -51,8 +51,8 @@ class Site:
             self.process.kill()
             self.process.wait()
 
-    def get(self, call, expected="", **body):
-        request = urllib.request.Request(f"http://{self.http}/v1/LockService/{call}",
+    def get(self, call, expected="", service="LockService", **body):
+        request = urllib.request.Request(f"http://{self.http}/v1/{service}/{call}",
                                          headers={"Fencelock-Cluster": expected} if expected else {})
         if body:
             request.data = json.dumps(body).encode()

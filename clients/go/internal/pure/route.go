@@ -84,6 +84,7 @@ func (r *route) awaitTable(ctx context.Context, k *cluster) bool {
 	}
 	var end clock.Time
 	r.locked(func() {
+		k.noteFailure() // a replaced cluster refuses its names, and lacks the newer table
 		k.pause.begin(retryMin, time.Second)
 		end = clock.Min(k.pause.end, r.giveUp)
 	})
