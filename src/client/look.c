@@ -195,45 +195,73 @@ void fl_description_free(struct fl_description *description)
 
 /* ---- Names: one cluster after another ---- */
 
-/* The text of a page is "ID/TOKEN": the cluster to list next, and the token of the page there. */
+/* The text of a page is "ID.DONE.DONE/TOKEN": the cluster to list next, those that were listed, and
+ * the token of the page there. The homes of the prefix can change between two pages. */
 struct page {
     const char *token;
-    struct fl_cluster *cluster;
-    const struct fl_cluster *next; /* NULL: this is the last one */
+    struct fl_cluster *cluster; /* NULL: no cluster is left */
+    uint64_t done[FL_PLACEMENT_CLUSTERS_MAX];
+    size_t n_done;
 };
 #define PAGE_ID_SIZE 17
 
-/* `table` is the response of fl_home__read(), or NULL. */
-static int read_page(struct fl_client *client, void *table, const char *prefix, const char *text,
-                     struct page *ret_page, struct fl_error_info *error)
+static bool is_done(const struct page *page, uint64_t instance)
 {
-    struct fl_home_list homes;
-    bool is_first = text[0] == '\0';
-    const char *slash = strchr(text, '/');
-    uint64_t id = strtoull(text, NULL, 16);
-    size_t i = 0;
-    int r = fl_home__list_after(client->configured, table, prefix, &homes, error);
-
-    if (r < 0)
-        return r;
-    while (!is_first && i < homes.n && homes.clusters[i]->target.instance != id)
-        i++;
-    if (i == homes.n || (!is_first && slash == NULL))
-        return fl_error_set_invalid(error, "page", "is no longer valid: start with the first page");
-    *ret_page = (struct page){.token = is_first ? "" : slash + 1,
-                              .cluster = homes.clusters[i],
-                              .next = i + 1 < homes.n ? homes.clusters[i + 1] : NULL};
-    return FL_OK;
+    for (size_t i = 0; i < page->n_done; i++)
+        if (page->done[i] == instance)
+            return true;
+    return false;
 }
 
-/* `token` is that of the next page in the cluster of `page`. */
-static void write_next_page(const struct page *page, const char *token, char *out, size_t size)
+static void choose_next_cluster(const struct fl_home_list *homes, struct page *page)
 {
-    const struct fl_cluster *cluster = token[0] != '\0' ? page->cluster : page->next;
+    page->token = "";
+    page->cluster = NULL;
+    for (size_t i = 0; i < homes->n && page->cluster == NULL; i++)
+        if (!is_done(page, homes->clusters[i]->target.instance))
+            page->cluster = homes->clusters[i];
+}
 
-    out[0] = '\0';
-    if (cluster != NULL)
-        snprintf(out, size, "%016" PRIx64 "/%s", cluster->target.instance, token);
+static int read_page(const struct fl_routing *routing, const struct fl_home_list *homes,
+                     const char *text, struct page *ret_page, struct fl_error_info *error)
+{
+    char *end;
+    uint64_t id = strtoull(text, &end, 16);
+
+    ret_page->n_done = 0;
+    while (*end == '.' && ret_page->n_done < FL_PLACEMENT_CLUSTERS_MAX - 1)
+        ret_page->done[ret_page->n_done++] = strtoull(end + 1, &end, 16);
+    choose_next_cluster(homes, ret_page);
+    if (text[0] == '\0')
+        return FL_OK;
+    for (size_t i = 0; i < homes->n && *end == '/'; i++) {
+        if (homes->clusters[i]->target.instance != id)
+            continue;
+        ret_page->cluster = homes->clusters[i];
+        ret_page->token = end + 1;
+        return FL_OK;
+    }
+    if (*end == '/' && routing->table != NULL && fl_placement_find(routing->table, id) >= 0)
+        return FL_OK; /* the prefix has left that cluster */
+    return fl_error_set_invalid(error, "page", "is no longer valid: start with the first page");
+}
+
+/* `token` is that of the next page in the cluster of `page`. NULL: out of memory. */
+static char *write_next_page(const struct fl_home_list *homes, struct page page, const char *token)
+{
+    char *text = calloc(1, (page.n_done + 2) * PAGE_ID_SIZE + strlen(token) + 1), *end = text;
+
+    if (page.cluster != NULL && token[0] == '\0') {
+        page.done[page.n_done++] = page.cluster->target.instance;
+        choose_next_cluster(homes, &page);
+    }
+    if (text == NULL || page.cluster == NULL)
+        return text;
+    end += sprintf(end, "%016" PRIx64, page.cluster->target.instance);
+    for (size_t i = 0; i < page.n_done; i++)
+        end += sprintf(end, ".%016" PRIx64, page.done[i]);
+    sprintf(end, "/%s", token);
+    return text;
 }
 
 /* The strings point into the response. */
@@ -274,11 +302,10 @@ static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *it
 
 /* Takes ownership of the response. NULL: out of memory. */
 static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
-                                       const struct page *page)
+                                       const struct fl_home_list *homes, const struct page *page)
 {
-    size_t page_size = strlen(response->next_page_token) + PAGE_ID_SIZE + 1;
     struct listing_box *box = calloc(1, sizeof *box + response->n_items * sizeof box->items[0]);
-    char *next_page = malloc(page_size);
+    char *next_page = write_next_page(homes, *page, response->next_page_token);
 
     if (box == NULL || next_page == NULL) {
         fl_unpacked_free(response);
@@ -286,7 +313,6 @@ static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
         free(next_page);
         return NULL;
     }
-    write_next_page(page, response->next_page_token, next_page, page_size);
     box->response = response;
     box->next_page = next_page;
     for (size_t i = 0; i < response->n_items; i++)
@@ -303,6 +329,7 @@ struct list_query {
     Fencelock__V1__ListRequest request;
     struct page page;
     const char *page_text;
+    bool has_read_news;
     char texts[];
 };
 
@@ -310,13 +337,38 @@ static void request_page(struct fl_call *call, void *table, const struct fl_erro
 
 static void on_listed(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
-    const struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
+    struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
+    const struct fl_routing *routing = &call->client->routing;
+    struct fl_home_list homes;
 
     if (error != NULL && fl_routing_is_wrong_home(error) &&
-        !fl_routing_is_home(&call->client->routing, &call->cluster->target, q->request.prefix))
+        !fl_routing_is_home(routing, &call->cluster->target, q->request.prefix)) {
         request_page(call, NULL, NULL); /* the prefix has moved */
+    } else if (error != NULL) {
+        fl_query__finish(call, NULL, error);
+    } else if (fl_routing_has_news(routing, &call->cluster->target) && !q->has_read_news) {
+        fl_unpacked_free(response);
+        q->has_read_news = true;
+        call->done = request_page;
+        fl_home__read(call->cluster, call);
+    } else {
+        (void)fl_home__list_after(call->cluster, NULL, q->request.prefix, &homes, NULL);
+        fl_query__finish(call, listing_from(response, &homes, &q->page), NULL);
+    }
+}
+
+static void finish_empty(struct fl_call *call, const struct fl_home_list *homes,
+                         const struct page *page)
+{
+    struct fl_error_info error;
+    int r;
+    void *response =
+        fl_unpack(&fencelock__v1__list_response__descriptor, (const uint8_t *)"", 0, &r, &error);
+
+    if (response != NULL)
+        fl_query__finish(call, listing_from(response, homes, page), NULL);
     else
-        fl_query__finish(call, error == NULL ? listing_from(response, &q->page) : NULL, error);
+        fl_query__finish(call, NULL, &error);
 }
 
 static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error)
@@ -324,10 +376,16 @@ static void request_page(struct fl_call *call, void *table, const struct fl_erro
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
     struct fl_client *client = call->client;
     struct fl_error_info invalid;
+    struct fl_home_list homes;
 
     if (error != NULL ||
-        read_page(client, table, q->request.prefix, q->page_text, &q->page, &invalid) < 0) {
+        fl_home__list_after(client->configured, table, q->request.prefix, &homes, &invalid) < 0 ||
+        read_page(&client->routing, &homes, q->page_text, &q->page, &invalid) < 0) {
         fl_query__finish(call, NULL, error != NULL ? error : &invalid);
+        return;
+    }
+    if (q->page.cluster == NULL) {
+        finish_empty(call, &homes, &q->page);
         return;
     }
     q->request.page_token = (char *)q->page.token;

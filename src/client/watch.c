@@ -49,9 +49,10 @@ struct watch {
     struct fl_call table;   /* for the homes of a prefix */
     bool is_reading_table;
     struct fl_follower follower;
-    struct fl_cluster *next_table; /* read after `table`; NULL: none */
-    bool is_paused;                /* by fl_watch_pause() */
-    bool is_stopped;               /* start no more calls */
+    struct fl_cluster *next_table;           /* read after `table`; NULL: none */
+    Fencelock__V1__WatchResponse *caught_up; /* owned; waits for `table`; NULL: none */
+    bool is_paused;                          /* by fl_watch_pause() */
+    bool is_stopped;                         /* start no more calls */
     struct fl_error_info error;
     struct fl_turn_hook stop_hook;
 
@@ -125,14 +126,46 @@ static bool append(struct source *source, Fencelock__V1__WatchResponse *response
     return true;
 }
 
+static bool has_source(const struct watch *watch, const struct fl_cluster *cluster)
+{
+    FL_LIST_EACH(link, &watch->sources)
+    {
+        if (source_of(link)->cluster == cluster)
+            return true;
+    }
+    return false;
+}
+
 static bool have_all_caught_up(const struct watch *watch)
 {
+    struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
+    size_t n = watch->is_prefix ? fl_routing_homes(&watch->client->routing, watch->name, homes) : 0;
+
+    for (size_t i = 0; i < n; i++)
+        if (!has_source(watch, fl_cluster__of(homes[i])))
+            return false; /* reroute() follows */
     FL_LIST_EACH(link, &watch->sources)
     {
         if (!source_of(link)->has_caught_up)
             return false;
     }
     return true;
+}
+
+/* Only the last cluster reports that the watch has caught up, and only when all homes are known. */
+static void report_caught_up(struct watch *watch)
+{
+    Fencelock__V1__WatchResponse *response = watch->caught_up;
+
+    if (response == NULL || watch->is_reading_table)
+        return;
+    watch->caught_up = NULL;
+    if (!have_all_caught_up(watch)) {
+        fl_unpacked_free(response);
+    } else if (!append(source_of(fl_list_first(&watch->sources)), response)) {
+        fl_unpacked_free(response);
+        end_nomem(watch);
+    }
 }
 
 /* Notes where the next call continues. False: an earlier call has delivered this event. */
@@ -173,9 +206,15 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         source->instance = source->cluster->target.instance;
     source->has_caught_up |= is_caught_up;
     is_repeated = source->has_caught_up && !advance(source, response->index, is_caught_up);
-    /* Only the last cluster reports that the watch has caught up. */
-    if (is_repeated || (is_caught_up && !have_all_caught_up(watch))) {
+    if (is_repeated) {
         fl_unpacked_free(response);
+    } else if (is_caught_up) {
+        fl_unpacked_free(watch->caught_up);
+        watch->caught_up = response;
+        if (watch->is_prefix &&
+            fl_routing_has_news(&watch->client->routing, &source->cluster->target))
+            read_table(watch, source->cluster);
+        report_caught_up(watch);
     } else if (!append(source, response)) {
         fl_unpacked_free(response);
         end_nomem(watch);
@@ -266,6 +305,7 @@ static void add_source(struct watch *watch, struct fl_cluster *cluster)
     source->route =
         (struct fl_client_route){.kind = FL_ROUTE_WATCH,
                                  .name = watch->is_prefix ? NULL : watch->name,
+                                 .prefix = watch->is_prefix ? watch->name : NULL,
                                  .give_up_ms = fl_client_now_ms() + watch->client->timeout_ms,
                                  .send = attempt_at};
     fl_list_init(&source->route.link);
@@ -273,16 +313,6 @@ static void add_source(struct watch *watch, struct fl_cluster *cluster)
     source->request.is_prefix = watch->is_prefix;
     fl_list_append(&watch->sources, &source->link);
     attempt(source);
-}
-
-static bool has_source(const struct watch *watch, const struct fl_cluster *cluster)
-{
-    FL_LIST_EACH(link, &watch->sources)
-    {
-        if (source_of(link)->cluster == cluster)
-            return true;
-    }
-    return false;
 }
 
 static void drop_sources(struct watch *watch)
@@ -362,6 +392,7 @@ static void on_table(struct fl_call *call, void *response, const struct fl_error
         add_sources(watch);
     if (watch->next_table != NULL)
         read_table(watch, watch->next_table);
+    report_caught_up(watch);
 }
 
 static void read_table(struct watch *watch, struct fl_cluster *cluster)
@@ -392,6 +423,8 @@ static void stop(struct fl_op *op, struct fl_client *client, const struct fl_err
     if (watch->is_reading_table)
         fl_call__cancel(&watch->table, error);
     drop_sources(watch);
+    fl_unpacked_free(watch->caught_up);
+    watch->caught_up = NULL;
     fl_list_remove(&watch->follower.link);
     fl_turn_hook_clear(&watch->stop_hook);
     fl_client__finish(client, op, error);

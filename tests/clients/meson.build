@@ -53,3 +53,8 @@ foreach language, interpreter : interpreters
         depends: [interpreter[2], fencelock_tool, fencelockd],
         suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
 endforeach
+test('outdated_table_c', system_python,
+    args: [files('conformance/outdated.py'), c_interpreter.full_path()],
+    env: tool_environment,
+    depends: [c_interpreter, fencelock_tool, fencelockd],
+    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)

@@ -299,11 +299,28 @@ TEST(a_page_names_the_next_cluster)
 
     assert_int_equal(fl_list_names(client, "", "00000000000000aa/a1", 0, &listing, NULL), 0);
     assert_string_equal(listing->items[0].name, "b");
-    assert_string_equal(listing->next_page, "00000000000000bb/");
+    assert_string_equal(listing->next_page, "00000000000000bb.00000000000000aa/");
     fl_listing_free(listing);
     assert_int_equal(fl_list_names(client, "", "00000000000000ab/", 0, &listing, &error),
                      FL_E_INVALID);
     assert_string_equal(error.field, "page");
+    fl_client_free(client);
+}
+
+TEST(a_list_continues_when_its_prefix_has_left_a_cluster)
+{
+    struct fl_client *client = connect_with(0, FAKE_US_AT_1, FAKE_US_AT_1);
+    struct fl_listing *listing;
+
+    assert_int_equal(fl_list_names(client, "us/", "00000000000000aa/a1", 0, &listing, NULL), 0);
+    assert_int_equal(listing->n_items, 1);
+    assert_memory_equal(listing->items[0].name, "us/", 3);
+    fl_listing_free(listing);
+    assert_int_equal(
+        fl_list_names(client, "us/", "00000000000000aa.00000000000000bb/", 0, &listing, NULL), 0);
+    assert_int_equal(listing->n_items, 0);
+    assert_string_equal(listing->next_page, "");
+    fl_listing_free(listing);
     fl_client_free(client);
 }
 

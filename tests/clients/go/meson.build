@@ -12,6 +12,11 @@ test('conformance_go_pure', system_python,
     env: go_environment + {'GATEWAY_ONLY': '1'},
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
+test('outdated_table_go_pure', system_python,
+    args: [files('../conformance/outdated.py'), go_pure.full_path() / 'interpreter'],
+    env: go_environment,
+    depends: [go_pure, fencelock_tool, fencelockd],
+    suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
 test('client_go_pure', find_program('env'),
     args: go_pure.full_path() / 'tests',
     env: go_environment,

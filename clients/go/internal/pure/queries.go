@@ -37,6 +37,10 @@ func (c *client) List(ctx context.Context, request wire.ListRequest) (items []wi
 			homes, changed := c.homes(scope{request.Prefix, true})
 			items, err = c.listAt(ctx, homes, request)
 			hasMoved = fault.Of(err).Reason == fault.WrongHome && isDone(changed)
+			current, _ := c.homes(scope{request.Prefix, true})
+			for _, k := range current {
+				hasMoved = hasMoved || err == nil && !k.isAmong(homes)
+			}
 		}
 		return err
 	})
@@ -47,6 +51,9 @@ func (c *client) listAt(ctx context.Context, homes []*cluster, request wire.List
 	for request.PageSize = backend.PageSize; len(homes) > 0; {
 		r := c.newRoute(&scope{request.Prefix, true}, c.Timeout)
 		page, err := call[wire.ListResponse](ctx, r, func() *cluster { return homes[0] }, "List", request)
+		if err == nil {
+			err = homes[0].readNews(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}

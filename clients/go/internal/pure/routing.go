@@ -142,6 +142,15 @@ func (k *cluster) hasNews() bool {
 	return k.announced > 0 && (k.table == nil || k.announced > k.table.Version)
 }
 
+// readNews reads a newer table that the cluster has announced: a prefix may have more homes than are known.
+func (k *cluster) readNews(ctx context.Context) error {
+	var hasNews bool
+	if k.locked(func() { hasNews = k.hasNews() }); !hasNews {
+		return nil
+	}
+	return k.readTable(ctx, k.Timeout, func() *cluster { return k })
+}
+
 func (k *cluster) renewTable() {
 	if k.reading == nil && (k.source != k || k.hasNews()) && k.renewal.begin(250*time.Millisecond, 4*time.Second) {
 		if k.source.startReading(); k.hasNews() {

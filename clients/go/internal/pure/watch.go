@@ -56,10 +56,11 @@ func (w *watch) followHomes(ctx context.Context) (err error) {
 	for behind := len(homes); err == nil; {
 		select {
 		case event := <-events:
-			if event.Kind == wire.CaughtUp {
+			if err = ctx.Err(); event.Kind == wire.CaughtUp {
 				behind--
+				changed, err = w.restartIfMoved(homes, err)
 			}
-			if err = ctx.Err(); err == nil && (event.Kind != wire.CaughtUp || behind <= 0) {
+			if err == nil && (event.Kind != wire.CaughtUp || behind <= 0) {
 				w.hasEvents, err = true, w.handle(event)
 			}
 		case <-changed:
@@ -130,6 +131,11 @@ func (f *feed) attempt(ctx context.Context) error {
 		}
 		if f.hasNewSender() {
 			return errRestart
+		}
+		if event.Kind == wire.CaughtUp && f.names.isPrefix {
+			if err := f.cluster.readNews(ctx); err != nil {
+				return err
+			}
 		}
 		if f.isConnected, f.hasEvents, f.sender = true, true, f.cluster.ID(); f.advance(event) {
 			select {
