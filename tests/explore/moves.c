@@ -143,6 +143,7 @@ static struct cluster {
     uint32_t table;
     bool is_held;     /* the name */
     bool grants_idle; /* the idle name */
+    bool calls_free;  /* the name, if a client reads it */
     bool is_lost;     /* its table does not contain it */
 } clusters[CLUSTER_STATES_MAX];
 static uint32_t n_clusters;
@@ -207,6 +208,9 @@ static uint32_t add_cluster(struct fl_machine *m, uint64_t instance)
         memo->number = ++n_clusters;
         (void)fl_machine_save(m, reload_put, &new_cluster.snapshot);
         /* A new cluster gets its table before its first client. */
+        new_cluster.calls_free = new_cluster.table != 0 && !new_cluster.is_held &&
+                                 !fl_machine_is_elsewhere(m, NAME) &&
+                                 !fl_machine_may_have_left(m, NAME, false);
         if (new_cluster.table != 0 && !new_cluster.is_held && acquire(m, NAME, 1))
             new_cluster.next_token = fl_machine_token(m);
         new_cluster.grants_idle = new_cluster.table != 0 && acquire(m, IDLE_NAME, 2);
@@ -888,6 +892,8 @@ static void check_pair(const struct cluster *a, const struct cluster *b)
                                         : "P1: two clusters can grant the name");
     if (a->grants_idle && b->grants_idle)
         broken("P1: two clusters can grant an idle name");
+    if ((a->is_held && b->calls_free) || (b->is_held && a->calls_free))
+        broken("P9: a cluster calls the name free that another has granted");
     if (a->is_lost || b->is_lost || a->table == b->table)
         return;
     if (tables[a->table].version == tables[b->table].version)
