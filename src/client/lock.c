@@ -198,8 +198,12 @@ static void limit_route(struct fl_lock *lock)
 
 static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
 {
+    /* A wait outlasts its session by itself. */
+    bool may_follow = fl_routing_is_wrong_home(error) ||
+                      (error->code == FL_E_SESSION_GONE && lock->request.wait_ms == 0);
+
     limit_route(lock);
-    if (!fl_routing_is_wrong_home(error) || fl_wait__queues_once(lock) ||
+    if (!may_follow || fl_wait__queues_once(lock) ||
         !fl_home__retry(lock->cluster, &lock->route, error, true))
         fl_lock__refused(lock, error);
 }

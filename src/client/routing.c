@@ -414,6 +414,8 @@ static bool may_repeat(const struct fl_client_route *route, const struct fl_rout
                (!failure->was_sent || fl_routing_is_wrong_cluster(failure->error));
     case FL_ROUTE_WATCH:
         return is_temporary || code == FL_OK;
+    case FL_ROUTE_ACQUIRE: /* it went on to a successor, in the session of the replaced cluster */
+        return code == FL_E_SESSION_GONE && route->target == failure->target && has_time;
     default:
         return false;
     }

@@ -62,6 +62,7 @@ class Outdated(Case):
         clients[0]("describe", name="us/job").ok().next("holder").has(token=token)
         self.assertEqual(names(clients[1], "us/"), ["us/job"])
         self.assertGreater(clients[2]("acquire", name="us/other", wait=MINUTE).token, token)
+        self.assertGreater(self.client(old.grpc)("acquire", name="us/at-once", wait=0).token, token)
 
 
 if __name__ == "__main__":

@@ -94,16 +94,21 @@ func (w *wait) report(err error) error {
 
 func (w *wait) requestInSession(ctx context.Context) (backend.Hold, error) {
 	r := w.newRoute(&scope{text: w.request.Name}, w.left()+w.Timeout)
-	for {
+	for refusedBy := (*cluster)(nil); ; {
 		k, changed := w.home(r.names.text)
 		h := k.startHold(w.request, w.left())
 		err := w.awaitGrant(ctx, r, h, changed)
 		if err == nil {
 			return h, nil
 		}
+		if refusedBy == k && w.request.Wait == 0 && fault.Of(err).Cause == fault.Expired {
+			refusedBy = nil // it went on to a successor, in the session of the replaced cluster
+			continue
+		}
 		if err != errMoved && (fault.Of(err).Reason != fault.WrongHome || w.queuesOnce() || !r.awaitRetry(ctx, k, err)) {
 			return nil, k.streams.Explain(err)
 		}
+		refusedBy = k
 	}
 }
 
