@@ -731,6 +731,8 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     if (p.driver != NULL) {
         const struct fl_standing_terms terms = {.needs_table = options->require_placement,
                                                 .needs_witness = options->confirm_placement,
+                                                .shows_certificate = options->tls_client_certs ==
+                                                                     FL_TLS_REQUIRED_CLIENT_CERT,
                                                 .is_confirmed = &p.gateway.is_confirmed};
 
         p.from_gateway = fl_mailbox_new(p.loop, node_receive_from_gateway, &p);

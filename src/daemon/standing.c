@@ -26,7 +26,7 @@ struct question {
     uint64_t instance;
     uint64_t version; /* of its table; 0: unknown */
     bool is_witness;  /* `replace` cannot succeed without telling that cluster */
-    bool is_restored; /* its table may be that of a backup */
+    bool is_other;    /* another cluster answered: a stranger, a backup or a successor */
 };
 
 struct fl_standing_check {
@@ -41,7 +41,10 @@ struct fl_standing_check {
     bool lacks_answer; /* there are other clusters, and none has answered */
     bool has_witness;  /* since the start: one that is confirmed itself, or all clusters */
     uint64_t ask_at_ms;
-    uint64_t absent_from; /* the newest version that is known to lack this cluster */
+    uint64_t asked_version; /* of the table whose clusters were asked last */
+    uint64_t absent_from;   /* the newest version that is known to lack this cluster */
+    char not_placed[32];    /* FL_FIELD_NOT_PLACED for our table: a stranger has another one */
+    char failure[400];      /* of the last connection that failed, for the log */
     enum fl_standing standing;
 };
 
@@ -54,14 +57,22 @@ static uint64_t own_instance(void *ctx)
     return fl_driver_instance(question->check->driver);
 }
 
-/* A stranger at that address has the table of another service. */
 static bool on_cluster(void *ctx, const struct fl_lineage *cluster, uint64_t version)
 {
     struct question *question = ctx;
 
-    question->version = fl_lineage_has(cluster, question->instance) ? version : 0;
-    question->is_restored = cluster->ids[0] != question->instance;
+    question->version = version;
+    question->is_other = cluster->ids[0] != question->instance;
     return true;
+}
+
+static void on_connection(void *ctx, int code, const char *endpoint, const char *message)
+{
+    const struct question *question = ctx;
+
+    if (code != FL_OK)
+        snprintf(question->check->failure, sizeof question->check->failure, " (%s: %s)", endpoint,
+                 message);
 }
 
 static void ignore_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data,
@@ -78,15 +89,15 @@ static void on_answer(struct fl_rpc_client_call *call, void *ctx,
 
     (void)call, (void)was_sent;
     check->n_open--;
-    check->lacks_answer = check->lacks_answer && question->version == 0;
-    if (question->version != 0 && !question->is_restored &&
+    if (question->version != 0 && !question->is_other &&
         fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER"))) {
         /* Clusters that were replaced together must not confirm each other. */
         bool is_confirmed = fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_CONFIRMED));
 
+        check->lacks_answer = false;
         check->has_witness |= --check->n_silent == 0 || (question->is_witness && is_confirmed);
     }
-    if (fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_NOT_PLACED)) &&
+    if (fl_str_equal(fl_str_from(status->field), fl_str_from(check->not_placed)) &&
         question->version > check->absent_from)
         check->absent_from = question->version;
 }
@@ -100,6 +111,8 @@ static void ask(struct fl_standing_check *check, struct question *question,
     const struct fl_rpc_channel_config config = {.endpoints = endpoints,
                                                  .connect_timeout_ms = CONNECT_MS,
                                                  .tls = check->tls,
+                                                 .is_anonymous = !check->terms.shows_certificate,
+                                                 .on_state = on_connection,
                                                  .expected_cluster = own_instance,
                                                  .accepts_cluster = on_cluster,
                                                  .random_seed = check->ask_at_ms,
@@ -143,8 +156,10 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
                  "holders: stop its nodes",
                  check->absent_from);
     if (standing == FL_STANDING_GOOD && check->standing != standing && check->lacks_answer)
-        fl_warn("daemon", "cannot tell whether this cluster was replaced: no other cluster of the "
-                          "placement table answers. Granting its names, and asking again");
+        fl_warn("daemon",
+                "cannot tell whether this cluster was replaced: no other cluster of the "
+                "placement table answers%s. Granting its names, and asking again",
+                check->failure);
     check->standing = standing;
     *check->terms.is_confirmed = standing == FL_STANDING_GOOD;
     fl_node_set_standing(fl_driver_node(check->driver), standing);
@@ -153,8 +168,10 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
 static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
 {
     if (check->standing != FL_STANDING_UNCONFIRMED)
-        fl_warn("daemon", "granting nothing until the other clusters confirm that this one was not "
-                          "replaced. If you know that, restart without confirm_placement");
+        fl_warn("daemon",
+                "granting nothing until the other clusters confirm that this one was not "
+                "replaced%s. If you know that, restart without confirm_placement",
+                check->failure);
     set_standing(check, FL_STANDING_UNCONFIRMED);
     if (check->ask_at_ms > now_ms + ANSWER_MS)
         check->ask_at_ms = now_ms + ANSWER_MS;
@@ -172,21 +189,34 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
         hang_up(check);
     if (self < 0)
         return;
+    if (check->n_open == 0 && check->standing != FL_STANDING_GOOD &&
+        table->version != check->asked_version) {
+        check->has_witness = false; /* the new table may have other clusters */
+        check->ask_at_ms = now_ms;
+    }
     if (check->n_open == 0 && now_ms >= check->ask_at_ms) {
         check->ask_at_ms = now_ms + ASK_EVERY_MS;
+        check->asked_version = table->version;
         check->lacks_answer = table->n_clusters > 1;
         check->n_silent = table->n_clusters - 1;
+        check->failure[0] = '\0';
+        snprintf(check->not_placed, sizeof check->not_placed, FL_FIELD_NOT_PLACED, table->id);
         for (unsigned i = 0; i < table->n_clusters; i++)
             if (i != (unsigned)self)
                 ask(check, &check->questions[i], &table->clusters[i],
                     i == table->coordinator || (unsigned)self == table->coordinator);
     }
-    if (check->absent_from > table->version)
+    if (check->absent_from > table->version) {
         set_standing(check, FL_STANDING_REPLACED);
-    else if (check->n_open == 0 && check->terms.needs_witness && !check->has_witness &&
-             check->standing != FL_STANDING_GOOD && table->n_clusters > 1)
+        return;
+    }
+    /* A node starts with the table of its snapshot, and its log may have a newer one. */
+    if (check->n_open != 0 || !fl_driver_has_caught_up(check->driver))
+        return;
+    if (check->terms.needs_witness && !check->has_witness && check->standing != FL_STANDING_GOOD &&
+        table->n_clusters > 1)
         await_witness(check, now_ms);
-    else if (check->n_open == 0)
+    else
         set_standing(check, FL_STANDING_GOOD);
 }
 

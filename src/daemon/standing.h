@@ -17,6 +17,7 @@ struct fl_standing_terms {
     /* An answer of the coordinator (in the coordinator: of any other cluster) that is confirmed
      * itself, or answers of all clusters. */
     bool needs_witness;
+    bool shows_certificate;     /* only if client ports require one: they may trust another CA */
     _Atomic bool *is_confirmed; /* borrowed; the result, for the gateway's thread */
 };
 

@@ -1,17 +1,22 @@
 #include "gateway/identity.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "gateway/internal.h"
 
-/* What this cluster can say about another one; NULL: nothing. */
-static const char *testimony(const struct fl_gateway *gateway, uint64_t instance)
+/* Adds what this cluster knows about the expected one. */
+static void testify(const struct fl_gateway *gateway, uint64_t instance, struct fl_outcome *outcome)
 {
     if (gateway->placement == NULL || fl_placement_find(gateway->placement, gateway->instance) < 0)
-        return NULL;
-    if (fl_placement_find(gateway->placement, instance) < 0)
-        return FL_FIELD_NOT_PLACED;
-    return gateway->is_confirmed != NULL && *gateway->is_confirmed ? FL_FIELD_CONFIRMED : NULL;
+        return;
+    if (fl_placement_find(gateway->placement, instance) < 0) {
+        snprintf(outcome->field, sizeof outcome->field, FL_FIELD_NOT_PLACED,
+                 gateway->placement->id);
+        outcome->status.field = outcome->field;
+    } else if (gateway->is_confirmed != NULL && *gateway->is_confirmed) {
+        outcome->status.field = FL_FIELD_CONFIRMED;
+    }
 }
 
 bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,
@@ -35,7 +40,7 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                                 : ", whose tokens may be lower: check the endpoints. If you "
                                   "created a new cluster on purpose, restart this client");
     if (named.n != 0)
-        outcome->status.field = testimony(gateway, named.ids[0]);
+        testify(gateway, named.ids[0], outcome);
     return false;
 }
 

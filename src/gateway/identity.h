@@ -3,13 +3,16 @@
 #ifndef FL_GATEWAY_IDENTITY_H
 #define FL_GATEWAY_IDENTITY_H
 
+#include <inttypes.h>
+
 #include "base/lineage.h"
 #include "gateway/outcome.h"
 
 struct fl_gateway;
 
-/* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one. */
-#define FL_FIELD_NOT_PLACED "placement"
+/* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one:
+ * a format for the ID of that table. */
+#define FL_FIELD_NOT_PLACED "placement %016" PRIx64
 /* Its table has the expected one, and its node knows that its own cluster was not replaced. */
 #define FL_FIELD_CONFIRMED "placed"
 

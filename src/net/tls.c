@@ -759,6 +759,8 @@ struct fl_tls_stream *fl_tls_stream_new(const struct fl_tls_terms *terms, const 
         fl_tls_stream_free(s);
         return NULL;
     }
+    if (terms->is_anonymous)
+        SSL_certs_clear(s->ssl);
     return s;
 }
 

@@ -61,6 +61,7 @@ struct fl_tls_terms {
     struct fl_tls *tls;
     /* The application protocol (ALPN), which both sides must support; NULL: any. */
     const char *protocol;
+    bool is_anonymous; /* a client shows no certificate, although `tls` has one */
     /* The following are for listeners only. */
     enum fl_tls_client_cert demand;
     bool requires_server_cert; /* clients need a server certificate */

@@ -892,6 +892,11 @@ unsigned fl_driver_port(const struct fl_driver *d)
     return fl_transport_port(d->transport);
 }
 
+bool fl_driver_has_caught_up(const struct fl_driver *driver)
+{
+    return fl_member_has_caught_up(driver->member);
+}
+
 struct fl_node *fl_driver_node(const struct fl_driver *d)
 {
     return fl_member_node(d->member);

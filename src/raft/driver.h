@@ -27,6 +27,8 @@ void fl_driver_stop(struct fl_driver *driver, void (*done)(void *ctx), void *ctx
 unsigned fl_driver_port(const struct fl_driver *driver);
 /* The ID of the cluster if it has no other member; else 0. */
 uint64_t fl_driver_lone_instance(const struct fl_driver *driver);
+/* As in struct fl_figures. */
+bool fl_driver_has_caught_up(const struct fl_driver *driver);
 /* The member's node, for its settings: node/node.h. */
 struct fl_node *fl_driver_node(const struct fl_driver *driver);
 

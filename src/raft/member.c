@@ -400,6 +400,11 @@ static void note_progress(struct fl_member *m)
         m->has_caught_up = true;
 }
 
+bool fl_member_has_caught_up(const struct fl_member *m)
+{
+    return m->has_caught_up;
+}
+
 static void publish_figures(struct fl_member *m)
 {
     const struct fl_placement *placement = fl_machine_placement(fl_node_machine(m->node));

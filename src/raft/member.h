@@ -181,5 +181,6 @@ void fl_member_snapshot_loaded(struct fl_member *member, uint64_t now_ms,
 
 struct fl_store *fl_member_store(const struct fl_member *member);
 struct fl_node *fl_member_node(const struct fl_member *member); /* for settings: node/node.h */
+bool fl_member_has_caught_up(const struct fl_member *m);        /* as in struct fl_figures */
 
 #endif

@@ -964,7 +964,8 @@ int fl_rpc_channel_new(struct fl_loop *loop, const struct fl_rpc_channel_config 
     ch->loop = loop;
     ch->config = *config;
     set_defaults(&ch->config);
-    ch->tls = (struct fl_tls_terms){.tls = config->tls, .protocol = "h2"};
+    ch->tls = (struct fl_tls_terms){
+        .tls = config->tls, .protocol = "h2", .is_anonymous = config->is_anonymous};
     ch->redial = FL_TIMER_INIT(on_redial);
     fl_list_init(&ch->links);
     fl_list_init(&ch->waiting);

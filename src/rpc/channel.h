@@ -23,6 +23,7 @@ struct fl_rpc_channel_config {
     unsigned backoff_min_ms, backoff_max_ms; /* 0: 50, 2000 */
     const char *user_agent;                  /* NULL: "fencelock" */
     struct fl_tls *tls;   /* borrowed; checks its files before each connection; NULL: h2c */
+    bool is_anonymous;    /* as in struct fl_tls_terms */
     const char *tls_name; /* expected in certificates; NULL: the endpoint's host */
     /* Returns the "authorization" header for a call, or NULL. May be NULL. */
     const char *(*authorization)(void *ctx);

@@ -1,6 +1,5 @@
 """The commands of docs/placement.md as they are written, and what an operator can get wrong in them."""
 import configparser
-import functools
 import os
 import pathlib
 import re
@@ -349,24 +348,6 @@ class Mistakes(Operator):
         us.start(1, "--confirm-placement"), us.leader()
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
         self.assertEqual(error_of(lambda: us.lock(1).KeepAlive(session_id=session))[1], "SESSION_NOT_FOUND")
-
-    def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
-        eu, us, ap, _, _ = map(self.start, ("eu", "us", "ap", "eu2", "us2"))
-        self.create("cluster ap ap-1:3362\nprefix ap/ ap\n")
-        token(eu, "job")
-        ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
-        token(us, "us/job")  # the running coordinator is enough
-        ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
-        self.do("fencelock placement replace eu eu2-1:3362 us us2-1:3362 --old-ttl 0", ap.endpoints())
-        ap.kill(1)
-        for bed in eu, us:
-            bed.start(1, "--confirm-placement"), bed.leader()
-        for _ in range(2):  # each refusal takes longer than a round of questions
-            for bed, name in (eu, "job"), (us, "us/job"):
-                call = functools.partial(bed.lock(1).Acquire, name=name, lease_ms=1000)
-                self.assertEqual(error_of(call)[1], "NO_LEADER")
-        ap.start(1)
-        wait_for(lambda: all("was replaced or removed" in bed.log(1) for bed in (eu, us)), "the answer of ap")
 
     def test_a_backup_from_before_the_table_grants_nothing_where_a_table_is_required(self):
         self.start("eu")

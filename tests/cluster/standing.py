@@ -1,0 +1,93 @@
+"""Whether a cluster that starts again learns that it was replaced, and what counts as proof that it was not."""
+import glob
+import unittest
+
+from bed import Bed, Stub, error_of
+from certs import Certs
+from cluster import wait_for
+from placement_procedures import Operator, token
+
+REPLACED = "was replaced or removed"
+
+
+def refusal(stub, name):
+    return error_of(lambda: stub.Acquire(name=name, lease_ms=1000))[1]
+
+
+class Standing(Operator):
+    def start_three(self):
+        beds = [self.start(name) for name in ("eu", "us", "ap")]
+        self.create("cluster ap ap-1:3362\nprefix ap/ ap\n")
+        return beds
+
+    def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
+        eu, us, ap = self.start_three()
+        self.start("eu2"), self.start("us2")
+        token(eu, "job")
+        ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
+        token(us, "us/job")  # the running coordinator is enough
+        ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
+        self.do("fencelock placement replace eu eu2-1:3362 us us2-1:3362 --old-ttl 0", ap.endpoints())
+        ap.kill(1)
+        for bed in eu, us:
+            bed.start(1, "--confirm-placement"), bed.leader()
+        for _ in range(2):  # each refusal takes longer than a round of questions
+            self.assertEqual([refusal(eu.lock(1), "job"), refusal(us.lock(1), "us/job")], ["NO_LEADER"] * 2)
+        ap.start(1)
+        wait_for(lambda: all(REPLACED in bed.log(1) for bed in (eu, us)), "the answer of ap")
+
+    def test_an_empty_successor_at_the_old_address_is_a_witness(self):
+        eu, us, ap = self.start_three()
+        self.start("us2")
+        eu.kill(1), us.kill(1), eu.wipe(1), eu.start(1, "--bootstrap"), eu.leader()
+        self.do("fencelock placement replace eu eu-1:3362 us us2-1:3362 --old-ttl 0", ap.endpoints())
+        ap.kill(1), us.start(1)
+        wait_for(lambda: REPLACED in us.log(1), "the answer of the new eu")
+
+    def test_a_stranger_with_a_newer_table_is_no_witness(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        eu.kill(1), us.kill(1), eu.wipe(1), eu.start(1, "--bootstrap"), eu.leader()
+        other = self.start("other")
+        self.do(r"printf 'version 0\ncoordinator a\ncluster a eu-1:3362 \ncluster b other-1:3362 \nprefix * a\n' | "
+                "fencelock placement apply -")
+        self.do("fencelock placement move b/ b", other.endpoints())
+        us.start(1)
+        wait_for(lambda: refusal(us.lock(1), "us/job") is None, "a grant")
+        self.assertNotIn(REPLACED, us.log(1))
+
+    def test_the_table_of_a_snapshot_confirms_nothing(self):
+        eu, us = self.start("eu", "--snapshot-every", "200", nodes=3), self.start("us")
+        self.do(r"printf 'version 0\ncoordinator eu\ncluster eu eu-1:3362 \nprefix * eu\n' | "
+                "fencelock placement apply -")
+        while not all(glob.glob(f"{node.dir}/data/*snap*") for node in eu.nodes.values()):
+            eu.lock(1).create_session(ttl_ms=600000)
+        self.do("(fencelock placement show; echo cluster us us-1:3362 ) | fencelock placement apply -")
+        us.kill(1), eu.kill(1, 2, 3)
+        for i in eu.nodes:
+            eu.start(i, "--confirm-placement")
+        self.assertEqual(refusal(eu.lock(eu.leader()), "job"), "NO_LEADER")
+        us.start(1)
+        token(eu, "job")
+
+    def test_clusters_ask_each_other_although_clients_have_another_ca(self):
+        certs, clients = Certs(self.dir / "nodes"), Certs(self.dir / "clients")
+        clients.make("ops")
+        eu, us = Bed(nodes=1, certs=certs), Bed(nodes=1)
+        us.certs = certs
+        self.beds = {"eu": self.enterContext(eu), "us": self.enterContext(us)}
+        self.write_table()
+        eu.tool("placement", "apply", str(self.dir / "FILE"))
+        options = ["--confirm-placement", "--tls-client-ca", clients.ca]
+        for bed in eu, us:
+            bed.kill(1), bed.start(1, *options)
+        stub = Stub(us.endpoints(), tls=certs.credentials())
+        self.addCleanup(stub.close)
+        wait_for(lambda: refusal(stub, "us/job") is None, "the answer of eu")
+        for bed in eu, us:
+            bed.kill(1), bed.start(1, *options, "--tls-client-certs", "require")
+        wait_for(lambda: "rejected our certificate" in us.log(1).rpartition("granting nothing")[2], "the reason")
+
+
+if __name__ == "__main__":
+    unittest.main()
