@@ -69,7 +69,7 @@ struct gateway_thread {
     struct fl_mailbox *from_node; /* on the gateway's loop */
     struct fl_outbox to_node;     /* the node's loop */
     struct fl_driver *driver;     /* of the node, only for its metrics and cluster ID; NULL: none */
-    _Atomic bool is_confirmed;    /* by the node's thread: daemon/standing.h */
+    _Atomic enum fl_witness witness; /* by the node's thread: daemon/standing.h */
 
     /* The node's thread triggers `stop` twice: first to drain, then to end. In between, the gateway
      * reports "drained" and the node closes its link, so no more frames arrive. */
@@ -472,7 +472,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .audit = fl_audit_log_write,
         .cluster = thread->options->cluster,
         .expiries = fl_certificates_expiries(thread->certificates),
-        .is_confirmed = &thread->is_confirmed,
+        .witness = &thread->witness,
     };
     struct fl_fast_config redis = thread->options->fast;
     struct fl_site_config site = {
@@ -729,11 +729,12 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.drained = fl_mailbox_new(p.loop, on_gateway_drained, &p);
     p.gateway.to_main = p.drained;
     if (p.driver != NULL) {
-        const struct fl_standing_terms terms = {.needs_table = options->require_placement,
-                                                .needs_witness = options->confirm_placement,
-                                                .shows_certificate = options->tls_client_certs ==
-                                                                     FL_TLS_REQUIRED_CLIENT_CERT,
-                                                .is_confirmed = &p.gateway.is_confirmed};
+        const struct fl_standing_terms terms = {
+            .needs_table = options->require_placement,
+            .needs_witness = options->confirm_placement,
+            .shows_certificate = options->tls_client_ca == NULL ||
+                                 options->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT,
+            .witness = &p.gateway.witness};
 
         p.from_gateway = fl_mailbox_new(p.loop, node_receive_from_gateway, &p);
         p.gateway.to_node = FL_OUTBOX_INIT(p.gateway.loop, p.from_gateway);

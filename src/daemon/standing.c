@@ -37,8 +37,7 @@ struct fl_standing_check {
     struct fl_timer timer;
     struct question questions[FL_PLACEMENT_CLUSTERS_MAX];
     unsigned n_open;
-    unsigned n_silent; /* in this round: clusters that have not answered as themselves */
-    bool lacks_answer; /* there are other clusters, and none has answered */
+    unsigned n_silent; /* in this round: clusters that have not vouched for ours */
     bool has_witness;  /* since the start: one that is confirmed itself, or all clusters */
     uint64_t ask_at_ms;
     uint64_t asked_version; /* of the table whose clusters were asked last */
@@ -86,18 +85,15 @@ static void on_answer(struct fl_rpc_client_call *call, void *ctx,
 {
     const struct question *question = ctx;
     struct fl_standing_check *check = question->check;
+    struct fl_str field = fl_str_from(status->field);
+    bool is_confirmed = fl_str_equal(field, FL_STR(FL_FIELD_CONFIRMED));
 
     (void)call, (void)was_sent;
     check->n_open--;
-    if (question->version != 0 && !question->is_other &&
-        fl_str_equal(fl_str_from(status->reason), FL_STR("WRONG_CLUSTER"))) {
+    if (!question->is_other && (is_confirmed || fl_str_equal(field, FL_STR(FL_FIELD_PLACED))))
         /* Clusters that were replaced together must not confirm each other. */
-        bool is_confirmed = fl_str_equal(fl_str_from(status->field), FL_STR(FL_FIELD_CONFIRMED));
-
-        check->lacks_answer = false;
         check->has_witness |= --check->n_silent == 0 || (question->is_witness && is_confirmed);
-    }
-    if (fl_str_equal(fl_str_from(status->field), fl_str_from(check->not_placed)) &&
+    if (fl_str_equal(field, fl_str_from(check->not_placed)) &&
         question->version > check->absent_from)
         check->absent_from = question->version;
 }
@@ -152,16 +148,10 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
     if (standing == FL_STANDING_REPLACED && check->standing != standing)
         fl_error("daemon",
                  "this cluster was replaced or removed: version %" PRIu64
-                 " of the placement table lacks it. It refuses all acquires, and tells its "
+                 " of the placement table lacks it. It refuses strict locks, and tells its "
                  "holders: stop its nodes",
                  check->absent_from);
-    if (standing == FL_STANDING_GOOD && check->standing != standing && check->lacks_answer)
-        fl_warn("daemon",
-                "cannot tell whether this cluster was replaced: no other cluster of the "
-                "placement table answers%s. Granting its names, and asking again",
-                check->failure);
     check->standing = standing;
-    *check->terms.is_confirmed = standing == FL_STANDING_GOOD;
     fl_node_set_standing(fl_driver_node(check->driver), standing);
 }
 
@@ -177,6 +167,23 @@ static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
         check->ask_at_ms = now_ms + ANSWER_MS;
 }
 
+static void grant_unconfirmed(struct fl_standing_check *check)
+{
+    fl_warn("daemon",
+            "cannot tell whether this cluster was replaced: too few clusters of the placement "
+            "table answer%s. Granting its names, and asking again",
+            check->failure);
+    set_standing(check, FL_STANDING_GOOD);
+}
+
+static enum fl_witness own_witness(const struct fl_standing_check *check)
+{
+    if (!fl_driver_has_caught_up(check->driver) || check->standing == FL_STANDING_REPLACED)
+        return FL_WITNESS_NONE;
+    return check->has_witness && check->standing == FL_STANDING_GOOD ? FL_WITNESS_CONFIRMED
+                                                                     : FL_WITNESS_CURRENT;
+}
+
 static void on_tick(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_standing_check *check = FL_CONTAINER_OF(timer, struct fl_standing_check, timer);
@@ -187,6 +194,11 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
     FL_REQUIRE(fl_timer_set(check->loop, timer, now_ms + TICK_MS) == FL_OK);
     if (check->n_open == 0)
         hang_up(check);
+    *check->terms.witness = own_witness(check);
+    /* A table that comes later is new, and pauses no grant. */
+    if (table == NULL && fl_driver_has_caught_up(check->driver) && !check->terms.needs_table &&
+        !check->terms.needs_witness)
+        set_standing(check, FL_STANDING_GOOD);
     if (self < 0)
         return;
     if (check->n_open == 0 && check->standing != FL_STANDING_GOOD &&
@@ -197,8 +209,8 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
     if (check->n_open == 0 && now_ms >= check->ask_at_ms) {
         check->ask_at_ms = now_ms + ASK_EVERY_MS;
         check->asked_version = table->version;
-        check->lacks_answer = table->n_clusters > 1;
         check->n_silent = table->n_clusters - 1;
+        check->has_witness |= check->n_silent == 0;
         check->failure[0] = '\0';
         snprintf(check->not_placed, sizeof check->not_placed, FL_FIELD_NOT_PLACED, table->id);
         for (unsigned i = 0; i < table->n_clusters; i++)
@@ -213,11 +225,12 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
     /* A node starts with the table of its snapshot, and its log may have a newer one. */
     if (check->n_open != 0 || !fl_driver_has_caught_up(check->driver))
         return;
-    if (check->terms.needs_witness && !check->has_witness && check->standing != FL_STANDING_GOOD &&
-        table->n_clusters > 1)
+    if (check->has_witness || check->standing == FL_STANDING_GOOD)
+        set_standing(check, FL_STANDING_GOOD);
+    else if (check->terms.needs_witness)
         await_witness(check, now_ms);
     else
-        set_standing(check, FL_STANDING_GOOD);
+        grant_unconfirmed(check);
 }
 
 struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_driver *driver,
@@ -231,12 +244,8 @@ struct fl_standing_check *fl_standing_check_new(struct fl_loop *loop, struct fl_
                                         .tls = tls,
                                         .terms = terms,
                                         .timer = FL_TIMER_INIT(on_tick)};
-    if (terms.needs_table)
-        set_standing(check, FL_STANDING_NEEDS_TABLE);
-    else if (fl_driver_instance(driver) != 0 || terms.needs_witness)
-        set_standing(check, FL_STANDING_UNCHECKED);
-    else /* an empty directory has no outdated table */
-        check->ask_at_ms = now_ms + ASK_EVERY_MS;
+    /* Also with an empty directory: it may join a cluster that was replaced. */
+    set_standing(check, terms.needs_table ? FL_STANDING_NEEDS_TABLE : FL_STANDING_UNCHECKED);
     on_tick(&check->timer, now_ms);
     return check;
 }

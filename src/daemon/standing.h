@@ -6,6 +6,7 @@
 #ifndef FL_DAEMON_STANDING_H
 #define FL_DAEMON_STANDING_H
 
+#include "gateway/gateway.h"
 #include "net/tls.h"
 #include "raft/driver.h"
 
@@ -17,8 +18,8 @@ struct fl_standing_terms {
     /* An answer of the coordinator (in the coordinator: of any other cluster) that is confirmed
      * itself, or answers of all clusters. */
     bool needs_witness;
-    bool shows_certificate;     /* only if client ports require one: they may trust another CA */
-    _Atomic bool *is_confirmed; /* borrowed; the result, for the gateway's thread */
+    bool shows_certificate;           /* client ports refuse it if they trust another CA */
+    _Atomic enum fl_witness *witness; /* borrowed; set for the gateway's thread */
 };
 
 /* On the driver's loop. All arguments are borrowed. `tls` NULL: without TLS. */

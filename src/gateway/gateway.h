@@ -25,6 +25,13 @@
 
 struct fl_gateway;
 
+/* What a node's word is worth when another cluster asks whether it was replaced. */
+enum fl_witness {
+    FL_WITNESS_NONE,      /* its table may be outdated */
+    FL_WITNESS_CURRENT,   /* it has the newest table of its cluster */
+    FL_WITNESS_CONFIRMED, /* and proof that this cluster was not replaced */
+};
+
 struct fl_gateway_config {
     const char *address;            /* HOST:PORT for clients; port 0: any free port */
     const struct fl_tls_terms *tls; /* for that port: rpc/server.h */
@@ -50,8 +57,8 @@ struct fl_gateway_config {
     void *audit_ctx;
     const char *cluster; /* its name, for Status; may be NULL */
     struct fl_expiry_source expiries;
-    /* May be NULL; borrowed. The node in this process takes its cluster for not replaced. */
-    const _Atomic bool *is_confirmed;
+    /* Borrowed; of the node in this process. NULL: there is none. */
+    const _Atomic enum fl_witness *witness;
 };
 
 /* On failure `why` (256 bytes) has the reason. Copies the strings of `config`. */

@@ -8,14 +8,17 @@
 /* Adds what this cluster knows about the expected one. */
 static void testify(const struct fl_gateway *gateway, uint64_t instance, struct fl_outcome *outcome)
 {
+    enum fl_witness witness = gateway->witness != NULL ? *gateway->witness : FL_WITNESS_CURRENT;
+
     if (gateway->placement == NULL || fl_placement_find(gateway->placement, gateway->instance) < 0)
         return;
     if (fl_placement_find(gateway->placement, instance) < 0) {
         snprintf(outcome->field, sizeof outcome->field, FL_FIELD_NOT_PLACED,
                  gateway->placement->id);
         outcome->status.field = outcome->field;
-    } else if (gateway->is_confirmed != NULL && *gateway->is_confirmed) {
-        outcome->status.field = FL_FIELD_CONFIRMED;
+    } else if (witness != FL_WITNESS_NONE && fl_router_has_leader(gateway->router)) {
+        outcome->status.field =
+            witness == FL_WITNESS_CONFIRMED ? FL_FIELD_CONFIRMED : FL_FIELD_PLACED;
     }
 }
 

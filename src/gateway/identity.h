@@ -13,8 +13,10 @@ struct fl_gateway;
 /* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one:
  * a format for the ID of that table. */
 #define FL_FIELD_NOT_PLACED "placement %016" PRIx64
-/* Its table has the expected one, and its node knows that its own cluster was not replaced. */
-#define FL_FIELD_CONFIRMED "placed"
+/* Its table is up to date, and has the expected one. */
+#define FL_FIELD_PLACED "placed"
+/* The same, and its node has proof that its own cluster was not replaced. */
+#define FL_FIELD_CONFIRMED "confirmed"
 
 /* `expected` is the header fencelock-cluster; empty: any cluster. Call it before the check of the
  * credential, which another cluster may not know. False: `outcome` has the error. */

@@ -160,7 +160,7 @@ foreach name, seconds : {
     'operations': 60,
     'placement_procedures': 300,
     'half_moved': 15,
-    'standing': 80,
+    'standing': 120,
     'disk': 20,
     'slow_peer': 20,
     'torture': 10,

@@ -1,5 +1,7 @@
 """Whether a cluster that starts again learns that it was replaced, and what counts as proof that it was not."""
+import contextlib
 import glob
+import time
 import unittest
 
 from bed import Bed, Stub, error_of
@@ -14,6 +16,14 @@ def refusal(stub, name):
     return error_of(lambda: stub.Acquire(name=name, lease_ms=1000))[1]
 
 
+def testimony(witness, subject, node=1):
+    """What a node says when the other cluster asks."""
+    stub = Stub(witness.endpoints([node]))
+    stub.metadata = [("fencelock-cluster", subject.lock(1).GetPlacement().cluster_id)]
+    with contextlib.closing(stub):
+        return error_of(stub.GetFastTier)[2]
+
+
 class Standing(Operator):
     def start_three(self):
         beds = [self.start(name) for name in ("eu", "us", "ap")]
@@ -23,7 +33,7 @@ class Standing(Operator):
     def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
         eu, us, ap = self.start_three()
         self.start("eu2"), self.start("us2")
-        token(eu, "job")
+        wait_for(lambda: testimony(eu, us) == "confirmed", "the answers to eu")
         ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         token(us, "us/job")  # the running coordinator is enough
         ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
@@ -35,6 +45,44 @@ class Standing(Operator):
             self.assertEqual([refusal(eu.lock(1), "job"), refusal(us.lock(1), "us/job")], ["NO_LEADER"] * 2)
         ap.start(1)
         wait_for(lambda: all(REPLACED in bed.log(1) for bed in (eu, us)), "the answer of ap")
+
+    def test_a_node_without_a_leader_confirms_nothing(self):
+        eu, us = self.start("eu", nodes=3), self.start("us")
+        self.create()
+        wait_for(lambda: testimony(eu, us) == "confirmed", "the answer of us")
+        eu.kill(2, 3)
+        wait_for(lambda: testimony(eu, us) is None, "the loss of the leader")
+        us.kill(1), us.start(1, "--confirm-placement"), us.leader()
+        self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
+        eu.start(2)
+        token(us, "us/job")
+
+    def test_a_replaced_coordinator_confirms_nothing(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        us2, _ = self.start("us2"), self.start("eu2")
+        us.kill(1)
+        self.do("fencelock placement replace us us2-1:3362 --old-ttl 0")
+        eu.kill(1)
+        self.do("fencelock placement replace eu eu2-1:3362 --old-ttl 0", us2.endpoints())
+        eu.start(1), eu.leader()
+        self.assertIn("grants nothing from now on", self.shell("fencelock placement sync").stdout)
+        us.start(1, "--confirm-placement"), us.leader()
+        self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
+
+    def test_a_node_that_joins_a_replaced_cluster_asks_before_it_grants(self):
+        _, us, _ = self.start("eu"), self.start("us"), self.start("us2")
+        self.create()
+        us.kill(1)
+        self.do("fencelock placement replace us us2-1:3362 --old-ttl 0")
+        us.start(1), us.leader()
+        time.sleep(2)  # for an election timeout after its start, a node gives no vote
+        new = us.new_node()
+        us.start(new)
+        us.tool("node", "add", f"{new}=127.0.0.1:{us.peer_ports[new]}", ids=[1])
+        us.tool("transfer-leader", "--to", str(new), ids=[1])
+        wait_for(lambda: us.leader() == new, "the transfer")
+        self.assertEqual(refusal(us.lock(new), "us/job"), "WRONG_HOME")
 
     def test_an_empty_successor_at_the_old_address_is_a_witness(self):
         eu, us, ap = self.start_three()
