@@ -71,7 +71,8 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     }
     /* The last attempt may have had little time: the one before tells more. */
     if (status->code == FL_RPC_DEADLINE_EXCEEDED && unary->is_repeatable &&
-        (unary->last_error.code == FL_E_UNREACHABLE || unary->last_error.code == FL_E_NO_LEADER))
+        (unary->last_error.code == FL_E_UNREACHABLE || unary->last_error.code == FL_E_NO_LEADER ||
+         fl_routing_is_wrong_home(&unary->last_error)))
         error = unary->last_error;
     unary->last_error = error;
     if (!unary->has_one_attempt && fl_home__retry(unary->cluster, &unary->route, &error, was_sent))
@@ -164,6 +165,7 @@ int fl_call__try_start(struct fl_client *client, struct fl_call *call)
 
     call->client = client;
     call->last_error.code = FL_OK;
+    call->last_error.reason[0] = '\0';
     call->route = (struct fl_client_route){.kind = kind_of(call),
                                            .name = text_in(call->request, "name"),
                                            .prefix = text_in(call->request, "prefix"),

@@ -66,7 +66,7 @@ class HalfMoved(Operator):
 
     def test_the_tool_waits_for_the_end_of_the_move(self):
         for command in "describe us/job", "ls us/":
-            done = self.shell(f"fencelock {command} --timeout 1s", self.old.endpoints())
+            done = self.shell(f"fencelock {command} --timeout 5s", self.old.endpoints())
             self.assertEqual((done.returncode, done.stdout), (69, ""))
             self.assertIn("fencelock placement sync", done.stderr)
         waiting = self.enterContext(self.old.start_tool("describe", "us/job", "--json", "--timeout", "2m",

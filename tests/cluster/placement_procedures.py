@@ -331,7 +331,7 @@ class Mistakes(Operator):
             self.assertEqual(error_of(call)[1], "WRONG_HOME")
         self.assertFalse(old.Describe(name="us/job", stale_ok=True).held)
         eu.kill(1)
-        self.assertIn("was replaced", self.shell("fencelock describe us/job --timeout 2s", us.endpoints()).stderr)
+        self.assertIn("was replaced", self.shell("fencelock describe us/job --timeout 5s", us.endpoints()).stderr)
 
     def test_a_cluster_can_wait_for_confirmation_and_tells_its_holders_by_itself(self):
         eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
