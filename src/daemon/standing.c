@@ -148,8 +148,8 @@ static void set_standing(struct fl_standing_check *check, enum fl_standing stand
     if (standing == FL_STANDING_REPLACED && check->standing != standing)
         fl_error("daemon",
                  "this cluster was replaced or removed: version %" PRIu64
-                 " of the placement table lacks it. It refuses strict locks, and tells its "
-                 "holders: stop its nodes",
+                 " of the placement table does not list it. It now refuses strict locks and ends "
+                 "the sessions of its holders. Stop all nodes of this cluster",
                  check->absent_from);
     check->standing = standing;
     fl_node_set_standing(fl_driver_node(check->driver), standing);
@@ -159,8 +159,10 @@ static void await_witness(struct fl_standing_check *check, uint64_t now_ms)
 {
     if (check->standing != FL_STANDING_UNCONFIRMED)
         fl_warn("daemon",
-                "granting nothing until the other clusters confirm that this one was not "
-                "replaced%s. If you know that, restart without confirm_placement",
+                "granting nothing until the other clusters of the placement table confirm that "
+                "this cluster was not replaced%s. Check that they run and are reachable. If you "
+                "are sure that this cluster was not replaced, restart its nodes without "
+                "confirm_placement",
                 check->failure);
     set_standing(check, FL_STANDING_UNCONFIRMED);
     if (check->ask_at_ms > now_ms + ANSWER_MS)
@@ -171,7 +173,8 @@ static void grant_unconfirmed(struct fl_standing_check *check)
 {
     fl_warn("daemon",
             "cannot tell whether this cluster was replaced: too few clusters of the placement "
-            "table answer%s. Granting its names, and asking again",
+            "table answer%s. This node grants locks anyway and repeats the check. If this cluster "
+            "was replaced, stop its nodes now: two clients could hold one lock",
             check->failure);
     set_standing(check, FL_STANDING_GOOD);
 }

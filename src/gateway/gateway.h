@@ -25,7 +25,7 @@
 
 struct fl_gateway;
 
-/* What a node's word is worth when another cluster asks whether it was replaced. */
+/* How reliable this node's placement table is, for a cluster that checks if it was replaced. */
 enum fl_witness {
     FL_WITNESS_NONE,      /* its table may be outdated */
     FL_WITNESS_CURRENT,   /* it has the newest table of its cluster */
@@ -57,7 +57,7 @@ struct fl_gateway_config {
     void *audit_ctx;
     const char *cluster; /* its name, for Status; may be NULL */
     struct fl_expiry_source expiries;
-    /* Borrowed; of the node in this process. NULL: there is none. */
+    /* Borrowed; set by the node in this process. NULL: the gateway runs without a node. */
     const _Atomic enum fl_witness *witness;
 };
 

@@ -147,8 +147,8 @@ void fl_outcome_set_home(struct fl_outcome *outcome, const struct fl_reply_home 
                             FL_STR_ARGS(home->name), FL_STR_ARGS(home->endpoints));
     else
         fl_outcome_set_text(outcome, FL_REASON_WRONG_HOME,
-                            "this cluster was replaced or removed: stop its nodes, and ask another "
-                            "one, such as %.*s",
+                            "this cluster was replaced or removed, so stop its nodes. Send "
+                            "requests to another cluster, such as the one at %.*s",
                             FL_STR_ARGS(home->endpoints));
     snprintf(outcome->home, sizeof outcome->home, "%.*s", FL_STR_ARGS(home->name));
     snprintf(outcome->home_endpoints, sizeof outcome->home_endpoints, "%.*s",

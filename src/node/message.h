@@ -134,8 +134,9 @@ enum fl_reply_status {
     FL_REPLY_OVER_QUOTA,  /* a quota is used up: `text` names it; `retry_ms` if a retry may help */
     FL_REPLY_MEMORY_FULL, /* no new locks; releases still work */
     FL_REPLY_STATES_DIFFER, /* the nodes have different states: no new locks; releases still work */
-    FL_REPLY_WRONG_HOME, /* another cluster grants the name: `home`; without a name, it only knows
-                            which */
+    /* Another cluster grants the name: `home`. If `home` has no name, this cluster was replaced,
+     * and `home` is a cluster that may know the successor. */
+    FL_REPLY_WRONG_HOME,
     /* Only for the fast tier, and never encoded: */
     FL_REPLY_STRICT_ONLY, /* the name allows only strict locks */
     FL_REPLY_FAST_FAILED, /* Redis does not answer or refuses: `text` has the reason */
