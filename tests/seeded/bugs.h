@@ -1,5 +1,5 @@
 /* Seeded bugs: switches that break a rule on purpose, so that the tests and checkers can be seen
- * failing. bugs.patch puts them into a copy of src/, which the libraries with `_bugs` in their
+ * failing. patches/ puts them into a copy of src/, which the libraries with `_bugs` in their
  * names are built from; src/ itself is free of them. docs/testing.md, "Seeded bugs".
  *
  *     deadline = FL_BUG(GRACE_HALVED) ? now + ttl / 2 : now + ttl;
