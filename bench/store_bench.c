@@ -15,7 +15,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "raft/engine.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 #define LATENCY_APPENDS 4000
 #define WARM_UP_APPENDS 200

@@ -10,9 +10,11 @@ if not with_programs
     subdir_done()
 endif
 subdir('core')
+subdir('protocol')
 subdir('node')
+subdir('store')
 subdir('raft')
-subdir('convert')
+subdir('recovery')
 subdir('gateway')
 subdir('http')
 subdir('daemon')

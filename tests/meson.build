@@ -22,11 +22,11 @@ core_bugs_lib = static_library('core-bugs', seeded.process(core_sources),
     c_args: seeded_args,
     dependencies: [placement_bugs_dep])
 core_bugs_dep = declare_dependency(link_with: core_bugs_lib, dependencies: [placement_bugs_dep])
-node_bugs_lib = static_library('node-bugs', seeded.process(node_sources),
+node_bugs_lib = static_library('node-bugs', seeded.process(protocol_sources, node_sources),
     c_args: seeded_args,
     dependencies: [core_bugs_dep, proto_dep])
 node_bugs_dep = declare_dependency(link_with: node_bugs_lib, dependencies: [core_bugs_dep, proto_dep])
-engine_bugs_lib = static_library('engine-bugs', seeded.process(engine_sources, src / 'raft' / 'entry.c'),
+engine_bugs_lib = static_library('engine-bugs', seeded.process(engine_sources, src / 'store' / 'entry.c'),
     c_args: seeded_args,
     dependencies: [base_dep, raft, bugs_dep])
 engine_bugs_dep = declare_dependency(link_with: engine_bugs_lib, dependencies: [base_dep, raft, bugs_dep])

@@ -7,7 +7,7 @@
 #include "daemon/settings.h"
 #include "net/loop.h"
 #include "net/peer_tls.h"
-#include "node/expiry.h"
+#include "protocol/expiry.h"
 
 /* Refused connections to one port. Anybody can cause them, so only some are logged. */
 struct fl_refusals {

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "daemon/certificates.h"
 #include "net/dialer.h"
-#include "node/message.h"
+#include "protocol/message.h"
 #include "raft/formation.h"
 
 #define PROBE_MS 2000

@@ -6,12 +6,12 @@
 
 #include "base/log.h"
 #include "base/process.h"
-#include "convert/convert.h"
 #include "daemon/certificates.h"
 #include "daemon/init.h"
 #include "daemon/offline.h"
 #include "daemon/process.h"
 #include "daemon/settings.h"
+#include "recovery/convert.h"
 
 #define WHY_BYTES 512
 

@@ -16,8 +16,8 @@ daemon_lib = static_library('fencelock-daemon', files(
     'standing.c',
 ),
     include_directories: src_inc,
-    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep])
+    dependencies: [recovery_dep, raft_dep, gateway_dep, http_dep])
 daemon_dep = declare_dependency(
     link_with: daemon_lib,
     include_directories: src_inc,
-    dependencies: [convert_dep, raft_dep, gateway_dep, http_dep])
+    dependencies: [recovery_dep, raft_dep, gateway_dep, http_dep])

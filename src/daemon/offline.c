@@ -12,13 +12,13 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/token_line.h"
-#include "convert/convert.h"
-#include "convert/probe.h"
 #include "daemon/cluster_probe.h"
 #include "daemon/option_row.h"
 #include "placement/placement.h"
-#include "raft/backup.h"
-#include "raft/store_files.h"
+#include "recovery/convert.h"
+#include "recovery/probe.h"
+#include "store/backup.h"
+#include "store/store_files.h"
 
 static int report(int exit_code, const char *why)
 {

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "daemon/option_row.h"
 #include "net/address.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 static size_t index_of(const char *name)
 {

@@ -13,7 +13,7 @@
 #include "base/value.h"
 #include "daemon/option_row.h"
 #include "net/handshake.h"
-#include "raft/store_format.h"
+#include "store/store_format.h"
 
 #define WHY_BYTES   FL_OPTIONS_WHY_BYTES
 #define PLACE_BYTES 256

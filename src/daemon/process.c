@@ -26,7 +26,7 @@
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "raft/driver.h"
-#include "raft/restore.h"
+#include "recovery/restore.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
 #define DRAIN_MS  1000

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "convert/probe.h"
 #include "daemon/cluster_probe.h"
+#include "recovery/probe.h"
 
 /* A node in its own check does this. A proxy without a node behind it closes the connection. */
 static bool hangs(const struct fl_probed *node)

@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "gateway/internal.h"
-#include "node/page.h"
+#include "protocol/page.h"
 
 #define IS(message, name) ((message)->descriptor == &fencelock__v1__##name##__descriptor)
 #define AS(message, TYPE) ((const Fencelock__V1__##TYPE *)(message))

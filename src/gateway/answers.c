@@ -1,7 +1,7 @@
 #include "gateway/answers.h"
 
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 /* A token goes into the field of its tier, so that one of the fast tier cannot pass for a fence of
  * the strict one. `CASE` is the message's name in its constants. */

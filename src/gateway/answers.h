@@ -5,7 +5,7 @@
 
 #include "base/arena.h"
 #include "lock.pb-c.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 ProtobufCMessage *fl_answer_create_session(struct fl_arena *arena, const struct fl_reply *reply);
 ProtobufCMessage *fl_answer_keep_alive(struct fl_arena *arena, const struct fl_reply *reply);

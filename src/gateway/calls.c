@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "gateway/aliases.h"
 #include "gateway/internal.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 /* Our request IDs are below 2^53, so that JavaScript can represent them. */
 #define REQUEST_ID_MASK ((UINT64_C(1) << 53) - 1)

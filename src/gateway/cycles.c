@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 #define NOBODY SIZE_MAX
 

@@ -27,8 +27,8 @@
 #include "fast/fast.h"
 #include "gateway/strict.h"
 #include "lock.pb-c.h"
-#include "node/message.h"
 #include "node/quotas.h"
+#include "protocol/message.h"
 
 struct fl_fast_link;
 struct fl_gateway;

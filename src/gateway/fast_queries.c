@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "gateway/fast_internal.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 static void respond(struct claim *claim, struct fl_arena *arena, const ProtobufCMessage *response)
 {

@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "gateway/fast_internal.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 /* Limits log lines about an unstable server. */
 #define CHECK_EVERY_MS 5000

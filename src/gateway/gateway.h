@@ -2,8 +2,8 @@
  * links. Runs on the loop that it gets, and only there. It has no persistent state: a session
  * survives its gateway, and a client's stream survives a leader change (README.md, G1 to G10).
  *
- * A link carries frames to one node, in order (node/message.h): through a mailbox to the node in
- * this process, through the peer port to others. The owner of a link calls fl_gateway_link_up(),
+ * A link carries frames to one node, in order (protocol/message.h): through a mailbox to the node
+ * in this process, through the peer port to others. The owner of a link calls fl_gateway_link_up(),
  * _frame() and _down() on the gateway's loop. */
 #ifndef FL_GATEWAY_GATEWAY_H
 #define FL_GATEWAY_GATEWAY_H
@@ -19,8 +19,8 @@
 #include "gateway/rates.h"
 #include "gateway/router.h"
 #include "net/loop.h"
-#include "node/expiry.h"
 #include "node/quotas.h"
+#include "protocol/expiry.h"
 #include "rpc/server.h"
 
 struct fl_gateway;

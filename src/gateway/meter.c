@@ -1,6 +1,6 @@
 #include "gateway/meter.h"
 
-#include "node/calls.h"
+#include "protocol/calls.h"
 
 const char *fl_meter_operation_text(unsigned operation)
 {

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "gateway/router.h"
-#include "node/calls.h"
+#include "protocol/calls.h"
 #include "rpc/status.h"
 
 /* name, code, message */

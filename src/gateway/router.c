@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/map.h"
-#include "node/calls.h"
+#include "protocol/calls.h"
 
 /* A tick this late means that this process was stopped (G5). */
 #define STALL_MS 400

@@ -23,7 +23,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 struct fl_router;
 struct fl_routed_request;

@@ -20,8 +20,8 @@
 #include "gateway/answers.h"
 #include "gateway/internal.h"
 #include "gateway/throttle.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 #include "rpc/limits.h"
 
 /* Limits the output for a client that does not read: large enough for the answers to all of its

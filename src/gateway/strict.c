@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/prefix_search.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 struct fl_strict {
     char *by_source[FL_STRICT_SOURCES_MAX]; /* owned; NULL: none */

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "gateway/internal.h"
 #include "gateway/verdict.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 /* The router closes a silent link sooner, but never that to the node in this process. */
 #define PATIENCE_MS 3000

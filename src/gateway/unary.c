@@ -13,8 +13,8 @@
 #include "gateway/cycles.h"
 #include "gateway/internal.h"
 #include "gateway/survey.h"
-#include "node/feature.h"
-#include "node/wire.h"
+#include "protocol/feature.h"
+#include "protocol/wire.h"
 
 struct fl_unary {
     struct fl_routed_request routed;

@@ -7,7 +7,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "gateway/caller.h"
-#include "node/calls.h"
+#include "protocol/calls.h"
 #include "rpc/status.h"
 
 struct fl_gateway;

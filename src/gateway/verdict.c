@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 #define HOUR_S UINT64_C(3600)
 #define DAY_S  (24 * HOUR_S)

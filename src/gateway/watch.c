@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "gateway/internal.h"
 #include "gateway/watch.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 struct fl_watch {
     struct fl_long_call base;

@@ -14,7 +14,7 @@
 
 enum fl_handshake_role {
     FL_SPEAKS_RAFT = 1,     /* a node, for consensus */
-    FL_SPEAKS_LINK = 2,     /* a gateway (node/message.h) */
+    FL_SPEAKS_LINK = 2,     /* a gateway (protocol/message.h) */
     FL_SPEAKS_SNAPSHOT = 3, /* a node, to send a snapshot */
 };
 

@@ -1,7 +1,7 @@
 /* Holds and blocks as messages of the API: for queries, and for the answers to acquires that are
  * more than a plain lock. */
 #include "node/internal.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 static uint32_t lease_left_ms(const struct fl_node *node, const struct fl_request_info *info)
 {

@@ -4,8 +4,8 @@
 
 #include "base/hash.h"
 #include "node/internal.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 /* Lost holds have their own ring: in a shared ring, thousands of releases a second would replace
  * them within a minute. A ring has two parts. When the newer one is full, the older one is cleared

@@ -7,8 +7,8 @@
 
 #include "base/alloc.h"
 #include "node/internal.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 /* Sessions and holds that are visited for one page: a few milliseconds of the event loop. */
 #define VISITS_MAX 20000u

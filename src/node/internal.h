@@ -15,10 +15,10 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "node/calls.h"
 #include "node/node.h"
 #include "node/pace.h"
 #include "node/tenure.h"
+#include "protocol/calls.h"
 
 /* --- Links and pending requests (links.c) --- */
 
@@ -353,6 +353,10 @@ void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_r
 /* The handler of a call (calls.h). The request's message is already checked. */
 #define FL_SERVE(name)                                                                             \
     void fl_node__##name(struct fl_node *node, struct link *link, const struct fl_request *request)
+typedef void fl_node__handler(struct fl_node *node, struct link *link,
+                              const struct fl_request *request);
+/* By enum fl_request_type. That of a read is called after the confirmation. */
+extern fl_node__handler *const fl_node__handlers[FL_REQ_LAST + 1];
 #define FL_MESSAGE(request, TYPE) ((const Fencelock__V1__##TYPE *)(request)->message)
 
 /* Whether the request is already in the log or in flight: its answer must come from the log.

@@ -1,19 +1,15 @@
 node_sources = files(
     'batch.c',
-    'calls.c',
-    'expiry.c',
     'details.c',
-    'feature.c',
+    'handlers.c',
     'history.c',
     'holds.c',
     'links.c',
     'liveness.c',
     'lost_calls.c',
-    'message.c',
     'meter.c',
     'node.c',
     'pace.c',
-    'page.c',
     'placement.c',
     'quotas.c',
     'reads.c',
@@ -22,13 +18,12 @@ node_sources = files(
     'rounds.c',
     'tenure.c',
     'watch.c',
-    'wire.c',
 )
 node_lib = static_library('fencelock-node', node_sources,
     include_directories: src_inc,
-    dependencies: [core_dep, proto_dep],
+    dependencies: [protocol_dep],
     pic: true)
 node_dep = declare_dependency(
     link_with: node_lib,
     include_directories: src_inc,
-    dependencies: [core_dep, proto_dep])
+    dependencies: [protocol_dep])

@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 #include "base/timing.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 /* Each needs two histograms, which are fifty time series. */
 #define FL_METER_PREFIXES_MAX 2048

@@ -36,8 +36,8 @@
 #include "admin.pb-c.h"
 #include "base/arena.h"
 #include "core/machine.h"
-#include "node/message.h"
 #include "node/quotas.h"
+#include "protocol/message.h"
 
 struct fl_node;
 

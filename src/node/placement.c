@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "node/feature.h"
 #include "node/internal.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/feature.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 struct viewer {
     const struct fl_rules *rules;

@@ -4,8 +4,8 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "node/internal.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 
 /* A response under construction. */
 struct reading {

@@ -6,8 +6,8 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "node/feature.h"
 #include "node/internal.h"
+#include "protocol/feature.h"
 
 /* --- Refusals: they name the missing rule, but not the holder of a lock --- */
 
@@ -584,7 +584,7 @@ void fl_node__serve(struct fl_node *node, struct link *link, const struct fl_req
     if (needs_home && is_foreign(node, request))
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
     else if (!needs_home || !fl_node__lacks_knowledge(node, link, request))
-        fl_calls[request->type].serve(node, link, request);
+        fl_node__handlers[request->type](node, link, request);
 }
 
 static void refuse_busy(struct fl_node *node, struct link *link, const struct fl_request *request)
@@ -600,7 +600,7 @@ static void dispatch(struct fl_node *node, struct link *link, const struct fl_re
     const struct fl_call *call = &fl_calls[request->type];
 
     if (call->way == FL_CALL_ANYWHERE)
-        call->serve(node, link, request);
+        fl_node__handlers[request->type](node, link, request);
     else if (!node->is_leader && !request->stale_ok)
         fl_node__refuse(node, link, request, FL_REPLY_NOT_LEADER);
     else if (node->n_pendings >= node->config.pending_max &&

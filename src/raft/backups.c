@@ -6,10 +6,10 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "node/calls.h"
-#include "node/wire.h"
-#include "raft/backup.h"
+#include "protocol/calls.h"
+#include "protocol/wire.h"
 #include "raft/member_list.h"
+#include "store/backup.h"
 
 #define TAKE_MAX_MS 120000
 #define IDLE_MAX_MS 60000

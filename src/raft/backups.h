@@ -1,4 +1,4 @@
-/* Backups of a running cluster (raft/backup.h). A client requests a backup from the leader, and
+/* Backups of a running cluster (store/backup.h). A client requests a backup from the leader, and
  * then reads the snapshot in pieces. Only one backup runs at a time; it is dropped when the client
  * stops reading. */
 #ifndef FL_RAFT_BACKUPS_H
@@ -10,7 +10,7 @@
 
 #include "node/node.h"
 #include "raft/engine.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 struct fl_backups {
     /* Set by the owner; borrowed. */

@@ -22,11 +22,11 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/process.h"
-#include "raft/disk.h"
 #include "raft/memory.h"
 #include "raft/stored_state.h"
 #include "raft/transfer.h"
 #include "raft/transport.h"
+#include "store/disk.h"
 
 #define WHY_BYTES 512
 /* The connection of a gateway that reads replies too slowly is closed at this limit. The gateway

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "raft/entry.h"
+#include "store/entry.h"
 
 struct fl_engine;
 
@@ -42,15 +42,6 @@ struct fl_member_info fl_engine_describe_server(const struct raft_server *server
 
 /* A message between engines (raft/message.h). */
 struct fl_raft_message;
-
-/* Entries to write: truncate the log at `index` first, then append them. */
-struct fl_append {
-    uint64_t index;
-    unsigned n;
-    struct fl_entry **entries; /* owned, n references */
-    uint64_t epoch;            /* private to the engine */
-};
-void fl_append_free(struct fl_append *append);
 
 struct fl_engine_ops {
     /* Both must be durable when this returns. */

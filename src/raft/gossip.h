@@ -11,7 +11,7 @@
 
 #include "base/buf.h"
 #include "raft/engine.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 /* The digest of the state machine (core/machine.h) at an index. */
 struct fl_gossip_state {

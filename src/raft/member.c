@@ -8,11 +8,11 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "node/wire.h"
-#include "raft/disk.h"
+#include "protocol/wire.h"
 #include "raft/member_state.h"
 #include "raft/message.h"
 #include "raft/stored_state.h"
+#include "store/disk.h"
 
 #define ELECTION_TIMEOUT_MS_DEFAULT 500
 #define SNAPSHOT_EVERY_DEFAULT      65536

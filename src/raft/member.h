@@ -3,7 +3,7 @@
  * dial, when to transfer leadership, and when a stop is complete. It also exchanges the status of
  * disks with the other members.
  *
- * It does no I/O, except through the store, which uses struct fl_disk (raft/disk.h). Time is an
+ * It does no I/O, except through the store, which uses struct fl_disk (store/disk.h). Time is an
  * argument of each input; everything else outside goes through struct fl_member_ops. raft/driver.c
  * runs a member in the daemon, tests/sim/region/replica.c in the simulator.
  *
@@ -18,12 +18,12 @@
 #include <stdint.h>
 
 #include "net/handshake.h"
-#include "node/expiry.h"
 #include "node/meter.h"
 #include "node/node.h"
+#include "protocol/expiry.h"
 #include "raft/engine.h"
 #include "raft/member_list.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 struct fl_member;
 

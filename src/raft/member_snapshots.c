@@ -8,8 +8,8 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "raft/disk.h"
 #include "raft/message.h"
+#include "store/disk.h"
 
 #define SNAPSHOT_RETRY_MS 10000
 /* Nodes take snapshots at different times: the time depends on the node ID modulo this number. */

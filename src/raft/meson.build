@@ -1,12 +1,3 @@
-store_sources = files(
-    'disk.c',
-    'entry.c',
-    'store.c',
-    'store_files.c',
-    'store_format.c',
-    'store_log.c',
-    'store_snapshot.c',
-)
 engine_sources = files(
     'engine.c',
     'engine_log.c',
@@ -15,7 +6,6 @@ engine_sources = files(
 )
 # What joins them, without I/O of its own; the simulator drives it too.
 member_sources = files(
-    'backup.c',
     'backups.c',
     'formation.c',
     'gossip.c',
@@ -28,21 +18,16 @@ member_sources = files(
     'stored_state.c',
 )
 driver_sources = files(
-    'disk_view.c',
     'driver.c',
     'memory.c',
-    'restore.c',
-    'restore_state.c',
-    'survivor.c',
-    'target.c',
     'transfer.c',
     'transport.c',
 )
-raft_lib = static_library('fencelock-raft', [store_sources, engine_sources, member_sources, driver_sources],
+raft_lib = static_library('fencelock-raft', [engine_sources, member_sources, driver_sources],
     include_directories: src_inc,
-    dependencies: [node_dep, net_dep, proto_dep, raft],
+    dependencies: [store_dep, node_dep, net_dep, proto_dep, raft],
     pic: true)
 raft_dep = declare_dependency(
     link_with: raft_lib,
     include_directories: src_inc,
-    dependencies: [node_dep, net_dep, proto_dep, raft])
+    dependencies: [store_dep, node_dep, net_dep, proto_dep, raft])

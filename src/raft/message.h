@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "raft/entry.h"
+#include "store/entry.h"
 
 #define FL_RAFT_MESSAGE_VERSION 1
 

@@ -4,7 +4,7 @@
 #define FL_RAFT_STORED_STATE_H
 
 #include "core/machine.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 /* Writes a durable temporary file and sets `ret_path` (FL_STORE_PATH_MAX bytes), for
  * fl_snapshot_file_commit(). */

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 #include "net/framed.h"
-#include "raft/store.h"
 #include "raft/transport.h"
+#include "store/store.h"
 
 #define FL_TRANSFER_CHUNK_BYTES (256u * 1024)
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "raft/store_format.h"
+#include "store/store_format.h"
 
 /* Whether what was found is the state with its newest snapshot given up. */
 static bool fell_back(struct story *story, const struct fl_store_recovered *found)

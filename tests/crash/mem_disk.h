@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "base/random.h"
-#include "raft/disk.h"
+#include "store/disk.h"
 
 #define MEM_DIRECTORY "/d"
 #define MEM_SECTOR    512u

@@ -4,7 +4,7 @@
 #define FL_TESTS_CRASH_STORY_H
 
 #include "mem_disk.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 #define STORY_INDEX_MAX   4096
 #define STORY_STATES_MAX  64

@@ -3,9 +3,9 @@
 #include "fuzz.h"
 
 #include "base/error.h"
-#include "raft/backup.h"
-#include "raft/restore.h"
+#include "recovery/restore.h"
 #include "states.h"
+#include "store/backup.h"
 
 static void restore(const struct fl_buf *file)
 {

@@ -5,7 +5,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "messages.h"
-#include "node/calls.h"
+#include "protocol/calls.h"
 #include "rpc/channel.h"
 #include "service.h"
 #include "wires.h"

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "messages.h"
-#include "node/calls.h"
+#include "protocol/calls.h"
 #include "service.h"
 #include "wires.h"
 

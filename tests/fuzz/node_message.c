@@ -2,7 +2,7 @@
 #include "fuzz.h"
 
 #include "base/error.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 static void try_request(const uint8_t *data, size_t size)
 {

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "raft/engine.h"
-#include "raft/store_format.h"
+#include "store/store_format.h"
 
 static const struct fl_store_identity identity = {
     .cluster_id = "0123456789abcde", .node_id = 1, .directory = 1};

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "core/internal.h"
-#include "raft/restore_state.h"
+#include "recovery/restore_state.h"
 
 #include "../model/reload.h"
 

@@ -3,7 +3,7 @@
 #ifndef FL_TESTS_UNIT_DRIVER_RIG_H
 #define FL_TESTS_UNIT_DRIVER_RIG_H
 
-#include "node/message.h"
+#include "protocol/message.h"
 #include "raft/driver.h"
 
 #define RIG_NODES_MAX 7

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "gateway/cycles.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 struct story {
     struct fl_arena arena;

@@ -9,8 +9,8 @@
 #include "gateway/answers.h"
 #include "gateway/outcome.h"
 #include "gateway/rates.h"
-#include "node/page.h"
-#include "node/wire.h"
+#include "protocol/page.h"
+#include "protocol/wire.h"
 #include "seeded.h"
 
 #define SESSION "s_0123456789abcdef0123456789abcdef"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 #include "rpc/limits.h"
 
 #define MESSAGES_MAX 512

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "gateway/verdict.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 #define NODES 5
 #define DAY_S UINT64_C(86400)

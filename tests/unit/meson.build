@@ -21,7 +21,8 @@ unit_tests = [
     [['net_budget', 'net_framed'], [], [net_dep, threads]],
     [['net_loop'], [], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=uv_tcp_init')]],
     [['net_tls'], ['../../src/cli/certificate.c'], [net_dep, openssl]],
-    [['raft_backup', 'raft_gossip', 'raft_message', 'raft_store', 'raft_store_golden'], [], [raft_dep]],
+    [['raft_backup'], [], [recovery_dep]],
+    [['raft_gossip', 'raft_message', 'raft_store', 'raft_store_golden'], [], [raft_dep]],
     [['raft_driver', 'raft_identity'], ['driver_rig.c'], [raft_dep, threads]],
     [['raft_transport'], [], [raft_dep, threads]],
     [['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
@@ -41,7 +42,7 @@ unit_tests = [
 ]
 # Those that also fail with each of their seeded bugs switched on: a test that cannot fail is none.
 told_tests = [
-    [['core_kinds'], [seeded.process(src / 'raft' / 'restore_state.c')],
+    [['core_kinds'], [seeded.process(src / 'recovery' / 'restore_state.c')],
         [core_bugs_dep, raft_dep, declare_dependency(compile_args: seeded_args)]],
     [['core_rights', 'placement_sim'], [], [core_bugs_dep]],
     [['node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],

@@ -7,8 +7,8 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "node/wire.h"
 #include "node_rig.h"
+#include "protocol/wire.h"
 
 #define TTL                 10000u
 #define assert_str(s, text) assert_true(fl_str_equal((s), FL_STR(text)))

@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "base/random.h"
-#include "node/message.h"
+#include "protocol/message.h"
 
 static const struct fl_session_id SESSION = {0x0102030405060708u, 0x1112131415161718u};
 

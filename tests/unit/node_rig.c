@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "node/internal.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 static uint64_t append(struct rig *rig, const void *data, size_t len)
 {

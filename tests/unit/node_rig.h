@@ -3,8 +3,8 @@
 #define FL_TESTS_UNIT_NODE_RIG_H
 
 #include "base/buf.h"
-#include "node/calls.h"
 #include "node/node.h"
+#include "protocol/calls.h"
 
 #define RIG_ENTRIES_MAX 256
 #define RIG_FRAMES_MAX  4096

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "node/page.h"
 #include "node_rig.h"
+#include "protocol/page.h"
 
 #define assert_str(s, text) assert_true(fl_str_equal((s), FL_STR(text)))
 

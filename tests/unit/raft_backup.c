@@ -17,10 +17,10 @@
 #include "core/command.h"
 #include "core/machine.h"
 #include "net/handshake.h"
-#include "raft/backup.h"
-#include "raft/restore.h"
-#include "raft/restore_state.h"
-#include "raft/store.h"
+#include "recovery/restore.h"
+#include "recovery/restore_state.h"
+#include "store/backup.h"
+#include "store/store.h"
 
 #define GOLDEN     GOLDEN_DIRECTORY "/backup.hex"
 #define MADE_AT_MS UINT64_C(1800000000000)

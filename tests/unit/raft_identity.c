@@ -4,7 +4,7 @@
 
 #include "admin.pb-c.h"
 #include "driver_rig.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 
 #define OURS   0, 3
 #define THEIRS 3, 6

@@ -15,9 +15,9 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "raft/disk.h"
 #include "raft/engine.h"
-#include "raft/store.h"
+#include "store/disk.h"
+#include "store/store.h"
 
 struct world {
     char root[64], directory[96];

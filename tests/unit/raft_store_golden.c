@@ -17,7 +17,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "raft/engine.h"
-#include "raft/store.h"
+#include "store/store.h"
 
 static const struct {
     const char *golden, *name;

@@ -1,6 +1,6 @@
 # An operator who errs. Only the code of formation and restores has its seeded bugs here.
 operator_sim = executable('operator-sim', 'operator.c', 'site.c', '../../crash/mem_disk.c',
-    seeded.process(src / 'raft' / 'formation.c', src / 'raft' / 'restore_state.c'),
+    seeded.process(src / 'raft' / 'formation.c', src / 'recovery' / 'restore_state.c'),
     c_args: seeded_args,
     dependencies: [raft_dep, bugs_dep])
 test('operator_sim', operator_sim, args: ['1', '100'], suite: 'sim', timeout: 600)

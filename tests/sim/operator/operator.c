@@ -16,9 +16,9 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
-#include "node/wire.h"
+#include "protocol/wire.h"
 #include "raft/member_state.h"
-#include "raft/survivor.h"
+#include "recovery/survivor.h"
 #include "site.h"
 
 #define ACTIONS       16

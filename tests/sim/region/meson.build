@@ -13,7 +13,7 @@ foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
     region_wraps += '-Wl,--wrap=' + name
 endforeach
 region_lib = static_library('fencelock-region', region_sources, region_others,
-    seeded.process(member_sources, src / 'raft' / 'restore_state.c'),
+    seeded.process(member_sources, src / 'recovery' / 'restore_state.c'),
     c_args: seeded_args,
     dependencies: [client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep])
 region_dep = declare_dependency(
@@ -49,8 +49,8 @@ test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders
 # The same seed gives the same history: twice, and in a build without optimization.
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
-    seeded.process(core_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
-        src / 'client' / 'wire.c', member_sources, src / 'raft' / 'restore_state.c', preserve_path_from: src),
+    seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
+        src / 'client' / 'wire.c', member_sources, src / 'recovery' / 'restore_state.c', preserve_path_from: src),
     descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,

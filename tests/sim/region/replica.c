@@ -11,9 +11,9 @@
 #include "core/internal.h"
 #include "fake_system.h"
 #include "gateway_host.h"
-#include "node/wire.h"
-#include "raft/restore_state.h"
+#include "protocol/wire.h"
 #include "raft/stored_state.h"
+#include "recovery/restore_state.h"
 
 typedef unsigned long long ull;
 

@@ -2,7 +2,7 @@
  * earlier ones (L20), and clients must notice that their sessions ended. */
 #include "base/error.h"
 #include "base/token_line.h"
-#include "raft/restore_state.h"
+#include "recovery/restore_state.h"
 #include "region.h"
 
 #define STARTED_AT_MS UINT64_C(1800000000000)

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "core/internal.h"
-#include "raft/restore_state.h"
+#include "recovery/restore_state.h"
 
 typedef unsigned long long ull;
 

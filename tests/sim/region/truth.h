@@ -7,7 +7,7 @@
 #include "../../model/history.h"
 #include "../../model/model.h"
 #include "checker.h"
-#include "raft/entry.h"
+#include "store/entry.h"
 
 #define TRUTH_TERMS_MAX    8192
 #define TRUTH_SESSIONS_MAX 1024

@@ -1,0 +1,28 @@
+/* What a cluster supports beyond release 4a3fb76. A feature is available when the cluster writes
+ * its format level, and both the leader and the client's gateway know it (docs/api.md). */
+#ifndef FL_PROTOCOL_FEATURE_H
+#define FL_PROTOCOL_FEATURE_H
+
+#include <stdbool.h>
+
+#include "lock.pb-c.h"
+
+enum fl_feature {
+    FL_FEATURE_WANTED_MEMBERS,  /* `role` and `replaces` in AddNode */
+    FL_FEATURE_LARGE_RULES,     /* above FL_RULES_LEVEL_1_BYTES_MAX */
+    FL_FEATURE_LARGE_PLACEMENT, /* fl_placement_is_large() */
+    FL_FEATURE_SETS,
+    FL_FEATURE_LEASES,
+    FL_FEATURE_VALUES,
+    FL_FEATURE_SLOTS,
+    FL_FEATURE_NEWEST_ONLY,
+    FL_FEATURE_BLOCKS, /* minimum holds and lock-delays have an owner */
+    FL_FEATURE_COUNT,
+};
+
+const char *fl_feature_name(enum fl_feature feature);
+bool fl_feature_is_available(enum fl_feature feature, uint32_t level);
+/* For a gateway: removes from the leader's response what this release does not know. */
+void fl_features_keep_known(Fencelock__V1__GetFeaturesResponse *response);
+
+#endif

@@ -1,0 +1,16 @@
+protocol_sources = files(
+    'calls.c',
+    'expiry.c',
+    'feature.c',
+    'message.c',
+    'page.c',
+    'wire.c',
+)
+protocol_lib = static_library('fencelock-protocol', protocol_sources,
+    include_directories: src_inc,
+    dependencies: [core_dep, proto_dep],
+    pic: true)
+protocol_dep = declare_dependency(
+    link_with: protocol_lib,
+    include_directories: src_inc,
+    dependencies: [core_dep, proto_dep])

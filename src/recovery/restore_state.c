@@ -1,0 +1,294 @@
+#include "recovery/restore_state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/error.h"
+#include "base/token_line.h"
+#include "core/command.h"
+#include "placement/placement.h"
+#include "raft/engine.h"
+#include "raft/formation.h"
+#include "raft/stored_state.h"
+
+#define WHY_BYTES          512
+#define SESSIONS_PER_BATCH 1000
+/* Restores of releases up to 4a3fb76 added FL_TOKEN_RESTORE_JUMP, and this for each second of the
+ * backup's age. They read only format level 1. */
+#define EARLIER_JUMP_PER_SECOND (UINT64_C(1) << 20)
+/* A backup from further in the future shows that a clock is wrong. */
+#define CLOCK_SKEW_MS 60000
+/* More elections than can have happened since the backup: one every 30 seconds for a year. */
+#define TERM_JUMP (UINT64_C(1) << 20)
+
+bool fl_restore_is_copy(const struct fl_restore *restore, const struct fl_restore_source *source)
+{
+    uint8_t id[sizeof source->cluster_id];
+
+    fl_handshake_cluster_id(restore->cluster, id);
+    return memcmp(id, source->cluster_id, sizeof id) != 0;
+}
+
+int fl_restore_floor(const struct fl_restore *restore, const struct fl_machine *machine,
+                     uint64_t made_at_ms, uint64_t *ret_floor, char *why)
+{
+    uint64_t age_ms = restore->now_ms > made_at_ms ? restore->now_ms - made_at_ms : 0;
+    uint64_t known = fl_machine_token(machine);
+
+    if (fl_machine_level(machine) == 1)
+        known += FL_TOKEN_RESTORE_JUMP + age_ms / 1000 * EARLIER_JUMP_PER_SECOND;
+    else if (made_at_ms > restore->now_ms + CLOCK_SKEW_MS && known < fl_token_line(made_at_ms))
+        known = fl_token_line(made_at_ms);
+    return fl_token_floor(restore->now_ms, known, restore->token_floor, ret_floor, why, WHY_BYTES);
+}
+
+static bool had_address(const struct fl_restore_source *source, const char *address)
+{
+    char listed[FL_HANDSHAKE_ADDRESS_MAX + 1];
+    uint64_t id;
+
+    for (const char *at = source->members; fl_handshake_next_member(&at, &id, listed);)
+        if (strcmp(listed, address) == 0)
+            return true;
+    return false;
+}
+
+/* Another name may also be a forgotten --cluster, or mean the backup of the wrong cluster. */
+static bool may_be_mistaken(const struct fl_restore *restore,
+                            const struct fl_restore_source *source)
+{
+    const struct fl_placement *table = fl_machine_placement(source->machine);
+
+    return (table != NULL && fl_placement_find_name(table, fl_str_from(restore->cluster)) >= 0) ||
+           had_address(source, restore->address) || restore->has_default_name;
+}
+
+int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,
+                       char *why)
+{
+    bool is_copy = fl_restore_is_copy(restore, source);
+    uint64_t floor;
+    int r = fl_restore_floor(restore, source->machine, source->made_at_ms, &floor, why);
+
+    if (r < 0)
+        return r;
+    if (is_copy && fl_machine_placement(source->machine) != NULL &&
+        may_be_mistaken(restore, source)) {
+        snprintf(why, WHY_BYTES,
+                 "the cluster of this backup was not named \"%.100s\", so this would be a copy "
+                 "that grants the names of all clusters, under a name in use or at the address of "
+                 "an old node: check the backup and --cluster. For a test, give a new name and "
+                 "address; nothing was changed",
+                 restore->cluster);
+        return FL_E_INVALID;
+    }
+    if (is_copy)
+        fl_machine_detach(source->machine);
+    else
+        fl_machine_add_predecessor(source->machine, source->instance);
+    source->term = fl_restore_term(source->term);
+    fl_restore_state(source->machine, source->index + FL_RESTORE_INDEX_JUMP, source->term, floor);
+    return FL_OK;
+}
+
+static void raise_to_ttl(void *ctx, const struct fl_session_info *info)
+{
+    struct fl_old_ttl *vouched = ctx;
+
+    if (!info->is_lease && vouched->ms != 0 && vouched->ms < info->ttl_ms)
+        vouched->ms = info->ttl_ms;
+}
+
+/* A lease can hide the longest TTL on record, but not those of open sessions. */
+static struct fl_old_ttl old_ttl_of(const struct fl_restore *restore,
+                                    const struct fl_restore_source *source)
+{
+    struct fl_old_ttl vouched = restore->old_ttl;
+
+    fl_machine_each_session(source->machine, raise_to_ttl, &vouched);
+    return vouched;
+}
+
+int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
+                       char *text)
+{
+    /* With a table, nothing is granted before `placement replace`, which waits. */
+    if (!restore->old_ttl.is_given &&
+        ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
+         fl_machine_placement(source->machine) != NULL))
+        return 0;
+    return fl_old_ttl_wait_ms(old_ttl_of(restore, source),
+                              fl_machine_longest_ttl_ms(source->machine), text, WHY_BYTES);
+}
+
+uint64_t fl_restore_term(uint64_t term)
+{
+    return term + TERM_JUMP;
+}
+
+/* --- State --- */
+
+struct session_ids {
+    struct fl_session_id *ids; /* owned */
+    size_t n, capacity;
+};
+
+static void collect(void *ctx, const struct fl_session_info *info)
+{
+    struct session_ids *sessions = ctx;
+
+    if (sessions->n == sessions->capacity) {
+        sessions->capacity =
+            fl_grow_capacity(sessions->capacity, sessions->n + 1, sizeof *sessions->ids);
+        sessions->ids = fl_xrealloc(sessions->ids, sessions->capacity * sizeof *sessions->ids);
+    }
+    sessions->ids[sessions->n++] = info->id;
+}
+
+static void ignore_effect(void *ctx, const struct fl_effect *effect)
+{
+    (void)ctx;
+    (void)effect;
+}
+
+/* Creates the first entries of the restored cluster, which has no log yet. */
+struct entries {
+    struct fl_machine *machine; /* borrowed */
+    uint64_t index, term;       /* of the last entry */
+};
+
+static void apply(struct entries *entries, const struct fl_buf *batch)
+{
+    FL_REQUIRE(fl_machine_apply(entries->machine, ++entries->index, entries->term, batch->data,
+                                batch->len, ignore_effect, NULL) == FL_OK);
+}
+
+static void apply_one(struct entries *entries, const struct fl_command *command)
+{
+    struct fl_buf batch = FL_BUF_INIT;
+
+    fl_batch_begin(&batch, fl_machine_level(entries->machine), fl_machine_now_ms(entries->machine));
+    fl_batch_add(&batch, command);
+    apply(entries, &batch);
+    fl_buf_deinit(&batch);
+}
+
+/* Other clusters may grant some of its names by now. So it grants none until `fencelock placement
+ * replace` enters its new ID into the table; this one is in no table. */
+#define RESTORED_INSTANCE UINT64_MAX
+
+static void leave_placement(struct entries *entries)
+{
+    struct fl_command command = {.type = FL_CMD_SET_PLACEMENT,
+                                 .instance = RESTORED_INSTANCE,
+                                 .placement = fl_machine_placement_text(entries->machine)};
+
+    if (command.placement.len != 0)
+        apply_one(entries, &command);
+}
+
+static void collect_waiting_lease(void *ctx, const struct fl_session_info *info)
+{
+    if (info->is_lease && info->waits != 0)
+        collect(ctx, info);
+}
+
+/* Their calls are gone: they would be granted to nobody when the sessions expire. */
+static void cancel_waiting_leases(struct entries *entries)
+{
+    struct fl_command cancel = {
+        .type = FL_CMD_CANCEL, .request_id = FL_LEASE_REQUEST_ID, .abandon = true};
+    struct session_ids leases = {0};
+
+    (void)fl_machine_page_sessions(entries->machine, UINT32_MAX, &(uint32_t){0},
+                                   collect_waiting_lease, &leases);
+    for (size_t i = 0; i < leases.n; i++) {
+        cancel.session = leases.ids[i];
+        apply_one(entries, &cancel);
+    }
+    free(leases.ids);
+}
+
+/* As if each session had been silent for its TTL, so lock-delays apply. */
+static void expire_sessions(struct entries *entries)
+{
+    struct fl_machine *machine = entries->machine;
+    struct session_ids sessions = {0};
+    struct fl_buf batch = FL_BUF_INIT;
+    size_t i = 0;
+
+    fl_machine_each_session(machine, collect, &sessions);
+    while (i < sessions.n || fl_machine_has_backlog(machine)) {
+        fl_buf_clear(&batch);
+        fl_batch_begin(&batch, fl_machine_level(machine), fl_machine_now_ms(machine));
+        for (unsigned k = 0; k < SESSIONS_PER_BATCH && i < sessions.n; k++) {
+            struct fl_command command = {
+                .type = FL_CMD_EXPIRE_SESSION, .session = sessions.ids[i++], .term = entries->term};
+
+            fl_batch_add(&batch, &command);
+        }
+        apply(entries, &batch);
+    }
+    fl_buf_deinit(&batch);
+    free(sessions.ids);
+}
+
+void fl_restore_state(struct fl_machine *machine, uint64_t index, uint64_t term, uint64_t floor)
+{
+    struct entries entries = {machine, index, term};
+
+    cancel_waiting_leases(&entries);
+    expire_sessions(&entries);
+    apply_one(&entries, &(struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = floor});
+    leave_placement(&entries);
+}
+
+/* --- Store --- */
+
+/* Describes a cluster with one node. */
+static struct fl_snapshot *describe_snapshot(const struct fl_member_info *self,
+                                             const struct fl_machine *machine, uint64_t term)
+{
+    struct fl_entry *configuration = fl_engine_bootstrap_entry(self, 1);
+    uint64_t index = fl_machine_index(machine);
+    struct fl_snapshot *meta =
+        fl_snapshot_new(index, term, index, configuration->data, configuration->len);
+
+    fl_entry_unref(configuration);
+    return meta;
+}
+
+int fl_restore_write(const struct fl_store_config *config, const char *address,
+                     const struct fl_machine *machine, uint64_t term, char *why)
+{
+    struct fl_store_recovered recovered;
+    struct fl_store_fault fault = {{0}};
+    struct fl_member_info self;
+    struct fl_snapshot *meta;
+    struct fl_store *store;
+    char path[FL_STORE_PATH_MAX];
+    int r = fl_store_open(config, &recovered, &store, &fault);
+
+    if (r < 0) {
+        snprintf(why, WHY_BYTES, "%s", fault.text);
+        return r;
+    }
+    fl_store_recovered_deinit(&recovered);
+    self = (struct fl_member_info){fl_store_server(store), address, FL_MEMBER_VOTER};
+    fl_store_set_instance(store, fl_formation_instance(&self, 1));
+    meta = describe_snapshot(&self, machine, term);
+    fl_store_set_vote(store, term, 0);
+    r = fl_stored_state_write(store, machine, meta, path);
+    if (r == 0)
+        r = fl_snapshot_file_commit(store, path, meta);
+    if (r == 0)
+        fl_store_reset(store, meta->index + 1);
+    else
+        snprintf(why, WHY_BYTES, "cannot write %.400s: %s", config->directory, fl_error_text(r));
+    fl_snapshot_unref(meta);
+    fl_store_close(store);
+    return r;
+}

@@ -1,0 +1,12 @@
+/* Reads the directory of a stopped node as the source of a restore. The directory does not record
+ * which entries were committed, so all of its log counts. */
+#ifndef FL_RECOVERY_SURVIVOR_H
+#define FL_RECOVERY_SURVIVOR_H
+
+#include "recovery/restore_state.h"
+
+/* Sets all of `source` but the time. The store repairs what it opens: see store/disk_view.h. */
+int fl_survivor_read(struct fl_disk *disk, const char *directory, const uint64_t hash_key[2],
+                     struct fl_restore_source *source, struct fl_store_fault *fault);
+
+#endif
