@@ -280,7 +280,7 @@ int fl_snapshot__place(const struct fl_store_files *files, const char *temporary
                        struct fl_snapshot *meta)
 {
     char name[64], path[FL_STORE_PATH_MAX];
-    uint64_t size;
+    uint64_t size = 0;
     int r = read_size(files, temporary_path, meta, &size);
 
     fl_store__path(files, fl_snapshot__name(meta->index, name), path);
