@@ -2,7 +2,7 @@
 operator_sim = executable('operator-sim', 'operator.c', 'site.c', '../../crash/mem_disk.c',
     seeded.process(src / 'raft' / 'formation.c', src / 'recovery' / 'restore_state.c'),
     c_args: seeded_args,
-    dependencies: [raft_dep, bugs_dep])
+    dependencies: [recovery_dep, bugs_dep])
 test('operator_sim', operator_sim, args: ['1', '100'], suite: 'sim', timeout: 600)
 test('operator_sim_story', operator_sim, suite: 'sim', timeout: 600)
 test('operator_sim_long', operator_sim, args: ['101', '5000'], suite: ['sim', 'long'], timeout: 1800)
