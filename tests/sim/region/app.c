@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/lease.h"
 #include "client/error_info.h"
+#include "client/routing.h"
 #include "lock.pb-c.h"
 
 /* The checker stores this many requests per session. */
@@ -55,6 +56,7 @@ static void note_answer(struct app *app, const uint8_t *data, size_t len)
 {
     Fencelock__V1__OpenSessionResponse *response =
         fencelock__v1__open_session_response__unpack(NULL, len, data);
+    struct truth *cluster = checker_cluster_of(app->checker, app->number);
     uint64_t id = 0, index = 0;
 
     if (response == NULL) {
@@ -66,11 +68,11 @@ static void note_answer(struct app *app, const uint8_t *data, size_t len)
         index = response->acquired->response->log_index;
     }
     timeline_mix(app->process.time, (uint64_t)response->message_case << 32 ^ index ^ id);
-    for (unsigned i = 0; i < app->config->workers && index != 0; i++) {
+    for (unsigned i = 0; i < app->config->workers && index != 0 && cluster != NULL; i++) {
         struct app_worker *worker = &app->workers[i];
 
         if (worker->request.id == id && worker->state == WORKER_ASKS)
-            linear_add(app->linear, index, false, worker->asked_us, now_us(app));
+            linear_add(&cluster->linear, index, false, worker->asked_us, now_us(app));
     }
     fencelock__v1__open_session_response__free_unpacked(response, NULL);
 }
@@ -150,7 +152,7 @@ static void hold_on(struct app_worker *worker)
     if (app->session.believe_until_ms <= process_now_ms(&app->process))
         timeline_fail(app->process.time, "T10: %s got a grant of %s after its lease",
                       app->process.name, worker->request.name);
-    wish_granted(&worker->request, app->truth, app->number);
+    wish_granted(&worker->request, app->checker, app->number);
     worker->is_held = true;
     worker->state = WORKER_HOLDS;
     worker->will_release = false;
@@ -161,7 +163,7 @@ static void hold_on(struct app_worker *worker)
 static void hold_off(struct app_worker *worker)
 {
     if (worker->is_held)
-        wish_given_up(&worker->request, worker->app->truth, worker->app->number);
+        wish_given_up(&worker->request, worker->app->checker, worker->app->number);
     worker->is_held = false;
 }
 
@@ -173,13 +175,15 @@ static void on_refused(struct app_worker *worker, const struct fl_error_info *er
     if (error->code == FL_E_HELD || error->code == FL_E_TIMEOUT || error->code == FL_E_SUPERSEDED)
         app->done_us = now_us(app);
     if (error->code == FL_E_HELD)
-        checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_HELD);
+        checker_refused(app->checker, app->number, worker->request.id, FL_ANS_HELD);
     else if (error->code == FL_E_TIMEOUT)
-        checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_TIMED_OUT);
+        checker_refused(app->checker, app->number, worker->request.id, FL_ANS_TIMED_OUT);
+    else if (fl_routing_is_wrong_home(error))
+        checker_refused(app->checker, app->number, worker->request.id, FL_ANS_WRONG_HOME);
     else if (error->code == FL_E_SUPERSEDED && !worker->request.terms.newest_only)
         timeline_fail(app->process.time, "L7: a plain wait was superseded");
     else if (error->code == FL_E_SUPERSEDED)
-        checker_refused(app->truth->checker, app->number, worker->request.id, FL_ANS_SUPERSEDED);
+        checker_refused(app->checker, app->number, worker->request.id, FL_ANS_SUPERSEDED);
 }
 
 static void on_belief(struct app *app, uint64_t until_ms)
@@ -206,8 +210,7 @@ static void on_belief(struct app *app, uint64_t until_ms)
                       (unsigned long long)(until_ms - app->beat_ms -
                                            fl_lease_validity_ms(app->session.ttl_ms)));
     if (until_ms != app->believed_ms)
-        checker_believes(app->truth->checker, app->number,
-                         process_when_us(&app->process, until_ms));
+        checker_believes(app->checker, app->number, process_when_us(&app->process, until_ms));
     app->believed_ms = until_ms;
 }
 
@@ -299,73 +302,6 @@ static void on_tick(void *ctx)
         step(app, &event);
 }
 
-/* --- A look at a name --- */
-
-static void check_holders(struct app *app, const Fencelock__V1__DescribeResponse *response)
-{
-    fl_token sum = 0, expected;
-
-    for (size_t i = 0; i < response->n_holders; i++)
-        sum += truth_holder_hash(response->holders[i]->token,
-                                 fl_str_from(response->holders[i]->value));
-    if (truth_holders(app->truth, app->look_name, response->log_index, &expected) &&
-        sum != expected)
-        timeline_fail(app->process.time,
-                      "L13, L15: a query shows other holders of %s than at entry %llu",
-                      wish_name(app->look_name), (unsigned long long)response->log_index);
-}
-
-static void hear_look(void *ctx, struct conn *conn, const void *data, size_t len)
-{
-    struct app *app = ctx;
-    const uint8_t *bytes = data;
-    Fencelock__V1__DescribeResponse *response;
-
-    if (conn != app->look)
-        return;
-    if (data == NULL || bytes[0] != RPC_MESSAGE) {
-        if (data != NULL)
-            conn_close(conn, &app->process);
-        app->look = NULL;
-        return;
-    }
-    response = fencelock__v1__describe_response__unpack(NULL, len - 1, bytes + 1);
-    if (response == NULL) {
-        timeline_fail(app->process.time, "a Describe response is invalid");
-        return;
-    }
-    app->counts.reads++;
-    app->truth->checker->reads++;
-    timeline_mix(app->process.time, response->log_index);
-    if (response->log_index < app->look_committed)
-        timeline_fail(
-            app->process.time, "L13: a read saw entry %llu, but started when %llu was committed",
-            (unsigned long long)response->log_index, (unsigned long long)app->look_committed);
-    linear_add(app->linear, response->log_index, true, app->looked_us, now_us(app));
-    check_holders(app, response);
-    fencelock__v1__describe_response__free_unpacked(response, NULL);
-}
-
-static void look(struct app *app)
-{
-    Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
-    uint8_t bytes[64];
-    size_t len;
-
-    if (app->look != NULL)
-        conn_close(app->look, &app->process);
-    app->look_name = (unsigned)timeline_between(app->process.time, 0, app->config->names - 1);
-    request.name = (char *)(uintptr_t)wish_name(app->look_name);
-    app->looked_us = now_us(app);
-    app->look_committed = app->truth->committed;
-    app->look = gateway_host_call(&app->gateways[app->host], &app->process, hear_look, app,
-                                  "/fencelock.v1.LockService/Describe");
-    if (app->look == NULL)
-        return;
-    len = protobuf_c_message_pack(&request.base, bytes);
-    gateway_host_say(app->look, &app->process, RPC_MESSAGE, bytes, len);
-}
-
 /* --- The workers --- */
 
 static void do_ask(struct app_worker *worker)
@@ -379,8 +315,7 @@ static void do_ask(struct app_worker *worker)
     app->n_asked++;
     step(app, &event);
     if (worker->state == WORKER_ASKS && app->number != 0)
-        checker_asked(app->truth->checker, app->number, worker->request.id,
-                      worker->request.wait_ms);
+        checker_asked(app->checker, app->number, worker->request.id, worker->request.wait_ms);
 }
 
 static void ask(struct app_worker *worker)
@@ -499,7 +434,8 @@ static void on_worker(void *ctx)
         if (is_renewing(app))
             worker_in(worker, 50, 200);
         else if (timeline_one_in(app->process.time, app->config->look_one_in))
-            look(app);
+            look_start(&app->look, app->gateways[app->host].address,
+                       (unsigned)timeline_between(app->process.time, 0, app->config->names - 1));
         else
             ask(worker);
         break;
@@ -547,21 +483,20 @@ bool app_holds(const struct app *app, unsigned worker)
 
 /* --- Life --- */
 
-void app_init(struct app *app, struct net *net, struct truth *truth, struct fence *fence,
-              struct linear *linear, struct gateway_host *gateways, unsigned n_gateways,
-              const struct app_config *config)
+void app_init(struct app *app, struct net *net, struct checker *checker, struct fence *fence,
+              struct gateway_host *gateways, unsigned n_gateways, const struct app_config *config)
 {
     app->process.time = net->time;
     app->net = net;
-    app->truth = truth;
+    app->checker = checker;
     app->fence = fence;
-    app->linear = linear;
     app->gateways = gateways;
     app->n_gateways = n_gateways;
     app->config = config;
     app->wire = (struct fl_wire_options){.name = app->process.name,
                                          .ttl_ms = config->ttl_ms,
                                          .lock_delay_ms = config->lock_delay_ms};
+    look_init(&app->look, net, &app->process, checker);
     alarm_init(&app->tick, &app->process, on_tick, app);
     for (unsigned i = 0; i < APP_WORKERS_MAX; i++) {
         app->workers[i].app = app;
@@ -593,10 +528,11 @@ void app_crash(struct app *app, bool is_silent)
         alarm_set(&app->workers[i].alarm, UINT64_MAX);
     }
     alarm_set(&app->tick, UINT64_MAX);
+    look_cancel(&app->look);
     app->process.is_up = false;
     app->process.life++;
     net_end_place(app->net, &app->process, is_silent);
-    app->stream = app->look = NULL;
+    app->stream = NULL;
 }
 
 void app_pause(struct app *app, uint64_t until_us)

@@ -8,7 +8,7 @@
 #include "client/wire.h"
 #include "fence.h"
 #include "gateway_host.h"
-#include "linear.h"
+#include "look.h"
 #include "truth.h"
 #include "wish.h"
 
@@ -28,16 +28,15 @@ struct app_config {
 };
 
 struct app_counts {
-    uint64_t sessions, ended /* ended by others */, asked, granted, refused, lost, released, reads,
+    uint64_t sessions, ended /* ended by others */, asked, granted, refused, lost, released,
         crashes;
 };
 
 struct app {
     struct process process;
     struct net *net;
-    struct truth *truth;
+    struct checker *checker;
     struct fence *fence;
-    struct linear *linear;
     struct gateway_host *gateways;
     unsigned n_gateways, host;
     const struct app_config *config;
@@ -46,7 +45,7 @@ struct app {
     struct fl_session session;
     bool has_session;
     struct fl_wire_options wire;
-    struct conn *stream, *look;
+    struct conn *stream;
     uint64_t stream_number;
     bool is_refused;      /* the stream could not be opened */
     uint32_t number;      /* of the session; 0: none yet */
@@ -56,8 +55,7 @@ struct app {
     bool wants_close;
     uint64_t close_by_ms; /* the session must expire by then */
     struct alarm tick;
-    uint64_t looked_us, look_committed;
-    unsigned look_name;
+    struct look look;
     struct app_worker {
         struct app *app;
         struct fl_client_request request;
@@ -73,9 +71,8 @@ struct app {
     struct app_counts counts;
 };
 
-void app_init(struct app *app, struct net *net, struct truth *truth, struct fence *fence,
-              struct linear *linear, struct gateway_host *gateways, unsigned n_gateways,
-              const struct app_config *config);
+void app_init(struct app *app, struct net *net, struct checker *checker, struct fence *fence,
+              struct gateway_host *gateways, unsigned n_gateways, const struct app_config *config);
 void app_start(struct app *app);
 void app_crash(struct app *app, bool is_silent);
 void app_deinit(struct app *app);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "truth.h"
 
 void checker_init(struct checker *j, struct timeline *time)
 {
@@ -19,11 +20,18 @@ void checker_deinit(struct checker *j)
         free(j->sessions[i]);
 }
 
-void checker_committed_batch(struct checker *j, uint64_t now_ms)
+void checker_end(struct checker *j)
 {
-    if (now_ms < j->log_ms)
-        timeline_fail(j->time, "L14: log time goes back");
-    j->log_ms = now_ms;
+    for (unsigned i = 0; i < j->n_clusters; i++)
+        linear_check(&j->clusters[i]->linear, j->time);
+}
+
+struct truth *checker_cluster(const struct checker *j, uint64_t instance)
+{
+    for (unsigned i = 0; i < j->n_clusters && instance != 0; i++)
+        if (j->clusters[i]->instance == instance)
+            return j->clusters[i];
+    return NULL;
 }
 
 static struct checker_session *session_of(struct checker *j, uint64_t number)
@@ -47,18 +55,17 @@ uint32_t checker_ttl_ms(const struct checker *j, uint32_t number)
     return session != NULL ? session->ttl_ms : 0;
 }
 
-void checker_restored(struct checker *j, uint64_t log_ms)
+struct truth *checker_cluster_of(struct checker *j, uint32_t number)
 {
-    j->log_ms = log_ms;
-    for (size_t i = 0; i < CHECKER_NAMES_MAX; i++)
-        j->names[i].n_holders = 0;
-    for (size_t i = 0; i < CHECKER_SESSIONS_MAX; i++) {
-        /* The operator vouches that nobody relies on a lease: the backup lacks its later fate. */
-        if (j->sessions[i] != NULL && j->sessions[i]->is_lease)
-            *j->sessions[i] = (struct checker_session){.is_lease = true};
-        else if (j->sessions[i] != NULL)
-            j->sessions[i]->is_ended = true;
-    }
+    const struct checker_session *session = session_of(j, number);
+
+    return session->is_in_two_logs ? NULL : session->cluster;
+}
+
+void checker_inherited(struct checker *j, uint32_t lease)
+{
+    session_of(j, lease)->is_in_two_logs = true;
+    session_of(j, lease)->expired_us = 0;
 }
 
 static struct checker_request *request_of(struct checker *j, uint64_t session, uint64_t request)
@@ -85,62 +92,119 @@ static bool may_share(enum fl_mode a, enum fl_mode b)
     return a == b && a != FL_MODE_EXCLUSIVE;
 }
 
+__attribute__((format(printf, 3, 0))) static void report(struct checker *j, bool is_excused,
+                                                         const char *format, va_list args)
+{
+    char text[200];
+
+    j->overlaps++;
+    if (is_excused)
+        return;
+    vsnprintf(text, sizeof text, format, args);
+    timeline_fail(j->time, "%s", text);
+}
+
+void checker_broken(struct checker *j, unsigned statements, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    report(j, (j->false_statements & statements) != 0, format, args);
+    va_end(args);
+}
+
 /* Violations caused by clocks outside the bound are counted: only the fence protects then. */
 __attribute__((format(printf, 2, 3))) static void lease_broken(struct checker *j,
                                                                const char *format, ...)
 {
-    char text[128];
     va_list args;
 
-    j->overlaps++;
-    if (j->clocks_are_off)
-        return;
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    report(j, j->clocks_are_off, format, args);
     va_end(args);
-    timeline_fail(j->time, "%s", text);
 }
 
 /* --- The log's side --- */
 
-static void on_grant(struct checker *j, const struct fl_effect *effect)
+/* What the fence needs: a replaced cluster stays below its successor, also if it runs on. */
+static void check_ceiling(struct checker *j, const struct truth *cluster, fl_token token)
+{
+    if (token > cluster->ceiling)
+        checker_broken(j, CLOCK_IS_RIGHT | BACKUP_KNOWS_ALL,
+                       "L20: a cluster has granted token %llu, and its successor begins at %llu",
+                       (unsigned long long)token, (unsigned long long)cluster->ceiling);
+}
+
+static void check_token(struct checker *j, const struct truth *cluster, struct checker_name *name,
+                        fl_token token)
+{
+    if (token <= name->last_token && name->last_cluster == cluster)
+        timeline_fail(j->time, "L1: token %llu after %llu", (unsigned long long)token,
+                      (unsigned long long)name->last_token);
+    else if (token <= name->last_token)
+        checker_broken(j, ONE_HOME | CLOCK_IS_RIGHT,
+                       "P3, L20: token %llu after %llu of another cluster",
+                       (unsigned long long)token, (unsigned long long)name->last_token);
+    name->last_token = token;
+    name->last_cluster = cluster;
+}
+
+static void add_holder(struct checker *j, const struct truth *cluster,
+                       const struct fl_effect *effect)
 {
     struct checker_name *name = name_of(j, effect->name);
-    struct checker_request *request = request_of(j, effect->session.low, effect->request_id);
-    const struct checker_session *session = session_of(j, effect->session.low);
+    size_t n = 0;
 
-    j->grants++;
-    if (effect->token <= name->last_token)
-        timeline_fail(j->time, "L1: token %llu after %llu", (unsigned long long)effect->token,
-                      (unsigned long long)name->last_token);
-    name->last_token = effect->token;
+    check_token(j, cluster, name, effect->token);
     for (size_t i = 0; i < name->n_holders; i++) {
-        if (!may_share(name->holders[i].mode, effect->mode))
+        n += name->holders[i].cluster == cluster;
+        if (name->holders[i].cluster != cluster)
+            checker_broken(j, ONE_HOME, "P1, P2: two clusters have granted %.*s",
+                           FL_STR_ARGS(effect->name));
+        else if (!may_share(name->holders[i].mode, effect->mode))
             timeline_fail(j->time, "L3: granted although another session holds it exclusively");
     }
-    if (effect->mode == FL_MODE_COUNTED && name->n_holders >= effect->limit)
+    if (effect->mode == FL_MODE_COUNTED && n >= effect->limit)
         timeline_fail(j->time, "L3: more holders than permits");
-    if (request->token != 0 && request->token != effect->token)
-        timeline_fail(j->time, "L10: a request is granted twice");
-    if (request->is_refused)
-        timeline_fail(j->time, "L11: granted after the client got a refusal");
-    if (session->is_ended)
-        timeline_fail(j->time, "L8: granted to a session that has ended");
-    request->token = effect->token;
-    request->names |= bit_of(j, name);
     if (name->n_holders < CHECKER_HOLDERS_MAX)
         name->holders[name->n_holders++] = (struct checker_hold){(uint32_t)effect->session.low,
                                                                  effect->request_id,
                                                                  effect->token,
                                                                  effect->mode,
                                                                  effect->limit,
-                                                                 -1};
+                                                                 -1,
+                                                                 cluster};
 }
 
-static void remove_hold(struct checker_hold *holds, size_t *n, uint64_t session, uint64_t request)
+static void on_grant(struct checker *j, const struct truth *cluster, const struct fl_effect *effect)
+{
+    struct checker_request *request = request_of(j, effect->session.low, effect->request_id);
+    const struct checker_session *session = session_of(j, effect->session.low);
+
+    j->grants++;
+    if (cluster->ceiling != 0) /* it may, as long as no client gets the grant */
+        check_ceiling(j, cluster, effect->token);
+    else
+        add_holder(j, cluster, effect);
+    if (session->is_in_two_logs)
+        return;
+    if (request->token != 0 && request->token != effect->token)
+        timeline_fail(j->time, "L10: a request is granted twice");
+    if (request->is_refused)
+        timeline_fail(j->time, "L11, P7: granted after the client got a refusal");
+    if (session->is_ended)
+        timeline_fail(j->time, "L8: granted to a session that has ended");
+    request->token = effect->token;
+    request->names |= bit_of(j, name_of(j, effect->name));
+}
+
+/* `cluster` NULL: of any. */
+static void remove_hold(struct checker_hold *holds, size_t *n, const struct truth *cluster,
+                        uint64_t session, uint64_t request)
 {
     for (size_t i = 0; i < *n; i++) {
-        if (holds[i].session == session && holds[i].request == request) {
+        if (holds[i].session == session && holds[i].request == request &&
+            (cluster == NULL || holds[i].cluster == cluster)) {
             holds[i] = holds[--*n];
             return;
         }
@@ -182,7 +246,7 @@ static void on_session_end(struct checker *j, const struct fl_effect *effect)
     struct checker_session *session = session_of(j, effect->session.low);
 
     session->is_ended = true;
-    if (effect->cause == FL_CAUSE_EXPIRED)
+    if (effect->cause == FL_CAUSE_EXPIRED && !session->is_in_two_logs)
         on_expired(j, session);
 }
 
@@ -201,24 +265,29 @@ static void check_lease_length(struct checker *j, const struct checker_session *
 }
 
 /* Except for an operator's command, a hold may only end after its client stopped relying on it. */
-static void on_hold_end(struct checker *j, const struct fl_effect *effect)
+static void on_hold_end(struct checker *j, const struct truth *cluster,
+                        const struct fl_effect *effect)
 {
     struct checker_name *name = name_of(j, effect->name);
     struct checker_request *request = request_of(j, effect->session.low, effect->request_id);
     bool is_by_operator = effect->cause == FL_CAUSE_FORCED || effect->cause == FL_CAUSE_ENDED;
 
-    remove_hold(name->holders, &name->n_holders, effect->session.low, effect->request_id);
+    remove_hold(name->holders, &name->n_holders, cluster, effect->session.low, effect->request_id);
+    if (session_of(j, effect->session.low)->is_in_two_logs && effect->cause != FL_CAUSE_FORCED)
+        return;
     for (size_t i = 0; i < name->n_believers && !is_by_operator; i++) {
         const struct checker_hold *believer = &name->believers[i];
 
-        if (believer->token == effect->token && still_believes(j, believer))
+        if (believer->token == effect->token && believer->cluster == cluster &&
+            still_believes(j, believer))
             lease_broken(j, "T1: a hold ended (cause %d) while its client relies on it",
                          (int)effect->cause);
     }
     if (effect->cause == FL_CAUSE_FORCED) {
         j->forced++;
         request->forced |= bit_of(j, name);
-        remove_hold(name->believers, &name->n_believers, effect->session.low, effect->request_id);
+        remove_hold(name->believers, &name->n_believers, NULL, effect->session.low,
+                    effect->request_id);
     }
     if (effect->is_lease && effect->cause == FL_CAUSE_EXPIRED) {
         session_of(j, effect->session.low)->expired_us = j->time->now_us;
@@ -228,16 +297,26 @@ static void on_hold_end(struct checker *j, const struct fl_effect *effect)
         request->token = 0;
 }
 
-void checker_effect(struct checker *j, const struct fl_effect *effect)
+static void note_cluster(struct checker *j, struct truth *cluster, uint32_t number)
 {
-    if (effect->is_lease && effect->type != FL_EFF_ANSWER)
-        session_of(j, effect->session.low)->is_lease = true;
+    struct checker_session *session = session_of(j, number);
+
+    if (session->cluster == NULL)
+        session->cluster = cluster;
+    else if (session->cluster != cluster)
+        checker_inherited(j, number);
+}
+
+void checker_effect(struct checker *j, struct truth *cluster, const struct fl_effect *effect)
+{
+    if (effect->type != FL_EFF_ANSWER)
+        note_cluster(j, cluster, (uint32_t)effect->session.low);
     switch (effect->type) {
     case FL_EFF_GRANT:
-        on_grant(j, effect);
+        on_grant(j, cluster, effect);
         break;
     case FL_EFF_HOLD_END:
-        on_hold_end(j, effect);
+        on_hold_end(j, cluster, effect);
         break;
     case FL_EFF_SESSION_OPEN:
         on_session_open(j, session_of(j, effect->session.low));
@@ -247,6 +326,24 @@ void checker_effect(struct checker *j, const struct fl_effect *effect)
         break;
     default:
         break;
+    }
+}
+
+static void check_believers(struct checker *j, struct checker_name *name);
+
+void checker_replaced(struct checker *j, struct truth *cluster, fl_token floor)
+{
+    if (cluster->ceiling != 0)
+        return;
+    timeline_tell(j->time, "the cluster %016llx is replaced; new tokens are above %llu",
+                  (unsigned long long)cluster->instance, (unsigned long long)floor);
+    cluster->ceiling = floor != 0 ? floor : 1;
+    check_ceiling(j, cluster, fl_machine_token(cluster->machine));
+    for (struct checker_name *name = j->names; name != j->names + CHECKER_NAMES_MAX; name++) {
+        for (size_t i = name->n_holders; i-- > 0;)
+            if (name->holders[i].cluster == cluster)
+                name->holders[i] = name->holders[--name->n_holders];
+        check_believers(j, name);
     }
 }
 
@@ -265,6 +362,8 @@ void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_t
 {
     struct checker_request *r = request_of(j, session, request);
 
+    if (session_of(j, session)->is_in_two_logs)
+        return;
     if (r->token != token)
         timeline_fail(j->time, "L10: the client got token %llu, the log has %llu",
                       (unsigned long long)token, (unsigned long long)r->token);
@@ -282,6 +381,8 @@ void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum
 
     r->is_refused = true;
     j->kinds[KIND_SUPERSEDED] += answer == FL_ANS_SUPERSEDED;
+    if (session_of(j, session)->is_in_two_logs)
+        return;
     /* A cancelled grant was released at once: only a later grant would be wrong. */
     if (r->token != 0 && answer != FL_ANS_CANCELLED)
         timeline_fail(j->time, "L11: the client got a refusal, but the lock was granted");
@@ -305,24 +406,38 @@ void checker_beat(struct checker *j, uint32_t number)
     session->beat_us = now;
 }
 
+static void check_pair(struct checker *j, const struct checker_hold *a,
+                       const struct checker_hold *b)
+{
+    const struct truth *cluster = checker_cluster_of(j, a->session);
+    const char *what = a->mode == FL_MODE_EXCLUSIVE || b->mode == FL_MODE_EXCLUSIVE ? "lock"
+                       : a->slot >= 0 && a->slot == b->slot                         ? "slot"
+                                                                                    : NULL;
+
+    if (what == NULL)
+        return;
+    if (j->clocks_are_off || (cluster != NULL && cluster == checker_cluster_of(j, b->session)))
+        lease_broken(j, "T1: two clients rely on the same %s", what);
+    else
+        checker_broken(j, ONE_HOME | HOLDERS_HAVE_STOPPED,
+                       "T1: clients of two clusters rely on the same %s", what);
+}
+
 static void check_believers(struct checker *j, struct checker_name *name)
 {
-    size_t live = 0, exclusive = 0;
-    unsigned slots = 0;
-
     for (size_t i = 0; i < name->n_believers; i++) {
-        unsigned slot = name->believers[i].slot >= 0 ? 1u << name->believers[i].slot : 0;
+        const struct checker_hold *believer = &name->believers[i];
+        const struct truth *cluster = checker_cluster_of(j, believer->session);
 
-        if (!still_believes(j, &name->believers[i]))
+        if (!still_believes(j, believer))
             continue;
-        if ((slots & slot) != 0)
-            lease_broken(j, "T1: two clients rely on the same slot");
-        slots |= slot;
-        live++;
-        exclusive += name->believers[i].mode == FL_MODE_EXCLUSIVE;
+        if (cluster != NULL && cluster->ceiling != 0 && !j->clocks_are_off)
+            checker_broken(j, OLD_IS_GONE | HOLDERS_HAVE_STOPPED,
+                           "T1: a client relies on a lock of a replaced cluster");
+        for (size_t k = 0; k < i; k++)
+            if (still_believes(j, &name->believers[k]))
+                check_pair(j, believer, &name->believers[k]);
     }
-    if (exclusive > 0 && live > 1)
-        lease_broken(j, "T1: two clients rely on the same lock");
 }
 
 void checker_believes(struct checker *j, uint32_t number, uint64_t until_us)
@@ -352,7 +467,8 @@ void checker_lock_on(struct checker *j, unsigned number, struct checker_hold hol
     struct checker_name *name = &j->names[number % CHECKER_NAMES_MAX];
     const struct checker_request *request = request_of(j, hold.session, hold.request);
 
-    if ((request->names & bit_of(j, name)) == 0)
+    hold.cluster = checker_cluster_of(j, hold.session);
+    if (hold.cluster != NULL && (request->names & bit_of(j, name)) == 0)
         timeline_fail(j->time, "L10: a client got a set of which n%u was not granted", number);
     if ((request->forced & bit_of(j, name)) != 0)
         return;
@@ -371,5 +487,5 @@ void checker_lock_off(struct checker *j, unsigned number, uint32_t session, uint
 {
     struct checker_name *name = &j->names[number % CHECKER_NAMES_MAX];
 
-    remove_hold(name->believers, &name->n_believers, session, request);
+    remove_hold(name->believers, &name->n_believers, NULL, session, request);
 }

@@ -15,6 +15,17 @@
 #define CHECKER_REQUESTS_MAX 256
 #define CHECKER_NAMES_MAX    8
 #define CHECKER_HOLDERS_MAX  32
+#define CHECKER_CLUSTERS_MAX 64
+
+/* What an operator vouches for when a cluster is lost. If it is false, less is promised. */
+enum statement {
+    OLD_IS_GONE = 1,
+    HOLDERS_HAVE_STOPPED = 2,
+    BACKUP_KNOWS_ALL = 4,
+    CLOCK_IS_RIGHT = 8,
+};
+/* With one of these false, a name may have two homes. */
+#define ONE_HOME (OLD_IS_GONE | BACKUP_KNOWS_ALL)
 
 /* A run counts these, to show that it has drawn them. */
 enum checker_kind { KIND_SET, KIND_LEASE, KIND_VALUE, KIND_SLOT, KIND_SUPERSEDED, CHECKER_KINDS };
@@ -30,8 +41,11 @@ struct checker_request {
 };
 
 struct checker_session {
+    struct truth *cluster; /* the first whose log has it */
+    bool is_in_two_logs; /* a lease was restored or repeated: its client's answers may be of either
+                          */
     uint32_t ttl_ms;
-    bool is_open, is_ended, is_lease;
+    bool is_open, is_ended;
     uint64_t expired_us; /* when its expiry was committed; 0: not expired */
     uint64_t believed_until_us;
     uint64_t lasts_until_us;   /* a lease must not run out before */
@@ -47,6 +61,7 @@ struct checker_hold {
     enum fl_mode mode;
     uint32_t limit; /* for mode counted */
     int32_t slot;   /* as told to the client; negative: none */
+    const struct truth *cluster;
 };
 
 struct checker_name {
@@ -55,17 +70,20 @@ struct checker_name {
     struct checker_hold believers[CHECKER_HOLDERS_MAX]; /* according to the clients */
     size_t n_believers;
     fl_token last_token;
+    const struct truth *last_cluster; /* which has granted that token */
 };
 
 struct checker {
     struct timeline *time;
     uint64_t disturbed_until_us; /* end of faults and their consequences */
     uint64_t late_us;            /* maximum delay of an answer by the simulated network */
-    uint64_t log_ms;             /* time in the last batch */
     bool clocks_are_off;         /* clocks are outside the bound: do not check T1 and its
                                   * consequences */
-    uint64_t overlaps;           /* how often T1 was violated then */
-    uint64_t grants, expiries, acks, reads, forced, kinds[CHECKER_KINDS];
+    unsigned false_statements;   /* of enum statement */
+    uint64_t overlaps;           /* how often a property was violated for these two reasons */
+    struct truth *clusters[CHECKER_CLUSTERS_MAX]; /* all that ever existed */
+    unsigned n_clusters;
+    uint64_t grants, expiries, acks, forced, kinds[CHECKER_KINDS];
     struct checker_session *sessions[CHECKER_SESSIONS_MAX]; /* owned; NULL: unknown */
     struct checker_name names[CHECKER_NAMES_MAX];
 };
@@ -73,16 +91,27 @@ struct checker {
 void checker_init(struct checker *j, struct timeline *time);
 void checker_deinit(struct checker *j);
 
-/* A backup was restored: the log starts again, at this time. Tokens continue (L20). */
-void checker_restored(struct checker *j, uint64_t log_ms);
+/* After the last answer. */
+void checker_end(struct checker *j);
+
+/* Fails the run, unless one of these statements was false. */
+void checker_broken(struct checker *j, unsigned statements, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* NULL: none has this ID. */
+struct truth *checker_cluster(const struct checker *j, uint64_t instance);
+/* The cluster that knows this session or lease; NULL: none, or several. */
+struct truth *checker_cluster_of(struct checker *j, uint32_t session);
+/* From now on, another cluster may grant the names of this one, with tokens above `floor`. */
+void checker_replaced(struct checker *j, struct truth *cluster, fl_token floor);
+/* A restored cluster has this lease. */
+void checker_inherited(struct checker *j, uint32_t lease);
 
 /* A client opens a session. */
 void checker_session(struct checker *j, uint32_t session, uint32_t ttl_ms);
 uint32_t checker_ttl_ms(const struct checker *j, uint32_t session);
 
 /* Session IDs are numbers in `low`; names are "n0" to "n7". */
-void checker_committed_batch(struct checker *j, uint64_t now_ms);       /* L14: log time */
-void checker_effect(struct checker *j, const struct fl_effect *effect); /* once per effect */
+void checker_effect(struct checker *j, struct truth *cluster, const struct fl_effect *effect);
 void checker_asked(struct checker *j, uint32_t session, uint64_t request, uint32_t wait_ms);
 void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_token token,
                      uint64_t index);

@@ -1,20 +1,20 @@
 /* The faults of a region: all kinds that its seed allows, several at a time. */
 #include "base/error.h"
-#include "region.h"
+#include "world.h"
 
 static uint64_t between(struct region *g, uint64_t low, uint64_t high)
 {
-    return timeline_between(&g->time, low, high);
+    return timeline_between(g->time, low, high);
 }
 
 static bool one_in(struct region *g, uint64_t n)
 {
-    return timeline_one_in(&g->time, n);
+    return timeline_one_in(g->time, n);
 }
 
-static void count(struct region *g, enum region_fault fault)
+static void count(struct region *g, enum world_fault fault)
 {
-    g->happened[fault]++;
+    g->world->happened[fault]++;
 }
 
 static struct replica *some_replica(struct region *g)
@@ -32,10 +32,10 @@ static void on_restart(void *ctx, uint64_t i, const void *data, size_t len)
     (void)data;
     (void)len;
     if (!r->process.is_up && !r->is_gone)
-        timeline_tell(&g->time, "%s starts", r->process.name);
+        timeline_tell(g->time, "%s starts", r->process.name);
     replica_start(r);
     if ((!r->process.is_up || r->is_stopping) && !r->is_gone)
-        timeline_in(&g->time, S, on_restart, g, i);
+        timeline_in(g->time, S, on_restart, g, i);
 }
 
 static void crash(struct region *g, struct replica *r, bool loses_power, uint64_t for_us)
@@ -44,7 +44,7 @@ static void crash(struct region *g, struct replica *r, bool loses_power, uint64_
         return;
     count(g, loses_power ? FAULT_NODE_WITHOUT_POWER : FAULT_NODE_KILLED);
     replica_crash(r, loses_power);
-    timeline_in(&g->time, for_us, on_restart, g, r->id);
+    timeline_in(g->time, for_us, on_restart, g, r->id);
 }
 
 static void stop(struct region *g, struct replica *r, uint64_t for_us)
@@ -52,7 +52,7 @@ static void stop(struct region *g, struct replica *r, uint64_t for_us)
     if (!replica_stop(r))
         return;
     count(g, FAULT_NODE_STOPPED);
-    timeline_in(&g->time, for_us, on_restart, g, r->id);
+    timeline_in(g->time, for_us, on_restart, g, r->id);
 }
 
 static void on_bad_moment(void *ctx, uint64_t id, const void *data, size_t len)
@@ -72,7 +72,7 @@ void region_node_reached(void *ctx, struct replica *r)
     struct region *g = ctx;
 
     if (g->has_faults && g->options.has_power_cuts && one_in(g, 20))
-        timeline_in(&g->time, between(g, 0, 20 * MS), on_bad_moment, g, r->id);
+        timeline_in(g->time, between(g, 0, 20 * MS), on_bad_moment, g, r->id);
 }
 
 static void crash_some(struct region *g)
@@ -100,7 +100,7 @@ static void on_gateway_restart(void *ctx, uint64_t i, const void *data, size_t l
 
     (void)data;
     (void)len;
-    if (!g->gateways[i].process.is_up)
+    if (!g->gateways[i].process.is_up && !g->options.has_gateways_in_nodes)
         gateway_host_start(&g->gateways[i], &config);
 }
 
@@ -115,19 +115,19 @@ static void on_app_restart(void *ctx, uint64_t i, const void *data, size_t len)
 
 static void crash_outside(struct region *g)
 {
-    if (one_in(g, 3)) {
+    if (!g->options.has_gateways_in_nodes && one_in(g, 3)) {
         uint64_t i = between(g, 0, g->options.gateways - 1);
 
         count(g, FAULT_GATEWAY_KILLED);
-        timeline_tell(&g->time, "%s is killed", g->gateways[i].process.name);
+        timeline_tell(g->time, "%s is killed", g->gateways[i].process.name);
         gateway_host_end(&g->gateways[i], one_in(g, 2));
-        timeline_in(&g->time, between(g, 10 * MS, 3 * S), on_gateway_restart, g, i);
+        timeline_in(g->time, between(g, 10 * MS, 3 * S), on_gateway_restart, g, i);
     } else {
         uint64_t i = between(g, 0, g->options.apps - 1);
 
         count(g, FAULT_CLIENT_KILLED);
         app_crash(&g->apps[i], one_in(g, 2));
-        timeline_in(&g->time, between(g, 100 * MS, 5 * S), on_app_restart, g, i);
+        timeline_in(g->time, between(g, 100 * MS, 5 * S), on_app_restart, g, i);
     }
 }
 
@@ -135,9 +135,9 @@ static void crash_outside(struct region *g)
 
 void region_cut(struct region *g, const struct process *a, const struct process *b, bool both_ways)
 {
-    g->net.cut[a->number][b->number] = true;
+    g->net->cut[a->number][b->number] = true;
     if (both_ways)
-        g->net.cut[b->number][a->number] = true;
+        g->net->cut[b->number][a->number] = true;
 }
 
 static void on_heal(void *ctx, uint64_t a, const void *data, size_t len)
@@ -149,8 +149,8 @@ static void on_heal(void *ctx, uint64_t a, const void *data, size_t len)
     (void)len;
     if (!g->has_faults)
         return;
-    timeline_tell(&g->time, "the network works again");
-    net_heal(&g->net);
+    timeline_tell(g->time, "the network works again");
+    net_heal(g->net);
 }
 
 /* Between nodes: one alone, two halves, one way out, one way in, a bridge, a ring, one pair. */
@@ -165,10 +165,10 @@ static void cut_nodes(struct region *g)
                                          "one pair"};
     unsigned style = (unsigned)between(g, 0, 6), k = (unsigned)between(g, 1, g->options.nodes);
     unsigned n = g->options.nodes;
-    uint64_t mask = fl_random_u64(&g->time.random);
+    uint64_t mask = fl_random_u64(&g->time->random);
 
     count(g, FAULT_CUT_ALONE + style);
-    timeline_tell(&g->time, "the network is cut: %s (node %u)", styles[style], k);
+    timeline_tell(g->time, "the network is cut: %s (node %u)", styles[style], k);
     for (unsigned a = 1; a <= n; a++) {
         for (unsigned b = a + 1; b <= n; b++) {
             const struct process *pa = &g->replicas[a].process, *pb = &g->replicas[b].process;
@@ -196,7 +196,7 @@ static void cut_outside(struct region *g)
     const struct gateway_host *host = &g->gateways[between(g, 0, g->options.gateways - 1)];
     bool both_ways = !one_in(g, 3), all = one_in(g, 2);
 
-    timeline_tell(&g->time, "%s is disconnected", host->process.name);
+    timeline_tell(g->time, "%s is disconnected", host->process.name);
     if (one_in(g, 2)) {
         count(g, FAULT_CUT_GATEWAY);
         for (unsigned i = 1; i <= g->options.nodes; i++)
@@ -218,9 +218,9 @@ static void hang_disk(struct region *g, struct replica *r)
     uint64_t for_us = between(g, 0, 8 * S);
 
     count(g, FAULT_DISK_HANGS);
-    timeline_tell(&g->time, "the disk of %s hangs for %.3f s", r->process.name,
+    timeline_tell(g->time, "the disk of %s hangs for %.3f s", r->process.name,
                   (double)for_us / 1e6);
-    r->disk_hangs_until_us = g->time.now_us + for_us;
+    r->disk_hangs_until_us = g->time->now_us + for_us;
 }
 
 /* The leader only reaches a gateway and the clients, but no other node. It may also be stopped
@@ -233,7 +233,7 @@ static void cut_leader(struct region *g)
     if (leader == NULL)
         return;
     count(g, FAULT_CUT_LEADER);
-    timeline_tell(&g->time, "%s is disconnected, together with %s", leader->process.name,
+    timeline_tell(g->time, "%s is disconnected, together with %s", leader->process.name,
                   g->gateways[kept].process.name);
     for (unsigned i = 1; i <= g->options.nodes; i++) {
         if (i == leader->id)
@@ -245,17 +245,17 @@ static void cut_leader(struct region *g)
         hang_disk(g, leader);
     if (one_in(g, 2))
         replica_pause(leader,
-                      g->time.now_us + between(g, 1, 4) * g->options.replica.election_ms * MS);
+                      g->time->now_us + between(g, 1, 4) * g->options.replica.election_ms * MS);
 }
 
 /* Disconnected nodes notice at once that they cannot reach each other. */
 static void refuse_connections(struct region *g)
 {
     count(g, FAULT_CUT_REFUSED);
-    timeline_tell(&g->time, "a firewall closes the connections between disconnected nodes");
+    timeline_tell(g->time, "a firewall closes the connections between disconnected nodes");
     for (unsigned a = 1; a <= g->options.nodes; a++)
         for (unsigned b = 1; b <= g->options.nodes; b++)
-            if (g->net.cut[g->replicas[a].process.number][g->replicas[b].process.number])
+            if (g->net->cut[g->replicas[a].process.number][g->replicas[b].process.number])
                 replica_close(&g->replicas[a], b);
 }
 
@@ -269,34 +269,34 @@ static void cut_some(struct region *g)
         cut_nodes(g);
     if (one_in(g, 3))
         refuse_connections(g);
-    timeline_in(&g->time, one_in(g, 4) ? between(g, S, 12 * S) : between(g, 50 * MS, 2 * S),
-                on_heal, g, 0);
+    timeline_in(g->time, one_in(g, 4) ? between(g, S, 12 * S) : between(g, 50 * MS, 2 * S), on_heal,
+                g, 0);
 }
 
 static void change_weather(struct region *g)
 {
-    g->net.drop = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 200);
-    g->net.repeat = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 200);
-    g->net.late = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 80);
-    g->net.late_us = one_in(g, 5) ? 60 * S : 3 * S; /* a replay */
-    g->happened[FAULT_LOSS] += g->net.drop > 0;
-    g->happened[FAULT_REPEAT] += g->net.repeat > 0;
-    g->happened[g->net.late_us > 3 * S ? FAULT_REPLAY : FAULT_LATE] += g->net.late > 0;
-    timeline_tell(&g->time, "per thousand messages: %u lost, %u repeated, %u delayed", g->net.drop,
-                  g->net.repeat, g->net.late);
+    g->net->drop = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 200);
+    g->net->repeat = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 200);
+    g->net->late = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 80);
+    g->net->late_us = one_in(g, 5) ? 60 * S : 3 * S; /* a replay */
+    g->world->happened[FAULT_LOSS] += g->net->drop > 0;
+    g->world->happened[FAULT_REPEAT] += g->net->repeat > 0;
+    g->world->happened[g->net->late_us > 3 * S ? FAULT_REPLAY : FAULT_LATE] += g->net->late > 0;
+    timeline_tell(g->time, "per thousand messages: %u lost, %u repeated, %u delayed", g->net->drop,
+                  g->net->repeat, g->net->late);
 }
 
 /* --- Pauses --- */
 
 static void pause_some(struct region *g)
 {
-    uint64_t now_us = g->time.now_us;
+    uint64_t now_us = g->time->now_us;
     uint64_t for_us = one_in(g, 4) ? between(g, 0, 9 * S) : between(g, 5 * MS, 900 * MS);
 
     if (one_in(g, 8)) { /* like a freezer for all processes */
         for_us = between(g, 0, 2 * (uint64_t)g->options.app.ttl_ms * MS);
         count(g, FAULT_ALL_STILL);
-        timeline_tell(&g->time, "all nodes are stopped for %.3f s", (double)for_us / 1e6);
+        timeline_tell(g->time, "all nodes are stopped for %.3f s", (double)for_us / 1e6);
         for (unsigned i = 1; i <= g->options.nodes; i++)
             replica_pause(&g->replicas[i], now_us + for_us);
     } else if (one_in(g, 4)) {
@@ -305,13 +305,13 @@ static void pause_some(struct region *g)
         count(g, FAULT_SLOW_TURNS);
         r->turn_us = between(g, MS, 250 * MS);
         r->slow_until_us = now_us + for_us;
-        timeline_tell(&g->time, "each turn of %s takes %llu ms for %.3f s", r->process.name,
+        timeline_tell(g->time, "each turn of %s takes %llu ms for %.3f s", r->process.name,
                       (unsigned long long)r->turn_us / MS, (double)for_us / 1e6);
     } else if (one_in(g, 2)) {
         struct replica *r = some_replica(g);
 
         count(g, FAULT_NODE_STILL);
-        timeline_tell(&g->time, "%s is stopped for %.3f s", r->process.name, (double)for_us / 1e6);
+        timeline_tell(g->time, "%s is stopped for %.3f s", r->process.name, (double)for_us / 1e6);
         replica_pause(r, now_us + for_us);
     } else if (one_in(g, 4)) {
         count(g, FAULT_GATEWAY_STILL);
@@ -322,8 +322,7 @@ static void pause_some(struct region *g)
 
         count(g, FAULT_CLIENT_STILL);
         for_us = between(g, 0, 3 * (uint64_t)g->options.app.ttl_ms * MS);
-        timeline_tell(&g->time, "%s is stopped for %.3f s", app->process.name,
-                      (double)for_us / 1e6);
+        timeline_tell(g->time, "%s is stopped for %.3f s", app->process.name, (double)for_us / 1e6);
         app_pause(app, now_us + for_us);
     }
 }
@@ -355,10 +354,10 @@ static void limit_clients(struct region *g)
     };
 
     count(g, FAULT_LIMITS);
-    timeline_tell(&g->time, "clients may hold %u locks and wait for %u, at each name %u (0: all)",
+    timeline_tell(g->time, "clients may hold %u locks and wait for %u, at each name %u (0: all)",
                   quotas.client_holds, quotas.client_waits, quotas.name_waits);
     set_limits(g, &quotas);
-    timeline_in(&g->time, between(g, S, 5 * S), on_limits_off, g, 0);
+    timeline_in(g->time, between(g, S, 5 * S), on_limits_off, g, 0);
 }
 
 /* --- Disks --- */
@@ -380,19 +379,19 @@ static void trouble_disk(struct region *g)
         hang_disk(g, r);
     } else if (g->options.has_slow_disks && one_in(g, 2)) {
         r->disk_factor = one_in(g, 2) ? 1 : between(g, 1, 60);
-        g->happened[FAULT_DISK_SLOW] += r->disk_factor > 1;
-        timeline_tell(&g->time, "the disk of %s is %llu times slower", r->process.name,
+        g->world->happened[FAULT_DISK_SLOW] += r->disk_factor > 1;
+        timeline_tell(g->time, "the disk of %s is %llu times slower", r->process.name,
                       (unsigned long long)r->disk_factor);
     } else if (g->options.has_disk_errors && one_in(g, 2)) {
         r->disk_fault_in = (unsigned)between(g, 1, 4);
         r->disk_fault = one_in(g, 2) ? MEM_FAULT_IO : MEM_FAULT_SHORT;
         count(g, r->disk_fault == MEM_FAULT_IO ? FAULT_DISK_ERROR : FAULT_DISK_SHORT);
-        timeline_tell(&g->time, "the disk of %s will fail", r->process.name);
+        timeline_tell(g->time, "the disk of %s will fail", r->process.name);
     } else if (g->options.has_full_disks) {
         count(g, FAULT_DISK_FULL);
         r->disk->capacity = 1; /* nothing may grow */
-        timeline_tell(&g->time, "the disk of %s is full", r->process.name);
-        timeline_in(&g->time, between(g, S, 10 * S), on_disk_room, g, r->id);
+        timeline_tell(g->time, "the disk of %s is full", r->process.name);
+        timeline_in(g->time, between(g, S, 10 * S), on_disk_room, g, r->id);
     }
 }
 
@@ -466,7 +465,7 @@ static void on_fault(void *ctx, uint64_t a, const void *data, size_t len)
     if (!g->has_faults)
         return;
     one_fault(g);
-    timeline_in(&g->time, between(g, 0, g->options.fault_every_us * 2), on_fault, g, a);
+    timeline_in(g->time, between(g, 0, g->options.fault_every_us * 2), on_fault, g, a);
 }
 
 /* --- Operators --- */
@@ -493,7 +492,7 @@ static void change_some(struct region *g, struct replica *leader)
     if (orders[what](leader, what == 3 && one_in(g, 2) ? 0 : id) != FL_OK)
         return;
     count(g, FAULT_ADDED + what);
-    timeline_tell(&g->time, "%s %s node %u", leader->process.name, words[what], id);
+    timeline_tell(g->time, "%s %s node %u", leader->process.name, words[what], id);
 }
 
 /* Like in fl_member_meet(). */
@@ -506,7 +505,7 @@ static bool was_removed(const struct replica *leader, const struct replica *r)
     for (unsigned i = 0; i < n; i++)
         if (members[i].id == r->server)
             return false;
-    return r->log.last != 0 && r->log.at[r->log.last].change < change &&
+    return r->log.last != 0 && r->log.at[truth_slot(r->log.last)].change < change &&
            change <= fl_engine_commit_index(leader->engine);
 }
 
@@ -536,7 +535,7 @@ static void on_change(void *ctx, uint64_t a, const void *data, size_t len)
         retire_some(g, leader);
         change_some(g, leader);
     }
-    timeline_in(&g->time, between(g, 0, g->options.change_every_us * 2), on_change, g, a);
+    timeline_in(g->time, between(g, 0, g->options.change_every_us * 2), on_change, g, a);
 }
 
 static void force_release(void *ctx, const struct fl_request_info *hold)
@@ -553,22 +552,22 @@ static void on_force(void *ctx, uint64_t a, const void *data, size_t len)
 
     (void)data;
     (void)len;
-    g->happened[FAULT_FORCED] = g->checker.forced;
+    g->world->happened[FAULT_FORCED] = g->checker->forced;
     if (!g->has_faults)
         return;
-    fl_machine_page_claims(g->truth.machine, fl_str_from(name), FL_HOLDERS, 1, NULL, force_release,
+    fl_machine_page_claims(g->truth->machine, fl_str_from(name), FL_HOLDERS, 1, NULL, force_release,
                            g);
-    timeline_in(&g->time, between(g, 0, 2 * S), on_force, g, a);
+    timeline_in(g->time, between(g, 0, 2 * S), on_force, g, a);
 }
 
 void region_faults_begin(struct region *g)
 {
     g->has_faults = true;
-    timeline_in(&g->time, S, on_fault, g, 0);
+    timeline_in(g->time, S, on_fault, g, 0);
     if (g->options.has_changes)
-        timeline_in(&g->time, 2 * S, on_change, g, 0);
+        timeline_in(g->time, 2 * S, on_change, g, 0);
     if (g->options.has_force)
-        timeline_in(&g->time, 2 * S, on_force, g, 0);
+        timeline_in(g->time, 2 * S, on_force, g, 0);
 }
 
 void region_faults_end(struct region *g)
@@ -578,8 +577,8 @@ void region_faults_end(struct region *g)
 
 void region_heal(struct region *g)
 {
-    net_heal(&g->net);
-    g->net.drop = g->net.repeat = g->net.late = 0;
+    net_heal(g->net);
+    g->net->drop = g->net->repeat = g->net->late = 0;
     set_limits(g, &(struct fl_quotas){0});
     for (unsigned i = 1; i <= g->options.nodes; i++) {
         struct replica *r = &g->replicas[i];
@@ -603,5 +602,5 @@ void region_heal(struct region *g)
         app_start(&g->apps[i]);
         app_wake(&g->apps[i]);
     }
-    net_wake(&g->net);
+    net_wake(g->net);
 }

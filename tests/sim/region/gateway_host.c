@@ -61,13 +61,20 @@ static void give_up(void *ctx)
     link_is_lost(link);
 }
 
+/* As daemon/process.c. */
+static bool is_foreign(const struct gateway_host *host, const struct gateway_host_target *target)
+{
+    return host->instance != NULL && *host->instance != 0 && *target->instance != 0 &&
+           *host->instance != *target->instance;
+}
+
 static void dial(void *ctx)
 {
     struct gateway_host_link *link = ctx;
     struct gateway_host *host = link->host;
     const struct gateway_host_target *target = &host->targets[link->target];
 
-    if (!target->process->is_up) {
+    if (!target->process->is_up || is_foreign(host, target)) {
         dial_again(link);
         return;
     }
@@ -103,7 +110,19 @@ static void reset_link(void *ctx, const char *why)
 void gateway_host_init(struct gateway_host *host, struct net *net)
 {
     host->net = net;
-    host->process.time = net->time;
+    fl_list_append(&net->gateways, &host->in_net);
+}
+
+struct gateway_host *gateway_host_at(struct net *net, struct fl_str address)
+{
+    FL_LIST_EACH(at, &net->gateways)
+    {
+        struct gateway_host *host = FL_CONTAINER_OF(at, struct gateway_host, in_net);
+
+        if (fl_str_equal(address, fl_str_from(host->address)))
+            return host;
+    }
+    return NULL;
 }
 
 static void open_link(struct gateway_host *host, unsigned target)

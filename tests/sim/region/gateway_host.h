@@ -3,11 +3,13 @@
 #ifndef FL_TESTS_SIM_GATEWAY_H
 #define FL_TESTS_SIM_GATEWAY_H
 
+#include "base/lineage.h"
 #include "gateway/gateway.h"
 #include "net.h"
 #include "rpc/status.h"
 
-#define RPC_NODES_MAX 15
+#define RPC_NODES_MAX             15
+#define GATEWAY_HOST_ADDRESS_SIZE 8
 
 /* A node that a gateway can connect to; it answers `hello` when it accepts the link. */
 struct gateway_host_target {
@@ -15,6 +17,7 @@ struct gateway_host_target {
     uint64_t node_id;
     conn_fn hear; /* handles the node's end of a new link */
     void *ctx;
+    const uint64_t *instance; /* the ID of its cluster; 0: none yet */
 };
 
 struct fl_loop {
@@ -26,6 +29,9 @@ struct fl_loop {
 struct gateway_host {
     struct process process;
     struct net *net;
+    struct fl_list in_net;
+    char address[GATEWAY_HOST_ADDRESS_SIZE];
+    const uint64_t *instance; /* as in the target of its own node; NULL: it has no node */
     struct fl_loop loop;
     struct fl_gateway *gateway; /* NULL: down */
     struct gateway_host_target targets[RPC_NODES_MAX];
@@ -40,6 +46,8 @@ struct gateway_host {
 };
 
 void gateway_host_init(struct gateway_host *host, struct net *net);
+/* NULL: nobody has this address. */
+struct gateway_host *gateway_host_at(struct net *net, struct fl_str address);
 /* Adds a node, also while the gateway runs. */
 void gateway_host_add_target(struct gateway_host *host, struct gateway_host_target target);
 void gateway_host_start(struct gateway_host *host, const struct fl_gateway_config *config);
@@ -52,11 +60,20 @@ void gateway_host__loop_deinit(struct fl_loop *loop);
 
 /* --- An application's side of a call --- */
 
-enum rpc_word { RPC_OPEN = 1, RPC_MESSAGE, RPC_HALF_CLOSE, RPC_STATUS, RPC_RESET };
+enum rpc_word { RPC_OPEN = 1, RPC_MESSAGE, RPC_HALF_CLOSE, RPC_STATUS, RPC_RESET, RPC_HEADERS };
+/* The data of RPC_HEADERS. */
+struct gateway_host_headers {
+    struct fl_lineage cluster;
+    uint64_t placement_version;
+};
 /* Returns the application's end; NULL: connection refused. The first byte of each message is
  * RPC_MESSAGE or RPC_STATUS. */
 struct conn *gateway_host_call(struct gateway_host *host, struct process *from, conn_fn hear,
                                void *ctx, const char *path);
+/* The same with the header fencelock-cluster (0: none). The response begins with RPC_HEADERS. */
+struct conn *gateway_host_call_cluster(struct gateway_host *host, struct process *from,
+                                       conn_fn hear, void *ctx, const char *path,
+                                       uint64_t instance);
 void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_word word,
                       const void *data, size_t len);
 /* Strings point into `data`. False: not a status. */

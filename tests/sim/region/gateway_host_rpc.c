@@ -1,5 +1,7 @@
 /* Simulates the gateway's environment: the clock and timers of net/loop.h in virtual time, and the
  * functions of rpc/server.h on connections of the simulated network. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -72,6 +74,7 @@ struct fl_rpc_server {
     size_t n_methods;
     struct fl_list calls;
     uint64_t last_id;
+    struct gateway_host_headers headers;
 };
 
 struct fl_rpc_call {
@@ -80,8 +83,9 @@ struct fl_rpc_call {
     uint64_t id;
     const struct fl_rpc_method *method;
     void *data;
-    struct conn *conn; /* NULL: broken */
-    bool is_finished, is_paused, wants_receipt;
+    struct conn *conn;                      /* NULL: broken */
+    char cluster[FL_CLUSTER_ID_DIGITS + 1]; /* that the caller expects; empty: any */
+    bool is_finished, is_paused, wants_receipt, wants_headers;
     struct fl_buf held; /* received while paused: a word, a length, the data */
 };
 
@@ -151,10 +155,12 @@ static void hear_newcomer(void *ctx, struct conn *conn, const void *data, size_t
     const char *path = (const char *)data + 1;
     struct fl_rpc_call *call;
 
-    (void)len;
     if (data == NULL)
         return;
     call = fl_xcalloc(1, sizeof *call);
+    call->wants_headers = len > strlen(path) + 2;
+    if (call->wants_headers)
+        snprintf(call->cluster, sizeof call->cluster, "%s", path + strlen(path) + 1);
     call->server = server;
     call->id = ++server->last_id;
     call->conn = conn;
@@ -193,7 +199,9 @@ unsigned fl_rpc_server_port(const struct fl_rpc_server *server)
 void fl_rpc_server_set_cluster(struct fl_rpc_server *server, const struct fl_lineage *lineage,
                                uint64_t placement_version)
 {
-    (void)server, (void)lineage, (void)placement_version;
+    server->headers.cluster = *lineage;
+    if (placement_version != 0)
+        server->headers.placement_version = placement_version;
 }
 
 void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving)
@@ -251,8 +259,7 @@ const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
 
 const char *fl_rpc_call_cluster(const struct fl_rpc_call *call)
 {
-    (void)call;
-    return NULL;
+    return call->cluster[0] != '\0' ? call->cluster : NULL;
 }
 
 const char *fl_rpc_call_authorization(const struct fl_rpc_call *call)
@@ -267,10 +274,19 @@ const char *fl_rpc_call_peer(const struct fl_rpc_call *call)
     return "192.0.2.1:5000";
 }
 
+static void respond(struct fl_rpc_call *call, enum rpc_word word, const void *data, size_t len)
+{
+    if (call->wants_headers)
+        gateway_host_say(call->conn, process_of(call), RPC_HEADERS, &call->server->headers,
+                         sizeof call->server->headers);
+    call->wants_headers = false;
+    gateway_host_say(call->conn, process_of(call), word, data, len);
+}
+
 bool fl_rpc_call_send(struct fl_rpc_call *call, uint8_t *message, size_t len)
 {
     if (call->conn != NULL && !call->is_finished)
-        gateway_host_say(call->conn, process_of(call), RPC_MESSAGE, message, len);
+        respond(call, RPC_MESSAGE, message, len);
     free(message);
     return true;
 }
@@ -397,7 +413,7 @@ void fl_rpc_call_finish(struct fl_rpc_call *call, const struct fl_rpc_status *st
     put_text(&buf, status->message);
     put_text(&buf, status->reason);
     put_text(&buf, status->field);
-    gateway_host_say(call->conn, process_of(call), RPC_STATUS, buf.data, buf.len);
+    respond(call, RPC_STATUS, buf.data, buf.len);
     fl_buf_deinit(&buf);
 }
 
@@ -436,14 +452,31 @@ void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_wo
         free(bytes);
 }
 
-struct conn *gateway_host_call(struct gateway_host *host, struct process *from, conn_fn hear,
-                               void *ctx, const char *path)
+static struct conn *open_call(struct gateway_host *host, struct process *from, conn_fn hear,
+                              void *ctx, const char *head, size_t len)
 {
     struct conn *conn;
 
     if (!host->process.is_up)
         return NULL;
     conn = conn_new(host->net, from, hear, ctx, &host->process, hear_newcomer, host);
-    gateway_host_say(conn, from, RPC_OPEN, path, strlen(path) + 1);
+    gateway_host_say(conn, from, RPC_OPEN, head, len);
     return conn;
+}
+
+struct conn *gateway_host_call(struct gateway_host *host, struct process *from, conn_fn hear,
+                               void *ctx, const char *path)
+{
+    return open_call(host, from, hear, ctx, path, strlen(path) + 1);
+}
+
+struct conn *gateway_host_call_cluster(struct gateway_host *host, struct process *from,
+                                       conn_fn hear, void *ctx, const char *path, uint64_t instance)
+{
+    char head[128] = "";
+    size_t len = (size_t)snprintf(head, sizeof head, "%s", path) + 1;
+
+    if (instance != 0)
+        len += (size_t)snprintf(head + len, sizeof head - len, "%016" PRIx64, instance);
+    return open_call(host, from, hear, ctx, head, len + 1);
 }

@@ -45,7 +45,7 @@ static void trust_for(struct lessee *l, uint32_t ms)
     timeline_tell(l->process.time, "%s has lease %u, token %llu, for %u ms from its call",
                   l->process.name, l->number, (unsigned long long)l->request.token, ms);
     if (until_ms > process_now_ms(&l->process))
-        checker_believes(l->truth->checker, l->number, process_when_us(&l->process, until_ms));
+        checker_believes(l->checker, l->number, process_when_us(&l->process, until_ms));
     act_in(l, 0, l->request.terms.lease_ms);
 }
 
@@ -55,14 +55,14 @@ static void on_acquired(struct lessee *l, const Fencelock__V1__AcquireResponse *
 
     FL_REQUIRE(fl_wire_answer(&answer, response) == FL_OK);
     if (l->request.token != 0) {
-        checker_granted(l->truth->checker, l->number, l->request.id, response->token, 0);
+        checker_granted(l->checker, l->number, l->request.id, response->token, 0);
     } else if (response->granted) {
         fl_request_note_grant(&l->request, &answer.event);
-        wish_granted(&l->request, l->truth, l->number);
-        checker_lease_lasts(l->truth->checker, l->number, l->asked_us, l->request.terms.lease_ms);
+        wish_granted(&l->request, l->checker, l->number);
+        checker_lease_lasts(l->checker, l->number, l->asked_us, l->request.terms.lease_ms);
     } else {
         if (answer.event.is_superseded)
-            checker_refused(l->truth->checker, l->number, l->request.id, FL_ANS_SUPERSEDED);
+            checker_refused(l->checker, l->number, l->request.id, FL_ANS_SUPERSEDED);
         if (timeline_one_in(l->process.time, 3)) /* as if the answer was lost */
             act_in(l, 0, 1000);
         else
@@ -74,8 +74,8 @@ static void on_acquired(struct lessee *l, const Fencelock__V1__AcquireResponse *
 
 static void on_extended(struct lessee *l, const Fencelock__V1__ExtendLeaseResponse *response)
 {
-    checker_granted(l->truth->checker, l->number, l->request.id, response->token, 0);
-    checker_lease_lasts(l->truth->checker, l->number, l->sent_us, l->extension_ms);
+    checker_granted(l->checker, l->number, l->request.id, response->token, 0);
+    checker_lease_lasts(l->checker, l->number, l->sent_us, l->extension_ms);
     trust_for(l, response->lease_ms);
 }
 
@@ -168,7 +168,7 @@ static void release(struct lessee *l)
 {
     Fencelock__V1__ReleaseLeaseRequest request = FENCELOCK__V1__RELEASE_LEASE_REQUEST__INIT;
 
-    wish_given_up(&l->request, l->truth, l->number);
+    wish_given_up(&l->request, l->checker, l->number);
     request.lease_id = l->id;
     call(l, LESSEE_RELEASE, &request.base);
 }
@@ -214,10 +214,10 @@ static void act(void *ctx)
 
 /* --- Life --- */
 
-void lessee_init(struct lessee *lessee, struct truth *truth, struct gateway_host *gateways,
+void lessee_init(struct lessee *lessee, struct checker *checker, struct gateway_host *gateways,
                  unsigned n_gateways, const struct app_config *config)
 {
-    lessee->truth = truth;
+    lessee->checker = checker;
     lessee->gateways = gateways;
     lessee->n_gateways = n_gateways;
     lessee->config = config;

@@ -10,7 +10,7 @@
 
 struct lessee {
     struct process process;
-    struct truth *truth;
+    struct checker *checker;
     struct gateway_host *gateways;
     unsigned n_gateways;
     const struct app_config *config;
@@ -27,7 +27,7 @@ struct lessee {
     uint64_t asked_us, sent_us; /* of the first call for this lease, and of the last */
 };
 
-void lessee_init(struct lessee *lessee, struct truth *truth, struct gateway_host *gateways,
+void lessee_init(struct lessee *lessee, struct checker *checker, struct gateway_host *gateways,
                  unsigned n_gateways, const struct app_config *config);
 void lessee_start(struct lessee *lessee);
 /* It makes no more calls, and lets its lease run out. */

@@ -1,7 +1,7 @@
 /* Checks sessions, waits and calls when a leader, a gateway or a client is lost, one at a time,
  * without other faults. */
 #include "base/error.h"
-#include "region.h"
+#include "world.h"
 
 typedef unsigned long long ull;
 
@@ -30,18 +30,18 @@ static void give_up_a_call(struct region *g, uint32_t wait_ms, uint64_t after_us
 
     if (fl_session_id_parse(fl_str_from(g->caller.session), &id) < 0)
         return;
-    fl_machine_session(g->truth.machine, id, &before);
+    fl_machine_session(g->truth->machine, id, &before);
     caller_acquire(&g->caller, CALLER_WAIT, 0, wait_ms);
     region_run(g, after_us);
     if (!caller_waits(&g->caller, CALLER_WAIT))
         return;
     caller_give_up(&g->caller, CALLER_WAIT);
     region_run(g, 300 * MS);
-    fl_machine_session(g->truth.machine, id, &info);
+    fl_machine_session(g->truth->machine, id, &info);
     if (info.waits > before.waits)
-        timeline_fail(&g->time, "L11: a cancelled call still waits");
+        timeline_fail(g->time, "L11: a cancelled call still waits");
     if (info.holds > before.holds)
-        timeline_fail(&g->time, "L11: a cancelled call still holds its lock");
+        timeline_fail(g->time, "L11: a cancelled call still holds its lock");
 }
 
 /* At each step of its way. */
@@ -57,17 +57,17 @@ static void check_wait(struct region *g, enum caller_call_kind kind, uint32_t wa
                        uint64_t lost_us)
 {
     const struct caller_call *call = &g->caller.calls[kind];
-    uint64_t led_us = g->truth.leaders[g->truth.last_term % TRUTH_TERMS_MAX].at_us;
+    uint64_t led_us = g->truth->leaders[g->truth->last_term % TRUTH_TERMS_MAX].at_us;
     uint64_t by_us = call->asked_us + wait_ms * MS;
 
     if (led_us > by_us)
         by_us = led_us;
     if (caller_waits(&g->caller, kind))
-        timeline_fail(&g->time, "G1: a call sent to a lost leader is never answered");
+        timeline_fail(g->time, "G1: a call sent to a lost leader is never answered");
     else if (!call->has_answer && led_us < lost_us + 1500 * MS)
-        timeline_fail(&g->time, "G1: a call fails because its leader was lost");
-    else if (call->ended_us > by_us + g->checker.late_us + 100 * MS)
-        timeline_fail(&g->time, "L14: a wait ends %llu ms late after a leader change",
+        timeline_fail(g->time, "G1: a call fails because its leader was lost");
+    else if (call->ended_us > by_us + g->checker->late_us + 100 * MS)
+        timeline_fail(g->time, "L14: a wait ends %llu ms late after a leader change",
                       (ull)((call->ended_us - by_us) / MS));
 }
 
@@ -85,7 +85,7 @@ static void check_return(struct region *g, uint64_t since_us)
         at_once += app->back_us < app->lost_us + 4 * MS;
     }
     if (at_once >= 3)
-        timeline_fail(&g->time, "C26: %u of %u clients of a gateway reconnect at the same time",
+        timeline_fail(g->time, "C26: %u of %u clients of a gateway reconnect at the same time",
                       at_once, n);
 }
 
@@ -121,8 +121,8 @@ static void isolate_leader(struct region *g)
     caller_look(&g->caller);
     region_run(g, g->options.replica.election_ms * 2 * MS);
     if (g->caller.calls[CALLER_LOOK].has_answer)
-        timeline_fail(&g->time, "R6: a leader without a majority answers");
-    net_heal(&g->net);
+        timeline_fail(g->time, "R6: a leader without a majority answers");
+    net_heal(g->net);
     region_run(g, REGION_SETTLE_US);
 }
 
@@ -147,7 +147,7 @@ static void lose_leader_and_gateway(struct region *g)
     leader = region_leader(g);
     if (leader == NULL)
         return;
-    lost_us = g->time.now_us;
+    lost_us = g->time->now_us;
     replica_crash(leader, false);
     region_run(g, 5 * MS + 4 * g->options.delay_us);
     caller_acquire(&g->caller, CALLER_LATE_WAIT, 3, wait_ms);
@@ -157,7 +157,7 @@ static void lose_leader_and_gateway(struct region *g)
     check_wait(g, CALLER_LATE_WAIT, wait_ms, lost_us);
     region_run(g, ttl_us(g));
     if (g->options.gateways > 1) {
-        uint64_t since_us = g->time.now_us;
+        uint64_t since_us = g->time->now_us;
         struct gateway_host *host = busiest_gateway(g);
 
         gateway_host_end(host, false);
@@ -165,8 +165,8 @@ static void lose_leader_and_gateway(struct region *g)
         gateway_host_start(host, &config);
         check_return(g, since_us);
     }
-    if (!timeline_has_failed(&g->time) && region_lost(g) != n_lost)
-        timeline_fail(&g->time, "V10: a session is lost with a leader or a gateway");
+    if (!timeline_has_failed(g->time) && region_lost(g) != n_lost)
+        timeline_fail(g->time, "V10: a session is lost with a leader or a gateway");
 }
 
 /* C22, C24: its links become silent. Its clients must notice, and use another gateway. */
@@ -182,11 +182,11 @@ static void cut_off_a_gateway(struct region *g)
     caller_look(&g->caller);
     region_run(g, 10 * S);
     if (caller_waits(&g->caller, CALLER_LOOK))
-        timeline_fail(&g->time, "G5: a query on a silent link is never answered");
+        timeline_fail(g->time, "G5: a query on a silent link is never answered");
     else if (caller_waits(&g->caller, CALLER_STREAM))
-        timeline_fail(&g->time, "C24: a stream stays at a gateway without a leader");
-    net_heal(&g->net);
-    caller_end(&g->caller, &g->net);
+        timeline_fail(g->time, "C24: a stream stays at a gateway without a leader");
+    net_heal(g->net);
+    caller_end(&g->caller, g->net);
     region_run(g, REGION_SETTLE_US);
 }
 
@@ -203,7 +203,7 @@ static void change_leaders(struct region *g)
         return;
     region_enter(g, "a client dies, and leaders change");
     app_crash(dead, false);
-    for (unsigned i = 0; i < 4 && !timeline_has_failed(&g->time); i++) {
+    for (unsigned i = 0; i < 4 && !timeline_has_failed(g->time); i++) {
         struct replica *leader;
 
         region_run(g, ttl_us(g) * 7 / 10);
@@ -211,8 +211,8 @@ static void change_leaders(struct region *g)
         if (leader != NULL)
             replica_transfer(leader, 0);
     }
-    if (!timeline_has_failed(&g->time) && fl_machine_session(g->truth.machine, session, &info))
-        timeline_fail(&g->time, "N2, V2: session %u never expires after its client died",
+    if (!timeline_has_failed(g->time) && fl_machine_session(g->truth->machine, session, &info))
+        timeline_fail(g->time, "N2, V2: session %u never expires after its client died",
                       dead->number);
     app_start(dead);
 }
@@ -221,10 +221,10 @@ void region_check_losses(struct region *g)
 {
     if (is_patient(g))
         lose_leader_and_gateway(g);
-    if (!timeline_has_failed(&g->time) && g->caller.process.is_up)
+    if (!timeline_has_failed(g->time) && g->caller.process.is_up)
         isolate_leader(g);
-    if (!timeline_has_failed(&g->time) && g->caller.process.is_up)
+    if (!timeline_has_failed(g->time) && g->caller.process.is_up)
         cut_off_a_gateway(g);
-    if (!timeline_has_failed(&g->time))
+    if (!timeline_has_failed(g->time))
         change_leaders(g);
 }

@@ -1,15 +1,17 @@
 # A simulated region: all layers with decisions, with their seeded bugs, on a simulated network, disks and clocks.
 region_sources = files(
-    'app.c', 'caller.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
-    'gateway_host_rpc.c', 'lessee.c', 'linear.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
-    'region.c', 'replica.c', 'replica_checks.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c')
+    'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
+    'gateway_host_rpc.c', 'lessee.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
+    'region.c', 'replica.c', 'replica_checks.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c',
+    'world.c')
 region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
-    'fl_engine_appended', 'fl_engine_confirm', 'fl_engine_installed', 'fl_engine_new', 'fl_engine_snapshot_finish',
+    'fl_engine_appended', 'fl_engine_confirm', 'fl_engine_form', 'fl_engine_installed', 'fl_engine_new', 'fl_engine_snapshot_finish',
     'fl_engine_start', 'fl_engine_submit', 'fl_meter_effect', 'fl_node_applied', 'fl_node_confirmed', 'fl_node_role',
-    'fl_node_take_machine', 'fl_store_append', 'fl_store_close', 'fl_store_complete', 'fl_store_reset', 'fl_store_set_vote'] # observer.c
+    'fl_node_set_instance', 'fl_node_take_machine',
+    'fl_store_append', 'fl_store_close', 'fl_store_complete', 'fl_store_reset', 'fl_store_set_vote'] # observer.c
     region_wraps += '-Wl,--wrap=' + name
 endforeach
 region_lib = static_library('fencelock-region', region_sources, region_others,

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "../../seeded/bugs.h"
-#include "region.h"
+#include "world.h"
 
 #define TTL_MS 5000u
 

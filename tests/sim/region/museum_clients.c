@@ -22,8 +22,8 @@ static void a_zombie_write_meets_the_fence(void)
     after(100);
     writes(ANN); /* started before it was stopped */
     after(100);
-    assert_int_equal(region->fence.refused, 1);
-    assert_int_equal(region->fence.resources[L].written, token_of(BOB));
+    assert_int_equal(region->fence->refused, 1);
+    assert_int_equal(region->fence->resources[L].written, token_of(BOB));
     after(2 * TTL_MS);
     assert_false(holds(ANN)); /* it was told */
     the_end();
@@ -36,7 +36,7 @@ static void a_leader_that_was_paused_renews_no_lease(void)
 
     ann_holds(3);
     old = leader();
-    replica_pause(old, region->time.now_us + 20 * S);
+    replica_pause(old, region->time->now_us + 20 * S);
     after(10000);
     assert_true(leader() != old);
     after(15000); /* it continues, with heartbeats in its sockets: T2 is checked for each answer */
@@ -50,7 +50,7 @@ static void all_nodes_sleep_and_no_session_is_lost(void)
 {
     ann_holds(3);
     for (unsigned i = 1; i <= 3; i++)
-        replica_pause(&region->replicas[i], region->time.now_us + TTL_MS * 2 / 3 * MS);
+        replica_pause(&region->replicas[i], region->time->now_us + TTL_MS * 2 / 3 * MS);
     after(TTL_MS * 2);
     assert_true(holds(ANN));
     the_end();
@@ -78,9 +78,9 @@ static void a_client_cut_off_knows_before_the_next_has_it(void)
     asks(BOB, 60000);
     after(100);
     for (unsigned i = 0; i < 2; i++) {
-        region->net.cut[region->apps[ANN].process.number][region->gateways[i].process.number] =
+        region->net->cut[region->apps[ANN].process.number][region->gateways[i].process.number] =
             true;
-        region->net.cut[region->gateways[i].process.number][region->apps[ANN].process.number] =
+        region->net->cut[region->gateways[i].process.number][region->apps[ANN].process.number] =
             true;
     }
     while (!holds(BOB))
@@ -172,7 +172,7 @@ static void a_broken_stream_ends_no_session(void)
     region_cut(region, &region->apps[ANN].process,
                &region->gateways[region->apps[ANN].host].process, true);
     after(3000); /* it uses another gateway; the end of its first stream arrives only now */
-    net_heal(&region->net);
+    net_heal(region->net);
     after(3000);
     assert_true(holds(ANN));
     assert_int_equal(counts_of(ANN)->sessions, 1);
@@ -262,7 +262,7 @@ static void a_lost_answer_is_the_same_grant(void)
     a_region_of(3);
     after(3000);
     asks(ANN, 5000);
-    while (fl_machine_token(region->truth.machine) == 0)
+    while (fl_machine_token(region->truth->machine) == 0)
         after(1); /* granted, but no client knows it */
     for (unsigned i = 0; i < 2; i++)
         gateway_host_end(&region->gateways[i], false);
@@ -323,7 +323,7 @@ static void a_late_release_frees_nobody(void)
     after(500);
     assert_true(holds(ANN));
     assert_false(holds(BOB));
-    caller_end(&region->caller, &region->net);
+    caller_end(&region->caller, region->net);
     the_end();
 }
 

@@ -30,7 +30,7 @@ static void a_deaf_leader_steps_down(void)
     ann_holds(3);
     deaf = leader();
     for (unsigned i = 1; i <= 3; i++)
-        region->net.cut[region->replicas[i].process.number][deaf->process.number] = true;
+        region->net->cut[region->replicas[i].process.number][deaf->process.number] = true;
     after(5000);
     assert_true(leader() != deaf);
     assert_true(holds(ANN));
@@ -72,7 +72,7 @@ static void an_isolated_leader_answers_no_read(void)
     caller_look(&region->caller);
     after(1500);
     assert_false(region->caller.calls[CALLER_LOOK].has_answer);
-    caller_end(&region->caller, &region->net);
+    caller_end(&region->caller, region->net);
     the_end();
 }
 
@@ -88,7 +88,7 @@ static void a_read_on_a_silent_link_fails_in_time(void)
     caller_look(&region->caller);
     after(5000);
     assert_false(caller_waits(&region->caller, CALLER_LOOK)); /* with an error */
-    caller_end(&region->caller, &region->net);
+    caller_end(&region->caller, region->net);
     the_end();
 }
 
@@ -104,7 +104,7 @@ static void a_stream_does_not_stay_where_no_leader_is(void)
         cut_off_from_gateways(&region->replicas[i]);
     after(6000);
     assert_false(caller_waits(&region->caller, CALLER_STREAM));
-    caller_end(&region->caller, &region->net);
+    caller_end(&region->caller, region->net);
     the_end();
 }
 
@@ -159,14 +159,14 @@ static void a_node_that_was_away_comes_back_by_a_snapshot(void)
         asks(ANN, 0);
         after(100);
     }
-    net_heal(&region->net);
+    net_heal(region->net);
     after(3000);
     assert_true(away->counts.installs > 0);
     replica_crash(away, true);
     after(100);
     replica_start(away);
     after(3000);
-    assert_int_equal(fl_engine_applied_index(away->engine), region->truth.committed);
+    assert_int_equal(fl_engine_applied_index(away->engine), region->truth->committed);
     the_end();
 }
 
@@ -319,7 +319,7 @@ static void a_failed_write_of_the_leader_is_taken_back_once(void)
     assert_true(leader() != old);
     replica_start(old);
     after(2000);
-    assert_int_equal(fl_engine_applied_index(old->engine), region->truth.committed);
+    assert_int_equal(fl_engine_applied_index(old->engine), region->truth->committed);
     asks(BOB, 0);
     after(500);
     assert_true(holds(BOB));
@@ -364,7 +364,7 @@ static void a_wiped_voter_elects_nobody(void)
     replica_crash(wiped, true);
     replica_renew(wiped);
     replica_crash(first, true);
-    net_heal(&region->net);
+    net_heal(region->net);
     replica_start(wiped);
     after(4000);
     assert_null(region_leader(region));
@@ -542,12 +542,12 @@ static void a_node_catches_up_while_snapshots_go_on(void)
     for (int i = 0; i < 9; i++) {
         cut_off(away);
         all_work(100); /* so long that nobody keeps the log for it */
-        net_heal(&region->net);
+        net_heal(region->net);
         all_work(100);
     }
     after(5000);
     assert_true(away->counts.installs > 0);
-    assert_int_equal(fl_engine_applied_index(away->engine), region->truth.committed);
+    assert_int_equal(fl_engine_applied_index(away->engine), region->truth->committed);
     the_end();
 }
 
@@ -564,19 +564,19 @@ static struct replica *begin_slow_transfer(void)
     away = follower();
     cut_off(away);
     all_work(150);
-    net_heal(&region->net);
+    net_heal(region->net);
     all_work(40);
     return away;
 }
 
 static void must_catch_up(struct replica *away)
 {
-    uint64_t end_us = region->time.now_us + 20 * S;
+    uint64_t end_us = region->time->now_us + 20 * S;
 
-    while (region->time.now_us < end_us &&
-           fl_engine_applied_index(away->engine) + 20 < region->truth.committed)
+    while (region->time->now_us < end_us &&
+           fl_engine_applied_index(away->engine) + 20 < region->truth->committed)
         all_work(5);
-    assert_true(region->time.now_us < end_us && away->counts.installs > 0);
+    assert_true(region->time->now_us < end_us && away->counts.installs > 0);
     the_end();
 }
 
@@ -604,7 +604,7 @@ static void a_restarted_node_has_caught_up_when_it_has_all_entries(void)
     assert_true(leader()->has_caught_up);
     replica_crash(away, false);
     replica_start(away);
-    while (fl_engine_applied_index(away->engine) + 20 < region->truth.committed) {
+    while (fl_engine_applied_index(away->engine) + 20 < region->truth->committed) {
         assert_false(away->has_caught_up);
         after(100);
     }
@@ -637,10 +637,10 @@ static void a_leader_that_joined_meanwhile_is_followed(void)
     assert_int_equal(replica_transfer(leader(), 4), FL_OK);
     after(2000);
     assert_int_equal(leader()->id, 4);
-    net_heal(&region->net);
+    net_heal(region->net);
     after(3000);
     assert_int_equal(leader()->id, 4);
-    assert_int_equal(fl_engine_applied_index(away->engine), region->truth.committed);
+    assert_int_equal(fl_engine_applied_index(away->engine), region->truth->committed);
     the_end();
 }
 
@@ -651,7 +651,7 @@ static void tokens_rise_over_a_restore(void)
     fl_token before;
 
     ann_holds(3);
-    truth_back_up(&region->truth, &backup);
+    truth_back_up(region->truth, &backup);
     for (int i = 0; i < 5; i++) { /* what the backup does not know */
         gives_back(ANN);
         after(100);
@@ -670,7 +670,7 @@ static void tokens_rise_over_a_restore(void)
     assert_true(token_of(BOB) > before);
     writes(BOB);
     after(100);
-    assert_int_equal(region->fence.resources[L].written, token_of(BOB));
+    assert_int_equal(region->fence->resources[L].written, token_of(BOB));
     the_end();
 }
 
@@ -688,14 +688,14 @@ static void a_lease_keeps_its_length_over_restarts(void)
         caller_take_lease(&region->caller, parts * part_ms);
         for (unsigned i = 0; i < parts; i++) {
             after(part_ms);
-            assert_true(fl_machine_has_holds(region->truth.machine));
+            assert_true(fl_machine_has_holds(region->truth->machine));
             if (i < restarts) {
                 the_power_goes_everywhere();
                 region_heal(region);
             }
         }
         after(200 + restarts * restart_ms);
-        assert_false(fl_machine_has_holds(region->truth.machine));
+        assert_false(fl_machine_has_holds(region->truth->machine));
         the_end();
     }
 }

@@ -25,16 +25,15 @@ void a_region_of(unsigned nodes)
         .delay_us = 500,
     };
 
-    region = fl_xalloc(sizeof *region);
-    region_init(region, nodes, &options, getenv("TELL") != NULL);
+    region = world_add_region(world_new(nodes, getenv("TELL") != NULL), &options);
     region_start(region);
 }
 
 void after(uint64_t ms)
 {
-    timeline_run(&region->time, region->time.now_us + ms * MS);
-    if (timeline_has_failed(&region->time))
-        fail_msg("%s", region->time.failure);
+    timeline_run(region->time, region->time->now_us + ms * MS);
+    if (timeline_has_failed(region->time))
+        fail_msg("%s", region->time->failure);
 }
 
 void the_end(void)
@@ -42,10 +41,9 @@ void the_end(void)
     region_heal(region);
     after(1000);
     region_check_end(region);
-    if (timeline_has_failed(&region->time))
-        fail_msg("%s", region->time.failure);
-    region_deinit(region);
-    free(region);
+    if (timeline_has_failed(region->time))
+        fail_msg("%s", region->time->failure);
+    world_free(region->world);
 }
 
 void ann_holds(unsigned nodes)
@@ -81,7 +79,7 @@ void writes(unsigned who)
 
 void stands_still(unsigned who, uint64_t ms)
 {
-    app_pause(&region->apps[who], region->time.now_us + ms * MS);
+    app_pause(&region->apps[who], region->time->now_us + ms * MS);
 }
 
 bool holds(unsigned who)

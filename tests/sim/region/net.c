@@ -41,6 +41,14 @@ void net_init(struct net *net, struct timeline *time)
 {
     *net = (struct net){.time = time, .delay_us = 500};
     fl_list_init(&net->conns);
+    fl_list_init(&net->gateways);
+}
+
+void net_add(struct net *net, struct process *process)
+{
+    FL_REQUIRE(net->n_processes < NET_PROCESSES_MAX);
+    process->time = net->time;
+    process->number = net->n_processes++;
 }
 
 static void drop_parcels(struct end *end)

@@ -7,7 +7,7 @@
 #include "base/list.h"
 #include "process.h"
 
-#define NET_PROCESSES_MAX 40
+#define NET_PROCESSES_MAX 80
 
 struct net {
     struct timeline *time;
@@ -16,7 +16,9 @@ struct net {
                                   * times that */
     unsigned drop, repeat, late; /* datagrams, per thousand */
     uint64_t late_us;
+    unsigned n_processes;
     struct fl_list conns;
+    struct fl_list gateways; /* of struct gateway_host, to find them by address */
     uint64_t delivered;
     /* May be NULL. Data of a connection reached a process, which may be stopped. */
     void (*arrived)(void *ctx, const struct process *process, const void *data, size_t len);
@@ -27,6 +29,8 @@ typedef void (*net_datagram_fn)(void *ctx, const void *data, size_t len);
 
 void net_init(struct net *net, struct timeline *time);
 void net_deinit(struct net *net);
+/* Gives the process its number, and the time. */
+void net_add(struct net *net, struct process *process);
 void net_heal(struct net *net);
 
 /* Sends at `sent_us` or later (the sender may be busy). Dropped if the process has restarted by

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "core/internal.h"
 #include "node/meter.h"
+#include "raft/formation.h"
 #include "raft/message.h"
 #include "replica.h"
 
@@ -133,6 +134,15 @@ BETWEEN(int, fl_engine_start,
                                   n);
 }
 
+/* A single voter leads before it has stored the ID of its cluster. */
+BETWEEN(void, fl_engine_form,
+        (struct fl_engine * engine, uint64_t now_ms, const struct fl_member_info *members,
+         unsigned n))
+{
+    replica__join(observed, fl_formation_instance(members, n));
+    __real_fl_engine_form(engine, now_ms, members, n);
+}
+
 BETWEEN(int64_t, fl_engine_submit,
         (struct fl_engine * engine, uint64_t now_ms, struct fl_entry *entry))
 {
@@ -167,7 +177,7 @@ BETWEEN(void, fl_engine_snapshot_finish,
     r->counts.snapshots++;
     replica__promise_snapshot(r, snapshot->index, false);
     __real_fl_engine_snapshot_finish(engine, now_ms, snapshot);
-    r->reached(r->reached_ctx, r);
+    r->reached(r->ctx, r);
 }
 
 BETWEEN(void, fl_engine_installed, (struct fl_engine * engine, uint64_t now_ms))
@@ -178,7 +188,7 @@ BETWEEN(void, fl_engine_installed, (struct fl_engine * engine, uint64_t now_ms))
     r->log.applied = r->promise.installed;
     r->log.has_changed = true;
     __real_fl_engine_installed(engine, now_ms);
-    r->reached(r->reached_ctx, r);
+    r->reached(r->ctx, r);
 }
 
 /* The log is about to be replaced by a snapshot that is in place. */
@@ -191,6 +201,13 @@ BETWEEN(void, fl_store_reset, (struct fl_store * store, uint64_t next_index))
 
 /* --- The node --- */
 
+BETWEEN(void, fl_node_set_instance, (struct fl_node * node, uint64_t instance))
+{
+    if (instance != 0)
+        replica__join(observed, instance);
+    __real_fl_node_set_instance(node, instance);
+}
+
 BETWEEN(void, fl_node_take_machine,
         (struct fl_node * node, uint64_t now_ms, struct fl_machine *machine))
 {
@@ -198,10 +215,10 @@ BETWEEN(void, fl_node_take_machine,
     uint64_t index = fl_machine_index(machine);
 
     replica__limit_work(r, machine);
-    if (index > r->truth->committed)
+    if (index > 0 && index > r->truth->committed)
         timeline_fail(r->process.time, "R9: node %u has a snapshot of uncommitted entries", r->id);
     else if (index > 0)
-        r->effects = r->truth->facts[index].effects;
+        r->effects = truth_fact(r->truth, index)->effects;
     __real_fl_node_take_machine(node, now_ms, machine);
 }
 

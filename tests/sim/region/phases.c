@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "region.h"
+#include "world.h"
 
 typedef unsigned long long ull;
 
@@ -18,12 +18,12 @@ static uint64_t ttl_us(const struct region *g)
 void region_enter(struct region *g, const char *phase)
 {
     g->phase = phase;
-    timeline_tell(&g->time, "--- %s", phase);
+    timeline_tell(g->time, "--- %s", phase);
 }
 
 void region_run(struct region *g, uint64_t us)
 {
-    timeline_run(&g->time, g->time.now_us + us);
+    timeline_run(g->time, g->time->now_us + us);
 }
 
 /* --- A core that must serve --- */
@@ -32,10 +32,10 @@ static bool has_last_change(const struct region *g, const struct replica *r)
 {
     uint64_t change;
 
-    if (g->truth.committed == 0) /* the faults have prevented any leader */
+    if (g->truth->committed == 0) /* the faults have prevented any leader */
         return true;
-    change = g->truth.facts[g->truth.committed].log.change;
-    return replica__promised(r, change, g->truth.facts[change].log.term);
+    change = truth_fact(g->truth, g->truth->committed)->log.change;
+    return replica__promised(r, change, truth_fact(g->truth, change)->log.term);
 }
 
 bool region_is_core(struct region *g, const bool *chosen)
@@ -60,7 +60,7 @@ bool region_is_core(struct region *g, const bool *chosen)
 static void choose_core(struct region *g, bool *chosen)
 {
     while (!region_is_core(g, chosen)) {
-        unsigned i = (unsigned)timeline_between(&g->time, 1, g->options.nodes);
+        unsigned i = (unsigned)timeline_between(g->time, 1, g->options.nodes);
 
         chosen[i] = replica_is_up(&g->replicas[i]);
     }
@@ -90,29 +90,29 @@ static void promote_unheard(struct region *g)
         return;
     region_cut(g, &leader->process, &g->replicas[id].process, false);
     if (replica_promote(leader, id) == FL_OK)
-        timeline_tell(&g->time, "%s promotes node %u, which it cannot reach", leader->process.name,
+        timeline_tell(g->time, "%s promotes node %u, which it cannot reach", leader->process.name,
                       id);
     region_run(g, g->options.replica.election_ms * MS / 2);
     replica_crash(leader, true);
-    net_heal(&g->net);
+    net_heal(g->net);
 }
 
 /* The other nodes are down, or reach only each other and the gateways. */
 static void break_rest(struct region *g, const bool *chosen)
 {
-    bool is_dead = timeline_one_in(&g->time, 2);
+    bool is_dead = timeline_one_in(g->time, 2);
 
     for (unsigned i = 1; i <= g->options.nodes; i++) {
         if (chosen[i])
             continue;
-        timeline_tell(&g->time, "%s is not in the connected majority", g->replicas[i].process.name);
+        timeline_tell(g->time, "%s is not in the connected majority", g->replicas[i].process.name);
         if (is_dead)
             replica_crash(&g->replicas[i], true);
         for (unsigned k = 1; k <= g->options.nodes; k++) {
             if (!chosen[k])
                 continue;
-            g->net.cut[g->replicas[i].process.number][g->replicas[k].process.number] = true;
-            g->net.cut[g->replicas[k].process.number][g->replicas[i].process.number] = true;
+            g->net->cut[g->replicas[i].process.number][g->replicas[k].process.number] = true;
+            g->net->cut[g->replicas[k].process.number][g->replicas[i].process.number] = true;
         }
     }
 }
@@ -142,7 +142,7 @@ static void check_members(struct region *g, const bool *chosen, uint64_t committ
 
         if ((chosen == NULL || chosen[r->id]) && !r->is_gone && r->server == members[i].id &&
             r->log.applied < committed)
-            timeline_fail(&g->time, "V6: node %u does not catch up: entry %llu of %llu", r->id,
+            timeline_fail(g->time, "V6: node %u does not catch up: entry %llu of %llu", r->id,
                           (ull)r->log.applied, (ull)committed);
     }
 }
@@ -155,13 +155,13 @@ void region_check_core(struct region *g)
     region_enter(g, "a connected majority must serve");
     region_heal(g);
     region_run(g, 10 * MS); /* restarted nodes read their disks */
-    if (g->options.has_changes && timeline_one_in(&g->time, 2))
+    if (g->options.has_changes && timeline_one_in(g->time, 2))
         promote_unheard(g);
     choose_core(g, chosen);
     break_rest(g, chosen);
     region_run(g, REGION_SETTLE_US + ttl_us(g) * 2);
-    since_us = g->time.now_us;
-    committed = g->truth.committed;
+    since_us = g->time->now_us;
+    committed = g->truth->committed;
     n_lost = region_lost(g);
     granted = region_granted(g);
     region_disturb(g, 0);
@@ -169,19 +169,19 @@ void region_check_core(struct region *g)
                                        g->options.app.think_ms_max * 2) *
                                 MS);
     region_disturb(g, 1000000 * (uint64_t)S);
-    if (timeline_has_failed(&g->time))
+    if (timeline_has_failed(g->time))
         return;
     if (region_leader(g) == NULL)
-        timeline_fail(&g->time, "V1: a majority is connected, but has no leader");
+        timeline_fail(g->time, "V1: a majority is connected, but has no leader");
     else
         check_members(g, chosen, committed);
     if (region_granted(g) == granted)
-        timeline_fail(&g->time, "V3: no locks are granted");
+        timeline_fail(g->time, "V3: no locks are granted");
     if (region_lost(g) != n_lost && !g->options.clocks_are_off)
-        timeline_fail(&g->time, "V4: a session was lost without a fault");
+        timeline_fail(g->time, "V4: a session was lost without a fault");
     for (unsigned i = 0; i < g->options.apps; i++)
         if (g->apps[i].done_us < since_us && !region_is_crowded(g))
-            timeline_fail(&g->time, "V3: %s gets no more answers", g->apps[i].process.name);
+            timeline_fail(g->time, "V3: %s gets no more answers", g->apps[i].process.name);
 }
 
 /* --- All healed --- */
@@ -211,10 +211,10 @@ static void check_orphans(struct region *g)
         struct orphans orphans = {.app = &g->apps[i]};
 
         if (g->apps[i].process.is_up && g->apps[i].session.state == FL_SESSION_LIVE)
-            fl_machine_each_request(g->truth.machine, (struct fl_session_id){1, g->apps[i].number},
+            fl_machine_each_request(g->truth->machine, (struct fl_session_id){1, g->apps[i].number},
                                     look_for_owner, &orphans);
         if (orphans.n > 0)
-            timeline_fail(&g->time, "L11: %s lost track of %u of its holds and waits",
+            timeline_fail(g->time, "L11: %s lost track of %u of its holds and waits",
                           g->apps[i].process.name, orphans.n);
     }
 }
@@ -235,12 +235,12 @@ static void lose_leader_under_load(struct region *g)
  * its log. */
 static void silence_one(struct region *g)
 {
-    unsigned i = (unsigned)timeline_between(&g->time, 1, g->options.nodes);
+    unsigned i = (unsigned)timeline_between(g->time, 1, g->options.nodes);
 
     for (unsigned k = 1; k <= g->options.nodes; k++)
         region_cut(g, &g->replicas[i].process, &g->replicas[k].process, false);
     region_run(g, 5 * S);
-    net_heal(&g->net);
+    net_heal(g->net);
 }
 
 void region_check_power_cut(struct region *g)
@@ -251,26 +251,26 @@ void region_check_power_cut(struct region *g)
     region_heal(g);
     region_run(g, 3 * S);
     silence_one(g);
-    committed = g->truth.committed;
+    committed = g->truth->committed;
     region_run(g, REGION_SETTLE_US + ttl_us(g));
-    if (!timeline_has_failed(&g->time) && region_leader(g) != NULL)
+    if (!timeline_has_failed(g->time) && region_leader(g) != NULL)
         check_members(g, NULL, committed);
     if (g->options.replica.pending_max != 0)
         lose_leader_under_load(g);
     check_orphans(g);
-    if (!timeline_has_failed(&g->time))
+    if (!timeline_has_failed(g->time))
         region_check_losses(g);
-    if (timeline_has_failed(&g->time))
+    if (timeline_has_failed(g->time))
         return;
     region_enter(g, "all nodes lose power");
-    committed = g->truth.committed;
+    committed = g->truth->committed;
     for (unsigned i = 1; i <= g->options.nodes; i++)
         replica_crash(&g->replicas[i], true);
-    region_run(g, timeline_between(&g->time, 0, 2 * S));
+    region_run(g, timeline_between(g->time, 0, 2 * S));
     region_heal(g);
     region_run(g, REGION_SETTLE_US);
-    if (!timeline_has_failed(&g->time) && g->truth.committed <= committed)
-        timeline_fail(&g->time, "R5: the cluster does not recover after a power cut");
+    if (!timeline_has_failed(g->time) && g->truth->committed <= committed)
+        timeline_fail(g->time, "R5: the cluster does not recover after a power cut");
 }
 
 /* --- The end --- */
@@ -292,25 +292,25 @@ static void check_state(struct region *g, const struct replica *r)
 
     fl_machine_stats(m, &stats);
     if (stats.sessions + stats.holds + stats.waits + stats.names != 0)
-        timeline_fail(&g->time, "L11, V2: node %u keeps %llu sessions, %llu holds, %llu waits",
+        timeline_fail(g->time, "L11, V2: node %u keeps %llu sessions, %llu holds, %llu waits",
                       r->id, (ull)stats.sessions, (ull)stats.holds, (ull)stats.waits);
     if (fl_machine_check(m, why, sizeof why) != FL_OK)
-        timeline_fail(&g->time, "invariant of node %u: %s", r->id, why);
+        timeline_fail(g->time, "invariant of node %u: %s", r->id, why);
     fl_machine_save(m, add_to_hash, &hash);
-    fl_machine_save(g->truth.machine, add_to_hash, &truth);
+    fl_machine_save(g->truth->machine, add_to_hash, &truth);
     if (hash != truth)
-        timeline_fail(&g->time, "R2: the state of node %u differs from the log", r->id);
-    timeline_mix(&g->time, hash);
+        timeline_fail(g->time, "R2: the state of node %u differs from the log", r->id);
+    timeline_mix(g->time, hash);
 }
 
 /* The leader writes an entry each second while it remembers a lease: stops between two of them. */
 static void outlast_leases(struct region *g)
 {
-    uint64_t until_us = g->time.now_us + (uint64_t)LESSEE_LEASE_MS_MAX * MS;
+    uint64_t until_us = g->time->now_us + (uint64_t)LESSEE_LEASE_MS_MAX * MS;
 
-    while (!timeline_has_failed(&g->time) && g->time.now_us < until_us &&
-           (fl_machine_has_holds(g->truth.machine) ||
-            g->time.now_us - g->truth.facts[g->truth.committed].at_us < 800 * MS))
+    while (!timeline_has_failed(g->time) && g->time->now_us < until_us &&
+           (fl_machine_has_holds(g->truth->machine) ||
+            g->time->now_us - truth_fact(g->truth, g->truth->committed)->at_us < 800 * MS))
         region_run(g, 50 * MS);
 }
 
@@ -322,17 +322,17 @@ void region_check_end(struct region *g)
 
     region_enter(g, "all clients have stopped");
     for (unsigned i = 0; i < g->options.apps; i++)
-        app_crash(&g->apps[i], timeline_one_in(&g->time, 2));
+        app_crash(&g->apps[i], timeline_one_in(g->time, 2));
     for (unsigned i = 0; i < g->options.lessees; i++)
         lessee_stop(&g->lessees[i]);
     rogue_end(&g->rogue);
     region_run(g, REGION_SETTLE_US + ttl_us(g) * 3 / 2);
     outlast_leases(g);
-    linear_check(&g->linear, &g->time);
+    checker_end(g->checker);
     leader = region_leader(g);
     if (leader == NULL)
-        timeline_fail(&g->time, "V1: no leader at the end");
-    if (timeline_has_failed(&g->time))
+        timeline_fail(g->time, "V1: no leader at the end");
+    if (timeline_has_failed(g->time))
         return;
     n = fl_engine_members(leader->engine, members, REPLICAS_MAX);
     for (unsigned i = 0; i < n; i++) {
@@ -348,10 +348,10 @@ static void check_healed(struct region *g)
 {
     struct truth_backup backup;
 
-    truth_back_up(&g->truth, &backup);
+    truth_back_up(g->truth, &backup);
     region_check_power_cut(g);
-    if (!timeline_has_failed(&g->time) && g->options.has_restore) {
-        g->happened[FAULT_RESTORED]++;
+    if (!timeline_has_failed(g->time) && g->options.has_restore) {
+        g->world->happened[FAULT_RESTORED]++;
         region_check_restore(g, &backup);
     }
     truth_backup_deinit(&backup);
@@ -361,14 +361,14 @@ static void tell_options(struct region *g)
 {
     const struct region_options *o = &g->options;
 
-    timeline_tell(&g->time,
+    timeline_tell(g->time,
                   "%u of %u nodes are voters, election timeout %u ms; %u gateways; %u clients, ttl "
                   "%u ms; holds up to %u ms, pauses up to %u ms; a snapshot every %llu entries",
                   o->replica.voters, o->nodes, o->replica.election_ms, o->gateways, o->apps,
                   o->app.ttl_ms, o->app.hold_ms_max, o->app.think_ms_max,
                   (ull)o->replica.snapshot_every);
     if (o->replica.pending_max != 0 || o->router.requests_max != 0 || o->replica.work != 0)
-        timeline_tell(&g->time,
+        timeline_tell(g->time,
                       "limits: %u requests per node, %zu per gateway (0: default); %u ended or "
                       "granted holds per entry (0: 500)",
                       o->replica.pending_max, o->router.requests_max, o->replica.work);
@@ -382,10 +382,10 @@ void region_play(struct region *g)
     region_faults_begin(g);
     region_run(g, g->options.faults_us);
     region_faults_end(g);
-    if (!timeline_has_failed(&g->time))
+    if (!timeline_has_failed(g->time))
         region_check_core(g);
-    if (!timeline_has_failed(&g->time))
+    if (!timeline_has_failed(g->time))
         check_healed(g);
-    if (!timeline_has_failed(&g->time))
+    if (!timeline_has_failed(g->time))
         region_check_end(g);
 }

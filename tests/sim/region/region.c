@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "fake_system.h"
+#include "world.h"
 
 /* Clock errors within the bound. */
 #define RHO_BEYOND_PPM 80000u
@@ -35,7 +35,7 @@ static void draw_replicas(struct region_options *o, struct timeline *t)
 
 static void draw_apps(struct region_options *o, struct timeline *t)
 {
-    o->gateways = (unsigned)between(t, 1, REGION_GATEWAYS_MAX);
+    o->gateways = (unsigned)between(t, 1, 3);
     o->apps = (unsigned)between(t, 2, REGION_APPS_MAX);
     o->app.ttl_ms = (uint32_t)between(t, 2000, timeline_one_in(t, 4) ? 30000 : 12000);
     o->app.wait_ms_max = (uint32_t)between(t, 500, 15000);
@@ -94,11 +94,15 @@ static void settle_down(struct region *g, struct process *process, const char *k
 {
     uint64_t rho = g->options.clocks_are_off ? RHO_BEYOND_PPM : RHO_PPM;
 
-    process->time = &g->time;
-    process->number = g->n_processes++;
-    snprintf(process->name, sizeof process->name, "%s %u", kind, i);
-    process->rate_ppm = between(&g->time, 1000000 - rho, 1000000 + rho);
-    process->offset_ms = between(&g->time, 1, 100000000);
+    net_add(g->net, process);
+    snprintf(process->name, sizeof process->name, "%s %s%u", kind, g->letter, i);
+    process->rate_ppm = between(g->time, 1000000 - rho, 1000000 + rho);
+    process->offset_ms = between(g->time, 1, 100000000);
+}
+
+static struct truth *find_cluster(void *ctx, uint64_t instance)
+{
+    return region_cluster(ctx, instance);
 }
 
 static void build_replica(struct region *g, unsigned i)
@@ -106,9 +110,10 @@ static void build_replica(struct region *g, unsigned i)
     struct replica *r = &g->replicas[i];
 
     r->reached = region_node_reached;
-    r->reached_ctx = g;
+    r->find_cluster = find_cluster;
+    r->ctx = g;
     settle_down(g, &r->process, "node", i);
-    replica_init(r, &g->net, &g->truth, i, &g->options.replica);
+    replica_init(r, g->net, i, &g->options.replica);
     r->peers = g->replicas;
     r->is_joiner = i > g->options.replica.voters;
 }
@@ -117,8 +122,8 @@ static void show_replica(struct region *g, struct gateway_host *host, unsigned i
 {
     struct replica *r = &g->replicas[i];
 
-    gateway_host_add_target(host,
-                            (struct gateway_host_target){&r->process, i, replica_hear_newcomer, r});
+    gateway_host_add_target(
+        host, (struct gateway_host_target){&r->process, i, replica_hear_newcomer, r, &r->instance});
 }
 
 void region_grow(struct region *g)
@@ -135,24 +140,47 @@ static void build_gateways(struct region *g)
 {
     for (unsigned i = 0; i < g->options.gateways; i++) {
         struct gateway_host *host = &g->gateways[i];
+        size_t len = strlen(g->endpoints);
 
         settle_down(g, &host->process, "gateway", i + 1);
-        gateway_host_init(host, &g->net);
+        gateway_host_init(host, g->net);
+        snprintf(host->address, sizeof host->address, "%s%c:1", g->letter, '1' + i);
+        snprintf(g->endpoints + len, sizeof g->endpoints - len, "%s%s", i == 0 ? "" : ",",
+                 host->address);
+        if (g->options.has_gateways_in_nodes) {
+            g->replicas[i + 1].gateway = host;
+            host->instance = &g->replicas[i + 1].instance;
+        }
         for (unsigned n = 1; n <= g->options.nodes; n++)
             show_replica(g, host, n);
     }
 }
 
-/* R4: a committed entry must be on the disks of a majority of voters, as known to the leader. */
-static void on_committed(void *ctx, uint64_t index, uint64_t term)
+static struct replica *leader_of(struct region *g, const struct truth *cluster)
 {
-    struct region *g = ctx;
-    struct replica *leader = region_leader(g);
+    struct replica *best = NULL;
+
+    for (unsigned i = 1; i <= g->options.nodes; i++) {
+        struct replica *r = &g->replicas[i];
+
+        if (replica_is_up(r) && r->truth == cluster &&
+            fl_engine_role(r->engine) == FL_ROLE_LEADER &&
+            (best == NULL || fl_engine_term(r->engine) > fl_engine_term(best->engine)))
+            best = r;
+    }
+    return best;
+}
+
+/* R4: a committed entry must be on the disks of a majority of voters, as known to the leader. */
+static void on_committed(struct truth *cluster, uint64_t index, uint64_t term)
+{
+    struct region *g = cluster->ctx;
+    struct replica *leader = leader_of(g, cluster);
     struct fl_member_info members[REPLICAS_MAX];
     unsigned n, have = 0, voters = 0;
 
     if (index == 1 || leader == NULL || fl_engine_commit_index(leader->engine) < index ||
-        fl_engine_term(leader->engine) != g->truth.last_term)
+        fl_engine_term(leader->engine) != cluster->last_term)
         return;
     n = fl_engine_members(leader->engine, members, REPLICAS_MAX);
     for (unsigned i = 0; i < n; i++) {
@@ -161,10 +189,11 @@ static void on_committed(void *ctx, uint64_t index, uint64_t term)
         if (members[i].role != FL_MEMBER_VOTER)
             continue;
         voters++;
-        have += r->server == members[i].id && replica__promised(r, index, term);
+        /* A disk that was lost since cannot be checked. */
+        have += r->server != members[i].id || replica__promised(r, index, term);
     }
     if (have <= voters / 2)
-        timeline_fail(&g->time, "R4: entry %llu is committed, and durable on %u of %u",
+        timeline_fail(g->time, "R4: entry %llu is committed, and durable on %u of %u",
                       (unsigned long long)index, have, voters);
 }
 
@@ -173,17 +202,17 @@ static void on_condemned(void *ctx, struct fl_session_id session)
 {
     struct region *g = ctx;
 
-    if (!g->has_faults || !timeline_one_in(&g->time, 2))
+    if (!g->has_faults || !timeline_one_in(g->time, 2))
         return;
-    g->happened[FAULT_LATE_HEARTBEAT]++;
+    g->world->happened[FAULT_LATE_HEARTBEAT]++;
     rogue_beat_for(&g->rogue, session);
 }
 
 /* A heartbeat counts when it arrived at the leader, even if the leader is stopped (T9). */
-static void on_arrived(void *ctx, const struct process *process, const void *data, size_t len)
+void region_note_arrival(struct region *g, const struct process *process, const void *data,
+                         size_t len)
 {
-    struct region *g = ctx;
-    unsigned leader = truth_leader(&g->truth);
+    unsigned leader = truth_leader(g->truth);
     const uint8_t *bytes = data;
     struct fl_request request;
 
@@ -192,51 +221,56 @@ static void on_arrived(void *ctx, const struct process *process, const void *dat
         return;
     if (fl_request_decode(bytes + 1, len - 1, &request) == FL_OK &&
         request.type == FL_REQ_KEEP_ALIVE)
-        checker_beat(&g->checker, (uint32_t)request.session.low);
+        checker_beat(g->checker, (uint32_t)request.session.low);
 }
 
-void region_init(struct region *g, uint64_t seed, const struct region_options *options,
-                 bool is_telling)
+static void add_cluster(struct region *g)
 {
-    memset(g, 0, sizeof *g);
-    timeline_init(&g->time, seed);
-    g->time.is_telling = is_telling;
-    fake_system_begin(&g->time);
-    if (options != NULL)
-        g->options = *options;
-    else
-        region_draw(&g->options, &g->time);
-    checker_init(&g->checker, &g->time);
-    g->checker.clocks_are_off = g->options.clocks_are_off;
-    /* The delay that L14 allows, and the time of a dozen messages. */
-    g->checker.late_us = 250 * MS + 12 * 3 * g->options.delay_us;
-    truth_init(&g->truth, &g->time, &g->checker, g->options.replica.work,
-               g->options.replica.holder_scan_max);
-    g->truth.committed_entry = on_committed;
-    g->truth.condemned = on_condemned;
-    g->truth.ctx = g;
-    net_init(&g->net, &g->time);
-    g->net.delay_us = g->options.delay_us;
-    g->net.late_us = 3 * S;
-    g->fence.time = &g->time;
+    g->truth = truth_new(g->checker, g->options.replica.work, g->options.replica.holder_scan_max);
+    g->truth->committed_entry = on_committed;
+    g->truth->condemned = on_condemned;
+    g->truth->ctx = g;
+}
+
+struct truth *region_cluster(struct region *g, uint64_t instance)
+{
+    struct truth *known = checker_cluster(g->checker, instance);
+
+    if (known != NULL)
+        return known;
+    if (g->truth->instance != 0)
+        add_cluster(g);
+    g->truth->instance = instance;
+    timeline_tell(g->time, "region %s has the cluster %016llx", g->letter,
+                  (unsigned long long)instance);
+    return g->truth;
+}
+
+void region_init(struct region *g, struct world *w, const struct region_options *options)
+{
+    g->world = w;
+    g->time = &w->time;
+    g->checker = &w->checker;
+    g->net = &w->net;
+    g->fence = &w->fence;
+    g->options = *options;
+    add_cluster(g);
     for (unsigned i = 1; i <= g->options.nodes; i++)
         build_replica(g, i);
     build_gateways(g);
     for (unsigned i = 0; i < g->options.apps; i++) {
         settle_down(g, &g->apps[i].process, "client", i + 1);
-        app_init(&g->apps[i], &g->net, &g->truth, &g->fence, &g->linear, g->gateways,
-                 g->options.gateways, &g->options.app);
+        app_init(&g->apps[i], g->net, g->checker, g->fence, g->gateways, g->options.gateways,
+                 &g->options.app);
     }
     for (unsigned i = 0; i < g->options.lessees; i++) {
         settle_down(g, &g->lessees[i].process, "lessee", i + 1);
-        lessee_init(&g->lessees[i], &g->truth, g->gateways, g->options.gateways, &g->options.app);
+        lessee_init(&g->lessees[i], g->checker, g->gateways, g->options.gateways, &g->options.app);
     }
     settle_down(g, &g->rogue.process, "stranger", 1);
-    rogue_init(&g->rogue, &g->net, &g->truth, g->gateways, g->options.gateways);
+    rogue_init(&g->rogue, g->net, &g->truth, g->gateways, g->options.gateways);
     settle_down(g, &g->caller.process, "caller", 1);
     caller_init(&g->caller, &g->gateways[g->options.gateways - 1]);
-    g->net.arrived = on_arrived;
-    g->net.arrived_ctx = g;
     region_disturb(g, 1000000 * (uint64_t)S);
 }
 
@@ -246,7 +280,7 @@ void region_start(struct region *g)
 
     for (unsigned i = 1; i <= g->options.nodes; i++)
         replica_start(&g->replicas[i]);
-    for (unsigned i = 0; i < g->options.gateways; i++)
+    for (unsigned i = 0; i < g->options.gateways && !g->options.has_gateways_in_nodes; i++)
         gateway_host_start(&g->gateways[i], &config);
     for (unsigned i = 0; i < g->options.apps; i++)
         app_start(&g->apps[i]);
@@ -257,37 +291,22 @@ void region_start(struct region *g)
 
 void region_deinit(struct region *g)
 {
-    g->time.is_telling = false;
     for (unsigned i = 0; i < g->options.apps; i++)
         app_deinit(&g->apps[i]);
     for (unsigned i = 0; i < g->options.gateways; i++)
         gateway_host_deinit(&g->gateways[i]);
     for (unsigned i = 1; i <= g->options.nodes; i++)
         replica_deinit(&g->replicas[i]);
-    net_deinit(&g->net);
-    linear_deinit(&g->linear);
-    truth_deinit(&g->truth);
-    checker_deinit(&g->checker);
-    timeline_deinit(&g->time);
 }
 
 void region_disturb(struct region *g, uint64_t for_us)
 {
-    g->checker.disturbed_until_us = g->time.now_us + for_us;
+    g->checker->disturbed_until_us = g->time->now_us + for_us;
 }
 
 struct replica *region_leader(struct region *g)
 {
-    struct replica *best = NULL;
-
-    for (unsigned i = 1; i <= g->options.nodes; i++) {
-        struct replica *r = &g->replicas[i];
-
-        if (replica_is_up(r) && fl_engine_role(r->engine) == FL_ROLE_LEADER &&
-            (best == NULL || fl_engine_term(r->engine) > fl_engine_term(best->engine)))
-            best = r;
-    }
-    return best;
+    return leader_of(g, g->truth);
 }
 
 uint64_t region_granted(const struct region *g)
@@ -304,6 +323,6 @@ uint64_t region_operations(const struct region *g)
     uint64_t n = 0;
 
     for (unsigned i = 0; i < g->options.apps; i++)
-        n += g->apps[i].counts.asked + g->apps[i].counts.released + g->apps[i].counts.reads;
+        n += g->apps[i].counts.asked + g->apps[i].counts.released + g->apps[i].look.n_answers;
     return n;
 }

@@ -10,10 +10,8 @@
 #include "base/error.h"
 #include "core/internal.h"
 #include "fake_system.h"
-#include "gateway_host.h"
 #include "protocol/wire.h"
 #include "raft/stored_state.h"
-#include "recovery/restore_state.h"
 
 typedef unsigned long long ull;
 
@@ -779,11 +777,10 @@ static const struct fl_member_ops member_ops = {
 
 /* --- Life --- */
 
-void replica_init(struct replica *r, struct net *net, struct truth *truth, unsigned id,
+void replica_init(struct replica *r, struct net *net, unsigned id,
                   const struct replica_config *config)
 {
     r->net = net;
-    r->truth = truth;
     r->id = id;
     r->config = config;
     r->process.time = net->time;
@@ -794,17 +791,25 @@ void replica_init(struct replica *r, struct net *net, struct truth *truth, unsig
     alarm_init(&r->alarm, &r->process, on_alarm, r);
 }
 
-static struct fl_store_config store_config(const struct replica *r)
+struct fl_store_config replica_store_config(const struct replica *r)
 {
-    return (struct fl_store_config){.directory = MEM_DIRECTORY,
-                                    .identity = {.cluster_id = {1},
-                                                 .node_id = r->id,
-                                                 .directory = r->process.life << 8 | r->id},
-                                    .start = r->process.life << 8 | r->id,
-                                    .disk = &r->disk->disk,
-                                    .segment_bytes = r->config->segment_bytes,
-                                    .reserve_bytes = r->config->reserve_bytes,
-                                    .synchronous = true};
+    uint64_t unique = r->process.life << 8 | r->process.number;
+    struct fl_store_config config = {.directory = MEM_DIRECTORY,
+                                     .identity = {.node_id = r->id, .directory = unique},
+                                     .start = unique,
+                                     .disk = &r->disk->disk,
+                                     .segment_bytes = r->config->segment_bytes,
+                                     .reserve_bytes = r->config->reserve_bytes,
+                                     .synchronous = true};
+
+    fl_handshake_cluster_id(REPLICA_CLUSTER_NAME, config.identity.cluster_id);
+    return config;
+}
+
+void replica__join(struct replica *r, uint64_t instance)
+{
+    r->instance = instance;
+    r->truth = r->find_cluster(r->ctx, instance);
 }
 
 void replica__limit_work(const struct replica *r, struct fl_machine *machine)
@@ -838,7 +843,7 @@ static void do_start(struct replica *r, const void *data, size_t len)
         .auto_replace_ms = r->config->auto_replace_ms,
         .snapshot_every = r->config->snapshot_every,
         .version = "simulated",
-        .store = store_config(r),
+        .store = replica_store_config(r),
         .engine = {.tick_ms = r->config->tick_ms,
                    .trailing = r->config->trailing,
                    .seed = (unsigned)fl_random_u64(&r->process.time->random)},
@@ -863,7 +868,9 @@ static void do_start(struct replica *r, const void *data, size_t len)
         timeline_fail(r->process.time, "node %u: %.150s", r->id, why);
     r->operator_link = ++r->last_link;
     fl_member_link_up(r->member, now_ms(r), r->operator_link);
-    r->reached(r->reached_ctx, r);
+    if (r->gateway != NULL)
+        gateway_host_start(r->gateway, &(struct fl_gateway_config){.address = "0.0.0.0:1"});
+    r->reached(r->ctx, r);
 }
 
 static void replace_disk(struct replica *r, struct mem_disk *disk)
@@ -881,33 +888,15 @@ void replica_renew(struct replica *r)
 {
     replace_disk(r, mem_disk_new());
     r->is_rotten = false;
+    r->instance = 0;
+    r->truth = NULL;
+    r->process.life++; /* each directory has its own ID */
 }
 
 void replica_roll_back(struct replica *r, struct mem_disk *copy)
 {
     replace_disk(r, copy);
     r->is_rotten = true; /* it may refuse to start */
-}
-
-void replica_restore(struct replica *r, const struct truth_backup *backup, uint64_t index,
-                     fl_token floor)
-{
-    struct fl_reader state = fl_reader_from(backup->state.data, backup->state.len);
-    struct fl_store_config config = store_config(r);
-    struct fl_machine *machine;
-    char address[16], why[512] = "the state of the backup is invalid";
-
-    snprintf(address, sizeof address, "n%u:1", r->id);
-    if (fl_machine_load((const uint64_t[2]){r->id, 0}, truth_read_state, &state, &machine) !=
-        FL_OK) {
-        timeline_fail(r->process.time, "node %u cannot be restored: %s", r->id, why);
-        return;
-    }
-    replica__limit_work(r, machine);
-    fl_restore_state(machine, index, fl_restore_term(backup->term), floor);
-    if (fl_restore_write(&config, address, machine, fl_restore_term(backup->term), why) != FL_OK)
-        timeline_fail(r->process.time, "node %u cannot be restored: %.200s", r->id, why);
-    fl_machine_free(machine);
 }
 
 void replica_start(struct replica *r)
@@ -937,6 +926,8 @@ static void leave(struct replica *r, bool is_silent)
     r->process.is_up = false;
     r->process.life++;
     net_end_place(r->net, &r->process, is_silent);
+    if (r->gateway != NULL)
+        gateway_host_end(r->gateway, is_silent);
     memset(r->links, 0, sizeof r->links);
     alarm_set(&r->alarm, UINT64_MAX);
     for (unsigned i = 1; i <= REPLICAS_MAX; i++) {

@@ -8,15 +8,16 @@
 #include <setjmp.h>
 
 #include "../../crash/mem_disk.h"
-#include "net.h"
+#include "gateway_host.h"
 #include "raft/member.h"
 #include "truth.h"
 
-#define REPLICAS_MAX      15
-#define REPLICA_BEATS     1024
-#define REPLICA_ROUNDS    256
-#define REPLICA_SESSIONS  CHECKER_SESSIONS_MAX
-#define REPLICA_LINKS_MAX 64
+#define REPLICA_CLUSTER_NAME "simulated"
+#define REPLICAS_MAX         15
+#define REPLICA_BEATS        1024
+#define REPLICA_ROUNDS       256
+#define REPLICA_SESSIONS     CHECKER_SESSIONS_MAX
+#define REPLICA_LINKS_MAX    64
 
 struct replica_config {
     unsigned election_ms, tick_ms, voters, auto_replace_ms;
@@ -35,7 +36,7 @@ struct replica_counts {
 struct replica_promise {
     uint64_t term, voted_for;
     uint64_t last;   /* last index of the log */
-    uint64_t *terms; /* by index */
+    uint64_t *terms; /* by truth_slot() */
     uint64_t capacity;
     uint64_t floor;     /* entries from this index on may have been truncated */
     uint64_t installed; /* the newest installed snapshot */
@@ -45,7 +46,7 @@ struct replica_promise {
 
 /* The log as the engine sees it; struct replica_promise has the durable part. */
 struct replica_log {
-    struct truth_log *at; /* by index, from the last snapshot on */
+    struct truth_log *at; /* by truth_slot(), from the last snapshot on */
     uint64_t capacity, last, applied;
     bool has_changed; /* in this turn */
 };
@@ -56,8 +57,10 @@ struct replica {
     uint64_t server; /* its server ID */
     uint64_t greetings;
     struct net *net;
-    struct truth *truth;
-    struct replica *peers; /* all nodes; [0] is not used */
+    uint64_t instance;            /* the ID of the cluster that its disk belongs to; 0: none yet */
+    struct truth *truth;          /* of that cluster; or NULL */
+    struct gateway_host *gateway; /* in its process; NULL: none */
+    struct replica *peers;        /* all nodes; [0] is not used */
     const struct replica_config *config;
     bool is_joiner;      /* not one of the first members */
     bool is_rotten;      /* its disk was damaged: it may refuse to start */
@@ -66,7 +69,8 @@ struct replica {
     bool is_unlucky;     /* a power cut deletes everything that was not synced */
     /* Called when the node installed a snapshot or started: a bad moment for a power cut. */
     void (*reached)(void *ctx, struct replica *r);
-    void *reached_ctx;
+    struct truth *(*find_cluster)(void *ctx, uint64_t instance);
+    void *ctx;
 
     struct mem_disk *disk; /* owned; exists also when the node is down */
     uint64_t disk_factor;  /* factor by which the disk is slower */
@@ -146,17 +150,15 @@ struct replica {
     struct replica_counts counts;
 };
 
-void replica_init(struct replica *r, struct net *net, struct truth *truth, unsigned id,
+void replica_init(struct replica *r, struct net *net, unsigned id,
                   const struct replica_config *config);
 void replica_deinit(struct replica *r);
 void replica_start(struct replica *r);
-/* The disk was lost. The node starts with an empty directory, or with the state of a backup, as the
- * first node of a new cluster. */
+/* The disk was lost. The node starts with an empty directory. */
 void replica_renew(struct replica *r);
 /* Replaces the disk of a stopped node by an older copy; takes `copy`. */
 void replica_roll_back(struct replica *r, struct mem_disk *copy);
-void replica_restore(struct replica *r, const struct truth_backup *backup, uint64_t index,
-                     fl_token floor);
+struct fl_store_config replica_store_config(const struct replica *r);
 /* Kills the process. With `loses_power`, data that was not synced may be lost, also in the middle
  * of a write. */
 void replica_crash(struct replica *r, bool loses_power);
@@ -190,6 +192,9 @@ static inline bool replica_is_up(const struct replica *r)
 void replica__observe(struct replica *r);
 /* Frees the member like the end of a process: nothing is written any more. */
 void replica__bury(struct replica *r);
+
+/* Its disk belongs to this cluster from now on. */
+void replica__join(struct replica *r, uint64_t instance);
 
 void replica__limit_work(const struct replica *r, struct fl_machine *machine);
 

@@ -27,11 +27,11 @@ static void set_log(struct replica *r, uint64_t index, struct truth_log log)
 {
     struct replica_log *l = &r->log;
 
-    if (index >= l->capacity) {
-        l->capacity = fl_grow_capacity(l->capacity, index + 1, sizeof *l->at);
+    if (truth_slot(index) >= l->capacity) {
+        l->capacity = fl_grow_capacity(l->capacity, truth_slot(index) + 1, sizeof *l->at);
         l->at = fl_xrealloc(l->at, l->capacity * sizeof *l->at);
     }
-    l->at[index] = log;
+    l->at[truth_slot(index)] = log;
     l->last = index;
     l->has_changed = true;
 }
@@ -41,10 +41,11 @@ static void extend_log(struct replica *r, const struct fl_entry *entry, uint64_t
 {
     struct replica_log *l = &r->log;
     uint64_t index = l->last + 1;
-    struct truth_log log = truth_extend(l->at[l->last], index, entry);
+    struct truth_log log = truth_extend(l->at[truth_slot(l->last)], index, entry);
 
     if (index <= old_last && index <= r->truth->committed &&
-        l->at[index].chain == r->truth->facts[index].log.chain && l->at[index].chain != log.chain)
+        l->at[truth_slot(index)].chain == truth_fact(r->truth, index)->log.chain &&
+        l->at[truth_slot(index)].chain != log.chain)
         timeline_fail(r->process.time, "R5: node %u replaces the committed entry %llu", r->id,
                       (ull)index);
     set_log(r, index, log);
@@ -56,7 +57,7 @@ void replica__note_install(struct replica *r, uint64_t index)
         timeline_fail(r->process.time, "R2: node %u installs an older snapshot, up to entry %llu",
                       r->id, (ull)index);
     else if (index <= r->truth->committed)
-        set_log(r, index, r->truth->facts[index].log);
+        set_log(r, index, truth_fact(r->truth, index)->log);
     r->log.has_changed = false; /* it uses the members of the snapshot once that is installed */
 }
 
@@ -66,7 +67,8 @@ void replica__note_apply(struct replica *r, uint64_t index, const struct fl_entr
         timeline_fail(r->process.time, "R2: node %u applies entry %llu after %llu", r->id,
                       (ull)index, (ull)r->log.applied);
     else
-        truth_applies(r->truth, r->id, index, entry, r->log.at[index], fl_engine_term(r->engine));
+        truth_applies(r->truth, r->id, index, entry, r->log.at[truth_slot(index)],
+                      fl_engine_term(r->engine));
     r->log.applied = index;
     r->log.has_changed = true;
 }
@@ -86,13 +88,14 @@ static void tell_members(struct replica *r, const struct fl_member_info *members
 void replica__check_members(struct replica *r)
 {
     struct fl_member_info members[REPLICAS_MAX];
-    uint64_t change = r->log.at[r->log.last].change, hash = 1;
-    struct fact *fact = &r->truth->facts[change];
+    uint64_t change = r->log.at[truth_slot(r->log.last)].change, hash = 1;
+    struct fact *fact;
     unsigned n;
 
     if (!r->log.has_changed || change == 0 || change > r->log.applied)
         return;
     r->log.has_changed = false;
+    fact = truth_fact(r->truth, change);
     n = fl_engine_members(r->engine, members, REPLICAS_MAX);
     for (unsigned i = 0; i < n; i++)
         hash = fl_hash_mix64(hash + members[i].id * 8 + members[i].role);
@@ -129,12 +132,12 @@ static void promise_entries(struct replica_promise *p, const struct fl_append *a
 {
     uint64_t last = append->index + append->n - 1;
 
-    if (last >= p->capacity) {
-        p->capacity = fl_grow_capacity(p->capacity, last + 1, sizeof *p->terms);
+    if (truth_slot(last) >= p->capacity) {
+        p->capacity = fl_grow_capacity(p->capacity, truth_slot(last) + 1, sizeof *p->terms);
         p->terms = fl_xrealloc(p->terms, p->capacity * sizeof *p->terms);
     }
     for (unsigned i = 0; i < append->n; i++)
-        p->terms[append->index + i] = append->entries[i]->term;
+        p->terms[truth_slot(append->index + i)] = append->entries[i]->term;
     p->last = last;
 }
 
@@ -167,12 +170,12 @@ bool replica__promised(const struct replica *r, uint64_t index, uint64_t term)
 {
     const struct replica_promise *p = &r->promise;
 
-    return index <= p->installed || (index <= p->last && p->terms[index] == term);
+    return index <= p->installed || (index <= p->last && p->terms[truth_slot(index)] == term);
 }
 
 void replica__check_acknowledged(struct replica *r, uint64_t index)
 {
-    if (!replica__promised(r, index, r->log.at[index].term))
+    if (!replica__promised(r, index, r->log.at[truth_slot(index)].term))
         timeline_fail(r->process.time, "R4: node %u acknowledges entry %llu, which is not durable",
                       r->id, (ull)index);
 }
@@ -195,7 +198,7 @@ void replica__check_recovered(struct replica *r, const struct fl_store_recovered
         timeline_fail(r->process.time, "R3: node %u forgot its vote in term %llu", r->id,
                       (ull)p->term);
     for (uint64_t i = covered + 1; i <= last; i++) {
-        if (found_term(found, i) != p->terms[i]) {
+        if (found_term(found, i) != p->terms[truth_slot(i)]) {
             timeline_fail(r->process.time, "R4: node %u lost entry %llu, which it had acknowledged",
                           r->id, (ull)i);
             return;
@@ -217,7 +220,7 @@ void replica__check_recovered(struct replica *r, const struct fl_store_recovered
         p->installed = covered;
     r->log.applied = covered;
     set_log(r, covered,
-            covered > 0 && covered <= r->truth->committed ? r->truth->facts[covered].log
+            covered > 0 && covered <= r->truth->committed ? truth_fact(r->truth, covered)->log
                                                           : (struct truth_log){0});
     for (unsigned i = 0; i < found->n; i++)
         if (found->start_index + i > covered)

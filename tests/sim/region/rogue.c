@@ -157,7 +157,7 @@ static void note_hold(void *ctx, const struct fl_request_info *info)
 static void release(struct rogue *s)
 {
     Fencelock__V1__ReleaseRequest request = FENCELOCK__V1__RELEASE_REQUEST__INIT;
-    uint64_t last = fl_machine_token(s->truth->machine);
+    uint64_t last = fl_machine_token((*s->truth)->machine);
     struct fl_session_id id;
 
     request.session_id = s->session;
@@ -165,7 +165,7 @@ static void release(struct rogue *s)
     request.token = last > 8 ? last - between(s, 0, 8) : 1;
     if (timeline_one_in(s->process.time, 2) &&
         fl_session_id_parse(fl_str_from(s->session), &id) == FL_OK)
-        fl_machine_each_request(s->truth->machine, id, note_hold, &request);
+        fl_machine_each_request((*s->truth)->machine, id, note_hold, &request);
     make_call(s, CALL_OTHER, "/fencelock.v1.LockService/Release", &request.base);
 }
 
@@ -219,7 +219,7 @@ static void on_alarm(void *ctx)
     alarm_set(&s->alarm, process_now_ms(&s->process) + between(s, 10, 800));
 }
 
-void rogue_init(struct rogue *s, struct net *net, struct truth *truth,
+void rogue_init(struct rogue *s, struct net *net, struct truth *const *truth,
                 struct gateway_host *gateways, unsigned n_gateways)
 {
     s->process.time = net->time;

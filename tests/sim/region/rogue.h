@@ -11,7 +11,7 @@
 struct rogue {
     struct process process;
     struct net *net;
-    struct truth *truth;
+    struct truth *const *truth; /* of the cluster at its gateways */
     struct gateway_host *gateways;
     unsigned n_gateways;
     char session[48]; /* empty: none */
@@ -26,7 +26,7 @@ struct rogue {
     uint64_t n_calls;
 };
 
-void rogue_init(struct rogue *s, struct net *net, struct truth *truth,
+void rogue_init(struct rogue *s, struct net *net, struct truth *const *truth,
                 struct gateway_host *gateways, unsigned n_gateways);
 void rogue_start(struct rogue *s, bool is_active);
 /* Sends a heartbeat for another client's session, over its own connection. */

@@ -10,7 +10,7 @@
 
 static const char *const fault_names[] = {
 #define X(name, what) what,
-    REGION_FAULT_TABLE(X)
+    WORLD_FAULT_TABLE(X)
 #undef X
 };
 
@@ -20,7 +20,7 @@ bool seed_draws_kinds(uint64_t seed)
     struct timeline time;
 
     timeline_init(&time, seed);
-    fake_system_begin(&time); /* draws a number first, as in region_init() */
+    fake_system_begin(&time); /* draws a number first, as in world_new() */
     region_draw(&options, &time);
     timeline_deinit(&time);
     return options.app.term_one_in != 0;
@@ -29,37 +29,39 @@ bool seed_draws_kinds(uint64_t seed)
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result)
 {
-    struct region *region = fl_xalloc(sizeof *region);
+    struct world *world = world_new(seed, is_telling);
+    struct region_options options;
+    struct region *region;
 
-    region_init(region, seed, NULL, is_telling);
+    region_draw(&options, &world->time);
+    region = world_add_region(world, &options);
     region_play(region);
-    ret_result->hash = region->time.hash;
-    ret_result->virtual_us = region->time.now_us;
-    ret_result->holds = !timeline_has_failed(&region->time);
-    memcpy(ret_result->failure, region->time.failure, sizeof ret_result->failure);
+    ret_result->hash = world->time.hash;
+    ret_result->virtual_us = world->time.now_us;
+    ret_result->holds = !timeline_has_failed(&world->time);
+    memcpy(ret_result->failure, world->time.failure, sizeof ret_result->failure);
     totals->seeds++;
     totals->failed += !ret_result->holds;
     totals->operations += region_operations(region);
     totals->granted += region_granted(region);
-    totals->events += region->time.n_events;
-    totals->expiries += region->checker.expiries;
-    totals->refused_writes += region->fence.refused;
-    totals->virtual_us += region->time.now_us;
-    for (unsigned i = 0; i < REGION_FAULTS; i++)
-        totals->happened[i] += region->happened[i];
+    totals->events += world->time.n_events;
+    totals->expiries += world->checker.expiries;
+    totals->refused_writes += world->fence.refused;
+    totals->virtual_us += world->time.now_us;
+    for (unsigned i = 0; i < WORLD_FAULTS; i++)
+        totals->happened[i] += world->happened[i];
     for (unsigned i = 0; i < CHECKER_KINDS; i++)
-        totals->kinds[i] += region->checker.kinds[i];
+        totals->kinds[i] += world->checker.kinds[i];
     if (region->options.app.term_one_in != 0)
-        totals->kinds_us += region->time.now_us;
-    region_deinit(region);
-    free(region);
+        totals->kinds_us += world->time.now_us;
+    world_free(world);
 }
 
 uint64_t seed_totals_faults(const struct seed_totals *totals)
 {
     uint64_t n = 0;
 
-    for (unsigned i = 0; i < REGION_FAULTS; i++)
+    for (unsigned i = 0; i < WORLD_FAULTS; i++)
         n += totals->happened[i];
     return n;
 }
@@ -83,7 +85,7 @@ void seed_totals_print(const struct seed_totals *totals, double cpu_s)
            " values, %" PRIu64 " slots, %" PRIu64 " superseded waits\n",
            (double)totals->kinds_us / 3.6e9, totals->kinds[KIND_SET], totals->kinds[KIND_LEASE],
            totals->kinds[KIND_VALUE], totals->kinds[KIND_SLOT], totals->kinds[KIND_SUPERSEDED]);
-    for (unsigned i = 0; i < REGION_FAULTS; i++)
+    for (unsigned i = 0; i < WORLD_FAULTS; i++)
         if (totals->happened[i] == 0)
             printf("never happened: %s\n", fault_names[i]);
 }

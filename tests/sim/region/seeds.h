@@ -2,7 +2,7 @@
 #ifndef FL_TESTS_SIM_SEEDS_H
 #define FL_TESTS_SIM_SEEDS_H
 
-#include "region.h"
+#include "world.h"
 
 struct seed_result {
     uint64_t hash, virtual_us;
@@ -12,7 +12,7 @@ struct seed_result {
 
 struct seed_totals {
     uint64_t seeds, failed, operations, granted, events, expiries, refused_writes, virtual_us;
-    uint64_t happened[REGION_FAULTS], kinds[CHECKER_KINDS];
+    uint64_t happened[WORLD_FAULTS], kinds[CHECKER_KINDS];
     uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 

@@ -20,31 +20,48 @@ typedef unsigned long long ull;
 /* More often while entries leave work to the next. */
 #define LOOK_EVERY_SMALL 3
 
-void truth_init(struct truth *t, struct timeline *time, struct checker *checker, uint32_t work,
-                uint32_t holder_scan_max)
+static void make_room(struct truth *t, uint64_t index)
 {
-    *t = (struct truth){.time = time,
-                        .checker = checker,
-                        .theirs = FL_BUF_INIT,
-                        .ours = FL_BUF_INIT,
-                        .work = work,
-                        .holder_scan_max = holder_scan_max};
+    uint64_t before = t->capacity;
+
+    if (truth_slot(index) < before)
+        return;
+    t->capacity = fl_grow_capacity(before, truth_slot(index) + 1, sizeof *t->facts);
+    t->facts = fl_xrealloc(t->facts, t->capacity * sizeof *t->facts);
+    memset(t->facts + before, 0, (t->capacity - before) * sizeof *t->facts);
+}
+
+struct truth *truth_new(struct checker *checker, uint32_t work, uint32_t holder_scan_max)
+{
+    struct truth *t = fl_xcalloc(1, sizeof *t);
+
+    FL_REQUIRE(checker->n_clusters < CHECKER_CLUSTERS_MAX);
+    t->number = checker->n_clusters++;
+    checker->clusters[t->number] = t;
+    t->time = checker->time;
+    t->checker = checker;
+    t->work = work;
+    t->holder_scan_max = holder_scan_max;
+    make_room(t, 0);
     t->machine = fl_machine_new((const uint64_t[2]){1, 2});
     t->model = work != 0 ? model_new(work, holder_scan_max)
                          : model_new(FL_MACHINE_WORK_PER_ENTRY, FL_MACHINE_HOLDER_SCAN_MAX);
     if (work != 0)
         fl_machine__set_work(t->machine, work, holder_scan_max);
     t->history = history_new();
+    return t;
 }
 
-void truth_deinit(struct truth *t)
+void truth_free(struct truth *t)
 {
     fl_machine_free(t->machine);
     model_free(t->model);
     history_free(t->history);
     fl_buf_deinit(&t->theirs);
     fl_buf_deinit(&t->ours);
+    linear_deinit(&t->linear);
     free(t->facts);
+    free(t);
 }
 
 /* --- One entry --- */
@@ -64,7 +81,7 @@ static void hear_machine(void *ctx, const struct fl_effect *effect)
     t->effects = trace_hash_effect(t->effects, effect);
     timeline_mix(t->time, t->effects);
     history_add(t->history, effect);
-    checker_effect(t->checker, effect);
+    checker_effect(t->checker, t, effect);
     if (effect->type == FL_EFF_GRANT || effect->type == FL_EFF_HOLD_END ||
         effect->type == FL_EFF_SESSION_END)
         note_change(t, effect);
@@ -99,13 +116,21 @@ static void compare(struct truth *t, uint64_t index)
 
     if (fault != NULL)
         timeline_fail(t->time, "rule: %s", fault);
-    if (t->effects != t->model_effects)
+    if (t->model != NULL && t->effects != t->model_effects)
         timeline_fail(t->time, "L13: the effects of entry %llu differ between machine and model",
                       (ull)index);
-    if (index % (t->work != 0 ? LOOK_EVERY_SMALL : LOOK_EVERY) == 0)
+    if (t->model != NULL && index % (t->work != 0 ? LOOK_EVERY_SMALL : LOOK_EVERY) == 0)
         compare_states(t, index);
     if (index % CHECK_EVERY == 0 && fl_machine_check(t->machine, why, sizeof why) != FL_OK)
         timeline_fail(t->time, "invariant: %s", why);
+}
+
+static bool sets_table(const struct fl_batch *batch)
+{
+    for (size_t i = 0; i < batch->n; i++)
+        if (batch->commands[i].type == FL_CMD_SET_PLACEMENT)
+            return true;
+    return false;
 }
 
 static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry)
@@ -119,9 +144,16 @@ static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry
     history_set_time(t->history, batch.now_ms);
     t->n_sessions_opened = 0;
     fl_machine_apply(t->machine, index, entry->term, entry->data, entry->len, hear_machine, t);
-    model_apply(t->model, index, entry->term, &batch, hear_model, t);
+    if (sets_table(&batch)) {
+        model_free(t->model);
+        t->model = NULL;
+    }
+    if (t->model != NULL)
+        model_apply(t->model, index, entry->term, &batch, hear_model, t);
     fl_batch_deinit(&batch);
-    checker_committed_batch(t->checker, fl_machine_now_ms(t->machine));
+    if (fl_machine_now_ms(t->machine) < t->log_ms)
+        timeline_fail(t->time, "L14: log time goes back");
+    t->log_ms = fl_machine_now_ms(t->machine);
     for (unsigned i = 0; i < t->n_sessions_opened; i++) {
         struct fl_session_info info;
 
@@ -143,19 +175,11 @@ struct truth_log truth_extend(struct truth_log log, uint64_t index, const struct
     return log;
 }
 
-static void make_room(struct truth *t, uint64_t index)
-{
-    if (index < t->capacity)
-        return;
-    t->capacity = fl_grow_capacity(t->capacity, index + 1, sizeof *t->facts);
-    t->facts = fl_xrealloc(t->facts, t->capacity * sizeof *t->facts);
-}
-
 void truth_applies(struct truth *t, unsigned node, uint64_t index, const struct fl_entry *entry,
                    struct truth_log log, uint64_t commit_term)
 {
     if (index <= t->committed) {
-        if (t->facts[index].log.chain != log.chain)
+        if (truth_fact(t, index)->log.chain != log.chain)
             timeline_fail(t->time, "R2: the log of node %u differs up to entry %llu", node,
                           (ull)index);
         return;
@@ -169,15 +193,15 @@ void truth_applies(struct truth *t, unsigned node, uint64_t index, const struct 
     t->committed = index;
     if (entry->type == FL_ENTRY_COMMAND)
         follow(t, index, entry);
-    t->facts[index] = (struct fact){
+    *truth_fact(t, index) = (struct fact){
         .log = log, .commit_term = commit_term, .effects = t->effects, .at_us = t->time->now_us};
     if (t->committed_entry != NULL)
-        t->committed_entry(t->ctx, index, entry->term);
+        t->committed_entry(t, index, entry->term);
 }
 
 void truth_applied(struct truth *t, unsigned node, uint64_t index, uint64_t effects)
 {
-    if (index <= t->committed && t->facts[index].effects != effects)
+    if (index <= t->committed && truth_fact(t, index)->effects != effects)
         timeline_fail(t->time, "R2: the effects of node %u differ up to entry %llu", node,
                       (ull)index);
 }
@@ -190,7 +214,7 @@ static int save_piece(void *ctx, const void *data, size_t len)
     return FL_OK;
 }
 
-long truth_read_state(void *reader, void *data, size_t size)
+static long read_state(void *reader, void *data, size_t size)
 {
     size_t left = fl_reader_left(reader), n = size < left ? size : left;
 
@@ -199,14 +223,26 @@ long truth_read_state(void *reader, void *data, size_t size)
     return (long)n;
 }
 
-void truth_back_up(const struct truth *t, struct truth_backup *ret_backup)
+void truth_back_up(struct truth *t, struct truth_backup *ret_backup)
 {
-    *ret_backup = (struct truth_backup){.state = FL_BUF_INIT,
-                                        .model = model_copy(t->model),
+    *ret_backup = (struct truth_backup){.origin = t,
+                                        .state = FL_BUF_INIT,
+                                        .model = t->model != NULL ? model_copy(t->model) : NULL,
                                         .index = t->committed,
                                         .term = t->last_term,
-                                        .token = fl_machine_token(t->machine)};
+                                        .made_us = t->time->now_us};
     FL_REQUIRE(fl_machine_save(t->machine, save_piece, &ret_backup->state) == FL_OK);
+}
+
+struct fl_machine *truth_backup_load(const struct truth_backup *backup)
+{
+    struct fl_reader state = fl_reader_from(backup->state.data, backup->state.len);
+    struct fl_machine *machine;
+
+    FL_REQUIRE(fl_machine_load((const uint64_t[2]){1, 2}, read_state, &state, &machine) == FL_OK);
+    if (backup->origin->work != 0)
+        fl_machine__set_work(machine, backup->origin->work, backup->origin->holder_scan_max);
+    return machine;
 }
 
 void truth_backup_deinit(struct truth_backup *backup)
@@ -257,25 +293,30 @@ static void cancel_waiting_lease(void *ctx, const struct fl_session_info *info)
     apply_to_model(restore);
 }
 
-static void restore_model(struct truth *t, const struct truth_backup *backup, uint64_t index,
-                          fl_token floor)
+static void restore_model(struct truth *t, const struct truth_backup *backup)
 {
     struct model_restore *restore = fl_xcalloc(1, sizeof *restore);
+    struct fl_machine *before = truth_backup_load(backup);
+    uint64_t index = backup->index + FL_RESTORE_INDEX_JUMP;
 
     restore->truth = t;
     t->model = model_copy(backup->model);
     restore->index = index;
     restore->term = fl_restore_term(backup->term);
-    restore->now_ms = fl_machine_now_ms(t->machine);
-    fl_machine_page_sessions(t->machine, UINT32_MAX, &(uint32_t){0}, cancel_waiting_lease, restore);
-    fl_machine_each_session(t->machine, expire, restore);
+    restore->now_ms = fl_machine_now_ms(before);
+    fl_machine_page_sessions(before, UINT32_MAX, &(uint32_t){0}, cancel_waiting_lease, restore);
+    fl_machine_each_session(before, expire, restore);
     apply_to_model(restore);
     while (restore->index < index + 512) /* its names are released over several entries */
         apply_to_model(restore);
-    restore->commands[0] = (struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = floor};
+    restore->commands[0] =
+        (struct fl_command){.type = FL_CMD_RAISE_TOKEN, .token = fl_machine_token(t->machine)};
     restore->n = 1;
     apply_to_model(restore);
+    fl_machine_free(before);
     free(restore);
+    t->model_effects = t->effects;
+    compare_states(t, t->committed);
 }
 
 static void inherit_hold(void *history, const struct fl_request_info *hold)
@@ -293,35 +334,20 @@ static void inherit_lease(void *ctx, const struct fl_session_info *lease)
     struct truth *t = ctx;
 
     fl_machine_each_hold(t->machine, lease->id, FL_LEASE_REQUEST_ID, inherit_hold, t->history);
+    checker_inherited(t->checker, (uint32_t)lease->id.low);
 }
 
-void truth_restored(struct truth *t, const struct truth_backup *backup, uint64_t index,
-                    fl_token floor)
+void truth_restored(struct truth *t, const struct truth_backup *backup, struct fl_machine *machine)
 {
-    struct fl_reader state = fl_reader_from(backup->state.data, backup->state.len);
-    uint64_t before = t->committed;
-
     fl_machine_free(t->machine);
-    FL_REQUIRE(fl_machine_load((const uint64_t[2]){1, 2}, truth_read_state, &state, &t->machine) ==
-               FL_OK);
-    if (t->work != 0)
-        fl_machine__set_work(t->machine, t->work, t->holder_scan_max);
-    model_free(t->model);
-    restore_model(t, backup, index, floor);
-    fl_restore_state(t->machine, index, fl_restore_term(backup->term), floor);
-    t->committed = fl_machine_index(t->machine);
+    t->machine = machine;
+    t->committed = fl_machine_index(machine);
     make_room(t, t->committed);
-    memset(t->facts + before + 1, 0, (t->committed - before) * sizeof *t->facts);
-    t->facts[t->committed].effects = t->model_effects = t->effects;
-    compare_states(t, t->committed);
-    memset(t->leaders, 0, sizeof t->leaders);
-    t->last_term = 0;
-    for (unsigned i = 0; i < CHECKER_NAMES_MAX; i++)
-        t->changed_at[i] = t->committed;
-    history_free(t->history);
-    t->history = history_new();
-    fl_machine_page_sessions(t->machine, UINT32_MAX, &(uint32_t){0}, inherit_lease, t);
-    checker_restored(t->checker, fl_machine_now_ms(t->machine));
+    model_free(t->model);
+    t->model = NULL;
+    if (backup->model != NULL)
+        restore_model(t, backup);
+    fl_machine_page_sessions(machine, UINT32_MAX, &(uint32_t){0}, inherit_lease, t);
 }
 
 /* --- Leaders --- */
@@ -339,9 +365,9 @@ void truth_leads(struct truth *t, unsigned node, uint64_t term, const struct tru
         *leader = (struct truth_leader){node, t->time->now_us};
     if (term > t->last_term)
         t->last_term = term;
-    while (i > 0 && t->facts[i].commit_term >= term)
+    while (i > 0 && truth_fact(t, i)->commit_term >= term)
         i--;
-    if (i > applied && (i > last || log[i].chain != t->facts[i].log.chain))
+    if (i > applied && (i > last || log[truth_slot(i)].chain != truth_fact(t, i)->log.chain))
         timeline_fail(t->time,
                       "R5: node %u is leader of term %llu without the committed entry %llu", node,
                       (ull)term, (ull)i);

@@ -1,12 +1,13 @@
-/* The reference log: each entry as reported by the first node that applied it. Its own machine, a
- * second implementation (tests/model) and the rules on effects (history.h) follow this log, and
- * each node is compared with them: R1, R2, R4, R5 and the properties in history.h. */
+/* The reference log of one cluster: each entry as reported by the first node that applied it. Its
+ * own machine, a second implementation (tests/model) and the rules on effects (history.h) follow
+ * this log, and each node is compared with them: R1, R2, R4, R5 and the properties in history.h. */
 #ifndef FL_TESTS_SIM_TRUTH_H
 #define FL_TESTS_SIM_TRUTH_H
 
 #include "../../model/history.h"
 #include "../../model/model.h"
 #include "checker.h"
+#include "linear.h"
 #include "store/entry.h"
 
 #define TRUTH_TERMS_MAX    8192
@@ -29,12 +30,18 @@ struct fact {
 struct truth {
     struct timeline *time;
     struct checker *checker;
+    unsigned number;   /* in checker->clusters */
+    uint64_t instance; /* the cluster's ID; 0: it has not formed yet */
+    uint64_t lost_us;  /* when its nodes were stopped for good; 0: they were not */
+    fl_token ceiling;  /* tokens of its successor are higher; 0: it has no successor */
+    uint64_t log_ms;   /* time in the last batch */
+    struct linear linear;
     uint32_t work, holder_scan_max; /* limits of the machine's work per entry; 0: defaults */
     struct fl_machine *machine;
-    struct model *model;
+    struct model *model; /* NULL: the log has things that the model does not know */
     struct history *history;
     struct fl_buf theirs, ours; /* states as text */
-    struct fact *facts;         /* by index; [0] is not used */
+    struct fact *facts;         /* by truth_slot() */
     uint64_t committed, capacity;
     uint64_t effects, model_effects; /* hashes of all effects of the machine and of the model */
     struct truth_leader {
@@ -45,16 +52,26 @@ struct truth {
     uint64_t changed_at[CHECKER_NAMES_MAX];       /* index of the last change of a name's holders */
     uint64_t sessions_opened[TRUTH_SESSIONS_MAX]; /* by the present entry */
     unsigned n_sessions_opened;
-    void (*committed_entry)(void *ctx, uint64_t index, uint64_t term); /* for R4 */
+    void (*committed_entry)(struct truth *truth, uint64_t index, uint64_t term); /* for R4 */
     /* Called when a leader proposes the session's expiry. */
     void (*condemned)(void *ctx, struct fl_session_id session);
     void *ctx;
 };
 
 /* `work`, `holder_scan_max`: limits of the machine's work per entry; 0: defaults. */
-void truth_init(struct truth *truth, struct timeline *time, struct checker *checker, uint32_t work,
-                uint32_t holder_scan_max);
-void truth_deinit(struct truth *truth);
+struct truth *truth_new(struct checker *checker, uint32_t work, uint32_t holder_scan_max);
+void truth_free(struct truth *truth);
+
+/* For arrays by index. A restore adds FL_RESTORE_INDEX_JUMP to the indexes. */
+static inline uint64_t truth_slot(uint64_t index)
+{
+    return (uint32_t)index;
+}
+
+static inline struct fact *truth_fact(const struct truth *truth, uint64_t index)
+{
+    return &truth->facts[truth_slot(index)];
+}
 
 /* Returns the log with one more entry. */
 struct truth_log truth_extend(struct truth_log log, uint64_t index, const struct fl_entry *entry);
@@ -63,21 +80,20 @@ void truth_applies(struct truth *truth, unsigned node, uint64_t index, const str
                    struct truth_log log, uint64_t commit_term);
 /* Then the hash of all its effects since the start. */
 void truth_applied(struct truth *truth, unsigned node, uint64_t index, uint64_t effects);
+
 /* The present state, for a backup. */
 struct truth_backup {
+    struct truth *origin;
     struct fl_buf state; /* as written by fl_machine_save() */
-    struct model *model;
-    uint64_t index, term;
-    fl_token token;
+    struct model *model; /* may be NULL */
+    uint64_t index, term, made_us;
 };
-/* An fl_machine_source over a struct fl_reader. */
-long truth_read_state(void *reader, void *data, size_t size);
-void truth_back_up(const struct truth *truth, struct truth_backup *ret_backup);
+void truth_back_up(struct truth *truth, struct truth_backup *ret_backup);
+struct fl_machine *truth_backup_load(const struct truth_backup *backup);
 void truth_backup_deinit(struct truth_backup *backup);
-/* A new cluster starts with this backup: its first entry is after `index`, all sessions have ended,
- * and tokens are above `floor`. */
-void truth_restored(struct truth *truth, const struct truth_backup *backup, uint64_t index,
-                    fl_token floor);
+/* This new cluster starts with `machine` (taken), which a restore has made of the backup. */
+void truth_restored(struct truth *truth, const struct truth_backup *backup,
+                    struct fl_machine *machine);
 
 /* A node became leader with this log (by index), which ends at `last`, and had applied up to
  * `applied`. */

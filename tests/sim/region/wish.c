@@ -118,20 +118,23 @@ static void compare_hold(void *ctx, const struct fl_request_info *hold)
     }
 }
 
-void wish_granted(const struct fl_client_request *request, struct truth *truth, uint32_t session)
+void wish_granted(const struct fl_client_request *request, struct checker *checker,
+                  uint32_t session)
 {
     struct comparison c = {.request = request};
-    uint64_t *kinds = truth->checker->kinds;
+    const struct truth *cluster = checker_cluster_of(checker, session);
+    uint64_t *kinds = checker->kinds;
 
-    checker_granted(truth->checker, session, request->id, request->token, 0);
-    fl_machine_each_hold(truth->machine, (struct fl_session_id){1, session}, request->id,
-                         compare_hold, &c);
+    checker_granted(checker, session, request->id, request->token, 0);
+    if (cluster != NULL)
+        fl_machine_each_hold(cluster->machine, (struct fl_session_id){1, session}, request->id,
+                             compare_hold, &c);
     if (c.n_equal != c.n_held)
-        timeline_fail(truth->time, "L10: the log has another name, mode, value or slot");
+        timeline_fail(checker->time, "L10: the log has another name, mode, value or slot");
     for (unsigned i = 0; i < request->n_members; i++) {
         const struct fl_set_member *member = &request->members[i];
 
-        checker_lock_on(truth->checker, wish_number(member->name),
+        checker_lock_on(checker, wish_number(member->name),
                         (struct checker_hold){session, request->id, request->token,
                                               (enum fl_mode)member->mode, member->limit,
                                               member->slot});
@@ -142,9 +145,9 @@ void wish_granted(const struct fl_client_request *request, struct truth *truth, 
     kinds[KIND_VALUE] += request->terms.value.len != 0;
 }
 
-void wish_given_up(const struct fl_client_request *request, struct truth *truth, uint32_t session)
+void wish_given_up(const struct fl_client_request *request, struct checker *checker,
+                   uint32_t session)
 {
     for (unsigned i = 0; i < request->n_members; i++)
-        checker_lock_off(truth->checker, wish_number(request->members[i].name), session,
-                         request->id);
+        checker_lock_off(checker, wish_number(request->members[i].name), session, request->id);
 }

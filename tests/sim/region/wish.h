@@ -25,7 +25,9 @@ struct fl_client_request wish_plain(struct wish *wish, unsigned name, int mode, 
 struct fl_client_request wish_draw(struct wish *wish, const struct app_config *config,
                                    struct timeline *time);
 /* The client relies on the grant from now on. The log must have what it asked for and was told. */
-void wish_granted(const struct fl_client_request *request, struct truth *truth, uint32_t session);
-void wish_given_up(const struct fl_client_request *request, struct truth *truth, uint32_t session);
+void wish_granted(const struct fl_client_request *request, struct checker *checker,
+                  uint32_t session);
+void wish_given_up(const struct fl_client_request *request, struct checker *checker,
+                   uint32_t session);
 
 #endif

@@ -1,0 +1,25 @@
+/* An application's query of a name, and the checks of its answer: L13, L15 and P9. */
+#ifndef FL_TESTS_SIM_LOOK_H
+#define FL_TESTS_SIM_LOOK_H
+
+#include "channel.h"
+#include "truth.h"
+
+struct look {
+    struct checker *checker;
+    struct channel channel;
+    struct channel_call call;
+    unsigned name;
+    /* When it was sent. */
+    uint64_t asked_us, committed[CHECKER_CLUSTERS_MAX];
+    fl_token last_token;
+    uint64_t n_answers;
+};
+
+void look_init(struct look *look, struct net *net, struct process *process,
+               struct checker *checker);
+/* Asks whichever cluster is at the endpoints. Cancels the previous query. */
+void look_start(struct look *look, const char *endpoints, unsigned name);
+void look_cancel(struct look *look);
+
+#endif
