@@ -107,7 +107,7 @@ fuzz:
 # ARGS="--leader-kills 300" the leader is killed again and again under a thousand sessions.
 torture: build
 	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD)
-	@scripts/torture --seconds $(if $(SECONDS),$(SECONDS),60) $(ARGS)
+	@tests/torture --seconds $(if $(SECONDS),$(SECONDS),60) $(ARGS)
 
 # Redis, Redlock, PostgreSQL, etcd, ZooKeeper and Fencelock: what goes wrong when something fails, and how fast they are.
 compare: build

@@ -62,6 +62,11 @@ subdir('unit')
 if meson.is_cross_build() # platforms/ runs the unit tests under an emulator
     subdir_done()
 endif
+
+# How tests run Python and find the programs (rig/README.md).
+python = find_program(meson.current_source_dir() / 'python')
+rig_environment = {'FENCELOCK_BUILD': meson.project_build_root(), 'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
+
 subdir('sim/operator')
 subdir('crash')
 subdir('fence')

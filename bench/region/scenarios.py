@@ -9,8 +9,8 @@ import sys
 from argparse import Namespace
 from pathlib import Path
 
-import released
-from cluster import ROOT, stolen_seconds
+from releases import released
+from rig import ROOT, stolen_seconds
 from testbed import BUILD, Figures, Load, Nodes, Redis, Run, Testbed, run_together
 
 STRICT_RATE, FAST_RATE = 5400, 12600  # operations a second: half acquires, half releases

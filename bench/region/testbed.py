@@ -10,7 +10,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from cluster import BIN, cpu_seconds, free_ports, wait_for
+from rig import BIN, cpu_seconds, free_ports, wait_for
 
 BUILD = Path(BIN).resolve().parent
 NODES = 5

@@ -7,15 +7,10 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import time
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-from bed import Bed  # noqa: E402
-from cluster import PATIENCE, ROOT, free_ports, wait_for  # noqa: E402
-from disk_bed import DiskBed, can_have_disks  # noqa: E402
-from prometheus import Prometheus  # noqa: E402
+from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, can_have_disks, free_ports, wait_for
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}

@@ -1,7 +1,7 @@
 foreach name, program : {'dashboard': 'dashboard', 'outage_drill': 'drill'}
     test(name, files('../../scripts/browser-test'),
         args: [program],
-        env: {'FENCELOCK_BUILD': meson.project_build_root()},
+        env: rig_environment,
         depends: [fencelock_tool, fencelockd, diskbox],
         suite: ['browser', 'long'], protocol: 'exitcode', timeout: 900, priority: 90)
 endforeach

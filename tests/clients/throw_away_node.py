@@ -1,13 +1,11 @@
 """`fencelock test-node` is small, and leaves nothing behind. The conformance suite tests its commands."""
 import os
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import PATIENCE, TOOL, wait_for  # noqa: E402
+from rig import PATIENCE, TOOL, wait_for
 
 
 class ThrowAwayNode(unittest.TestCase):

@@ -8,10 +8,9 @@ import tempfile
 import threading
 import unittest
 
-import grpc
-
-from bed import Bed, Session, error_of, now
-from cluster import BIN, TOOL
+from rig import BIN, TOOL, Bed
+from rig.calls import error_of
+from rig.sessions import Session
 
 DAEMON = os.path.join(BIN, "fencelockd")
 

@@ -7,13 +7,13 @@ import tempfile
 import time
 import unittest
 
-from cluster import PATIENCE, TOOL, Cluster, Proxy, shown_on_terminal, wait_for
+from rig import PATIENCE, TOOL, Dev, Proxy, shown_on_terminal, wait_for
 
 
 class ClusterTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(nodes=3)
+        cls.cluster = Dev(nodes=3)
 
     @classmethod
     def tearDownClass(cls):
@@ -161,8 +161,7 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(told["acquire"]["n"], 100)
 
     def test_bench_counts_late_answers_as_latency_but_not_as_throughput(self):
-        proxy = Proxy(self.cluster.endpoints.split(",")[0], delay_s=0.6)  # the first grant takes two round trips
-        self.addCleanup(proxy.close)
+        proxy = self.enterContext(Proxy(self.cluster.endpoints.split(",")[0], delay_s=1.2))
         told = self.cluster.json("bench", "--seconds", "1", "--rate", "2", "--connections", "1", "--ttl", "1m",
                                  "--timeout", "1m", "--endpoints", proxy.endpoint)
         self.assertEqual((told["acquire"]["n"], told["operations_per_second"]), (1, 0))
@@ -235,7 +234,7 @@ class ClusterTest(unittest.TestCase):
 
 class DevTest(unittest.TestCase):
     def test_a_node_that_dies_is_told_and_a_command_survives_its_leader(self):
-        with Cluster(nodes=3) as cluster:
+        with Dev(nodes=3) as cluster:
             process = cluster.start("run", "L", "--", "sh", "-c", "echo up; read line", stdin=subprocess.PIPE,
                                     stdout=subprocess.PIPE)
             self.assertEqual(process.stdout.readline(), "up\n")
@@ -249,10 +248,10 @@ class DevTest(unittest.TestCase):
 
     def test_a_restart_on_the_same_directory_keeps_ports_and_state(self):
         with tempfile.TemporaryDirectory(prefix="fencelock-dev-") as dir:
-            with Cluster(nodes=3, dir=dir) as cluster:
+            with Dev(nodes=3, dir=dir) as cluster:
                 endpoints = cluster.endpoints
                 before = int(cluster.tool("run", "L", "--", "sh", "-c", "echo $FENCELOCK_TOKEN", check=True).stdout)
-            with Cluster(nodes=3, dir=dir) as cluster:
+            with Dev(nodes=3, dir=dir) as cluster:
                 self.assertEqual(cluster.endpoints, endpoints)
                 after = int(cluster.tool("run", "L", "--wait", "30s", "--", "sh", "-c", "echo $FENCELOCK_TOKEN",
                                          check=True).stdout)
@@ -268,12 +267,12 @@ class DevTest(unittest.TestCase):
             return int(done.stdout)
 
         with tempfile.TemporaryDirectory(prefix="fencelock-dev-") as dir:
-            with Cluster(nodes=1, dir=dir, clusters=2, tls=True) as cluster:
+            with Dev(nodes=1, dir=dir, clusters=2, tls=True) as cluster:
                 clusters = cluster.clusters
                 self.assertEqual(list(clusters), ["c1", "c2"])
                 self.assertEqual(cluster.endpoints, clusters["c1"])
                 self.assertEqual([grant(cluster, name) for name in ("c1", "c2", "c2")], [1, 1, 2])
-            with Cluster(nodes=1, dir=dir, clusters=2, tls=True) as cluster:
+            with Dev(nodes=1, dir=dir, clusters=2, tls=True) as cluster:
                 self.assertEqual(cluster.clusters, clusters)
                 self.assertGreater(grant(cluster, "c2"), grant(cluster, "c1"))
             refused = subprocess.run([TOOL, "dev", "--dir", dir, "--clusters", "1"], capture_output=True, text=True)
@@ -281,7 +280,7 @@ class DevTest(unittest.TestCase):
             self.assertIn("--clusters 2 --nodes 1", refused.stderr)
 
     def test_a_directory_in_use_is_left_as_it_is(self):
-        with tempfile.TemporaryDirectory(prefix="fencelock-dev-") as dir, Cluster(nodes=1, dir=dir) as cluster:
+        with tempfile.TemporaryDirectory(prefix="fencelock-dev-") as dir, Dev(nodes=1, dir=dir) as cluster:
             def look():
                 return {os.path.join(folder, name): os.stat(os.path.join(folder, name)).st_mtime_ns
                         for folder, _, names in os.walk(dir) if not folder.endswith("data")
@@ -304,7 +303,7 @@ class DevTest(unittest.TestCase):
         self.assertEqual(process.wait(PATIENCE), 0)
 
     def test_nothing_is_left_when_dev_is_killed(self):
-        cluster = Cluster(nodes=1)
+        cluster = Dev(nodes=1)
         pid = cluster.nodes[1]["pid"]
         cluster.process.send_signal(signal.SIGKILL)
         cluster.process.wait(PATIENCE)

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-from cluster import PATIENCE, TOOL, Cluster, free_ports, wait_for
+from rig import PATIENCE, TOOL, Dev, free_ports, wait_for
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/locks.md"
 SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"]
@@ -17,7 +17,7 @@ SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"
 class Kinds(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(nodes=1, clusters=2))
+        cls.cluster = cls.enterClassContext(Dev(nodes=1, clusters=2))
         cls.cluster.tool("placement", "move", "far/", "c2", "--timeout", "60s", check=True)
 
     def setUp(self):
@@ -96,7 +96,7 @@ class Kinds(unittest.TestCase):
 
     def test_another_service_does_not_take_a_lease_for_ended(self):
         self.lease()
-        with Cluster(nodes=1) as other:
+        with Dev(nodes=1) as other:
             endpoints = "--endpoints", other.env["FENCELOCK_ENDPOINTS"]
             self.refuse_acquire(*endpoints, "--lease", "1h", saying="but the endpoints reach")
             for command in "extend", "release":

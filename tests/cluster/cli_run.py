@@ -11,7 +11,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import PATIENCE, TOOL, start_on_terminal, wait_for, within
+from rig import PATIENCE, TOOL, start_on_terminal, wait_for, within
 from fakelock import FakeLock
 
 

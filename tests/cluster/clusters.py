@@ -7,7 +7,7 @@ import unittest
 import urllib.request
 
 import fencelock
-from cluster import PATIENCE, Cluster, wait_for
+from rig import PATIENCE, Dev, wait_for
 
 TABLE = """table 00000000000000aa
 version 1
@@ -30,7 +30,7 @@ def call(cluster, path, **fields):
 class Clusters(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.eu, cls.us = (cls.enterClassContext(Cluster(nodes=1)) for _ in range(2))
+        cls.eu, cls.us = (cls.enterClassContext(Dev(nodes=1)) for _ in range(2))
         eu_id, us_id = (call(cluster, "LockService/GetPlacement")["cluster_id"] for cluster in (cls.eu, cls.us))
         table = TABLE.format(eu=cls.eu.endpoints, eu_id=eu_id, us=cls.us.endpoints, us_id=us_id)
         for cluster in (cls.eu, cls.us):

@@ -3,8 +3,7 @@ import os
 import tempfile
 import unittest
 
-from bed import Bed
-from cluster import BIN, start_on_terminal, within
+from rig import BIN, Bed, start_on_terminal, within
 
 COMPLETION = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../completions/fencelock"))
 ENDS = ["$(touch marker)", "`touch marker`", "May 2027", "';touch marker;'", '";touch marker;"', "!!\\*", "grün", "a=b"]

@@ -11,10 +11,10 @@ import tempfile
 import unittest
 import uuid
 
-from cluster import PATIENCE, TOOL, wait_for
+from rig import BUILD, PATIENCE, TOOL, wait_for
 from fakelock import FakeLock
 
-HARD_TO_KILL = os.environ["FENCELOCK_HARD_TO_KILL"]
+HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
 NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 # Ignores TERM, and has children in other sessions.
 STUBBORN = ("trap '' TERM; sleep 600 & setsid sleep 600 & (setsid sh -c 'sleep 600 & sleep 600' &);"

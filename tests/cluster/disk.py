@@ -5,7 +5,9 @@ import os
 import random
 import unittest
 
-from bed import Bed, Session, error_of, wait_for
+from rig import Bed, wait_for
+from rig.calls import error_of
+from rig.sessions import Session
 
 MIB = 1 << 20
 

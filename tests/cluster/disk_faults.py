@@ -5,9 +5,9 @@ import unittest
 
 import grpc
 
-from bed import Session, error_of, now
-from cluster import wait_for
-from disk_bed import DiskBed, can_have_disks
+from rig import DiskBed, can_have_disks, now, wait_for
+from rig.calls import error_of
+from rig.sessions import Session
 from torture import OPTIONS, ROUNDS, SEED, Rounds
 
 REQUESTS = itertools.count(1000)

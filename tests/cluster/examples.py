@@ -7,17 +7,17 @@ import sys
 import tempfile
 import unittest
 
-from cluster import ROOT, TOOL, Cluster, wait_for
+from rig import BUILD, ROOT, TOOL, Dev, wait_for
 
 EXAMPLE = os.path.join(ROOT, "examples", "grpc_stubs.py")
-EXAMPLES = os.environ["FENCELOCK_EXAMPLES"]
+EXAMPLES = f"{BUILD}/examples"
 NAME = "payout/INV-55102"
 
 
 class Examples(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(nodes=3)
+        cls.cluster = Dev(nodes=3)
         cls.dir = tempfile.TemporaryDirectory()
 
     @classmethod

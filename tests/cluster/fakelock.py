@@ -6,33 +6,14 @@ server misbehave: go silent, forget sessions, refuse, lose answers. Generated me
     fake.lose(name, by, reason); fake.end_sessions(); fake.drop_streams()
 """
 import concurrent.futures
-import importlib
 import os
 import queue
-import subprocess
-import sys
-import tempfile
 import threading
 import time
 
 import grpc
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-
-def load_messages():
-    """The messages of lock.proto and admin.proto, generated into a folder of their own."""
-    out = tempfile.mkdtemp(prefix="fencelock-proto-")
-    protos = [f"fencelock/v1/{name}.proto" for name in ("lock", "admin")]
-    subprocess.run(["protoc", f"--proto_path={ROOT}/proto", f"--python_out={out}"] + protos, check=True)
-    sys.path.insert(0, out)
-    messages = [importlib.import_module(f"fencelock.v1.{name}_pb2") for name in ("lock", "admin")]
-    sys.path.remove(out)
-    subprocess.run(["rm", "-r", out], check=True)
-    return messages
-
-
-lock, admin = load_messages()
+from rig.calls import admin_pb2 as admin, lock_pb2 as lock
 
 
 class Hold:

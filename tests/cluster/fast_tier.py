@@ -7,7 +7,8 @@ import urllib.request
 
 import grpc
 
-from bed import Bed, free_ports, lock_pb2
+from rig import Bed, free_ports
+from rig.calls import lock_pb2
 
 FAST, STRICT = lock_pb2.FAST, lock_pb2.STRICT
 

@@ -13,8 +13,9 @@ import unittest
 
 import grpc
 
-from bed import Bed, History, Session, error_of, free_ports, lock_pb2, now
-from cluster import BIN, wait_for
+from rig import BIN, Bed, free_ports, now, wait_for
+from rig.calls import error_of, lock_pb2
+from rig.sessions import History, Session
 
 Code = grpc.StatusCode
 

@@ -3,8 +3,9 @@ import pathlib
 import signal
 import unittest
 
-from bed import Bed, Session, error_of, lock_pb2
-from cluster import wait_for
+from rig import Bed, wait_for
+from rig.calls import error_of, lock_pb2
+from rig.sessions import Session
 
 
 def write_rules(bed, serial, teams):

@@ -11,8 +11,7 @@ import threading
 import time
 import unittest
 
-from bed import Bed, free_ports, wait_for
-from cluster import ROOT
+from rig import ROOT, Bed, free_ports, wait_for
 
 LOAD = os.environ.get("FENCELOCK_SCALE_LOAD", os.path.join(ROOT, "build", "tests", "scale", "scale_load"))
 SESSIONS = 1000

@@ -4,13 +4,10 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
-from cluster import PATIENCE, ROOT
-
-sys.path.append(f"{ROOT}/tests/clients/conformance")
-from runner import SERVER_NAME, Service  # noqa: E402
+from clients.conformance.runner import SERVER_NAME, Service
+from rig import PATIENCE, ROOT
 
 
 class Grpcurl(unittest.TestCase):

@@ -6,8 +6,9 @@ import subprocess
 import unittest
 import uuid
 
-from bed import Session, error_of, lock_pb2
-from cluster import PATIENCE
+from rig import PATIENCE
+from rig.calls import error_of, lock_pb2
+from rig.sessions import Session
 from placement_procedures import Operator
 
 LEASE = uuid.uuid4().hex

@@ -4,8 +4,7 @@ import random
 import unittest
 import unittest.mock
 
-import history
-import linear
+from cluster import history, linear
 
 MS = 1000000
 

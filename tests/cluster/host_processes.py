@@ -5,17 +5,17 @@ import subprocess
 import tempfile
 import unittest
 
-from cluster import PATIENCE, Cluster
+from rig import BUILD, PATIENCE, Dev
 
-HOST = os.environ["FENCELOCK_HOST_PROCESS"]
-PLUGIN_HOST = os.environ["FENCELOCK_PLUGIN_HOST"]
-LIBRARY = os.environ["FENCELOCK_LIBRARY"]
+HOST = f"{BUILD}/tests/cluster/host_process"
+PLUGIN_HOST = f"{BUILD}/tests/cluster/plugin_host"
+LIBRARY = f"{BUILD}/src/client/libfencelock.so"
 
 
 class HostProcesses(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(nodes=1, tls=True))
+        cls.cluster = cls.enterClassContext(Dev(nodes=1, tls=True))
         # By name, so that each connection resolves it.
         cls.env = dict(cls.cluster.env, FENCELOCK_ENDPOINTS=cls.cluster.endpoints.replace("127.0.0.1", "localhost"))
 

@@ -11,8 +11,7 @@ import unittest
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from bed import Bed, free_ports
-from cluster import PATIENCE, ROOT, Cluster, wait_for
+from rig import PATIENCE, ROOT, Bed, Dev, free_ports, wait_for
 
 MARK = "---- next ----"
 
@@ -37,7 +36,7 @@ def shape(text):
 class Http(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(nodes=3)
+        cls.cluster = Dev(nodes=3)
         cls.address = cls.cluster.nodes[1]["http"]
         # Each takes ten seconds to be given up: they wait beside the other tests.
         cls.slow = [cls.dribble(b"GET / HTTP/1.1\r\nHost: localhost\r\n"), cls.dribble(b"")]
@@ -102,7 +101,7 @@ class Http(unittest.TestCase):
         self.assertEqual(self.ask("GET", "/healthz")[:2], (200, "alive\n"))
         self.assertEqual(self.ask("HEAD", "/healthz")[0], 200)
         wait_for(lambda: re.fullmatch(r"node [123] leads\n", self.ask("GET", "/readyz")[1]), "a node that is ready")
-        with Cluster(nodes=3) as other:
+        with Dev(nodes=3) as other:
             address = other.nodes[1]["http"]
             other.kill(2)
             other.kill(3)
@@ -206,7 +205,7 @@ class Http(unittest.TestCase):
         """On all addresses, where DNS rebinding gets to; behind a reverse proxy; and with a scraper that has a name for us."""
         options = ["--http-listen", "*:0", "--http-host", "locks.example,tunnel.example:8443"]
         with Bed(nodes=1, options=options) as bed:
-            address = f"127.0.0.1:{bed.nodes[1].ready.strip().rsplit(':', 1)[1]}"
+            address = f"127.0.0.1:{bed.nodes[1].process.http.rsplit(':', 1)[1]}"
 
             def visit(host, origin=None, path="/v1/LockService/OpenSession", **more):
                 headers = {"Host": host, **({"Origin": origin} if origin else {})}

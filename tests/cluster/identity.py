@@ -6,8 +6,7 @@ import unittest
 
 import fencelock
 
-from cluster import PATIENCE, wait_for
-from sites import Site
+from rig import PATIENCE, Site, wait_for
 
 
 def token(client, name, wait=PATIENCE):

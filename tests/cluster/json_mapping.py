@@ -6,8 +6,8 @@ import urllib.request
 
 from google.protobuf import json_format
 
-from bed import Bed, admin_pb2, lock_pb2
-from cluster import free_ports
+from rig import Bed, free_ports
+from rig.calls import admin_pb2, lock_pb2
 
 
 class Mapping(unittest.TestCase):

@@ -8,8 +8,8 @@ import uuid
 import grpc
 
 from backup import Restored, backup
-from bed import Bed, error_of, lock_pb2
-from cluster import wait_for
+from rig import Bed, wait_for
+from rig.calls import error_of, lock_pb2
 
 HOUR = 3600000
 

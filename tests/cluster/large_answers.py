@@ -4,7 +4,8 @@ import json
 import threading
 import unittest
 
-from bed import Bed, free_ports, lock_pb2
+from rig import Bed, free_ports
+from rig.calls import lock_pb2
 
 NAMES = 8000
 READERS = 1200

@@ -3,8 +3,8 @@ import subprocess
 import unittest
 import urllib.request
 
-from cluster import PATIENCE, TOOL, free_ports, wait_for
-from typed_input import DAEMON, Programs
+from cluster.typed_input import Programs
+from rig import DAEMON, PATIENCE, TOOL, free_ports, wait_for
 
 TEAMS = [f"{i}/".rjust(64, "t") for i in range(2000)]
 FAST = ["--tier=fast", "--timeout=1m", "--", "printenv", "FENCELOCK_FAST_TOKEN"]

@@ -5,8 +5,9 @@ import subprocess
 import threading
 import unittest
 
-from bed import Bed, History, Session, error_of, now
-from cluster import PATIENCE, TOOL, wait_for
+from rig import PATIENCE, TOOL, Bed, now, wait_for
+from rig.calls import error_of
+from rig.sessions import History, Session
 
 
 class Load:

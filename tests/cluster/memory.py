@@ -1,16 +1,15 @@
 """libfencelock with each allocation of its process failing in turn, against a real node (memory.c)."""
-import os
 import subprocess
 import unittest
 
-from cluster import PATIENCE, Cluster
+from rig import BUILD, PATIENCE, Dev
 
-PROGRAM = os.environ["FENCELOCK_MEMORY"]
+PROGRAM = f"{BUILD}/tests/cluster/memory"
 
 
 class Memory(unittest.TestCase):
     def try_all(self, *step, tls=False):
-        with Cluster(nodes=1, tls=tls) as cluster:
+        with Dev(nodes=1, tls=tls) as cluster:
             done = subprocess.run([PROGRAM, cluster.endpoints, *step], env=cluster.env, capture_output=True, text=True,
                                   timeout=5 * PATIENCE)
         print(done.stdout)

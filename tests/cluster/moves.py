@@ -5,16 +5,15 @@ import time
 import types
 import unittest
 
-import history
-import linear
-from bed import Stub
-from cluster import Cluster, wait_for
-from recorder import Recorder
+from cluster import history, linear
+from cluster.recorder import Recorder
+from rig import Dev, wait_for
+from rig.calls import Stub
 
 
 class Moves(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(nodes=3, clusters=2))
+        self.cluster = self.enterContext(Dev(nodes=3, clusters=2))
         self.stubs = [Stub(endpoints.split(",")[0]) for endpoints in self.cluster.clusters.values()]
         for stub in self.stubs:
             self.addCleanup(stub.close)

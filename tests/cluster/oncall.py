@@ -12,9 +12,8 @@ import urllib.request
 
 import grpc
 
-from bed import Bed, Stub
-from certs import Certs
-from cluster import ROOT, TOOL, free_ports, shown_on_terminal, wait_for
+from rig import ROOT, TOOL, Bed, Certs, free_ports, shown_on_terminal, wait_for
+from rig.calls import Stub
 
 
 class Case(unittest.TestCase):

@@ -12,8 +12,7 @@ import tarfile
 import tempfile
 import unittest
 
-from certs import Certs
-from cluster import BIN, PATIENCE, free_ports, wait_for
+from rig import BIN, PATIENCE, Certs, free_ports, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 

@@ -10,8 +10,8 @@ import sys
 import time
 import unittest
 
-from bed import Bed, Stub, can_part_networks, error_of, lock_pb2, now
-from cluster import wait_for
+from rig import BUILD, Bed, can_part_networks, now, wait_for
+from rig.calls import Stub, error_of, lock_pb2
 
 # By place, not by node: the node that leads takes place 1, where losing it hurts. Pairs that do not see each other.
 SHAPES = {
@@ -185,7 +185,7 @@ class Shapes(Parted):
 class TheyCanFail(unittest.TestCase):
     def test_a_leader_that_reads_without_asking_the_others_is_found(self):
         """C21, on daemons with that bug."""
-        environment = dict(os.environ, FENCELOCK_DAEMON=os.environ["FENCELOCK_DAEMON_BUGS"],
+        environment = dict(os.environ, FENCELOCK_DAEMON=f"{BUILD}/tests/cluster/fencelockd_bugs",
                            FENCELOCK_BUG="NODE_READ_WITHOUT_CONFIRM")
         done = subprocess.run([sys.executable, os.path.abspath(__file__), "Shapes.test_one_from_four"], env=environment,
                               stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)

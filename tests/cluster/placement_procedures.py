@@ -12,8 +12,9 @@ import unittest
 import grpc
 
 from backup import Restored, backup, restore
-from bed import Bed, Session, error_of, lock_pb2
-from cluster import BIN, PATIENCE, TOOL, Cluster, Proxy, wait_for
+from rig import BIN, PATIENCE, TOOL, Bed, Dev, Proxy, wait_for
+from rig.calls import error_of, lock_pb2
+from rig.sessions import Session
 
 ROOT = pathlib.Path(__file__).parents[2]
 PAGE = (ROOT / "docs/placement.md").read_text()
@@ -45,9 +46,9 @@ class Reassigned(Proxy):
     """An address whose later connections reach `successor`."""
     successor = None
 
-    def pump(self, source, target):
+    def pump(self, *ends):
         self.target = self.successor or self.target
-        super().pump(source, target)
+        super().pump(*ends)
 
 
 class Operator(unittest.TestCase):
@@ -110,7 +111,7 @@ class Procedures(Operator):
     def test_try_it(self):
         first, *lines = commands("Try it")
         self.assertEqual(first, "fencelock dev --clusters 2")
-        with Cluster(nodes=1, clusters=2) as dev:
+        with Dev(nodes=1, clusters=2) as dev:
             self.assertIn("clusters: c1, c2\n", [self.do(line, dev.endpoints) for line in lines][-1])
 
     def test_create_change_and_remove(self):
@@ -191,8 +192,7 @@ class Mistakes(Operator):
 
     def test_an_address_that_changes_hands_during_a_command(self):
         eu, us, stranger = self.start("eu"), self.start("us"), self.start("stranger")
-        address = Reassigned(us.endpoints())
-        self.addCleanup(address.close)
+        address = self.enterContext(Reassigned(us.endpoints()))
         self.write_table()
         table = self.dir / "FILE"
         table.write_text(table.read_text().replace(us.endpoints(), address.endpoint))

@@ -9,8 +9,7 @@ import subprocess
 import time
 import unittest
 
-from bed import Bed
-from cluster import PATIENCE, ROOT, TOOL, free_ports, wait_for
+from rig import PATIENCE, ROOT, TOOL, Bed, free_ports, wait_for
 
 HOLDERS = 12
 TTL_S = 15

@@ -10,8 +10,7 @@ import subprocess
 import threading
 import unittest
 
-from bed import Bed
-from cluster import PATIENCE, TOOL, within
+from rig import PATIENCE, TOOL, Bed, within
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING = 0, 1, 3, 4, 6
 END_STREAM = ACK = 1

@@ -2,14 +2,12 @@
 import os
 import signal
 import subprocess
-import sys
 import threading
 
-from bed import now
-from cluster import ROOT, wait_for
+from rig import BUILD, ROOT, now, wait_for
 
-LOAD = os.environ.get("FENCELOCK_LOAD", os.path.join(ROOT, "build", "tests", "cluster", "load"))
-STRANGERS = (sys.executable, os.path.join(ROOT, "tests", "cluster", "strangers.py"))
+LOAD = os.environ.get("FENCELOCK_LOAD", f"{BUILD}/tests/cluster/load")
+STRANGERS = (f"{ROOT}/tests/python", f"{ROOT}/tests/cluster/strangers.py")
 
 
 class Recorder:

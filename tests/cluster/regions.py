@@ -4,7 +4,7 @@ Clients know only the endpoints of their own region. The placement table has the
 import unittest
 
 import fencelock
-from cluster import Cluster, Proxy
+from rig import Dev, Proxy
 
 ROUND_TRIP_S = 0.08
 OWN = {"c1": "", "c2": "c2/"}  # the prefix of each region's names
@@ -13,8 +13,8 @@ OTHER = {"c1": "c2", "c2": "c1"}
 
 class Regions(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, clusters=2))
-        self.links = {region: Proxy(endpoint, ROUND_TRIP_S / 2) for region, endpoint in self.cluster.clusters.items()}
+        self.cluster = self.enterContext(Dev(nodes=1, clusters=2))
+        self.links = {region: Proxy(endpoint, ROUND_TRIP_S) for region, endpoint in self.cluster.clusters.items()}
         table = self.cluster.tool("placement", "show", check=True).stdout
         for link in self.links.values():
             self.addCleanup(link.close)

@@ -2,8 +2,8 @@
 import time
 import unittest
 
-from cluster import TOOL
-from typed_input import NODE, Programs
+from cluster.typed_input import NODE, Programs
+from rig import TOOL
 
 TLS = "tls_ca = trusted\ntls_cert = node.crt\ntls_key = node.key\n"
 

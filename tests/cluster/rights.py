@@ -12,8 +12,8 @@ import unittest
 
 import grpc
 
-from bed import DAEMON, Bed, Stub, error_of, free_ports, lock_pb2
-from cluster import TOOL, wait_for
+from rig import DAEMON, TOOL, Bed, free_ports, wait_for
+from rig.calls import Stub, error_of
 
 Code = grpc.StatusCode
 DENIED = (Code.PERMISSION_DENIED, "PERMISSION_DENIED")
@@ -249,7 +249,7 @@ class Rights(unittest.TestCase):
             stubs = self.secured(bed)
             session = stubs["payments"][1].create_session(client="payout", ttl_ms=60000)
             token = stubs["payments"][1].Acquire(session_id=session, name="pay/held").token
-            address = bed.nodes[1].ready.split("http=")[1].strip()
+            address = bed.nodes[1].process.http
 
             def ask(method, path, who=None, body=None):
                 connection = http.client.HTTPConnection(address, timeout=60)
@@ -284,7 +284,7 @@ class Rights(unittest.TestCase):
 
     @staticmethod
     def metrics(bed, i, who):
-        connection = http.client.HTTPConnection(bed.nodes[i].ready.split("http=")[1].strip(), timeout=60)
+        connection = http.client.HTTPConnection(bed.nodes[i].process.http, timeout=60)
         connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {who}"})
         text = connection.getresponse().read().decode()
         connection.close()

@@ -15,9 +15,9 @@ import sys
 import tempfile
 import time
 
-from cluster import PATIENCE, TOOL, Cluster, Proxy, wait_for
+from rig import BUILD, PATIENCE, TOOL, Dev, Proxy, wait_for
 
-HARD_TO_KILL = os.environ["FENCELOCK_HARD_TO_KILL"]
+HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
 VICTIMS = ("tool", "supervisor", "shell")
 SIGNALS = (signal.SIGKILL, signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
@@ -116,7 +116,7 @@ def main():
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     gaps, unborn = collections.defaultdict(list), 0
-    with Cluster(nodes=3) as cluster, tempfile.TemporaryDirectory(prefix="fencelock-rounds-") as folder, \
+    with Dev(nodes=3) as cluster, tempfile.TemporaryDirectory(prefix="fencelock-rounds-") as folder, \
             concurrent.futures.ThreadPoolExecutor(options.together) as pool:
         for gap, fault in pool.map(lambda i: one_round(cluster, folder, i, random.Random(options.seed + i)),
                                    range(options.rounds)):

@@ -11,7 +11,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from cluster import BIN, ROOT, TOOL, wait_for
+from rig import BIN, ROOT, TOOL, wait_for
 
 NODES = (1, 2, 3)
 

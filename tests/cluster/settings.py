@@ -10,8 +10,8 @@ import unittest.mock
 
 import grpc
 
-from bed import DAEMON, Bed, error_of, wait_for
-from cluster import PATIENCE, free_ports
+from rig import DAEMON, PATIENCE, Bed, free_ports, wait_for
+from rig.calls import error_of
 
 
 class Container(unittest.TestCase):

@@ -5,7 +5,7 @@ import subprocess
 import unittest
 import urllib.request
 
-from cluster import PATIENCE, Cluster, wait_for
+from rig import PATIENCE, Dev, wait_for
 
 
 def store(node, table):
@@ -21,7 +21,7 @@ def apply(cluster, table, *options):
 
 class PlacementTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, clusters=3))
+        self.cluster = self.enterContext(Dev(nodes=1, clusters=3))
         self.table = self.show()
 
     def show(self):
@@ -87,7 +87,7 @@ class PlacementTest(unittest.TestCase):
 
 class MoveTest(unittest.TestCase):
     def test_a_lock_in_use_stays_until_it_is_released(self):
-        with Cluster(nodes=1) as a, Cluster(nodes=1) as b:
+        with Dev(nodes=1) as a, Dev(nodes=1) as b:
             self.assertIn("no placement table", a.tool("placement", "show", check=True).stderr)
             self.assertIn("no placement table", a.tool("placement", "sync", check=True).stdout)
             holder = a.start("run", "b/1", "--", "sh", "-c", "echo $FENCELOCK_TOKEN; read line", stdin=subprocess.PIPE,

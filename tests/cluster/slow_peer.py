@@ -5,8 +5,7 @@ import re
 import threading
 import unittest
 
-from bed import Bed
-from cluster import wait_for
+from rig import Bed, wait_for
 
 PUSHED_MIB = 6  # of log, while the peer hardly takes any
 COMMAND_BYTES = 80  # an acquire or a release of `bench`, at least

@@ -4,9 +4,8 @@ import glob
 import time
 import unittest
 
-from bed import Bed, Stub, error_of
-from certs import Certs
-from cluster import wait_for
+from rig import Bed, Certs, wait_for
+from rig.calls import Stub, error_of
 from placement_procedures import Operator, token
 
 REPLACED = "was replaced or removed"

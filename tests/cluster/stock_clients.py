@@ -9,8 +9,8 @@ import unittest
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, wrappers_pb2
 
-from bed import Bed, error_of, lock_pb2
-from cluster import PATIENCE, free_ports, wait_for
+from rig import PATIENCE, Bed, free_ports, wait_for
+from rig.calls import error_of, lock_pb2
 
 
 def bytes_field(number, value):

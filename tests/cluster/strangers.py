@@ -15,7 +15,9 @@ import time
 
 import grpc
 
-from bed import Session, Stub, lock_pb2, now
+from rig import now
+from rig.calls import Stub, lock_pb2
+from rig.sessions import Session
 
 MODES = {"exclusive": lock_pb2.EXCLUSIVE, "shared": lock_pb2.SHARED, "counted": lock_pb2.COUNTED}
 PERMITS = 3

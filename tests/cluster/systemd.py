@@ -13,7 +13,7 @@ import sys
 import tempfile
 import unittest
 
-from cluster import PATIENCE, TOOL, wait_for
+from rig import PATIENCE, TOOL, wait_for
 from fakelock import FakeLock
 
 SYSTEMD = "/lib/systemd/systemd"

@@ -6,12 +6,11 @@ import os
 import pathlib
 import select
 import shutil
-import signal
 import tempfile
 import time
 import unittest
 
-from cluster import PATIENCE, TOOL, start_on_terminal, wait_for
+from rig import PATIENCE, TOOL, start_on_terminal, wait_for
 from fakelock import FakeLock
 
 SHELL = ["bash", "--norc", "--noprofile", "-i"]

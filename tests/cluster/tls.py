@@ -14,9 +14,8 @@ import urllib.request
 
 import grpc
 
-from bed import DAEMON, Bed, Stub, error_of, free_ports
-from certs import Certs
-from cluster import TOOL, Cluster, wait_for
+from rig import DAEMON, TOOL, Bed, Certs, Dev, free_ports, wait_for
+from rig.calls import Stub, error_of
 
 
 class Tls(unittest.TestCase):
@@ -186,7 +185,7 @@ class Http(unittest.TestCase):
 
     def test_without_a_certificate_only_health_checks_answer(self):
         with unittest.mock.patch.dict(os.environ, FENCELOCK_TLS_CLIENT_CERTS="require"):
-            cluster = Cluster(nodes=1, tls=True)
+            cluster = Dev(nodes=1, tls=True)
         with cluster:
             address = cluster.nodes[1]["http"]
 

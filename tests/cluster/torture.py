@@ -1,5 +1,5 @@
 """kill -9 of all nodes at random points under load, again and again: every start succeeds, nothing acknowledged is lost,
-all states are equal. FENCELOCK_POWER_ROUNDS rounds (5); scripts/torture-power runs many.
+all states are equal. FENCELOCK_POWER_ROUNDS rounds (5); tests/torture-power runs many.
 
 A round: clients acquire and release; all nodes are killed within a few milliseconds of each other; all are started
 again, one time in four killed once more while they read their disks. Then every name that was acknowledged is as it was
@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
-from bed import Bed, now
+from rig import Bed, now
 
 ROUNDS = int(os.environ.get("FENCELOCK_POWER_ROUNDS", "5"))
 SEED = int(os.environ.get("FENCELOCK_POWER_SEED", "0")) or random.randrange(1, 1 << 31)

@@ -8,7 +8,7 @@ import tempfile
 import textwrap
 import unittest
 
-from cluster import BIN, PATIENCE, TOOL, free_ports, wait_for
+from rig import BIN, PATIENCE, TOOL, free_ports, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DAEMON = os.path.join(BIN, "fencelockd")

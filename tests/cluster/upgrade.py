@@ -3,11 +3,11 @@ written only when all nodes know it, and an old node that meets it says so and e
 import os
 import unittest
 
-from bed import Bed, Session
-from cluster import BIN, wait_for
+from rig import BIN, BUILD, Bed, wait_for
+from rig.sessions import Session
 
 OLD = os.path.join(BIN, "fencelockd")
-NEXT = os.environ["FENCELOCKD_NEXT"]
+NEXT = f"{BUILD}/tests/cluster/fencelockd-next"
 
 
 class Upgrade(unittest.TestCase):

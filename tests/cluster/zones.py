@@ -1,11 +1,10 @@
 """Five nodes in three zones, 2-2-1: the cluster survives the loss of each zone, and warns if it would not."""
 import json
-import re
 import unittest
 import urllib.request
 
-from bed import Bed, Session
-from cluster import wait_for
+from rig import Bed, wait_for
+from rig.sessions import Session
 
 ZONES = {1: "a", 2: "a", 3: "b", 4: "b", 5: "c"}
 
@@ -63,7 +62,7 @@ class Zones(unittest.TestCase):
         leader = self.bed.leader()
         nodes = json.loads(self.bed.tool("status", "--json").stdout)["nodes"]
         self.assertEqual({n["node_id"]: n["zone_warning"] for n in nodes}[leader], warning)
-        http = re.search(r"http=(\S+)", self.bed.nodes[leader].ready)[1]
+        http = self.bed.nodes[leader].process.http
         wait_for(lambda: b"\nfencelock_zone_warning 1\n" in urllib.request.urlopen(f"http://{http}/metrics").read(), "the metric")
 
 

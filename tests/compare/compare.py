@@ -9,16 +9,12 @@ import sys
 import tempfile
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path += [os.path.join(ROOT, "tests", part) for part in ("cluster", "fast", "fence")]
+import servers
+import speed
+from rig import BUILD
+from safety import Client, Safety
+
 tempfile.tempdir = "/var/tmp"  # on a disk, as real data; /tmp may be in memory
-
-import servers  # noqa: E402
-import speed  # noqa: E402
-from cluster import BIN  # noqa: E402
-from safety import Client, Safety  # noqa: E402
-
-BUILD = os.path.dirname(BIN)
 CLIENT = os.path.join(BUILD, "tests", "compare", "client")
 RESULTS = os.path.join(BUILD, "comparison")
 PACKAGES = ("redis-server", "postgresql", "etcd-server", "zookeeper")

@@ -11,11 +11,10 @@ import subprocess
 import tempfile
 import urllib.request
 
-from cluster import TOOL, free_ports, wait_for
-import postgres
+from fence import postgres
+from rig import ROOT, TOOL, free_ports, wait_for
 import rig
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 TICK = os.sysconf("SC_CLK_TCK")
 
 

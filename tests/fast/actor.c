@@ -1,4 +1,4 @@
-/* An application with fast locks, controlled by tests/fast/rig.py: reads one command per line, and
+/* An application with fast locks, controlled by actor.py: reads one command per line, and
  * prints one line per event.
  *
  *     acquire NAME WAIT_MS     NAME granted TOKEN LEFT_MS | NAME refused CODE REASON MESSAGE

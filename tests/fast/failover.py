@@ -6,7 +6,9 @@ import signal
 import sys
 import unittest
 
-from rig import LOCK, ROOT, SERVER, Actor, Dated, Proxy, Redis, Sentinel, wait_for
+from fast.actor import LOCK, Actor
+from rig import ROOT, Dated, Proxy, Redis, Sentinel, wait_for
+from rig.redis import SERVER
 
 GONE, TAKEN = "5", "7"  # enum fl_lost_cause
 
@@ -27,10 +29,10 @@ class Failover(unittest.TestCase):
     def test_a_failover_before_replication_causes_two_holders(self):
         primary = self.redis()
         replication = self.enterContext(Proxy(primary.address))
-        replica = self.replica_of(primary, replication.address)
+        replica = self.replica_of(primary, replication.endpoint)
         way_a, way_b = (self.enterContext(Proxy(primary.address)) for _ in "ab")
-        a = self.actor(f"shard={way_a.address}", ttl_ms=10000, name="a")
-        b = self.actor(f"shard={way_b.address}", ttl_ms=10000, name="b")
+        a = self.actor(f"shard={way_a.endpoint}", ttl_ms=10000, name="a")
+        b = self.actor(f"shard={way_b.endpoint}", ttl_ms=10000, name="b")
 
         replication.freeze()
         token_a = a.acquire("L")

@@ -2,18 +2,17 @@
 import os
 import re
 import signal
-import sys
 import tempfile
 import unittest
 import urllib.request
 
 import grpc
 
-from rig import LOCK, ROOT, Actor, Redis, free_ports, wait_for
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-from bed import Bed, Session, error_of, lock_pb2  # noqa: E402
-from fast_tier import FAST, Stream  # noqa: E402
+from cluster.fast_tier import FAST, Stream
+from fast.actor import LOCK, Actor
+from rig import ROOT, Bed, Redis, free_ports, wait_for
+from rig.calls import error_of, lock_pb2
+from rig.sessions import Session
 
 
 class Gateway(unittest.TestCase):

@@ -1,8 +1,6 @@
 """Server and network faults, and fast locks of clients without the SDK (gRPC and JSON). Each gateway has its own proxy to
 Redis."""
 import json
-import os
-import sys
 import time
 import unittest
 import urllib.error
@@ -10,11 +8,11 @@ import urllib.request
 
 import grpc
 
-from rig import LOCK, Dated, Proxy, Redis, wait_for
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-from bed import Bed, Session, error_of, free_ports, lock_pb2  # noqa: E402
-from fast_tier import FAST, Stream, ask_json  # noqa: E402
+from cluster.fast_tier import FAST, Stream, ask_json
+from fast.actor import LOCK
+from rig import Bed, Dated, Proxy, Redis, free_ports, wait_for
+from rig.calls import error_of, lock_pb2
+from rig.sessions import Session
 
 STALE = (grpc.StatusCode.FAILED_PRECONDITION, "STALE_TOKEN")
 FAILED = (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED")
@@ -27,7 +25,7 @@ class Faults(unittest.TestCase):
         cls.http = dict(zip((1, 2), free_ports(2)))
         bed = Bed(nodes=2)
         for i, way in cls.ways.items():
-            bed.own_options[i] = ["--redis", f"shard={way.address}", "--http-listen", f"127.0.0.1:{cls.http[i]}"]
+            bed.own_options[i] = ["--redis", f"shard={way.endpoint}", "--http-listen", f"127.0.0.1:{cls.http[i]}"]
         cls.bed = cls.enterClassContext(bed)
 
     def setUp(self):
@@ -38,7 +36,7 @@ class Faults(unittest.TestCase):
         self.redis = redis
         for i in ways or self.ways:
             self.ways[i].target, self.ways[i].is_closed, self.ways[i].delay_s = redis.address, False, 0
-            self.ways[i].cut()
+            self.ways[i].disconnect()
 
     def stream(self, node=1, ttl_ms=3000):
         stream = Stream(self.bed, node, ttl_ms=ttl_ms)
@@ -131,7 +129,7 @@ class Faults(unittest.TestCase):
         holder = self.stream(ttl_ms=1500)
         token = self.hold(holder)
         self.ways[1].is_closed = True
-        self.ways[1].cut()
+        self.ways[1].disconnect()
         lost = holder.hear("lost")
         self.assertEqual((lost.name, lost.fast_token), ("L", token))
         time.sleep(3)
@@ -186,7 +184,7 @@ class Faults(unittest.TestCase):
         self.use(self.enterContext(Dated()))
         first = self.acquire(self.session(1, ttl_ms=2000))
         self.ways[1].is_closed = True  # like a dead gateway
-        self.ways[1].cut()
+        self.ways[1].disconnect()
         self.redis.set_clock(-3600)
         self.assertGreater(self.redis("PTTL", LOCK + "L"), 3000000)
         self.assertGreater(self.acquire(self.session(2), wait_ms=60000), first)

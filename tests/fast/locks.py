@@ -9,8 +9,11 @@ import sys
 import time
 import unittest
 
-from rig import LOCK, NO_GATEWAY, PATIENCE, SERVER, Actor, Proxy, Redis, free_port, wait_for
+from fast.actor import LOCK, NO_GATEWAY, Actor
+from rig import BUILD, PATIENCE, Proxy, Redis, free_port, wait_for
+from rig.redis import SERVER
 
+MEMORY = f"{BUILD}/tests/cluster/memory"
 CONFLICT, HELD, TIMEOUT, LOST, UNREACHABLE, NOSPACE, DENIED, UNSUPPORTED = -28, -25, -15, -20, -16, -8, -17, -23
 BY_LEASE, GONE, TAKEN = "1", "5", "7"  # enum fl_lost_cause
 
@@ -167,12 +170,12 @@ class Troubles(unittest.TestCase):
     def test_a_grant_is_never_older_than_its_lease(self):
         redis = self.redis()
         proxy = self.enterContext(Proxy(redis.address))
-        a = self.actor(proxy.address, ttl_ms=5000)
+        a = self.actor(proxy.endpoint, ttl_ms=5000)
         proxy.delay_s = 0.9
         a.tell("acquire L 0")
         self.assertLessEqual(int(a.hear("L", "granted")[1]), 5000 - 900)
         proxy.delay_s = 0
-        impatient = self.actor(proxy.address, ttl_ms=1000)
+        impatient = self.actor(proxy.endpoint, ttl_ms=1000)
         for proxy.delay_s in (0.9, 1.1, 3):
             self.assertEqual(impatient.refusal("M")[0], UNREACHABLE)
         proxy.delay_s = 0
@@ -181,7 +184,7 @@ class Troubles(unittest.TestCase):
     def test_a_lost_response_causes_no_second_grant(self):
         redis = self.redis()
         proxy = self.enterContext(Proxy(redis.address))
-        a = self.actor(proxy.address)
+        a = self.actor(proxy.endpoint)
         a.acquire("warm")
         proxy.freeze()  # drops all data of this connection
         token = a.acquire("L")
@@ -192,7 +195,7 @@ class Troubles(unittest.TestCase):
     def test_a_half_open_connection_loses_no_lock(self):
         redis = self.redis()
         proxy = self.enterContext(Proxy(redis.address))
-        a = self.actor(proxy.address, ttl_ms=3000)
+        a = self.actor(proxy.endpoint, ttl_ms=3000)
         a.acquire("L")
         proxy.freeze()
         time.sleep(4)
@@ -202,10 +205,10 @@ class Troubles(unittest.TestCase):
     def test_after_a_long_partition_new_locks_are_renewed(self):
         redis = self.redis()
         proxy = self.enterContext(Proxy(redis.address))
-        a = self.actor(proxy.address, ttl_ms=1000)
+        a = self.actor(proxy.endpoint, ttl_ms=1000)
         a.acquire("L")
         proxy.is_closed = True
-        proxy.cut()
+        proxy.disconnect()
         self.assertEqual(a.hear("L", "lost"), [BY_LEASE])
         self.assertEqual(a.release("L"), LOST)
         self.assertEqual(a.refusal("M")[0], UNREACHABLE)  # after three ttls
@@ -332,11 +335,11 @@ class Troubles(unittest.TestCase):
             a = self.actor(servers)
             self.assertEqual(a.hear("client", "refused")[1], "INVALID_ARGUMENT")
         proxy.is_closed = True
-        self.assertEqual(self.actor(proxy.address).refusal("L")[0], UNREACHABLE)
+        self.assertEqual(self.actor(proxy.endpoint).refusal("L")[0], UNREACHABLE)
 
-    @unittest.skipIf("FENCELOCK_MEMORY" not in os.environ, "a sanitizer has the allocator")
+    @unittest.skipIf(not os.path.exists(MEMORY), "a sanitizer has the allocator")
     def test_failed_allocations_are_reported_without_leaks(self):
-        done = subprocess.run([os.environ["FENCELOCK_MEMORY"], NO_GATEWAY], capture_output=True, text=True,
+        done = subprocess.run([MEMORY, NO_GATEWAY], capture_output=True, text=True,
                               env={**os.environ, "FENCELOCK_REDIS": self.redis().address}, timeout=PATIENCE)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertIn("out of memory", done.stdout)

@@ -1,6 +1,6 @@
 """A benchmark, not a test: a Redis Cluster against one primary, and the time from a promotion to the next grant.
 
-    /usr/bin/python3 tests/fast/measure.py    # FENCELOCK_REDIS_SERVER=valkey-server for Valkey
+    tests/python tests/fast/measure.py    # FENCELOCK_REDIS_SERVER=valkey-server for Valkey
 """
 import contextlib
 import json
@@ -10,11 +10,9 @@ import statistics
 import subprocess
 import time
 
-from deployments import Monitored, RedisCluster, replicate
-from rig import Actor, Redis
-
-from bed import Bed
-from cluster import TOOL
+from fast.actor import Actor
+from rig import TOOL, Bed, Monitored, Redis, RedisCluster
+from rig.redis_deployments import replicate
 
 
 def acquire_p50(bed, address):

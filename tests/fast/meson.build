@@ -2,13 +2,8 @@
 fast_actor = executable('actor', 'actor.c',
     dependencies: [fencelock_static_dep])
 fast_clock = shared_module('clock', 'clock.c')
-fast_environment = {
-    'FENCELOCK_FAST_ACTOR': fast_actor.full_path(),
-    'FENCELOCK_FAST_CLOCK': fast_clock.full_path(),
-}
 fast_programs = [fast_actor, fast_clock]
 if get_option('b_sanitize') == 'none'
-    fast_environment += {'FENCELOCK_MEMORY': memory.full_path()}
     fast_programs += memory
 endif
 foreach name, spec : {
@@ -26,20 +21,14 @@ foreach name, spec : {
     'fast_locks_valkey': ['locks.py', 'valkey-server', 'Locks'],
     'fast_failover_valkey': ['failover.py', 'valkey-server', 'Failover'],
 }
-    test(name, find_program('/usr/bin/python3'),
+    test(name, python,
         args: [files(spec[0]), spec.length() > 2 ? [spec[2]] : []],
-        env: fast_environment + {
-            'FENCELOCK_REDIS_SERVER': spec[1],
-            'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-        },
+        env: rig_environment + {'FENCELOCK_REDIS_SERVER': spec[1]},
         depends: fast_programs + [fencelockd, fencelock_tool],
         suite: name.endswith('_long') ? ['fast', 'long'] : ['fast'], protocol: 'exitcode', timeout: 300, priority: 30)
 endforeach
-test('fast_released_client', find_program('/usr/bin/python3'),
+test('fast_released_client', python,
     args: files('../releases/released_fast_client.py'),
-    env: fast_environment + {
-        'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-        'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fast'.format(meson.project_source_root()),
-    },
+    env: rig_environment,
     depends: fast_programs + [fencelockd, fencelock_tool],
     suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)

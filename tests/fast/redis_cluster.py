@@ -6,12 +6,11 @@ import signal
 import threading
 import unittest
 
-from deployments import RedisCluster, replicate
+from cluster.fast_tier import FAST
+from fast.actor import Actor
+from rig import ROOT, Bed, Proxy, Redis, RedisCluster, wait_for
+from rig.redis_deployments import replicate
 from redis_settings import run
-from rig import ROOT, Actor, Proxy, Redis, wait_for
-
-from bed import Bed
-from fast_tier import FAST
 
 LONG_MS = 600000
 
@@ -106,7 +105,7 @@ class Slots(Case):
 
     def test_clients_learn_the_nodes_that_the_gateway_has_found(self):
         seed = self.enterContext(Proxy(self.cluster.address))
-        bed = self.enterContext(Bed(nodes=1, options=["--redis", seed.address]))
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", seed.endpoint]))
         wait_for(lambda: len(bed.lock(1).GetFastTier().layout.cluster_nodes) == 3, "the primaries")
         seed.is_closed = True
         self.actor("", endpoints=bed.endpoints()).acquire("learnt", LONG_MS)

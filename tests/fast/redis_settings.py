@@ -12,12 +12,10 @@ import urllib.request
 
 import grpc
 
-from deployments import Monitored, RedisCluster, node_options
-from rig import LOCK, NO_GATEWAY, PATIENCE, Actor, Proxy, Redis, Sentinel, free_port, wait_for
-
-from bed import Bed
-from cluster import TOOL
-from fast_tier import FAST
+from cluster.fast_tier import FAST
+from fast.actor import LOCK, NO_GATEWAY, Actor
+from rig import PATIENCE, TOOL, Bed, Monitored, Proxy, Redis, RedisCluster, Sentinel, free_port, wait_for
+from rig.redis_deployments import node_options
 
 LONG_MS = 600000
 EVICTS = {"maxmemory": "100mb", "maxmemory_policy": "volatile-lru"}
@@ -90,12 +88,12 @@ class Settings(Case):
         endpoints = self.bed(f"a={a},b={b}").endpoints()
         for servers in (f"a={a}", f"{a},{b}", f"a={b},b={a}", f"a={a},b={b},c={b}"):
             self.assertIn("other primaries", run(servers, endpoints, "--timeout=60").stderr)
-        done = run(f"b={b},a={self.enterContext(Proxy(a)).address}", endpoints, "--timeout=60")
+        done = run(f"b={b},a={self.enterContext(Proxy(a)).endpoint}", endpoints, "--timeout=60")
         self.assertEqual((done.returncode, done.stderr), (0, ""))
 
     def test_one_server_at_another_address_gets_a_warning(self):
         address = self.redis().address
-        endpoints, proxy = self.bed(address).endpoints(), self.enterContext(Proxy(address)).address
+        endpoints, proxy = self.bed(address).endpoints(), self.enterContext(Proxy(address)).endpoint
         for servers, warns in ((proxy, True), (f"{address}={proxy}", False), (f"{address}=redis://{proxy}", False),
                                (f"main={address}", False)):
             done = run(servers, endpoints, "--timeout=60")
@@ -104,7 +102,7 @@ class Settings(Case):
 
     def test_other_sentinels_with_the_same_primary_name_get_a_warning(self):
         theirs, other = (self.enterContext(Sentinel(self.redis())).address for _ in "ab")
-        endpoints, proxy = self.bed("shard", sentinels=theirs).endpoints(), self.enterContext(Proxy(theirs)).address
+        endpoints, proxy = self.bed("shard", sentinels=theirs).endpoints(), self.enterContext(Proxy(theirs)).endpoint
         for sentinels, warns in ((other, True), (f"{proxy},{theirs}", False), (f"{theirs}={proxy}", False)):
             with unittest.mock.patch.dict(os.environ, FENCELOCK_REDIS_SENTINELS=sentinels):
                 done = run("shard", endpoints, "--timeout=60")
@@ -239,7 +237,7 @@ class Settings(Case):
         sentinel = self.enterContext(Sentinel(old))
         sentinel("ACL", "SETUSER", "app", "on", ">secret", "+sentinel|get-master-addr-by-name", *rights)
         proxy = self.enterContext(Proxy(sentinel.address))
-        actor = self.actor("shard", sentinels=f"redis://app:secret@{proxy.address}")
+        actor = self.actor("shard", sentinels=f"redis://app:secret@{proxy.endpoint}")
         actor.acquire("L")
         wait_for(lambda: sentinel("ACL", "LOG"), "a refused SUBSCRIBE or PING")
         silence(proxy)

@@ -6,19 +6,14 @@ import tempfile
 import unittest
 import unittest.mock
 
-from rig import LOCK, SERVER, Actor, Redis, Sentinel, free_port, wait_for
+from fast.actor import LOCK, Actor
+from rig import Bed, Certs, Redis, Sentinel, wait_for
+from rig.calls import lock_pb2
+from rig.redis import SERVER
+from rig.redis_deployments import tls_options
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-from bed import Bed, lock_pb2  # noqa: E402
-from certs import Certs  # noqa: E402
 
 TLS, UNREACHABLE = -31, -16
-
-
-def tls_options(certs):
-    """For a server that requires client certificates, which is the default of Redis."""
-    return {"tls_port": free_port(), "tls_replication": "yes", "tls_cert_file": certs.path("redis", ".crt"),
-            "tls_key_file": certs.path("redis", ".key"), "tls_ca_cert_file": certs.ca}
 
 
 class Tls(unittest.TestCase):

@@ -3,7 +3,7 @@ import os
 import subprocess
 import sys
 
-import postgres
+from fence import postgres
 
 FENCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "fence")
 

@@ -1,8 +1,7 @@
 """fence/mysql.sql on a real MariaDB server."""
 import unittest
 
-import mariadb
-import sql_fence
+from fence import mariadb, sql_fence
 
 
 class FenceTest(sql_fence.SqlFence, unittest.TestCase):

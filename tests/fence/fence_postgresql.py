@@ -2,8 +2,7 @@
 import sys
 import unittest
 
-import postgres
-import sql_fence
+from fence import postgres, sql_fence
 
 
 class FenceTest(sql_fence.SqlFence, unittest.TestCase):

@@ -5,8 +5,7 @@ import subprocess
 import tempfile
 import time
 
-import programs
-import sql_fence
+from fence import programs, sql_fence
 
 SERVER = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin:/usr/libexec")
 

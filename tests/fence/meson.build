@@ -1,6 +1,6 @@
 # The fences on the real stores.
 foreach name : ['fence_mysql', 'fence_postgresql', 'fence_redis', 'fence_sqlite']
-    test(name, find_program('/usr/bin/python3'),
+    test(name, python,
         args: [files(name + '.py')],
         suite: 'fence', timeout: 300, priority: 20)
 endforeach
@@ -8,9 +8,9 @@ endforeach
 helpers = executable('helpers', 'helpers.c',
     include_directories: public_inc,
     dependencies: [dependency('libpq'), dependency('sqlite3'), fencelock_dep])
-test('fence_helpers', find_program('/usr/bin/python3'),
+test('fence_helpers', python,
     args: [files('fence_helpers.py'), helpers],
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'fence', timeout: 300)
 
@@ -23,6 +23,6 @@ foreach how : ['--store sqlite', '--store postgres', '--no-fence']
 endforeach
 
 # The same tests with a fence that is broken in one place: each must be seen.
-test('fence_mutants', find_program('/usr/bin/python3'),
+test('fence_mutants', python,
     args: [files('mutants.py')],
     suite: ['bugs', 'long'], timeout: 600, priority: 120)

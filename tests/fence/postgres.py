@@ -5,8 +5,7 @@ import shutil
 import subprocess
 import tempfile
 
-import programs
-import sql_fence
+from fence import programs, sql_fence
 
 
 def bin_dir():

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import time
 
-from sql_fence import PATIENCE_S, ROOT
+from fence.sql_fence import PATIENCE_S, ROOT
 
 
 def free_port():

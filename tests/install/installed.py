@@ -10,9 +10,7 @@ import sys
 import tempfile
 import unittest
 
-TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path.insert(0, os.path.join(TOP, "tests", "cluster"))
-from cluster import Cluster, wait_for  # noqa: E402
+from rig import ROOT, Dev, wait_for
 
 BUILD = sys.argv.pop(1)
 PROGRAM = r"""
@@ -105,7 +103,7 @@ class Installed(unittest.TestCase):
                                          for flag in self.flags("--static")])
         self.assertIn("libfencelock.so.1", output_of("ldd", shared, env=dict(os.environ, LD_LIBRARY_PATH=self.libdir)))
         self.assertNotIn("libfencelock", output_of("ldd", static))
-        with Cluster(nodes=1) as cluster:
+        with Dev(nodes=1) as cluster:
             for program in (shared, static):
                 self.run_under_valgrind(program, cluster)
 
@@ -115,11 +113,11 @@ class Installed(unittest.TestCase):
         self.assertIn("libfencelock.so.1", output_of("ldd", self.compile("uninstalled", flags)))
 
     def test_the_page_for_c_leads_to_a_fenced_write(self):
-        with open(os.path.join(TOP, "docs", "c.md")) as file:
+        with open(os.path.join(ROOT, "docs", "c.md")) as file:
             exports, program, commands = re.findall(r"(?ms)^```\w+\n(.*?)^```$", file.read())
         work = tempfile.mkdtemp(dir=self.dir)
         os.symlink(os.path.abspath(BUILD), os.path.join(work, "build"))
-        with Cluster(nodes=1) as cluster:
+        with Dev(nodes=1) as cluster:
             with open(os.path.join(work, "pay.c"), "w") as file:
                 file.write(program.replace("127.0.0.1:3362", cluster.endpoints))
             script = f"PATH=$PWD/build/bin:$PATH\n{exports}{commands}sqlite3 pay.db 'SELECT * FROM paid'"
@@ -175,7 +173,7 @@ class Installed(unittest.TestCase):
         return output_of("bash", "-c", script, "bash", file, *words, env=env).split()
 
     def test_bash_completes_commands_options_and_names(self):
-        with Cluster(nodes=1) as cluster:
+        with Dev(nodes=1) as cluster:
             env = dict(cluster.env, PATH=os.path.join(self.prefix, "bin") + ":" + os.environ["PATH"])
             self.assertEqual(set(self.complete(env, "fencelock", "")) - {"--help", "--version"}, set(self.commands()))
             self.assertEqual(self.complete(env, "fencelock", "force"), ["force-release"])

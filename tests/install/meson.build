@@ -1,7 +1,7 @@
 # What `meson install` leaves behind, used by a stranger.
 test('installed', python,
     args: [files('installed.py'), meson.project_build_root()],
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    env: rig_environment,
     depends: [fencelock_tool, fencelockd, fencelock_lib, fencelock_static_lib, manual_pages],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 20)
 test('run_tests', python,
@@ -9,7 +9,7 @@ test('run_tests', python,
     suite: 'install', protocol: 'exitcode', timeout: 120, priority: 5)
 test('monitoring', python,
     args: [files('monitoring.py')],
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 25)
 kubernetes_types = custom_target('kubernetes-types',
@@ -17,8 +17,8 @@ kubernetes_types = custom_target('kubernetes-types',
     input: files('kubernetes/package.json', 'kubernetes/package-lock.json'),
     command: ['sh', '-ec', '''rm -rf "$0"; mkdir "$0"; cp "$@" "$0"; cd "$0"
         npm ci --prefer-offline --fetch-retries=5 --ignore-scripts --no-audit --no-fund --loglevel=error''', '@OUTPUT@', '@INPUT@'])
-test('chart', find_program('/usr/bin/python3'),
+test('chart', python,
     args: [files('kubernetes/chart.py'), meson.project_source_root() / 'packaging/kubernetes', kubernetes_types],
-    env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+    env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 20)

@@ -9,9 +9,7 @@ import tempfile
 import unittest
 import unittest.mock
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-from cluster import ROOT, Cluster, free_ports, wait_for  # noqa: E402
-from prometheus import Prometheus  # noqa: E402
+from rig import ROOT, Dev, Prometheus, free_ports, wait_for
 
 FILES = os.path.join(ROOT, "packaging", "monitoring")
 
@@ -57,7 +55,7 @@ class Live(unittest.TestCase):
             file.write(re.sub(r"for: \w+", "for: 0s", read(FILES, "alerts.yaml")))
         redis, = free_ports(1)
         with unittest.mock.patch.dict(os.environ, FENCELOCK_REDIS=f"127.0.0.1:{redis}", FENCELOCK_METRICS_PREFIX="bench/"):
-            self.cluster = self.enter(Cluster(nodes=3, tls=True))
+            self.cluster = self.enter(Dev(nodes=3, tls=True))
         self.prometheus = self.enter(Prometheus(
             directory, [node["http"] for node in self.cluster.nodes.values()], [file.name],
             scheme="https", tls_config={"ca_file": self.cluster.env["FENCELOCK_CA"]}))

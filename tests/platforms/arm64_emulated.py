@@ -4,8 +4,8 @@ import unittest
 from pathlib import Path
 
 from arm64_build import ARM, ROOT, build
-from bed import DAEMON, Bed, Session
-from cluster import wait_for
+from rig import DAEMON, Bed, wait_for
+from rig.sessions import Session
 from machine import TOP, Case, output, write_script
 
 QEMU = ["qemu-aarch64", "-L", "/usr/aarch64-linux-gnu",

@@ -5,7 +5,7 @@ import stat
 import unittest
 
 from arm64_emulated import QEMU
-from bed import Bed
+from rig import Bed
 from downloads import DIST, EMULATOR
 from machine import BUILD, TOP, Case, output, write_script
 

@@ -8,9 +8,9 @@ import sys
 import unittest
 from pathlib import Path
 
-from bed import Bed, Session, error_of
-from certs import Certs
-from cluster import Cluster, wait_for
+from rig import Bed, Certs, Dev, wait_for
+from rig.calls import error_of
+from rig.sessions import Session
 from from_git import NODE, PYTHON
 from machine import BUILD, TOP, Case, output, run, write_script
 from package_contents import HOLDERS
@@ -114,7 +114,7 @@ class Clients(Download):
 
     @classmethod
     def setUpClass(cls):
-        cls.env = cls.enterClassContext(Cluster(nodes=1, tls=True)).env
+        cls.env = cls.enterClassContext(Dev(nodes=1, tls=True)).env
 
     def setUp(self):
         self.app = self.directory()
@@ -209,7 +209,7 @@ class Programs(Download):
         script = self.directory() / "job"
         script.write_text('echo "$FENCELOCK_NAME,$1"')
         script.chmod(0o755)
-        with Cluster(nodes=1) as cluster:
+        with Dev(nodes=1) as cluster:
             self.assertEqual(output(self.program("fencelock"), "run", "L", "--timeout", "60s", "--", script, "a $b",
                                     env=cluster.env), "L,a $b")
 

@@ -3,7 +3,7 @@ import os
 import sys
 import unittest
 
-from cluster import Cluster
+from rig import Dev
 from machine import TOP, Case, output, run, write_script
 
 PYTHON = """
@@ -45,7 +45,7 @@ class FromGit(Case):
 
     def install_and_lock(self, install, *program):
         output(*install, cwd=self.app, env=self.env)
-        with Cluster(nodes=1, tls=True) as cluster:
+        with Dev(nodes=1, tls=True) as cluster:
             self.assertGreater(int(output(*program, cwd=self.app, env=cluster.env)), 0)
 
     def test_pip(self):

@@ -14,13 +14,9 @@ foreach name, needs : {
     'new_gcc': [['long'], 30, both_programs],
     'from_git': [['long'], 120, both_programs],
 }
-    test(name, system_python,
+    test(name, python,
         args: files(name + '.py'),
-        env: {
-            'FENCELOCK_BUILD': meson.project_build_root(),
-            'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-            'PYTHONPATH': meson.project_source_root() / 'tests/cluster',
-        },
+        env: rig_environment,
         depends: needs[2],
         suite: ['platforms'] + needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
 endforeach

@@ -5,8 +5,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from bed import DAEMON, Bed
-from cluster import TOOL, Cluster, wait_for
+from rig import DAEMON, TOOL, Bed, Dev, wait_for
 from machine import BUILD, HERE, Case, output, run, write_script
 
 OLD_KERNEL = HERE / "old_kernel"
@@ -61,7 +60,7 @@ class OldKernel(Case):
 class SystemCas(Case):
     @classmethod
     def setUpClass(cls):
-        cls.env = cls.enterClassContext(Cluster(nodes=1, tls=True)).env
+        cls.env = cls.enterClassContext(Dev(nodes=1, tls=True)).env
         cls.ca, cls.other = cls.env["FENCELOCK_CA"], cls.env["FENCELOCK_CERT"]
 
     def lock(self, bundles, **variables):

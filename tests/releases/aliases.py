@@ -6,8 +6,8 @@ import queue
 import subprocess
 import unittest
 
-from bed import Bed, error_of, lock_pb2
-from cluster import wait_for
+from rig import Bed, wait_for
+from rig.calls import error_of, lock_pb2
 
 EARLIER_NAMES = os.path.join(os.environ["FENCELOCK_BUILD"], "tests/releases/earlier_names")
 

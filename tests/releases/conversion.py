@@ -188,7 +188,7 @@ class Conversion(Case):
         run("sh", "-ec", "\n".join(commands), cwd=self.old / "dev", check=True,
             env={"PATH": f"{os.path.dirname(TOOL)}:{os.defpath}"})
         self.assertIn("fencelock dev --nodes 1 --dir converted", start)
-        with stored.Cluster(1, self.old / "dev/converted") as dev:
+        with stored.Dev(1, self.old / "dev/converted") as dev:
             self.assertGreater(stored.next_token(stored.Stub(dev.endpoints)), self.facts["dev_token"] + 2**40)
 
 

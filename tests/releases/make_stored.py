@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""Usage: make_stored.py COMMIT [BUILD_DIRECTORY]
+"""Usage: tests/python tests/releases/make_stored.py COMMIT [BUILD_DIRECTORY]
 
 Lets the programs of a release write its stored data (stored.py). Run it once for each release, and commit the result.
 """

@@ -15,13 +15,9 @@ foreach name, needs : {
     'upgrade_kinds': [['releases', 'long'], 120, []],
     'mixed_programs': [['releases', 'long'], 400, all_clients],
 }
-    test(name, system_python,
+    test(name, python,
         args: files(name + '.py'),
-        env: {
-            'FENCELOCK_BUILD': meson.project_build_root(),
-            'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-            'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fast'.format(meson.project_source_root()),
-        },
+        env: rig_environment,
         depends: [fencelock_tool, fencelockd, needs[2]],
         suite: needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
 endforeach

@@ -4,10 +4,10 @@ import subprocess
 import unittest
 
 import released
-from bed import Bed
-from deployments import Monitored, RedisCluster, node_options
-from fast_tier import FAST
-from rig import Actor, Redis
+from cluster.fast_tier import FAST
+from fast.actor import Actor
+from rig import Bed, Monitored, Redis, RedisCluster
+from rig.redis_deployments import node_options
 
 OLD_TOOL = os.path.join(released.build("4a3fb76"), "bin", "fencelock")
 

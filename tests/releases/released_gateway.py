@@ -2,7 +2,7 @@
 import os
 import unittest
 
-import many_teams
+from cluster import many_teams
 import released
 
 

@@ -10,10 +10,11 @@ import unittest
 
 import released
 from aliases import EARLIER_NAMES
-from bed import DAEMON, Bed, History, Session, error_of, now
-from cluster import TOOL, free_ports, wait_for
-from features import wait_for_rules, write_rules
-from many_teams import table_of
+from cluster.features import wait_for_rules, write_rules
+from cluster.many_teams import table_of
+from rig import DAEMON, TOOL, Bed, free_ports, now, wait_for
+from rig.calls import error_of
+from rig.sessions import History, Session
 
 LEVEL_1 = "4a3fb76"
 

@@ -9,13 +9,10 @@ import hashlib
 import json
 import os
 import subprocess
-import sys
 
 import released
-
-sys.path.insert(0, os.path.join(released.ROOT, "tests", "cluster"))
-from bed import DAEMON, Bed, Stub, error_of, lock_pb2  # noqa: E402,F401
-from cluster import PATIENCE, TOOL, Cluster, wait_for  # noqa: E402,F401
+from rig import DAEMON, PATIENCE, TOOL, Bed, Dev, wait_for  # noqa: F401
+from rig.calls import Stub, error_of, lock_pb2  # noqa: F401
 
 CONVERTED = "a5448a7"  # the directories of this release need `fencelock convert`
 SECRET = "secret-of-the-payments-team"
@@ -56,7 +53,7 @@ def use_stored_addresses(bed, commit):
 def unpack(commit, directory):
     """Returns the content of data.json."""
     if not os.path.exists(path(commit, "data.tar.xz")):
-        raise AssertionError(f"release {commit} has no stored data: run tests/releases/make_stored.py {commit}")
+        raise AssertionError(f"release {commit} has no stored data: run make_stored.py {commit}")
     os.makedirs(directory, exist_ok=True)
     subprocess.run(["tar", "-xf", path(commit, "data.tar.xz"), "-C", directory], check=True)
     with open(path(commit, "data.json")) as file:

@@ -66,7 +66,7 @@ class StoredData(unittest.TestCase):
             for i in 2, 3, 4:
                 bed.start(i)
             self.assert_whole(bed.lock(bed.leader()), facts)
-            with stored.Cluster(3, f"{bed.dir}/dev") as dev:
+            with stored.Dev(3, f"{bed.dir}/dev") as dev:
                 self.assertGreater(stored.next_token(stored.Stub(dev.nodes[1]["grpc"])), facts["dev_token"])
 
     def test_directories_open(self):

@@ -9,8 +9,9 @@ import uuid
 
 import grpc
 
-from bed import DAEMON, Session, error_of
-from cluster import wait_for
+from rig import DAEMON, wait_for
+from rig.calls import error_of
+from rig.sessions import Session
 from rolling_upgrade import LEVEL_1, bed_of, contending_clients, make_leader, restart
 
 HOUR_MS = 3600000

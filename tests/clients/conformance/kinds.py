@@ -1,7 +1,7 @@
 """The scenarios for sets, leases, values, slots and newest-only (docs/locks.md). scenarios.py runs them."""
 import time
 
-from runner import MINUTE
+from clients.conformance.runner import MINUTE
 
 SCENARIOS = []
 scenario = SCENARIOS.append

@@ -6,10 +6,9 @@ import re
 import sys
 import unittest
 
-from runner import MINUTE, wait_for
+from clients.conformance.runner import MINUTE
+from rig import Site, wait_for
 from surroundings import Case, acquire, events_until, names
-
-from sites import Site
 
 
 class Outdated(Case):

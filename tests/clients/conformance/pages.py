@@ -1,26 +1,12 @@
-"""The examples on a package's page, today and in the releases, and a node to run them against."""
+"""The examples on a package's page, today and in the releases."""
 import collections
-import contextlib
 import re
-import subprocess
-import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[3]
-sys.path += [str(ROOT / "tests/cluster"), str(ROOT / "tests/releases")]
-import released  # noqa: E402
-from cluster import TOOL  # noqa: E402
+from releases import released
+from rig import ROOT
 
 Example = collections.namedtuple("Example", "title code")  # `title` is the heading of its section
-
-
-@contextlib.contextmanager
-def node():
-    """The endpoints of a throw-away node."""
-    with subprocess.Popen([TOOL, "test-node"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        endpoints = process.stdout.readline().strip()
-        assert endpoints, "the node did not start"
-        yield endpoints
 
 
 def examples(package, language, endpoints):

@@ -10,12 +10,8 @@ import tempfile
 import traceback
 from pathlib import Path
 
-from protocol import PATIENCE, Interpreter
-
-TESTS = Path(__file__).resolve().parents[2]
-sys.path += [str(TESTS / "cluster"), str(TESTS / "fast")]
-from cluster import BIN, TOOL, Proxy, free_ports, wait_for  # noqa: E402
-from rig import Redis  # noqa: E402
+from clients.conformance.protocol import PATIENCE, Interpreter
+from rig import BIN, TOOL, Proxy, Redis, free_ports, wait_for
 
 MINUTE = 60_000
 SERVER_NAME = "locks.test"  # only in the certificate: no connection works without this option
@@ -78,7 +74,7 @@ class Scene(contextlib.ExitStack):
         return client
 
     def proxy(self):
-        return self.enter_context(contextlib.closing(Proxy(self.service.endpoints)))
+        return self.enter_context(Proxy(self.service.endpoints))
 
     def acquire(self, client, **options):
         return client("acquire", **{"name": self.name, "wait": 0} | options)

@@ -7,7 +7,8 @@ import signal
 import time
 
 import kinds
-from runner import MINUTE, Redis, main
+from clients.conformance.runner import MINUTE, main
+from rig import Redis
 
 SCENARIOS = []
 scenario = SCENARIOS.append

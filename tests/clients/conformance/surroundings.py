@@ -7,18 +7,13 @@ import signal
 import subprocess
 import sys
 import unittest
-from unittest import mock
 
-from protocol import Interpreter
-from runner import ENVIRONMENT, MINUTE, TESTS, free_ports, wait_for
-
-import proxies
-import revocation
-from sites import Site
-from typed_input import NODE, Programs
-
-sys.path.append(str(TESTS / "releases"))
-import released  # noqa: E402
+from clients.conformance.protocol import Interpreter
+from clients.conformance.runner import ENVIRONMENT, MINUTE
+from cluster import proxies, revocation
+from cluster.typed_input import NODE, Programs
+from releases import released
+from rig import Site, free_ports, wait_for
 
 
 class Case(Programs):
@@ -191,8 +186,7 @@ class Clusters(Case):
 
 class OtherPrograms(Case):
     def test_a_released_node_grants_nothing_without_its_option(self):
-        with mock.patch("sites.BIN", os.path.abspath(f"{released.build('4a3fb76')}/bin")):
-            client = self.client(Site(self).create().grpc)
+        client = self.client(Site(self, f"{released.build('4a3fb76')}/bin/fencelockd").create().grpc)
         for option in {"value": "v"}, {"lease": MINUTE}, {"newest_only": 1}, {"names": "shared:a,shared:b"}:
             client("acquire", name="job", wait=MINUTE, **option).fails("Error", "0.1.0")
         client("acquire", name="plain", wait=MINUTE, permits=2).ok(slot=-1)

@@ -1,4 +1,3 @@
-go_environment = {'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 # The client in pure Go, from the sources that `go get` downloads. The package changes whenever they do.
 go_pure = custom_target('go-pure',
     output: 'go-pure',
@@ -7,23 +6,23 @@ go_pure = custom_target('go-pure',
     command: [files('build'), meson.project_source_root() / 'clients/go', '@OUTPUT@'])
 # Go 1.19 comes with a compiled net/http. Later releases need 40 CPU seconds for it.
 has_compiled_library = run_command('env', 'go', 'version', check: false).stdout().contains('go1.19')
-test('conformance_go_pure', system_python,
+test('conformance_go_pure', python,
     args: [files('../conformance/scenarios.py'), go_pure.full_path() / 'interpreter'],
-    env: go_environment + {'GATEWAY_ONLY': '1'},
+    env: rig_environment + {'GATEWAY_ONLY': '1'},
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
-test('outdated_table_go_pure', system_python,
+test('outdated_table_go_pure', python,
     args: [files('../conformance/outdated.py'), go_pure.full_path() / 'interpreter'],
-    env: go_environment,
+    env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
 test('client_go_pure', find_program('env'),
     args: go_pure.full_path() / 'tests',
-    env: go_environment,
+    env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300)
 test('go_pure', find_program('pure'),
     args: [go_package.full_path(), meson.current_build_dir() / 'race'],
-    env: go_environment + {'FENCELOCK_NETBOX': netbox.full_path()},
+    env: rig_environment,
     depends: [go_package, netbox, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)

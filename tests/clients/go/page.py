@@ -9,8 +9,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "conformance"))
-import pages  # noqa: E402
+from clients.conformance import pages
+from rig import throw_away_node
 
 # What the examples leave to the application. Each of these functions ends its example.
 APPLICATION = """package main
@@ -42,7 +42,7 @@ FRAGMENT = """func Test%d(t *testing.T) {
 }
 """
 
-with pages.node() as endpoints, tempfile.TemporaryDirectory() as directory:
+with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
     tests, programs = APPLICATION, 0
     for i, (_, code) in enumerate(pages.examples("go", "go", endpoints)):
         if code.startswith("package main"):

@@ -18,13 +18,13 @@ java_interpreter = ['java', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints',
 foreach name, command : {
     'client_java': [java, 'org.junit.runner.JUnitCore', 'ClientTest', 'LanguageTest', 'SpringTest'],
     'layouts_java': ['/usr/bin/python3', layouts_py, java, 'Layouts'],
-    'page_java': ['/usr/bin/python3', files('page.py'), java_classes],
+    'page_java': [python.full_path(), files('page.py'), java_classes],
     'virtual_threads': ['sh', '-ec', 'jdk=$("$0" openjdk=21); exec "$jdk/java" "$@"', files('../../../scripts/conda-env'),
         '-cp', java_jars, files('VirtualThreads.java')],
 }
     test(name, find_program('env'),
         args: command,
-        env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
+        env: rig_environment,
         depends: [java_tests, fencelock_tool, fencelockd],
         suite: name == 'virtual_threads' ? ['clients', 'long'] : 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
 endforeach

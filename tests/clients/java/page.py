@@ -5,8 +5,8 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "conformance"))
-import pages  # noqa: E402
+from clients.conformance import pages
+from rig import throw_away_node
 
 WRAPPER = """
 import static org.junit.Assert.*;
@@ -31,7 +31,7 @@ def program(code):
     return WRAPPER % (code, "")
 
 
-with pages.node() as endpoints, tempfile.TemporaryDirectory() as directory:
+with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
     # tests/fence/transactions runs the examples that need a database.
     examples = [one for one in pages.examples("java", "java", endpoints) if one.title != "Protect your writes"]
     sources = [pathlib.Path(directory, f"example{i}", "First.java") for i in range(len(examples))]

@@ -4,16 +4,13 @@ node_installed = custom_target('node-installed',
     input: node_package,
     depend_files: files('package.json', 'package-lock.json'),
     command: [files('install'), '@INPUT@', '@OUTPUT@'])
-node_environment = {
-    'NODE_PATH': node_installed.full_path() / 'node_modules',
-    'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-}
+node_environment = rig_environment + {'NODE_PATH': node_installed.full_path() / 'node_modules'}
 foreach name, command : {
     'client_node': ['node', files('client.js'), node_installed],
     'language_node': ['node', files('language.js')],
     'hosts_node': ['node', files('hosts.js'), node_installed],
     'layouts_node': ['/usr/bin/python3', layouts_py, 'node', files('layouts.js')],
-    'page_node': ['/usr/bin/python3', files('page.py'), node_installed],
+    'page_node': [python.full_path(), files('page.py'), node_installed],
 }
     test(name, find_program('env'),
         args: command,

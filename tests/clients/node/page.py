@@ -3,8 +3,8 @@ import os
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "conformance"))
-import pages  # noqa: E402
+from clients.conformance import pages
+from rig import throw_away_node
 
 # For examples that are no whole programs. They succeed by reaching a function of the application.
 APPLICATION = """
@@ -22,7 +22,7 @@ const transfer = ({ members }) => { process.exitCode = members.length === 3 ? 0 
 const show = (kind) => kind === "caught_up" && process.exit(0);
 """
 
-with pages.node() as endpoints:
+with throw_away_node() as endpoints:
     # tests/fence/transactions runs the examples that need a database.
     examples = [one for one in pages.examples("node", "js", endpoints) if one.title != "Protect your writes"]
     for example in examples:

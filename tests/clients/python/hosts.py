@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from socket import socket
 
 import celery.exceptions
-from rig import HERE, PATIENCE, Case, free_ports, wait_for
+from case import HERE, Case
+from rig import PATIENCE, free_ports, wait_for
 
 import fencelock
 

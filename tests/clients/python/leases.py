@@ -4,7 +4,8 @@ import pickle
 import threading
 
 import fencelock
-from rig import PATIENCE, Case
+from case import Case
+from rig import PATIENCE
 
 
 class Leases(Case):

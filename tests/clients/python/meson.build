@@ -1,22 +1,22 @@
 python_needs = [python_installed, fencelock_tool, fencelockd]
 python_cases = ['-m', 'unittest', '-v', 'threads', 'tasks', 'processes', 'leases']
 cases_environment = python_environment + {'PYTHONPATH': python_installed.full_path() + ':' + meson.current_source_dir()}
-test('client_python', system_python,
+test('client_python', python,
     args: python_cases + ['page'],
     env: cases_environment, depends: python_needs,
     suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
-test('layouts_python', system_python,
+test('layouts_python', python,
     args: [layouts_py, '/usr/bin/python3', files('layouts.py')],
     env: python_environment, depends: python_installed,
     suite: 'clients', protocol: 'exitcode', timeout: 120)
-test('hosts_python', system_python,
+test('hosts_python', python,
     args: ['-m', 'unittest', '-v', 'hosts'],
     env: cases_environment, depends: python_needs,
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
 foreach version : ['3.9', '3.14']
     test('client_python_' + version, find_program('sh'),
-        args: ['-ec', 'bin=$("$0" python=@0@); "$bin/python3" "$@"'.format(version), files('../../../scripts/conda-env'),
-            python_cases],
+        args: ['-ec', 'bin=$("$0" python=@0@); TEST_PYTHON=$bin/python3 exec "$@"'.format(version),
+            files('../../../scripts/conda-env'), python.full_path(), python_cases],
         env: cases_environment, depends: python_needs,
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 20)
 endforeach

@@ -3,9 +3,8 @@ import pathlib
 import tempfile
 import textwrap
 
-from rig import Case
-
-import pages
+from case import Case
+from clients.conformance import pages
 
 HELPERS = """
 import asyncio

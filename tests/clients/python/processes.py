@@ -1,5 +1,5 @@
 """The package in programs that fork, get signals and exit."""
-from rig import Case
+from case import Case
 
 
 class Processes(Case):

@@ -5,7 +5,8 @@ import os
 import socket
 import unittest
 
-from rig import PATIENCE, Case
+from case import Case
+from rig import PATIENCE
 
 import fencelock
 

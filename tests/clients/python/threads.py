@@ -10,7 +10,8 @@ import warnings
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
-from rig import PATIENCE, Case, wait_for
+from case import Case
+from rig import PATIENCE, wait_for
 
 import fencelock
 from fencelock._values import lost_cause

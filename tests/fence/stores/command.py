@@ -1,7 +1,7 @@
 """`fencelock fence`. The tests of each store load its output."""
 import unittest
 
-import texts
+from fence.stores import texts
 
 
 class Command(unittest.TestCase):

@@ -4,14 +4,12 @@ dynalite = custom_target('dynalite',
     input: files('dynalite/package.json', 'dynalite/package-lock.json'),
     command: ['sh', '-ec', '''rm -rf "$0"; mkdir "$0"; cp "$@" "$0"; cd "$0"
         npm ci --prefer-offline --fetch-retries=5 --ignore-scripts --no-audit --no-fund --loglevel=error''', '@OUTPUT@', '@INPUT@'])
-stores_environment = environment({
-    'FENCELOCK_BIN': meson.project_build_root() / 'bin',
+stores_environment = rig_environment + {
     'DYNALITE': dynalite.full_path(),
-})
-stores_environment.set('PYTHONPATH', meson.current_source_dir(), meson.project_source_root() / 'tests/fence',
-    meson.project_source_root() / 'tests/releases', python_installed.full_path())
+    'PYTHONPATH': meson.current_source_dir() + ':' + python_installed.full_path(),
+}
 
-test('stores', system_python,
+test('stores', python,
     args: ['-m', 'unittest', '-v', 'command', 'store_sqlite', 'store_redis', 'store_postgresql.Kit', 'store_mysql.Kit'],
     env: stores_environment,
     depends: fencelock_tool,
@@ -27,7 +25,7 @@ foreach name, cases : {
     'mongodb': ['store_mongodb'],
     'dynamodb': ['store_dynamodb'],
 }
-    test('stores_' + name, system_python,
+    test('stores_' + name, python,
         args: ['-m', 'unittest', '-v', cases],
         env: stores_environment,
         depends: [fencelock_tool, fencelockd, python_installed, dynalite],
@@ -36,8 +34,9 @@ endforeach
 
 # Debian's boto3 and PyMongo are years older than those that most users install.
 test('stores_current_drivers', find_program('sh'),
-    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); exec "$bin/python" -m unittest -v "$@"',
-        files('../../../scripts/conda-env'), 'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper'],
+    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); TEST_PYTHON=$bin/python exec "$@"',
+        files('../../../scripts/conda-env'), python.full_path(), '-m', 'unittest', '-v',
+        'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper'],
     env: stores_environment,
     depends: [fencelock_tool, fencelockd, python_installed, dynalite],
     suite: ['fence', 'long'], timeout: 1800, priority: 60)

@@ -4,8 +4,8 @@ import pathlib
 import subprocess
 import uuid
 
-import programs
-from mariadb import MariaDB
+from fence import programs
+from fence.mariadb import MariaDB
 
 
 class MySQL(MariaDB):

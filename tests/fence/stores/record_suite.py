@@ -8,8 +8,8 @@ import boto3
 import botocore.config
 
 import fencelock
-import texts
-from suite import NEW, OLD, Fence, Holder, Suite, invoices, lock
+from fence.stores import texts
+from fence.stores.suite import NEW, OLD, Fence, Holder, Suite, invoices, lock
 
 KEY_ID, SECRET = "tester", "not-a-secret"
 

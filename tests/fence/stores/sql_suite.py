@@ -1,7 +1,7 @@
 """The suite for SQL databases, over a DB-API driver."""
 import contextlib
 
-from suite import Fence, Suite
+from fence.stores.suite import Fence, Suite
 
 TABLES = """
     CREATE TABLE payment (invoice VARCHAR(40), side INT, PRIMARY KEY (invoice, side));

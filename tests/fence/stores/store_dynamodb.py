@@ -6,10 +6,10 @@ import unittest
 from boto3.dynamodb.conditions import Attr
 
 import fencelock
-import programs
-import texts
-from record_suite import HelperTests, RecordSuite, aws
-from suite import NEW, OLD, lock
+from fence import programs
+from fence.stores import texts
+from fence.stores.record_suite import HelperTests, RecordSuite, aws
+from fence.stores.suite import NEW, OLD, lock
 
 
 class DynamoSuite(RecordSuite):

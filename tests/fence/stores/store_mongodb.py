@@ -8,10 +8,10 @@ import pymongo
 from pymongo.read_concern import ReadConcern
 
 import fencelock
-import programs
-import texts
-from record_suite import HelperTests, RecordSuite
-from suite import NEW, OLD, Fence, Refused, invoices, lock
+from fence import programs
+from fence.stores import texts
+from fence.stores.record_suite import HelperTests, RecordSuite
+from fence.stores.suite import NEW, OLD, Fence, Refused, invoices, lock
 
 PAY = {"$set": {"state": "paid"}}
 

@@ -7,12 +7,10 @@ import unittest
 import pymysql
 from pymysql.constants import CLIENT
 
-import fence_mysql
-import mariadb
-import mysql_servers
-import texts
-from sql_suite import TABLES, SqlSuite
-from suite import NEW, OLD, invoices
+from fence import fence_mysql, mariadb
+from fence.stores import mysql_servers, texts
+from fence.stores.sql_suite import TABLES, SqlSuite
+from fence.stores.suite import NEW, OLD, invoices
 
 KIT = texts.kit("mysql.sql")
 LEVELS = ("READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")

@@ -8,10 +8,9 @@ import unittest
 
 import psycopg2
 
-import postgres
-import programs
-import texts
-from sql_suite import TABLES, SqlSuite
+from fence import postgres, programs
+from fence.stores import texts
+from fence.stores.sql_suite import TABLES, SqlSuite
 
 KIT = texts.kit("postgresql.sql")
 GRANT, PAYMENT, ROW_GUARD, TABLE_GUARD = texts.examples("PostgreSQL", "sql")

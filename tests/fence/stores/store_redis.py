@@ -3,9 +3,9 @@ import unittest
 
 import redis
 
-import programs
-import texts
-from suite import NEW, OLD, Suite
+from fence import programs
+from fence.stores import texts
+from fence.stores.suite import NEW, OLD, Suite
 
 
 class Kit(Suite, unittest.TestCase):

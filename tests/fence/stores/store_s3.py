@@ -5,9 +5,9 @@ import threading
 import unittest
 
 import fencelock
-import programs
-from record_suite import KEY_ID, SECRET, HelperTests, RecordSuite, aws
-from suite import NEW, OLD, Holder, Refused, invoices, lock
+from fence import programs
+from fence.stores.record_suite import KEY_ID, SECRET, HelperTests, RecordSuite, aws
+from fence.stores.suite import NEW, OLD, Holder, Refused, invoices, lock
 
 
 def pause(step):

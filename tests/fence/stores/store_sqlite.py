@@ -6,9 +6,9 @@ import subprocess
 import tempfile
 import unittest
 
-import texts
-from sql_suite import TABLES, SqlSuite
-from suite import NEW, OLD, Refused, Suite
+from fence.stores import texts
+from fence.stores.sql_suite import TABLES, SqlSuite
+from fence.stores.suite import NEW, OLD, Refused, Suite
 
 
 class Kit(SqlSuite, unittest.TestCase):

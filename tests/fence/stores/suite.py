@@ -6,7 +6,7 @@ import threading
 import time
 import types
 
-from sql_fence import PATIENCE_S
+from fence.sql_fence import PATIENCE_S
 
 OLD, NEW = 9, 10  # as text, they have the opposite order
 invoices = (f"reçu-{n}" for n in itertools.count())

@@ -4,8 +4,8 @@ import pathlib
 import re
 import subprocess
 
-import released
-from sql_fence import FENCES, ROOT
+from fence.sql_fence import FENCES, ROOT
+from releases import released
 
 
 def kit(name):

@@ -11,9 +11,8 @@ import unittest
 
 import psycopg2
 
-from bed import Bed
-from cluster import ROOT
-from postgres import Postgres
+from fence.postgres import Postgres
+from rig import ROOT, Bed
 
 WORKER = os.path.join(os.path.dirname(__file__), "bank_worker.py")
 WORKERS, ACCOUNTS, BALANCE, ROUNDS = 32, 10, 1000, 4
@@ -28,7 +27,7 @@ class Bank(unittest.TestCase):
                    "CREATE TABLE transfer (worker int, source int, target int, amount int)")
         database = f"host=127.0.0.1 port={server.port} user=fencelock dbname=postgres"
         # The package and the bed's gRPC stubs are both named `fencelock`.
-        env = dict(self.bed.environment(), PYTHONPATH=os.environ["FENCELOCK_PACKAGE"])
+        env = self.bed.environment()
         self.connection = self.enterContext(contextlib.closing(psycopg2.connect(database)))
         self.connection.set_session(isolation_level="REPEATABLE READ")
         self.workers = []

@@ -2,7 +2,7 @@
 import contextlib
 import itertools
 
-from cluster import wait_for
+from rig import wait_for
 from databases import connect_to_postgresql
 
 numbers = itertools.count()

@@ -6,8 +6,8 @@ import tempfile
 
 import psycopg2
 import pymysql
-from mariadb import MariaDB
-from postgres import Postgres
+from fence.mariadb import MariaDB
+from fence.postgres import Postgres
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 

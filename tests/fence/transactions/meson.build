@@ -19,10 +19,9 @@ fenced_java = custom_target('fenced-java',
     depend_files: files('java/Player.java', 'page.py', '../../../clients/java/README.md'),
     command: [files('java/build'), fenced_jars, '@OUTPUT@'])
 
-fenced_environment = environment({'FENCELOCK_BIN': meson.project_build_root() / 'bin'})
-fenced_environment.set('PYTHONPATH', python_installed.full_path(), meson.project_source_root() / 'tests/fence',
-    meson.project_source_root() / 'tests/fast', meson.project_source_root() / 'tests/cluster')
-fenced_environment.set('NODE_PATH', node_installed.full_path() / 'node_modules', fenced_node.full_path() / 'node_modules')
+fenced_environment = python_environment + {
+    'NODE_PATH': '@0@/node_modules:@1@/node_modules'.format(node_installed.full_path(), fenced_node.full_path()),
+}
 # The command, what it needs, and its suites.
 foreach language, player : {
     'python': [['/usr/bin/python3', files('python/player.py')], [python_installed], ['fence']],
@@ -31,19 +30,15 @@ foreach language, player : {
     'java': [['java', '-XX:TieredStopAtLevel=1', '-cp', fenced_java.full_path() + ':' + fenced_jars, 'Player'], [fenced_java],
         ['fence', 'long']],
 }
-    test('fenced_' + language, system_python,
+    test('fenced_' + language, python,
         args: [files('play.py'), language, player[0]],
         env: fenced_environment,
         depends: [player[1], fencelock_tool, fencelockd],
         suite: player[2], timeout: 300, priority: 20)
 endforeach
 
-test('bank', system_python,
+test('bank', python,
     args: files('bank.py'),
-    env: {
-        'FENCELOCK_BIN': meson.project_build_root() / 'bin',
-        'FENCELOCK_PACKAGE': python_installed.full_path(),
-        'PYTHONPATH': '@0@/tests/cluster:@0@/tests/fence'.format(meson.project_source_root()),
-    },
+    env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd],
     suite: ['fence', 'long'], timeout: 900, priority: 70)

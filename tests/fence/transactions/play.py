@@ -28,8 +28,7 @@ import unittest
 import cases
 import databases
 import page
-from cluster import Cluster, within
-from rig import Redis
+from rig import Dev, Redis, within
 
 PG, MY, LITE = ("postgresql",), ("mysql",), ("sqlite",)
 ALL = PG + MY + LITE
@@ -126,7 +125,7 @@ def suite_of(language, stores, **shared):
 
 def main(language, *command):
     with contextlib.ExitStack() as stack:
-        cluster, redis = stack.enter_context(Cluster(nodes=1)), stack.enter_context(Redis())
+        cluster, redis = stack.enter_context(Dev(nodes=1)), stack.enter_context(Redis())
         stores = {name: stack.enter_context(getattr(databases, name)()) for name in ALL}
         player = Player(command, dict(cluster.env, FENCELOCK_REDIS=redis.address))
         stack.callback(player.close)

@@ -15,6 +15,8 @@ import time
 import grpc
 from grpc_tools import protoc
 
+from rig.generated import import_generated
+
 SOLO, PROTO = sys.argv[1:3]
 os.makedirs(sys.argv[3], exist_ok=True)
 STUBS = tempfile.mkdtemp(dir=sys.argv[3])  # two runs at once are two folders
@@ -36,9 +38,8 @@ def generate():
 
 
 generate()
-sys.path.insert(0, STUBS)
-
-from fencelock.v1 import admin_pb2, admin_pb2_grpc, lock_pb2, lock_pb2_grpc  # noqa: E402
+admin_pb2, admin_pb2_grpc, lock_pb2, lock_pb2_grpc = import_generated(
+    STUBS, "admin_pb2", "admin_pb2_grpc", "lock_pb2", "lock_pb2_grpc")
 
 Code = grpc.StatusCode
 failures = 0

@@ -2,7 +2,7 @@
 solo = executable('solo', 'solo.c', '../../unit/solo_node.c',
     include_directories: src_inc,
     dependencies: [gateway_dep, threads])
-test('lock_client', system_python,
+test('lock_client', python,
     args: [files('lock_client.py'), solo, meson.project_source_root() / 'proto',
         meson.current_build_dir() / 'stubs'],
     suite: 'interop', timeout: 300)
@@ -17,7 +17,7 @@ solo_bugs = executable('solo_bugs', 'solo.c', '../../unit/solo_node.c', '../../c
     ],
     dependencies: [gateway_dep, threads, bugs_dep])
 test('lock_client_bugs', find_program('bash'),
-    args: ['-c', '! "$@"', '-', '/usr/bin/python3', files('lock_client.py'), solo_bugs, meson.project_source_root() / 'proto',
+    args: ['-c', '! "$@"', '-', python.full_path(), files('lock_client.py'), solo_bugs, meson.project_source_root() / 'proto',
         meson.current_build_dir() / 'stubs'],
     env: {'FENCELOCK_BUG': 'GATEWAY_SESSION_ENDS_WITH_STREAM'},
     suite: 'bugs', timeout: 300)

@@ -1,9 +1,9 @@
-"""names.py DIRECTORY: the public names and parameters of the Python package that is installed there."""
+"""The public names and parameters of the Python package that is installed in PYTHONPATH."""
 import ast
 import importlib
 import inspect
+import os
 import pathlib
-import sys
 import textwrap
 
 PROTOCOLS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__", "__call__"}
@@ -52,8 +52,8 @@ def describe(name, thing):
         describe_function(name, thing)
 
 
-sys.path.insert(0, sys.argv[1])
-for path in ["fencelock", *(f"fencelock.{file.stem}" for file in pathlib.Path(sys.argv[1]).glob("fencelock/[!_]*.py"))]:
+files = pathlib.Path(os.environ["PYTHONPATH"]).glob("fencelock/[!_]*.py")
+for path in ["fencelock", *(f"fencelock.{file.stem}" for file in files)]:
     module = importlib.import_module(path)
     own = [key for key, value in vars(module).items() if key[0] != "_" and getattr(value, "__module__", "") == path]
     for key in {*own, *getattr(module, "__all__", ())}:

@@ -11,7 +11,7 @@ def facts(source, build, _scratch):
     if not (source / "clients").exists():
         return
     listers = {
-        "python": [sys.executable, HERE / "names.py", build / "tests/clients/python-installed"],
+        "python": ["env", f"PYTHONPATH={build}/tests/clients/python-installed", sys.executable, HERE / "names.py"],
         "node": ["node", HERE / "names.js", build / "tests/clients/node/node-installed"],
         "go": ["go", "run", HERE / "names.go", build / "clients/go/package"],
         "java": ["java", "-XX:TieredStopAtLevel=1", "-cp",

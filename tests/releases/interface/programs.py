@@ -6,8 +6,7 @@ import re
 import subprocess
 import urllib.request
 
-from cluster import free_ports, wait_for, within
-from rig import Redis
+from rig import Redis, free_ports, wait_for, within
 
 
 def accepts(build, program, *words):

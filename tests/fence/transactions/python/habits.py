@@ -8,7 +8,7 @@ import warnings
 
 import django.db
 import sqlalchemy.orm
-from cluster import wait_for
+from rig import wait_for
 from drivers import finish
 
 import fencelock

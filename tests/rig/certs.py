@@ -1,11 +1,8 @@
 """Certificates for a test's cluster and clients, as `fencelock cert` makes them."""
 import json
 import os
-import subprocess
 
-import grpc
-
-from cluster import TOOL
+from .processes import tool
 
 
 class Certs:
@@ -17,10 +14,10 @@ class Certs:
 
     def make(self, name, hosts=(), valid=None, renew=False):
         """Paths of certificate and key."""
-        command = [TOOL, "cert", name, "--dir", self.dir, "--valid", valid or self.valid, "--json"]
+        command = ["cert", name, "--dir", self.dir, "--valid", valid or self.valid, "--json"]
         command += ["--host", ",".join(hosts)] if hosts else []
         command += ["--renew"] if renew else []
-        told = json.loads(subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout)
+        told = json.loads(tool(*command).stdout)
         if not os.path.exists(self.ca):
             self.trust(self.read("ca.crt"))
         return told["cert"], told["key"]
@@ -42,7 +39,7 @@ class Certs:
         self.change_ca("--drop-old")
 
     def change_ca(self, how):
-        subprocess.run([TOOL, "cert", "ca", how, "--dir", self.dir], check=True, stdout=subprocess.DEVNULL, timeout=60)
+        tool("cert", "ca", how, "--dir", self.dir)
         self.trust(self.read("ca.crt"))
 
     def path(self, name, suffix):
@@ -64,7 +61,9 @@ class Certs:
         return env
 
     def credentials(self, name=None):
-        """For grpcio."""
+        """For grpcio, which not every user of certificates has."""
+        import grpc
+
         def read(path):
             with open(path, "rb") as file:
                 return file.read()

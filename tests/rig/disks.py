@@ -1,11 +1,12 @@
-"""A bed whose nodes each have a disk of their own that fails on request: see diskbox.c."""
+"""A bed whose nodes each have a disk of their own that fails on request: see cluster/diskbox.c."""
 import glob
 import os
 import subprocess
 
-from bed import Bed
+from .bed import Bed
+from .paths import BUILD
 
-DISKBOX = os.environ.get("FENCELOCK_DISKBOX", "")
+DISKBOX = f"{BUILD}/tests/cluster/diskbox"
 
 
 def can_have_disks():

@@ -7,9 +7,9 @@ import unittest
 
 import fencelock
 
+from rig import PATIENCE
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path += [os.path.join(HERE, "..", "..", "cluster"), os.path.join(HERE, "..", "conformance")]
-from cluster import PATIENCE, free_ports, wait_for  # noqa: E402, F401
 
 PREAMBLE = "import fencelock, os, signal, sys, threading, time\nclient = fencelock.Client(ttl=600, timeout=60)\n"
 

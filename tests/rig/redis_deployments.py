@@ -3,10 +3,18 @@ import contextlib
 import os
 import tempfile
 
-from redis_tls import Certs, tls_options
-from rig import SERVER, Redis, free_port, wait_for
+from .certs import Certs
+from .ports import free_port
+from .redis import Redis
+from .waiting import wait_for
 
 SLOTS = 16384
+
+
+def tls_options(certs):
+    """For a server that requires client certificates, which is the default of Redis."""
+    return {"tls_port": free_port(), "tls_replication": "yes", "tls_cert_file": certs.path("redis", ".crt"),
+            "tls_key_file": certs.path("redis", ".key"), "tls_ca_cert_file": certs.ca}
 
 
 def follow(replica):
@@ -102,7 +110,7 @@ class SecureSentinel(Redis):
                   "sentinel auth-pass shard server-secret", "sentinel failover-timeout shard 5000"]
         with open(path, "w") as config:
             config.write("\n".join(lines) + "\n")
-        return [SERVER, path, "--sentinel"]
+        return [self.program, path, "--sentinel"]
 
 
 class Monitored(contextlib.ExitStack):

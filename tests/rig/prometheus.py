@@ -10,7 +10,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from cluster import free_ports
+from .ports import free_ports
 
 
 class Prometheus:

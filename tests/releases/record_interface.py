@@ -1,12 +1,10 @@
-#!/usr/bin/python3
-"""record-interface COMMIT: builds a released commit, and writes its COMMIT/interface.txt."""
-import os
+"""tests/python tests/releases/record_interface.py COMMIT
+
+Builds a released commit, and writes its COMMIT/interface.txt."""
 import sys
 
+import interface
 import released
-
-sys.path += [os.path.join(released.ROOT, "tests", rig) for rig in ("cluster", "fast")]
-import interface  # noqa: E402
 
 if len(sys.argv) != 2 or sys.argv[1] not in released.commits():
     sys.exit(f"{__doc__}\nCOMMIT must be listed in tests/releases/commits.")

@@ -1,0 +1,21 @@
+"""Starts nodes, gateways, Redis and proxies for the tests: see README.md.
+
+These names need only the standard library. `rig.calls` and `rig.sessions` also need grpcio and protoc."""
+# flake8: noqa: F401
+from .bed import Bed
+from .certs import Certs
+from .daemon import Daemon
+from .dev import Dev, throw_away_node
+from .disks import DiskBed, can_have_disks
+from .netbox import can_part_networks
+from .paths import BIN, BUILD, DAEMON, ROOT, TOOL
+from .ports import free_address, free_port, free_ports
+from .processes import Process, Server, cpu_seconds, environment, run, stolen_seconds, tool
+from .prometheus import Prometheus
+from .proxy import Proxy
+from .redis import Dated, Redis, Sentinel
+from .redis_deployments import Monitored, RedisCluster
+from .sites import Site
+from .terminals import shown_on_terminal, start_on_terminal
+from .waiting import PATIENCE, now, wait_for, within
+from .web import ask_http, call_http, metrics

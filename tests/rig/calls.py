@@ -1,0 +1,60 @@
+"""Calls on plain gRPC, with messages that protoc generates from proto/."""
+import tempfile
+
+import grpc
+
+from .generated import import_generated
+from .paths import ROOT
+from .processes import run
+
+with tempfile.TemporaryDirectory(prefix="fl-stubs-") as directory:
+    run("protoc", f"--proto_path={ROOT}/proto", f"--python_out={directory}", "fencelock/v1/lock.proto",
+        "fencelock/v1/admin.proto")
+    lock_pb2, admin_pb2 = import_generated(directory, "lock_pb2", "admin_pb2")
+
+
+class Stub:
+    """Calls of LockService and AdminService by name: stub.Acquire(name="L", ...)."""
+
+    def __init__(self, address, credential=None, tls=None):
+        """`credential` is a bearer token, `tls` grpcio's word for certificates."""
+        options = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 500)]
+        self.metadata = [("authorization", f"Bearer {credential}")] if credential else None
+        self.channel = grpc.secure_channel(address, tls, options) if tls else grpc.insecure_channel(address, options)
+
+    def __getattr__(self, call):
+        def invoke(timeout=10, **fields):
+            return self.future(call, timeout, **fields).result()
+        return invoke
+
+    def future(self, call, timeout=10, **fields):
+        service, messages = ("AdminService", admin_pb2) if hasattr(admin_pb2, call + "Request") else \
+            ("LockService", lock_pb2)
+        request = getattr(messages, call + "Request")(**fields)
+        method = self.channel.unary_unary(f"/fencelock.v1.{service}/{call}",
+                                          request_serializer=lambda m: m.SerializeToString(),
+                                          response_deserializer=getattr(messages, call + "Response").FromString)
+        return method.future(request, timeout=timeout, metadata=self.metadata)
+
+    def create_session(self, ttl_ms=10000, client="test", **more):
+        return self.CreateSession(options=lock_pb2.SessionOptions(client=client, ttl_ms=ttl_ms, **more)).session_id
+
+    def statuses(self):
+        """Of all nodes; none if this one does not answer."""
+        try:
+            return self.Status(all_nodes=True, timeout=5).nodes
+        except grpc.RpcError:
+            return []
+
+    def close(self):
+        self.channel.close()
+
+
+def error_of(call):
+    """(code, reason, field) of the call's failure, or (OK, None, None)."""
+    try:
+        call()
+        return grpc.StatusCode.OK, None, None
+    except grpc.RpcError as error:
+        trailers = dict(error.trailing_metadata() or ())
+        return error.code(), trailers.get("fencelock-reason"), trailers.get("fencelock-field")

@@ -1,0 +1,8 @@
+"""Where the sources and the programs under test are."""
+import os
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+BUILD = os.path.abspath(os.environ.get("FENCELOCK_BUILD", os.path.join(ROOT, "build")))
+BIN = os.path.abspath(os.environ.get("FENCELOCK_BIN", os.path.join(BUILD, "bin")))
+TOOL = os.path.join(BIN, "fencelock")
+DAEMON = os.environ.get("FENCELOCK_DAEMON", os.path.join(BIN, "fencelockd"))
