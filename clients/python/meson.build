@@ -1,7 +1,7 @@
 python_package = custom_target('python-package',
     output: 'package',
     input: fencelock_bundle,
-    depend_files: files('README.md', 'pyproject.toml', 'fencelock/__init__.py', 'fencelock/_arguments.py',
+    depend_files: files('README.md', 'pyproject.toml', 'setup.cfg', 'fencelock/__init__.py', 'fencelock/_arguments.py',
         'fencelock/_call.py', 'fencelock/_client.py', 'fencelock/_connection.py', 'fencelock/_decorator.py',
         'fencelock/_election.py', 'fencelock/_errors.py', 'fencelock/_exit.py', 'fencelock/_hold.py',
         'fencelock/_interruption.py', 'fencelock/_fence.py', 'fencelock/_fence_django.py',
