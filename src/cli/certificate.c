@@ -141,21 +141,29 @@ static bool set_serial(X509 *cert)
     return is_set;
 }
 
+static bool set_subject(X509 *cert, const char *name)
+{
+    X509_NAME *subject = X509_NAME_new();
+    bool is_set = subject != NULL &&
+                  X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8,
+                                             (const unsigned char *)name, -1, -1, 0) == 1 &&
+                  X509_set_subject_name(cert, subject) == 1;
+
+    X509_NAME_free(subject);
+    return is_set;
+}
+
 /* Creates a certificate without extensions and signature. NULL: it failed. */
 static X509 *new_certificate(const char *name, EVP_PKEY *key, int64_t from_s, int64_t until_s)
 {
     X509 *cert = X509_new();
-    X509_NAME *subject;
 
     if (cert == NULL)
         return NULL;
-    subject = X509_get_subject_name(cert);
     if (X509_set_version(cert, X509_VERSION_3) == 1 && set_serial(cert) &&
         ASN1_TIME_set(X509_getm_notBefore(cert), from_s) != NULL &&
         ASN1_TIME_set(X509_getm_notAfter(cert), until_s) != NULL &&
-        X509_set_pubkey(cert, key) == 1 &&
-        X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8, (const unsigned char *)name, -1,
-                                   -1, 0) == 1)
+        X509_set_pubkey(cert, key) == 1 && set_subject(cert, name))
         return cert;
     X509_free(cert);
     return NULL;

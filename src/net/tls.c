@@ -79,7 +79,7 @@ struct fl_tls_stream {
     char why[FL_TLS_WHY_BYTES];
 };
 
-/* --- exit(): if the application used OpenSSL before us, OpenSSL frees memory that our threads
+/* --- exit(): if the application used OpenSSL 3 before us, OpenSSL frees memory that our threads
  * still use --- */
 
 static pthread_rwlock_t use = PTHREAD_RWLOCK_INITIALIZER;
@@ -101,7 +101,11 @@ static void end_use(void)
 static void begin_use(void)
 {
     used_in = fl_process_generation();
+#if OPENSSL_VERSION_MAJOR < 4
     (void)OPENSSL_atexit(end_use);
+#else
+    (void)end_use; /* OpenSSL 4 does not clean up at exit() by itself */
+#endif
 }
 
 /* Until the end of the block. */
@@ -704,7 +708,8 @@ static bool set_up_client(struct fl_tls_stream *s)
         X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(s->ssl), s->name) != 1) {
         ERR_clear_error(); /* not an IP address */
         SSL_set_hostflags(s->ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
-        if (SSL_set1_host(s->ssl, s->name) != 1 || SSL_set_tlsext_host_name(s->ssl, s->name) != 1)
+        if (X509_VERIFY_PARAM_set1_host(SSL_get0_param(s->ssl), s->name, 0) != 1 ||
+            SSL_set_tlsext_host_name(s->ssl, s->name) != 1)
             return false;
     }
     return offer_protocol(s);

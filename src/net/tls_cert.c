@@ -50,15 +50,27 @@ static char *first_of_kind(const GENERAL_NAMES *names, int type)
     return NULL;
 }
 
+/* The bytes of the first common name, borrowed from `name`. Empty: it has none. */
+static const char *common_name_text(const X509_NAME *name, size_t *ret_len)
+{
+    int index = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
+    const ASN1_STRING *text;
+
+    *ret_len = 0;
+    if (index < 0)
+        return "";
+    text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index));
+    *ret_len = (size_t)ASN1_STRING_length(text);
+    return (const char *)ASN1_STRING_get0_data(text);
+}
+
 static char *common_name(const X509 *cert)
 {
-    char text[FL_TLS_IDENTITY_MAX + 2];
-    int len =
-        X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, text, sizeof text);
+    size_t len;
+    const char *text = common_name_text(X509_get_subject_name(cert), &len);
 
-    return len > 0 && len <= FL_TLS_IDENTITY_MAX && is_printable(text, (size_t)len)
-               ? strndup(text, (size_t)len)
-               : NULL;
+    return len > 0 && len <= FL_TLS_IDENTITY_MAX && is_printable(text, len) ? strndup(text, len)
+                                                                            : NULL;
 }
 
 static const int identity_kinds[] = {GEN_URI, GEN_DNS, GEN_EMAIL};
@@ -173,8 +185,12 @@ static void format_time(const ASN1_TIME *time, char *out, size_t size)
 static void name_of(const X509_NAME *name, char *out, size_t size)
 {
     char text[96];
+    size_t len;
+    const char *common = common_name_text(name, &len);
 
-    if (X509_NAME_get_text_by_NID(name, NID_commonName, text, sizeof text) <= 0)
+    if (len > 0)
+        snprintf(text, sizeof text, "%.*s", (int)len, common);
+    else
         X509_NAME_oneline(name, text, sizeof text);
     fl_str_escape(fl_str_from(text), out, size);
 }

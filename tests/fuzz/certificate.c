@@ -49,6 +49,7 @@ void fuzz_seeds(void)
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
     X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, NULL, NID_subject_alt_name, names);
     X509 *cert = X509_new();
+    X509_NAME *subject = X509_NAME_new();
     BIO *pem = BIO_new(BIO_s_mem());
     uint8_t *der = NULL, *text;
     long text_len;
@@ -57,8 +58,9 @@ void fuzz_seeds(void)
     X509_set_version(cert, X509_VERSION_3);
     X509_gmtime_adj(X509_getm_notBefore(cert), 0);
     X509_gmtime_adj(X509_getm_notAfter(cert), 1000000000);
-    X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN", MBSTRING_ASC,
-                               (const uint8_t *)"payments", -1, -1, 0);
+    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const uint8_t *)"payments", -1, -1, 0);
+    X509_set_subject_name(cert, subject);
+    X509_NAME_free(subject);
     X509_set_pubkey(cert, key);
     X509_add_ext(cert, extension, -1);
     FL_REQUIRE(X509_sign(cert, key, NULL) > 0);

@@ -12,6 +12,8 @@ foreach name, needs : {
     'arm64_build': [[], 30, []],
     'arm64_emulated': [['long'], 90, both_programs],
     'new_gcc': [['long'], 30, both_programs],
+    'new_openssl': [['long'], 60, []],
+    'new_setuptools': [['long'], 20, []],
     'from_git': [['long'], 120, both_programs],
 }
     test(name, python,
