@@ -3,6 +3,7 @@ base_lib = static_library('fencelock-base', files(
     'arena.c',
     'assert.c',
     'background_task.c',
+    'backoff.c',
     'buf.c',
     'client_variables.c',
     'clock.c',

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/random.h"
+#include "base/backoff.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/error_info.h"
@@ -14,8 +14,7 @@
 #include <fencelock/election.h>
 
 /* After an error; the client has already retried for timeout_ms. */
-#define RETRY_MS_MIN 200
-#define RETRY_MS_MAX 1000
+static const struct fl_backoff round_backoff = {.first_ms = 800, .max_ms = 800};
 
 struct fl_election {
     struct fl_client *client;
@@ -73,7 +72,7 @@ static void pause_over(struct fl_timer *timer, uint64_t now_ms)
 static void begin_pause(struct fl_op *op, struct fl_client *client)
 {
     struct fl_election *e = FL_CONTAINER_OF(op, struct fl_election, pause_op);
-    uint64_t ms = fl_random_between(&client->random, RETRY_MS_MIN, RETRY_MS_MAX);
+    uint64_t ms = fl_backoff_ms(round_backoff, 0, &client->random);
 
     if (e->is_ending || fl_timer_set(client->loop, &e->pause, fl_client_now_ms() + ms) < 0)
         end_pause(op, client, NULL);

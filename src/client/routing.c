@@ -5,16 +5,15 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/backoff.h"
 
-/* After a temporary error. */
-#define RETRY_MS_MIN 50
-#define RETRY_MS_MAX 250
-/* While a cluster and the table disagree. */
-#define PAUSE_MS_MIN 50
-#define PAUSE_MS_MAX 1000
+/* A call is not repeated if less time than this is left. */
+#define LAST_ATTEMPT_MS 250
+
+/* While a cluster and the table disagree. During a move, that takes a few round trips only. */
+static const struct fl_backoff refusal_backoff = {.first_ms = 50, .max_ms = 1000};
 /* Between reads of the table because a cluster is unreachable. */
-#define RENEW_MS_MIN 250
-#define RENEW_MS_MAX 4000
+static const struct fl_backoff renewal_backoff = {.first_ms = 250, .max_ms = 4000};
 
 void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
                      uint64_t seed, const struct fl_routing_effects *effects, void *ctx)
@@ -226,7 +225,7 @@ static int use_table(struct fl_routing *routing, uint64_t sender, const char *te
     routing->table = table;
     memcpy((void *)routing->placed, (void *)placed, sizeof placed);
     for (unsigned i = 0; i < table->n_clusters; i++) {
-        placed[i]->renew_ms = placed[i]->renew_at_ms = 0;
+        placed[i]->renewal = (struct fl_pause){0};
         if (placed[i]->instance != table->clusters[i].instance)
             succeed(routing, placed[i], table->clusters[i].instance);
     }
@@ -256,20 +255,16 @@ static bool read_table(struct fl_routing *routing, struct fl_target *target)
     return target->is_reading;
 }
 
-/* Each pause is twice as long as the one before. During a move, the new home needs its table for a
- * few round trips only. */
-static uint64_t pause_end_ms(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
+/* False: the last pause has not ended. */
+static bool begin_pause(struct fl_routing *routing, struct fl_pause *pause,
+                        struct fl_backoff backoff, uint64_t now_ms)
 {
-    bool continues = target->pause_ms != 0 && now_ms < target->pause_until_ms + PAUSE_MS_MAX;
-
-    if (now_ms < target->pause_until_ms)
-        return target->pause_until_ms;
-    target->pause_ms = continues ? 2 * target->pause_ms : PAUSE_MS_MIN;
-    if (target->pause_ms > PAUSE_MS_MAX)
-        target->pause_ms = PAUSE_MS_MAX;
-    target->pause_until_ms =
-        now_ms + fl_random_between(&routing->random, target->pause_ms / 2, target->pause_ms);
-    return target->pause_until_ms;
+    if (now_ms < pause->until_ms)
+        return false;
+    if (now_ms >= pause->until_ms + backoff.max_ms)
+        pause->n_in_row = 0;
+    pause->until_ms = now_ms + fl_backoff_ms(backoff, pause->n_in_row++, &routing->random);
+    return true;
 }
 
 void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
@@ -284,7 +279,8 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
 
         if (route->target != target || route->send_at_ms != UINT64_MAX)
             continue;
-        schedule(routing, route, pause_end_ms(routing, target, now_ms));
+        (void)begin_pause(routing, &target->refusal, refusal_backoff, now_ms);
+        schedule(routing, route, target->refusal.until_ms);
         is_still_home = true;
     }
     if (is_still_home) /* a replaced cluster refuses its names, and lacks the newer table */
@@ -299,16 +295,10 @@ bool fl_routing_has_news(const struct fl_routing *routing, const struct fl_targe
 /* Reads the table for the sake of this cluster, ever more rarely while that lasts. */
 static void renew_table(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
 {
-    bool continues = target->renew_ms != 0 && now_ms < target->renew_at_ms + RENEW_MS_MAX;
-
-    if (now_ms < target->renew_at_ms || target->is_reading ||
-        (routing->source == target && !fl_routing_has_news(routing, target)))
+    if (target->is_reading ||
+        (routing->source == target && !fl_routing_has_news(routing, target)) ||
+        !begin_pause(routing, &target->renewal, renewal_backoff, now_ms))
         return;
-    if (!continues)
-        target->renew_ms = RENEW_MS_MIN;
-    else if (target->renew_ms < RENEW_MS_MAX)
-        target->renew_ms *= 2;
-    target->renew_at_ms = now_ms + target->renew_ms;
     (void)read_table(routing, routing->source);
     if (fl_routing_has_news(routing, target))
         (void)read_table(routing, target);
@@ -403,7 +393,7 @@ static bool may_repeat(const struct fl_client_route *route, const struct fl_rout
 {
     int code = failure->error->code;
     bool is_temporary = code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
-    bool has_time = failure->now_ms + RETRY_MS_MAX < route->give_up_ms;
+    bool has_time = failure->now_ms + LAST_ATTEMPT_MS < route->give_up_ms;
 
     switch (route->kind) {
     case FL_ROUTE_CALL:
@@ -436,7 +426,7 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
                       const struct fl_route_failure *failure)
 {
     uint64_t now_ms = failure->now_ms;
-    uint64_t at_ms = now_ms + fl_random_between(&routing->random, RETRY_MS_MIN, RETRY_MS_MAX);
+    uint64_t at_ms = now_ms + fl_backoff_ms(FL_BACKOFF_REQUEST, 0, &routing->random);
 
     if (route->give_up_ms == 0)
         route->give_up_ms = now_ms + routing->timeout_ms;

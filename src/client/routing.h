@@ -12,15 +12,20 @@
 #include "client/error_info.h"
 #include "placement/placement.h"
 
+struct fl_pause {
+    uint64_t until_ms;
+    unsigned n_in_row;
+};
+
 /* A cluster, as a part of the owner's object for it. Starts with all zeros. */
 struct fl_target {
     struct fl_list link;       /* in fl_routing.targets */
     _Atomic uint64_t instance; /* the ID that requests expect; 0: not known yet. Any thread */
     struct fl_lineage past;    /* clusters that it has succeeded */
     bool is_reading;           /* its table */
-    uint64_t pause_ms, pause_until_ms; /* while it refuses names although it is their home */
-    uint64_t renew_ms, renew_at_ms;    /* between reads of the table while it fails */
-    uint64_t announced;                /* the version of the newest table at its endpoints */
+    struct fl_pause refusal;   /* while it refuses names although it is their home */
+    struct fl_pause renewal;   /* between reads of the table while it fails */
+    uint64_t announced;        /* the version of the newest table at its endpoints */
 };
 
 enum fl_route_kind {

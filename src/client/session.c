@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/lease.h"
 #include "client/error_info.h"
 #include "client/routing.h"
@@ -21,9 +22,6 @@
 /* Limits for long TTLs: a client with a TTL of an hour must not wait for minutes. */
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
-/* When to resend a request that failed temporarily (no leader, starting). */
-#define RESEND_MS_MIN 50
-#define RESEND_MS_MAX 200
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
@@ -415,7 +413,7 @@ static bool may_still_wait(const struct fl_client_request *request, int code)
 
 static void resend_later(struct fl_session *s, struct fl_client_request *request, uint64_t now_ms)
 {
-    uint64_t at_ms = now_ms + fl_random_between(&s->random, RESEND_MS_MIN, RESEND_MS_MAX);
+    uint64_t at_ms = now_ms + fl_backoff_ms(FL_BACKOFF_REQUEST, 0, &s->random);
 
     request->is_sent = false;
     if (s->resend_at_ms == 0 || at_ms < s->resend_at_ms)
@@ -644,14 +642,16 @@ static void on_stream_closed(struct fl_session *s, uint64_t now_ms)
         (fl_routing_is_wrong_cluster(&s->last_error) && s->failures % QUICK_STRANGERS != 0) ||
         (s->failures < QUICK_RECONNECTS && s->last_error.code == FL_E_UNREACHABLE &&
          s->last_error.reason[0] == '\0');
-    uint64_t backoff_ms =
-        is_quick ? BACKOFF_FIRST_MS : min_u64(s->ttl_ms / BACKOFF_PART, BACKOFF_MS_MAX);
+    const struct fl_backoff backoff = {.first_ms =
+                                           is_quick ? BACKOFF_FIRST_MS : s->ttl_ms / BACKOFF_PART,
+                                       .max_ms = BACKOFF_MS_MAX,
+                                       .has_full_jitter = true};
 
     s->stream = FL_STREAM_DOWN;
     s->is_heartbeat_out = false;
     s->failures++;
     /* Not in the same step: the caller cannot open a stream while it closes one. */
-    s->connect_at_ms = now_ms + 1 + fl_random_below(&s->random, backoff_ms);
+    s->connect_at_ms = now_ms + fl_backoff_ms(backoff, 0, &s->random);
     mark_all_unsent(s);
 }
 

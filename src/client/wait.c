@@ -4,13 +4,11 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
+#include "base/backoff.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/cluster.h"
 #include "client/lease.h"
-
-#define PAUSE_MS_MIN 20
-#define PAUSE_MS_MAX 200
 
 struct report {
     struct fl_callback callback;
@@ -179,7 +177,7 @@ bool fl_wait__continues(struct fl_lock *lock, const struct fl_error_info *error)
 void fl_wait__pause(struct fl_lock *lock)
 {
     lock->long_wait.is_paused = true;
-    (void)set_timer(lock, fl_random_between(&lock->client->random, PAUSE_MS_MIN, PAUSE_MS_MAX));
+    (void)set_timer(lock, fl_backoff_ms(FL_BACKOFF_REQUEST, 0, &lock->client->random));
 }
 
 void fl_wait__end(struct fl_lock *lock)

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/alloc.h"
+#include "base/backoff.h"
 #include "fast/tier_internal.h"
 
 /* Reconnects soon after the first failure, which may be a restart, then with a random backoff. */
@@ -33,12 +34,11 @@ static bool is_wanted(const struct fl_tier *tier, const struct fl_tier_shard *sh
 static uint64_t backoff_ms(struct fl_tier *tier, unsigned failures)
 {
     bool has_sentinels = tier->shards->all[0].address == NULL;
-    uint64_t most = BACKOFF_MS_FIRST;
+    const struct fl_backoff backoff = {.first_ms = BACKOFF_MS_FIRST,
+                                       .max_ms = has_sentinels ? SENTINEL_BACKOFF_MS_MAX
+                                                               : BACKOFF_MS_MAX};
 
-    while (failures-- > 0 && most < BACKOFF_MS_MAX)
-        most *= 2;
-    most = min_u64(most, has_sentinels ? SENTINEL_BACKOFF_MS_MAX : BACKOFF_MS_MAX);
-    return fl_random_between(&tier->random, most / 2, most);
+    return fl_backoff_ms(backoff, failures, &tier->random);
 }
 
 /* Queues all commands without a response to be sent again, before the unsent ones. */

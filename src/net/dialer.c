@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -20,7 +21,7 @@ struct fl_dialer {
     bool awaits_greeting;
     bool was_warned; /* logs once per outage, not for each attempt */
     bool is_early;   /* closed because this node does not know its own cluster yet */
-    unsigned backoff_ms;
+    unsigned failures;
     struct fl_timer redial;
     struct fl_random random;
 };
@@ -35,12 +36,10 @@ static void free_now(struct fl_dialer *d)
 
 static void reconnect_later(struct fl_dialer *d)
 {
-    uint64_t wait_ms;
+    const struct fl_backoff backoff = {.first_ms = BACKOFF_MS_MIN,
+                                       .max_ms = d->config.backoff_ms_max};
+    uint64_t wait_ms = fl_backoff_ms(backoff, d->failures++, &d->random);
 
-    d->backoff_ms = d->backoff_ms == 0 ? BACKOFF_MS_MIN : d->backoff_ms * 2;
-    if (d->backoff_ms > d->config.backoff_ms_max)
-        d->backoff_ms = d->config.backoff_ms_max;
-    wait_ms = fl_random_between(&d->random, d->backoff_ms / 2, d->backoff_ms);
     FL_REQUIRE(fl_timer_set(d->loop, &d->redial, fl_loop_now_ms(d->loop) + wait_ms) == FL_OK);
 }
 
@@ -101,7 +100,7 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
         fl_info(d->config.log_area, "node %llu at %s is reachable again",
                 (unsigned long long)d->config.node_id, d->config.address);
     d->was_warned = false;
-    d->backoff_ms = 0;
+    d->failures = 0;
     d->is_up = true;
     if (d->ops->up != NULL)
         d->ops->up(d->ctx);
@@ -211,6 +210,6 @@ void fl_dialer_connect_now(struct fl_dialer *d)
     if (d->connection != NULL)
         return;
     fl_timer_clear(d->loop, &d->redial);
-    d->backoff_ms = 0;
+    d->failures = 0;
     dial(d);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/backoff.h"
 #include "base/error.h"
 #include "base/list.h"
 #include "base/random.h"
@@ -52,7 +53,7 @@ struct fl_rpc_channel {
     struct fl_list links;   /* all, including draining ones */
     struct fl_list waiting; /* calls without a connection */
     struct fl_timer redial;
-    unsigned backoff_ms;
+    unsigned failed_rounds;
     bool is_freed;
     bool is_pinned; /* in use by a callback: freed afterwards */
     char why[384];  /* of the last failure */
@@ -323,16 +324,14 @@ static void count_failure(struct fl_rpc_channel *ch)
 /* Tries the next endpoint at once, and waits with a jittered backoff after each full round. */
 static void redial(struct fl_rpc_channel *ch)
 {
+    const struct fl_backoff backoff = {.first_ms = ch->config.backoff_min_ms,
+                                       .max_ms = ch->config.backoff_max_ms};
     uint64_t wait_ms = 0;
 
     if (ch->is_freed || ch->current != NULL || fl_heap_contains(&ch->redial.node))
         return;
-    if (ch->next_endpoint % ch->endpoints.n == 0 || ch->endpoints.n == 1) {
-        ch->backoff_ms = ch->backoff_ms == 0 ? ch->config.backoff_min_ms : ch->backoff_ms * 2;
-        if (ch->backoff_ms > ch->config.backoff_max_ms)
-            ch->backoff_ms = ch->config.backoff_max_ms;
-        wait_ms = fl_random_between(&ch->random, ch->backoff_ms / 2, ch->backoff_ms);
-    }
+    if (ch->next_endpoint % ch->endpoints.n == 0 || ch->endpoints.n == 1)
+        wait_ms = fl_backoff_ms(backoff, ch->failed_rounds++, &ch->random);
     (void)fl_timer_set(ch->loop, &ch->redial, fl_loop_now_ms(ch->loop) + wait_ms);
 }
 
@@ -402,7 +401,7 @@ static void link_ready(struct link *link)
 
     if (link != ch->current)
         return;
-    ch->backoff_ms = 0;
+    ch->failed_rounds = 0;
     report_state(ch, FL_OK, link->endpoint, NULL);
     start_waiting(ch);
 }

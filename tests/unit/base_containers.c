@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/hash.h"
 #include "base/heap.h"
 #include "base/list.h"
@@ -99,4 +100,32 @@ TEST(hashes_match_their_published_vectors)
     assert_int_equal(fl_crc32c(0, bytes, 32), 0x46dd794eu);
     assert_int_equal(fl_crc32c(fl_crc32c(0, bytes, 13), bytes + 13, 19), 0x46dd794eu);
     assert_true(fl_hash_siphash(key, bytes, 0) == 0xabac0158050fc4dcu);
+}
+
+static void expect_backoff(struct fl_backoff backoff, unsigned failures, uint64_t least_ms,
+                           uint64_t most_ms)
+{
+    uint64_t lowest = UINT64_MAX, highest = 0;
+    struct fl_random random;
+
+    fl_random_init(&random, 1);
+    for (unsigned i = 0; i < 1000; i++) {
+        uint64_t ms = fl_backoff_ms(backoff, failures, &random);
+
+        lowest = ms < lowest ? ms : lowest;
+        highest = ms > highest ? ms : highest;
+    }
+    assert_int_equal(lowest, least_ms);
+    assert_int_equal(highest, most_ms);
+}
+
+TEST(a_backoff_doubles_up_to_its_limit)
+{
+    struct fl_backoff backoff = {.first_ms = 10, .max_ms = 50};
+
+    expect_backoff(backoff, 0, 5, 10);
+    expect_backoff(backoff, 2, 20, 40);
+    expect_backoff(backoff, UINT32_MAX, 25, 50);
+    backoff.has_full_jitter = true;
+    expect_backoff(backoff, 1, 1, 20);
 }
