@@ -3,7 +3,16 @@ BUILD := build
 CLIENTS := python node go java
 DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 
-.PHONY: build deps run test test-all browser-test demo lint format bench scale sim soak fuzz torture compare clients dist packages release-check clean
+.PHONY: build deps run check test test-all browser-test demo lint format bench scale sim soak fuzz torture compare clients dist packages release-check clean
+
+# Each target installs and builds only what it needs. scripts/install-deps lists its packages, and an alias_target() in a
+# meson.build its programs: both under the name of the target. scripts/try-targets tries each on a new Debian.
+install = @scripts/install-deps $@
+define build_alias
+@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
+@grep -q '^build $@:' $(BUILD)/build.ninja || meson configure $(BUILD) -Dtests=true
+@ninja -C $(BUILD) $@ $(if $(findstring --bugs,$(ARGS)),$@-bugs)
+endef
 
 # `make clients` may have configured the directory without the programs.
 build: deps $(BUILD)/build.ninja
@@ -20,66 +29,72 @@ deps:
 run: build
 	@exec $(BUILD)/bin/fencelock dev --dir $(DIR)
 
+# After each small change: the quick unit tests, and a few seeds of the simulators.
+check:
+	$(install)
+	@scripts/run-tests check
+
 # The tests that must pass before a change lands. SUITE: only these suites or tests (SUITE="unit partitions").
 test:
-	@scripts/install-deps test
+	$(install)
 	@scripts/run-tests $(SUITE)
 
-# Before a release: the long tests too.
+# Before a release: the long tests too (SUITE as above).
 test-all:
-	@scripts/install-deps long
-	@scripts/run-tests all
+	$(install)
+	@scripts/run-tests all $(SUITE)
 
 # The dashboard in Debian's Chromium, which is a large download (SCREENSHOTS=DIR keeps pictures).
 browser-test: build
-	@scripts/install-deps browser
+	$(install)
 	@scripts/browser-test
 
 # The packages for other languages, in build/clients/LANGUAGE/package (CLIENTS=python: only this one; clients/README.md).
 clients:
-	@scripts/install-deps clients $(CLIENTS)
+	$(install) $(CLIENTS)
 	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD) -Dtests=false -Dprograms=false
 	@ninja -C $(BUILD) $(CLIENTS:%=clients/%/package)
 
 # In build/dist: static programs for any Linux, and the library and its packages for each platform (docs/install.md).
 dist:
-	@scripts/install-deps dist
+	$(install)
 	@packaging/dist/build $(BUILD)
 
 # In build/packages: the Helm chart, and Debian packages of the last commit for this release of Debian or Ubuntu
 # (ARCH=arm64: cross-built).
 packages:
-	@scripts/install-deps packages $(ARCH)
+	$(install) $(ARCH)
 	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
 	@scripts/packages $(ARCH)
 
 # What must hold before a release, after `make test-all` (as root; docs/versions.md). CHECKS: only these.
 release-check:
-	@scripts/install-deps release
+	$(install)
 	@scripts/release-check $(CHECKS)
 
 # The paused holder, end to end (ARGS=--no-fence, ARGS="--store postgres").
 demo: build
+	$(install) $(findstring postgres,$(ARGS))
 	@scripts/demo $(ARGS)
 
 lint:
-	@scripts/install-deps test
+	$(install)
 	@scripts/run-tests lint
 
 format:
+	$(install)
 	@git ls-files '*.c' '*.h' | xargs clang-format-19 -i
 
 # Figures of this machine: latency, saturation, the region's load (ARGS="region --seconds 2", ARGS=--help).
-bench: build
-	@scripts/install-deps bench
-	@ninja -C $(BUILD) bench/region/load bench/region/delay
+bench:
+	$(install)
+	$(build_alias)
 	@scripts/bench $(ARGS)
 
 # Very many sessions, waiters and locks, and overload: the section "Scale" of docs/performance.md.
 scale:
-	@scripts/install-deps test
-	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
-	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD)
+	$(install)
+	$(build_alias)
 	@$(BUILD)/bench/core_scale
 	@for load in 1000000 leases churn; do $(BUILD)/bench/core_bench $$load || exit; done
 	@scripts/scale all
@@ -88,31 +103,32 @@ scale:
 
 # A whole region in one process on one seed (ARGS="42 --trace"; docs/simulator.md).
 sim:
-	@scripts/install-deps test
-	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
-	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD) $(if $(findstring --bugs,$(ARGS)),all,tests/sim/region/fencelock-sim)
+	$(install)
+	$(build_alias)
 	@$(BUILD)/tests/sim/region/fencelock-sim $(if $(ARGS),$(ARGS),fresh)
 
 # The simulators and the fault tests for long (SECONDS=3600).
 soak:
-	@scripts/install-deps test
+	$(install)
+	$(build_alias)
 	@scripts/soak $(SECONDS)
 
 # Bytes that harm the decoders of what comes from outside, looked for by libFuzzer (SECONDS=600, divided among them).
 fuzz:
-	@scripts/install-deps test
+	$(install)
 	@scripts/fuzz $(SECONDS)
 
 # Real nodes and clients under faults at random, and a judge of what the clients were told (SECONDS=60; as root). With
 # ARGS="--leader-kills 300" the leader is killed again and again under a thousand sessions.
-torture: build
-	@meson configure $(BUILD) -Dtests=true && ninja -C $(BUILD)
+torture:
+	$(install)
+	$(build_alias)
 	@tests/torture --seconds $(if $(SECONDS),$(SECONDS),60) $(ARGS)
 
 # Redis, Redlock, PostgreSQL, etcd, ZooKeeper and Fencelock: what goes wrong when something fails, and how fast they are.
 compare: build
-	@scripts/install-deps compare
-	@meson configure $(BUILD) -Dcompare=true && ninja -C $(BUILD)
+	$(install)
+	@meson configure $(BUILD) -Dcompare=true && ninja -C $(BUILD) compare
 	@scripts/compare $(ARGS)
 
 clean:

@@ -59,7 +59,6 @@ if not llhttp.found()
             include_directories: llhttp_inc,
             c_args: ['-DLLHTTP_STRICT_MODE=1', '-w']))
 endif
-cmocka = dependency('cmocka', required: get_option('tests'))
 
 # Not 0.15.0, which Debian 12 has in its main archive: it commits entries of older terms by counting replicas
 # (figure 8 of the Raft paper), and a lock service on it can grant twice. Not a later one either: we read

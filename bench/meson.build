@@ -4,12 +4,13 @@ executable('store_bench', 'store_bench.c',
 executable('node_throughput', 'node_throughput.c',
     include_directories: src_inc,
     dependencies: [node_dep])
-executable('core_bench', 'core_bench.c', 'core_rig.c',
+core_bench = executable('core_bench', 'core_bench.c', 'core_rig.c',
     include_directories: src_inc,
     dependencies: [core_dep])
-executable('core_scale', 'core_scale.c', 'core_rig.c',
+core_scale = executable('core_scale', 'core_scale.c', 'core_rig.c',
     include_directories: src_inc,
     dependencies: [core_dep])
-executable('hold', 'hold.c',
+hold = executable('hold', 'hold.c',
     include_directories: public_inc,
     dependencies: [fencelock_static_dep, threads])
+alias_target('scale', core_bench, core_scale, hold, scale_load, fencelock_tool, fencelockd)

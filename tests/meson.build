@@ -1,6 +1,17 @@
 # A test's `priority` is the number of seconds that it takes: the longest start first, and scripts/run-tests computes the
 # time left from it. Tests of the suite `long` run in `make test-all` only.
 
+# Only the programs that use one of these libraries need it: `make sim` configures the tests without them. Reading the list
+# of Debian's packages makes Meson look again after each installation.
+cmocka = dependency('cmocka', required: false)
+fuse = dependency('fuse3', required: false)
+libpq = dependency('libpq', required: false)
+sqlite = dependency('sqlite3', required: false)
+fs = import('fs')
+if fs.is_file('/var/lib/dpkg/status')
+    installed_packages = fs.read('/var/lib/dpkg/status', encoding: 'latin-1')
+endif
+
 # A story that fails, as with a seeded bug it should, leaves its memory behind.
 leaving_memory = {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1:allocator_may_return_null=1'}
 
@@ -86,3 +97,11 @@ subdir('fence/transactions')
 subdir('releases')
 subdir('platforms')
 subdir('lint')
+
+# The programs of the Makefile's targets. NAME-bugs: with ARGS=--bugs.
+torture_programs = [fencelock_tool, fencelockd, netbox, load]
+alias_target('torture', torture_programs)
+alias_target('torture-bugs', daemon_bugs)
+alias_target('sim', fencelock_sim)
+alias_target('sim-bugs', bug_finders)
+alias_target('soak', torture_programs, fencelock_sim, explore, model_property)

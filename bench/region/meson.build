@@ -7,3 +7,4 @@ bench_programs = [
         dependencies: [net_dep],
         build_by_default: false),
 ]
+alias_target('bench', bench_programs, fencelock_tool, fencelockd, fencelock_lib)

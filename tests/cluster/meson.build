@@ -41,7 +41,7 @@ load = executable('load', 'load.c',
     dependencies: [fencelock_static_dep, base_dep, threads])
 diskbox = executable('diskbox', 'diskbox.c', '../crash/mem_disk.c',
     include_directories: src_inc,
-    dependencies: [base_dep, threads, dependency('fuse3')])
+    dependencies: [base_dep, threads, fuse])
 
 # NAME.py: its seconds, and what else it needs.
 cluster_tests = {

@@ -6,8 +6,9 @@ if not get_option('compare')
     subdir_done()
 endif
 cc_zookeeper = meson.get_compiler('c').find_library('zookeeper_mt')
-executable('client', 'client.c', 'redis.c', 'postgresql.c', 'etcd.c', 'zookeeper.c', 'fencelock.c',
+compare_client = executable('client', 'client.c', 'redis.c', 'postgresql.c', 'etcd.c', 'zookeeper.c', 'fencelock.c',
     c_args: '-DTHREADED', # the synchronous functions of zookeeper.h
     link_with: compare_queue,
     include_directories: [src_inc, public_inc],
     dependencies: [rpc_dep, base_dep, fencelock_dep, hiredis, dependency('libpq'), cc_zookeeper, threads])
+alias_target('compare', compare_client)

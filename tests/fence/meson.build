@@ -7,7 +7,7 @@ endforeach
 
 helpers = executable('helpers', 'helpers.c',
     include_directories: public_inc,
-    dependencies: [dependency('libpq'), dependency('sqlite3'), fencelock_dep])
+    dependencies: [libpq, sqlite, fencelock_dep])
 test('fence_helpers', python,
     args: [files('fence_helpers.py'), helpers],
     env: rig_environment,
