@@ -1,6 +1,7 @@
 # One static library per layer; each folder's meson.build lists its sources. ARCHITECTURE.md says what each
 # layer may use, and tests/lint checks it.
 subdir('base')
+subdir('identity')
 subdir('placement')
 subdir('net')
 subdir('fast')

@@ -25,10 +25,14 @@ seeded = generator(find_program('seeded/seed'),
 src = meson.project_source_root() / 'src'
 seeded_args = ['-include', meson.current_source_dir() / 'seeded' / 'bugs.h']
 
-placement_bugs_lib = static_library('placement-bugs', seeded.process(placement_sources),
+identity_bugs_lib = static_library('identity-bugs', seeded.process(identity_sources),
     c_args: seeded_args,
     dependencies: [base_dep, bugs_dep])
-placement_bugs_dep = declare_dependency(link_with: placement_bugs_lib, dependencies: [base_dep, bugs_dep])
+identity_bugs_dep = declare_dependency(link_with: identity_bugs_lib, dependencies: [base_dep, bugs_dep])
+placement_bugs_lib = static_library('placement-bugs', seeded.process(placement_sources),
+    c_args: seeded_args,
+    dependencies: [identity_bugs_dep])
+placement_bugs_dep = declare_dependency(link_with: placement_bugs_lib, dependencies: [identity_bugs_dep])
 core_bugs_lib = static_library('core-bugs', seeded.process(core_sources),
     c_args: seeded_args,
     dependencies: [placement_bugs_dep])

@@ -67,7 +67,7 @@ fencelock_lib = shared_library('fencelock',
     version: '1.0.0',
     install: true)
 fencelock_static_lib = static_library('fencelock',
-    link_whole: [client_threads_lib, rpc_client_lib, fast_lib, net_lib, proto_lib, placement_lib, base_lib],
+    link_whole: [client_threads_lib, rpc_client_lib, fast_lib, net_lib, proto_lib, placement_lib, identity_lib, base_lib],
     dependencies: [uv, nghttp2, openssl, hiredis],
     install: true)
 fencelock_dep = declare_dependency(

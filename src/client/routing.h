@@ -6,10 +6,10 @@
 #ifndef FL_CLIENT_ROUTING_H
 #define FL_CLIENT_ROUTING_H
 
-#include "base/lineage.h"
 #include "base/list.h"
 #include "base/random.h"
 #include "client/error_info.h"
+#include "identity/lineage.h"
 #include "placement/placement.h"
 
 struct fl_pause {

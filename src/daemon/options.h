@@ -8,9 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/old_ttl.h"
 #include "base/text.h"
 #include "fast/config.h"
+#include "identity/old_ttl.h"
 #include "net/peer_tls.h"
 #include "node/meter.h"
 #include "node/quotas.h"

@@ -5,8 +5,8 @@
 
 #include <inttypes.h>
 
-#include "base/lineage.h"
 #include "gateway/outcome.h"
+#include "identity/lineage.h"
 
 struct fl_gateway;
 

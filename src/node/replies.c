@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
-#include "base/lineage.h"
+#include "identity/lineage.h"
 #include "node/internal.h"
 
 /* Retry delays: short for BUSY, which ends with the load; longer if somebody must free space. */

@@ -18,7 +18,7 @@
 #ifndef FL_PLACEMENT_DRIVER_H
 #define FL_PLACEMENT_DRIVER_H
 
-#include "base/old_ttl.h"
+#include "identity/old_ttl.h"
 #include "placement/placement.h"
 
 /* What one cluster has. */
@@ -92,7 +92,7 @@ struct fl_placement_task {
     bool is_old_stopped; /* silent endpoints of a lost cluster have no running node */
     bool may_protection_differ;
     struct fl_old_ttl old_ttl;
-    uint64_t min_token; /* no lost cluster granted a higher token; 0: see base/token_line.h */
+    uint64_t min_token; /* no lost cluster granted a higher token; 0: see identity/token_line.h */
 };
 
 /* On failure, `why` says what happened and what to do. FL_E_UNREACHABLE: not all clusters have the

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "base/token_line.h"
+#include "identity/token_line.h"
 #include "placement/internal.h"
 
 /* More versions than a lost coordinator can have created since. */

@@ -208,7 +208,7 @@ enum fl_push_type {
                               * strict locks; after the handshake and on each change */
     FL_PUSH_PLACEMENT = 11,  /* tag: the ID of this cluster, text: placement/placement.h; after the
                               * handshake and on each change; empty: no table. A restored cluster
-                              * first sends one with tag 0 and the text of base/lineage.h, which
+                              * first sends one with tag 0 and the text of identity/lineage.h, which
                               * a gateway of level 1 ignores */
     /* As RULES. A gateway of level 1 would ignore these rules: this type closes its link. */
     FL_PUSH_LARGE_RULES = 12,

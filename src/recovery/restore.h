@@ -4,7 +4,7 @@
  * The new cluster has one node. Other nodes start with empty directories, are added, and receive
  * the state from the first. So the backup is restored only once, and the nodes cannot differ.
  *
- * Tokens continue at the token line (base/token_line.h), and all sessions end.
+ * Tokens continue at the token line (identity/token_line.h), and all sessions end.
  *
  * On failure, `why` (512 bytes) contains the reason and what to do. */
 #ifndef FL_RECOVERY_RESTORE_H

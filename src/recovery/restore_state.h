@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-#include "base/old_ttl.h"
 #include "core/machine.h"
+#include "identity/old_ttl.h"
 #include "store/store.h"
 
 /* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */

@@ -7,12 +7,12 @@ rpc_client_lib = static_library('fencelock-rpc-client', files(
     'status.c',
 ),
     include_directories: src_inc,
-    dependencies: [net_dep, nghttp2],
+    dependencies: [net_dep, identity_dep, nghttp2],
     pic: true)
 rpc_client_dep = declare_dependency(
     link_with: rpc_client_lib,
     include_directories: src_inc,
-    dependencies: [net_dep, nghttp2])
+    dependencies: [net_dep, identity_dep, nghttp2])
 if not with_programs
     subdir_done()
 endif

@@ -5,8 +5,8 @@
 #ifndef FL_RPC_RESPONSE_H
 #define FL_RPC_RESPONSE_H
 
-#include "base/lineage.h"
 #include "base/str.h"
+#include "identity/lineage.h"
 #include "rpc/status.h"
 
 /* Starts with all zeros. */

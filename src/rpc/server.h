@@ -10,8 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/lineage.h"
 #include "base/str.h"
+#include "identity/lineage.h"
 #include "net/loop.h"
 #include "net/tls.h"
 #include "rpc/status.h"

@@ -6,7 +6,7 @@ foreach name : ['layers', 'purity', 'format', 'hosts', 'documentation', 'make_ta
             'FENCELOCK_BUILD': meson.project_build_root(),
             'PYTHONDONTWRITEBYTECODE': '1',
         },
-        depends: [placement_lib, core_lib, protocol_lib, node_lib, base_lib, net_lib, store_lib, raft_lib, rpc_lib, fast_lib,
+        depends: [identity_lib, placement_lib, core_lib, protocol_lib, node_lib, base_lib, net_lib, store_lib, raft_lib, rpc_lib, fast_lib,
             client_pure_lib],
         suite: 'lint', timeout: 120)
 endforeach

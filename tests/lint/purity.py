@@ -75,7 +75,7 @@ class Purity(unittest.TestCase):
 
     def test_the_pure_layers_ask_for_nothing(self):
         pure = [name for name in self.rules.sections() if self.rules[name].getboolean("pure", False)]
-        self.assertEqual(pure, ["placement", "core", "protocol", "node"])
+        self.assertEqual(pure, ["identity", "placement", "core", "protocol", "node"])
         for layer in pure:
             below = below_of(self.rules[layer])
             found = complaints(archive_of(layer), below, self.allowed)

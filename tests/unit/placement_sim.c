@@ -20,8 +20,8 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "base/token_line.h"
 #include "core/machine.h"
+#include "identity/token_line.h"
 #include "placement/driver.h"
 
 #include "../model/placed_names.h"

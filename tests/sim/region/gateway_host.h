@@ -3,8 +3,8 @@
 #ifndef FL_TESTS_SIM_GATEWAY_H
 #define FL_TESTS_SIM_GATEWAY_H
 
-#include "base/lineage.h"
 #include "gateway/gateway.h"
+#include "identity/lineage.h"
 #include "net.h"
 #include "rpc/status.h"
 

@@ -1,4 +1,4 @@
-#include "base/token_line.h"
+#include "identity/token_line.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* The holders of a lost cluster trust their locks until their TTL ends. So `restore` and `placement
  * replace` wait, between their proof that the cluster has stopped and their first change. */
-#ifndef FL_BASE_OLD_TTL_H
-#define FL_BASE_OLD_TTL_H
+#ifndef FL_IDENTITY_OLD_TTL_H
+#define FL_IDENTITY_OLD_TTL_H
 
 #include <stdbool.h>
 #include <stddef.h>

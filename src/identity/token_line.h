@@ -2,8 +2,8 @@
  * 1,000 times the milliseconds since 2020. It rises faster than any cluster grants, so a counter
  * that starts at or below the line stays below it. Restores, conversions and replacements all start
  * at the line: each is above all earlier ones, in any order. */
-#ifndef FL_BASE_TOKEN_LINE_H
-#define FL_BASE_TOKEN_LINE_H
+#ifndef FL_IDENTITY_TOKEN_LINE_H
+#define FL_IDENTITY_TOKEN_LINE_H
 
 #include <stddef.h>
 #include <stdint.h>

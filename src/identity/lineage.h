@@ -1,7 +1,7 @@
 /* The ID of a cluster, then those of the clusters that it was restored from. As text, each has 16
  * hexadecimal digits, and commas separate them. */
-#ifndef FL_BASE_LINEAGE_H
-#define FL_BASE_LINEAGE_H
+#ifndef FL_IDENTITY_LINEAGE_H
+#define FL_IDENTITY_LINEAGE_H
 
 #include "base/str.h"
 

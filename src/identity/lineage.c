@@ -1,4 +1,4 @@
-#include "base/lineage.h"
+#include "identity/lineage.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "base/old_ttl.h"
+#include "identity/old_ttl.h"
 
 #include <stdio.h>
 
