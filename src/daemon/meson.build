@@ -13,7 +13,6 @@ daemon_lib = static_library('fencelock-daemon', files(
     'reload.c',
     'rivals.c',
     'settings.c',
-    'standing.c',
 ),
     include_directories: src_inc,
     dependencies: [recovery_dep, raft_dep, gateway_dep, http_dep])

@@ -18,7 +18,6 @@
 #include "daemon/notify.h"
 #include "daemon/reload.h"
 #include "daemon/rivals.h"
-#include "daemon/standing.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
 #include "net/address.h"
@@ -26,6 +25,7 @@
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "raft/driver.h"
+#include "recovery/confirmation.h"
 #include "recovery/restore.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
@@ -69,7 +69,7 @@ struct gateway_thread {
     struct fl_mailbox *from_node; /* on the gateway's loop */
     struct fl_outbox to_node;     /* the node's loop */
     struct fl_driver *driver;     /* of the node, only for its metrics and cluster ID; NULL: none */
-    _Atomic enum fl_witness witness; /* by the node's thread: daemon/standing.h */
+    _Atomic enum fl_identity_listing listing; /* set by the node's thread */
 
     /* The node's thread triggers `stop` twice: first to drain, then to end. In between, the gateway
      * reports "drained" and the node closes its link, so no more frames arrive. */
@@ -85,7 +85,7 @@ struct process {
     struct fl_certificates certificates;
     struct fl_loop *loop;     /* for the node and signals */
     struct fl_driver *driver; /* of the node; NULL: only a gateway */
-    struct fl_standing_check *standing;
+    struct fl_confirmation *confirmation;
     uint64_t link;
     struct gateway_thread gateway;
     struct fl_mailbox *from_gateway; /* frames from the gateway in this process */
@@ -472,7 +472,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .audit = fl_audit_log_write,
         .cluster = thread->options->cluster,
         .expiries = fl_certificates_expiries(thread->certificates),
-        .witness = &thread->witness,
+        .listing = &thread->listing,
     };
     struct fl_fast_config redis = thread->options->fast;
     struct fl_site_config site = {
@@ -595,6 +595,20 @@ static int start_member(struct process *p, char *why)
     return check_cluster_id(o, fl_driver_instance(p->driver), why);
 }
 
+static void start_confirmation(struct process *p)
+{
+    const struct fl_options *o = p->options;
+    const struct fl_confirmation_config config = {
+        .terms = {.needs_table = o->require_placement, .needs_confirmation = o->confirm_placement},
+        .tls = fl_certificates_clients(&p->certificates) != NULL ? p->certificates.peers.terms.tls
+                                                                 : NULL,
+        .shows_certificate =
+            o->tls_client_ca == NULL || o->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT,
+        .listing = &p->gateway.listing};
+
+    p->confirmation = fl_confirmation_new(p->loop, p->driver, &config);
+}
+
 /* --- Stopping: first the clients, then the node --- */
 
 static void close_loop_handles(void *ctx)
@@ -636,7 +650,7 @@ static void on_signal(uv_signal_t *handle, int number)
     p->is_stopping = true;
     fl_notify("STOPPING=1");
     fl_timer_clear(p->loop, &p->watchdog);
-    fl_standing_check_free(p->standing);
+    fl_confirmation_free(p->confirmation);
     fl_reload_stop(&p->reload);
     fl_certificates_stop(&p->certificates);
     fl_info("daemon", "stopping: notifying clients and transferring leadership");
@@ -729,22 +743,11 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.drained = fl_mailbox_new(p.loop, on_gateway_drained, &p);
     p.gateway.to_main = p.drained;
     if (p.driver != NULL) {
-        const struct fl_standing_terms terms = {
-            .needs_table = options->require_placement,
-            .needs_witness = options->confirm_placement,
-            .shows_certificate = options->tls_client_ca == NULL ||
-                                 options->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT,
-            .witness = &p.gateway.witness};
-
         p.from_gateway = fl_mailbox_new(p.loop, node_receive_from_gateway, &p);
         p.gateway.to_node = FL_OUTBOX_INIT(p.gateway.loop, p.from_gateway);
         p.to_gateway = FL_OUTBOX_INIT(p.loop, p.gateway.from_node);
         p.link = fl_driver_link_open(p.driver, node_send_to_gateway, &p);
-        p.standing = fl_standing_check_new(p.loop, p.driver,
-                                           fl_certificates_clients(&p.certificates) != NULL
-                                               ? p.certificates.peers.terms.tls
-                                               : NULL,
-                                           terms);
+        start_confirmation(&p);
     }
     FL_REQUIRE(pthread_create(&p.gateway.pthread, NULL, run_gateway, &p.gateway) == 0);
     fl_settings_warn(settings);

@@ -242,7 +242,7 @@ int fl_gateway_new(struct fl_loop *loop, const struct fl_gateway_config *config,
     gateway->loop = loop;
     gateway->cluster = fl_xstrdup(config->cluster != NULL ? config->cluster : "");
     gateway->expiries = config->expiries;
-    gateway->witness = config->witness;
+    gateway->listing = config->listing;
     gateway->leaderless_ms = config->leaderless_ms != 0 ? config->leaderless_ms : 3000;
     gateway->members = config->members;
     gateway->members_ctx = config->members_ctx;

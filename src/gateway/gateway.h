@@ -18,19 +18,13 @@
 #include "gateway/meter.h"
 #include "gateway/rates.h"
 #include "gateway/router.h"
+#include "identity/identity.h"
 #include "net/loop.h"
 #include "node/quotas.h"
 #include "protocol/expiry.h"
 #include "rpc/server.h"
 
 struct fl_gateway;
-
-/* How reliable this node's placement table is, for a cluster that checks if it was replaced. */
-enum fl_witness {
-    FL_WITNESS_NONE,      /* its table may be outdated */
-    FL_WITNESS_CURRENT,   /* it has the newest table of its cluster */
-    FL_WITNESS_CONFIRMED, /* and proof that this cluster was not replaced */
-};
 
 struct fl_gateway_config {
     const char *address;            /* HOST:PORT for clients; port 0: any free port */
@@ -57,8 +51,8 @@ struct fl_gateway_config {
     void *audit_ctx;
     const char *cluster; /* its name, for Status; may be NULL */
     struct fl_expiry_source expiries;
-    /* Borrowed; set by the node in this process. NULL: the gateway runs without a node. */
-    const _Atomic enum fl_witness *witness;
+    /* Borrowed; set by the node in this process (identity/identity.h). NULL: there is none. */
+    const _Atomic enum fl_identity_listing *listing;
 };
 
 /* On failure `why` (256 bytes) has the reason. Copies the strings of `config`. */

@@ -4,22 +4,27 @@
 #include <stdio.h>
 
 #include "gateway/internal.h"
+#include "identity/refusal.h"
 
-/* Adds what this cluster knows about the expected one. */
-static void testify(const struct fl_gateway *gateway, uint64_t instance, struct fl_outcome *outcome)
+static struct fl_identity_answer answer_about(const struct fl_gateway *gateway, uint64_t cluster_id)
 {
-    enum fl_witness witness = gateway->witness != NULL ? *gateway->witness : FL_WITNESS_CURRENT;
+    const struct fl_identity_source source = {
+        .cluster_id = gateway->instance,
+        .table = fl_placement_clusters(gateway->placement),
+        .has_leader = fl_router_has_leader(gateway->router),
+        .listing = gateway->listing != NULL ? *gateway->listing : FL_LISTING_UNKNOWN};
 
-    if (gateway->placement == NULL || fl_placement_find(gateway->placement, gateway->instance) < 0)
-        return;
-    if (fl_placement_find(gateway->placement, instance) < 0) {
-        snprintf(outcome->field, sizeof outcome->field, FL_FIELD_NOT_PLACED,
-                 gateway->placement->id);
+    return fl_identity_answer(&source, cluster_id);
+}
+
+static void add_answer(const struct fl_gateway *gateway, uint64_t cluster_id,
+                       struct fl_outcome *outcome)
+{
+    struct fl_identity_answer answer = answer_about(gateway, cluster_id);
+
+    fl_refusal_write_field(&answer, outcome->field, sizeof outcome->field);
+    if (outcome->field[0] != '\0')
         outcome->status.field = outcome->field;
-    } else if (witness != FL_WITNESS_NONE && fl_router_has_leader(gateway->router)) {
-        outcome->status.field =
-            witness == FL_WITNESS_CONFIRMED ? FL_FIELD_CONFIRMED : FL_FIELD_PLACED;
-    }
 }
 
 bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expected,
@@ -43,7 +48,7 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                                 : ", whose tokens may be lower: check the endpoints. If you "
                                   "created a new cluster on purpose, restart this client");
     if (named.n != 0)
-        testify(gateway, named.ids[0], outcome);
+        add_answer(gateway, named.ids[0], outcome);
     return false;
 }
 

@@ -3,20 +3,10 @@
 #ifndef FL_GATEWAY_IDENTITY_H
 #define FL_GATEWAY_IDENTITY_H
 
-#include <inttypes.h>
-
 #include "gateway/outcome.h"
 #include "identity/lineage.h"
 
 struct fl_gateway;
-
-/* The field of a WRONG_CLUSTER whose sender is in a placement table that lacks the expected one:
- * a format for the ID of that table. */
-#define FL_FIELD_NOT_PLACED "placement %016" PRIx64
-/* Its table is up to date, and has the expected one. */
-#define FL_FIELD_PLACED "placed"
-/* The same, and its node has proof that its own cluster was not replaced. */
-#define FL_FIELD_CONFIRMED "confirmed"
 
 /* `expected` is the header fencelock-cluster; empty: any cluster. Call it before the check of the
  * credential, which another cluster may not know. False: `outcome` has the error. */

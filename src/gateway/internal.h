@@ -58,7 +58,7 @@ struct fl_gateway {
     bool has_warned_of_alias;
     char *cluster; /* owned; its name */
     struct fl_expiry_source expiries;
-    const _Atomic enum fl_witness *witness; /* borrowed; may be NULL */
+    const _Atomic enum fl_identity_listing *listing; /* borrowed; may be NULL */
     struct fl_gateway_link links[FL_ROUTER_LINKS_MAX];
     struct fl_timer tick;
     uint32_t leaderless_ms;

@@ -1,6 +1,8 @@
 identity_sources = files(
+    'identity.c',
     'lineage.c',
     'old_ttl.c',
+    'refusal.c',
     'token_line.c',
 )
 identity_lib = static_library('fencelock-identity', identity_sources,

@@ -312,9 +312,10 @@ void fl_node__answer_not_leader(struct fl_node *node, struct pending *p);
 /* Sends NOT_LEADER, BUSY or DISK_FULL for a request without a pending. */
 void fl_node__refuse(struct fl_node *node, struct link *link, const struct fl_request *request,
                      enum fl_reply_status status);
+enum fl_permit fl_node__permit(const struct fl_node *node);
 /* True: refused, because another cluster may have taken the place of this one. */
-bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
-                             const struct fl_request *request);
+bool fl_node__lacks_permit(struct fl_node *node, struct link *link,
+                           const struct fl_request *request);
 /* For FL_CALL_AT_HOME. True: refused, because the name may have holders in another cluster. */
 bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
                               const struct fl_request *request);
@@ -440,7 +441,7 @@ struct fl_node {
     bool is_ready;                       /* leader, and all earlier terms' entries are applied */
     enum fl_reply_status refusal;        /* for requests that add sessions or locks; ANSWER: no
                                           * refusal */
-    enum fl_standing standing;           /* of this cluster */
+    struct fl_identity identity;         /* whether this cluster may grant */
     uint16_t level;                      /* the newest that all members support */
     uint64_t applied_index;              /* of any entry, including those without commands */
     uint64_t log_base_ms, clock_base_ms; /* log time = log_base_ms + time since clock_base_ms */

@@ -36,6 +36,7 @@
 #include "admin.pb-c.h"
 #include "base/arena.h"
 #include "core/machine.h"
+#include "identity/identity.h"
 #include "node/quotas.h"
 #include "protocol/message.h"
 
@@ -155,15 +156,9 @@ void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms);
  * STATES_DIFFER); releases and expiries still work. ANSWER (default): no refusal. */
 void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal);
 
-/* What the other clusters of the placement table say about this one. */
-enum fl_standing {
-    FL_STANDING_GOOD,
-    FL_STANDING_UNCHECKED,
-    FL_STANDING_NEEDS_TABLE, /* unchecked, and it grants nothing without a table */
-    FL_STANDING_UNCONFIRMED, /* it needs an answer that has not come */
-    FL_STANDING_REPLACED,
-};
-/* With a table, only GOOD (default) accepts acquires and other calls about its names. */
-void fl_node_set_standing(struct fl_node *node, enum fl_standing standing);
+/* Steps the node's part in deciding whether its cluster may grant. The node fills in the cluster ID
+ * and the table of a tick, and obeys the result. The caller carries out the effects. */
+struct fl_identity_effects fl_node_step_identity(struct fl_node *node,
+                                                 struct fl_identity_event *event);
 
 #endif

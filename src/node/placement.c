@@ -80,11 +80,22 @@ char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
     return id;
 }
 
-void fl_node_set_standing(struct fl_node *node, enum fl_standing standing)
+struct fl_identity_effects fl_node_step_identity(struct fl_node *node,
+                                                 struct fl_identity_event *event)
 {
-    if (standing == FL_STANDING_REPLACED && node->standing != standing)
+    struct fl_identity_effects effects;
+
+    event->cluster_id = node->instance;
+    event->table = fl_placement_clusters(fl_machine_placement(node->machine));
+    effects = fl_identity_step(&node->identity, event);
+    if (effects.notice == FL_NOTICE_REPLACED)
         fl_node__watches_end_by_change(node);
-    node->standing = standing;
+    return effects;
+}
+
+enum fl_permit fl_node__permit(const struct fl_node *node)
+{
+    return fl_identity_permit(&node->identity, fl_machine_placement(node->machine) != NULL);
 }
 
 /* The leases of a backup may have ended since, and their names moved. Only the table that enters
@@ -110,29 +121,30 @@ static void refuse_as_replaced(struct fl_node *node, struct link *link,
     fl_node__refuse_home(node, link, request, &other);
 }
 
-bool fl_node__lacks_standing(struct fl_node *node, struct link *link,
-                             const struct fl_request *request)
+bool fl_node__lacks_permit(struct fl_node *node, struct link *link,
+                           const struct fl_request *request)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
+    enum fl_permit permit = fl_node__permit(node);
     bool is_in_doubt;
 
     if (request->type != FL_REQ_ACQUIRE && !fl_call_has(request->type, FL_CALL_AT_HOME))
         return false;
-    if (table == NULL && node->standing != FL_STANDING_NEEDS_TABLE)
-        return false;
-    if (table == NULL) {
+    if (permit == FL_PERMIT_NEEDS_TABLE) {
         fl_node__refuse_invalid(node, link, request,
                                 request->type == FL_REQ_LIST ? "prefix" : "name",
                                 "is not granted here yet, because this cluster requires a "
                                 "placement table: run `fencelock placement replace` or `apply`");
         return true;
     }
+    if (table == NULL)
+        return false;
     is_in_doubt =
         request->type != FL_REQ_RELEASE_LEASE && is_lease_in_doubt(node, table, request->session);
-    if (!is_in_doubt && (node->standing == FL_STANDING_GOOD ||
-                         fl_call_home(table, node->instance, request) != NULL))
+    if (!is_in_doubt &&
+        (permit == FL_PERMIT_GRANT || fl_call_home(table, node->instance, request) != NULL))
         return false;
-    if (node->standing != FL_STANDING_REPLACED)
+    if (permit != FL_PERMIT_REPLACED)
         fl_node__refuse(node, link, request, FL_REPLY_NOT_READY); /* the gateway sends it again */
     else
         refuse_as_replaced(node, link, request, table);
@@ -159,7 +171,7 @@ bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
 
     if (request->stale_ok)
         return false;
-    if (fl_node__lacks_standing(node, link, request))
+    if (fl_node__lacks_permit(node, link, request))
         return true;
     if (!may_have_left(node, request))
         return false;

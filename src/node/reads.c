@@ -461,6 +461,7 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     Fencelock__V1__StatusResponse__Node status = FENCELOCK__V1__STATUS_RESPONSE__NODE__INIT;
     Fencelock__V1__StatusResponse__Node *nodes[] = {&status};
     const struct fl_placement *table = fl_machine_placement(node->machine);
+    enum fl_permit permit = fl_node__permit(node);
     struct fl_machine_stats stats;
 
     fl_machine_stats(node->machine, &stats);
@@ -469,12 +470,12 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
         node->ops.fill_status(node->ctx, arena, &status);
     if (node->is_leader)
         status.role = (char *)"leader";
-    if (node->is_leader && node->standing == FL_STANDING_UNCONFIRMED)
+    if (node->is_leader && permit == FL_PERMIT_UNCONFIRMED)
         status.refusal = (char *)"UNCONFIRMED";
     if (node->is_leader && (table != NULL ? fl_placement_find(table, node->instance) < 0
-                                          : node->standing == FL_STANDING_NEEDS_TABLE))
+                                          : permit == FL_PERMIT_NEEDS_TABLE))
         status.refusal = (char *)"NOT_PLACED";
-    if (node->is_leader && node->standing == FL_STANDING_REPLACED)
+    if (node->is_leader && permit == FL_PERMIT_REPLACED)
         status.refusal = (char *)"REPLACED";
     status.node_id = node->config.node_id;
     status.leader_id = node->leader_id;

@@ -307,7 +307,7 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
         return;
     }
-    if (fl_node__lacks_standing(node, link, request) || is_refused(node, link, request))
+    if (fl_node__lacks_permit(node, link, request) || is_refused(node, link, request))
         return;
     p = fl_node__pending_new(node, link, request);
     p->may_read =
@@ -411,12 +411,12 @@ FL_SERVE(set_rules)
 /* --- Heartbeats and watches --- */
 
 /* Whether the session has names that the successor of this cluster grants by now. */
-static bool is_dispossessed(const struct fl_node *node, struct fl_session_id id)
+static bool has_names_of_successor(const struct fl_node *node, struct fl_session_id id)
 {
     struct fl_session_info info;
 
-    return node->standing == FL_STANDING_REPLACED && fl_machine_session(node->machine, id, &info) &&
-           (info.holds != 0 || info.waits != 0);
+    return fl_node__permit(node) == FL_PERMIT_REPLACED &&
+           fl_machine_session(node->machine, id, &info) && (info.holds != 0 || info.waits != 0);
 }
 
 /* The heartbeat counts from now on, even if the confirmation fails. */
@@ -425,7 +425,7 @@ FL_SERVE(keep_alive)
     struct pending *p = fl_node__pending_new(node, link, request);
     struct live_session *live = fl_node__live_session(node, request->session);
 
-    if (is_dispossessed(node, request->session)) {
+    if (has_names_of_successor(node, request->session)) {
         fl_node__answer_plain(node, p, FL_ANS_SESSION_NOT_FOUND);
         return;
     }

@@ -598,6 +598,21 @@ static uint32_t clusters_below(const struct fl_placed_lines *set, struct fl_str 
     return clusters;
 }
 
+struct fl_cluster_list fl_placement_clusters(const struct fl_placement *p)
+{
+    struct fl_cluster_list list = {0};
+
+    if (p == NULL)
+        return list;
+    list = (struct fl_cluster_list){.table_id = p->id,
+                                    .version = p->version,
+                                    .n = p->n_clusters,
+                                    .coordinator = p->coordinator};
+    for (unsigned i = 0; i < p->n_clusters; i++)
+        list.ids[i] = p->clusters[i].instance;
+    return list;
+}
+
 uint32_t fl_placement_homes_of_prefix(const struct fl_homes *homes, struct fl_str prefix)
 {
     return clusters_of(match(&homes->prefixes, prefix)) | clusters_below(&homes->prefixes, prefix) |

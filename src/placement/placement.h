@@ -21,8 +21,9 @@
 
 #include "base/buf.h"
 #include "base/str.h"
+#include "identity/identity.h"
 
-#define FL_PLACEMENT_CLUSTERS_MAX 32
+#define FL_PLACEMENT_CLUSTERS_MAX FL_CLUSTERS_MAX
 #define FL_PLACEMENT_PREFIXES_MAX 4000
 #define FL_PLACEMENT_SLOTS_MAX    64
 #define FL_PLACEMENT_BYTES_MAX    (1024u * 1024)
@@ -101,6 +102,8 @@ void fl_placement_each_name(const struct fl_homes *homes,
 /* Index of the cluster with this instance ID, or this name; -1: none. */
 int fl_placement_find(const struct fl_placement *p, uint64_t instance);
 int fl_placement_find_name(const struct fl_placement *p, struct fl_str name);
+/* The IDs of its clusters. `p` may be NULL. */
+struct fl_cluster_list fl_placement_clusters(const struct fl_placement *p);
 /* The clusters that may be the home of a name with this prefix: bit i for clusters[i]. */
 uint32_t fl_placement_homes_of_prefix(const struct fl_homes *homes, struct fl_str prefix);
 /* The same, without the lines of longer prefixes and of exact names. */

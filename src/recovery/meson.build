@@ -1,4 +1,5 @@
 recovery_sources = files(
+    'confirmation.c',
     'convert.c',
     'old_cluster.c',
     'old_directory.c',
@@ -13,9 +14,9 @@ recovery_sources = files(
 )
 recovery_lib = static_library('fencelock-recovery', recovery_sources,
     include_directories: src_inc,
-    dependencies: [raft_dep],
+    dependencies: [raft_dep, rpc_client_dep],
     pic: true)
 recovery_dep = declare_dependency(
     link_with: recovery_lib,
     include_directories: src_inc,
-    dependencies: [raft_dep])
+    dependencies: [raft_dep, rpc_client_dep])

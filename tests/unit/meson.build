@@ -13,6 +13,7 @@ unit_args = [
 unit_tests = [
     [['base_buf', 'base_containers', 'base_histogram', 'base_process', 'base_str', 'base_value'], [], [base_dep]],
     [['core_format', 'core_handle_set', 'core_machine', 'core_order', 'core_placement', 'core_types'], [], [core_dep]],
+    [['identity'], [], [identity_dep]],
     [['placement'], [], [placement_dep]],
     [['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
     [['node_message'], [], [node_dep]],

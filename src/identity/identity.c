@@ -1,0 +1,196 @@
+#include "identity/identity.h"
+
+#include "base/assert.h"
+
+#define BIT(n) (UINT32_C(1) << (n))
+
+/* The states that may follow each state. A replaced cluster can be added to the table again. */
+static const uint32_t transitions[] = {
+    [FL_IDENTITY_STARTING] = BIT(FL_IDENTITY_UNCONFIRMED) | BIT(FL_IDENTITY_ASSUMED) |
+                             BIT(FL_IDENTITY_CONFIRMED) | BIT(FL_IDENTITY_REPLACED),
+    [FL_IDENTITY_UNCONFIRMED] = BIT(FL_IDENTITY_CONFIRMED) | BIT(FL_IDENTITY_REPLACED),
+    [FL_IDENTITY_ASSUMED] = BIT(FL_IDENTITY_CONFIRMED) | BIT(FL_IDENTITY_REPLACED),
+    [FL_IDENTITY_CONFIRMED] = BIT(FL_IDENTITY_REPLACED),
+    [FL_IDENTITY_REPLACED] =
+        BIT(FL_IDENTITY_UNCONFIRMED) | BIT(FL_IDENTITY_ASSUMED) | BIT(FL_IDENTITY_CONFIRMED),
+};
+
+/* -1: the table does not list the cluster. */
+static int index_of(const struct fl_cluster_list *table, uint64_t cluster_id)
+{
+    for (unsigned i = 0; i < table->n; i++)
+        if (table->ids[i] == cluster_id)
+            return (int)i;
+    return -1;
+}
+
+struct fl_identity_answer fl_identity_answer(const struct fl_identity_source *source,
+                                             uint64_t asking_id)
+{
+    struct fl_identity_answer answer = {.cluster_id = source->cluster_id,
+                                        .table_id = source->table.table_id,
+                                        .version = source->table.version};
+
+    if (index_of(&source->table, source->cluster_id) < 0)
+        return answer;
+    if (index_of(&source->table, asking_id) < 0)
+        answer.listing = FL_LISTING_ABSENT;
+    else if (source->has_leader) /* ID5 */
+        answer.listing = source->listing;
+    return answer;
+}
+
+/* --- Rounds of questions --- */
+
+static bool is_granting(const struct fl_identity *identity)
+{
+    return identity->state == FL_IDENTITY_ASSUMED || identity->state == FL_IDENTITY_CONFIRMED;
+}
+
+static bool is_round_due(const struct fl_identity *identity, const struct fl_identity_event *tick)
+{
+    const struct fl_identity_round *last = &identity->round;
+    uint64_t every_ms =
+        identity->state == FL_IDENTITY_UNCONFIRMED ? FL_IDENTITY_ROUND_MS : FL_IDENTITY_EVERY_MS;
+
+    if (!is_granting(identity) && last->table.version != tick->table.version) /* ID1 */
+        return true;
+    return last->number == 0 || tick->now_ms >= last->began_ms + every_ms;
+}
+
+static void begin_round(struct fl_identity_round *round, const struct fl_identity_event *tick,
+                        unsigned self)
+{
+    uint32_t others = (UINT32_MAX >> (FL_CLUSTERS_MAX - tick->table.n)) & ~BIT(self);
+
+    *round = (struct fl_identity_round){
+        .number = round->number + 1,
+        .began_ms = tick->now_ms,
+        .table = tick->table,
+        .asked = others,
+        .open = others,
+        .decisive = self == tick->table.coordinator ? others : BIT(tick->table.coordinator)};
+}
+
+static void note_answer(struct fl_identity *identity, const struct fl_identity_event *event)
+{
+    const struct fl_identity_answer *answer = &event->answer;
+    struct fl_identity_round *round = &identity->round;
+
+    FL_REQUIRE(event->index < FL_CLUSTERS_MAX);
+    if (event->round != round->number || (round->open & BIT(event->index)) == 0)
+        return;
+    round->open &= ~BIT(event->index);
+    if (answer->listing == FL_LISTING_ABSENT && answer->table_id == round->table.table_id &&
+        answer->version > identity->absent_from) /* ID2 */
+        identity->absent_from = answer->version;
+    if (answer->cluster_id != round->table.ids[event->index]) /* ID4 */
+        return;
+    if (answer->listing == FL_LISTING_LISTED || answer->listing == FL_LISTING_CONFIRMED)
+        round->listed |= BIT(event->index);
+    if (answer->listing == FL_LISTING_CONFIRMED)
+        round->confirmed |= BIT(event->index);
+}
+
+/* ID3 */
+static bool confirms(const struct fl_identity_round *round)
+{
+    return round->listed == round->asked || (round->confirmed & round->decisive) != 0;
+}
+
+/* --- States --- */
+
+/* For a cluster that its table lists. */
+static enum fl_identity_state next_state(const struct fl_identity *identity,
+                                         const struct fl_identity_event *tick)
+{
+    if (identity->absent_from > tick->table.version) /* ID2 */
+        return FL_IDENTITY_REPLACED;
+    if (identity->round.open != 0 || identity->round.table.version != tick->table.version ||
+        !tick->has_caught_up) /* ID1 */
+        return identity->state;
+    if (confirms(&identity->round))
+        return FL_IDENTITY_CONFIRMED;
+    if (is_granting(identity))
+        return identity->state;
+    return identity->terms.needs_confirmation ? FL_IDENTITY_UNCONFIRMED : FL_IDENTITY_ASSUMED;
+}
+
+static enum fl_identity_notice enter(struct fl_identity *identity, enum fl_identity_state state)
+{
+    static const enum fl_identity_notice notices[] = {[FL_IDENTITY_UNCONFIRMED] = FL_NOTICE_WAITS,
+                                                      [FL_IDENTITY_ASSUMED] = FL_NOTICE_ASSUMES,
+                                                      [FL_IDENTITY_REPLACED] = FL_NOTICE_REPLACED};
+
+    if (state == identity->state)
+        return FL_NOTICE_NONE;
+    FL_REQUIRE((transitions[identity->state] & BIT(state)) != 0);
+    identity->state = state;
+    return notices[state];
+}
+
+/* A cluster that runs without a table has no successor. So its first table pauses no grant. */
+static bool is_alone(const struct fl_identity *identity, const struct fl_identity_event *tick)
+{
+    return identity->state == FL_IDENTITY_STARTING && tick->table.n == 0 && tick->has_caught_up &&
+           !identity->terms.needs_table && !identity->terms.needs_confirmation;
+}
+
+/* ID5 */
+static enum fl_identity_listing own_listing(const struct fl_identity *identity, bool has_caught_up)
+{
+    if (!has_caught_up || identity->state == FL_IDENTITY_REPLACED)
+        return FL_LISTING_UNKNOWN;
+    return identity->state == FL_IDENTITY_CONFIRMED ? FL_LISTING_CONFIRMED : FL_LISTING_LISTED;
+}
+
+static void on_tick(struct fl_identity *identity, const struct fl_identity_event *tick,
+                    struct fl_identity_effects *effects)
+{
+    struct fl_identity_round *round = &identity->round;
+    int self = index_of(&tick->table, tick->cluster_id);
+
+    if (tick->now_ms >= round->began_ms + FL_IDENTITY_ROUND_MS)
+        round->open = 0;
+    if (is_alone(identity, tick))
+        (void)enter(identity, FL_IDENTITY_ASSUMED);
+    if (self >= 0)
+        effects->notice = enter(identity, next_state(identity, tick));
+    if (self >= 0 && round->open == 0 && is_round_due(identity, tick)) {
+        begin_round(round, tick, (unsigned)self);
+        effects->ask = round->asked;
+    }
+    effects->listing = own_listing(identity, tick->has_caught_up);
+}
+
+struct fl_identity_effects fl_identity_step(struct fl_identity *identity,
+                                            const struct fl_identity_event *event)
+{
+    struct fl_identity_effects effects = {0};
+
+    switch (event->type) {
+    case FL_IDENTITY_START: /* also with an empty directory: it may join a replaced cluster */
+        *identity = (struct fl_identity){.state = FL_IDENTITY_STARTING, .terms = event->terms};
+        break;
+    case FL_IDENTITY_TICK:
+        on_tick(identity, event, &effects);
+        break;
+    case FL_IDENTITY_ANSWER:
+        note_answer(identity, event);
+        break;
+    }
+    effects.round = identity->round.open != 0 ? identity->round.number : 0;
+    effects.absent_from = identity->absent_from;
+    return effects;
+}
+
+enum fl_permit fl_identity_permit(const struct fl_identity *identity, bool has_table)
+{
+    if (!has_table) /* ID6 */
+        return identity->terms.needs_table ? FL_PERMIT_NEEDS_TABLE : FL_PERMIT_GRANT;
+    if (is_granting(identity))
+        return FL_PERMIT_GRANT;
+    if (identity->state == FL_IDENTITY_REPLACED)
+        return FL_PERMIT_REPLACED;
+    return identity->state == FL_IDENTITY_STARTING ? FL_PERMIT_STARTING : FL_PERMIT_UNCONFIRMED;
+}
