@@ -4,6 +4,7 @@ import os
 import shlex
 import subprocess
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 from targets import HERE, INSIDE_LIBRARY, INSIDE_PROGRAMS, TOP, Target
@@ -45,11 +46,20 @@ def variable(name: str, words: list[str]) -> str:
     return f"{name} = {shlex.join(words).replace('$', '$$')}"
 
 
+@dataclass(frozen=True)
+class Link:
+    """What the linker puts into a file, beside our own code."""
+    file: Path
+    libraries: list[str]
+    is_static: bool  # the C library too
+
+
 class Build:
     """A build directory of Meson. It gives the sources and their options; each target gets a folder in it."""
 
     def __init__(self, directory: Path, sources: Path) -> None:
         self.directory, self.sources = directory, sources
+        self.links: list[Link] = []
         if not (directory / "build.ninja").exists():
             lines("meson", "setup", "-Dtests=false", "--prefix=/usr/local", directory, TOP)
         self.ninja("--quiet", "build.ninja")
@@ -98,12 +108,14 @@ class Build:
                    if word.startswith(("-I", "-D", "-std", "-fno-")) and not word.startswith("-I/")]
             yield f"build $builddir/{name}: compile {self.entries[name]['file']}"
             yield variable("  flags", own + common)
-        yield from self.link(target.library, LIBRARY, LINK_MACOS if target.system == "macos" else LINK_ELF,
-                             self.libraries(target, INSIDE_LIBRARY))
+        yield from self.link(target, target.library, LIBRARY, LINK_MACOS if target.system == "macos" else LINK_ELF,
+                             INSIDE_LIBRARY)
         for program in programs:
-            yield from self.link(program, program, LINK_PROGRAM, folders)
+            yield from self.link(target, program, program, LINK_PROGRAM, INSIDE_PROGRAMS)
 
-    def link(self, name: str, product: str, flags: list[str], folders: list[str]) -> Iterator[str]:
+    def link(self, target: Target, name: str, product: str, flags: list[str], libraries: list[str]) -> Iterator[str]:
+        self.links.append(Link(self.file(target, name), libraries, is_static="-static" in flags))
+        folders = self.libraries(target, libraries)
         objects = " ".join(f"$builddir/{file}" for file in self.objects(product))
         yield f"build $builddir/{name}: link {objects} | {os.path.relpath(EXPORTS, self.directory)}"
         yield variable("  flags", flags)

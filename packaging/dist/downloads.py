@@ -1,5 +1,4 @@
 """Packs the compiled files into what users download."""
-import hashlib
 import os
 import platform
 import shutil
@@ -9,6 +8,7 @@ from pathlib import Path
 
 from binaries import PROGRAMS, Build
 from licences import third_party
+from sbom import describe, sha256
 from targets import TARGETS, TOP, Target
 
 PKG_CONFIG = """prefix=${pcfiledir}/../..
@@ -46,8 +46,10 @@ class Downloads:
                 for target in TARGETS}))
         name = f"fencelock-{self.build.version}"
         (self.out / "fencelock.jar").rename(self.out / f"{name}.jar")
+        for download in [file for file in self.out.iterdir() if file.is_file()]:
+            Path(f"{download}.cdx.json").write_text(describe(self.build, self.zig, download))
         gather(self.out, {f"{name}.pom": TOP / "clients/java/pom.xml", **self.licences(".", has_programs=True)})
-        (self.out / "SHA256SUMS").write_text("".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n"
+        (self.out / "SHA256SUMS").write_text("".join(f"{sha256(file)}  {file.name}\n"
                                                      for file in sorted(self.out.iterdir()) if file.is_file()))
 
     def licences(self, folder: str, has_programs: bool) -> dict[str, Path]:

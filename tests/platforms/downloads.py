@@ -1,5 +1,6 @@
 """The files of `make dist` work outside the checkout. `scripts/release-check dist downloads` runs this on x86-64."""
 import itertools
+import json
 import re
 import shlex
 import shutil
@@ -37,6 +38,30 @@ require.cache[require.resolve("koffi")] = { loaded: true, exports: { load: (file
 Object.defineProperties(process, { platform: { value: platform }, arch: { value: arch } });
 console.log(require("fencelock/load.js").library);
 """
+VALIDATE = """
+import json, pathlib, sys
+from cyclonedx.schema import SchemaVersion
+from cyclonedx.spdx import is_expression
+from cyclonedx.validation.json import JsonStrictValidator
+for name in sys.argv[1:]:
+    text = pathlib.Path(name).read_text()
+    assert not (error := JsonStrictValidator(SchemaVersion.V1_6).validate_str(text)), (name, error)
+    for component in json.loads(text)["components"]:
+        assert is_expression(component["licenses"][0]["expression"]), component
+"""
+# Text that only this library puts into a stripped file.
+TRACES = {
+    "openssl": b"OpenSSL 3.",
+    "libuv1": b"UV_THREADPOOL_SIZE",
+    "nghttp2": b"Flooding was detected",
+    "hiredis": b"as reply type byte",
+    "protobuf-c": b"protobuf-c.c",
+    "jansson": b"string or '}' expected",
+    "raft": b"server is not the leader",
+    "zlib": b"incorrect header check",
+    "node-llhttp": b"Invalid method encountered",
+    "musl": b"No error information",
+}
 
 
 def download(pattern):
@@ -79,10 +104,28 @@ class Contents(Download):
         self.assertEqual(set(output("sha256sum", "--check", "SHA256SUMS", cwd=DIST).splitlines()), {
             f"{file.name}: OK" for file in DIST.iterdir() if file.is_file() and file.name != "SHA256SUMS"})
 
+    def archives(self):
+        names = [file.name for file in DIST.iterdir() if file.suffix in (".gz", ".tgz", ".whl", ".jar")]
+        self.assertEqual(len(names), 14)
+        return names
+
+    def test_each_archive_has_a_valid_bill_of_materials(self):
+        programs = output(TOP / "scripts/conda-env", "python", "cyclonedx-python-lib", "jsonschema")
+        output(f"{programs}/python", "-c", VALIDATE, *(DIST / f"{name}.cdx.json" for name in self.archives()))
+
+    def test_a_bill_of_materials_lists_what_is_in_the_native_files(self):
+        for name in self.archives():
+            bill = json.loads((DIST / f"{name}.cdx.json").read_text())
+            versions = {component["name"]: component["version"] for component in bill["components"]}
+            files = [file.read_bytes() for file in self.unpacked(name).rglob("*") if file.is_file()]
+            native = b"".join(file for file in files if file.startswith((b"\x7fELF", b"\xcf\xfa\xed\xfe")))
+            self.assertEqual(versions.keys() & TRACES, {key for key, text in TRACES.items() if text in native}, name)
+            self.assertTrue(f"OpenSSL {versions['openssl'].partition('-')[0]} ".encode() in native, name)
+            self.assertEqual(bill["metadata"]["component"]["hashes"][0]["content"],
+                             output("sha256sum", DIST / name).split()[0])
+
     def test_each_archive_has_all_licences(self):
-        archives = [file.name for file in DIST.iterdir() if file.suffix in (".gz", ".tgz", ".whl", ".jar")]
-        self.assertEqual(len(archives), 14)
-        for name in archives:
+        for name in self.archives():
             texts = {file.name: file.read_text() for file in self.unpacked(name).rglob("LICENSE*")}
             holders = [*HOLDERS, "Zig contributors"]
             if "-linux-" in name:

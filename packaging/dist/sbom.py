@@ -1,0 +1,83 @@
+"""What a download contains, as a CycloneDX document."""
+import hashlib
+import json
+import re
+import shutil
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from binaries import Build
+from targets import ZIG_VERSION
+
+Component = dict[str, Any]
+
+# By Debian's name: the part that ./libraries compiles, and the licence of that part.
+PARTS = {
+    "hiredis": ("hiredis", "BSD-3-Clause"),
+    "jansson": ("Jansson", "MIT"),
+    "libuv1": ("libuv", "MIT AND BSD-2-Clause AND ISC"),
+    "nghttp2": ("libnghttp2", "MIT"),
+    "node-llhttp": ("the C sources of llhttp", "MIT"),
+    "openssl": ("libssl and libcrypto", "Apache-2.0"),
+    "protobuf-c": ("libprotobuf-c", "BSD-2-Clause"),
+    "raft": ("libraft, without its I/O", "LGPL-3.0-only WITH LGPL-3.0-linking-exception"),
+    "wasi-libc": ("only dlmalloc", "CC0-1.0"),
+    "zlib": ("only decompression", "Zlib"),
+}
+
+
+def sha256(file: Path) -> str:
+    return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+def find(pattern: str, file: Path) -> str:
+    if found := re.search(pattern, file.read_text()):
+        return found[1]
+    raise SystemExit(f"dist: cannot find the version in {file}")
+
+
+def library(name: str, version: str, description: str, licence: str, origin: str = "generic") -> Component:
+    purl = f"pkg:{origin}/{name}@{quote(version, safe=':')}"
+    return {"type": "library", "bom-ref": purl, "name": name, "version": version, "description": description,
+            "licenses": [{"expression": licence}], "purl": purl}
+
+
+def debian_library(sources: Path, name: str) -> Component:
+    """With Debian's version, which tells the security fixes."""
+    tree = (sources / name).resolve()
+    changelog = tree / "debian/changelog"  # the name of the tree lacks the epoch
+    version = find(r"\((.*?)\)", changelog) if changelog.exists() else tree.name.partition("_")[2]
+    return library(name, version, *PARTS[name], origin="deb/debian")
+
+
+def components(build: Build, zig: Path, download: Path) -> Iterator[Component]:
+    """Recognizes the native files inside by their hashes, and lists what the linker was given for them."""
+    with tempfile.TemporaryDirectory() as unpacked:
+        shutil.unpack_archive(download, unpacked, "gztar" if download.name.endswith("gz") else "zip")
+        hashes = {sha256(file) for file in Path(unpacked).rglob("*") if file.is_file()}
+    links = [link for link in build.links if sha256(link.file) in hashes]
+    if not links:
+        raise SystemExit(f"dist: {download.name} contains none of the compiled files")
+    for name in sorted({name for link in links for name in link.libraries}):
+        yield debian_library(build.sources, name)
+    yield library("zig", ZIG_VERSION, "only the compiler runtime", "MIT")
+    if any(link.is_static for link in links):
+        version = find(r'VERSION "(.*)"', zig / "lib/zig/libc/musl/src/internal/version.h")
+        yield library("musl", version, "the C library, as Zig ships it", "MIT")
+
+
+def describe(build: Build, zig: Path, download: Path) -> str:
+    inside = list(components(build, zig, download))
+    return json.dumps({
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.6",
+        "version": 1,
+        "metadata": {"component": {
+            "type": "file", "bom-ref": download.name, "name": download.name, "version": build.version,
+            "licenses": [{"expression": "Apache-2.0"}], "hashes": [{"alg": "SHA-256", "content": sha256(download)}]}},
+        "components": inside,
+        "dependencies": [{"ref": download.name, "dependsOn": [component["bom-ref"] for component in inside]}],
+    }, indent=2) + "\n"
