@@ -14,6 +14,7 @@ foreach name, needs : {
     'new_gcc': [['long'], 30, both_programs],
     'new_openssl': [['long'], 60, []],
     'new_setuptools': [['long'], 20, []],
+    'workflow': [['long'], 60, []],
     'from_git': [['long'], 120, both_programs],
 }
     test(name, python,
