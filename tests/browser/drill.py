@@ -10,7 +10,7 @@ import subprocess
 import time
 import unittest
 
-from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, can_have_disks, free_ports, wait_for
+from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, free_address, wait_for
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
@@ -38,8 +38,7 @@ class Rig(unittest.TestCase):
             ["node", os.environ["FENCELOCK_VIEWER"]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
 
     def start(self, bed):
-        self.http = {i: f"127.0.0.1:{port}" for i, port in zip(bed.nodes, free_ports(len(bed.nodes)))}
-        bed.own_options = {i: ["--http-listen", address] for i, address in self.http.items()}
+        self.http = bed.http = {i: free_address() for i in bed.nodes}
         bed.options += ["--disk-reserve", "16MiB"]
         self.bed = self.enterContext(bed)
 
@@ -162,19 +161,14 @@ class Outages(Rig):
         self.expect_health()
 
     def test_redis_is_gone(self):
-        port, = free_ports(1)
-        bed = Bed(3, options=["--redis", f"127.0.0.1:{port}"])
-        redis = self.enterContext(subprocess.Popen(
-            ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""],
-            cwd=bed.dir, stdout=subprocess.DEVNULL))
-        self.addCleanup(redis.kill)
-        self.start(bed)
+        redis = self.enterContext(Redis())
+        self.start(Bed(3, options=["--redis", redis.address]))
         self.hold("warmer", "cache/1", tier="FAST", wait_ms=PATIENCE * 1000, timeout=PATIENCE)
         self.open(1, "names?tier=FAST")
         self.browse(click="cache/1")
         self.sees("fast", main="fast lock, without a history.*warmer")
         redis.kill()
-        self.expect("redis-gone", 1, "3 of 3 voters", f"127.0.0.1:{port} grants no fast locks",
+        self.expect("redis-gone", 1, "3 of 3 voters", f"{redis.address} grants no fast locks",
                     (SURVIVES, "Redis is down"), age="s old")
 
     def test_a_move_stays_open(self):

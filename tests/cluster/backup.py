@@ -3,21 +3,13 @@ import json
 import os
 import random
 import shutil
-import subprocess
 import tempfile
 import threading
 import unittest
 
-from rig import BIN, TOOL, Bed
+from rig import DAEMON, Bed, run, tool
 from rig.calls import error_of
 from rig.sessions import Session
-
-DAEMON = os.path.join(BIN, "fencelockd")
-
-
-def run(*command):
-    return subprocess.run(command, capture_output=True, text=True, timeout=120)
-
 
 KEPT = tempfile.mkdtemp(prefix="fl-backups-")
 unittest.addModuleCleanup(shutil.rmtree, KEPT)
@@ -32,8 +24,8 @@ def backup(bed, name="backup"):
 
 def restore(bed, path, *more):
     """Into node 1 of a bed that has not begun."""
-    return run(TOOL, "restore", path, "--node-id", "1", "--dir", os.path.join(bed.nodes[1].dir, "data"), "--cluster",
-               "bed", "--peer", f"1=127.0.0.1:{bed.peer_ports[1]}", "--old-ttl", "0", *more)
+    return tool("restore", path, "--node-id", "1", "--dir", os.path.join(bed.nodes[1].dir, "data"), "--cluster",
+                "bed", "--peer", f"1={bed.peer(1)}", "--old-ttl", "0", *more, code=None)
 
 
 class Restored:
@@ -118,8 +110,7 @@ class Backups(unittest.TestCase):
         for lost, other in (("b", "a"), ("a", "b")):  # `a` is the coordinator
             with self.subTest(lost=lost), Bed(nodes=1) as a, Bed(nodes=1) as b:
                 beds, name = {"a": a, "b": b}, {"a": "x", "b": "b/x"}[lost]
-                subprocess.run([TOOL, "placement", "apply", "-"], check=True, timeout=120, text=True, capture_output=True,
-                               input=table.format("a", a.endpoints(), b.endpoints()))
+                tool("placement", "apply", "-", input=table.format("a", a.endpoints(), b.endpoints()))
                 before = Session(beds[lost])
                 token = before.acquire(name).token
                 before.crash()
@@ -154,7 +145,7 @@ class Backups(unittest.TestCase):
             for k in range(5):
                 path, told = backup(bed, f"b{k}")
                 tokens.append(told["token"])
-                check = run(DAEMON, "--check-backup", path)
+                check = run(DAEMON, "--check-backup", path, code=None)
                 self.assertEqual(check.returncode, 0, check.stderr)
                 self.assertIn("is valid", check.stdout)
             stopping.set()

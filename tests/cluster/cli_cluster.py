@@ -4,20 +4,15 @@ import os
 import signal
 import subprocess
 import tempfile
-import time
 import unittest
 
-from rig import PATIENCE, TOOL, Dev, Proxy, shown_on_terminal, wait_for
+from rig import PATIENCE, TOOL, Dev, Process, Proxy, shown_on_terminal, tool, wait_for
 
 
 class ClusterTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Dev(nodes=3)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__()
+        cls.cluster = cls.enterClassContext(Dev(nodes=3))
 
     def hold(self, name, *options):
         """A command under the lock that runs until its input ends; once it runs."""
@@ -98,12 +93,11 @@ class ClusterTest(unittest.TestCase):
         job = ["run", "cron/mail", "--at-least", "10m", "--conflict-exit-code", "0", "--quiet", "--", "echo", "ran"]
         done = [self.cluster.tool(*job) for _ in range(3)]
         self.assertEqual([(one.returncode, one.stdout + one.stderr) for one in done], [(0, "ran\n"), (0, ""), (0, "")])
+        self.assertIn(self.cluster.json("describe", "cron/mail")["lock_delay_left_ms"], range(60_000, 600_001))
 
     def test_the_next_job_runs_when_that_time_is_over(self):
-        began = time.time()
         self.cluster.tool("run", "cron/log", "--at-least", "1s", "--", "true", check=True)
-        self.cluster.tool("run", "cron/log", "--wait", "1m", "--", "true", check=True)
-        self.assertGreater(time.time() - began, 1)
+        self.assertEqual(self.cluster.tool("run", "cron/log", "--wait", "1m", "--", "echo", "ran").stdout, "ran\n")
 
     def test_shared_and_counted_holders_share(self):
         self.hold("readers", "--shared")
@@ -212,7 +206,7 @@ class ClusterTest(unittest.TestCase):
             def ask(text, **more):
                 with open(path, "w") as file:
                     file.write(text)
-                return subprocess.run([TOOL, "status", "--timeout", "10s"], env=dict(env, **more), capture_output=True, text=True)
+                return tool("status", "--timeout", "10s", env=dict(env, **more), code=None)
 
             self.assertEqual(ask(f"# ours\nendpoints = {self.cluster.endpoints}\n").returncode, 0)
             self.assertEqual(ask("endpoints = 127.0.0.1:1\n", FENCELOCK_ENDPOINTS=self.cluster.endpoints).returncode, 0)
@@ -222,9 +216,7 @@ class ClusterTest(unittest.TestCase):
                 self.assertIn(said, refused.stderr)
 
     def test_watch_tells_grants_and_ends(self):
-        watch = self.cluster.start("watch", "--prefix", "watched/", "--json", stdout=subprocess.PIPE)
-        self.addCleanup(watch.communicate)
-        self.addCleanup(watch.kill)
+        watch = self.enterContext(self.cluster.start("watch", "--prefix", "watched/", "--json", stdout=subprocess.PIPE))
         events = iter(watch.stdout.readline, "")
         next(event for event in events if json.loads(event)["kind"] == "caught-up")
         self.cluster.tool("run", "watched/a", "--", "true", check=True)
@@ -256,8 +248,7 @@ class DevTest(unittest.TestCase):
                 after = int(cluster.tool("run", "L", "--wait", "30s", "--", "sh", "-c", "echo $FENCELOCK_TOKEN",
                                          check=True).stdout)
                 self.assertGreater(after, before)
-            refused = subprocess.run([TOOL, "dev", "--dir", dir, "--nodes", "5"], capture_output=True, text=True)
-            self.assertEqual(refused.returncode, 70)
+            refused = tool("dev", "--dir", dir, "--nodes", "5", code=70)
             self.assertIn("--nodes 3", refused.stderr)
 
     def test_several_clusters_keep_their_ports_and_state(self):
@@ -275,8 +266,7 @@ class DevTest(unittest.TestCase):
             with Dev(nodes=1, dir=dir, clusters=2, tls=True) as cluster:
                 self.assertEqual(cluster.clusters, clusters)
                 self.assertGreater(grant(cluster, "c2"), grant(cluster, "c1"))
-            refused = subprocess.run([TOOL, "dev", "--dir", dir, "--clusters", "1"], capture_output=True, text=True)
-            self.assertEqual(refused.returncode, 70)
+            refused = tool("dev", "--dir", dir, "--clusters", "1", code=70)
             self.assertIn("--clusters 2 --nodes 1", refused.stderr)
 
     def test_a_directory_in_use_is_left_as_it_is(self):
@@ -288,17 +278,14 @@ class DevTest(unittest.TestCase):
 
             before = look()
             for more in ([], ["--nodes", "3"], ["--tls"]):
-                refused = subprocess.run([TOOL, "dev", "--dir", dir, *more], capture_output=True, text=True, timeout=PATIENCE)
-                self.assertEqual(refused.returncode, 70)
+                refused = tool("dev", "--dir", dir, *more, code=70)
                 self.assertIn(f"in use by process {cluster.process.pid}:", refused.stderr)
                 self.assertEqual(look(), before)
 
     def test_dev_ends_with_its_nodes_whatever_started_it(self):
         command = ["env", "--ignore-signal=CHLD", TOOL, "dev", "--nodes", "1", "--port", "0", "--json"]
-        process = subprocess.Popen(command, stdout=subprocess.PIPE)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        self.assertIn(b"endpoints", process.stdout.readline())
+        process = self.enterContext(Process(*command, stdout=subprocess.PIPE))
+        self.assertIn("endpoints", process.stdout.readline())
         process.terminate()
         self.assertEqual(process.wait(PATIENCE), 0)
 

@@ -8,9 +8,9 @@ import subprocess
 import tempfile
 import unittest
 
-from rig import PATIENCE, TOOL, Dev, free_ports, wait_for
+from rig import BIN, PATIENCE, ROOT, TOOL, Dev, free_address, wait_for
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/locks.md"
+PAGE = pathlib.Path(ROOT, "docs/locks.md")
 SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"]
 
 
@@ -25,8 +25,7 @@ class Kinds(unittest.TestCase):
         self.file, self.name = self.dir / "lock", f"far/{self._testMethodName}"
 
     def tool(self, command, *arguments, code=0, saying=""):
-        done = self.cluster.tool(command, "--timeout", "60s", *map(str, arguments))
-        self.assertEqual(done.returncode, code, done.stderr)
+        done = self.cluster.tool(command, "--timeout", "60s", *arguments, code=code)
         self.assertIn(saying, done.stderr)
         return done.stdout
 
@@ -37,9 +36,7 @@ class Kinds(unittest.TestCase):
         return self.json("acquire", self.name, "--lease", "1h", "--hold-session", self.file, *options, **expected)
 
     def start(self, *arguments):
-        process = self.enterContext(self.cluster.start(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
-        self.addCleanup(process.kill)
-        return process
+        return self.enterContext(self.cluster.start(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
 
     def in_use(self):
         return [item["name"] for item in self.json("ls", self.name)["names"]]
@@ -53,7 +50,7 @@ class Kinds(unittest.TestCase):
             (self.dir / name).chmod(0o755)
         script = "".join(re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.S))
         script = script.replace("127.0.0.1:3364", self.cluster.nodes["c1", 1]["http"])
-        env = dict(self.cluster.env, PATH=f"{os.path.dirname(os.path.abspath(TOOL))}:{os.environ['PATH']}")
+        env = dict(self.cluster.env, PATH=f"{BIN}:{os.environ['PATH']}")
         said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)
         self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true.*train:0\ndeploy:')
         self.assertFalse(self.json("describe", "report")["held"])
@@ -104,7 +101,7 @@ class Kinds(unittest.TestCase):
         self.tool("release", self.file)
 
     def test_an_acquire_without_an_answer_can_be_repeated(self):
-        self.lease("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "200ms", code=69, saying="may be held")
+        self.lease("--endpoints", free_address(), "--timeout", "200ms", code=69, saying="may be held")
         unanswered = self.file.read_text()
         first = self.lease()
         self.assertIn(first["lease_id"], unanswered)

@@ -11,7 +11,7 @@ import tempfile
 import time
 import unittest
 
-from rig import PATIENCE, TOOL, start_on_terminal, wait_for, within
+from rig import PATIENCE, TOOL, Process, start_on_terminal, tool, wait_for, within
 from fakelock import FakeLock
 
 
@@ -38,11 +38,10 @@ class RunTest(unittest.TestCase):
         return os.path.join(self.dir.name, name)
 
     def tool(self, *args, **more):
-        return subprocess.run([TOOL, *args], env=self.env, capture_output=True, text=True, timeout=PATIENCE, **more)
+        return tool(*args, env=self.env, code=None, **more)
 
     def start(self, *args, **more):
-        process = subprocess.Popen([TOOL, *args], env=self.env, text=True, stdout=subprocess.PIPE,
-                                   stderr=subprocess.PIPE, **more)
+        process = Process(TOOL, *args, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **more)
         self.processes.append(process)
         return process
 

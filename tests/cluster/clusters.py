@@ -1,13 +1,11 @@
 """One client of libfencelock with two clusters. It knows the endpoints of the first one."""
-import json
 import os
 import signal
 import tempfile
 import unittest
-import urllib.request
 
 import fencelock
-from rig import PATIENCE, Dev, wait_for
+from rig import Dev, call_http, wait_for
 
 TABLE = """table 00000000000000aa
 version 1
@@ -19,22 +17,15 @@ prefix us/ us
 """
 
 
-def call(cluster, path, **fields):
-    """A call of the cluster's own HTTP port."""
-    request = urllib.request.Request(f"http://{cluster.nodes[1]['http']}/v1/{path}", json.dumps(fields).encode(),
-                                     {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=PATIENCE) as response:
-        return json.load(response)
-
-
 class Clusters(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.eu, cls.us = (cls.enterClassContext(Dev(nodes=1)) for _ in range(2))
-        eu_id, us_id = (call(cluster, "LockService/GetPlacement")["cluster_id"] for cluster in (cls.eu, cls.us))
+        http = [cluster.nodes[1]["http"] for cluster in (cls.eu, cls.us)]
+        eu_id, us_id = (call_http(address, "LockService/GetPlacement")["cluster_id"] for address in http)
         table = TABLE.format(eu=cls.eu.endpoints, eu_id=eu_id, us=cls.us.endpoints, us_id=us_id)
-        for cluster in (cls.eu, cls.us):
-            call(cluster, "AdminService/SetPlacement", table=table)
+        for address in http:
+            call_http(address, "AdminService/SetPlacement", table=table)
 
     def connect(self, **options):
         client = fencelock.Client(self.eu.endpoints, timeout=60, **options)

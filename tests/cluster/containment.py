@@ -11,7 +11,7 @@ import tempfile
 import unittest
 import uuid
 
-from rig import BUILD, PATIENCE, TOOL, wait_for
+from rig import BUILD, PATIENCE, TOOL, Process, wait_for
 from fakelock import FakeLock
 
 HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
@@ -195,9 +195,8 @@ class Containment(unittest.TestCase):
         script = f"""import ctypes, time
 print(all(ctypes.CDLL(None).ptrace(request, {run.supervisor()}, 0, 0) == 0 for request in (0x4206, 0x4207)), flush=True)
 time.sleep({PATIENCE})"""
-        debugger = self.enterContext(subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE))
-        self.addCleanup(debugger.kill)
-        if debugger.stdout.readline() == b"False\n":
+        debugger = self.enterContext(Process(sys.executable, "-c", script, stdout=subprocess.PIPE))
+        if debugger.stdout.readline() == "False\n":
             self.skipTest("this machine forbids ptrace")
         self.fake.extra_s = PATIENCE  # so that only our own clock can end it in time
         wait_for(lambda: not run.processes(), "the end of all processes")
@@ -265,9 +264,7 @@ time.sleep({PATIENCE})"""
         # On busy processors, a process of the idle class needs some time to exit.
         os.sched_setscheduler(run.processes()[0], os.SCHED_IDLE, os.sched_param(0))
         for _ in range(2 * os.cpu_count()):
-            busy = subprocess.Popen(["sh", "-c", "while :; do :; done"])
-            self.addCleanup(busy.wait)
-            self.addCleanup(busy.kill)
+            self.enterContext(Process("sh", "-c", "while :; do :; done"))
         run.tool.kill()
         run.await_end(self)
 

@@ -7,7 +7,7 @@ import sys
 import tempfile
 import unittest
 
-from rig import BUILD, ROOT, TOOL, Dev, wait_for
+from rig import BUILD, ROOT, TOOL, Dev, Process, output, wait_for
 
 EXAMPLE = os.path.join(ROOT, "examples", "grpc_stubs.py")
 EXAMPLES = f"{BUILD}/examples"
@@ -17,38 +17,26 @@ NAME = "payout/INV-55102"
 class Examples(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Dev(nodes=3)
-        cls.dir = tempfile.TemporaryDirectory()
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__()
-        cls.dir.cleanup()
+        cls.cluster = cls.enterClassContext(Dev(nodes=3))
+        cls.dir = cls.enterClassContext(tempfile.TemporaryDirectory())
 
     def generate(self):
         """Runs the command that the example tells, with another folder to write to."""
         with open(EXAMPLE) as file:
             told = re.search(r"^    (protoc .*?\.proto)$", file.read(), re.MULTILINE | re.DOTALL).group(1)
         command = shlex.split(told.replace("\\\\\n", " "))
-        command = [word.replace("_out=.", "_out=" + self.dir.name) for word in command]
+        command = [word.replace("_out=.", "_out=" + self.dir) for word in command]
         subprocess.run(command, cwd=ROOT, check=True)
 
     def run_stubs(self, seconds=0):
         endpoint = self.cluster.endpoints.split(",")[0]
-        done = subprocess.run([sys.executable, EXAMPLE, endpoint, str(seconds)], capture_output=True, text=True, timeout=60,
-                              env=dict(os.environ, PYTHONPATH=self.dir.name))
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return done.stdout
+        return output(sys.executable, EXAMPLE, endpoint, seconds, env=dict(os.environ, PYTHONPATH=self.dir))
 
     def run_example(self, name, *args):
-        done = subprocess.run([os.path.join(EXAMPLES, name), *args], env=self.cluster.env, capture_output=True,
-                              text=True, timeout=60)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return done.stdout
+        return output(f"{EXAMPLES}/{name}", *args, env=self.cluster.env)
 
     def start_example(self, name, *args):
-        return subprocess.Popen([os.path.join(EXAMPLES, name), *args], env=self.cluster.env, stdin=subprocess.PIPE,
-                                stdout=subprocess.PIPE, text=True)
+        return Process(f"{EXAMPLES}/{name}", *args, env=self.cluster.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def test_stubs_acquire_a_lock_and_keep_it(self):
         self.generate()
@@ -81,7 +69,7 @@ class Examples(unittest.TestCase):
         second.communicate()
 
     def test_readers_come_together_and_a_writer_alone(self):
-        path = os.path.join(self.dir.name, "catalog.txt")
+        path = os.path.join(self.dir, "catalog.txt")
         self.run_example("catalog", "write", path, "first")
         self.assertEqual(self.run_example("catalog", "read", path), "first\n")
         reader = self.cluster.start("run", "catalog", "--shared", "--", "sh", "-c", "echo held; read _",
@@ -107,7 +95,7 @@ class Examples(unittest.TestCase):
             each.communicate()
 
     def test_a_nightly_job_runs_once_on_many_hosts(self):
-        database, ran = (os.path.join(self.dir.name, name) for name in ("jobs.db", "ran"))
+        database, ran = (os.path.join(self.dir, name) for name in ("jobs.db", "ran"))
         env = dict(self.cluster.env, PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"], NIGHT="2026-12-01")
         command = [os.path.join(ROOT, "examples", "nightly.sh"), database, f"echo once >> {ran}"]
         hosts = [subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True) for _ in range(8)]

@@ -1,13 +1,11 @@
 """`tier: FAST` through real gateways, for clients without the SDK. Here there is no Redis; tests/fast has one."""
-import json
 import queue
 import threading
 import unittest
-import urllib.request
 
 import grpc
 
-from rig import Bed, free_ports
+from rig import Bed, call_http
 from rig.calls import lock_pb2
 
 FAST, STRICT = lock_pb2.FAST, lock_pb2.STRICT
@@ -24,10 +22,7 @@ class Stream:
             self.say(open=lock_pb2.OpenSessionRequest.Open(options=options))
         else:
             self.say(resume=lock_pb2.OpenSessionRequest.Resume(session_id=resume))
-        call = bed.lock(node).channel.stream_stream("/fencelock.v1.LockService/OpenSession",
-                                                    lock_pb2.OpenSessionRequest.SerializeToString,
-                                                    lock_pb2.OpenSessionResponse.FromString)
-        self.answers = call(iter(self.said.get, None))
+        self.answers = bed.lock(node).open_session(iter(self.said.get, None))
         threading.Thread(target=self.listen, daemon=True).start()
         self.opened = self.hear("opened")
         self.id = self.opened.session_id
@@ -68,13 +63,6 @@ class Stream:
         self.answers.cancel()
 
 
-def ask_json(port, call, **fields):
-    request = urllib.request.Request(f"http://127.0.0.1:{port}/v1/LockService/{call}", json.dumps(fields).encode(),
-                                     {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=20) as answer:
-        return json.load(answer)
-
-
 class WithoutRedis(unittest.TestCase):
     def test_a_fast_lock_is_a_strict_one_and_stays_when_the_leader_dies(self):
         with Bed(nodes=3) as bed:
@@ -90,16 +78,15 @@ class WithoutRedis(unittest.TestCase):
             holder.leave()
 
     def test_curl_gets_a_strict_lock_too(self):
-        port = free_ports(1)[0]
-        with Bed(nodes=1, options=["--http-listen", f"127.0.0.1:{port}"]):
-            session = ask_json(port, "OpenSession", client="curl")["session_id"]
-            granted = ask_json(port, "Acquire", session_id=session, name="a", tier="FAST")
+        with Bed(nodes=1, http=True) as bed:
+            session = call_http(bed.http[1], "LockService/OpenSession", client="curl")["session_id"]
+            granted = call_http(bed.http[1], "LockService/Acquire", session_id=session, name="a", tier="FAST")
             self.assertEqual((granted["granted"], granted["tier"]), (True, "STRICT"))
             self.assertEqual(granted["fast_token"], granted["token"])
-            described = ask_json(port, "Describe", name="a", tier="FAST")
+            described = call_http(bed.http[1], "LockService/Describe", name="a", tier="FAST")
             self.assertEqual((described["tier"], described["holders"][0]["token"]), ("STRICT", granted["token"]))
-            ask_json(port, "Release", session_id=session, name="a", fast_token=granted["token"])
-            self.assertFalse(ask_json(port, "Describe", name="a")["held"])
+            call_http(bed.http[1], "LockService/Release", session_id=session, name="a", fast_token=granted["token"])
+            self.assertFalse(call_http(bed.http[1], "LockService/Describe", name="a")["held"])
 
 
 if __name__ == "__main__":

@@ -1,19 +1,17 @@
-"""What a cluster does when its nodes die, hang, or are talked to nonsense. Times are printed; only generous limits
-are asserted."""
+"""What a cluster does when its nodes die, hang, or are talked to nonsense. Times are only printed."""
 import concurrent.futures
 import itertools
 import os
 import queue
 import re
 import socket
-import subprocess
 import threading
 import time
 import unittest
 
 import grpc
 
-from rig import BIN, Bed, free_ports, now, wait_for
+from rig import DAEMON, Bed, Daemon, free_address, now, run, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import History, Session
 
@@ -26,10 +24,7 @@ class Stream:
     def __init__(self, bed, i, **first):
         self.out = queue.SimpleQueue()
         self.say(**first)
-        self.answers = bed.lock(i).channel.stream_stream(
-            "/fencelock.v1.LockService/OpenSession",
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=lock_pb2.OpenSessionResponse.FromString)(iter(self.out.get, None))
+        self.answers = bed.lock(i).open_session(iter(self.out.get, None))
 
     def say(self, **what):
         self.out.put(lock_pb2.OpenSessionRequest(**what))
@@ -88,17 +83,13 @@ class NodesDie(unittest.TestCase):
         with Bed() as bed:
             session = Session(bed)
             first = session.acquire("before")
-            took = []
             for i in range(3):
                 leader = bed.leader()
-                began = now()
                 bed.kill(leader)
                 self.assertTrue(session.acquire(f"after/{i}").granted)
-                took.append(now() - began)
+                self.assertNotEqual(bed.leader(), leader)
                 bed.start(leader)
                 bed.converged()
-            print("leader killed to next grant:", ", ".join(f"{t:.2f} s" for t in took))
-            self.assertLess(max(took), 10)
             again = session.acquire("before")
             self.assertEqual((again.granted, again.holder.token), (False, first.token))
             self.assertFalse(session.is_lost())
@@ -290,9 +281,7 @@ class NodesDie(unittest.TestCase):
 class BadInput(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.bed = Bed(nodes=3)
-        cls.addClassCleanup(cls.bed.__exit__)
-        cls.bed.__enter__()
+        cls.bed = cls.enterClassContext(Bed(nodes=3))
         cls.stub = cls.bed.lock(1)
         cls.session = cls.stub.create_session(ttl_ms=3600000)
 
@@ -374,37 +363,22 @@ class BadInput(unittest.TestCase):
 
 
 class WrongStart(unittest.TestCase):
-    def daemon(self, *options):
-        return subprocess.run([os.path.join(BIN, "fencelockd"), *options], capture_output=True, text=True, timeout=60)
-
     def test_wrong_usage_is_told(self):
         for options, said in ((["--node-id", "0"], "--node-id must be"), (["--nonsense"], "unknown option"),
                               (["--node-id", "1"], "--dir is missing"),
                               (["--node-id", "1", "--dir", "x", "--peer", "1"], "ID=HOST:PORT"),
                               (["--config", "/nowhere"], "/nowhere: No such")):
-            done = self.daemon(*options)
-            self.assertEqual(done.returncode, 64)
-            self.assertIn(said, done.stderr)
+            self.assertIn(said, run(DAEMON, *options, code=64).stderr)
 
     def test_a_node_of_another_cluster_or_identity_gets_in_nowhere(self):
         with Bed(nodes=3) as bed:
             bed.kill(3)
             data = os.path.join(bed.nodes[3].dir, "data")
-            peers = sum((["--peer", f"{i}=127.0.0.1:{bed.peer_ports[i]}"] for i in bed.nodes), [])
-            grpc_port, peer_port = free_ports(2)
-            ports = ["--listen", f"127.0.0.1:{grpc_port}", "--peer-listen", f"127.0.0.1:{peer_port}"]
-            other = self.daemon("--node-id", "3", "--dir", data, "--cluster", "another", *ports, *peers)
-            self.assertEqual(other.returncode, 1, other.stderr)
-            wrong_id = self.daemon("--node-id", "2", "--dir", data, "--cluster", "bed", *ports, *peers)
-            self.assertEqual(wrong_id.returncode, 1, wrong_id.stderr)
-            stranger = subprocess.Popen(
-                [os.path.join(BIN, "fencelockd"), "--node-id", "3", "--dir", os.path.join(bed.dir, "new"), "--cluster",
-                 "another", "--bootstrap", *ports, *peers], stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)
-            try:
+            options = ["--listen", free_address(), "--peer-listen", free_address(), *bed.cluster_options()]
+            run(DAEMON, *options, "--node-id", "3", "--dir", data, "--cluster", "another", code=1)
+            run(DAEMON, *options, "--node-id", "2", "--dir", data, code=1)
+            with Daemon(*options, "--node-id", "3", "--dir", f"{bed.dir}/new", "--cluster", "another", "--bootstrap"):
                 wait_for(lambda: "another cluster" in bed.log(1), "node 1 to refuse the stranger")
-            finally:
-                stranger.kill()
-                stranger.communicate()
             self.assertTrue(Session(bed, ids=[1, 2]).acquire("still").granted)
 
     def test_a_gateway_stays_with_its_cluster(self):

@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from clients.conformance.runner import SERVER_NAME, Service
-from rig import PATIENCE, ROOT
+from rig import PATIENCE, ROOT, Process
 
 
 class Grpcurl(unittest.TestCase):
@@ -41,9 +41,8 @@ class Grpcurl(unittest.TestCase):
     def test_a_lock_is_granted_watched_and_refused_to_others(self):
         first, second = (self.call("CreateSession", options={"ttl_ms": 600000})["sessionId"] for _ in range(2))
         token = self.call("Acquire", session_id=first, name="app/a", request_id=1)["token"]
-        watch = self.enterContext(subprocess.Popen(self.request("Watch", name="app/a"), stdout=subprocess.PIPE))
-        self.addCleanup(watch.kill)
-        self.assertTrue(any(f'"token": "{token}"'.encode() in line for line in watch.stdout))
+        watch = self.enterContext(Process(*self.request("Watch", name="app/a"), stdout=subprocess.PIPE))
+        self.assertTrue(any(f'"token": "{token}"' in line for line in watch.stdout))
         self.assertEqual(self.call("Acquire", session_id=second, name="app/a", wait_ms=0)["holder"]["token"], token)
         denied = subprocess.run(self.request("Acquire", session_id=second, name="other/a"), capture_output=True)
         self.assertIn(b"PermissionDenied", denied.stderr)

@@ -6,8 +6,7 @@ import subprocess
 import unittest
 import uuid
 
-from rig import PATIENCE
-from rig.calls import error_of, lock_pb2
+from rig.calls import error_of
 from rig.sessions import Session
 from placement_procedures import Operator
 
@@ -15,9 +14,7 @@ LEASE = uuid.uuid4().hex
 
 
 def first_event(bed, **fields):
-    call = bed.lock(1).channel.unary_stream("/fencelock.v1.LockService/Watch", lock_pb2.WatchRequest.SerializeToString,
-                                            lock_pb2.WatchResponse.FromString)
-    return next(call(lock_pb2.WatchRequest(**fields), timeout=PATIENCE))
+    return next(bed.lock(1).watch(**fields))
 
 
 class HalfMoved(Operator):

@@ -1,11 +1,10 @@
 """libfencelock as a guest in processes that do not belong to it (host_process.c, plugin_host.c)."""
 import os
 import shutil
-import subprocess
 import tempfile
 import unittest
 
-from rig import BUILD, PATIENCE, Dev
+from rig import BUILD, Dev, run
 
 HOST = f"{BUILD}/tests/cluster/host_process"
 PLUGIN_HOST = f"{BUILD}/tests/cluster/plugin_host"
@@ -20,8 +19,7 @@ class HostProcesses(unittest.TestCase):
         cls.env = dict(cls.cluster.env, FENCELOCK_ENDPOINTS=cls.cluster.endpoints.replace("127.0.0.1", "localhost"))
 
     def tell(self, *command, env=None):
-        done = subprocess.run(command, env=env or self.env, capture_output=True, text=True, timeout=2 * PATIENCE)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        run(*command, env=env or self.env)
 
     def test_forked_children_exit_and_open_clients_of_their_own(self):
         self.tell(HOST, "fork_children")

@@ -11,7 +11,7 @@ import unittest
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from rig import PATIENCE, ROOT, Bed, Dev, free_ports, wait_for
+from rig import PATIENCE, ROOT, Bed, Dev, ask_http, call_http, wait_for
 
 MARK = "---- next ----"
 
@@ -36,16 +36,10 @@ def shape(text):
 class Http(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Dev(nodes=3)
+        cls.cluster = cls.enterClassContext(Dev(nodes=3))
         cls.address = cls.cluster.nodes[1]["http"]
         # Each takes ten seconds to be given up: they wait beside the other tests.
         cls.slow = [cls.dribble(b"GET / HTTP/1.1\r\nHost: localhost\r\n"), cls.dribble(b"")]
-
-    @classmethod
-    def tearDownClass(cls):
-        for s, _ in cls.slow:
-            s.close()
-        cls.cluster.__exit__()
 
     @classmethod
     def connect(cls, address=None):
@@ -54,28 +48,22 @@ class Http(unittest.TestCase):
 
     @classmethod
     def dribble(cls, begun):
-        s = cls.connect()
+        s = cls.enterClassContext(cls.connect())
         s.sendall(begun)
         return s, begun
 
     def ask(self, method, path, body=None, address=None, **headers):
         """(status, document, headers) of one request."""
-        connection = http.client.HTTPConnection(address or self.address, timeout=PATIENCE)
-        self.addCleanup(connection.close)
         if isinstance(body, (dict, list)):
             body = json.dumps(body)
         if body is not None:
             headers.setdefault("Content_Type", "application/json")
-        connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
-        response = connection.getresponse()
-        text = response.read()
-        is_json = response.headers.get("Content-Type") == "application/json"
-        return response.status, json.loads(text) if is_json and text else text.decode(), response.headers
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        answer = ask_http(address or self.address, path, body, method, headers)
+        return answer.status, answer.body, answer.headers
 
     def call(self, name, body, address=None):
-        status, document, _ = self.ask("POST", f"/v1/{name}", body, address)
-        self.assertEqual(status, 200, document)
-        return document
+        return call_http(address or self.address, name, **body)
 
     def open(self, client="test", ttl_ms=60000, address=None):
         return self.call("LockService/OpenSession", {"client": client, "ttl_ms": ttl_ms}, address)["session_id"]
@@ -448,9 +436,8 @@ class Http(unittest.TestCase):
         connection.close()
 
     def test_a_stopped_node_answers_before_it_ends(self):
-        port = free_ports(1)[0]
-        with Bed(nodes=1, options=["--http-listen", f"127.0.0.1:{port}"]) as solo:
-            address = f"127.0.0.1:{port}"
+        with Bed(nodes=1, http=True) as solo:
+            address = solo.http[1]
             self.call("LockService/Acquire", {"session_id": self.open(address=address), "name": "L"}, address)
             s = self.start_waiting("L", self.open(address=address), address)
             self.assertEqual(solo.terminate(1), 0)

@@ -1,30 +1,22 @@
 """JSON requests in each form that proto3's mapping allows."""
 import json
 import unittest
-import urllib.error
-import urllib.request
+import urllib.parse
 
 from google.protobuf import json_format
 
-from rig import Bed, free_ports
+from rig import Bed, ask_http
 from rig.calls import admin_pb2, lock_pb2
 
 
 class Mapping(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.http = f"127.0.0.1:{free_ports(1)[0]}"
-        cls.bed = cls.enterClassContext(Bed(nodes=1, options=["--http-listen", cls.http]))
+        cls.bed = cls.enterClassContext(Bed(nodes=1, http=True))
 
     def ask(self, path, body=None):
-        request = urllib.request.Request(f"http://{self.http}/v1/{path}", body and body.encode(),
-                                         {"Content-Type": "application/json"})
-        try:
-            answer = urllib.request.urlopen(request, timeout=60)
-        except urllib.error.HTTPError as refusal:
-            answer = refusal
-        with answer:
-            return json.load(answer)
+        return ask_http(self.bed.http[1], f"/v1/{path}", body and body.encode(),
+                        headers={"Content-Type": "application/json"}).body
 
     def test_forms_of_a_number(self):
         for form in "30000.0", "3e4", "3.0E+4", '"30000"', '"3e4"', '"30000.0"':

@@ -9,7 +9,7 @@ import grpc
 
 from backup import Restored, backup
 from rig import Bed, wait_for
-from rig.calls import error_of, lock_pb2
+from rig.calls import error_of
 
 HOUR = 3600000
 
@@ -77,9 +77,8 @@ class Kinds(unittest.TestCase):
                 lease(stub, "a/1", "c/1")
             lease(stub, "a/1", "b/1", value="ticket")
             self.assertEqual([lease(stub, name).holder.value for name in ("a/1", "b/1")], ["ticket", ""])
-            watch = stub.channel.unary_stream("/fencelock.v1.LockService/Watch")
-            events = watch(lock_pb2.WatchRequest(name="b/1").SerializeToString(), timeout=60)
-            event = lock_pb2.WatchResponse.FromString(next(events))
+            events = stub.watch(name="b/1")
+            event = next(events)
             self.assertEqual((event.name, event.value), ("b/1", ""))
             waiting = stub.future("Acquire", timeout=120, locks=locks("a/2", "b/1"), lease_ms=HOUR, wait_ms=HOUR)
             self.assertEqual(wait_for(lambda: stub.Describe(name="a/2").blocks, "the wait")[0].waits_for, "")
@@ -137,11 +136,10 @@ class Kinds(unittest.TestCase):
     def test_a_watch_names_the_client_of_an_ended_lease(self):
         with node() as (_, stub):
             held = lease(stub, "a", client="job")
-            watch = stub.channel.unary_stream("/fencelock.v1.LockService/Watch")
-            events = watch(lock_pb2.WatchRequest(name="a").SerializeToString(), timeout=60)
+            events = stub.watch(name="a")
             next(events)
             stub.ReleaseLease(lease_id=held.lease_id)
-            self.assertEqual(next(e for e in map(lock_pb2.WatchResponse.FromString, events) if e.token).client, "job")
+            self.assertEqual(next(e for e in events if e.token).client, "job")
 
     def test_rates_count_each_name(self):
         with node("--client-acquires", "1") as (_, stub):

@@ -4,7 +4,7 @@ import json
 import threading
 import unittest
 
-from rig import Bed, free_ports
+from rig import Bed
 from rig.calls import lock_pb2
 
 NAMES = 8000
@@ -16,11 +16,7 @@ PATIENCE = 300
 class LargeAnswers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.bed = Bed(nodes=3)
-        cls.http_port, = free_ports(1)
-        cls.bed.own_options[1] = ["--http-listen", f"127.0.0.1:{cls.http_port}"]
-        cls.bed.__enter__()
-        cls.addClassCleanup(cls.bed.__exit__, None, None, None)
+        cls.bed = cls.enterClassContext(Bed(nodes=3, http=True))
         cls.stub = cls.bed.lock(1)
         cls.session = cls.stub.create_session(ttl_ms=3600000, client="c" * 128)
         cls.acquire([f"many/{i}" for i in range(NAMES)])
@@ -37,14 +33,11 @@ class LargeAnswers(unittest.TestCase):
 
     def watch(self):
         """(kind, name) of each event, as a stock client reads them."""
-        call = self.stub.channel.unary_stream("/fencelock.v1.LockService/Watch",
-                                              request_serializer=lambda m: m.SerializeToString(),
-                                              response_deserializer=lock_pb2.WatchResponse.FromString)
-        for event in call(lock_pb2.WatchRequest(name="many/", is_prefix=True), timeout=PATIENCE):
+        for event in self.stub.watch(PATIENCE, name="many/", is_prefix=True):
             yield lock_pb2.WatchResponse.Kind.Name(event.kind), event.name
 
     def watch_by_http(self):
-        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=PATIENCE)
+        connection = http.client.HTTPConnection(self.bed.http[1], timeout=PATIENCE)
         self.addCleanup(connection.close)
         connection.request("GET", "/v1/LockService/Watch?name=many/&is_prefix=true")
         for line in connection.getresponse():

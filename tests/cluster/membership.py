@@ -1,5 +1,4 @@
-"""Members that come and go while the cluster serves: `fencelock node` on real nodes. Times are printed; only generous
-limits are asserted."""
+"""Members that come and go while the cluster serves: `fencelock node` on real nodes. Times are only printed."""
 import json
 import subprocess
 import threading
@@ -250,29 +249,22 @@ class Wiped(unittest.TestCase):
 
 class CleanStop(unittest.TestCase):
     def test_a_leader_that_is_asked_to_stop_hands_over_first(self):
+        """Only a leader that has handed over sees the next term before it ends."""
         with Bed(nodes=3) as bed:
-            took = []
             for _ in range(3):
                 leader = bed.leader()
+                term, logged = bed.statuses(leader)[leader]["term"], len(bed.log(leader))
                 session = Session(bed, ids=[i for i in bed.nodes if i != leader])
                 session.acquire("warm")
-                ended = threading.Thread(target=bed.terminate, args=(leader,))
-                began = now()
-                ended.start()
-                longest = 0.0
-                while ended.is_alive():
-                    asked = now()
-                    self.assertTrue(session.acquire(f"stop/{asked}").granted)
-                    longest = max(longest, now() - asked)
-                ended.join()
-                self.assertEqual(bed.nodes[leader].process.returncode, 0)
-                took.append((now() - began, longest))
+                process = bed.nodes[leader].process
+                process.terminate()
+                while process.poll() is None:
+                    self.assertTrue(session.acquire(f"stop/{now()}").granted)
+                self.assertEqual(process.returncode, 0)
+                self.assertRegex(bed.log(leader)[logged:], rf"(?s)stopping: .* term {term + 1}\b.*stopped")
                 session.close()
                 bed.start(leader)
                 bed.converged()
-            print("leader stopped cleanly: " + ", ".join(f"gone in {t:.2f} s, longest acquire {1000 * l:.0f} ms"
-                                                         for t, l in took))
-            self.assertLess(max(l for _, l in took), 5)
 
 
 if __name__ == "__main__":

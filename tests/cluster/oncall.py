@@ -8,11 +8,10 @@ import subprocess
 import tempfile
 import time
 import unittest
-import urllib.request
 
 import grpc
 
-from rig import ROOT, TOOL, Bed, Certs, free_ports, shown_on_terminal, wait_for
+from rig import ROOT, TOOL, Bed, Certs, Redis, ask_http, metrics, shown_on_terminal, wait_for
 from rig.calls import Stub
 
 
@@ -70,17 +69,15 @@ class Verdicts(Case):
             self.assertEqual(told["verdict"], {"level": "critical", "summary": "no node answers", "problems": []})
 
     def test_a_replaced_cluster_says_that_it_grants_nothing(self):
-        port, = free_ports(1)
-        self.start(1, "--http-listen", f"127.0.0.1:{port}")
+        self.start(1, http=True)
         other, successor = self.add_cluster(), self.enterContext(Bed(1, options=["--disk-reserve", "4MiB"]))
 
         def expect(code, kind, grants):
             def is_shown():
                 done = self.bed.tool("status", "--check", "--json", check=False)
                 problems = json.loads(done.stdout)["verdict"]["problems"]
-                with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
-                    return ((done.returncode, [p["kind"] for p in problems[:1]]) == (code, [kind])
-                            and f"\nfencelock_node_grants_locks {grants}\n" in metrics.read().decode())
+                return ((done.returncode, [p["kind"] for p in problems[:1]]) == (code, [kind])
+                        and metrics(self.bed.http[1])["fencelock_node_grants_locks"] == grants)
             wait_for(is_shown, kind)
         expect(0, "NO_RULES", 1)
         self.bed.kill(1)
@@ -97,7 +94,7 @@ class Verdicts(Case):
 
     def test_a_revocation_list_is_announced_before_it_expires(self):
         directory = self.directory()
-        certs, (port,) = Certs(str(directory)), free_ports(1)
+        certs = Certs(str(directory))
         certs.make("first")
         (directory / "index").touch()
         (directory / "conf").write_text("[ca]\ndefault_ca = own\n[own]\ndatabase = index\ndefault_md = sha256\n")
@@ -106,12 +103,11 @@ class Verdicts(Case):
         command = "openssl ca -config conf -gencrl -cert ca.crt -keyfile ca.key".split()
         certs.trust(certs.read("ca.crt"), subprocess.check_output(
             [*command, "-crl_lastupdate", begin, "-crl_nextupdate", end], cwd=directory, text=True))
-        self.start(1, "--http-listen", f"127.0.0.1:{port}", certs=certs)
+        self.start(1, http=True, certs=certs)
         self.assertIn('Warning: the revocation list in "ca" of node 1 expires within', self.bed.tool("status").stdout)
         context = ssl.create_default_context(cafile=directory / "ca.crt")
         context.load_cert_chain(directory / "tester.crt", directory / "tester.key")
-        with urllib.request.urlopen(f"https://127.0.0.1:{port}/metrics", context=context) as metrics:
-            samples = metrics.read().decode().splitlines()
+        samples = ask_http(self.bed.http[1], "/metrics", tls=context).body.splitlines()
         self.assertIn(f'fencelock_revocation_list_expiry_timestamp_seconds{{of="ca"}} {until}', samples)
         self.assertIn('fencelock_revocation_list_expires_soon{of="ca"} 1', samples)
         self.assertIn('fencelock_certificate_expires_soon{of="node"} 0', samples)
@@ -193,12 +189,8 @@ class StuckJobs(Case):
         self.assertEqual(contended(), ([("a", 1)], ["cluster us"]))
 
     def test_a_free_name_points_to_its_fast_lock(self):
-        port, = free_ports(1)
-        redis = self.enterContext(subprocess.Popen(
-            ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""],
-            cwd=self.directory(), stdout=subprocess.DEVNULL))
-        self.addCleanup(redis.kill)
-        self.start(1, "--redis", f"127.0.0.1:{port}")
+        redis = self.enterContext(Redis())
+        self.start(1, "--redis", redis.address)
         self.bed.tool("run", "a", "--tier", "fast", "--wait", "1m", "--", "true")
 
         def note():

@@ -36,8 +36,7 @@ def keep_a_stream(endpoint):
             time.sleep(0.3)
             yield lock_pb2.OpenSessionRequest(keep_alive=lock_pb2.OpenSessionRequest.Heartbeat(seq=seq))
 
-    call = stub.channel.stream_stream("/fencelock.v1.LockService/OpenSession", lambda m: m.SerializeToString(),
-                                      lock_pb2.OpenSessionResponse.FromString)(requests())
+    call = stub.open_session(requests())
     try:
         for response in call:
             print(response.WhichOneof("message"), flush=True)
@@ -73,9 +72,7 @@ class Reader:
 class Parted(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.bed = Bed(netbox=True)
-        cls.addClassCleanup(cls.bed.__exit__)
-        cls.bed.__enter__()
+        cls.bed = cls.enterClassContext(Bed(netbox=True))
 
     def setUp(self):
         self.mend()

@@ -6,14 +6,13 @@ import re
 import signal
 import subprocess
 import tempfile
-import time
 import unittest
 
 import grpc
 
 from backup import Restored, backup, restore
 from rig import BIN, PATIENCE, TOOL, Bed, Dev, Proxy, wait_for
-from rig.calls import error_of, lock_pb2
+from rig.calls import error_of
 from rig.sessions import Session
 
 ROOT = pathlib.Path(__file__).parents[2]
@@ -33,9 +32,7 @@ def token(bed, name):
 
 
 def watch(bed, prefix):
-    call = bed.lock(1).channel.unary_stream("/fencelock.v1.LockService/Watch", lock_pb2.WatchRequest.SerializeToString,
-                                            lock_pb2.WatchResponse.FromString)
-    return call(lock_pb2.WatchRequest(name=prefix, is_prefix=True), timeout=PATIENCE)
+    return bed.lock(1).watch(name=prefix, is_prefix=True)
 
 
 def state(*beds):
@@ -96,7 +93,6 @@ class Operator(unittest.TestCase):
                                 "echo $FENCELOCK_TOKEN; read line",
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self.enterContext(holder)
-        self.addCleanup(holder.kill)
         return holder
 
     def lose_and_restore(self, name):
@@ -145,7 +141,6 @@ class Procedures(Operator):
         self.do("fencelock placement move us/ eu")
         line, = commands("Names that are never idle")
         sync = self.enterContext(eu.start_tool(*line.split()[1:], stdout=subprocess.PIPE))
-        self.addCleanup(sync.kill)
         wait_for(lambda: "us (a move is open" in self.do("fencelock status"), "the move")
         leader.communicate("\n")
         second = int(candidate.stdout.readline())
@@ -304,7 +299,6 @@ class Mistakes(Operator):
         us.kill(1)
         replace = self.enterContext(eu.start_tool("placement", "replace", "us", new.endpoints(), "--old-ttl", "3s",
                                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE))
-        self.addCleanup(replace.kill)
         self.assertIn("Waiting", replace.stdout.readline())
         replace.send_signal(signal.SIGSTOP)
         us.start(1), us.leader()
@@ -462,14 +456,14 @@ class Mistakes(Operator):
         self.assertEqual(next(watch(eu, "us/")).other_homes, ["us"])
         moved, kept = watch(eu, "job/"), watch(eu, "kept/")
         self.assertEqual([next(moved).other_homes, next(kept).other_homes], [[], []])
-        time.sleep(0.5)
-        began = time.monotonic()
+        token(us, "us/1")
         self.do("fencelock placement move job/ us")
         self.assertEqual(error_of(lambda: next(moved))[1], "WATCH_INTERRUPTED")
         self.assertEqual(token(eu, "kept/1"), next(kept).token)
-        complete_ms = us.lock(1).History(name="job/1").complete_for_ms
-        self.assertLess(complete_ms, (time.monotonic() - began) * 1000 + 100)
-        self.assertGreater(us.lock(1).History(name="us/1").complete_for_ms, complete_ms + 100)
+        of_moved, of_kept = (us.lock(1).History(name=name) for name in ("job/1", "us/1"))
+        hold, = of_kept.holds  # from before the move
+        self.assertLessEqual(of_moved.complete_for_ms, hold.ended_ago_ms)
+        self.assertLessEqual(hold.ended_ago_ms, of_kept.complete_for_ms)
 
 
 if __name__ == "__main__":

@@ -1,70 +1,46 @@
 """The configurations of docs/proxies.md in real proxies, while nodes and proxies fail."""
 import json
-import os
 import pathlib
 import re
-import signal
-import socket
 import subprocess
 import time
 import unittest
 
-from rig import PATIENCE, ROOT, TOOL, Bed, free_ports, wait_for
+from rig import PATIENCE, ROOT, TOOL, Bed, Haproxy, Nginx, Process, environment, free_ports, wait_for
 
 HOLDERS = 12
 TTL_S = 15
 # By default, `run` stops its command long before the lease ends: too early for a heavily loaded machine.
 RUN = ["run", "--ttl", f"{TTL_S}s", "--grace", "100ms"]
-SYSTEM = dict(os.environ, PATH=os.environ["PATH"] + ":/usr/sbin")
 
 
 def from_page(language):
     return re.search(f"```{language}\n(.*?)```", pathlib.Path(ROOT, "docs/proxies.md").read_text(), re.S)[1]
 
 
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+class Clients:
+    """Clients that know only the addresses of a proxy."""
 
-
-class Proxy:
-    """A proxy, and clients that know only its addresses."""
-
-    def __init__(self, test, name, ports, config, command, reload_signal):
-        self.test, self.name, self.config, self.reload_signal = test, name, config, reload_signal
+    def __init__(self, test, name, kind, ports, config):
+        self.test, self.name = test, name
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports)
-        self.file = pathlib.Path(test.bed.dir, f"{name}.conf")
         test.assertNotIn("10.0.0.", config, "an address of the page was not replaced")
-        self.file.write_text(config)
-        self.process = self.start([*command, self.file], env=SYSTEM)
-        wait_for(lambda: all(map(is_listening, ports)), f"{name} to listen")
+        self.server = test.enterContext(kind(f"{test.bed.dir}/{name}.conf", config, ports))
         self.holders = [self.tool(*RUN, f"{name}/held/{i}", "--", "cat", stdin=subprocess.PIPE)
                         for i in range(HOLDERS)]
         wait_for(lambda: len(test.bed.lock(1).List(prefix=f"{name}/held/").items) == HOLDERS, "the holders")
         self.waiter = self.tool(*RUN, "--wait", "1h", f"{name}/held/0", "--", "true")
-        self.events = [self.file.with_suffix(f".events{i}") for i in range(6)]
+        self.events = [self.server.file.with_suffix(f".events{i}") for i in range(6)]
         for path in self.events:
             with path.open("w") as out:
                 self.tool("watch", "--timeout", "30s", "--prefix", f"{name}/new/", "--json", stdout=out)
             wait_for(lambda: "caught-up" in path.read_text(), "the watch")
 
-    def start(self, command, **more):
-        process = self.test.enterContext(subprocess.Popen(command, **more))
-        self.test.addCleanup(process.terminate)
-        return process
-
     def tool(self, *args, **more):
-        return self.start([TOOL, *args], env=dict(os.environ, FENCELOCK_ENDPOINTS=self.endpoints), **more)
-
-    def workers(self):
-        listed = subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True)
-        return set(listed.stdout.split())
+        return self.test.enterContext(Process(TOOL, *args, env=environment(ENDPOINTS=self.endpoints), **more))
 
     def reload(self, idle_timeout):
-        old = self.workers()
-        self.file.write_text(self.config.replace(" 1h", f" {idle_timeout}"))
-        self.process.send_signal(self.reload_signal)
-        wait_for(lambda: not old & self.workers(), f"the old workers of {self.name} to end")
+        self.server.reload(self.server.config.replace(" 1h", f" {idle_timeout}"))
 
     def check(self, fault):
         lost = sum(holder.poll() is not None for holder in self.holders)
@@ -82,28 +58,23 @@ class Proxy:
 
 class Proxies(unittest.TestCase):
     def setUp(self):
-        self.bed = Bed(nodes=3)
-        self.http_ports = dict(zip(self.bed.nodes, free_ports(3)))
-        self.bed.own_options = {i: ["--http-listen", f"127.0.0.1:{port}"] for i, port in self.http_ports.items()}
-        self.enterContext(self.bed)
+        self.bed = self.enterContext(Bed(nodes=3, http=True))
         self.proxies = [self.nginx(), self.haproxy_tcp(), self.haproxy_http()]
 
     def nginx(self):
-        ports, work = free_ports(3), self.bed.dir
+        ports = free_ports(3)
         servers = [from_page("nginx").replace("listen 4362", f"listen 127.0.0.1:{port}")
                    .replace("10.0.0.1:3362", self.bed.endpoints([i])) for i, port in enumerate(ports, 1)]
-        paths = [f"{kind}_temp_path {work}/tmp;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")]
-        config = (f"daemon off; pid {work}/nginx.pid; error_log stderr crit; worker_shutdown_timeout 1s; events {{}}"
-                  f"http {{ access_log off; {''.join(paths + servers)} }}")
-        return Proxy(self, "nginx", ports, config, ["nginx", "-e", "stderr", "-c"], signal.SIGHUP)
+        return Clients(self, "nginx", Nginx, ports, "".join(servers))
 
     def haproxy_tcp(self):
         ports = free_ports(1)
         config = from_page("haproxy").replace(":4362", f"127.0.0.1:{ports[0]}")
-        for i, port in self.http_ports.items():
+        for i, http in self.bed.http.items():
+            port = http.split(":")[1]
             config = config.replace(f".{i}:3362 check port 3364", f".{i}:3362 check port {port}")
             config = config.replace(f"10.0.0.{i}:3362", self.bed.endpoints([i]))
-        return self.haproxy("tcp", ports, config)
+        return Clients(self, "haproxy-tcp", Haproxy, ports, config)
 
     def haproxy_http(self):
         ports = free_ports(3)
@@ -111,11 +82,7 @@ class Proxies(unittest.TestCase):
         for i, port in enumerate(ports, 1):
             config += f"listen node{i}\n bind 127.0.0.1:{port} proto h2\n"
             config += f" server node {self.bed.endpoints([i])} proto h2\n"
-        return self.haproxy("http", ports, config)
-
-    def haproxy(self, mode, ports, config):
-        config = "global\n maxconn 200\n hard-stop-after 1s\n" + config
-        return Proxy(self, f"haproxy-{mode}", ports, config, ["haproxy", "-W", "-q", "-f"], signal.SIGUSR2)
+        return Clients(self, "haproxy-http", Haproxy, ports, config)
 
     def check(self, fault):
         time.sleep(TTL_S + 1)  # each lease from before the fault ends

@@ -1,16 +1,13 @@
 """Each way in which a proxy can answer in a node's place, for a call, a session and a watch. Real proxies show only
 a few of them (proxies.py), so this one follows a script."""
 import contextlib
-import os
-import select
-import socket
 import socketserver
 import struct
 import subprocess
 import threading
 import unittest
 
-from rig import PATIENCE, TOOL, Bed, within
+from rig import PATIENCE, TOOL, Bed, Process, Proxy, environment, within
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING = 0, 1, 3, 4, 6
 END_STREAM = ACK = 1
@@ -42,15 +39,25 @@ TEMPORARY = {
 }
 
 
-class Door(socketserver.StreamRequestHandler):
-    """The first door that a client tries answers all its requests with the script. Others lead to the node."""
+class Door(Proxy):
+    """The first door that a client tries leads to the script. Others lead to the node."""
+
+    def __init__(self, node, script):
+        self.script = script
+        super().__init__(node)
+
+    def connect(self):
+        if self.script.doors.setdefault("broken", self) is self:
+            self.target = "%s:%d" % self.script.server_address
+        return super().connect()
+
+
+class Script(socketserver.StreamRequestHandler):
+    """Answers all requests with the same frames."""
 
     def handle(self):
         with contextlib.suppress(ConnectionError):
-            if self.server.shared.setdefault("broken", self.server) is self.server:
-                self.follow_script()
-            else:
-                self.forward()
+            self.follow_script()
 
     def send(self, stream, kind, flags, payload):
         self.wfile.write(struct.pack(">IBBI", len(payload), kind, flags, stream)[1:] + payload)
@@ -61,14 +68,8 @@ class Door(socketserver.StreamRequestHandler):
         while head := self.rfile.read(9):
             size, kind, _, stream = struct.unpack(">IBBI", b"\0" + head)
             payload = self.rfile.read(size)
-            for frame in {HEADERS: self.server.shared["script"], PING: [(PING, ACK, payload)]}.get(kind, []):
+            for frame in {HEADERS: self.server.frames, PING: [(PING, ACK, payload)]}.get(kind, []):
                 self.send(stream, *frame)
-
-    def forward(self):
-        with socket.create_connection(self.server.shared["node"]) as node:
-            other = {node: self.request, self.request: node}
-            while data := (source := select.select(other, [], [])[0][0]).recv(65536):
-                other[source].sendall(data)
 
 
 class ProxyAnswers(unittest.TestCase):
@@ -78,19 +79,13 @@ class ProxyAnswers(unittest.TestCase):
 
     @contextlib.contextmanager
     def tool(self, script, command, *args, doors=2, timeout="30s"):
-        shared, endpoints = {"script": script, "node": ("127.0.0.1", self.bed.grpc_ports[1])}, []
-        with contextlib.ExitStack() as stack:
-            for _ in range(doors):
-                door = stack.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Door))
-                door.shared = shared
-                threading.Thread(target=door.serve_forever, args=(0.02,)).start()
-                stack.callback(door.shutdown)
-                endpoints.append("%s:%d" % door.server_address)
-            process = stack.enter_context(subprocess.Popen(
-                [TOOL, command, "--timeout", timeout, *args], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                env=dict(os.environ, FENCELOCK_ENDPOINTS=",".join(endpoints))))
-            stack.callback(process.kill)
-            yield process
+        with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Script) as server, contextlib.ExitStack() as stack:
+            server.frames, server.doors = script, {}
+            threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+            stack.callback(server.shutdown)
+            endpoints = [stack.enter_context(Door(self.bed.endpoints(), server)).endpoint for _ in range(doors)]
+            yield stack.enter_context(Process(TOOL, command, "--timeout", timeout, *args, stdout=subprocess.PIPE,
+                                              stderr=subprocess.PIPE, env=environment(ENDPOINTS=",".join(endpoints))))
 
     def test_calls_sessions_and_watches_go_to_the_next_endpoint(self):
         for what, script in TEMPORARY.items():

@@ -1,8 +1,6 @@
 """Who may what, on real nodes: an intruder with another's session, a forbidden prefix, an unknown credential, an old file
 of rules on one gateway; and the right people, whose locks survive all changes."""
 import hashlib
-import http.client
-import json
 import os
 import signal
 import subprocess
@@ -12,7 +10,7 @@ import unittest
 
 import grpc
 
-from rig import DAEMON, TOOL, Bed, free_ports, wait_for
+from rig import TOOL, Bed, Process, ask_http, replace_file, tool, wait_for
 from rig.calls import Stub, error_of
 
 Code = grpc.StatusCode
@@ -35,9 +33,7 @@ def refusal(call):
 
 class Rights(unittest.TestCase):
     def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        self.dir = directory.name
+        self.dir = self.enterContext(tempfile.TemporaryDirectory())
         self.credentials = {}  # identity: line
         for who in ("payments", "billing", "ops"):
             self.credentials[who] = self.line(who, who)
@@ -57,14 +53,11 @@ class Rights(unittest.TestCase):
         return os.path.join(self.dir, name)
 
     def write(self, name, *lines):
-        """As an editor does: the file is never half there."""
-        with open(self.path(name) + ".new", "w") as f:
-            f.write("\n".join(lines) + "\n")
-        os.rename(self.path(name) + ".new", self.path(name))
+        replace_file(self.path(name), *lines)
 
     def bed(self):
         """Node 3 has an old file of rules, which allows everything to everybody."""
-        bed = Bed(nodes=3, options=["--credentials", self.path("credentials"), "--http-listen", "127.0.0.1:0"])
+        bed = Bed(nodes=3, options=["--credentials", self.path("credentials")], http=True)
         bed.credential = "ops"
         for i in bed.nodes:
             bed.own_options[i] = ["--rules", self.path("old" if i == 3 else "rules"),
@@ -83,16 +76,8 @@ class Rights(unittest.TestCase):
         return stubs
 
     def gateway(self, bed):
-        """A gateway alone, with the old file; its port."""
-        port, = free_ports(1)
-        process = subprocess.Popen([DAEMON, "--gateway", "--cluster", "bed", "--listen", f"127.0.0.1:{port}",
-                                    "--credentials", self.path("credentials"), "--rules", self.path("old"),
-                                    *[word for i in bed.nodes for word in ("--peer", f"{i}=127.0.0.1:{bed.peer_ports[i]}")]],
-                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        self.assertIn("ready", process.stdout.readline())
-        return port
+        """A gateway alone, with the old file; its address."""
+        return self.enterContext(bed.gateway("--credentials", self.path("credentials"), "--rules", self.path("old"))).grpc
 
     def assert_intruder_gets_nowhere(self, stubs, session):
         """`stubs` of billing, at any door; the session is that of payments, and holds pay/held."""
@@ -124,7 +109,7 @@ class Rights(unittest.TestCase):
             payments = stubs["payments"][1]
             session = payments.create_session(ttl_ms=60000)
             held = payments.Acquire(session_id=session, name="pay/held").token
-            gateway = Stub(f"127.0.0.1:{self.gateway(bed)}", "billing")
+            gateway = Stub(self.gateway(bed), "billing")
             self.addCleanup(gateway.close)
             wait_for(lambda: refusal(lambda: gateway.Describe(name="bill/1"))[0] == Code.OK, "the gateway to serve")
             self.assert_intruder_gets_nowhere([*stubs["billing"].values(), gateway], session)
@@ -196,26 +181,19 @@ class Rights(unittest.TestCase):
             secret = self.path("payments.secret")
             env = dict(os.environ, FENCELOCK_ENDPOINTS=bed.endpoints(), FENCELOCK_CREDENTIAL_FILE=secret)
 
-            def run(*command, **more):
-                return subprocess.run([TOOL, *command], env=env, capture_output=True, text=True, timeout=60, **more)
-
             self.write("payments.secret", "payments")
-            self.assertEqual(run("run", "pay/1", "--", "true").returncode, 0)
-            refused = run("run", "bill/1", "--", "true")
-            self.assertEqual(refused.returncode, 77)
+            tool("run", "pay/1", "--", "true", env=env)
+            refused = tool("run", "bill/1", "--", "true", env=env, code=77)
             self.assertIn('add a rule like: payments acquire bill/', refused.stderr)
             self.write("payments.secret", "made-up")
-            refused = run("run", "pay/1", "--", "true")
-            self.assertEqual(refused.returncode, 77)
+            refused = tool("run", "pay/1", "--", "true", env=env, code=77)
             self.assertIn("credential", refused.stderr)
             self.assertNotIn("lost", refused.stderr)
 
             # A command goes on under its lock while the credential is renewed, file by file.
             self.write("payments.secret", "payments")
-            command = subprocess.Popen([TOOL, "run", "pay/long", "--ttl", "3s", "--", "sleep", "60"], env=env,
-                                       stderr=subprocess.PIPE, text=True)
-            self.addCleanup(command.communicate)
-            self.addCleanup(command.terminate)
+            command = self.enterContext(Process(TOOL, "run", "pay/long", "--ttl", "3s", "--", "sleep", "60", env=env,
+                                                stderr=subprocess.PIPE))
             ops = self.stub(bed, 1, "ops")
             wait_for(lambda: ops.Describe(name="pay/long").holders, "the command to have its lock")
             self.write("credentials", self.credentials["payments"], self.line("payments", "renewed"), self.credentials["ops"])
@@ -249,18 +227,9 @@ class Rights(unittest.TestCase):
             stubs = self.secured(bed)
             session = stubs["payments"][1].create_session(client="payout", ttl_ms=60000)
             token = stubs["payments"][1].Acquire(session_id=session, name="pay/held").token
-            address = bed.nodes[1].process.http
 
             def ask(method, path, who=None, body=None):
-                connection = http.client.HTTPConnection(address, timeout=60)
-                headers = {"Authorization": f"Bearer {who}"} if who else {}
-                if body is not None:
-                    headers["Content-Type"] = "application/json"
-                connection.request(method, path, json.dumps(body) if body is not None else None, headers)
-                response = connection.getresponse()
-                text = response.read().decode()
-                connection.close()
-                return response.status, text
+                return ask_http(bed.http[1], path, body, method, {"Authorization": f"Bearer {who}"} if who else {})
 
             force = {"name": "pay/held", "token": token, "reason": "stuck"}
             for path in ("/metrics", "/v1/Monitor", "/v1/AdminService/Status", "/v1/LockService/List?prefix="):
@@ -272,7 +241,7 @@ class Rights(unittest.TestCase):
             self.assertEqual(ask("GET", "/v1/LockService/Describe?name=pay/held", "billing")[0], 403)
             self.assertEqual(ask("POST", "/v1/AdminService/ForceRelease", "billing", force)[0], 403)
             self.assertEqual(ask("POST", "/v1/AdminService/EndSession", "payments", {"session_id": session})[0], 403)
-            self.assertEqual(json.loads(ask("GET", "/v1/Monitor", "ops")[1])["identity"], "ops")
+            self.assertEqual(ask("GET", "/v1/Monitor", "ops").body["identity"], "ops")
             # The busiest names are for those who may read all.
             for _ in range(20):
                 stubs["payments"][1].Acquire(session_id=session, name="pay/busy")
@@ -284,11 +253,7 @@ class Rights(unittest.TestCase):
 
     @staticmethod
     def metrics(bed, i, who):
-        connection = http.client.HTTPConnection(bed.nodes[i].process.http, timeout=60)
-        connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {who}"})
-        text = connection.getresponse().read().decode()
-        connection.close()
-        return text
+        return ask_http(bed.http[i], "/metrics", headers={"Authorization": f"Bearer {who}"}).body
 
 
 if __name__ == "__main__":

@@ -3,15 +3,11 @@ there, on three nodes that have addresses of their own. Then somebody who should
 import os
 import random
 import re
-import signal
 import ssl
-import subprocess
 import tempfile
 import unittest
-import urllib.error
-import urllib.request
 
-from rig import BIN, ROOT, TOOL, wait_for
+from rig import BIN, ROOT, Daemon, ask_http, environment, output, tool, wait_for
 
 NODES = (1, 2, 3)
 
@@ -28,7 +24,7 @@ class Secured(unittest.TestCase):
     def setUpClass(cls):
         cls.dir = cls.enterClassContext(tempfile.TemporaryDirectory())
         cls.net = f"127.{random.randint(2, 250)}.{random.randint(0, 250)}."
-        cls.env = {name: value for name, value in os.environ.items() if not name.startswith("FENCELOCK_")}
+        cls.env = environment()
         cls.env["PATH"] = BIN + ":" + cls.env["PATH"]
         (_, make), (_, install), (_, options), (_, begin), (_, cls.use) = blocks()
         cls.run_page(make)
@@ -57,23 +53,18 @@ class Secured(unittest.TestCase):
     @classmethod
     def run_page(cls, commands, i=None):
         text = cls.on_host(i, commands) if i else commands.replace("10.0.0.", cls.net)
-        return subprocess.run(["bash", "-euc", text], cwd=cls.dir, env=cls.env, check=True, stdout=subprocess.PIPE,
-                              text=True, timeout=60).stdout
+        return output("bash", "-euc", text, cwd=cls.dir, env=cls.env)
 
     @classmethod
     def start(cls, i):
         host = os.path.join(cls.dir, f"host{i}")
-        with open(f"{host}/stderr", "w") as log:
-            node = subprocess.Popen([os.path.join(BIN, "fencelockd"), "--config", f"{host}/etc/fencelockd.conf"], env=cls.env,
-                                    stdout=log, stderr=log)
-        cls.addClassCleanup(node.wait)
-        cls.addClassCleanup(node.send_signal, signal.SIGKILL)
+        cls.enterClassContext(Daemon("--config", f"{host}/etc/fencelockd.conf", env=cls.env, log=f"{host}/stderr"))
 
     def tool(self, *args, who=None, ca="certs/ca.crt"):
         """Exit code and what is said."""
         env = dict(self.env, FENCELOCK_ENDPOINTS=f"{self.net}1:3362")
         env.update({"FENCELOCK_CA": ca} if ca else {}, **({"FENCELOCK_CREDENTIAL_FILE": f"{who}.secret"} if who else {}))
-        done = subprocess.run([TOOL, *args], cwd=self.dir, env=env, capture_output=True, text=True, timeout=60)
+        done = tool(*args, cwd=self.dir, env=env, code=None)
         return done.returncode, done.stdout + done.stderr
 
     def get(self, path, who=None):
@@ -81,14 +72,8 @@ class Secured(unittest.TestCase):
         if who:
             with open(os.path.join(self.dir, f"{who}.secret")) as secret:
                 headers["Authorization"] = f"Bearer {secret.read().strip()}"
-        request = urllib.request.Request(f"https://{self.net}1:3364{path}", headers=headers)
         context = ssl.create_default_context(cafile=os.path.join(self.dir, "certs", "ca.crt"))
-        try:
-            with urllib.request.urlopen(request, context=context, timeout=30) as answer:
-                return answer.status
-        except urllib.error.HTTPError as error:
-            with error:
-                return error.code
+        return ask_http(f"{self.net}1:3364", path, headers=headers, tls=context).status
 
     def test_no_good_certificate_is_blamed(self):
         self.assertNotIn("certificate", self.init_said)

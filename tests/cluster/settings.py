@@ -10,19 +10,20 @@ import unittest.mock
 
 import grpc
 
-from rig import DAEMON, PATIENCE, Bed, free_ports, wait_for
+from rig import DAEMON, PATIENCE, Bed, Daemon, free_port, replace_file, wait_for
 from rig.calls import error_of
+
+
+def await_init(test, **more):
+    daemon = test.enterContext(Daemon("--init", "--peer", f"1=localhost:{free_port()}", **more))
+    return daemon.await_log("waiting: node 1")
 
 
 class Container(unittest.TestCase):
     @unittest.skipIf(subprocess.run(["unshare", "--pid", "--fork", "true"], stderr=subprocess.DEVNULL).returncode,
                      "needs root for a process namespace")
     def test_the_first_process_of_a_container_can_be_stopped_before_it_serves(self):
-        command = ["unshare", "--pid", "--fork", "--kill-child", DAEMON, "--init", "--peer", f"1=localhost:{free_ports(1)[0]}"]
-        process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        self.assertIn("waiting: node 1", process.stderr.readline())
+        process = await_init(self, through=["unshare", "--pid", "--fork", "--kill-child"])
         with open(f"/proc/{process.pid}/task/{process.pid}/children") as children:
             os.kill(int(children.read()), signal.SIGTERM)
         self.assertEqual(process.wait(PATIENCE), 128 + signal.SIGTERM)
@@ -31,11 +32,7 @@ class Container(unittest.TestCase):
 class Forming(unittest.TestCase):
     def test_a_peer_that_closes_its_connection_cannot_end_the_command(self):
         """SIGPIPE would end it, but only when it writes at that moment."""
-        command = [DAEMON, "--init", "--peer", f"1=localhost:{free_ports(1)[0]}"]
-        process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        self.assertIn("waiting: node 1", process.stderr.readline())
+        process = await_init(self)
         with open(f"/proc/{process.pid}/status") as status:
             ignored = next(int(line.split()[1], 16) for line in status if line.startswith("SigIgn:"))
         self.assertTrue(ignored >> signal.SIGPIPE - 1 & 1)
@@ -43,16 +40,11 @@ class Forming(unittest.TestCase):
 
 class Settings(unittest.TestCase):
     def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        self.path = os.path.join(directory.name, "fencelock.conf")
+        self.path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "fencelock.conf")
         self.write("name_acquires = 0")
 
     def write(self, *lines):
-        """As an editor does: the file is never half there."""
-        with open(self.path + ".new", "w") as f:
-            f.write("\n".join(lines) + "\n")
-        os.rename(self.path + ".new", self.path)
+        replace_file(self.path, *lines)
 
     def reload(self, bed, *lines):
         """What the log says of it."""

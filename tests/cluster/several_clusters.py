@@ -3,16 +3,13 @@ import json
 import re
 import subprocess
 import unittest
-import urllib.request
 
-from rig import PATIENCE, Dev, wait_for
+from rig import PATIENCE, Dev, call_http, metrics, wait_for
 
 
 def store(node, table):
     """Stores the table in this cluster only."""
-    request = urllib.request.Request(f"http://{node['http']}/v1/AdminService/SetPlacement",
-                                     json.dumps({"table": table}).encode(), {"Content-Type": "application/json"})
-    urllib.request.urlopen(request, timeout=PATIENCE).close()
+    call_http(node["http"], "AdminService/SetPlacement", table=table)
 
 
 def apply(cluster, table, *options):
@@ -43,8 +40,7 @@ class PlacementTest(unittest.TestCase):
                          [("c1", 2), ("c2", 2), ("c3", 2)])
         self.assertIn("prefix pay/ c1\n", self.show())
         self.assertEqual(self.last_line_of_status(), "Placement table version 2, clusters: c1, c2, c3")
-        metrics = f"http://{self.cluster.nodes['c3', 1]['http']}/metrics"
-        wait_for(lambda: b"\nfencelock_placement_version 2\n" in urllib.request.urlopen(metrics).read(), "the metric")
+        wait_for(lambda: metrics(self.cluster.nodes["c3", 1]["http"])["fencelock_placement_version"] == 2, "the metric")
 
     def test_an_interrupted_change_can_be_repeated(self):
         change = self.table + "prefix pay/ c1\n"

@@ -9,7 +9,7 @@ import unittest
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, wrappers_pb2
 
-from rig import PATIENCE, Bed, free_ports, wait_for
+from rig import PATIENCE, Bed, free_port, wait_for
 from rig.calls import error_of, lock_pb2
 
 
@@ -30,7 +30,7 @@ def reflection_response_type():
 class StockClients(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.http = ("127.0.0.1", free_ports(1)[0])
+        cls.http = ("127.0.0.1", free_port())
         cls.bed = cls.enterClassContext(Bed(nodes=1, options=["--http-listen", "%s:%d" % cls.http]))
         cls.stub = cls.bed.lock(1)
 

@@ -1,41 +1,31 @@
 """Five nodes that speak TLS with each other and with clients: who is served, who is refused, and what each is told."""
 import os
 import re
-import shutil
 import socket
 import ssl
-import subprocess
 import tempfile
 import time
 import unittest
 import unittest.mock
-import urllib.error
-import urllib.request
 
 import grpc
 
-from rig import DAEMON, TOOL, Bed, Certs, Dev, free_ports, wait_for
+from rig import Bed, Certs, Dev, ask_http, environment, tool, wait_for
 from rig.calls import Stub, error_of
 
 
 class Tls(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.dir = tempfile.mkdtemp(prefix="fl-tls-")
-        cls.addClassCleanup(shutil.rmtree, cls.dir)
+        cls.dir = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="fl-tls-"))
         cls.certs = Certs(os.path.join(cls.dir, "ours"))
         cls.others = Certs(os.path.join(cls.dir, "theirs"))
         cls.others.make("tester")
-        cls.bed = Bed(certs=cls.certs, options=["--gateway-name", "front"])
-        cls.bed.__enter__()
-        cls.addClassCleanup(cls.bed.__exit__)
+        cls.bed = cls.enterClassContext(Bed(certs=cls.certs, options=["--gateway-name", "front"]))
 
-    def run_tool(self, *args, **environment):
+    def run_tool(self, *args, **variables):
         """Against all nodes, as somebody who has that environment and no other."""
-        env = {name: value for name, value in os.environ.items() if not name.startswith("FENCELOCK_")}
-        env["FENCELOCK_ENDPOINTS"] = self.bed.endpoints()
-        return subprocess.run([TOOL, *args, "--timeout", "2s"], env={**env, **environment}, capture_output=True, text=True,
-                              timeout=60)
+        return tool(*args, "--timeout", "2s", env=environment(ENDPOINTS=self.bed.endpoints()) | variables, code=None)
 
     def logged(self, i, text):
         return wait_for(lambda: text in self.bed.log(i), f'node {i} to log "{text}"')
@@ -77,8 +67,8 @@ class Tls(unittest.TestCase):
             "is for node-": dict(self.certs.environment(), FENCELOCK_SERVER_NAME="elsewhere.example"),
             "set both a certificate and its private key": dict(self.certs.environment(), FENCELOCK_CERT=old[0]),
         }
-        for words, environment in told.items():
-            done = self.run_tool("status", **environment)
+        for words, variables in told.items():
+            done = self.run_tool("status", **variables)
             self.assertNotEqual(done.returncode, 0, words)
             self.assertIn(words, done.stderr)
             self.assertNotIn("Check that the cluster is running", done.stderr)
@@ -117,14 +107,8 @@ class Tls(unittest.TestCase):
     def start_intruder(self, *options, bed=None):
         """A gateway that wants to speak to our nodes."""
         bed = bed or self.bed
-        grpc_port, = free_ports(1)
-        peers = [f"--peer={i}=127.0.0.1:{port}" for i, port in bed.peer_ports.items()]
         names = [f"--peer-name={i}=node-{i}" for i in bed.nodes]
-        process = subprocess.Popen([DAEMON, "--gateway", "--cluster", "bed", "--listen", f"127.0.0.1:{grpc_port}", *peers,
-                                    *names, *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return grpc_port
+        return self.enterContext(bed.gateway(*names, *options)).grpc
 
     def tls_options(self, name):
         return ["--tls-cert", self.certs.path(name, ".crt"), "--tls-key", self.certs.path(name, ".key"), "--tls-ca",
@@ -135,8 +119,8 @@ class Tls(unittest.TestCase):
         self.certs.make("back", hosts=["127.0.0.1"])
         self.start_intruder(*self.tls_options("back"))
         self.logged(1, "the peer's certificate matches no node")
-        port = self.start_intruder(*self.tls_options("front"))
-        stub = Stub(f"127.0.0.1:{port}", tls=self.certs.credentials("tester"))
+        address = self.start_intruder(*self.tls_options("front"))
+        stub = Stub(address, tls=self.certs.credentials("tester"))
         self.addCleanup(stub.close)
         wait_for(lambda: error_of(stub.create_session)[0] == grpc.StatusCode.OK, "a session through the gateway")
 
@@ -146,8 +130,8 @@ class Tls(unittest.TestCase):
         with bed:
             self.start_intruder(*self.tls_options("node-2"), bed=bed)
             wait_for(lambda: "certificate matches no node" in bed.log(1), "the refusal of another certificate")
-            port = self.start_intruder(*self.tls_options("node-1"), bed=bed)
-            stub = Stub(f"127.0.0.1:{port}", tls=self.certs.credentials("tester"))
+            address = self.start_intruder(*self.tls_options("node-1"), bed=bed)
+            stub = Stub(address, tls=self.certs.credentials("tester"))
             self.addCleanup(stub.close)
             wait_for(lambda: error_of(stub.create_session)[0] == grpc.StatusCode.OK, "a session through the gateway")
 
@@ -194,37 +178,30 @@ class Http(unittest.TestCase):
                 context = ssl.create_default_context(cafile=cluster.env["FENCELOCK_CA"])
                 if name:
                     context.load_cert_chain(cluster.env["FENCELOCK_CERT"], cluster.env["FENCELOCK_KEY"])
-                try:
-                    with urllib.request.urlopen(f"https://{address}{path}", context=context, timeout=30) as answer:
-                        return answer.status, answer.read().decode()
-                except urllib.error.HTTPError as error:
-                    with error:
-                        return error.code, error.read().decode()
+                answer = ask_http(address, path, tls=context)
+                return answer.status, answer.body
 
             self.assertEqual(get("/healthz"), (200, "alive\n"))
             status, body = get("/metrics")
             self.assertEqual(status, 403)
-            self.assertIn("NO_CERTIFICATE", body)
+            self.assertIn("NO_CERTIFICATE", str(body))
             status, body = get("/metrics", "developer")
             self.assertEqual(status, 200)
             until = re.search(r'^fencelock_certificate_expiry_timestamp_seconds{of="node"} (\d+)$', body, re.M)
             self.assertAlmostEqual(int(until[1]), time.time() + 90 * 86400, delta=3600)
-            with self.assertRaises(urllib.error.HTTPError) as refused:
-                urllib.request.urlopen(f"http://{address}/healthz", timeout=30)
-            with refused.exception as answer:
-                self.assertIn(b"This port requires HTTPS", answer.read())
+            refused = ask_http(address, "/healthz")
+            self.assertGreaterEqual(refused.status, 400)
+            self.assertIn("This port requires HTTPS", str(refused.body))
 
 
 class Cert(unittest.TestCase):
     """`fencelock cert`."""
 
     def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        self.certs = Certs(os.path.join(directory.name, "certs"))
+        self.certs = Certs(os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "certs"))
 
     def run_tool(self, *args):
-        return subprocess.run([TOOL, "cert", *args, "--dir", self.certs.dir], capture_output=True, text=True, timeout=60)
+        return tool("cert", *args, "--dir", self.certs.dir, code=None)
 
     def test_keys_are_their_owners_alone_and_nothing_is_overwritten(self):
         cert, key = self.certs.make("n1", hosts=["10.0.0.1", "n1.example"])

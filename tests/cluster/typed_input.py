@@ -3,15 +3,12 @@ import base64
 import os
 import pathlib
 import re
-import subprocess
 import tempfile
 import textwrap
 import unittest
 
-from rig import BIN, PATIENCE, TOOL, free_ports, wait_for
+from rig import DAEMON, ROOT, TOOL, Daemon, Server, environment, free_address, free_port, free_ports, run
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-DAEMON = os.path.join(BIN, "fencelockd")
 NODE = "node_id = 1\ndir = data\npeer = 1=127.0.0.1:1\n"
 TLS = "tls_ca = certs/ca.crt\ntls_cert = certs/node-1.crt\ntls_key = certs/node-1.key\n"
 
@@ -19,8 +16,8 @@ TLS = "tls_ca = certs/ca.crt\ntls_cert = certs/node-1.crt\ntls_key = certs/node-
 class Programs(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.env = {name: value for name, value in os.environ.items() if not name.startswith("FENCELOCK_")}
-        self.env["FENCELOCK_CLIENT_CONFIG"] = self.write("client.conf", "")
+        self.env = environment(CLIENT_CONFIG=self.write("client.conf", ""))
+        self.nodes = {}
 
     def write(self, name, content):
         (self.dir / name).write_bytes(content if isinstance(content, bytes) else content.encode())
@@ -28,9 +25,7 @@ class Programs(unittest.TestCase):
 
     def call(self, *command, code=0, **variables):
         env = {**self.env, **{f"FENCELOCK_{name}": value for name, value in variables.items()}}
-        done = subprocess.run(command, cwd=self.dir, env=env, capture_output=True, text=True, timeout=PATIENCE)
-        self.assertEqual(done.returncode, code, (command, done.stderr))
-        return done
+        return run(*command, cwd=self.dir, env=env, code=code)
 
     def check(self, text, *options, **more):
         self.write("conf", text)
@@ -39,20 +34,15 @@ class Programs(unittest.TestCase):
     def start(self, text, *options, node=1, peer=None):
         """Returns the process and its client port."""
         self.write("conf", text)
-        peer = peer or f"127.0.0.1:{free_ports(1)[0]}"
-        with open(self.dir / f"log{node}", "w") as log:
-            process = subprocess.Popen(
-                [DAEMON, "--config=conf", "--listen=localhost:0", f"--peer-listen={peer}", f"--node-id={node}",
-                 *(options or ["--bootstrap", f"--peer=1={peer}"])],
-                cwd=self.dir, env=self.env, stdout=subprocess.PIPE, stderr=log, text=True)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        ready = re.search(r"grpc=(\S+)", process.stdout.readline())
-        self.assertTrue(ready, (self.dir / f"log{node}").read_text())
-        return process, ready[1]
+        peer = peer or free_address()
+        daemon = self.enterContext(Daemon(
+            "--config=conf", "--listen=localhost:0", f"--peer-listen={peer}", f"--node-id={node}",
+            *(options or ["--bootstrap", f"--peer=1={peer}"]), cwd=self.dir, env=self.env))
+        self.nodes[node] = daemon.await_ready()
+        return daemon, daemon.grpc
 
     def await_log(self, words, node=1):
-        wait_for(lambda: words in (self.dir / f"log{node}").read_text(), words)
+        self.nodes[node].await_log(words)
 
 
 class Options(Programs):
@@ -102,7 +92,7 @@ class Options(Programs):
 
     def test_no_message_prints_a_secret(self):
         secret = "fencelock_" + "ab" * 32
-        ls = [TOOL, "ls", "--endpoints", f"127.0.0.1:{free_ports(1)[0]}"]
+        ls = [TOOL, "ls", "--endpoints", free_address()]
         for done in (self.check(NODE, f"--redis-pasword={secret}", code=64),
                      self.check(NODE, "--redis-password", "two", secret, code=64),
                      self.check(NODE + f"redis_password {secret}=", code=64),
@@ -161,7 +151,7 @@ class Options(Programs):
         self.assertIn("larger than 32 MiB", self.check(NODE, RULES=rules, code=64).stderr)
 
     def test_data_keeps_a_name_that_includes_quotes_or_a_comment(self):
-        peer = f"127.0.0.1:{free_ports(1)[0]}"
+        peer = free_address()
         self.start("", "--dir=data # ssd", '--cluster="eu"', "--bootstrap", f"--peer=1={peer}", peer=peer)
         done = self.check('node_id = 1\npeer = 1=a\ndir = data # ssd\ncluster = "eu"\n')
         self.assertIn('dir = data # ssd  # conf, line 3\ncluster = "eu"  #', done.stdout)
@@ -201,7 +191,7 @@ class Options(Programs):
         self.await_log("serial 22")
         self.call(TOOL, "backup", f"{deep}/backup", "--timeout=1m", ENDPOINTS=endpoint)
         self.call(TOOL, "restore", f"{deep}/backup", f"--dir={deep}/new/", "--node-id=1", "--cluster=copy",
-                  f"--peer=1=127.0.0.1:{free_ports(1)[0]}")
+                  f"--peer=1=127.0.0.1:{free_port()}")
         self.assertIn("No such file", self.check(NODE, RULES=f"{deep}/none", code=64).stderr)
         self.assertIn("path too long", self.call(TOOL, "acquire", "x", "--hold-session", "a" * 30000, code=64).stderr)
 
@@ -259,7 +249,7 @@ class Certificates(Programs):
                        "certs/ca.key -addext".split(), "subjectAltName=URI:" + "spiffe://a/".ljust(length, "x"))
             self.call(TOOL, "ls", "--timeout=1m", ENDPOINTS=endpoint, CA="certs/ca.crt", CERT="long",
                       KEY="certs/node-1.key")
-            self.assertEqual("a certificate counts as" in (self.dir / "log1").read_text(), length > 128)
+            self.assertEqual("a certificate counts as" in self.nodes[1].log(), length > 128)
         self.await_log('counts as "ops"')
 
     def test_a_certificate_that_other_nodes_refuse_is_reported(self):
@@ -273,12 +263,9 @@ class Certificates(Programs):
             self.assertRegex(self.check(NODE + TLS).stderr, said)
 
     def test_init_without_a_certificate_names_tls(self):
-        peer = f"127.0.0.1:{free_ports(1)[0]}"
+        peer = free_address()
         self.start(NODE + TLS, f"--peer=1={peer}", peer=peer)
-        with open(self.dir / "log-init", "w") as log:
-            init = self.enterContext(subprocess.Popen([TOOL, "init", f"--peer=1={peer}"], env=self.env, stderr=log))
-        self.addCleanup(init.kill)
-        self.await_log("if it uses TLS", node="-init")
+        self.enterContext(Server(TOOL, "init", f"--peer=1={peer}", env=self.env)).await_log("if it uses TLS")
 
     def test_peers_are_checked_by_their_uri(self):
         self.call(*"openssl req -x509 -key certs/node-1.key -out certs/node-1.crt -subj /O=node -CA certs/ca.crt "
@@ -296,10 +283,11 @@ class Certificates(Programs):
     def test_the_examples_pass_also_without_any_one_comment_sign(self):
         self.write("certs/rules", "serial 1\nops all *\n")
         self.write("certs/ops.secret", self.call(TOOL, "credential", "ops", "--add", "certs/credentials").stdout)
-        pages = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("clients/*/README.md")]
+        root = pathlib.Path(ROOT)
+        pages = [root / "README.md", *root.glob("docs/*.md"), *root.glob("clients/*/README.md")]
         examples = [block for page in pages for block in re.findall(r"```ini\n(.*?)```", page.read_text(), re.S)
                     if not re.search(r"\[(Service|Unit|uwsgi|mysqld)\]", block)]
-        examples += [path.read_text() for path in ROOT.glob("packaging/**/*.conf") if " = " in path.read_text()]
+        examples += [path.read_text() for path in root.glob("packaging/**/*.conf") if " = " in path.read_text()]
         n_options = 0
         for example in (example.replace("/etc/fencelock", "certs") for example in examples):
             self.check_example(example)
@@ -366,7 +354,7 @@ class Clients(Programs):
         self.call(*self.ls, ENDPOINTS=self.endpoint, code=77)
 
     def test_endpoints_and_secrets_come_in_any_form(self):
-        down = f"127.0.0.1:{free_ports(1)[0]}"
+        down = free_address()
         self.call(*self.ls, ENDPOINTS=f"{down} grpc://{self.endpoint}/\n", CREDENTIAL=self.secret)
         done = self.call(TOOL, "ls", ENDPOINTS=f"https://{self.endpoint}", CREDENTIAL=self.secret, code=69)
         self.assertIn("does not use TLS", done.stderr)

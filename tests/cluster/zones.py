@@ -1,9 +1,8 @@
 """Five nodes in three zones, 2-2-1: the cluster survives the loss of each zone, and warns if it would not."""
 import json
 import unittest
-import urllib.request
 
-from rig import Bed, wait_for
+from rig import Bed, metrics, wait_for
 from rig.sessions import Session
 
 ZONES = {1: "a", 2: "a", 3: "b", 4: "b", 5: "c"}
@@ -11,10 +10,9 @@ ZONES = {1: "a", 2: "a", 3: "b", 4: "b", 5: "c"}
 
 class Zones(unittest.TestCase):
     def setUp(self):
-        self.bed = Bed(nodes=5, options=["--http-listen", "127.0.0.1:0"])
+        self.bed = Bed(nodes=5, http=True)
         self.bed.own_options = {i: ["--zone", zone] for i, zone in ZONES.items()}
-        self.bed.__enter__()
-        self.addCleanup(self.bed.__exit__)
+        self.enterContext(self.bed)
 
     def await_zones(self, expected):
         """As the leader knows them."""
@@ -62,8 +60,7 @@ class Zones(unittest.TestCase):
         leader = self.bed.leader()
         nodes = json.loads(self.bed.tool("status", "--json").stdout)["nodes"]
         self.assertEqual({n["node_id"]: n["zone_warning"] for n in nodes}[leader], warning)
-        http = self.bed.nodes[leader].process.http
-        wait_for(lambda: b"\nfencelock_zone_warning 1\n" in urllib.request.urlopen(f"http://{http}/metrics").read(), "the metric")
+        wait_for(lambda: metrics(self.bed.http[leader])["fencelock_zone_warning"] == 1, "the metric")
 
 
 if __name__ == "__main__":

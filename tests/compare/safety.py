@@ -9,6 +9,8 @@ import time
 
 from clock import set_clock
 
+from rig import Process
+
 TTL_S = 5  # of locks whose expiry is part of a test
 LONG_TTL_S = 60
 HOUR_S = 3600
@@ -22,8 +24,8 @@ class Client:
     """A process that runs client.c."""
 
     def __init__(self, program, recipe, address, ttl_s=LONG_TTL_S):
-        self.process = subprocess.Popen([program, recipe, address, str(ttl_s * 1000)], text=True, bufsize=1,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = Process(program, recipe, address, ttl_s * 1000, bufsize=1,
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def send(self, command):
         self.process.stdin.write(command + "\n")
@@ -52,10 +54,7 @@ class Client:
         self.process.send_signal(number)
 
     def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
-        self.process.stdout.close()
+        self.process.close()
 
 
 class Safety:

@@ -7,12 +7,11 @@ import json
 import os
 import shutil
 import socket
-import subprocess
 import tempfile
 import urllib.request
 
 from fence import postgres
-from rig import ROOT, TOOL, free_ports, wait_for
+from rig import ROOT, Daemon, Server, free_ports, tool, wait_for
 import rig
 
 TICK = os.sysconf("SC_CLK_TCK")
@@ -128,7 +127,7 @@ class Postgres(Servers):
 
 class Cluster(Servers):
     """Three servers that elect a leader."""
-    ids = (1, 2, 3)
+    ids, process = (1, 2, 3), Server
 
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="fl-compare-")
@@ -145,24 +144,23 @@ class Cluster(Servers):
         return wait_for(lambda: next((i for i in self.ids if self.leads(i)), None), "a leader")
 
     def start(self, i):
-        with open(os.path.join(self.dir, f"{i}.log"), "a") as log:
-            self.processes[i] = subprocess.Popen(self.command(i), stdout=log, stderr=log)
+        self.processes[i] = self.process(*self.command(i))
 
     def crash(self, i):
-        self.processes[i].kill()
-        self.processes[i].wait()
+        self.processes[i].close()
 
 
 class Fencelock(Cluster):
+    process = Daemon
+
     def command(self, i):
-        return [os.path.join(os.path.dirname(TOOL), "fencelockd"), "--node-id", str(i), "--dir", os.path.join(self.dir, str(i)),
+        return ["--node-id", str(i), "--dir", os.path.join(self.dir, str(i)),
                 "--cluster", "compare", "--listen", self.addresses[i],
                 "--peer-listen", f"127.0.0.1:{self.peer_ports[i]}", "--bootstrap",
                 "--peers", ",".join(f"{j}=127.0.0.1:{port}" for j, port in self.peer_ports.items())]
 
     def leads(self, i):
-        status = subprocess.run([TOOL, "status", "--local", "--json", "--endpoints", self.addresses[i]],
-                                capture_output=True, text=True)
+        status = tool("status", "--local", "--json", "--endpoints", self.addresses[i], code=None)
         return status.returncode == 0 and json.loads(status.stdout)["nodes"][0]["role"] == "leader"
 
 

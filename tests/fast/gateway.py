@@ -4,13 +4,12 @@ import re
 import signal
 import tempfile
 import unittest
-import urllib.request
 
 import grpc
 
 from cluster.fast_tier import FAST, Stream
 from fast.actor import LOCK, Actor
-from rig import ROOT, Bed, Redis, free_ports, wait_for
+from rig import ROOT, Bed, Redis, ask_http, replace_file, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import Session
 
@@ -18,11 +17,8 @@ from rig.sessions import Session
 class Gateway(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.redis = Redis()
-        cls.addClassCleanup(cls.redis.__exit__)
-        cls.bed = Bed(nodes=3, options=["--redis", cls.redis.address, "--strict-prefix", "payout/"])
-        cls.bed.__enter__()
-        cls.addClassCleanup(cls.bed.__exit__)
+        cls.redis = cls.enterClassContext(Redis())
+        cls.bed = cls.enterClassContext(Bed(nodes=3, options=["--redis", cls.redis.address, "--strict-prefix", "payout/"]))
 
     def is_free(self, name):
         return self.redis("GET", LOCK + name) is None
@@ -236,12 +232,11 @@ class Unfit(unittest.TestCase):
         member = self.enterContext(Redis(cluster_enabled="yes"))
         comes = self.enterContext(Redis())
         comes.kill()
-        http = f"127.0.0.1:{free_ports(1)[0]}"
-        bed = Bed(nodes=1, options=["--redis", f"{evicts.address},{member.address},{comes.address}", "--http-listen", http])
+        bed = Bed(nodes=1, options=["--redis", f"{evicts.address},{member.address},{comes.address}"], http=True)
 
         def ready():
-            with urllib.request.urlopen(f"http://{http}/metrics", timeout=60) as answer:
-                return dict(re.findall(r'^fencelock_fast_server_ready\{server="(.*)"\} (\d)', answer.read().decode(), re.M))
+            page = ask_http(bed.http[1], "/metrics").body
+            return dict(re.findall(r'^fencelock_fast_server_ready\{server="(.*)"\} (\d)', page, re.M))
 
         with bed:
             for redis, why in ((evicts, "may evict locks"), (member, "Redis Cluster"), (comes, "refused")):
@@ -257,22 +252,15 @@ class Unfit(unittest.TestCase):
 
 class StrictOnly(unittest.TestCase):
     def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        self.paths = [os.path.join(directory.name, f"{i}.conf") for i in range(3)]
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.paths = [os.path.join(directory, f"{i}.conf") for i in range(3)]
         for path in self.paths:
-            self.write(path, "")
-
-    def write(self, path, text):
-        with open(path + ".new", "w") as f:
-            f.write(text + "\n")
-        os.rename(path + ".new", path)
+            replace_file(path, "")
 
     def test_a_strict_prefix_on_one_node_applies_to_all_gateways(self):
         redis = self.enterContext(Redis())
         bed = Bed(nodes=3, options=["--redis", redis.address])
-        spawn = bed.spawn
-        bed.spawn = lambda i, *more: spawn(i, "--config", self.paths[i - 1], *more)
+        bed.own_options = {i: ["--config", path] for i, path in enumerate(self.paths, 1)}
         with bed:
             session = Session(bed, ttl_ms=60000)
 
@@ -282,7 +270,7 @@ class StrictOnly(unittest.TestCase):
                         for i in bed.nodes]
 
             def tell(i, text):
-                self.write(self.paths[i - 1], text)
+                replace_file(self.paths[i - 1], text)
                 bed.nodes[i].process.send_signal(signal.SIGHUP)
 
             self.assertEqual(judged(), [None] * 3)

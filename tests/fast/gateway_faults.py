@@ -8,9 +8,9 @@ import urllib.request
 
 import grpc
 
-from cluster.fast_tier import FAST, Stream, ask_json
+from cluster.fast_tier import FAST, Stream
 from fast.actor import LOCK
-from rig import Bed, Dated, Proxy, Redis, free_ports, wait_for
+from rig import Bed, Dated, Proxy, Redis, call_http, metrics, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import Session
 
@@ -22,10 +22,9 @@ class Faults(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.ways = {i: cls.enterClassContext(Proxy(None)) for i in (1, 2)}
-        cls.http = dict(zip((1, 2), free_ports(2)))
-        bed = Bed(nodes=2)
+        bed = Bed(nodes=2, http=True)
         for i, way in cls.ways.items():
-            bed.own_options[i] = ["--redis", f"shard={way.endpoint}", "--http-listen", f"127.0.0.1:{cls.http[i]}"]
+            bed.own_options[i] = ["--redis", f"shard={way.endpoint}"]
         cls.bed = cls.enterClassContext(bed)
 
     def setUp(self):
@@ -77,9 +76,7 @@ class Faults(unittest.TestCase):
             self.assertEqual(stream.heard.get().WhichOneof("message"), "keep_alive_ack")
 
     def metric(self, node, name):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.http[node]}/metrics", timeout=20) as answer:
-            lines = answer.read().decode().splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
+        return sum(value for sample, value in metrics(self.bed.http[node]).items() if sample.startswith(name))
 
     def test_missing_scripts_are_sent_again(self):
         holder = self.stream()
@@ -146,7 +143,7 @@ class Faults(unittest.TestCase):
         new = self.acquire(b)
         self.assertEqual(self.release(a, old), STALE)
         with self.assertRaises(urllib.error.HTTPError) as refusal:
-            ask_json(self.http[1], "Release", session_id=a.id, name="L", fast_token=old)
+            call_http(self.bed.http[1], "LockService/Release", session_id=a.id, name="L", fast_token=old)
         self.assertEqual(json.load(refusal.exception)["error"]["reason"], "STALE_TOKEN")
         self.assertTrue(self.is_there())
         self.assertEqual(self.release(b, new)[0], grpc.StatusCode.OK)

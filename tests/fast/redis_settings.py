@@ -1,39 +1,25 @@
 """The usual settings of Redis, and changes while clients and gateways run."""
-import contextlib
-import json
 import os
 import signal
 import socket
-import subprocess
 import tempfile
 import unittest
 import unittest.mock
-import urllib.request
 
 import grpc
 
 from cluster.fast_tier import FAST
 from fast.actor import LOCK, NO_GATEWAY, Actor
-from rig import PATIENCE, TOOL, Bed, Monitored, Proxy, Redis, RedisCluster, Sentinel, free_port, wait_for
+from rig import PATIENCE, Bed, Dev, Monitored, Proxy, Redis, RedisCluster, Sentinel, ask_http, free_port, tool, wait_for
 from rig.redis_deployments import node_options
 
 LONG_MS = 600000
 EVICTS = {"maxmemory": "100mb", "maxmemory_policy": "volatile-lru"}
-DEV = [TOOL, "dev", "--redis", "--nodes", "1", "--port", "0", "--json"]
-
-
-@contextlib.contextmanager
-def dev(*options):
-    with subprocess.Popen([*DEV, *options], stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield json.loads(process.stdout.readline())
-        finally:
-            process.terminate()
 
 
 def run(servers, endpoints, *options, command=("true",)):
-    return subprocess.run([TOOL, "run", "R", "--tier", "fast", "--endpoints", endpoints, *options, "--", *command],
-                          env={**os.environ, "FENCELOCK_REDIS": servers}, text=True, capture_output=True)
+    return tool("run", "R", "--tier", "fast", "--endpoints", endpoints, *options, "--", *command,
+                env={**os.environ, "FENCELOCK_REDIS": servers}, code=None)
 
 
 class Case(unittest.TestCase):
@@ -44,14 +30,12 @@ class Case(unittest.TestCase):
         return self.enterContext(Actor(servers, ttl_ms=LONG_MS, **more))
 
     def bed(self, servers, *more, nodes=1, **settings):
-        bed = Bed(nodes=nodes, options=[*node_options(servers, **settings), *more])
-        self.http = f"127.0.0.1:{free_port()}"
-        bed.own_options[1] = ["--http-listen", self.http]
+        bed = Bed(nodes=nodes, options=[*node_options(servers, **settings), *more], http=True)
+        self.http = bed.http[1]
         return self.enterContext(bed)
 
     def metrics(self):
-        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=PATIENCE) as answer:
-            return answer.read().decode().splitlines()
+        return ask_http(self.http, "/metrics").body.splitlines()
 
 
 class Settings(Case):
@@ -254,12 +238,12 @@ class Settings(Case):
         self.check_unannounced_failover(["+subscribe", "&*"], Proxy.freeze)
 
     def test_dev_starts_and_stops_a_redis(self):
-        with dev() as started, Actor("", endpoints=started["endpoints"], ttl_ms=LONG_MS) as actor:
+        with Dev(1, options=["--redis"]) as dev, Actor("", endpoints=dev.endpoints, ttl_ms=LONG_MS) as actor:
             actor.acquire("L")
-            self.assertEqual(self.actor(started["redis"]["address"]).refusal("L")[1], "HELD")
-        self.assertFalse(os.path.exists(f"/proc/{started['redis']['pid']}"))
-        self.assertIn("needs redis-server", subprocess.run(DEV, env={"PATH": "/nowhere"}, text=True,
-                                                           capture_output=True).stderr)
+            self.assertEqual(self.actor(dev.told["redis"]["address"]).refusal("L")[1], "HELD")
+        self.assertFalse(os.path.exists(f"/proc/{dev.told['redis']['pid']}"))
+        refused = tool("dev", "--redis", "--nodes", "1", "--port", "0", env={"PATH": "/nowhere"}, code=None)
+        self.assertIn("needs redis-server", refused.stderr)
 
 
 class Changes(Case):
@@ -330,13 +314,13 @@ class Changes(Case):
         self.assertEqual(new("KEYS", LOCK + "*"), [LOCK + "awaited"])
 
     def test_a_wait_follows_its_name_to_another_cluster(self):
-        started = self.enterContext(dev("--clusters", "2"))
-        url = f"redis://{started['redis']['address']}?prefix="
+        dev = self.enterContext(Dev(1, clusters=2, options=["--redis"]))
+        url = f"redis://{dev.told['redis']['address']}?prefix="
         self.actor(url + "c1:").acquire("moves/L")
-        waiter = self.actor("", endpoints=started["endpoints"])
+        waiter = self.actor("", endpoints=dev.endpoints)
         waiter.tell(f"acquire moves/L {LONG_MS}")
         self.assertEqual(waiter.refusal("moves/L")[1], "HELD")
-        subprocess.run([TOOL, "placement", "move", "moves/", "c2", "--endpoints", started["endpoints"]], check=True)
+        dev.tool("placement", "move", "moves/", "c2", check=True)
         waiter.hear("moves/L", "granted")
         self.assertEqual(self.actor(url + "c2:").refusal("moves/L")[1], "HELD")
 

@@ -18,8 +18,7 @@ TLS, UNREACHABLE = -31, -16
 
 class Tls(unittest.TestCase):
     def setUp(self):
-        directory = tempfile.mkdtemp(prefix="fl-fast-tls-")
-        self.addCleanup(shutil.rmtree, directory)
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="fl-fast-tls-"))
         self.certs = Certs(os.path.join(directory, "ours"))
         self.certs.make("redis", hosts=["127.0.0.1"])
         self.certs.make("actor")

@@ -1,20 +1,18 @@
 """The C helpers fence_sqlite.h and fence_postgresql.h, with real databases. Usage: fence_helpers.py HELPERS"""
 import os
-import subprocess
 import sys
 
 from fence import postgres
+from rig import ROOT, environment, run, throw_away_node
 
-FENCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "fence")
+FENCES = os.path.join(ROOT, "fence")
 
 
 def fails(*arguments):
     """Of the claims that pass, two are outside a transaction, and one is inside."""
-    with subprocess.Popen([os.path.join(os.environ["FENCELOCK_BIN"], "fencelock"), "test-node"],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
-        env = dict(os.environ, FENCELOCK_ENDPOINTS=node.stdout.readline().strip())
-        done = subprocess.run([sys.argv[1], *arguments], env=env, stderr=subprocess.PIPE, text=True)
-    print(done.stderr)
+    with throw_away_node() as endpoints:
+        done = run(sys.argv[1], *arguments, env=environment(ENDPOINTS=endpoints), code=None)
+    print(done.stdout + done.stderr)
     return done.returncode != 0 or done.stderr.count("warning: a claim outside a transaction") != 2
 
 

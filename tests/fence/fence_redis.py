@@ -3,12 +3,11 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import threading
-import time
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from rig import ROOT, Redis
+
 FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # mutants.py breaks them
 FENCE, DATA = "fence:{inv}", "paid:{inv}"
 
@@ -16,30 +15,18 @@ FENCE, DATA = "fence:{inv}", "paid:{inv}"
 class FenceTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.dir = tempfile.TemporaryDirectory(prefix="fl-redis-")
-        cls.socket = os.path.join(cls.dir.name, "socket")
-        cls.server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", cls.socket, "--dir", cls.dir.name,
-                                       "--save", ""], stdout=subprocess.DEVNULL)
-        end = time.monotonic() + 60
-        while cls.redis("PING") != "PONG":
-            assert time.monotonic() < end and cls.server.poll() is None, "redis-server did not come up"
+        cls.cli = ["redis-cli", "-p", str(cls.enterClassContext(Redis()).port)]
         for _ in range(2):  # loading again is harmless
             with open(os.path.join(FENCES, "redis.lua")) as library:
-                subprocess.run(["redis-cli", "-s", cls.socket, "-x", "FUNCTION", "LOAD", "REPLACE"], stdin=library,
+                subprocess.run([*cls.cli, "-x", "FUNCTION", "LOAD", "REPLACE"], stdin=library,
                                check=True, capture_output=True)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.server.terminate()
-        cls.server.wait(60)
-        cls.dir.cleanup()
 
     def setUp(self):
         self.redis("FLUSHALL")
 
     @classmethod
     def redis(cls, *command):
-        done = subprocess.run(["redis-cli", "-s", cls.socket, *map(str, command)], capture_output=True, text=True)
+        done = subprocess.run([*cls.cli, *map(str, command)], capture_output=True, text=True)
         return (done.stdout + done.stderr).strip()
 
     def claim(self, token):
@@ -99,7 +86,7 @@ class FenceTest(unittest.TestCase):
             for token in range(first, writers * rounds + 1, writers):
                 lines += [f"FCALL fencelock_claim 1 {FENCE} {token}",
                           f"FCALL fencelock_write 2 {FENCE} {DATA} {token} RPUSH {token}"]
-            subprocess.run(["redis-cli", "-s", self.socket], input="\n".join(lines), text=True, capture_output=True)
+            subprocess.run(self.cli, input="\n".join(lines), text=True, capture_output=True)
 
         threads = [threading.Thread(target=write, args=(i + 1,)) for i in range(writers)]
         for thread in threads:

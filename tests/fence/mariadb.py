@@ -3,9 +3,9 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 
-from fence import programs, sql_fence
+from fence import sql_fence
+from rig import Server, free_port
 
 SERVER = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin:/usr/libexec")
 
@@ -16,7 +16,7 @@ class MariaDB:
     program, client, dumper = SERVER, "mariadb", "mariadb-dump"
 
     def __init__(self):
-        self.port, self.process = programs.free_port(), None
+        self.port, self.process = free_port(), None
         self.dir = tempfile.mkdtemp(prefix="fl-my-")
         self.user = "nobody" if os.getuid() == 0 else None  # the server refuses to run as root
         if self.user:
@@ -38,24 +38,16 @@ class MariaDB:
                         "--skip-test-db"], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def start(self, *options):
-        with open(os.path.join(self.dir, "log"), "w") as log:
-            self.process = subprocess.Popen(
-                [self.program, *self.options, f"--socket={self.socket}", "--bind-address=127.0.0.1",
-                 f"--port={self.port}", "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=16M",
-                 f"--pid-file={self.dir}/pid", *options], stdout=log, stderr=log)
+        self.process = Server(self.program, *self.options, f"--socket={self.socket}", "--bind-address=127.0.0.1",
+                              f"--port={self.port}", "--innodb-flush-log-at-trx-commit=0",
+                              "--innodb-buffer-pool-size=16M", f"--pid-file={self.dir}/pid", *options)
 
     def await_start(self):
-        end = time.monotonic() + sql_fence.PATIENCE_S
-        while self.sql("SELECT 1", check=False, database="mysql").returncode != 0:
-            if self.process.poll() is not None or time.monotonic() > end:
-                with open(os.path.join(self.dir, "log")) as log:
-                    raise AssertionError(f"{self.program} does not start: " + log.read()[-2000:])
-            time.sleep(0.05)
+        self.process.wait_for(lambda: self.sql("SELECT 1", check=False, database="mysql").returncode == 0, self.program)
 
     def __exit__(self, *_):
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            self.process.close()
         shutil.rmtree(self.dir)
 
     def command(self, user="root", database="payouts"):

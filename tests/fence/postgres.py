@@ -5,7 +5,8 @@ import shutil
 import subprocess
 import tempfile
 
-from fence import programs, sql_fence
+from fence import sql_fence
+from rig import free_port
 
 
 def bin_dir():
@@ -24,7 +25,7 @@ class Postgres:
         if self.user:
             shutil.chown(self.dir, self.user)
         self.data = os.path.join(self.dir, "data")
-        host, self.port = ("127.0.0.1", programs.free_port()) if tcp else ("", 5432)
+        host, self.port = ("127.0.0.1", free_port()) if tcp else ("", 5432)
         self.options = f"-p {self.port} -c listen_addresses='{host}' -c unix_socket_directories='{self.dir}' {options}"
 
     def command(self, *args):

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import unittest
 
-from rig import ROOT, Dev, wait_for
+from rig import ROOT, Dev, output, wait_for
 
 BUILD = sys.argv.pop(1)
 PROGRAM = r"""
@@ -39,7 +39,7 @@ int main(void)
 
 
 def output_of(*command, **more):
-    return subprocess.run(command, check=True, capture_output=True, text=True, timeout=300, **more).stdout
+    return output(*command, timeout=300, **more)
 
 
 class Installed(unittest.TestCase):

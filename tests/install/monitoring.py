@@ -49,26 +49,19 @@ class Live(unittest.TestCase):
     """Three nodes with TLS, a Redis server that does not answer, and all alerts without their `for`."""
 
     def setUp(self):
-        directory = tempfile.mkdtemp(prefix="fl-monitoring-")
-        self.addCleanup(shutil.rmtree, directory)
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="fl-monitoring-"))
         with open(os.path.join(directory, "alerts.yaml"), "w") as file:
             file.write(re.sub(r"for: \w+", "for: 0s", read(FILES, "alerts.yaml")))
         redis, = free_ports(1)
         with unittest.mock.patch.dict(os.environ, FENCELOCK_REDIS=f"127.0.0.1:{redis}", FENCELOCK_METRICS_PREFIX="bench/"):
-            self.cluster = self.enter(Dev(nodes=3, tls=True))
-        self.prometheus = self.enter(Prometheus(
+            self.cluster = self.enterContext(Dev(nodes=3, tls=True))
+        self.prometheus = self.enterContext(Prometheus(
             directory, [node["http"] for node in self.cluster.nodes.values()], [file.name],
             scheme="https", tls_config={"ca_file": self.cluster.env["FENCELOCK_CA"]}))
         wait_for(lambda: self.prometheus.ask("sum(up)") == 3, "a first scrape of each node")
 
-    def enter(self, context):
-        self.addCleanup(context.__exit__, None, None, None)
-        return context.__enter__()
-
     def start(self, *command):
-        process = self.cluster.start(*command, stdout=subprocess.DEVNULL)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+        self.enterContext(self.cluster.start(*command, stdout=subprocess.DEVNULL))
 
     def firing(self):
         """The name and the instance of each alert."""

@@ -1,23 +1,22 @@
 """What the tests of this folder share: commands, and machines that lack something."""
-import os
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
-BUILD = Path(os.environ.get("FENCELOCK_BUILD", TOP / "build"))
+import rig
+
+TOP, BUILD = Path(rig.ROOT), Path(rig.BUILD)
 HERE = BUILD / "tests/platforms"
 
 
-def run(*command, **more):
-    return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, **more)
+def run(*command, code=None, timeout=None, **more):
+    """Without a time limit: some commands are whole builds."""
+    return rig.run(*command, stdin=subprocess.DEVNULL, code=code, timeout=timeout, **more)
 
 
 def output(*command, **more):
-    done = run(*command, **more)
-    assert done.returncode == 0, f"{command}: exit code {done.returncode}\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
-    return done.stdout.strip()
+    return run(*command, code=0, **more).stdout.strip()
 
 
 def write_script(path, text):

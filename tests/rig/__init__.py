@@ -2,15 +2,17 @@
 
 These names need only the standard library. `rig.calls` and `rig.sessions` also need grpcio and protoc."""
 # flake8: noqa: F401
+from .balancers import Haproxy, Nginx
 from .bed import Bed
 from .certs import Certs
 from .daemon import Daemon
 from .dev import Dev, throw_away_node
 from .disks import DiskBed, can_have_disks
+from .files import replace_file
 from .netbox import can_part_networks
 from .paths import BIN, BUILD, DAEMON, ROOT, TOOL
-from .ports import free_address, free_port, free_ports
-from .processes import Process, Server, cpu_seconds, environment, run, stolen_seconds, tool
+from .ports import free_address, free_port, free_ports, is_listening
+from .processes import Process, Server, cpu_seconds, environment, output, run, stolen_seconds, tool
 from .prometheus import Prometheus
 from .proxy import Proxy
 from .redis import Dated, Redis, Sentinel

@@ -6,6 +6,7 @@ import grpc
 from .generated import import_generated
 from .paths import ROOT
 from .processes import run
+from .waiting import PATIENCE
 
 with tempfile.TemporaryDirectory(prefix="fl-stubs-") as directory:
     run("protoc", f"--proto_path={ROOT}/proto", f"--python_out={directory}", "fencelock/v1/lock.proto",
@@ -38,6 +39,19 @@ class Stub:
 
     def create_session(self, ttl_ms=10000, client="test", **more):
         return self.CreateSession(options=lock_pb2.SessionOptions(client=client, ttl_ms=ttl_ms, **more)).session_id
+
+    def watch(self, timeout=PATIENCE, **fields):
+        """The call, which iterates over the events."""
+        method = self.channel.unary_stream("/fencelock.v1.LockService/Watch", lock_pb2.WatchRequest.SerializeToString,
+                                           lock_pb2.WatchResponse.FromString)
+        return method(lock_pb2.WatchRequest(**fields), timeout=timeout, metadata=self.metadata)
+
+    def open_session(self, requests, **more):
+        """The call, which iterates over the responses."""
+        method = self.channel.stream_stream("/fencelock.v1.LockService/OpenSession",
+                                            lock_pb2.OpenSessionRequest.SerializeToString,
+                                            lock_pb2.OpenSessionResponse.FromString)
+        return method(requests, metadata=self.metadata, **more)
 
     def statuses(self):
         """Of all nodes; none if this one does not answer."""

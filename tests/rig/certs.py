@@ -2,6 +2,7 @@
 import json
 import os
 
+from .files import replace_file
 from .processes import tool
 
 
@@ -27,9 +28,7 @@ class Certs:
             return file.read()
 
     def trust(self, *cas):
-        with open(self.ca + ".new", "w") as file:
-            file.write("".join(cas))
-        os.rename(self.ca + ".new", self.ca)
+        replace_file(self.ca, "".join(cas))
 
     def begin_new_ca(self):
         """It signs from now on, and the old one is trusted too."""

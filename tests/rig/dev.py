@@ -23,12 +23,12 @@ class Dev:
     """`fencelock dev` on free ports. With several clusters, `nodes` has keys like ("c2", 1), and `endpoints` and `env`
     are those of c1."""
 
-    def __init__(self, nodes=5, dir=None, tls=False, clusters=1, options=(), program=TOOL):
+    def __init__(self, nodes=5, dir=None, tls=False, clusters=1, options=(), program=TOOL, port=0):
         command = [program, "dev", "--nodes", str(nodes), "--json", *options] + (["--tls"] if tls else [])
         command += ["--clusters", str(clusters)] if clusters > 1 else []
         command += ["--dir", dir] if dir else []
         if not (dir and os.path.exists(os.path.join(dir, "dev.json"))):
-            command += ["--port", "0"]
+            command += ["--port", str(port)]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         line = self.process.stdout.readline()
         if not line:

@@ -33,6 +33,11 @@ def run(*command, code=0, timeout=2 * PATIENCE, **more):
     return done
 
 
+def output(*command, **more):
+    """What a command prints that must succeed."""
+    return run(*command, **more).stdout
+
+
 def tool(*arguments, **more):
     """Runs `fencelock`, as run() does."""
     return run(TOOL, *arguments, **more)

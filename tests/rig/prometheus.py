@@ -5,51 +5,39 @@
 """
 import json
 import os
-import subprocess
-import urllib.error
 import urllib.parse
-import urllib.request
 
-from .ports import free_ports
+from .ports import free_address
+from .processes import Server
+from .web import ask_http
 
 
-class Prometheus:
+class Prometheus(Server):
     """Scrapes the targets every second until the block ends. `complaints` then has its warnings."""
 
     def __init__(self, directory, targets, rules=(), **scrape):
         """`rules` are files; `scrape` has more settings of the scrape."""
-        self.port, = free_ports(1)
+        self.address = free_address()
+        job = {"job_name": "fencelock", "static_configs": [{"targets": targets}], **scrape}
         config = os.path.join(directory, "prometheus.json")  # JSON is YAML
         with open(config, "w") as file:
             json.dump({"global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": list(rules),
-                       "scrape_configs": [{"job_name": "fencelock", "static_configs": [{"targets": targets}], **scrape}]}, file)
-        self.log = open(os.path.join(directory, "log"), "w+")
-        self.process = subprocess.Popen(["prometheus", "--config.file", config, "--storage.tsdb.path", directory + "/data",
-                                         "--web.listen-address", f"127.0.0.1:{self.port}"], stdout=self.log, stderr=self.log)
+                       "scrape_configs": [job]}, file)
+        super().__init__("prometheus", "--config.file", config, "--storage.tsdb.path", directory + "/data",
+                         "--web.listen-address", self.address)
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.log.seek(0)  # first, because Prometheus also warns when it is stopped
-        self.complaints = [line.strip() for line in self.log if "level=warn" in line or "level=error" in line]
-        self.process.terminate()
-        self.process.wait()
-        self.log.close()
+    def close(self):
+        self.complaints = [line for line in self.log().splitlines() if "level=warn" in line or "level=error" in line]
+        super().close()
 
     def get(self, path, **parameters):
         """`data` of the answer of its API; None while it does not answer."""
-        url = f"http://127.0.0.1:{self.port}/api/v1/{path}?" + urllib.parse.urlencode(parameters)
         try:
-            with urllib.request.urlopen(url, timeout=30) as answer:
-                return json.load(answer)["data"]
-        except urllib.error.HTTPError as error:
-            with error:
-                if error.code == 503:  # it starts
-                    return None
-                raise AssertionError(f"{parameters}: {error.read().decode()}") from None
+            status, _, body = ask_http(self.address, f"/api/v1/{path}?" + urllib.parse.urlencode(parameters))
         except OSError:
             return None
+        assert status in (200, 503), f"{parameters}: {body}"  # 503: it starts
+        return body["data"] if status == 200 else None
 
     def ask(self, query):
         """The first value; None if there is none."""

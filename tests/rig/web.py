@@ -25,7 +25,7 @@ def ask_http(address, path, body=None, method=None, headers=None, tls=None):
     return Answer(answer.status, answer.headers, json.loads(text) if is_json else text)
 
 
-def call_http(address, call, **fields):
+def call_http(address, call, /, **fields):
     """The response to a call that must succeed: call_http(address, "LockService/Describe", name="L")."""
     answer = ask_http(address, f"/v1/{call}", fields)
     assert answer.status == 200, answer.body

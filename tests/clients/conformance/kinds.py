@@ -49,11 +49,12 @@ def a_lease_starts_at_its_grant(s):
     other = s.client()
     blocker, lease = s.acquire(other).ok(), s.acquire(s.client(), lease=30_000, wait="forever")
     s.await_waiters(other, 1)
-    time.sleep(4)
-    released_at = time.monotonic()
+    time.sleep(1)
+    meanwhile = s.acquire(other, name=s.name + "/meanwhile", lease=30_000).ok()
+    time.sleep(3)
     blocker("release").ok()
-    remaining = lease.ok()("check", need=0).ok().result.number("remaining")
-    assert 28_000 - 2000 * (time.monotonic() - released_at) < remaining < 30_000, remaining
+    remaining = [each("check", need=0).ok().result.number("remaining") for each in (lease.ok(), meanwhile)]
+    assert 30_000 > remaining[0] > remaining[1], remaining
 
 
 @scenario

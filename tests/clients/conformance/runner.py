@@ -4,20 +4,18 @@ import contextlib
 import json
 import os
 import re
-import subprocess
 import sys
 import tempfile
 import traceback
 from pathlib import Path
 
-from clients.conformance.protocol import PATIENCE, Interpreter
-from rig import BIN, TOOL, Proxy, Redis, free_ports, wait_for
+from clients.conformance.protocol import Interpreter
+from rig import BIN, Daemon, Proxy, Redis, environment, free_ports, tool, wait_for
 
 MINUTE = 60_000
 SERVER_NAME = "locks.test"  # only in the certificate: no connection works without this option
 RULES = "serial 1\nops all *\nby-* acquire,read,watch app/\n"
-ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not name.startswith("FENCELOCK_") or name == "FENCELOCK_BIN"}
+ENVIRONMENT = environment(BIN=BIN)
 
 
 class Service:
@@ -34,19 +32,16 @@ class Service:
             (self.dir / identity).write_text(self.tool("credential", identity, "--add", "credentials"))
         self.credential = (self.dir / "by-text").read_text().strip()
         (self.dir / "rules").write_text(RULES)
-        node = stack.enter_context(subprocess.Popen(
-            [f"{BIN}/fencelockd", "--node-id", "1", "--dir", "data", "--bootstrap", "--listen", self.endpoints,
-             "--peer-listen", peer, "--peer", f"1={peer}", "--peer-name", f"1={SERVER_NAME}", "--log-level", "error",
-             "--tls-cert", "certs/node.crt", "--tls-key", "certs/node.key", "--tls-ca", self.ca,
-             "--credentials", "credentials", "--rules", "rules", "--redis", self.redis.address],
-            cwd=self.dir, env=ENVIRONMENT, stdout=subprocess.PIPE))
-        stack.callback(node.kill)
-        assert node.stdout.readline().startswith(b"ready"), "the node did not start"
+        stack.enter_context(Daemon(
+            "--node-id", "1", "--dir", "data", "--bootstrap", "--listen", self.endpoints,
+            "--peer-listen", peer, "--peer", f"1={peer}", "--peer-name", f"1={SERVER_NAME}", "--log-level", "error",
+            "--tls-cert", "certs/node.crt", "--tls-key", "certs/node.key", "--tls-ca", self.ca,
+            "--credentials", "credentials", "--rules", "rules", "--redis", self.redis.address,
+            cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
         self.operator("sessions")
 
     def tool(self, *arguments, **environment):
-        return subprocess.check_output([TOOL, *map(str, arguments)], cwd=self.dir, env=ENVIRONMENT | environment,
-                                       text=True, timeout=PATIENCE)
+        return tool(*arguments, cwd=self.dir, env=ENVIRONMENT | environment).stdout
 
     def operator(self, *arguments):
         """The service as the tool sees it, without the package."""

@@ -4,7 +4,6 @@
 """
 import os
 import signal
-import subprocess
 import sys
 import unittest
 
@@ -13,7 +12,7 @@ from clients.conformance.runner import ENVIRONMENT, MINUTE
 from cluster import proxies, revocation
 from cluster.typed_input import NODE, Programs
 from releases import released
-from rig import Site, free_ports, wait_for
+from rig import Nginx, Site, free_ports, wait_for
 
 
 class Case(Programs):
@@ -195,11 +194,7 @@ class OtherPrograms(Case):
     def test_nginx_with_few_streams_and_a_node_that_restarts(self):
         site, [port] = Site(self).create(), free_ports(1)
         server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", site.grpc)
-        paths = "".join(f"{kind}_temp_path tmp;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        config = self.write("nginx", "daemon off; pid pid; error_log stderr crit; events {} "
-                            f"http {{ access_log off; http2_max_concurrent_streams 4; {paths} {server} }}")
-        nginx = subprocess.Popen(["nginx", "-e", "stderr", "-p", self.dir, "-c", config], env=proxies.SYSTEM)
-        self.addCleanup(self.enterContext(nginx).terminate)
+        self.enterContext(Nginx(self.dir / "nginx", f"http2_max_concurrent_streams 4; {server}", [port]))
         client = self.client(f"127.0.0.1:{port}", ttl=5 * MINUTE)
         lock, watches = acquire(client, "job").ok(), [client("watch", name="job") for _ in range(10)]
         for watch in watches:

@@ -1,13 +1,12 @@
 """A throw-away node for each class of tests, and programs that use it."""
 import os
-import subprocess
 import sys
 import textwrap
 import unittest
 
 import fencelock
 
-from rig import PATIENCE
+from rig import PATIENCE, output
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -36,10 +35,7 @@ class Case(unittest.TestCase):
         return self.client.describe(self.name).waiter_count
 
     def python(self, *arguments, **more):
-        done = subprocess.run([sys.executable, *arguments], env=self.env, capture_output=True, text=True,
-                              timeout=3 * PATIENCE, **more)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        return done.stdout.strip()
+        return output(sys.executable, *arguments, env=self.env, timeout=3 * PATIENCE, **more).strip()
 
     def output(self, program, first=""):
         """What a program prints that has `client` and `name`."""

@@ -2,21 +2,13 @@
 import gc
 import subprocess
 import sys
-import tempfile
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from socket import socket
 
 import celery.exceptions
 from case import HERE, Case
-from rig import PATIENCE, free_ports, wait_for
+from rig import PATIENCE, Redis, ask_http, free_ports, is_listening, wait_for
 
 import fencelock
-
-
-def is_listening(port):
-    with socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 class Hosts(Case):
@@ -46,9 +38,7 @@ class Hosts(Case):
 
     def check_server(self, *command):
         def get(path):
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            with opener.open(f"http://{self.address}{path}", timeout=PATIENCE) as response:
-                return response.read().decode()
+            return ask_http(self.address, path).body
 
         self.start(*command)
         with ThreadPoolExecutor(2) as pool:
@@ -78,8 +68,7 @@ class Hosts(Case):
                           "--http-socket", self.address, "--wsgi-file=hosted.py")
 
     def test_celery(self):
-        url, directory = f"redis://{self.address}", self.enterContext(tempfile.TemporaryDirectory())
-        self.start("redis-server", "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--dir", directory)
+        url = f"redis://{self.enterContext(Redis(self.port)).address}"
         self.start(sys.executable, "-m", "celery", "--app=hosted", "worker", "--concurrency=2", "--without-mingle",
                    "--without-gossip", CELERY_BROKER_URL=url, CELERY_RESULT_BACKEND=url)
         self.addCleanup(gc.collect)  # results unsubscribe, which needs Redis

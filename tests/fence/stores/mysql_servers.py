@@ -6,6 +6,7 @@ import uuid
 
 from fence import programs
 from fence.mariadb import MariaDB
+from rig import free_port, wait_for
 
 
 class MySQL(MariaDB):
@@ -22,7 +23,7 @@ class MySQL(MariaDB):
 
 
 def await_answer(server, query, answer):
-    programs.wait_until(lambda: answer in server.sql(query, check=False, database="mysql").stdout.split(), query)
+    wait_for(lambda: answer in server.sql(query, check=False, database="mysql").stdout.split(), query)
 
 
 @contextlib.contextmanager
@@ -50,7 +51,7 @@ def galera():
                      "--wsrep-provider=/usr/lib/galera/libgalera_smm.so", f"--wsrep-node-address={own}",
                      f"--wsrep-node-name={server.port}", f"--wsrep-cluster-address=gcomm://{peer}",
                      f"--wsrep-provider-options=gmcast.listen_addr=tcp://{own};gcache.size=8M;"
-                     f"ist.recv_addr=127.0.0.1:{programs.free_port()};"
+                     f"ist.recv_addr=127.0.0.1:{free_port()};"
                      "evs.suspect_timeout=PT60S;evs.inactive_timeout=PT120S")
 
     def await_synced(server):
@@ -59,7 +60,7 @@ def galera():
 
     with contextlib.ExitStack() as stack:
         first, second = servers = stack.push(MariaDB()), stack.push(MariaDB())
-        ports = {server: programs.free_port() for server in servers}
+        ports = {server: free_port() for server in servers}
         first.install()
         start(first)
         await_synced(first)

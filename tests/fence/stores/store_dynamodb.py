@@ -10,12 +10,13 @@ from fence import programs
 from fence.stores import texts
 from fence.stores.record_suite import HelperTests, RecordSuite, aws
 from fence.stores.suite import NEW, OLD, lock
+from rig import free_port
 
 
 class DynamoSuite(RecordSuite):
     @classmethod
     def setUpClass(cls):
-        port = programs.free_port()
+        port = free_port()
         cls.enterClassContext(programs.serving(["node", f"{os.environ['DYNALITE']}/node_modules/dynalite/cli.js",
                                                 "--host", "127.0.0.1", "--port", port, "--createTableMs", 0], port))
         cls.client = aws("client", "dynamodb", port)

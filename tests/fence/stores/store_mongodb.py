@@ -12,6 +12,7 @@ from fence import programs
 from fence.stores import texts
 from fence.stores.record_suite import HelperTests, RecordSuite
 from fence.stores.suite import NEW, OLD, Fence, Refused, invoices, lock
+from rig import free_port, wait_for
 
 PAY = {"$set": {"state": "paid"}}
 
@@ -21,7 +22,7 @@ class MongoSuite(RecordSuite):
 
     @classmethod
     def setUpClass(cls):
-        port = programs.free_port()
+        port = free_port()
         cls.enterClassContext(programs.serving([
             f"{programs.from_conda('mongodb=8.0')}/mongod", "--bind_ip", "127.0.0.1", "--port", port, "--dbpath", ".",
             "--nounixsocket", "--setParameter", "diagnosticDataCollectionEnabled=false", *cls.replication], port))
@@ -29,7 +30,7 @@ class MongoSuite(RecordSuite):
             with pymongo.MongoClient("127.0.0.1", port, directConnection=True) as client:
                 client.admin.command("replSetInitiate",
                                      {"_id": "payouts", "members": [{"_id": 0, "host": f"127.0.0.1:{port}"}]})
-                programs.wait_until(lambda: client.admin.command("hello")["isWritablePrimary"], "a primary")
+                wait_for(lambda: client.admin.command("hello")["isWritablePrimary"], "a primary")
         cls.db = cls.enterClassContext(pymongo.MongoClient("127.0.0.1", port, directConnection=True)).payouts
         cls.example_names = {"db": cls.db}
 

@@ -11,6 +11,7 @@ import psycopg2
 from fence import postgres, programs
 from fence.stores import texts
 from fence.stores.sql_suite import TABLES, SqlSuite
+from rig import free_port
 
 KIT = texts.kit("postgresql.sql")
 GRANT, PAYMENT, ROW_GUARD, TABLE_GUARD = texts.examples("PostgreSQL", "sql")
@@ -165,7 +166,7 @@ class SetUps(PostgresSuite, unittest.TestCase):
             CREATE TABLE first PARTITION OF payment FOR VALUES IN (0); CREATE TABLE rest PARTITION OF payment DEFAULT;
             CREATE TRIGGER fenced AFTER INSERT ON payment
                 FOR EACH ROW EXECUTE FUNCTION fencelock.guard('', 'invoice')""")
-        self.port, configuration = programs.free_port(), pathlib.Path(self.server.dir, "pgbouncer.ini")
+        self.port, configuration = free_port(), pathlib.Path(self.server.dir, "pgbouncer.ini")
         configuration.write_text(f"""[databases]
             postgres = host=127.0.0.1 port={self.server.port} user=fencelock
             [pgbouncer]

@@ -3,18 +3,16 @@ import unittest
 
 import redis
 
-from fence import programs
 from fence.stores import texts
 from fence.stores.suite import NEW, OLD, Suite
+from rig import Redis, wait_for
 
 
 class Kit(Suite, unittest.TestCase):
     program, number_types = "redis-server", (int, float, str)
 
     def setUp(self):
-        self.port = programs.free_port()
-        command = [self.program, "--bind", "127.0.0.1", "--port", self.port, "--save", ""]
-        self.enterContext(programs.serving(command, self.port))
+        self.port = self.enterContext(Redis(program=self.program)).port
         self.redis = self.enterContext(redis.Redis("127.0.0.1", self.port))
         self.load()
 
@@ -41,7 +39,7 @@ class Kit(Suite, unittest.TestCase):
         self.redis.config_set("maxmemory-policy", policy)
         self.redis.config_set("maxmemory", 1)
         left = "keys" if policy.startswith("allkeys") else "expires"
-        programs.wait_until(lambda: not self.redis.info("keyspace").get("db0", {}).get(left), "eviction")
+        wait_for(lambda: not self.redis.info("keyspace").get("db0", {}).get(left), "eviction")
         self.redis.config_set("maxmemory", "1gb")
 
     def test_it_holds_where_only_expiring_keys_are_evicted(self):

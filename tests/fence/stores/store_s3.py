@@ -8,6 +8,7 @@ import fencelock
 from fence import programs
 from fence.stores.record_suite import KEY_ID, SECRET, HelperTests, RecordSuite, aws
 from fence.stores.suite import NEW, OLD, Holder, Refused, invoices, lock
+from rig import free_port, wait_for
 
 
 def pause(step):
@@ -20,12 +21,12 @@ class S3Suite(RecordSuite):
 
     @classmethod
     def setUpClass(cls):
-        cls.port, home = programs.free_port(), cls.enterClassContext(tempfile.TemporaryDirectory())
+        cls.port, home = free_port(), cls.enterClassContext(tempfile.TemporaryDirectory())
         command = [f"{programs.from_conda('minio-server')}/minio", "server", f"--address=127.0.0.1:{cls.port}", "data"]
         cls.enterClassContext(programs.serving(command, cls.port, env={
             "HOME": home, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off",
             "MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET}))
-        programs.wait_until(lambda: cls.http("GET", "/minio/health/cluster")[0].status == 200, "MinIO is ready")
+        wait_for(lambda: cls.http("GET", "/minio/health/cluster")[0].status == 200, "MinIO is ready")
         cls.s3 = aws("client", "s3", cls.port)
         cls.s3.create_bucket(Bucket=cls.bucket)
         cls.s3.meta.events.register("before-call.s3", lambda model, **_: pause(model.name))

@@ -12,7 +12,7 @@ import unittest
 import psycopg2
 
 from fence.postgres import Postgres
-from rig import ROOT, Bed
+from rig import ROOT, Bed, Process
 
 WORKER = os.path.join(os.path.dirname(__file__), "bank_worker.py")
 WORKERS, ACCOUNTS, BALANCE, ROUNDS = 32, 10, 1000, 4
@@ -32,9 +32,8 @@ class Bank(unittest.TestCase):
         self.connection.set_session(isolation_level="REPEATABLE READ")
         self.workers = []
         for i in range(WORKERS):
-            self.workers.append(self.enterContext(subprocess.Popen(
-                [sys.executable, WORKER, str(i), str(ACCOUNTS), database], env=env, stdout=subprocess.PIPE, text=True)))
-            self.addCleanup(self.workers[i].kill)
+            self.workers.append(self.enterContext(Process(
+                sys.executable, WORKER, i, ACCOUNTS, database, env=env, stdout=subprocess.PIPE)))
 
     def audit(self):
         """The balances must follow from the transfers. Returns these."""

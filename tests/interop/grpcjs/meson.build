@@ -4,6 +4,7 @@ test('grpcjs_echo', python,
     args: [files('run.py'), modules, 'echo', echo_server],
     suite: 'interop', timeout: 300, priority: 20)
 test('grpcjs_locks', python,
-    args: [files('run.py'), modules, 'locks', fencelock_tool, meson.project_source_root() / 'proto'],
-    depends: fencelockd,
+    args: [files('run.py'), modules, 'locks', meson.project_source_root() / 'proto'],
+    env: rig_environment,
+    depends: [fencelock_tool, fencelockd],
     suite: 'interop', timeout: 300)

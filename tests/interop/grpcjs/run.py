@@ -1,13 +1,12 @@
 """Installs grpc-js as package-lock.json pins it, starts a server and runs a story against it.
-Usage: run.py PREFIX echo ECHO_SERVER | run.py PREFIX locks TOOL PROTO_DIR; PREFIX is where node_modules may be."""
+Usage: run.py PREFIX echo ECHO_SERVER | run.py PREFIX locks PROTO_DIR; PREFIX is where node_modules may be."""
 import fcntl
-import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
+
+from rig import Dev, Process
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -33,23 +32,13 @@ def story(prefix, name, *args):
 
 
 def echo(prefix, server):
-    process = subprocess.Popen([server], stdout=subprocess.PIPE, text=True)
-    try:
-        failed = story(prefix, "echo", int(process.stdout.readline()), process.pid)
-        return failed or process.wait(20)
-    finally:
-        process.kill()
+    with Process(server, stdout=subprocess.PIPE) as process:
+        return story(prefix, "echo", int(process.stdout.readline()), process.pid) or process.wait(20)
 
 
-def locks(prefix, tool, proto):
-    with tempfile.TemporaryDirectory(prefix="fencelock-js-") as directory:
-        process = subprocess.Popen([tool, "dev", "--nodes", "3", "--port", "0", "--dir", directory, "--json"],
-                                   stdout=subprocess.PIPE, text=True)
-        try:
-            return story(prefix, "locks", json.loads(process.stdout.readline())["endpoints"], proto)
-        finally:
-            process.send_signal(signal.SIGTERM)
-            process.wait(60)
+def locks(prefix, proto):
+    with Dev(nodes=3) as cluster:
+        return story(prefix, "locks", cluster.endpoints, proto)
 
 
 install(sys.argv[1])
