@@ -139,7 +139,8 @@ struct fl_effect {
 
     struct fl_str value; /* GRANT, HOLD_END */
     struct fl_str other_name;
-    bool is_lease; /* also ANSWER to FORCE_RELEASE */
+    bool is_lease;  /* also ANSWER to FORCE_RELEASE */
+    bool is_broken; /* HOLD_END: its set has lost a name */
 };
 
 typedef void (*fl_machine_sink)(void *ctx, const struct fl_effect *effect);

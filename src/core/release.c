@@ -7,6 +7,7 @@ static void end_hold(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
     struct fl_effect effect = {.type = FL_EFF_HOLD_END, .cause = cause};
 
     fl_effect_fill(m, claim, &effect);
+    effect.is_broken = fl_claim_is_broken(m, claim);
     if (command != NULL) {
         effect.actor = command->actor;
         effect.reason = command->reason;

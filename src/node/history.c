@@ -40,14 +40,21 @@ struct past_hold {
     struct history_moment ended;
     uint64_t for_ms;
     fl_token token;
-    uint32_t before; /* like history_part.newest */
+    uint32_t before;  /* like history_part.newest */
+    uint32_t session; /* digest_of() its ID */
     uint16_t name_len, reason_len, value_len;
     uint8_t client_len, owner_len, actor_len, mode, cause;
-    bool may_be_longer, is_lease;
+    bool may_be_longer, is_lease, is_broken;
     char texts[]; /* name, client, owner, actor, reason, value */
 };
 _Static_assert(FL_CLIENT_MAX <= UINT8_MAX && FL_IDENTITY_MAX <= UINT8_MAX,
                "their lengths fit a past hold");
+
+/* IDs are random. */
+static uint32_t digest_of(struct fl_session_id id)
+{
+    return (uint32_t)(id.high + id.low);
+}
 
 static struct past_hold *new_hold(struct fl_buf *ends, size_t texts_len)
 {
@@ -137,6 +144,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
         .for_ms = effect->for_ms,
         .token = effect->token,
         .before = *chain,
+        .session = digest_of(effect->session),
         .name_len = (uint16_t)effect->name.len,
         .reason_len = (uint16_t)effect->reason.len,
         .value_len = (uint16_t)effect->value.len,
@@ -147,6 +155,7 @@ void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
         .cause = (uint8_t)effect->cause,
         .may_be_longer = is_inherited(node, effect->token),
         .is_lease = effect->is_lease,
+        .is_broken = effect->is_broken,
     };
     *chain = (uint32_t)((uint8_t *)hold - part->ends.data) + 1;
     text = put_text(hold->texts, effect->name);
@@ -281,6 +290,17 @@ static struct cursor first_end(struct history_query *history_query, const struct
 
     next_end(history_query, &c);
     return c;
+}
+
+bool fl_node__history_has_release(struct fl_node *node, const struct fl_command *release)
+{
+    struct history_query history_query = {.node = node, .name = release->name};
+    struct cursor c = first_end(&history_query, &node->history.released);
+
+    while (c.end != NULL && c.end->token != release->token)
+        next_end(&history_query, &c);
+    fl_node__spend(node, history_query.scanned);
+    return c.end != NULL && c.end->session == digest_of(release->session) && !c.end->is_broken;
 }
 
 static bool is_newer(const struct past_hold *a, const struct past_hold *b)

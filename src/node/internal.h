@@ -294,6 +294,8 @@ void fl_node__history_begin(struct fl_node *node);
 /* Before an entry of this term is applied. */
 void fl_node__history_set_term(struct fl_node *node, uint64_t term);
 void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect);
+/* Whether an earlier copy of this release has succeeded. False: no, or the history is too short. */
+bool fl_node__history_has_release(struct fl_node *node, const struct fl_command *release);
 void fl_node__history_deinit(struct fl_node *node);
 
 /* --- Replies and pushes (replies.c) --- */

@@ -438,6 +438,12 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
         answer_acquire(node, p, effect);
     } else if (p->type == FL_REQ_OPEN_SESSION) {
         answer_open(node, p, effect, command->ttl_ms);
+    } else if (p->type == FL_REQ_RELEASE && effect->answer == FL_ANS_STALE_TOKEN &&
+               fl_node__history_has_release(node, command)) {
+        /* The state remembers only the last releases of a session. */
+        struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_OK);
+
+        fl_node__answer(node, p, &reply);
     } else {
         struct fl_reply reply = fl_node__reply_to(node, p, effect->answer);
 

@@ -67,6 +67,47 @@ TEST_WITH(history_has_past_holders_and_why_their_holds_ended, struct rig *rig)
     assert_in_range(told->complete_for_ms, 600, 800);
 }
 
+static enum fl_answer release_in(struct rig *rig, uint64_t session, const char *name,
+                                 fl_token token)
+{
+    uint64_t tag = rig_ask(rig, 1,
+                           (struct fl_request){.type = FL_REQ_RELEASE,
+                                               .session = rig_session(session),
+                                               .name = fl_str_from(name),
+                                               .token = token});
+
+    rig_settle(rig);
+    return rig_reply(rig, tag)->answer;
+}
+
+static void force_release(struct rig *rig, const char *name, fl_token token)
+{
+    rig_call(rig, "ada", FL_REQ_FORCE_RELEASE,
+             RIG_MESSAGE(ForceReleaseRequest, force_release_request, .name = (char *)name,
+                         .token = token, .by = "ada", .reason = "stuck"));
+    rig_settle(rig);
+}
+
+TEST_WITH(history_answers_a_release_that_its_session_has_forgotten, struct rig *rig)
+{
+    fl_token released = rig_hold(rig, 1, "x"), lost = rig_hold(rig, 2, "y");
+
+    rig_open(rig, 2, 60000);
+    rig_release(rig, "x", released);
+    force_release(rig, "y", lost);
+    rig_hold(rig, 3, "x");
+    for (uint64_t id = 4; id < 4 + FL_REQUESTS_REMEMBERED; id++) {
+        rig_acquire(rig, 1, id, "x", 0); /* refused */
+        if (id % 32 == 0)
+            rig_settle(rig);
+    }
+    rig_settle(rig);
+    assert_int_equal(release_in(rig, 1, "x", released), FL_ANS_OK);
+    assert_int_equal(release_in(rig, 1, "y", lost), FL_ANS_STALE_TOKEN);
+    assert_int_equal(release_in(rig, 1, "y", released), FL_ANS_STALE_TOKEN);
+    assert_int_equal(release_in(rig, 2, "x", released), FL_ANS_STALE_TOKEN);
+}
+
 TEST_WITH(history_starts_with_the_holder_at_a_given_time, struct rig *rig)
 {
     fl_token first = rig_hold(rig, 1, "x");
