@@ -5,12 +5,13 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/assert.h"
 #include "client/client.h"
 #include "client/clock.h"
 #include "client/error_info.h"
 
 #define SESSION_PATH "/fencelock.v1.LockService/OpenSession"
+
+enum { CLOSE_CURRENT = 1, CLOSE_LEFT = 2 };
 
 /* ---- The session stream. Effects are carried out at once, except that a call is cancelled
  * later, when no callback of the channel is on the stack. ---- */
@@ -31,15 +32,28 @@ static void cancel_dropped(struct fl_cluster *cluster)
         fl_rpc_client_call_cancel(call);
 }
 
-static void drop_stream(struct fl_cluster *cluster, bool move_on)
+/* Of two that are dropped in one step, only the second can be in a callback. */
+static void drop(struct fl_cluster *cluster, struct fl_rpc_client_call **call, unsigned closing)
 {
-    if (cluster->stream != NULL) {
-        FL_REQUIRE(cluster->dropped == NULL); /* a stream opens only after the last one closed */
-        cluster->dropped = cluster->stream;
-        cluster->stream = NULL;
+    if (*call != NULL) {
+        cancel_dropped(cluster);
+        cluster->dropped = *call;
+        *call = NULL;
     }
-    cluster->leaves_endpoint |= move_on;
+    cluster->closing |= closing;
     defer(cluster);
+}
+
+/* Without a connection, it would share that of the next stream. */
+static void keep_stream(struct fl_cluster *cluster)
+{
+    if (cluster->stream != NULL && fl_rpc_client_call_leave_endpoint(cluster->stream)) {
+        cluster->kept = cluster->stream;
+        cluster->stream = NULL;
+    } else {
+        fl_session_forget_kept(&cluster->session);
+        drop(cluster, &cluster->stream, CLOSE_CURRENT);
+    }
 }
 
 static void do_deferred(struct fl_timer *timer, uint64_t now_ms)
@@ -50,12 +64,13 @@ static void do_deferred(struct fl_timer *timer, uint64_t now_ms)
     if (fl_client__end_if_closed(cluster->client))
         return;
     cancel_dropped(cluster);
-    if (cluster->leaves_endpoint) {
-        /* An endpoint that fails for one channel also fails for the other. */
+    if ((cluster->closing & CLOSE_LEFT) != 0)
+        fl_rpc_channel_close_left(cluster->channel, "it does not answer");
+    if ((cluster->closing & CLOSE_CURRENT) != 0)
         fl_rpc_channel_switch_endpoint(cluster->channel, "it does not answer");
+    if (cluster->closing != 0) /* an endpoint that fails for one channel fails for the other */
         fl_rpc_channel_switch_endpoint(cluster->calls, "it does not answer");
-    }
-    cluster->leaves_endpoint = false;
+    cluster->closing = 0;
 }
 
 static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len);
@@ -114,7 +129,13 @@ static void handle_effect(void *ctx, const struct fl_session_effect *effect)
         begin_stream(cluster);
         break;
     case FL_SESSION_FX_DROP:
-        drop_stream(cluster, effect->move_on);
+        drop(cluster, &cluster->stream, effect->move_on ? CLOSE_CURRENT : 0);
+        break;
+    case FL_SESSION_FX_KEEP:
+        keep_stream(cluster);
+        break;
+    case FL_SESSION_FX_DROP_KEPT:
+        drop(cluster, &cluster->kept, effect->move_on ? CLOSE_LEFT : 0);
         break;
     case FL_SESSION_FX_SEND_OPEN:
     case FL_SESSION_FX_SEND_RESUME:
@@ -177,7 +198,7 @@ static void settle(struct fl_cluster *cluster)
         fl_error_set(&error, cluster->broken_code, NULL, "the connection was closed: %s",
                      fl_error_text(cluster->broken_code));
         cluster->broken_code = 0;
-        drop_stream(cluster, false);
+        drop(cluster, &cluster->stream, 0);
         step_down(cluster, &error);
     }
     update_connection_error(cluster);
@@ -198,6 +219,13 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
     struct fl_cluster *cluster = ctx;
     int r;
 
+    if (call == cluster->kept) {
+        fl_session_return_to_kept(&cluster->session, fl_client_now_ms());
+        cancel_dropped(cluster); /* before it can start on this connection */
+        fl_rpc_client_call_return_to_endpoint(call);
+        cluster->stream = call;
+        cluster->kept = NULL;
+    }
     if (call != cluster->stream)
         return;
     r = fl_wire_deliver(&cluster->session, fl_client_now_ms(), data, len);
@@ -215,6 +243,10 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     (void)was_sent;
     if (call == cluster->dropped)
         cluster->dropped = NULL;
+    if (call == cluster->kept) {
+        cluster->kept = NULL;
+        fl_session_forget_kept(&cluster->session);
+    }
     if (call != cluster->stream)
         return;
     cluster->stream = NULL;
@@ -256,7 +288,7 @@ int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints)
 
 void fl_cluster__reconnect(struct fl_cluster *cluster)
 {
-    cluster->leaves_endpoint = true;
+    cluster->closing = CLOSE_CURRENT | CLOSE_LEFT;
     defer(cluster);
 }
 
@@ -406,8 +438,8 @@ void fl_cluster__disconnect(struct fl_cluster *cluster)
 {
     struct fl_loop *loop = cluster->client->loop;
 
-    cluster->stream = cluster->dropped = NULL; /* ignore their last events */
-    fl_rpc_channel_free(cluster->channel);     /* NULL is fine */
+    cluster->stream = cluster->kept = cluster->dropped = NULL; /* ignore their last events */
+    fl_rpc_channel_free(cluster->channel);                     /* NULL is fine */
     fl_rpc_channel_free(cluster->calls);
     fl_timer_clear(loop, &cluster->tick);
     fl_timer_clear(loop, &cluster->deferred_timer);

@@ -37,12 +37,13 @@ struct fl_cluster {
     struct fl_call table_call, fast_tier_call; /* each serves all requests that wait for it */
     struct fl_timer tick, deferred_timer, stop_timer;
     struct fl_rpc_client_call *stream;  /* of the session; NULL: none */
+    struct fl_rpc_client_call *kept;    /* a silent one, until another answers; NULL: none */
     struct fl_rpc_client_call *dropped; /* cancelled later, when none of its callbacks runs */
-    bool leaves_endpoint;
-    int broken_code;           /* why the stream cannot be used; 0: it can */
-    int connect_error;         /* FL_OK: connected, or not tried yet */
-    char connect_message[384]; /* of the last failed connection */
-    char endpoints[];          /* of fl_cluster__new() */
+    unsigned closing;                   /* connections that are closed then: CLOSE_* */
+    int broken_code;                    /* why the stream cannot be used; 0: it can */
+    int connect_error;                  /* FL_OK: connected, or not tried yet */
+    char connect_message[384];          /* of the last failed connection */
+    char endpoints[];                   /* of fl_cluster__new() */
 };
 
 /* Adds a cluster to the client. It connects when it is used. FL_E_INVALID, FL_E_NOMEM. */

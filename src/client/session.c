@@ -188,6 +188,7 @@ static void begin_release(struct fl_session *s, struct fl_client_request *reques
 {
     move_to(&s->unanswered, request, FL_REQUEST_RELEASING);
     set_give_up(s, request, now_ms + s->timeout_ms);
+    request->was_sent = false;
     send_if_up(s, request, now_ms);
 }
 
@@ -212,6 +213,8 @@ static void abandon_request(struct fl_session *s, struct fl_client_request *requ
     request->wait_until_ms = 0;
     if (s->stream == FL_STREAM_UP && request->is_sent)
         send_cancel(s, request->id, request->tier);
+    else
+        request->is_sent = false;
 }
 
 static void cancel(struct fl_session *s, struct fl_client_request *request)
@@ -466,7 +469,7 @@ static void send_unsent(struct fl_session *s, uint64_t now_ms)
     }
 }
 
-/* The stream closed: mark all requests as unsent. */
+/* A new stream has opened. */
 static void mark_all_unsent(struct fl_session *s)
 {
     s->resend_at_ms = 0;
@@ -652,7 +655,6 @@ static void on_stream_closed(struct fl_session *s, uint64_t now_ms)
     s->failures++;
     /* Not in the same step: the caller cannot open a stream while it closes one. */
     s->connect_at_ms = now_ms + fl_backoff_ms(backoff, 0, &s->random);
-    mark_all_unsent(s);
 }
 
 static void drop_stream(struct fl_session *s, bool move_on, const char *reason)
@@ -664,6 +666,28 @@ static void drop_stream(struct fl_session *s, bool move_on, const char *reason)
         emit_effect(s, &effect);
 }
 
+static void drop_kept(struct fl_session *s, bool move_on)
+{
+    struct fl_session_effect effect = {.type = FL_SESSION_FX_DROP_KEPT, .move_on = move_on};
+
+    if (s->kept != FL_STREAM_DOWN)
+        emit_effect(s, &effect);
+    s->kept = FL_STREAM_DOWN;
+}
+
+/* Of two silent streams, the older one has more of its way behind it. */
+static void leave_silent_stream(struct fl_session *s, uint64_t now_ms)
+{
+    if (s->kept == FL_STREAM_DOWN) {
+        s->kept = s->stream;
+        s->kept_sent_ms = s->open_sent_ms;
+        emit_plain(s, FL_SESSION_FX_KEEP);
+    } else {
+        drop_stream(s, true, "it does not answer");
+    }
+    on_stream_closed(s, now_ms);
+}
+
 /* The server ended the session, or its lease ended on the client's clock. */
 static void end_session(struct fl_session *s, const struct fl_session_event *event,
                         enum fl_lost_cause cause, bool is_quiet)
@@ -671,6 +695,7 @@ static void end_session(struct fl_session *s, const struct fl_session_event *eve
     struct fl_session_effect loss = {.cause = cause, .by = event->by, .reason = event->reason};
     struct fl_error_info error;
 
+    drop_kept(s, false);
     drop_stream(s, false, "the session ended");
     s->stream = FL_STREAM_DOWN;
     s->state = FL_SESSION_NONE;
@@ -754,8 +779,7 @@ static void tick(struct fl_session *s, const struct fl_session_event *event)
     if (now_ms >= answer_by_ms(s)) {
         fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT",
                      "the endpoint did not answer for %u ms", (unsigned)answer_timeout_ms(s));
-        drop_stream(s, true, "it does not answer");
-        on_stream_closed(s, now_ms);
+        leave_silent_stream(s, now_ms);
     }
     time_out_requests(s, now_ms);
     if (now_ms >= heartbeat_due_ms(s))
@@ -823,10 +847,13 @@ static void opened(struct fl_session *s, const struct fl_session_event *event)
          * reported all losses. The gateway resends our requests. */
         if (strcmp(s->id, event->session_id) == 0)
             reconcile(s, event);
-    } else if (s->stream == FL_STREAM_OPENING && s->state == FL_SESSION_OPENING) {
-        opened_new(s, event);
     } else if (s->stream == FL_STREAM_OPENING) {
-        resumed(s, event);
+        drop_kept(s, true);
+        mark_all_unsent(s);
+        if (s->state == FL_SESSION_LIVE)
+            resumed(s, event);
+        else
+            opened_new(s, event);
     }
 }
 
@@ -841,6 +868,12 @@ static void acknowledged(struct fl_session *s, const struct fl_session_event *ev
     s->is_heartbeat_out = false;
     s->believe_until_ms = from_ms + fl_lease_validity_ms(s->ttl_ms);
     emit_belief(s);
+    /* After a late one, a resume may have reached another gateway, which now gets our notices. The
+     * next heartbeat brings them back (G10). */
+    if (s->is_closing && !s->is_close_sent)
+        send_close(s);
+    else if (!s->is_closing && event->now_ms >= s->heartbeat_ms + answer_timeout_ms(s))
+        send_heartbeat(s, event->now_ms);
 }
 
 /* Errors that another endpoint would return, too. Requests that wait for a new session fail at
@@ -883,7 +916,12 @@ static void request_failed(struct fl_session *s, const struct fl_session_event *
     bool may_be_left =
         request != NULL && request->is_repeated && fl_request_is_too_new(request, event->error);
 
-    refused_by_error(s, event);
+    /* Redis does not remember releases, so the first one has probably succeeded. */
+    if (request != NULL && request->is_repeated && request->tier == FL_FAST &&
+        event->error->code == FL_E_STALE)
+        released(s, request->id);
+    else
+        refused_by_error(s, event);
     if (may_be_left) {
         drop_stream(s, true, "it runs an older release");
         on_stream_closed(s, event->now_ms);
@@ -988,6 +1026,24 @@ void fl_session_step(struct fl_session *s, const struct fl_session_event *event)
     tick(s, event);
 }
 
+void fl_session_return_to_kept(struct fl_session *s, uint64_t now_ms)
+{
+    FL_REQUIRE(s->kept != FL_STREAM_DOWN);
+    drop_stream(s, false, "the kept stream answers");
+    s->stream = s->kept;
+    s->kept = FL_STREAM_DOWN;
+    s->open_sent_ms = s->kept_sent_ms;
+    s->is_heartbeat_out = s->stream == FL_STREAM_UP; /* without its answer, it is left again */
+    s->resend_at_ms = now_ms;
+    s->failures = 0;
+    s->last_error = (struct fl_error_info){0};
+}
+
+void fl_session_forget_kept(struct fl_session *s)
+{
+    s->kept = FL_STREAM_DOWN;
+}
+
 bool fl_session_withdraw(struct fl_client_request *request)
 {
     if (request->id == 0 || request->state != FL_REQUEST_WAITING || request->was_sent)
@@ -1060,7 +1116,7 @@ static const char *check_requests(const struct fl_session *s)
 
 const char *fl_session__check(const struct fl_session *s)
 {
-    if (s->stream == FL_STREAM_UP && s->state != FL_SESSION_LIVE)
+    if ((s->stream == FL_STREAM_UP || s->kept == FL_STREAM_UP) && s->state != FL_SESSION_LIVE)
         return "S1";
     if (s->is_heartbeat_out && s->stream != FL_STREAM_UP)
         return "S2";

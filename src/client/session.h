@@ -9,12 +9,13 @@
  *   T6   Belief counts from the send time, and an acknowledgement counts only for its own seq.
  *   T7   Only an acknowledgement, or the response that opens the session, extends belief.
  *   T10  A grant that arrives after the end of belief does not count. A loss is reported once.
- *   C09  A failed heartbeat is retried until belief ends, and after ttl/6 at another endpoint.
+ *   C09  A failed heartbeat is retried until belief ends, and after ttl/6 at another endpoint. The
+ *        silent stream is kept until another one answers: the client itself may be the slow one.
  *   C10  "Session not found" means that all locks are lost. No new session replaces it silently.
  *   C13  A release is repeated until the server accepts or rejects it.
- *   C26  Reconnects are spread at random. A stream sends at most one heartbeat per ttl/3.
+ *   C26  Reconnects are spread at random. A stream sends at most one heartbeat per ttl/6.
  *
- * There is one stream at a time. After FL_SESSION_FX_DROP, do not pass in its later events. now_ms
+ * There is one current stream, and at most one kept. Pass in only events of the current one. now_ms
  * is on CLOCK_BOOTTIME. Send a tick by fl_session_next_ms(). */
 #ifndef FL_CLIENT_SESSION_H
 #define FL_CLIENT_SESSION_H
@@ -118,8 +119,10 @@ struct fl_session_event {
 
 enum fl_session_effect_type {
     /* The stream. */
-    FL_SESSION_FX_CONNECT, /* open a stream; the next effect is its first message */
-    FL_SESSION_FX_DROP,    /* close it; `move_on`: use the next endpoint */
+    FL_SESSION_FX_CONNECT,   /* open a stream; the next effect is its first message */
+    FL_SESSION_FX_DROP,      /* close it; `move_on`: use the next endpoint */
+    FL_SESSION_FX_KEEP,      /* leave it open, as the kept stream; use the next endpoint */
+    FL_SESSION_FX_DROP_KEPT, /* `move_on`: another endpoint has answered instead */
     FL_SESSION_FX_SEND_OPEN,
     FL_SESSION_FX_SEND_RESUME,    /* session_id */
     FL_SESSION_FX_SEND_HEARTBEAT, /* seq */
@@ -164,7 +167,7 @@ struct fl_session {
     void *ctx;
 
     enum { FL_SESSION_NONE, FL_SESSION_OPENING, FL_SESSION_LIVE } state;
-    enum { FL_STREAM_DOWN, FL_STREAM_OPENING, FL_STREAM_UP } stream;
+    enum { FL_STREAM_DOWN, FL_STREAM_OPENING, FL_STREAM_UP } stream, kept;
     bool is_closing, is_close_sent;
     char id[FL_CLIENT_SESSION_ID_SIZE];
     uint32_t ttl_ms;
@@ -172,6 +175,7 @@ struct fl_session {
     enum fl_lost_cause end_cause; /* of the last session */
 
     uint64_t open_sent_ms;  /* when the opening or resuming message was sent */
+    uint64_t kept_sent_ms;  /* the same for the kept stream */
     uint64_t heartbeat_seq; /* the last one sent */
     uint64_t heartbeat_ms;  /* when */
     bool is_heartbeat_out;  /* sent and not acknowledged */
@@ -196,6 +200,11 @@ struct fl_session {
 void fl_session_init(struct fl_session *session, uint32_t ttl_ms, uint32_t timeout_ms,
                      uint64_t seed, fl_session_emit emit, void *ctx);
 void fl_session_step(struct fl_session *session, const struct fl_session_event *event);
+/* Before the event of a message from the kept stream: drops the current stream. Then the kept one
+ * is the current one. */
+void fl_session_return_to_kept(struct fl_session *session, uint64_t now_ms);
+/* The kept stream has ended. No effects, so `emit` may call it. */
+void fl_session_forget_kept(struct fl_session *session);
 /* Takes back a waiting request that was never sent, without any effect. False: the cluster may have
  * it, and it ends with an answer or with the session. */
 bool fl_session_withdraw(struct fl_client_request *request);

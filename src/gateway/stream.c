@@ -847,6 +847,7 @@ const struct fl_rpc_handler fl_gateway__stream_handler = {
     .on_half_close = on_half_close,
     .on_writable = on_writable,
     .on_gone = on_gone,
+    .limits_silence = true, /* to the TTL: a client that is slow for less keeps its stream */
 };
 
 /* --- Messages from nodes --- */

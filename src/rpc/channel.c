@@ -26,6 +26,7 @@
  * connection. The call then has time left for the next endpoint. */
 #define EARLY_PROBE_MS    1000
 #define PROBE_PATH        "/grpc.health.v1.Health/Check"
+#define SILENT            "the server does not answer"
 #define REQUEST_HEADERS   7 /* that each request has */
 #define MESSAGE_BYTES_MAX (4u * 1024 * 1024)
 /* Limits retries to a server that refuses all calls. */
@@ -68,7 +69,9 @@ struct link {
     nghttp2_session *session; /* NULL until connected */
     struct fl_list calls;
     bool is_ready; /* received the server's SETTINGS */
-    bool is_probe_open, is_probe_early;
+    enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
+    bool is_probe_early;
+    struct link *probes_for; /* it exists only to send the probe of that link; NULL: no */
     uint64_t probe_at_ms;
     struct fl_timer alive;
     char endpoint[];
@@ -95,6 +98,8 @@ struct fl_rpc_client_call {
     struct fl_deframer deframer;
     struct fl_rpc_response response;
 };
+
+static void link_ready(struct link *link);
 
 /* --- Ending a call --- */
 
@@ -162,12 +167,25 @@ void fl_rpc_client_call_resume(struct fl_rpc_client_call *call)
     fl_conn_mark(call->on->conn);
 }
 
-void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
+bool fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
 {
-    if (call->on == NULL || call->on != call->channel->current)
+    if (call->on != NULL && call->on == call->channel->current) {
+        call->channel->current = NULL;
+        fl_conn_mark(call->on->conn); /* it closes after its last call */
+    }
+    return call->on != NULL;
+}
+
+void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call)
+{
+    struct fl_rpc_channel *ch = call->channel;
+
+    if (nghttp2_session_check_request_allowed(call->on->session) == 0)
         return;
-    call->channel->current = NULL;
-    fl_conn_mark(call->on->conn); /* it closes after its last call */
+    if (ch->current != NULL)
+        fl_conn_mark(ch->current->conn);
+    ch->current = call->on;
+    link_ready(call->on);
 }
 
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
@@ -395,12 +413,34 @@ static void on_redial(struct fl_timer *timer, uint64_t now_ms)
         dial(ch);
 }
 
+static void link_close(struct link *link, const char *why)
+{
+    fl_conn_abort(link->conn, FL_E_CLOSED, why);
+}
+
+/* Another connection has answered, so the silence is not that of our own process. */
+static void close_silent_links(struct fl_rpc_channel *ch)
+{
+    FL_LIST_EACH(at, &ch->links)
+    {
+        struct link *link = FL_CONTAINER_OF(at, struct link, link);
+
+        if (link->probe == PROBE_OVERDUE)
+            link_close(link, SILENT);
+    }
+}
+
+static void send_probe(struct link *link);
+
 static void link_ready(struct link *link)
 {
     struct fl_rpc_channel *ch = link->channel;
 
+    if (link->probes_for != NULL)
+        send_probe(link);
     if (link != ch->current)
         return;
+    close_silent_links(ch);
     ch->failed_rounds = 0;
     report_state(ch, FL_OK, link->endpoint, NULL);
     start_waiting(ch);
@@ -483,10 +523,27 @@ static void link_gone(struct link *link, int error, const char *why)
 
 /* --- Receiving --- */
 
+static void send_ping(struct link *link)
+{
+    (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
+    fl_conn_mark(link->conn);
+}
+
+/* The server is not frozen. A ping shows whether the connection to it works, too. */
+static void end_probe_for_other(struct link *link)
+{
+    if (link->probes_for != NULL)
+        send_ping(link->probes_for);
+    link->probes_for = NULL;
+}
+
 /* The server itself has sent something, not only a proxy. */
 static void note_alive(struct link *link)
 {
-    link->is_probe_open = link->is_probe_early = false;
+    if (link->is_ready)
+        end_probe_for_other(link);
+    link->probe = PROBE_NONE;
+    link->is_probe_early = false;
     link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + KEEPALIVE_MS;
 }
 
@@ -711,11 +768,6 @@ static nghttp2_session_callbacks *make_callbacks(void)
 
 /* --- Connections --- */
 
-static void link_close(struct link *link, const char *why)
-{
-    fl_conn_abort(link->conn, FL_E_CLOSED, why);
-}
-
 static void watch_alive(struct link *link, uint64_t at_ms)
 {
     if (fl_timer_set(link->channel->loop, &link->alive, at_ms) < 0)
@@ -724,7 +776,7 @@ static void watch_alive(struct link *link, uint64_t at_ms)
 
 static void expect_answer(struct link *link)
 {
-    if (link->channel->endpoints.n == 1 || link->is_probe_open || link->is_probe_early)
+    if (link->channel->endpoints.n == 1 || link->probe != PROBE_NONE || link->is_probe_early)
         return;
     link->is_probe_early = true;
     link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
@@ -757,17 +809,40 @@ static bool has_free_stream(const struct link *link)
                                                    NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
 }
 
-/* A call if possible: a proxy answers a ping itself, also while its server is frozen. */
+/* A call, because a proxy answers a ping itself, also while its server is frozen. After a GOAWAY,
+ * or at the limit of streams, the call needs a second connection. */
 static void send_probe(struct link *link)
 {
     static const nghttp2_data_provider provider = {.read_callback = read_empty_message};
     nghttp2_nv headers[REQUEST_HEADERS];
+    struct link *second = NULL;
 
+    link->probe = PROBE_OPEN;
     set_request_headers(link, PROBE_PATH, headers);
-    if (!has_free_stream(link) ||
-        nghttp2_submit_request(link->session, NULL, headers, REQUEST_HEADERS, &provider, NULL) < 0)
-        (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
-    link->is_probe_open = true;
+    if (has_free_stream(link) && nghttp2_submit_request(link->session, NULL, headers,
+                                                        REQUEST_HEADERS, &provider, NULL) > 0) {
+        fl_conn_mark(link->conn);
+        return;
+    }
+    if (link->probes_for == NULL)
+        second = link_new(link->channel, link->endpoint);
+    if (second != NULL)
+        second->probes_for = link;
+    else
+        send_ping(link);
+}
+
+/* The answer may be in the socket, if our process was stopped. So the link stays open until another
+ * one answers, or has had the time to. */
+static void replace_silent_link(struct link *link, uint64_t now_ms)
+{
+    struct fl_rpc_channel *ch = link->channel;
+
+    link->probe = PROBE_OVERDUE;
+    if (link == ch->current)
+        ch->current = NULL;
+    dial(ch);
+    watch_alive(link, now_ms + ch->config.connect_timeout_ms);
     fl_conn_mark(link->conn);
 }
 
@@ -777,8 +852,12 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
 
     if (!link->is_ready) {
         link_close(link, "no HTTP/2 response: is this a gRPC port?");
-    } else if (link->is_probe_open) {
-        link_close(link, "the server does not answer");
+    } else if (link->probes_for != NULL) {
+        watch_alive(link, now_ms + KEEPALIVE_MS); /* the timer of the other link decides */
+    } else if (link->probe == PROBE_OVERDUE) {
+        link_close(link, SILENT);
+    } else if (link->probe == PROBE_OPEN) {
+        replace_silent_link(link, now_ms);
     } else if (now_ms < link->probe_at_ms) {
         watch_alive(link, link->probe_at_ms);
     } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
@@ -837,7 +916,8 @@ static void on_turn_end(struct fl_conn *conn, void *ctx)
         link_close(link, "the server closed the connection");
     else if (link->channel->is_freed)
         fl_conn_close_gently(conn, "the client closed the channel");
-    else if (link != link->channel->current && fl_list_is_empty(&link->calls))
+    else if (link != link->channel->current && fl_list_is_empty(&link->calls) &&
+             link->probes_for == NULL)
         fl_conn_close_gently(conn, "drained");
 }
 
@@ -856,6 +936,16 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     (void)conn;
     fl_timer_clear(link->channel->loop, &link->alive);
     fl_list_remove(&link->link);
+    end_probe_for_other(link); /* a server that shuts down, or is full, refuses connections */
+    FL_LIST_EACH(at, &link->channel->links)
+    {
+        struct link *second = FL_CONTAINER_OF(at, struct link, link);
+
+        if (second->probes_for == link) {
+            second->probes_for = NULL;
+            link_close(second, why);
+        }
+    }
     link_gone(link, error, why);
     fl_h2_session_free(link->session);
     free(link);
@@ -1016,6 +1106,17 @@ void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *ch, const char *why)
 {
     if (ch->current != NULL)
         link_close(ch->current, why);
+}
+
+void fl_rpc_channel_close_left(struct fl_rpc_channel *ch, const char *why)
+{
+    FL_LIST_EACH(at, &ch->links)
+    {
+        struct link *link = FL_CONTAINER_OF(at, struct link, link);
+
+        if (link != ch->current)
+            link_close(link, why);
+    }
 }
 
 const char *fl_rpc_channel_endpoint(const struct fl_rpc_channel *ch)

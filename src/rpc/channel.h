@@ -48,6 +48,8 @@ int fl_rpc_channel_set_endpoints(struct fl_rpc_channel *channel, const char *end
 void fl_rpc_channel_free(struct fl_rpc_channel *channel);
 /* Reconnects to the next endpoint. Open calls end with UNAVAILABLE. */
 void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *why);
+/* Aborts the connections that the channel has left. Their calls end with UNAVAILABLE. */
+void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why);
 const char *fl_rpc_channel_endpoint(const struct fl_rpc_channel *channel); /* NULL: not connected */
 
 struct fl_rpc_call_handler {
@@ -73,9 +75,11 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call);
 /* Flow control: the server can send one more window of data while the call is paused. */
 void fl_rpc_client_call_pause(struct fl_rpc_client_call *call);
 void fl_rpc_client_call_resume(struct fl_rpc_client_call *call);
-/* For on_done: later calls go to the next endpoint, unless the channel has already left the one of
- * this call. Open calls continue. */
-void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call);
+/* Later calls go to the next endpoint, unless the channel has already left the one of this call.
+ * Open calls continue. Also for on_done. False: the call has no connection. */
+bool fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call);
+/* Undoes that: later calls use the connection of this call, if it takes more. */
+void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call);
 /* Calls on_done with CANCELLED before it returns. */
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call);
 

@@ -945,6 +945,23 @@ static void watch_alive(struct fl_rpc_connection *c, uint64_t at_ms)
         connection_close(c, fl_error_text(FL_E_NOMEM));
 }
 
+static bool may_be_silent(const struct fl_rpc_connection *c)
+{
+    bool has_open_call = false;
+
+    FL_LIST_EACH(link, &c->calls)
+    {
+        const struct fl_rpc_call *call = FL_CONTAINER_OF(link, struct fl_rpc_call, link);
+
+        if (call->is_finished)
+            continue;
+        if (call->method == NULL || !call->method->handler->limits_silence)
+            return false;
+        has_open_call = true;
+    }
+    return has_open_call;
+}
+
 static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_rpc_connection *c = FL_CONTAINER_OF(timer, struct fl_rpc_connection, alive);
@@ -966,6 +983,8 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
         (void)nghttp2_submit_ping(c->session, NGHTTP2_FLAG_NONE, NULL);
         connection_wake(c);
         watch_alive(c, now_ms + FL_RPC_PING_TIMEOUT_MS);
+    } else if (may_be_silent(c)) {
+        watch_alive(c, now_ms + FL_RPC_PING_AFTER_MS);
     } else {
         connection_close(c, "ping timeout");
     }

@@ -37,6 +37,8 @@ struct fl_rpc_handler {
     void (*on_half_close)(struct fl_rpc_call *call); /* the client sends no more messages */
     void (*on_writable)(struct fl_rpc_call *call);   /* after fl_rpc_call_send() returned false */
     void (*on_gone)(struct fl_rpc_call *call, enum fl_rpc_gone why);
+    /* It ends a silent call itself. A connection with only such calls may miss a ping. */
+    bool limits_silence;
 };
 
 struct fl_rpc_method {

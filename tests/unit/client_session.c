@@ -47,6 +47,12 @@ static void hear_stream(struct sim *sim, const struct fl_session_effect *fx)
     case FL_SESSION_FX_DROP:
         say(sim, "drop%s\n", fx->move_on ? ", move on" : "");
         break;
+    case FL_SESSION_FX_KEEP:
+        say(sim, "keep\n");
+        break;
+    case FL_SESSION_FX_DROP_KEPT:
+        say(sim, "drop kept\n");
+        break;
     case FL_SESSION_FX_SEND_OPEN:
         say(sim, "open\n");
         break;
@@ -402,7 +408,7 @@ TEST_WITH(a_failed_heartbeat_is_tried_until_belief_ends, struct sim *sim)
     until(sim, 4333 + TTL / 6 - 1);
     expect(sim, "");
     until(sim, 4333 + TTL / 6);
-    expect(sim, "drop, move on\n");
+    expect(sim, "keep\n");
     until(sim, 4333 + TTL / 6 + TTL / 20);
     expect(sim, "resume s_1\n");
     down(sim, FL_E_NO_LEADER, "NO_LEADER");
@@ -417,6 +423,92 @@ TEST_WITH(a_failed_heartbeat_is_tried_until_belief_ends, struct sim *sim)
     ack(sim, sim->session.heartbeat_seq);
     assert_int_equal(sim->belief, sim->now + BELIEF);
     assert_null(strstr(sim->said, "lost"));
+}
+
+/* The first heartbeat has had no answer for ttl/6, and a resume is on its way. */
+static void until_second_stream(struct sim *sim)
+{
+    until(sim, 4333 + TTL / 6 + 100);
+    expect(sim, "heartbeat 1\nkeep\nresume s_1\n");
+}
+
+TEST_WITH(a_client_that_reads_each_answer_late_keeps_its_lock, struct sim *sim)
+{
+    holding(sim);
+    until(sim, 4333);
+    while (sim->now < 100 * TTL) {
+        sim->said[0] = '\0';
+        until(sim, sim->now + TTL * 45 / 100);
+        assert_null(strstr(sim->said, "drop kept"));
+        fl_session_return_to_kept(&sim->session, sim->now);
+        ack(sim, sim->session.heartbeat_seq);
+        assert_true(sim->belief > sim->now);
+    }
+}
+
+TEST_WITH(a_kept_stream_gets_only_the_requests_that_it_lacks, struct sim *sim)
+{
+    struct fl_client_request *held = holding(sim), *cancelled;
+
+    acquire(sim, "M", 60000);
+    cancelled = acquire(sim, "N", 60000);
+    sim->said[0] = '\0';
+    until_second_stream(sim);
+    release(sim, held);
+    step(sim, (struct fl_session_event){.type = FL_SESSION_EV_CANCEL, .request = cancelled});
+    fl_session_return_to_kept(&sim->session, sim->now);
+    ack(sim, 1);
+    expect(sim, "N refused -14\ndrop\nheartbeat 2\nacquire N wait 0\ncancel\nrelease L 7\n");
+    assert_null(fl_session_connection_error(&sim->session));
+}
+
+TEST_WITH(a_silent_stream_is_dropped_when_another_one_answers, struct sim *sim)
+{
+    struct fl_session_known known = {.name = "L", .token = 7, .request_id = holding(sim)->id};
+
+    acquire(sim, "M", 60000);
+    sim->said[0] = '\0';
+    until_second_stream(sim);
+    opened(sim, &known, 1);
+    expect(sim, "drop kept\nheartbeat 2\nacquire M wait 54911\n");
+}
+
+/* A gateway without a leader still grants fast locks. The list of the second stream might lack the
+ * grant, so that stream starts again. */
+TEST_WITH(a_kept_stream_without_an_acknowledgement_is_left_again, struct sim *sim)
+{
+    struct fl_client_request *waiting;
+
+    holding(sim);
+    waiting = acquire(sim, "M", 60000);
+    sim->said[0] = '\0';
+    until_second_stream(sim);
+    acquire(sim, "N", 60000);
+    fl_session_return_to_kept(&sim->session, sim->now);
+    granted(sim, waiting, 8);
+    until(sim, sim->now + 100);
+    expect(sim, "drop\nM granted 8\nkeep\nresume s_1\n");
+}
+
+TEST_WITH(a_session_that_opens_late_counts_from_its_own_request, struct sim *sim)
+{
+    acquire(sim, "L", 0);
+    until(sim, 1000 + TTL / 6 + 100);
+    down(sim, FL_E_UNREACHABLE, NULL);
+    fl_session_return_to_kept(&sim->session, sim->now);
+    opened(sim, NULL, 0);
+    expect(sim, "open\nkeep\nopen\nacquire L wait 0\n");
+    assert_int_equal(sim->belief, 1000 + BELIEF);
+}
+
+TEST_WITH(a_kept_stream_closes_the_session_when_it_answers, struct sim *sim)
+{
+    holding(sim);
+    until_second_stream(sim);
+    step(sim, (struct fl_session_event){.type = FL_SESSION_EV_CLOSE});
+    fl_session_return_to_kept(&sim->session, sim->now);
+    ack(sim, 1);
+    expect(sim, "drop\nclose\n");
 }
 
 /* C67: a credential that is refused is told as what it is, and not before the lease ends; with a
@@ -667,6 +759,28 @@ TEST_WITH(a_stale_release_says_that_it_was_not_ours, struct sim *sim)
     expect(sim, "release L 7\nL released -19\n");
 }
 
+/* The cluster remembers strict releases, so its refusal is always a loss. Redis does not. */
+TEST_WITH(only_a_repeated_release_of_a_fast_lock_may_be_stale, struct sim *sim)
+{
+    for (int i = 0; i < 4; i++) {
+        bool is_fast = (i & 1) != 0, is_repeated = (i & 2) != 0;
+        struct fl_client_request *request;
+
+        restart(sim, TTL);
+        request = holding(sim);
+        request->tier = is_fast ? FL_FAST : FL_STRICT;
+        release(sim, request);
+        if (is_repeated) {
+            down(sim, FL_E_UNREACHABLE, NULL);
+            until(sim, sim->session.connect_at_ms);
+            opened(sim, NULL, 0);
+        }
+        sim->said[0] = '\0';
+        failed(sim, request, FL_E_STALE);
+        expect(sim, is_fast && is_repeated ? "L released 0\n" : "L released -19\n");
+    }
+}
+
 TEST_WITH(proxies_of_dead_nodes_are_passed_quickly, struct sim *sim)
 {
     holding(sim);
@@ -740,7 +854,7 @@ TEST_WITH(a_long_ttl_does_not_make_reconnects_slow, struct sim *sim)
         assert_non_null(strstr(sim->said, "open\n")); /* and who does not answer is left soon */
         sim->said[0] = '\0';
         until(sim, 1000 + 5000 + 5000);
-        assert_non_null(strstr(sim->said, "drop, move on\n"));
+        assert_non_null(strstr(sim->said, "keep\n"));
     }
 }
 

@@ -531,6 +531,11 @@ void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *
     end_all(channel, FL_RPC_UNAVAILABLE);
 }
 
+void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why)
+{
+    (void)channel, (void)why;
+}
+
 struct fl_rpc_client_call *fl_rpc_channel_call(struct fl_rpc_channel *channel, const char *path,
                                                unsigned deadline_ms, bool wait_for_ready,
                                                const struct fl_rpc_call_handler *handler, void *ctx)
@@ -592,7 +597,13 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call)
     (void)call;
 }
 
-void fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
+bool fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
+{
+    (void)call;
+    return false;
+}
+
+void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call)
 {
     (void)call;
 }

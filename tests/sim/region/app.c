@@ -77,12 +77,28 @@ static void note_answer(struct app *app, const uint8_t *data, size_t len)
     fencelock__v1__open_session_response__free_unpacked(response, NULL);
 }
 
+static void hear_kept(struct app *app, bool is_message, bool is_open)
+{
+    if (is_message) {
+        fl_session_return_to_kept(&app->session, process_now_ms(&app->process));
+        app->stream = app->kept;
+        app->host = app->kept_host;
+    } else {
+        fl_session_forget_kept(&app->session);
+        if (is_open)
+            conn_close(app->kept, &app->process);
+    }
+    app->kept = NULL;
+}
+
 static void hear_stream(void *ctx, struct conn *conn, const void *data, size_t len)
 {
     struct app *app = ctx;
     const uint8_t *bytes = data;
     struct fl_rpc_status status = unreachable;
 
+    if (conn == app->kept)
+        hear_kept(app, data != NULL && bytes[0] == RPC_MESSAGE, data != NULL);
     if (conn != app->stream)
         return;
     if (data != NULL && bytes[0] == RPC_MESSAGE) {
@@ -227,6 +243,16 @@ static void on_effect(void *ctx, const struct fl_session_effect *effect)
         drop_stream(app);
         if (effect->move_on)
             move_on(app);
+        break;
+    case FL_SESSION_FX_KEEP:
+        app->kept = app->stream;
+        app->kept_host = app->host;
+        app->stream = NULL;
+        move_on(app);
+        break;
+    case FL_SESSION_FX_DROP_KEPT:
+        conn_abort(app->kept, &app->process);
+        app->kept = NULL;
         break;
     case FL_SESSION_FX_BELIEF:
         on_belief(app, effect->until_ms);
@@ -532,7 +558,7 @@ void app_crash(struct app *app, bool is_silent)
     app->process.is_up = false;
     app->process.life++;
     net_end_place(app->net, &app->process, is_silent);
-    app->stream = NULL;
+    app->stream = app->kept = NULL;
 }
 
 void app_pause(struct app *app, uint64_t until_us)

@@ -45,7 +45,8 @@ struct app {
     struct fl_session session;
     bool has_session;
     struct fl_wire_options wire;
-    struct conn *stream;
+    struct conn *stream, *kept;
+    unsigned kept_host;
     uint64_t stream_number;
     bool is_refused;      /* the stream could not be opened */
     uint32_t number;      /* of the session; 0: none yet */
