@@ -6,6 +6,7 @@ import (
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
@@ -14,9 +15,10 @@ const Forever time.Duration = backend.Forever
 
 type lockOptions struct {
 	backend.Request
-	hasWait bool
-	onError func(error)
-	invalid error
+	hasWait  bool
+	onError  func(error)
+	outlasts func(error) bool // whether the wait continues after an error of the connection; nil: after each
+	invalid  error
 }
 
 // LockOption is what Wait, Shared, Lease and the like return.
@@ -131,7 +133,7 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	wanted.OnError = func(err error) error {
 		err = publicError(err)
 		outage, _ = err.(*Unavailable)
-		if !wanted.hasWait && !c.wasConnected.Load() {
+		if !wanted.hasWait && !c.wasConnected.Load() || wanted.outlasts != nil && !wanted.outlasts(err) {
 			return err
 		}
 		wanted.onError(err)
@@ -139,7 +141,7 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	}
 	hold, err := c.backend.Acquire(ctx, wanted.Request)
 	if err == context.DeadlineExceeded && outage != nil && c.State() != Connected {
-		return nil, &Unavailable{Failure{Code: outage.Code, Reason: deadlineReason, Message: outage.Message}}
+		return nil, &Unavailable{Failure{Code: outage.Code, Reason: fault.OutOfTime, Message: outage.Message}}
 	} else if err != nil {
 		return nil, publicError(err)
 	}
@@ -155,6 +157,8 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 
 // WithLock calls work while it holds the lock. The context of work is cancelled when the lock is lost, with the *LockLost as
 // its cause (context.Cause, Go 1.20). WithLock then returns a *LockLost, else what work returns. See Acquire for the wait.
+//
+// It waits for the answer to the release until the deadline of ctx. Then the release continues, as with Lock.ReleaseContext.
 func (c *Client) WithLock(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	return c.WithLockAll(ctx, Set(name), work, options...)

@@ -12,11 +12,17 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
 
+// After an error of a candidate. Those of Lead include its work's.
+var (
+	campaignBackoff = clock.Backoff{Least: 200 * time.Millisecond, First: time.Second, Most: time.Second}
+	leadBackoff     = clock.Backoff{Least: time.Second, First: 1200 * time.Millisecond, Most: 1200 * time.Millisecond}
+)
+
 // Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
 // stays a candidate after a loss and during an outage, and reports errors to OnError, else to the log.
 //
 // Lead returns when ctx ends, the client is closed, or work has another result than *LockLost or *Unavailable. It also
-// returns the errors of wrong settings: an invalid argument, a missing right, a credential that was never accepted.
+// returns the errors of wrong settings: an invalid argument, a missing right, a credential or TLS that never worked.
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	if work == nil {
@@ -29,24 +35,21 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 	if wanted.NewestOnly || wanted.IsLease() {
 		return invalidArgument("options", "Lead acquires again and again, but NewestOnly and leases are for one request")
 	}
-	for {
+	for wanted.outlasts = c.isTemporary; ; {
 		lock, err := c.acquire(ctx, wanted)
 		if err == nil {
 			err = lock.run(ctx, work)
 			if !errors.As(err, new(*LockLost)) && !errors.As(err, new(*Unavailable)) {
 				return err
 			}
-		} else if !c.isTemporary(err) {
+		} else if ctx.Err() != nil || !c.isTemporary(err) {
 			return err
 		}
 		if ctx.Err() != nil || c.State() == Closed {
 			return err
 		}
 		wanted.onError(err)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, leadBackoff.Pause(0), nil)
 	}
 }
 
@@ -92,7 +95,7 @@ type term struct {
 
 func (t *term) end() error {
 	defer close(t.ended)
-	return publicError(t.hold.Release())
+	return publicError(t.hold.StartRelease()())
 }
 
 // NewElection makes this process a candidate, until the election or the client is closed.
@@ -120,7 +123,7 @@ func (e *Election) campaign(ctx context.Context) {
 			return
 		default:
 			e.wanted.onError(err)
-			clock.Sleep(ctx, clock.Between(200*time.Millisecond, time.Second), nil)
+			clock.Sleep(ctx, campaignBackoff.Pause(0), nil)
 		}
 	}
 }

@@ -125,11 +125,9 @@ func (e *LockLost) Unwrap() error { return e.Work }
 // later.
 type Unavailable struct{ Failure }
 
-const deadlineReason = "DEADLINE_EXCEEDED"
-
-// Is makes an outage that lasted until the deadline of a wait a context.DeadlineExceeded, for errors.Is.
+// Is makes an outage that lasted until the deadline of a call a context.DeadlineExceeded, for errors.Is.
 func (e *Unavailable) Is(target error) bool {
-	return target == context.DeadlineExceeded && e.Reason == deadlineReason
+	return target == context.DeadlineExceeded && e.Reason == fault.OutOfTime
 }
 
 // PermissionDenied says that the credential or certificate was refused, or does not allow this.
@@ -174,6 +172,9 @@ func errorLogger(name string) func(error) {
 func publicError(err error) error {
 	info := fault.Of(err)
 	failure := Failure{info.Code, info.Reason, info.Message, info.RetryAfter}
+	if info.Reason == fault.OutOfTime {
+		return &Unavailable{failure}
+	}
 	switch info.Code {
 	case fault.None:
 		return err

@@ -63,7 +63,7 @@ func (l *Lock) loss() *LockLost {
 // run calls work, and releases the lock.
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	defer func() {
-		if loss, failure := l.release(); loss != nil {
+		if loss, failure := l.settle(l.releaseByDeadline(ctx)); loss != nil {
 			withWork := loss.WithLoss(loss.Loss())
 			withWork.Work = err
 			err = withWork
@@ -73,15 +73,14 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 			err = fmt.Errorf("%w; the lease on %s was not released: %v", err, l.name, failure)
 		}
 	}()
-	var cancel func(error)
-	ctx, cancel = withCancelCause(ctx)
+	guarded, cancel := withCancelCause(ctx)
 	defer cancel(nil)
 	l.hold.DelayClose()
 	l.cancelWork.Store(&cancel)
 	if loss := l.loss(); loss != nil {
 		cancel(loss)
 	}
-	return work(ctx, l)
+	return work(guarded, l)
 }
 
 // Name returns the name of the lock; for a set, the one that was given first.
@@ -138,48 +137,75 @@ func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")
 	}
-	loss, failure := l.release()
-	if loss != nil && loss.Loss().Cause != LostClientClosed {
-		return loss
-	}
-	return failure
+	return releaseError(l.settle(l.held().StartRelease()()))
 }
 
 // ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background,
-// and Client.Close waits for that of a lease.
+// and Client.Close waits for it.
 func (l *Lock) ReleaseContext(ctx context.Context) error {
 	if ctx == nil {
 		return nilArgument("ctx")
-	}
-	released := make(chan error, 1)
-	if release := func() { released <- l.Release() }; l != nil && l.LeaseID() != "" {
-		l.releases.start(release)
-	} else {
-		go release() // closing the session releases it, too
+	} else if l == nil {
+		return nilArgument("lock")
 	}
 	select {
-	case err := <-released:
-		return err
+	case err := <-l.releaseInBackground():
+		return releaseError(l.settle(err))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (l *Lock) release() (loss *LockLost, failure error) {
-	err := publicError(l.held().Release())
+// releaseByDeadline ignores a cancelled context: a program that is stopping would exit with its lock.
+func (l *Lock) releaseByDeadline(ctx context.Context) error {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		return l.hold.StartRelease()()
+	}
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case err := <-l.releaseInBackground():
+		return err
+	case <-timer.C:
+		return fault.New(fault.Unreachable, fault.OutOfTime, "%v: the release of %s has no answer yet, and continues",
+			context.DeadlineExceeded, l.name)
+	}
+}
+
+func (l *Lock) releaseInBackground() <-chan error {
+	answer, wait := make(chan error, 1), l.held().StartRelease()
+	if await := func() { answer <- wait() }; l.LeaseID() != "" {
+		l.releases.start(await)
+	} else {
+		go await() // closing the session releases it, too
+	}
+	return answer
+}
+
+// settle takes the answer to a release. Without an answer, only a lease may stay held.
+func (l *Lock) settle(answer error) (loss *LockLost, failure error) {
+	err := publicError(answer)
 	if loss = l.loss(); loss == nil && !errors.As(err, &loss) && l.LeaseID() != "" {
 		return nil, err
 	}
 	return loss, nil
 }
 
+func releaseError(loss *LockLost, failure error) error {
+	if loss != nil && loss.Loss().Cause != LostClientClosed {
+		return loss
+	}
+	return failure
+}
+
 // noHold makes the zero Lock, as in an application's test, one that is not held.
 type noHold struct{ backend.Hold }
 
-func (noHold) Remaining() time.Duration { return 0 }
-func (noHold) LostCause() fault.Cause   { return fault.Cause{} }
-func (noHold) Progress()                {}
-func (noHold) Release() error           { return nil }
+func (noHold) Remaining() time.Duration   { return 0 }
+func (noHold) LostCause() fault.Cause     { return fault.Cause{} }
+func (noHold) Progress()                  {}
+func (noHold) StartRelease() func() error { return func() error { return nil } }
 
 func (l *Lock) held() backend.Hold {
 	if l.hold == nil {

@@ -75,9 +75,10 @@ type Hold interface {
 	// LostCause can know of a loss before OnLost runs.
 	LostCause() fault.Cause
 	Progress()
-	// DelayClose makes a closing client wait for Release.
+	// DelayClose makes a closing client wait for the release.
 	DelayClose()
-	Release() error
+	// StartRelease does not block. Call the function once: it waits for the answer, for at most the timeout.
+	StartRelease() (wait func() error)
 }
 
 // Lease is a Hold with a lease ID. Its end may show only in Remaining and LostCause.

@@ -4,7 +4,6 @@ package clock
 
 import (
 	"context"
-	"hash/maphash"
 	"math"
 	"time"
 )
@@ -29,14 +28,6 @@ func Max(a, b time.Duration) time.Duration {
 		return a
 	}
 	return b
-}
-
-// Random differs between processes. That of math/rand does not, before Go 1.20.
-func Random() uint64 { return new(maphash.Hash).Sum64() }
-
-// Between returns a random duration, so that clients do not retry together.
-func Between(low, high time.Duration) time.Duration {
-	return low + time.Duration(Random()%uint64(high-low+1))
 }
 
 // Sleep ends early when ctx ends or `wake`, which may be nil, is closed. It says whether ctx is still alive.

@@ -2,6 +2,7 @@
 package fault
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -41,6 +42,9 @@ const (
 	WatchInterrupted = "WATCH_INTERRUPTED"
 )
 
+// OutOfTime is the reason of a connection error that lasted until the deadline of the caller's context.
+const OutOfTime = "DEADLINE_EXCEEDED"
+
 // Error is shared between requests, so change only a copy. A server's error without a Reason is not from a gateway.
 type Error struct {
 	Code                   int
@@ -65,6 +69,18 @@ func NewInvalid(field, format string, arguments ...any) error {
 	err := New(Invalid, "INVALID_ARGUMENT", format, arguments...)
 	err.Field = field
 	return err
+}
+
+// Interrupted is the error of a call whose context has ended. After a deadline, it names the last failure, if there was one.
+func Interrupted(ctx context.Context, failure error) error {
+	named := Of(failure)
+	if ctx.Err() != context.DeadlineExceeded || named.Code == None {
+		return ctx.Err()
+	}
+	if named.Reason != OutOfTime {
+		named.Reason, named.Message = OutOfTime, fmt.Sprintf("%v: %s", ctx.Err(), named.Message)
+	}
+	return &named
 }
 
 // Of returns a copy of err. Its code is None if err is nil, or of another package.

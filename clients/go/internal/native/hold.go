@@ -118,11 +118,18 @@ func (h *hold) DelayClose() {
 	C.fl_lock_delay_close(h.handle)
 }
 
-func (h *hold) Release() error {
-	defer runtime.KeepAlive(h)
-	defer listeners.Delete(h.handle)
-	_, err := h.client.newCall(nil).run(context.Background(), func(key unsafe.Pointer, _ *memory, _ *errorInfo) C.int {
+func (h *hold) StartRelease() func() error {
+	k := h.client.newCall(nil)
+	err := k.start(func(key unsafe.Pointer, _ *memory, _ *errorInfo) C.int {
 		return C.fl_release_async(h.handle, callback(C.fencelockReleased), key)
 	})
-	return err
+	return func() error {
+		defer runtime.KeepAlive(h)
+		defer listeners.Delete(h.handle)
+		defer k.free()
+		if err != nil {
+			return err
+		}
+		return k.wait(context.Background())
+	}
 }

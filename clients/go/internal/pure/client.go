@@ -33,7 +33,7 @@ type client struct {
 	isClosed bool
 	reported backend.State
 	calls    map[context.Context]func()
-	holds    map[*hold]bool // delivered, and not ended
+	holds    map[*hold]bool // in a session, and neither released nor ended
 	clusters []*cluster
 	table    *placement.Table // the newest; nil: `configured` grants all names
 	placed   []*cluster       // in the order of the table
@@ -81,6 +81,8 @@ func (c *client) run(outer context.Context, call func(context.Context) error) er
 	switch {
 	case ctx.Err() == nil || err != ctx.Err() && fault.Has(err, fault.None):
 		return err
+	case fault.Of(err).Reason == fault.OutOfTime:
+		return err
 	case outer.Err() != nil:
 		return outer.Err()
 	}
@@ -99,7 +101,7 @@ func (c *client) state() (backend.State, error) {
 	state := backend.Idle
 	for _, k := range c.clusters {
 		if err := k.session.ConnectionError(); err != nil {
-			return backend.Disconnected, err
+			return backend.Disconnected, k.streams.Explain(err)
 		} else if k.session.IsLive() {
 			state = backend.Connected
 		}
@@ -123,9 +125,7 @@ func (c *client) Close() {
 			cancel()
 		}
 		for h := range c.holds {
-			if h.isOwned {
-				h.Lost(fault.Loss{Cause: fault.ClientClosed})
-			}
+			h.lose(fault.Loss{Cause: fault.ClientClosed})
 		}
 	})
 	c.waitWhile(c.hasWork, clock.Min(c.Timeout, c.Session.TTL))
@@ -155,7 +155,7 @@ func (c *client) waitWhile(condition func() bool, limit time.Duration) {
 
 func (c *client) hasWork() bool {
 	for h := range c.holds {
-		if h.isOwned && h.delaysClose {
+		if h.delaysClose {
 			return true
 		}
 	}

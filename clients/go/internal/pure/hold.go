@@ -1,168 +1,143 @@
 package pure
 
 import (
+	"context"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
-	"github.com/fencelock/fencelock/clients/go/internal/session"
+	"github.com/fencelock/fencelock/clients/go/internal/state"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// hold is one request in a session, and the lock that it gets.
+// backEnd gets a lock from a cluster for a hold: in a session, or as a lease. Except for acquire and the function that
+// release returns, its methods need the mutex.
+type backEnd interface {
+	// acquire sends one request, and waits for its answer. It follows no name to another home. After a grant, it has
+	// called hold.take.
+	acquire(context.Context, *route) (answeredBy *cluster, err error)
+	// cancel ends a request that the hold has not taken, and returns a late grant. Then it calls hold.end.
+	cancel()
+	// release calls hold.end when the cluster has answered. The function waits for that, for at most the timeout.
+	release() (wait func() error)
+	trustedUntil() clock.Time
+	// expire is for a lock whose time is over. It calls hold.lose.
+	expire()
+}
+
+// hold is one acquire, from its call to the end of its lock. wait.go has the states before the grant.
 type hold struct {
-	*cluster
-	wanted          backend.Request
-	request         session.Request
-	answered, ended chan struct{}
-	result          error // set before `ended` is closed
+	*client
+	wanted  backend.Request
+	state   state.State
+	backEnd backEnd
+	grant   wire.AcquireResponse
 
-	isOwned                bool // the application has the lock, and has not released it: only then is it notified
-	hasWaiter, delaysClose bool
-	lostCause              fault.Cause
-	progress               *time.Timer // nil: no MaxHold
+	cause       fault.Cause // of the loss
+	result      error       // of the release, in the state Ended
+	delaysClose bool
+	progress    *time.Timer // nil: no MaxHold
 }
 
-func (k *cluster) startHold(wanted backend.Request, wait time.Duration) *hold {
-	h := &hold{cluster: k, wanted: wanted, answered: make(chan struct{}), ended: make(chan struct{})}
-	wanted.Wait = wait
-	h.request = session.Request{Wanted: wanted.AcquireRequest, Owner: h}
-	k.lockedStep(func() {
-		if k.isClosed {
-			h.Ended(fault.ErrClosed)
-		} else {
-			k.session.Acquire(&h.request)
-		}
-	})
-	return h
-}
+// ---- For the back ends, with the mutex ----
 
-// ---- session.Owner ----
-
-func (h *hold) Granted() { close(h.answered) }
-
-func (h *hold) Contended() {
-	if h.isOwned && !h.hasWaiter && !h.isLost() {
-		h.wanted.OnWaiter()
+func (h *hold) take(grant wire.AcquireResponse) {
+	h.state.Enter(state.Held)
+	if h.grant = grant; !h.wanted.IsLease() { // a lease outlasts its client
+		h.holds[h] = true
 	}
-	h.hasWaiter = true
-}
-
-func (h *hold) Lost(loss fault.Loss) {
-	if !h.isLost() {
-		if h.lostCause = loss.Cause; h.isOwned {
-			h.wanted.OnLost(loss)
-		}
+	if h.wanted.MaxHold > 0 {
+		h.progress = time.AfterFunc(h.wanted.MaxHold, func() { h.locked(h.endWithoutProgress) })
 	}
 }
 
-func (h *hold) Ended(result error) {
+// lose keeps the first cause. After a release, the application learns of it from the result.
+func (h *hold) lose(loss fault.Loss) {
+	if h.state == state.Held {
+		h.wanted.OnLost(loss)
+	}
+	if h.state == state.Held || h.state == state.Releasing {
+		h.state.Enter(state.Lost)
+		h.cause = loss.Cause
+	}
+}
+
+// end ignores the back ends of earlier requests.
+func (h *hold) end(from backEnd, result error) {
+	if from != h.backEnd || h.state == state.Ended {
+		return
+	}
+	h.state.Enter(state.Ended)
 	h.result = result
-	delete(h.holds, h)
-	if close(h.ended); !isDone(h.answered) {
-		close(h.answered)
-	}
-	if h.progress != nil {
+	if delete(h.holds, h); h.progress != nil {
 		h.progress.Stop()
 	}
 }
 
-func (h *hold) isLost() bool { return h.lostCause != fault.Cause{} }
-
-// ---- The waiting goroutine ----
-
-// deliver may run much later than the answer came, if the process was stopped.
-func (h *hold) deliver() (err error) {
-	h.lockedStep(func() {
-		switch {
-		case h.isClosed:
-			err = fault.ErrClosed
-		case h.isLost():
-			err = fault.New(fault.Lost, "LOST", "the lock on %s was lost before the grant was reported: acquire it again",
-				h.wanted.Name)
-		case isDone(h.ended):
-			err = h.result
-		default:
-			h.own()
-		}
-	})
-	return err
-}
-
-func (h *hold) own() {
-	if h.isOwned, h.holds[h] = true, true; h.hasWaiter {
-		h.wanted.OnWaiter()
-	}
-	if h.wanted.MaxHold > 0 {
-		h.progress = time.AfterFunc(h.wanted.MaxHold, func() { h.lockedStep(h.endWithoutProgress) })
-	}
-}
-
 func (h *hold) endWithoutProgress() {
-	if h.isOwned {
-		h.Lost(fault.Loss{Cause: fault.NoProgress})
-		h.session.Release(&h.request)
+	if h.holds[h] {
+		h.lose(fault.Loss{Cause: fault.NoProgress})
+		h.backEnd.release()
 	}
 }
 
-func (h *hold) withdrawUnlessOwned() {
-	h.lockedStep(func() {
-		if !h.isOwned {
-			h.session.Withdraw(&h.request)
-		}
-	})
-}
-
-func (h *hold) withdrawUnsent() (isUnsent bool) {
-	h.lockedStep(func() {
-		if isUnsent = !h.request.WasSent(); isUnsent {
-			h.session.Withdraw(&h.request)
-		}
-	})
-	return isUnsent
-}
-
-// ---- backend.Hold ----
-
-func (h *hold) Grant() wire.AcquireResponse { return h.request.Grant }
-
-func (h *hold) Remaining() time.Duration {
-	h.mutex.Lock()
-	defer h.mutex.Unlock()
-	if !h.isOwned || h.isLost() {
+// left notices the end of the lease before a timer does.
+func (h *hold) left() time.Duration {
+	if h.state != state.Held {
 		return 0
 	}
-	return clock.Max(h.session.LeaseEnd()-clock.Now(), 0)
+	left := h.backEnd.trustedUntil() - clock.Now()
+	if left <= 0 {
+		h.backEnd.expire()
+	}
+	return clock.Max(left, 0)
+}
+
+// ---- backend.Lease ----
+
+func (h *hold) Grant() wire.AcquireResponse { return h.grant }
+
+func (h *hold) Remaining() (left time.Duration) {
+	h.locked(func() { left = h.left() })
+	return left
 }
 
 func (h *hold) LostCause() (cause fault.Cause) {
-	h.lockedStep(func() { cause = h.lostCause })
+	h.locked(func() {
+		h.left()
+		cause = h.cause
+	})
 	return cause
 }
 
 func (h *hold) Progress() {
-	if h.progress != nil && !isDone(h.ended) {
-		h.progress.Reset(h.wanted.MaxHold)
-	}
+	h.locked(func() {
+		if h.progress != nil && h.state != state.Ended {
+			h.progress.Reset(h.wanted.MaxHold)
+		}
+	})
 }
 
 func (h *hold) DelayClose() { h.locked(func() { h.delaysClose = true }) }
 
-func (h *hold) Release() (err error) {
-	h.lockedStep(func() {
-		if h.isOwned = false; h.isClosed {
-			err = fault.ErrClosed
-		} else {
-			h.session.Release(&h.request)
-		}
-	})
-	if err != nil {
-		return err
+func (h *hold) Extend(ctx context.Context, length time.Duration) error {
+	return h.backEnd.(*lease).extend(ctx, length)
+}
+
+// StartRelease also releases a lost lock: the cluster's deadline is later than ours, and a set has other names.
+func (h *hold) StartRelease() (wait func() error) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	if h.left() > 0 {
+		h.state.Enter(state.Releasing)
 	}
-	if clock.Sleep(h.connections, h.Timeout, h.ended); isDone(h.ended) {
-		return h.result
+	delete(h.holds, h)
+	switch result := h.result; {
+	case h.isClosed && !h.wanted.IsLease():
+		return func() error { return fault.ErrClosed }
+	case h.state == state.Ended:
+		return func() error { return result }
 	}
-	h.locked(func() { err = h.session.NoAnswer(&h.request) })
-	return err
+	return h.backEnd.release()
 }

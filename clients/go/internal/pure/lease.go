@@ -16,76 +16,99 @@ import (
 // more than this part of the lease, a second call asks what is left.
 const slowCallPart = 10
 
-// lease is a lock without a session.
+// lease is the back end of a lock without a session.
 type lease struct {
-	*client
-	wanted       backend.Request
-	grant        wire.AcquireResponse
+	*wait
+	request      wire.AcquireRequest
+	found        wire.AcquireResponse
 	mayBeGranted bool // a request was sent, and no refusal is known
-
-	until                       clock.Time
-	isOwned, isLost, isReleased bool
+	until        clock.Time
 }
 
-func (w *wait) requestLease(ctx context.Context) (_ backend.Hold, err error) {
-	l := &lease{client: w.client, wanted: w.request}
-	if l.wanted.Client = w.Session.Client; l.wanted.LeaseID == "" {
-		l.wanted.LeaseID = backend.NewLeaseID()
-		w.locked(func() { w.unownedLeases++ })
-		defer func() { go l.settle(err != nil) }()
+func (w *wait) newLease() *lease {
+	l := &lease{wait: w, request: w.wanted.AcquireRequest}
+	if l.request.Client = w.Session.Client; l.hasOwnID() {
+		l.request.LeaseID = backend.NewLeaseID()
+		w.unownedLeases++
 	}
-	if l.wanted.Lease != 0 {
-		err = l.acquire(ctx, w)
+	return l
+}
+
+// hasOwnID says that the application does not know the ID before the grant.
+func (l *lease) hasOwnID() bool { return l.wanted.LeaseID == "" }
+
+func (l *lease) acquire(ctx context.Context, r *route) (k *cluster, err error) {
+	if l.request.Lease != 0 {
+		k, err = l.sendAcquire(ctx, *r)
 	}
 	if err == nil && l.until == 0 {
 		err = l.find(ctx)
 	}
+	if k == nil {
+		k = r.home()
+	}
 	if err == nil && clock.Now() >= l.until {
 		err = l.endError()
 	}
-	if err != nil {
-		return nil, err
+	if err == nil {
+		l.found.LeaseID = l.request.LeaseID
+		l.locked(func() {
+			l.take(l.found)
+			l.settle()
+		})
 	}
-	l.isOwned, l.grant.LeaseID = true, l.wanted.LeaseID
-	return l, nil
+	return k, err
 }
 
-// settle ends the lease of a failed acquire: nobody else knows its ID. A closing client waits for that.
-func (l *lease) settle(hasFailed bool) {
-	if hasFailed && l.mayBeGranted {
-		_ = l.sendRelease(l.connections)
-	}
-	l.locked(func() { l.unownedLeases-- })
-}
-
-func (l *lease) routeFor(timeout time.Duration) *route {
-	return l.newRoute(&scope{text: l.wanted.Name}, timeout)
-}
-
-func (l *lease) acquire(ctx context.Context, w *wait) error {
-	r, waitEnd, reportAt := l.routeFor(w.left()+l.Timeout), clock.Now()+w.left(), clock.Now()+l.Timeout
+func (l *lease) sendAcquire(ctx context.Context, r route) (last *cluster, _ error) {
+	waitEnd, reportAt := clock.Now()+l.timeLeft(), clock.Now()+l.Timeout
+	r.names = nil // WRONG_HOME is for the hold
 	r.beforeRetry = func(err error) error {
-		if w.queuesOnce() && l.mayBeGranted { // a wait leaves the queue with its call
+		if l.queuesOnce() && l.mayBeGranted { // a wait leaves the queue with its call
 			return err
 		} else if clock.Now() >= reportAt && fault.Has(err, fault.Unreachable, fault.NoLeader, fault.TLS) {
-			return w.report(err)
+			return l.report(err)
 		}
 		return nil
 	}
-	return r.repeat(ctx, r.home, func(ctx context.Context, _ *cluster, link *rpc.Link) error {
+	err := r.repeat(ctx, l.route.home, func(ctx context.Context, k *cluster, link *rpc.Link) error {
 		sent := clock.Now()
-		answer, err := rpc.Call[wire.AcquireResponse](ctx, link, "Acquire", l.wanted.Message(clock.Max(waitEnd-sent, 0)))
-		if err == nil && !answer.Granted {
-			return fault.FromRefusal(&l.wanted.AcquireRequest, answer)
+		answer, err := rpc.Call[wire.AcquireResponse](ctx, link, "Acquire", l.request.Message(clock.Max(waitEnd-sent, 0)))
+		if last = k; err == nil && !answer.Granted {
+			return fault.FromRefusal(&l.request, answer)
 		}
 		isRefused := fault.Has(err, fault.Invalid, fault.Denied, fault.Credential, fault.Limited) ||
 			fault.Of(err).Reason == fault.WrongCluster
 		l.mayBeGranted = l.mayBeGranted || !isRefused
 		if err == nil && clock.Now()-sent <= answer.Lease/slowCallPart {
-			l.grant, l.until = *answer, sent+session.Validity(answer.Waited+answer.Lease)
+			l.found, l.until = *answer, sent+session.Validity(answer.Waited+answer.Lease)
 		}
 		return err
 	})
+	return last, err
+}
+
+// cancel ends a lease that nobody else can. A closing client waits for that.
+func (l *lease) cancel() {
+	go func() {
+		if l.hasOwnID() && l.mayBeGranted {
+			_ = l.sendRelease(l.connections)
+		}
+		l.locked(func() {
+			l.settle()
+			l.end(l, nil)
+		})
+	}()
+}
+
+func (l *lease) settle() {
+	if l.hasOwnID() {
+		l.unownedLeases--
+	}
+}
+
+func (l *lease) routeFor(timeout time.Duration) *route {
+	return l.newRoute(&scope{text: l.wanted.Name}, timeout)
 }
 
 // find needs each name that the caller expects, in its mode. The lease may have more.
@@ -107,12 +130,12 @@ func (l *lease) find(ctx context.Context) error {
 			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: give those of its acquire")
 		}
 	}
-	l.grant.Token, l.grant.Locks, l.until = found.Token, found.Locks, until
+	l.found.Token, l.found.Locks, l.until = found.Token, found.Locks, until
 	return nil
 }
 
 func (l *lease) sendExtension(ctx context.Context, length time.Duration) (answer *wire.Extended, until clock.Time, err error) {
-	r, request := l.routeFor(l.Timeout), wire.ExtendLease{LeaseID: l.wanted.LeaseID, Name: l.wanted.Name, Lease: length}
+	r, request := l.routeFor(l.Timeout), wire.ExtendLease{LeaseID: l.request.LeaseID, Name: l.wanted.Name, Lease: length}
 	err = r.repeat(ctx, r.home, func(ctx context.Context, _ *cluster, link *rpc.Link) (err error) {
 		sent := clock.Now()
 		if answer, err = rpc.Call[wire.Extended](ctx, link, "ExtendLease", request); err == nil {
@@ -126,7 +149,7 @@ func (l *lease) sendExtension(ctx context.Context, length time.Duration) (answer
 func (l *lease) sendRelease(ctx context.Context) error {
 	r := l.routeFor(l.Timeout)
 	_, err := call[wire.Empty](ctx, r, r.home, "ReleaseLease",
-		wire.ReleaseLease{LeaseID: l.wanted.LeaseID, Name: l.wanted.Name, Token: l.grant.Token})
+		wire.ReleaseLease{LeaseID: l.request.LeaseID, Name: l.wanted.Name, Token: l.found.Token})
 	return err
 }
 
@@ -139,38 +162,11 @@ func (l *lease) endError() error {
 	return fault.New(fault.Lost, "LOST", "%s: %s", l.wanted.Name, fault.LeaseOver.Text)
 }
 
-// left needs the mutex. A lease that was invalid for a moment stays lost.
-func (l *lease) left() time.Duration {
-	left := l.until - clock.Now()
-	if l.isLost = l.isLost || l.isOwned && left <= 0; l.isLost || !l.isOwned {
-		return 0
-	}
-	return left
-}
+func (l *lease) trustedUntil() clock.Time { return l.until }
 
-// ---- backend.Lease ----
+func (l *lease) expire() { l.lose(fault.Loss{Cause: fault.LeaseOver}) }
 
-func (l *lease) Grant() wire.AcquireResponse { return l.grant }
-
-// A lease has no maximum hold, and outlasts its client.
-func (*lease) Progress()   {}
-func (*lease) DelayClose() {}
-
-func (l *lease) Remaining() (left time.Duration) {
-	l.locked(func() { left = l.left() })
-	return left
-}
-
-func (l *lease) LostCause() (cause fault.Cause) {
-	l.locked(func() {
-		if l.left(); l.isLost {
-			cause = fault.LeaseOver
-		}
-	})
-	return cause
-}
-
-func (l *lease) Extend(ctx context.Context, length time.Duration) error {
+func (l *lease) extend(ctx context.Context, length time.Duration) error {
 	if l.Remaining() == 0 {
 		return l.endError()
 	}
@@ -179,7 +175,7 @@ func (l *lease) Extend(ctx context.Context, length time.Duration) error {
 		l.mutex.Lock()
 		defer l.mutex.Unlock()
 		// With another token, the lease has ended, and somebody has used its ID again.
-		if fault.Has(err, fault.Lost) || err == nil && answer.Token != l.grant.Token {
+		if fault.Has(err, fault.Lost) || err == nil && answer.Token != l.found.Token {
 			l.until = 0
 		}
 		if l.left() == 0 {
@@ -190,20 +186,17 @@ func (l *lease) Extend(ctx context.Context, length time.Duration) error {
 	})
 }
 
-// Release is also sent after the client's deadline: that of the cluster is later.
-func (l *lease) Release() error {
-	var isReleased bool
-	l.locked(func() {
-		l.left()
-		l.isOwned, isReleased = false, l.isReleased
-	})
-	if isReleased {
-		return nil
+func (l *lease) release() func() error {
+	return func() error {
+		err := l.run(context.Background(), l.sendRelease)
+		l.locked(func() {
+			if fault.Has(err, fault.Lost) {
+				l.expire()
+			}
+			if err == nil || fault.Has(err, fault.Lost) {
+				l.end(l, err)
+			}
+		})
+		return err
 	}
-	err := l.run(context.Background(), l.sendRelease)
-	l.locked(func() {
-		l.isReleased = l.isReleased || err == nil
-		l.isLost = l.isLost || !l.isReleased && fault.Has(err, fault.Lost)
-	})
-	return err
 }

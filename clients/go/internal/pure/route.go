@@ -10,10 +10,10 @@ import (
 )
 
 // Between the attempts of a call.
-const (
-	retryMin = 50 * time.Millisecond
-	retryMax = 250 * time.Millisecond
-)
+var retryBackoff = clock.Backoff{Least: 50 * time.Millisecond, First: 250 * time.Millisecond, Most: 250 * time.Millisecond}
+
+// While a cluster refuses a name that the table gives to it.
+var refusalBackoff = clock.Backoff{Least: 25 * time.Millisecond, First: 50 * time.Millisecond, Most: time.Second}
 
 // route decides whether and when a request is sent again.
 type route struct {
@@ -32,9 +32,9 @@ func (c *client) newRoute(names *scope, timeout time.Duration) *route {
 func (r *route) timeLeft() time.Duration { return r.giveUp - clock.Now() }
 
 // repeat makes attempts until one succeeds, or an error is final.
-func (r *route) repeat(ctx context.Context, target func() *cluster,
+func (r *route) repeat(outer context.Context, target func() *cluster,
 	attempt func(context.Context, *cluster, *rpc.Link) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeLeft())
+	ctx, cancel := context.WithTimeout(outer, r.timeLeft())
 	defer cancel()
 	for last := error(nil); ; {
 		k := target()
@@ -45,16 +45,29 @@ func (r *route) repeat(ctx context.Context, target func() *cluster,
 		if err == nil {
 			return nil
 		}
+		if outer.Err() != nil {
+			return k.interrupted(outer, last)
+		}
 		if last == nil || ctx.Err() == nil { // else this attempt may have had little time
 			last = k.queries.Explain(err)
 		}
-		if !r.awaitRetry(ctx, k, err) {
+		if retries := r.awaitRetry(ctx, k, err); outer.Err() != nil {
+			return k.interrupted(outer, last)
+		} else if !retries {
 			return last
 		}
 		if err := r.beforeRetry(last); err != nil {
 			return err
 		}
 	}
+}
+
+// interrupted is the error of a call whose context has ended. `last` is that of an earlier attempt, if any.
+func (k *cluster) interrupted(ctx context.Context, last error) error {
+	if !fault.Has(last, fault.Unreachable, fault.NoLeader, fault.TLS) {
+		last = k.queries.Failure()
+	}
+	return fault.Interrupted(ctx, last)
 }
 
 // awaitRetry returns false if the error is final.
@@ -70,7 +83,7 @@ func (r *route) awaitRetry(ctx context.Context, k *cluster, err error) bool {
 		return r.credential != refused
 	}
 	return fault.Has(err, fault.Unreachable, fault.NoLeader) &&
-		clock.Sleep(ctx, clock.Min(clock.Between(retryMin, retryMax), r.timeLeft()), nil)
+		clock.Sleep(ctx, clock.Min(retryBackoff.Pause(0), r.timeLeft()), nil)
 }
 
 // awaitTable pauses if the cluster refuses although the table names it: one of the two is not up to date.
@@ -85,7 +98,7 @@ func (r *route) awaitTable(ctx context.Context, k *cluster) bool {
 	var end clock.Time
 	r.locked(func() {
 		k.noteFailure() // a replaced cluster refuses its names, and lacks the newer table
-		k.pause.begin(retryMin, time.Second)
+		k.pause.begin(refusalBackoff)
 		end = clock.Min(k.pause.end, r.giveUp)
 	})
 	return clock.Sleep(ctx, end-clock.Now(), changed)

@@ -13,6 +13,9 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
+// Between two reads of the table, while a cluster fails.
+var renewalBackoff = clock.Backoff{Least: 125 * time.Millisecond, First: 250 * time.Millisecond, Most: 4 * time.Second}
+
 // scope is a name, or all names with a prefix.
 type scope struct {
 	text     string
@@ -123,6 +126,11 @@ func (k *cluster) isSucceededBy(lineage []string) bool {
 // The successor does not know the session: its locks are lost, and its waits open a new one.
 func (k *cluster) become(successor string) {
 	k.past[k.id], k.id = true, successor
+	for _, s := range []*stream{k.current, k.kept} {
+		if s != nil && s.link != nil {
+			s.link.Close()
+		}
+	}
 	k.streams.Switch()
 	k.queries.Switch()
 	k.noteNewHomes()
@@ -152,7 +160,7 @@ func (k *cluster) readNews(ctx context.Context) error {
 }
 
 func (k *cluster) renewTable() {
-	if k.reading == nil && (k.source != k || k.hasNews()) && k.renewal.begin(250*time.Millisecond, 4*time.Second) {
+	if k.reading == nil && (k.source != k || k.hasNews()) && k.renewal.begin(renewalBackoff) {
 		if k.source.startReading(); k.hasNews() {
 			k.startReading()
 		}
@@ -240,7 +248,7 @@ func (c *client) useTable(table *placement.Table, endpoints [][]string) {
 		} else if k.id != entry.ID { // else the application has chosen its endpoints
 			k.endpoints = append(endpoints[i], c.Endpoints...)
 		}
-		if k.renewal = (backoff{}); k.id != entry.ID {
+		if k.renewal = (pacing{}); k.id != entry.ID {
 			k.become(entry.ID)
 		}
 		placed = append(placed, k)
@@ -260,21 +268,22 @@ func (c *client) clusterFor(table *placement.Table, entry placement.Cluster) *cl
 	return c.addCluster(entry.ID, nil)
 }
 
-// backoff is a series of pauses that double while their cause lasts.
-type backoff struct {
-	length time.Duration
-	end    clock.Time
+// pacing is a series of pauses that all requests share. They grow while their cause lasts.
+type pacing struct {
+	failures int
+	end      clock.Time
 }
 
 // begin says whether a new pause has begun.
-func (b *backoff) begin(first, longest time.Duration) bool {
+func (p *pacing) begin(backoff clock.Backoff) bool {
 	now := clock.Now()
-	if now < b.end {
+	if now < p.end {
 		return false
 	}
-	if b.length = clock.Min(2*b.length, longest); b.length == 0 || now > b.end+longest {
-		b.length = first
+	if now > p.end+backoff.Most {
+		p.failures = 0
 	}
-	b.end = now + clock.Between(b.length/2, b.length)
+	p.end = now + backoff.Pause(p.failures)
+	p.failures++
 	return true
 }

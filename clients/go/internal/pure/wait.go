@@ -8,74 +8,138 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/state"
 )
 
+// errMoved: the back end has taken back a request that it had not sent.
 var errMoved = errors.New("the name has another home")
 
-// wait repeats a request, so that it outlasts a day, a session, or a move of its name.
+// Between two requests of a wait.
+var waitBackoff = clock.Backoff{Least: 20 * time.Millisecond, First: 200 * time.Millisecond, Most: 200 * time.Millisecond}
+
+// wait takes a hold to its grant, on the caller's goroutine. It repeats the request, so that it outlasts a day, a session,
+// or a move of its name.
 type wait struct {
-	*client
-	request backend.Request
-	end     clock.Time
+	*hold
+	waitEnd   clock.Time
+	route     *route   // limits the time of one request, with its ways to other homes
+	refusedBy *cluster // with WRONG_HOME
 
 	reportedCode        int
 	hasReportedStranger bool
 }
 
-func (c *client) Acquire(ctx context.Context, request backend.Request) (granted backend.Hold, err error) {
-	w := &wait{client: c, request: request, end: clock.Never}
+func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.Hold, error) {
+	w := &wait{hold: &hold{client: c, wanted: request, state: state.New}, waitEnd: clock.Never}
 	if request.Wait != backend.Forever {
-		w.end = clock.Now() + request.Wait
+		w.waitEnd = clock.Now() + request.Wait
 	}
-	err = c.run(ctx, func(ctx context.Context) (err error) {
-		granted, err = w.acquire(ctx)
-		return err
-	})
-	if fault.IsTooNew(&request.AcquireRequest, err) {
-		err = fault.ErrTooNew
+	switch err := c.run(ctx, w.acquire); {
+	case fault.IsTooNew(&request.AcquireRequest, err):
+		return nil, fault.ErrTooNew
+	case err != nil:
+		return nil, err
 	}
-	return granted, err
+	return w.hold, nil
 }
 
-func (w *wait) acquire(ctx context.Context) (backend.Hold, error) {
-	request := w.requestInSession
-	if w.request.IsLease() {
-		request = w.requestLease
-	}
+func (w *wait) acquire(ctx context.Context) error {
+	defer w.locked(w.giveUpUnlessGranted) // also after a panic of OnError
 	if w.queuesOnce() {
 		// WRONG_HOME does not say whether the request has waited there, so this one cannot follow it.
-		if _ = w.readTable(ctx, clock.Min(w.left(), w.Timeout), w.tableSource); ctx.Err() == nil {
-			return request(ctx)
+		w.enter(state.Routing)
+		if err := w.readTable(ctx, clock.Min(w.timeLeft(), w.Timeout), w.tableSource); ctx.Err() != nil {
+			return fault.Interrupted(ctx, err)
 		}
 	}
-	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Between(20*time.Millisecond, 200*time.Millisecond), nil) {
-		granted, err := request(ctx)
+	for w.locked(w.beginRequest); ; {
+		w.enter(state.Requested)
+		k, err := w.backEnd.acquire(ctx, w.route)
 		if err == nil || ctx.Err() != nil {
-			return granted, err
+			return err
 		}
-		if err := w.outlast(err); err != nil {
-			return nil, err
+		if err := w.awaitNextRequest(ctx, k, err); err != nil {
+			return err
 		}
 	}
-	return nil, ctx.Err()
+}
+
+func (w *wait) enter(next state.State) { w.locked(func() { w.state.Enter(next) }) }
+
+// beginRequest leaves an earlier request to its back end.
+func (w *wait) beginRequest() {
+	earlier := w.backEnd
+	w.route, w.refusedBy = w.newRoute(&scope{text: w.wanted.Name}, w.timeLeft()+w.Timeout), nil
+	if w.wanted.IsLease() {
+		w.backEnd = w.newLease()
+	} else {
+		w.backEnd = &inSession{wait: w}
+	}
+	if earlier != nil {
+		earlier.cancel()
+	}
+}
+
+// awaitNextRequest returns the error that ends the wait, if any.
+func (w *wait) awaitNextRequest(ctx context.Context, k *cluster, err error) error {
+	switch failure := fault.Of(err); {
+	case err == errMoved:
+		w.enter(state.Paused)
+		return nil
+	case w.queuesOnce():
+		return err
+	case failure.Reason == fault.WrongHome:
+		w.enter(state.Routing)
+		if w.refusedBy = k; w.route.awaitRetry(ctx, k, err) {
+			return nil
+		}
+		return err
+	case failure.Cause == fault.Expired && w.refusedBy == k && w.wanted.Wait == 0:
+		w.enter(state.Paused)
+		w.refusedBy = nil // it went on to a successor, in the session of the replaced cluster
+		return nil
+	}
+	if err := w.outlast(err); err != nil {
+		return err
+	}
+	w.enter(state.Paused)
+	if !clock.Sleep(ctx, waitBackoff.Pause(0), nil) {
+		return ctx.Err()
+	}
+	w.locked(w.beginRequest)
+	return nil
+}
+
+func (w *wait) giveUpUnlessGranted() {
+	switch w.state {
+	case state.Requested:
+		w.state.Enter(state.Cancelling)
+	case state.Routing, state.Paused:
+		w.state.Enter(state.Ended)
+	default:
+		return
+	}
+	if w.backEnd != nil {
+		w.backEnd.cancel()
+	}
 }
 
 // A second request would supersede newer ones.
-func (w *wait) queuesOnce() bool { return w.request.NewestOnly && w.request.Wait != 0 }
+func (w *wait) queuesOnce() bool { return w.wanted.NewestOnly && w.wanted.Wait != 0 }
 
-// left is the wait of the next request.
-func (w *wait) left() time.Duration {
-	return clock.Min(clock.Max(w.end-clock.Now(), time.Millisecond), clock.Min(w.request.Wait, backend.WaitMax))
+// timeLeft is the wait of the next request.
+func (w *wait) timeLeft() time.Duration {
+	return clock.Min(clock.Max(w.waitEnd-clock.Now(), time.Millisecond), clock.Min(w.wanted.Wait, backend.WaitMax))
 }
 
 // outlast returns nil if the wait continues after this error.
 func (w *wait) outlast(err error) error {
 	switch cause := fault.Of(err).Cause; {
-	case (cause == fault.NoHeartbeat || cause == fault.Expired) && clock.Now() < w.end: // not if it was ended on purpose
+	case (cause == fault.NoHeartbeat || cause == fault.Expired) && clock.Now() < w.waitEnd: // not if it was ended on purpose
 		return nil
-	case w.end == clock.Never && fault.Has(err, fault.Timeout):
+	case w.waitEnd == clock.Never && fault.Has(err, fault.Timeout):
 		return nil
-	case w.end == clock.Never && fault.Has(err, fault.Unreachable, fault.NoLeader):
+	case w.waitEnd == clock.Never && fault.Has(err, fault.Unreachable, fault.NoLeader):
 		return w.report(err)
 	}
 	return err
@@ -89,59 +153,5 @@ func (w *wait) report(err error) error {
 	if err == nil || !isNew {
 		return nil
 	}
-	return w.request.OnError(err)
-}
-
-func (w *wait) requestInSession(ctx context.Context) (backend.Hold, error) {
-	r := w.newRoute(&scope{text: w.request.Name}, w.left()+w.Timeout)
-	for refusedBy := (*cluster)(nil); ; {
-		k, changed := w.home(r.names.text)
-		h := k.startHold(w.request, w.left())
-		err := w.awaitGrant(ctx, r, h, changed)
-		if err == nil {
-			return h, nil
-		}
-		if refusedBy == k && w.request.Wait == 0 && fault.Of(err).Cause == fault.Expired {
-			refusedBy = nil // it went on to a successor, in the session of the replaced cluster
-			continue
-		}
-		if err != errMoved && (fault.Of(err).Reason != fault.WrongHome || w.queuesOnce() || !r.awaitRetry(ctx, k, err)) {
-			return nil, k.streams.Explain(err)
-		}
-		refusedBy = k
-	}
-}
-
-func (w *wait) awaitGrant(ctx context.Context, r *route, h *hold, changed <-chan struct{}) (err error) {
-	defer h.withdrawUnlessOwned() // also after a panic of OnError
-	check := time.NewTimer(clock.Min(w.Timeout, r.timeLeft()))
-	defer check.Stop()
-	for err == nil {
-		select {
-		case <-h.answered:
-			return h.deliver()
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-			var home *cluster
-			if home, changed = w.home(r.names.text); home != h.cluster && h.withdrawUnsent() {
-				return errMoved // one that was sent follows when its cluster refuses it, or its session ends
-			}
-		case <-check.C:
-			if !isDone(h.answered) {
-				err = w.checkConnection(r, h)
-				check.Reset(clock.Min(w.Timeout, r.timeLeft()))
-			}
-		}
-	}
-	return err
-}
-
-func (w *wait) checkConnection(r *route, h *hold) (err error) {
-	if r.timeLeft() <= 0 {
-		w.locked(func() { err = h.session.NoAnswer(&h.request) })
-		return err
-	}
-	w.locked(func() { err = h.session.ConnectionError() })
-	return w.report(h.streams.Explain(err))
+	return w.wanted.OnError(err)
 }

@@ -34,7 +34,7 @@ func (c *client) Watch(ctx context.Context, request wire.WatchRequest, handle fu
 					return err
 				}
 			}
-			clock.Sleep(ctx, clock.Between(retryMin, retryMax), nil)
+			clock.Sleep(ctx, retryBackoff.Pause(0), nil)
 		}
 	})
 }
@@ -96,16 +96,24 @@ type feed struct {
 }
 
 func (f *feed) follow(ctx context.Context) error {
-	for {
+	for last := error(nil); ; {
 		err := f.attempt(ctx)
+		if ctx.Err() != nil && f.isConnected {
+			return ctx.Err()
+		} else if ctx.Err() != nil {
+			return f.cluster.interrupted(ctx, last)
+		}
 		if err == nil {
 			err = fault.New(fault.Unreachable, "", "the server ended the watch")
 		}
 		if f.isConnected {
 			f.giveUp = clock.Now() + f.Timeout
 		}
-		if !f.awaitRetry(ctx, f.cluster, err) {
-			return f.cluster.queries.Explain(err)
+		last = f.cluster.queries.Explain(err)
+		if retries := f.awaitRetry(ctx, f.cluster, err); ctx.Err() != nil {
+			return f.cluster.interrupted(ctx, last)
+		} else if !retries {
+			return last
 		}
 		reason := fault.Of(err).Reason
 		if f.hasEvents && (!f.hasCaughtUp || reason == fault.WrongHome || reason == fault.WatchInterrupted || f.hasNewSender()) {

@@ -53,7 +53,7 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		return receive(&message)
 	})
 	if ctx.Err() != context.Canceled && blamesEndpoint(fault.Of(err)) {
-		l.leave()
+		l.Leave()
 		l.channel.cluster.Failed()
 	}
 	return err
@@ -110,7 +110,7 @@ func (l *Link) header(method string) http.Header {
 func (l *Link) checkHeader(response *http.Response, method string) error {
 	err := statusOf(response.Header) // an early error has no trailers
 	if l.isStranger(response.Header, method) {
-		l.leave()
+		l.Leave()
 		if fault.Of(err).Reason != fault.WrongCluster && (err != nil || method != GetPlacement) {
 			return fault.New(fault.Unreachable, "", "%s belongs to another cluster than this client has used", l.endpoint)
 		}

@@ -18,14 +18,15 @@ func TestASilentEndpointMayBeAStalledServer(t *testing.T) {
 	defer silent.Close()
 	ctx, giveUp := context.WithCancel(context.Background())
 	defer giveUp()
+	c := NewChannel(ctx, &settings.Settings{}, NewResolver(ctx, time.Second), nil)
 	go func() {
 		if conn, err := silent.Accept(); err == nil {
-			giveUp()
+			c.Skip()
+			<-ctx.Done()
 			conn.Close()
 		}
 	}()
-	c := NewChannel(ctx, &settings.Settings{}, NewResolver(ctx, time.Second), nil)
-	if c.tryEndpoint(silent.Addr().String(), 0) != nil || !strings.Contains(c.failure.Message, "stalled") {
-		t.Fatal(c.failure)
+	if c.tryEndpoint(silent.Addr().String(), 0); c.isConnected() || !strings.Contains(c.Failure().Error(), "stalled") {
+		t.Fatal(c.Failure())
 	}
 }

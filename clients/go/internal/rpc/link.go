@@ -21,6 +21,8 @@ import (
 const (
 	probeInterval = 10 * time.Second // while calls are open
 	probeAfter    = time.Second      // without the first answer to a call
+
+	roundTripsToOpen = 4 // TCP, two of TLS, the probe
 )
 
 // Link is the connection to one address. net/http opens more if a proxy limits the calls of a connection.
@@ -30,30 +32,36 @@ type Link struct {
 	scheme            string
 	transport         *http.Transport
 	ctx               context.Context
-	close             func()
+	cancel            func()
 
 	calls, reads      atomic.Int32
 	isLeft, isProbing atomic.Bool
+	isSilent          atomic.Bool // its probe is overdue
 	speaksTLS         atomic.Bool
 }
 
-func (c *Channel) openLink(ctx context.Context, endpoint, address string) (*Link, error) {
+func (c *Channel) newLink(endpoint, address string) *Link {
 	l := &Link{channel: c, endpoint: endpoint, address: address, scheme: "https"}
-	l.ctx, l.close = context.WithCancel(c.ctx)
+	l.ctx, l.cancel = context.WithCancel(c.ctx)
 	l.transport = &http.Transport{ForceAttemptHTTP2: true, DisableCompression: true, DialTLSContext: l.dialTLS}
 	if c.settings.TLS == nil {
 		l.usePlainText()
 	}
+	return l
+}
+
+func (l *Link) open() error {
+	ctx, cancel := context.WithTimeout(l.ctx, roundTripsToOpen*l.channel.stallMax())
+	defer cancel()
 	if err := l.probe(ctx); err != nil {
-		l.close()
-		return nil, l.explain(err)
+		return l.explain(err)
 	}
 	go func() {
 		for clock.Sleep(l.ctx, probeInterval, nil) {
 			l.closeIfSilent()
 		}
 	}()
-	return l, nil
+	return nil
 }
 
 func (l *Link) explain(err error) error {
@@ -65,29 +73,32 @@ func (l *Link) explain(err error) error {
 	case strings.Contains(err.Error(), "remote error: tls"): // crypto/tls does not export the type
 		return fault.New(fault.TLS, "", "the server refused TLS: check the client's certificate (%v)", err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return errors.New("no HTTP/2 response: the server is stalled or cut off, or this is not a gRPC port")
+		return errSilent
 	}
 	return err
 }
 
 func (l *Link) isUsable() bool { return l != nil && !l.isLeft.Load() && l.ctx.Err() == nil }
 
-// leave sends later calls to the next endpoint. Open calls continue.
-func (l *Link) leave() {
+func (l *Link) answers() bool { return l.isUsable() && !l.isSilent.Load() }
+
+// Close ends its calls.
+func (l *Link) Close() { l.cancel() }
+
+// Leave sends later calls to the next endpoint. Open calls continue.
+func (l *Link) Leave() {
 	l.isLeft.Store(true)
 	l.addCalls(0)
 }
 
 func (l *Link) addCalls(n int32) {
 	if l.calls.Add(n) == 0 && l.isLeft.Load() {
-		l.close()
+		l.Close()
 	}
 }
 
 // probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
 func (l *Link) probe(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
 	response, err := l.post(ctx, "/grpc.health.v1.Health/Check", http.Header{}, bytes.NewReader(frame(nil, wire.Empty{})))
 	if err != nil {
 		return err
@@ -102,9 +113,30 @@ func (l *Link) closeIfSilent() {
 		return
 	}
 	defer l.isProbing.Store(false)
-	if reads := l.reads.Load(); l.probe(l.ctx) != nil && l.reads.Load() == reads {
-		l.close()
+	defer l.isSilent.Store(false)
+	reads, result := l.reads.Load(), make(chan error)
+	ctx, endProbe := context.WithTimeout(l.ctx, l.channel.stallMax())
+	defer endProbe()
+	go func() {
+		err := l.probe(ctx)
+		endProbe()
+		result <- err
+	}()
+	for clock.Sleep(ctx, connectTimeout, nil) {
+		if l.reads.Load() != reads || l.anotherAnswers(ctx) {
+			endProbe()
+		}
 	}
+	if <-result != nil && l.reads.Load() == reads {
+		l.Close()
+	}
+}
+
+// The probe shows that the other link answers now, and not only before our process became slow.
+func (l *Link) anotherAnswers(ctx context.Context) bool {
+	l.isSilent.Store(true)
+	other, err := l.channel.connect(ctx, (*Link).answers)
+	return err == nil && other.probe(ctx) == nil
 }
 
 func (l *Link) post(ctx context.Context, path string, header http.Header, body io.Reader) (*http.Response, error) {
@@ -120,7 +152,7 @@ func (l *Link) post(ctx context.Context, path string, header http.Header, body i
 }
 
 func (l *Link) dial(context.Context, string, string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(l.ctx, "tcp", l.address)
+	conn, err := new(net.Dialer).DialContext(l.ctx, "tcp", l.address)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,9 @@ import (
 
 var errProtocol = fault.New(fault.Protocol, "", "the endpoint sent an invalid answer: is it a Fencelock gateway?")
 
+// For a request that failed temporarily.
+var resendBackoff = clock.Backoff{Least: 50 * time.Millisecond, First: 200 * time.Millisecond, Most: 200 * time.Millisecond}
+
 // Owner learns what happens to a request. Its methods must not call the session.
 type Owner interface {
 	Granted()
@@ -40,15 +43,15 @@ type Request struct {
 	state     requestState
 	waitEnd   clock.Time // reconnects do not change it
 	isSent    bool       // on the current stream
-	sendCount int
-	round     int // the last in which the server knew it
-	known     int // its names in that round
+	sendCount int        // of the acquire, then of the release
+	round     int        // the last in which the server knew it
+	known     int        // its names in that round
 }
 
 func (r *Request) is(state requestState) bool { return r != nil && r.state == state }
 
 // WasSent says whether the cluster may know the request.
-func (r *Request) WasSent() bool { return r.sendCount > 0 }
+func (r *Request) WasSent() bool { return r.sendCount > 0 || r.Grant.Granted }
 
 // Acquire takes a new request. While the cluster is overloaded, it fails here.
 func (s *Session) Acquire(r *Request) {
@@ -66,7 +69,7 @@ func (s *Session) Acquire(r *Request) {
 // Release is repeated until the cluster answers.
 func (s *Session) Release(r *Request) {
 	if r.is(held) {
-		r.state = releasing
+		r.state, r.sendCount = releasing, 0
 		s.send(r)
 	}
 }
@@ -88,7 +91,8 @@ func (s *Session) Withdraw(r *Request) {
 	case r.is(waiting) && !r.WasSent():
 		s.finish(r, nil)
 	case r.is(waiting):
-		if r.state, r.waitEnd = cancelling, 0; r.isSent {
+		r.state, r.waitEnd = cancelling, 0
+		if r.isSent = r.isSent && s.state == up; r.isSent {
 			s.sendCancel(r.Wanted.RequestID, r.Wanted.Tier)
 		}
 	}
@@ -205,11 +209,13 @@ func (s *Session) refused(r *Request, err error) {
 	case r.sendCount > 1 && fault.IsTooNew(&r.Wanted, err): // it may wait in the cluster: the next resume finds the orphan
 		s.finish(r, err)
 		s.reconnect(fault.ErrTooNew)
+	case r.is(releasing) && r.sendCount > 1 && r.Grant.Token == 0 && fault.Has(err, fault.Stale):
+		s.finish(r, nil) // Redis does not remember releases, so the first one has probably succeeded
 	case r.isEndedBy(err):
 		s.finish(r, err)
 	default:
 		r.isSent, s.lastError = false, err
-		s.resendAt = clock.Min(s.resendAt, s.now+clock.Between(50*time.Millisecond, 200*time.Millisecond))
+		s.resendAt = clock.Min(s.resendAt, s.now+resendBackoff.Pause(0))
 	}
 }
 

@@ -25,6 +25,9 @@ type Stream interface {
 	Send(wire.SessionRequest)
 	// Drop closes the stream, whose later events must not reach the session.
 	Drop(nextEndpoint bool)
+	// Keep leaves the stream open, and uses the next endpoint. False: it has no connection to keep.
+	Keep() bool
+	DropKept(nextEndpoint bool)
 }
 
 type streamState int
@@ -34,6 +37,12 @@ const (
 	opening
 	up
 )
+
+type progress struct {
+	state     streamState
+	sentAt    clock.Time // of the stream's first message, or its last heartbeat
+	awaitsAck bool
+}
 
 // Session opens a session at the cluster when a request needs one.
 type Session struct {
@@ -45,10 +54,9 @@ type Session struct {
 	leaseEnd               clock.Time
 	isClosing, isCloseSent bool
 
-	state     streamState
-	sentAt    clock.Time // of the stream's first message, or its last heartbeat
+	progress           // of the current stream
+	kept      progress // of a silent one, until another answers: the client itself may be the slow one
 	seq       uint64
-	awaitsAck bool
 	connectAt clock.Time
 	failures  int // in a row
 	lastError error
@@ -87,13 +95,12 @@ func (s *Session) Step(now clock.Time, event func()) {
 	}
 	event()
 	if now >= s.answerDue() {
-		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms",
-			s.patience().Milliseconds()))
+		s.leaveSilentStream()
 	}
 	if now >= s.heartbeatDue() {
 		s.sendHeartbeat()
 	}
-	if now >= s.resendAt {
+	if now >= s.resendDue() {
 		s.sendUnsent()
 	}
 	if now >= s.connectDue() {
@@ -103,7 +110,7 @@ func (s *Session) Step(now clock.Time, event func()) {
 
 // Next returns when a step is due.
 func (s *Session) Next() clock.Time {
-	next := clock.Min(clock.Min(s.answerDue(), s.heartbeatDue()), clock.Min(s.resendAt, s.connectDue()))
+	next := clock.Min(clock.Min(s.answerDue(), s.heartbeatDue()), clock.Min(s.resendDue(), s.connectDue()))
 	if s.IsLive() {
 		return clock.Min(next, s.leaseEnd)
 	}
@@ -124,6 +131,9 @@ func (s *Session) ConnectionError() error {
 	return nil
 }
 
+// LastError says why a request may have no answer; nil: nothing has failed on this stream.
+func (s *Session) LastError() error { return s.lastError }
+
 // Close is complete when the session is no longer live.
 func (s *Session) Close() {
 	if s.isClosing = true; !s.IsLive() {
@@ -136,13 +146,24 @@ func (s *Session) Close() {
 // Abandon leaves the session to expire.
 func (s *Session) Abandon() { s.end(fault.Loss{Cause: fault.ClientClosed}) }
 
-// Receive takes a message of the stream.
+// ReturnToKept comes before a message of the kept stream, which becomes the current one. Unless that message is the missing
+// answer, the stream is left again.
+func (s *Session) ReturnToKept() {
+	s.drop(false)
+	s.progress, s.kept = s.kept, progress{}
+	s.failures, s.lastError, s.resendAt = 0, nil, s.now
+}
+
+// ForgetKept takes the end of the kept stream.
+func (s *Session) ForgetKept() { s.kept = progress{} }
+
+// Receive takes a message of the current stream.
 func (s *Session) Receive(m *wire.SessionResponse) {
 	switch {
 	case m.Opened != nil:
 		s.opened(m.Opened)
 	case m.Ack != nil && s.awaitsAck && m.Ack.Seq == s.seq:
-		s.awaitsAck, s.leaseEnd = false, s.sentAt+Validity(s.options.TTL)
+		s.acknowledged()
 	case m.Acquired != nil:
 		s.acquired(s.requests[m.Acquired.RequestID], &m.Acquired.Response)
 	case m.Released != nil && s.requests[m.Released.RequestID].is(releasing):
@@ -203,6 +224,8 @@ func (s *Session) heartbeatDue() clock.Time {
 	return dueIf(s.state == up && !s.awaitsAck && !s.isClosing, s.sentAt+s.options.TTL/3)
 }
 
+func (s *Session) resendDue() clock.Time { return dueIf(s.state == up, s.resendAt) }
+
 func (s *Session) connectDue() clock.Time {
 	return dueIf(s.state == down && s.wantsStream(), s.connectAt)
 }
@@ -211,6 +234,18 @@ func (s *Session) sendHeartbeat() {
 	s.seq++
 	s.sentAt, s.awaitsAck = s.now, true
 	s.stream.Send(wire.SessionRequest{Heartbeat: &wire.Heartbeat{Seq: s.seq}})
+}
+
+// After a late acknowledgement, a resume may have reached another gateway, which now gets our notices. The next heartbeat
+// brings them back.
+func (s *Session) acknowledged() {
+	isLate := s.now >= s.answerDue()
+	s.awaitsAck, s.leaseEnd = false, s.sentAt+Validity(s.options.TTL)
+	if s.isClosing && !s.isCloseSent {
+		s.proceed()
+	} else if isLate {
+		s.sendHeartbeat()
+	}
 }
 
 func (s *Session) connect() {
@@ -226,24 +261,37 @@ func (s *Session) drop(nextEndpoint bool) {
 	if s.state != down {
 		s.stream.Drop(nextEndpoint)
 	}
-	s.state, s.awaitsAck, s.resendAt = down, false, clock.Never
-	for _, r := range s.requests {
-		r.isSent = false
+	s.progress = progress{}
+}
+
+func (s *Session) dropKept(nextEndpoint bool) {
+	if s.kept.state != down {
+		s.stream.DropKept(nextEndpoint)
 	}
+	s.ForgetKept()
+}
+
+// Of two silent streams, the older one has more of its way behind it.
+func (s *Session) leaveSilentStream() {
+	if s.kept.state == down && s.stream.Keep() {
+		s.kept, s.progress = s.progress, progress{}
+	}
+	s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", s.patience().Milliseconds()))
 }
 
 func (s *Session) reconnect(err error) {
-	reason, backoff := fault.Of(err).Reason, s.patience()
+	reason, longest := fault.Of(err).Reason, s.patience()
 	s.drop(reason != "" && reason != fault.WrongCluster) // else the call has left its endpoint
 	if s.failures == 0 || reason == fault.WrongCluster && s.failures%quickStrangers != 0 ||
 		reason == "" && fault.Has(err, fault.Unreachable) && s.failures < quickReconnects {
-		backoff = firstBackoff
+		longest = firstBackoff
 	}
 	s.failures++
-	s.lastError, s.connectAt = err, s.now+clock.Between(time.Millisecond, backoff)
+	s.lastError, s.connectAt = err, s.now+clock.Backoff{Least: time.Millisecond, First: longest, Most: longest}.Pause(0)
 }
 
 func (s *Session) end(loss fault.Loss) {
+	s.dropKept(false)
 	s.drop(false)
 	s.id, s.leaseEnd, s.failures, s.connectAt = "", 0, 0, s.now
 	err := fault.New(fault.SessionGone, "SESSION_GONE", "%s: acquire the lock again", loss.Cause.Text)
@@ -256,6 +304,12 @@ func (s *Session) end(loss fault.Loss) {
 }
 
 func (s *Session) opened(m *wire.Opened) {
+	if s.state == opening {
+		s.dropKept(true)
+		for _, r := range s.requests {
+			r.isSent = false
+		}
+	}
 	switch {
 	case m.SessionID == "":
 		s.Fail(errProtocol)

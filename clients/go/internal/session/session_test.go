@@ -21,6 +21,8 @@ type story struct {
 func (s *story) note(words ...any)    { s.trace = append(s.trace, fmt.Sprint(words...)) }
 func (s *story) Connect()             {}
 func (s *story) Drop(bool)            { s.note("drop") }
+func (s *story) Keep() bool           { s.note("keep"); return true }
+func (s *story) DropKept(bool)        { s.note("drop-kept") }
 func (s *story) Granted()             { s.note("granted") }
 func (s *story) Contended()           { s.note("contended") }
 func (s *story) Lost(loss fault.Loss) { s.note("lost:", loss.Cause.Name) }
@@ -92,9 +94,9 @@ func TestOnlyItsOwnAcknowledgementExtendsTheLeaseFromTheSendTime(t *testing.T) {
 	s.at(600, grant(r), "granted")
 	s.at(3999, nil, "")
 	s.at(4000, nil, "Heartbeat")
-	s.at(6000, nil, "drop")
+	s.at(6000, nil, "keep")
 	s.at(6100, nil, "Resume")
-	s.at(7000, page("", "", r), "Heartbeat")
+	s.at(7000, page("", "", r), "drop-kept Heartbeat")
 	s.at(7100, response{Ack: &wire.Heartbeat{Seq: 1}}, "")
 	s.expectLeaseEnd(11642)
 	s.at(8000, response{Ack: &wire.Heartbeat{Seq: 2}}, "")
@@ -102,6 +104,78 @@ func TestOnlyItsOwnAcknowledgementExtendsTheLeaseFromTheSendTime(t *testing.T) {
 	s.at(18642, nil, "Heartbeat")
 	s.at(18643, response{Ack: &wire.Heartbeat{Seq: 3}}, "drop lost:lease ended:SESSION_GONE")
 	s.expectLeaseEnd(0)
+}
+
+func (s *story) fromKept(m response) func() {
+	return func() {
+		s.ReturnToKept()
+		s.Receive(&m)
+	}
+}
+
+func ack(seq uint64) response { return response{Ack: &wire.Heartbeat{Seq: seq}} }
+
+func (s *story) untilSecondStream() {
+	s.at(4000, nil, "Heartbeat")
+	s.at(6000, nil, "keep")
+	s.at(6100, nil, "Resume")
+}
+
+func TestAClientThatReadsEachAnswerLateKeepsItsLock(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, grant(r), "granted")
+	s.at(4000, nil, "Heartbeat")
+	for seq, sent := uint64(1), time.Duration(4000); seq < 9; seq, sent = seq+1, sent+5000 {
+		s.at(sent+2000, nil, "keep")
+		s.at(sent+2100, nil, "Resume")
+		s.at(sent+5000, s.fromKept(ack(seq)), "drop Heartbeat")
+		s.expectLeaseEnd(int64(sent) + 11642)
+	}
+}
+
+func TestAKeptStreamGetsOnlyTheRequestsThatItLacks(t *testing.T) {
+	s, _ := newWaiter(t)
+	cancelled := &Request{Owner: s}
+	s.at(600, func() { s.Acquire(cancelled) }, "Acquire")
+	s.untilSecondStream()
+	s.at(6200, func() { s.Withdraw(cancelled) }, "")
+	s.at(6300, s.fromKept(ack(1)), "drop Heartbeat Acquire Cancel")
+}
+
+func TestAKeptStreamWithoutAnAcknowledgementIsLeftAgain(t *testing.T) {
+	s, r := newWaiter(t)
+	s.untilSecondStream()
+	s.at(6200, func() { s.Acquire(&Request{Owner: s}) }, "")
+	s.at(6300, s.fromKept(grant(r)), "drop granted keep")
+	s.at(6400, nil, "Resume")
+	s.at(6500, page("", "", r), "drop-kept Heartbeat Acquire")
+}
+
+func TestAKeptStreamClosesTheSessionWhenItAnswers(t *testing.T) {
+	s, _ := newWaiter(t)
+	s.untilSecondStream()
+	s.at(6200, s.Close, "")
+	s.at(6300, s.fromKept(ack(1)), "drop Close")
+}
+
+func TestOnlyARepeatedReleaseOfAFastLockMayBeStale(t *testing.T) {
+	for _, c := range []struct {
+		token, fastToken uint64
+		isRepeated       bool
+		result           string
+	}{{7, 0, true, "STALE_TOKEN"}, {0, 7, false, "STALE_TOKEN"}, {0, 7, true, ""}} {
+		s, r := newWaiter(t)
+		granted := grant(r)
+		granted.Acquired.Response.Token, granted.Acquired.Response.FastToken = c.token, c.fastToken
+		s.at(600, granted, "granted")
+		s.at(600, func() { s.Release(r) }, "Release")
+		if c.isRepeated {
+			s.at(600, broken, "drop")
+			s.at(700, nil, "Resume")
+			s.at(700, page("", ""), "Heartbeat Release")
+		}
+		s.at(700, response{Error: &wire.Status{RequestID: r.Wanted.RequestID, Code: 9, Reason: "STALE_TOKEN"}}, "ended:"+c.result)
+	}
 }
 
 func TestAGrantAfterTheLeaseDoesNotCount(t *testing.T) {

@@ -1,0 +1,106 @@
+package pure
+
+import (
+	"context"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/rpc"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+// After each round through all endpoints.
+var connectBackoff = clock.Backoff{Least: 25 * time.Millisecond, First: 50 * time.Millisecond, Most: 2 * time.Second}
+
+// stream is one call of OpenSession. The methods of its cluster implement session.Stream.
+type stream struct {
+	outbox *rpc.Outbox
+	cancel func()
+	link   *rpc.Link // nil: not connected yet
+}
+
+func (k *cluster) Connect() {
+	ctx, cancel := context.WithCancel(k.connections)
+	k.current = &stream{outbox: rpc.NewOutbox(), cancel: cancel}
+	go k.runStream(ctx, k.current)
+}
+
+func (k *cluster) Send(message wire.SessionRequest) {
+	if k.current.outbox.Send(message); message.Close != nil {
+		k.current.outbox.Finish()
+	}
+}
+
+func (k *cluster) Drop(nextEndpoint bool) {
+	k.endStream(k.current, nextEndpoint)
+	k.current = nil
+}
+
+// Keep refuses a stream that would share the connection of the next one. The channel keeps its attempt to connect.
+func (k *cluster) Keep() bool {
+	if k.current.link == nil {
+		return false
+	}
+	k.current.link.Leave()
+	k.kept, k.current = k.current, nil
+	return true
+}
+
+func (k *cluster) DropKept(nextEndpoint bool) {
+	k.endStream(k.kept, nextEndpoint)
+	k.kept = nil
+}
+
+func (k *cluster) endStream(s *stream, nextEndpoint bool) {
+	s.cancel()
+	if _ = s.outbox.Close(); !nextEndpoint {
+		return
+	}
+	if s.link == nil {
+		k.streams.Skip()
+	} else {
+		s.link.Close()
+		k.queries.Avoid(s.link)
+	}
+	k.noteFailure()
+}
+
+func (k *cluster) runStream(ctx context.Context, s *stream) {
+	k.Credential.Reload(ctx)
+	link, err := k.streams.Connect(ctx)
+	for failures := 0; err != nil; failures++ {
+		if !clock.Sleep(ctx, connectBackoff.Pause(failures), nil) {
+			return // the session has given up
+		}
+		link, err = k.streams.Connect(ctx)
+	}
+	k.locked(func() { s.link = link })
+	if err = rpc.Stream(ctx, link, "OpenSession", s.outbox, func(message *wire.SessionResponse) error {
+		k.lockedStep(func() { k.receive(s, message) })
+		return nil
+	}); err == nil {
+		err = fault.New(fault.Unreachable, "", "the server ended the stream")
+	}
+	k.lockedStep(func() { k.fail(s, err) })
+}
+
+func (k *cluster) receive(s *stream, message *wire.SessionResponse) {
+	if s == k.kept {
+		k.session.ReturnToKept()
+		k.streams.Return(s.link)
+		k.current, k.kept = s, nil
+	}
+	if s == k.current {
+		k.session.Receive(message)
+	}
+}
+
+func (k *cluster) fail(s *stream, err error) {
+	if s == k.kept {
+		k.session.ForgetKept()
+		k.DropKept(false)
+	} else if s == k.current {
+		k.session.Fail(err)
+	}
+}
