@@ -8,8 +8,8 @@ python_package = custom_target('python-package',
         'fencelock/_fence_drivers.py', 'fencelock/_fence_sqlalchemy.py', 'fencelock/_fenced.py',
         'fencelock/_listeners.py', 'fencelock/_lock.py', 'fencelock/_native.py', 'fencelock/_schedulers.py',
         'fencelock/_users.py', 'fencelock/_values.py', 'fencelock/_waiting.py', 'fencelock/_watch.py',
-        'fencelock/_origin.py', 'fencelock/_records.py', 'fencelock/dynamodb.py', 'fencelock/mongodb.py', 'fencelock/s3.py',
+        'fencelock/_block.py', 'fencelock/_records.py', 'fencelock/dynamodb.py', 'fencelock/mongodb.py', 'fencelock/s3.py',
         'fencelock/aio.py', 'fencelock/postgresql.py', 'fencelock/pytest_plugin.py', 'fencelock/testing.py',
-        'fencelock/_deadlines.py'),
+        'fencelock/_deadlines.py', 'fencelock/_signatures.py'),
     command: [files('build'), '@INPUT@', '@OUTPUT@', licences])
 packages += python_package

@@ -4,12 +4,13 @@ from __future__ import annotations
 import math
 import operator
 import os
+import warnings
 from datetime import timedelta
 from typing import Any, Iterable, Optional, Tuple, Union
 
 from . import _native
 from ._errors import InvalidArgument, InvalidType
-from ._values import MODES, Member
+from ._values import Member
 
 Path = Union[str, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
@@ -99,10 +100,15 @@ def member_list(names: object, shared: bool, permits: int) -> Tuple[Member, ...]
     return members
 
 
+def native_mode(shared: bool, permits: int) -> int:
+    if shared and permits:
+        warnings.warn("`shared` has no effect on a lock with `permits`", RuntimeWarning)
+    return 3 if permits else 2 if flag(shared, "shared") else 1
+
+
 def native_members(members: Tuple[Member, ...]) -> Any:
     array = (_native.SetMember * len(members))()
     for native, member in zip(array, members):
-        flag(member.shared, "shared")
         native.name, native.limit = text(member.name, "name"), count(member.permits, "permits")
-        native.mode = next(number for number, mode in MODES.items() if mode == member.mode)
+        native.mode = native_mode(member.shared, member.permits)
     return array

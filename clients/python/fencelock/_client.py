@@ -8,7 +8,7 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 
 from . import _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
-from ._arguments import lease_milliseconds, member_list
+from ._arguments import lease_milliseconds, member_list, native_mode
 from ._call import Call
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
@@ -17,6 +17,7 @@ from ._errors import ClientClosed, Error, InvalidArgument
 from ._listeners import check_listeners, end_calling_listener
 from ._lock import Lock
 from ._native import lib
+from ._signatures import names_and_options_of, parameters_of
 from ._users import caller, thread
 from ._values import Description, Event, History, Leader, LostCause, Member, NameInfo
 from ._waiting import Steps, run
@@ -106,13 +107,14 @@ class Client:
         """
         check_listeners(on_lost=on_lost, on_waiter=on_waiter)
         options = _native.AcquireOptions(
-            mode=3 if permits else 2 if flag(shared, "shared") else 1, limit=count(permits, "permits"),
+            mode=native_mode(shared, permits), limit=count(permits, "permits"),
             tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
             min_hold_ms=milliseconds(min_hold, "min_hold"), value=optional_text(value, "value"),
             lease_ms=lease_milliseconds(lease), lease_id=optional_text(lease_id, "lease_id"),
             newest_only=flag(newest_only, "newest_only"))
         return Lock(self, name, wait, options, on_lost, on_waiter)
 
+    @names_and_options_of(lock)
     def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
         """One lock on up to 64 names: all or none, with one token. Such locks cannot deadlock with each other. Takes
         the options of lock(). `shared` and `permits` apply to each string; a Member has its own."""
@@ -121,9 +123,10 @@ class Client:
         lock._members = members
         return lock
 
+    @parameters_of(lock)
     def locked(self, name: str, **options: Any) -> Callable[[F], F]:
-        """A decorator: each call runs under a lock, which current_lock() returns. str.format() puts the call's
-        arguments into the name: "invoice/{invoice.id}". Takes the options of lock()."""
+        """A decorator: each call runs under a lock, whose hold current_lock() returns. str.format() puts the
+        call's arguments into the name: "invoice/{invoice.id}". Takes the options of lock()."""
         if not isinstance(name, str):
             raise wrong_type(name, "name", "a string")
         self.lock(name, **options)  # reports invalid options now
@@ -207,17 +210,17 @@ class Client:
         yield call.done
         call.check()
 
-    def _describe(self, name: str, waiters: int = 100, fast: bool = False) -> Steps[Description]:
+    def _describe(self, name: str, waiters: int, fast: bool) -> Steps[Description]:
         return self._connect().query(
             lib.fl_describe_async, text(name, "name"), flag(fast, "fast"), count(waiters, "waiters"),
             read=_values.description_at, free=lib.fl_description_free)
 
-    def _list(self, prefix: str, page: bytes, fast: bool = False) -> Steps[Tuple[List[NameInfo], Optional[bytes]]]:
+    def _list(self, prefix: str, page: bytes, fast: bool) -> Steps[Tuple[List[NameInfo], Optional[bytes]]]:
         return self._connect().query(
             lib.fl_list_names_async, optional_text(prefix, "prefix") or b"", flag(fast, "fast"), page, _PAGE_SIZE,
             read=_values.listing_at, free=lib.fl_listing_free)
 
-    def _history(self, name: str, ago: Seconds = 0, limit: int = 100) -> Steps[History]:
+    def _history(self, name: str, ago: Seconds, limit: int) -> Steps[History]:
         return self._connect().query(
             lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
             read=_values.history_at, free=lib.fl_history_free)

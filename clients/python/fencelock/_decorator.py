@@ -21,7 +21,7 @@ _current: contextvars.ContextVar[Lock] = contextvars.ContextVar("fencelock.curre
 
 
 def current_lock() -> Lock:
-    """The lock of the innermost running function that a lock or Client.locked() decorates."""
+    """The hold of the innermost running function that a lock or Client.locked() decorates."""
     try:
         return _current.get()
     except LookupError:

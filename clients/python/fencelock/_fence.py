@@ -13,8 +13,8 @@ _MYSQL_RESOURCE_MAX = 512
 
 
 class FenceError(Error):
-    """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED or
-    NO_KIT; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
+    """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED,
+    NO_KIT or NOT_A_HOLD; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
 
 
 class FenceWarning(RuntimeWarning):
@@ -62,6 +62,7 @@ def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> L
 
 
 def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
+    members = members_of(lock)
     name, token = getattr(lock, "name", None), getattr(lock, "token", None)
     if not isinstance(name, str) or not isinstance(token, int):
         raise TypeError(f"lock must have a name and an integer token, which this {type(lock).__name__} has not")
@@ -71,7 +72,6 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
         raise LockLost(f"{name}: this process is not the leader")
     if not 0 < token < 2**63:
         raise InvalidArgument(f"{name}: {token} is no fencing token; use a strict lock, not a fast one", field="lock")
-    members = members_of(lock)
     if resource is not None:
         members = [member for member in members if member.name == resource] or members
         if len({getattr(member, "mode", "exclusive") for member in members}) > 1:
@@ -83,6 +83,9 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
 
 def members_of(lock: Grant) -> Sequence[Any]:
     """Each has a name, and perhaps a mode and a slot."""
+    if isinstance(lock, Lock) and lock._must_guess:
+        raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may be that of "
+                         "another: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
     return lock.members if isinstance(lock, Lock) else [lock]
 
 

@@ -1,20 +1,24 @@
 """One request for a lock, from the wait to the release."""
 from __future__ import annotations
 
+import contextlib
 import sys
+import time
 from ctypes import byref
-from typing import Any, Optional, Tuple
+from typing import Any, List, Optional, Tuple
 
 from . import _native
 from ._arguments import native_members, text
 from ._call import Call
 from ._connection import Connection
-from ._errors import LockLost, error_from
+from ._errors import ClientClosed, LockLost, LockTimeout, error_from
 from ._listeners import Listener, Listeners, log
 from ._native import lib
 from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
-from ._waiting import Steps, may_block
+from ._waiting import Flag, Steps, may_block
+
+_POLL_SECONDS = 0.02
 
 
 class Hold(Call):
@@ -35,12 +39,30 @@ class Hold(Call):
         self.is_lease = False
         self._outlasts_abandon = False
 
+    def wait_in(self, queue: List[Hold], options: _native.AcquireOptions) -> Steps[None]:
+        """The cluster gives all requests with one lease ID the same lease. So those of one lock object wait here."""
+        deadline = time.monotonic() + options.wait_ms / 1000
+        queue.append(self)
+        while (first := queue[0]) is not self:
+            if first._is_abandoned or first.done.is_set and not first.remaining:
+                with contextlib.suppress(ValueError):
+                    queue.remove(first)
+            elif self.connection.closer_id:
+                raise ClientClosed("the client is closed")
+            elif options.wait_ms == 0:
+                raise LockTimeout(f"{self.name}: another thread or task uses this lease, through the same lock object")
+            else:
+                yield Flag(_POLL_SECONDS)
+                if options.wait_ms != _native.WAIT_FOREVER:
+                    options.wait_ms = max(round((deadline - time.monotonic()) * 1000), 0)
+
     def acquire(self, members: Tuple[Member, ...], options: _native.AcquireOptions) -> Steps[None]:
         """`members` is empty for a single name."""
         self.is_lease = bool(options.lease_ms or options.lease_id)
         self._outlasts_abandon = bool(options.lease_id)  # another process may be working under that lease
-        options.ctx, options.on_lost = self.number, _native.on_lost
-        options.on_waiter, options.on_wait_error = _native.on_waiter, _native.on_wait_error
+        options.ctx, options.on_lost, options.on_wait_error = self.number, _native.on_lost, _native.on_wait_error
+        if self._waiter_listener is not None or not (options.tier or self.is_lease):  # the library warns of those
+            options.on_waiter = _native.on_waiter
         if members:
             self.start(lib.fl_acquire_all_async, native_members(members), len(members), byref(options))
         elif may_block():

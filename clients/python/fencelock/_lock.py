@@ -2,23 +2,21 @@
 from __future__ import annotations
 
 import asyncio
-import functools
-import inspect
+import copy
 import sys
 import warnings
-from types import FrameType
-from typing import TYPE_CHECKING, Callable, Optional, Tuple, TypeVar
+from typing import TYPE_CHECKING, List, Optional, Tuple, TypeVar
 
 from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
+from ._block import pair, paired
 from ._decorator import F, decorate, refuse_template
 from ._errors import Error, LockLost
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
-from ._origin import Origin, reentry
-from ._users import User, Users, thread
+from ._users import Errand, User, Users, caller, thread
 from ._values import MODES, LostCause, Member, decode, members_of, slot_from
 from ._waiting import Steps, run, run_async
 
@@ -28,9 +26,12 @@ if TYPE_CHECKING:
 L = TypeVar("L", bound="Lock")
 
 
-class Lock(_native.Finalized):
+class Lock:
     """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
-    Threads and tasks can share it: they wait for each other as other clients do, and each sees its own token."""
+    Threads and tasks can share it: they wait for each other as other clients do.
+
+    `with` and acquire() return another Lock, the hold. Its token, slot and release() belong to that one grant, on any
+    thread. So pass the hold to your work."""
 
     def __init__(self, client: Client, name: str, wait: Optional[Seconds], options: _native.AcquireOptions,
                  on_lost: Listener, on_waiter: Listener = None):
@@ -39,18 +40,18 @@ class Lock(_native.Finalized):
         self._on_lost, self._on_waiter = on_lost, on_waiter
         self._members: Tuple[Member, ...] = ()  # of Client.lock_all()
         self._users = Users()
-        self._finalize = functools.partial(list, map(_report_dropped, self._users.all))
+        self._lease_queue: List[Hold] = []
+        self._user: Optional[User] = None  # of a hold, until it is acquired again
 
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
         """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
-        lock itself, which stays held until release(), also if nothing refers to it."""
-        user = User(self._users, Origin(sys._getframe().f_back or sys._getframe()))
+        hold, which lasts until release(), also if nothing refers to it."""
+        user = User(self._users)
         try:
-            run(self._acquire(user, wait, blocks=True))
+            return run(self._acquire(user, wait, blocks=True))
         except BaseException:
             self._dismiss(user)
             raise
-        return self
 
     def release(self) -> None:
         """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
@@ -59,42 +60,38 @@ class Lock(_native.Finalized):
 
     def extend(self, lease: Seconds) -> None:
         """Makes a lease last for at least this time from now; never shortens it. Raises LockLost if it has ended."""
-        run(self._extend(lease))
+        run(self._own_hold().extend(milliseconds(lease, "lease")))
 
     def __enter__(self: L) -> L:
-        user = User(self._users)
+        user = self._entering()
         try:
-            user = self._take_over(user, sys._getframe(1))
-            user.is_statement = "__enter__" not in sys._getframe(1).f_code.co_names
-            run(self._enter(user, _generator_id(sys._getframe(1)), blocks=True))
+            return run(self._enter(user, blocks=True))
         except BaseException:
             self._dismiss(user)
             raise
-        return self
 
-    def __exit__(self, kind: object, *_: object) -> None:
-        user = None
+    @paired
+    def __exit__(self, kind: object, user: Optional[User]) -> None:
         try:
-            user = self._users.leaving(_generator_id(sys._getframe(1)))
+            user = user or self._leaving()
             run(self._exit(user, has_failed=kind is not None))
         except BaseException:  # a signal handler can raise before the release has begun
-            self._dismiss(user or self._users.leaving(_generator_id(sys._getframe(1))))
+            self._dismiss(user)
             raise
 
     async def __aenter__(self: L) -> L:
-        user = User(self._users)
+        user = self._entering()
         try:
-            user = self._take_over(user, sys._getframe(1))
             user.interruption = Interruption(self.name, sys._getframe(1))
             await asyncio.sleep(0)  # a task that is already cancelled sends no request
-            await run_async(self._enter(user, _generator_id(sys._getframe(1)), blocks=False))
+            return await run_async(self._enter(user, blocks=False))
         except BaseException:
             self._dismiss(user)
             raise
-        return self
 
-    async def __aexit__(self, kind: object, *_: object) -> None:
-        user = self._users.leaving(_generator_id(sys._getframe(1)))
+    @paired
+    async def __aexit__(self, kind: object, user: Optional[User]) -> None:
+        user = user or self._leaving()
         was_interrupted = user is not None and user.interruption is not None and user.interruption.end()
         is_our_cancel = was_interrupted and kind is asyncio.CancelledError
         await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
@@ -104,7 +101,7 @@ class Lock(_native.Finalized):
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
         refuse_template(self.name, function)
-        return decorate(function, lambda *_, **__: self)
+        return decorate(function, self._for_call)
 
     @property
     def token(self) -> int:
@@ -161,6 +158,8 @@ class Lock(_native.Finalized):
     @property
     def has_waiter(self) -> bool:
         """Whether another request has waited for this lock: a hint to finish early."""
+        if self._options.tier or self._options.lease_ms or self._options.lease_id:
+            warnings.warn("has_waiter has no effect on a fast lock or a lease", RuntimeWarning, stacklevel=2)
         hold = self._hold()
         return hold is not None and hold.has_waiter
 
@@ -179,60 +178,80 @@ class Lock(_native.Finalized):
             raise hold.lost()
         lib.fl_lock_progress(hold.result)
 
+    def _current(self) -> Optional[User]:
+        user = self._user or self._users.current()
+        if user is not None and self._must_guess:
+            warnings.warn(f"the lock object of {self.name} has had several holders, and this may be the hold of "
+                          "another: use the hold that `with` or acquire() returns", RuntimeWarning, stacklevel=4)
+        return user
+
+    @property
+    def _must_guess(self) -> bool:
+        return self._user is None and self._users.must_guess
+
     def _hold(self) -> Optional[Hold]:
-        user = self._users.current()
+        user = self._current()
         return user.hold if user else None
 
     def _own_hold(self) -> Hold:
-        hold = self._hold()
-        if hold is None:
+        user = self._current()
+        if user is None or (hold := user.hold) is None:
             raise LockLost(f"{self.name} is not acquired")
         return hold
 
+    def _hold_of(self: L, user: User) -> L:
+        if user is self._user:
+            return self
+        self._user = None  # a hold that is acquired again has become a lock object like any other
+        hold = copy.copy(self)
+        hold._user = user
+        return hold
+
+    def _for_call(self, *_: object, **__: object) -> Lock:
+        """A decorated function never takes over the hold of its caller."""
+        if (user := self._users.acquired_by_caller()) and not user.is_forked:
+            raise self._reentry()
+        return self
+
+    def _reentry(self) -> RuntimeError:
+        return RuntimeError(f"{self.name} is already acquired by this object, in this thread or task: a lock is not "
+                            "reentrant")
+
     def _refuse_reentry(self, user: User, blocks: bool) -> None:
-        """A blocking wait for another task of the same thread would never end either."""
+        """A wait that blocks an event loop for one of its own tasks would never end either."""
         for other in self._users.all.copy():
-            is_same = other.owner is user.owner or blocks and other.thread is user.thread
+            is_of_loop = not (isinstance(user.owner, Errand) and isinstance(other.owner, Errand))
+            is_same = other.owner is user.owner or blocks and is_of_loop and other.thread is user.thread
             if is_same and other.hold is not None and other.is_forked:
                 raise other.hold.lost()
             if is_same and (other.hold is not None or user.is_inside):
-                raise reentry(self.name)
+                raise self._reentry()
 
-    def _take_over(self, entering: User, frame: FrameType) -> User:
-        user = self._users.acquired_by(entering)
-        if user is None or user.origin is None:
-            return entering
-        if not user.is_forked:  # that has an error of its own
-            user.origin.check_takeover(self, frame, is_same_task=user.owner is entering.owner)
-        user.owner, user.is_inside = entering.owner, True
-        return user
-
-    def _acquire(self, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[None]:
+    def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
         """After any exception, the caller must dismiss the user."""
         self._refuse_reentry(user, blocks)
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
-        user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
-        user.hold.is_released_at_exit = not (options.lease_ms or options.lease_id or
-                                             getattr(user.thread, "daemon", False))
-        yield from user.hold.acquire(self._members, options)
+        hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
+        hold.is_released_at_exit = not (options.lease_ms or options.lease_id or getattr(user.thread, "daemon", False))
+        if options.lease_id:
+            yield from hold.wait_in(self._lease_queue, options)
+        yield from hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
         if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`
-            paused.hold = user.hold
+            paused.hold = hold
             _guard_body(paused)
-        else:
-            self._users.all.append(user)
-
-    def _extend(self, lease: Seconds) -> Steps[None]:
-        return self._own_hold().extend(milliseconds(lease, "lease"))
+            return self._hold_of(paused)
+        self._users.add(user)
+        return self._hold_of(user)
 
     def _release(self) -> Steps[None]:
-        user = self._users.current()
-        hold = user.hold if user else None
-        if user is None or hold is None:
+        user = self._current()
+        if user is None or (hold := user.hold) is None:
             raise RuntimeError(f"{self.name} is not acquired")
-        if user.is_inside and user.thread is not thread() and not user.generator:
-            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
+        if user.is_inside and user.thread is not thread() and user is not self._user:
+            raise RuntimeError(f"cannot release {self.name}: another thread began its `with` block; release the hold "
+                               "that `with` has returned")
         try:
             user.hold = None
             if not user.is_inside:
@@ -247,15 +266,40 @@ class Lock(_native.Finalized):
             if not user.is_inside:
                 self._users.all.append(user)
             raise
-        finally:
+        except BaseException:
             hold.abandon()
+            raise
 
-    def _enter(self, user: User, generator: int, blocks: bool) -> Steps[None]:
-        user.generator = generator
-        if not user.is_inside:
-            user.is_inside = True
-            yield from self._acquire(user, None, blocks)
+    def _entering(self) -> User:
+        user = self._users.acquired_by_caller() or User(self._users)
+        if user.hold is not None and user is not self._user and not user.is_forked:  # that has an error of its own
+            warnings.warn(f"`with` takes over the lock on {self.name} that this thread or task acquired, and releases "
+                          "it at its end: if that is intended, enter the hold that acquire() returns",
+                          RuntimeWarning, stacklevel=3)
+        pair(self, user)
+        user.owner, user.is_inside = caller(), True
+        return user
+
+    def _enter(self: L, user: User, blocks: bool) -> Steps[L]:
+        hold = self._hold_of(user) if user.hold else (yield from self._acquire(user, None, blocks))
         _guard_body(user)
+        if not user.is_paired:
+            self._users.open_blocks.append(None)
+            self._users.unpaired.append(user)
+        return hold
+
+    def _leaving(self) -> Optional[User]:
+        """For a context manager that calls __exit__() itself, after __enter__() or acquire()."""
+        own = self._user or self._users.of(caller())
+        if own is not None and (own is self._user or not own.is_inside) and own not in self._users.unpaired:
+            return own
+        if not self._users.open_blocks:
+            user = self._current()
+            return user if user is own or user is not None and not user.is_inside else None
+        ended = self._users.leave_unpaired(own)
+        for user in ended[1:]:
+            self._dismiss(user)
+        return ended[0] if ended else None
 
     def _exit(self, user: Optional[User], has_failed: bool) -> Steps[None]:
         if user is None:
@@ -273,6 +317,7 @@ class Lock(_native.Finalized):
             if not has_failed:
                 raise
             log.warning("the lease on %s stays until its deadline: %s", self.name, error)
+        user.hold = None
 
     def _dismiss(self, user: Optional[User]) -> None:
         if user is None:
@@ -282,6 +327,7 @@ class Lock(_native.Finalized):
         if user.interruption is not None:
             user.interruption.end()
         self._users.remove(user)
+        user.hold = None
 
 
 def _guard_body(user: User) -> None:
@@ -290,28 +336,3 @@ def _guard_body(user: User) -> None:
     if user.interruption is not None:
         user.hold.interrupt = user.interruption.request
     user.hold.require(0)  # it may have been lost before, or while the event loop was blocked
-
-
-def _generator_id(frame: FrameType) -> int:
-    return id(frame) if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR) else 0
-
-
-def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-    hold = user.hold
-    if is_finalizing() or hold is None or not hold.remaining:
-        return
-    if user.is_statement:  # `with` refers to its lock, so a signal handler raised at the start of __exit__()
-        hold.abandon()
-        return
-    if hold.is_lease:  # it is meant to outlast its object
-        if hold.lost_listener is None:
-            hold.forget()
-        return
-    hold.lost_listener = hold.lost_listener or functools.partial(_log_loss, hold.name)
-    warnings.warn(f"the lock on {hold.name} was dropped without release(): it stays held until its client is closed",
-                  ResourceWarning, stacklevel=2)
-
-
-def _log_loss(name: str, cause: LostCause) -> None:
-    if cause.name != "client_closed":
-        log.warning("the lock on %s was lost: %s", name, cause)

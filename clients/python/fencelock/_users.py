@@ -1,35 +1,54 @@
-"""Which thread or task uses a lock object with which hold.
+"""Which hold a lock object means, if it is not a hold itself: that of the calling thread or task.
 
 Each user sends a request of its own, so the cluster excludes the users from each other. Two can still be inside at
-once: with a semaphore, or after a loss. Each must then see its own token, and release its own hold.
+once: with a semaphore, or after a loss.
 """
 from __future__ import annotations
 
 import asyncio
-import contextvars
+import contextlib
+import functools
+import sys
 import threading
+import warnings
 import weakref
-from typing import List, Optional, Tuple
+from contextvars import ContextVar
+from typing import Callable, List, Optional, Tuple
 
 from . import _native
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import log
-from ._origin import Origin
 from ._schedulers import green_thread
+from ._values import LostCause
 from ._waiting import running_loop
 
+_errand: ContextVar[Optional[Errand]] = ContextVar("fencelock.errand", default=None)
 # Latest first. A task inherits them from the one that creates it, and keeps them after that one has left the lock.
-_turns: contextvars.ContextVar[Tuple[Turn, ...]] = contextvars.ContextVar("fencelock.turns", default=())
+_turns: ContextVar[Tuple[Turn, ...]] = ContextVar("fencelock.turns", default=())
 _TURNS_MAX = 32  # tasks can start each other without end
+
+
+class Errand:
+    """A thread in one context. The pools of to_thread() and of web frameworks give each call a context of its own."""
+
+    def __init__(self) -> None:
+        self.thread = thread()
 
 
 def thread() -> object:
     return green_thread() or threading.current_thread()
 
 
+def errand() -> Errand:
+    current = _errand.get()
+    if current is None or current.thread is not thread():
+        _errand.set(current := Errand())
+    return current
+
+
 def caller() -> object:
-    return (asyncio.current_task() if running_loop() else None) or thread()
+    return (asyncio.current_task() if running_loop() else None) or errand()
 
 
 class Turn:
@@ -46,13 +65,12 @@ class Turn:
 class User:
     """The caller, from its request until it has released the lock and left `with`."""
 
-    def __init__(self, users: Users, origin: Optional[Origin] = None):
+    def __init__(self, users: Users):
         self.owner, self.thread = caller(), thread()
-        self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
         self.is_inside = False  # of `with`
-        self.is_statement = False  # a real `with`, not a call of __enter__()
-        self.generator = 0  # the ID of that statement's frame, if another thread or task can continue it
+        self.is_paired = False  # that block's __exit__() knows this user
+        self.is_statement = False  # a real `with`, not an ExitStack
         self.interruption: Optional[Interruption] = None
         self.turn = users.begin_turn(self.owner)
 
@@ -62,11 +80,18 @@ class User:
         return hold is not None and hold.connection.is_forked
 
 
-class Users:
+class Users(_native.Finalized):
+    """Of one lock object and the holds that it has returned. It ends with the last of them."""
+
     def __init__(self) -> None:
         self.all: List[User] = []  # in the order of their grants
+        self.unpaired: List[User] = []  # they came by a call of __enter__()
+        self.open_blocks: List[None] = []  # one item for each such call that has had no call of __exit__()
+        self._latest: Optional[Turn] = None
+        self._has_had_several = False
         self._left_at: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
         self._helped: weakref.WeakKeyDictionary[object, Turn] = weakref.WeakKeyDictionary()
+        self._finalize = functools.partial(list, map(_report_dropped, self.all))
 
     def begin_turn(self, owner: object) -> Turn:
         turns = _turns.get()
@@ -77,20 +102,22 @@ class Users:
         _turns.set((turn, *turns[:_TURNS_MAX]))
         return turn
 
+    def add(self, user: User) -> None:
+        self.all.append(user)
+        earlier, self._latest = self._latest or user.turn, user.turn
+        if len(self.all) > 1 or earlier.owner() is not user.owner:
+            self._has_had_several = True
+
     def remove(self, user: User) -> None:
-        try:
-            self.all.remove(user)
-        except ValueError:
-            pass  # it was never granted the lock
+        for users in self.all, self.unpaired:
+            with contextlib.suppress(ValueError):
+                users.remove(user)
         self._left_at[user.owner] = next(_native.numbers)
         if self.of(user.owner) is None:
             _turns.set(tuple(turn for turn in _turns.get() if not turn.is_of(self, user.owner)))
 
     def of(self, owner: object) -> Optional[User]:
-        for user in self.all.copy():
-            if user.owner is owner:
-                return user
-        return None
+        return next((user for user in self.all.copy() if user.owner is owner), None)
 
     def current(self) -> Optional[User]:
         """The caller, or the user for which it works: the one that started its task, else the oldest. A caller that
@@ -101,30 +128,56 @@ class Users:
             return own
         left_at = self._left_at.get(me, 0)
         others = [user for user in self.all.copy() if (hold := user.hold) is None or hold.number > left_at]
-        for turn in _turns.get():
-            if turn.users() is self and turn.owner() is not me:
-                return next((user for user in others if not turn.has_failed and
-                             (user.turn is turn or user.owner is turn.owner())), None)
+        if turn := self._inherited_by(me):
+            return next((user for user in others if not turn.has_failed and
+                         (user.turn is turn or user.owner is turn.owner())), None)
         return self._help(me, min(others, key=lambda user: user.is_forked)) if others else None
+
+    @property
+    def must_guess(self) -> bool:
+        """Whether current() may answer the caller with the hold of another request."""
+        return self._has_had_several and self.of(me := caller()) is None and self._inherited_by(me) is None
+
+    def _inherited_by(self, me: object) -> Optional[Turn]:
+        return next((turn for turn in _turns.get() if turn.users() is self and turn.owner() is not me), None)
 
     def _help(self, helper: object, user: User) -> User:
         """Nothing says whether a thread of a pool has begun a new job, or continues that of an earlier holder."""
         earlier, self._helped[helper] = self._helped.get(helper, user.turn), user.turn
         if earlier is not user.turn and earlier.has_failed and (hold := user.hold) is not None:
-            log.warning("a thread that worked for a failed holder of %s now sees the next holder's token: if it "
-                        "continues the old work, give it the token instead of the lock", hold.name)
+            log.warning("a thread that worked for a failed holder of %s now sees the next holder's token: give it the "
+                        "hold that `with` or acquire() returns", hold.name)
         return user
 
-    def acquired_by(self, entering: User) -> Optional[User]:
-        """The caller's own acquire(), which `with` can take over. Work may be running under any other hold."""
-        for user in self.all.copy():
-            if not user.is_inside and user.owner in (entering.owner, entering.thread):
-                return user
-        return None
+    def acquired_by_caller(self) -> Optional[User]:
+        """An acquire() that `with` can take over. Work may be running under any other hold."""
+        mine = caller(), errand()
+        return next((user for user in self.all.copy() if not user.is_inside and user.owner in mine), None)
 
-    def leaving(self, generator: int) -> Optional[User]:
-        """Frameworks end a `with` on another thread or task than the one that began it."""
-        me, inside = caller(), [user for user in self.all.copy() if user.is_inside]
-        if not inside:  # a context manager that calls acquire() and __exit__()
-            return self.current()
-        return min(inside, key=lambda user: (user.generator != generator, user.owner is not me))
+    def leave_unpaired(self, own: Optional[User]) -> List[User]:
+        """The users that a call of __exit__() ends, the caller's own first. If it comes from a stranger, any open block
+        may be the one that has ended, so they all keep their holds until the last one has."""
+        self.open_blocks.pop()
+        entered = sorted(self.unpaired, key=lambda user: user is not own)
+        return [user for user in entered if user is own] if self.open_blocks else entered
+
+
+def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+    hold = user.hold
+    if is_finalizing() or hold is None or not hold.remaining:
+        return
+    if user.is_statement:  # `with` refers to its lock, so a signal handler raised at the start of __exit__()
+        hold.abandon()
+        return
+    if hold.is_lease:  # it is meant to outlast its object
+        if hold.lost_listener is None:
+            hold.forget()
+        return
+    hold.lost_listener = hold.lost_listener or functools.partial(_log_loss, hold.name)
+    warnings.warn(f"the lock on {hold.name} was dropped without release(): it stays held until its client is closed",
+                  ResourceWarning, stacklevel=2)
+
+
+def _log_loss(name: str, cause: LostCause) -> None:
+    if cause.name != "client_closed":
+        log.warning("the lock on %s was lost: %s", name, cause)

@@ -3,6 +3,7 @@ import os
 import sys
 import textwrap
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import fencelock
 
@@ -27,6 +28,12 @@ class Case(unittest.TestCase):
         client = kind(self.node.endpoints, ttl=600, timeout=PATIENCE)
         self.addCleanup(client.close)
         return client
+
+    def thread(self):
+        """Returns a function that starts calls on one other thread."""
+        pool = ThreadPoolExecutor(1)
+        self.addCleanup(pool.shutdown, wait=False)
+        return pool.submit
 
     def tokens(self):
         return [holder.token for holder in self.client.describe(self.name).holders]

@@ -36,14 +36,16 @@ class Hosts(Case):
         wait_for(lambda: list(self.client.names(self.name + "/working")), "the job's work")
         self.node.lose(self.name)
 
-    def check_server(self, *command):
-        def get(path):
-            return ask_http(self.address, path).body
+    def get(self, path):
+        answer = ask_http(self.address, path)
+        self.assertEqual(answer.status, 200)
+        return answer.body
 
+    def check_server(self, *command):
         self.start(*command)
         with ThreadPoolExecutor(2) as pool:
-            self.check_turns(lambda: pool.submit(get, "/").result)
-            answer = pool.submit(get, "/until-lost")
+            self.check_turns(lambda: pool.submit(self.get, "/").result)
+            answer = pool.submit(self.get, "/until-lost")
             self.lose()
             self.assertEqual(answer.result(), "force_release")
 
@@ -66,6 +68,15 @@ class Hosts(Case):
     def test_uwsgi(self):
         self.check_server("uwsgi_python3", "--master", "--processes=2", "--enable-threads", "--die-on-term",
                           "--http-socket", self.address, "--wsgi-file=hosted.py")
+
+    def test_fastapi(self):
+        self.start(sys.executable, "-m", "uvicorn", "--log-level=warning", "--port", str(self.port), "hosted_api:app")
+        with ThreadPoolExecutor(12) as pool:
+            for path in "/dependency", "/stack", "/acquired", "/calls", "/endpoint", "/task":
+                with self.subTest(path):
+                    self.assertEqual(len(set(pool.map(self.get, [path] * 48))), 48)
+                    wait_for(lambda: not self.tokens(), "the releases")
+        self.assertEqual(self.get("/fence"), "NOT_A_HOLD")
 
     def test_celery(self):
         url = f"redis://{self.enterContext(Redis(self.port)).address}"

@@ -18,23 +18,18 @@ from fencelock._values import lost_cause
 
 
 class SharedObject(Case):
-    def thread(self):
-        """Returns a function that starts calls on one other thread."""
-        pool = ThreadPoolExecutor(1)
-        self.addCleanup(pool.shutdown, wait=False)
-        return pool.submit
-
     def test_a_second_thread_waits_and_gets_its_own_token(self):
         lock, other = self.client.lock(self.name, wait=math.inf), self.thread()
         with lock as entered:
-            self.assertIs(entered, lock)
+            self.assertEqual(entered.token, lock.token)
             first, second = lock.token, other(lock(lambda: lock.token))
             wait_for(self.waiters, "the second thread")
             self.assertFalse(second.done())
         self.assertGreater(second.result(PATIENCE), first)
 
     def test_a_refused_thread_neither_enters_nor_releases(self):
-        lock, other = self.client.lock(self.name).acquire(), self.thread()
+        lock, other = self.client.lock(self.name), self.thread()
+        lock.acquire()
         self.assertIsInstance(other(lock.__enter__).exception(), fencelock.LockTimeout)
         self.assertIsInstance(other(lock.release).exception(), RuntimeError)
         self.assertFalse(other(lock.is_valid).result())
@@ -84,18 +79,14 @@ class SharedObject(Case):
             self.assertEqual(self.tokens(), [lock.token])
         self.assertEqual(self.tokens(), [])
 
-    def test_a_function_under_acquire_cannot_enter(self):
-        lock = self.client.lock(self.name).acquire()
-
-        def helper():
-            with lock:
-                pass
-
-        for again in helper, lock(print), lambda: contextlib.ExitStack().enter_context(lock):
+    def test_a_decorated_function_under_acquire_cannot_enter(self):
+        lock = self.client.lock(self.name)
+        hold = lock.acquire()
+        for again in lock(print), hold(print):
             self.assertRaisesRegex(RuntimeError, "not reentrant", again)
         self.assertEqual(self.tokens(), [lock.token])
 
-    def test_with_takes_over_silently_only_where_the_lock_was_acquired(self):
+    def test_with_takes_over_silently_only_the_hold_itself(self):
         lock, pool = self.client.lock(self.name), self.thread()
 
         def finish(held):
@@ -108,7 +99,6 @@ class SharedObject(Case):
                 pass
             with contextlib.ExitStack() as stack:
                 stack.enter_context(lock.acquire())
-        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
             finish(lock.acquire())
         with self.assertWarnsRegex(RuntimeWarning, "takes over"):
             pool(lock.acquire).result()

@@ -1,0 +1,47 @@
+"""Pairs __exit__() with its __enter__(), also on another thread or task.
+
+Python's reference says that `with` loads __exit__ before it calls __enter__, and ExitStack does the same. So each load
+makes a function for one block, and the __enter__() that follows on this thread tells that block its user.
+"""
+from __future__ import annotations
+
+import threading
+import weakref
+from types import MethodType
+from typing import Any, Callable, Optional, cast
+
+from ._users import User
+from ._waiting import T
+
+_loaded = threading.local()
+
+
+class Block:
+    def __init__(self, lock: object):
+        self.lock = lock  # None at first if it was loaded from the class, which a `with` statement never does
+        self.user: Optional[User] = None
+
+
+class _Exit:
+    def __init__(self, method: Any):
+        self._method = method
+
+    def __get__(self, lock: object, _class: object = None) -> Any:
+        def leave(self: object, kind: object, *_: object) -> Any:
+            return method(self, kind, block.user if block.lock is self else None)
+
+        method, block = self._method, Block(lock)
+        _loaded.block = weakref.ref(block)
+        return leave if lock is None else MethodType(leave, lock)
+
+
+def paired(method: Callable[[Any, object, Optional[User]], T]) -> Callable[[Any, object, object, object], T]:
+    """The method gets the user of its block; None if the program calls both methods itself."""
+    return cast(Callable[..., T], _Exit(method))
+
+
+def pair(lock: object, user: User) -> None:
+    block = vars(_loaded).pop("block", lambda: None)()
+    if block is not None and block.lock in (lock, None):
+        user.is_paired, user.is_statement = True, block.lock is lock
+        block.lock, block.user = lock, user

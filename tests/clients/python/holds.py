@@ -1,0 +1,235 @@
+"""Each hold is an object, and the lock object says when it cannot know which hold its caller means."""
+import asyncio
+import contextlib
+import contextvars
+import sqlite3
+import unittest
+import warnings
+
+from case import Case
+from rig import PATIENCE, wait_for
+
+import fencelock
+
+
+def by_statement(lock):
+    with lock as hold:
+        yield hold
+
+
+def by_stack(lock):
+    with contextlib.ExitStack() as stack:
+        yield stack.enter_context(lock)
+
+
+def by_acquire(lock):
+    hold = lock.acquire()
+    yield hold
+    hold.release()
+
+
+def by_entered_hold(lock):
+    with lock.acquire() as hold:
+        yield hold
+
+
+REQUESTS = by_statement, by_stack, by_acquire, by_entered_hold
+
+
+class Strict(Case):
+    def setUp(self):
+        super().setUp()
+        catcher = warnings.catch_warnings()
+        catcher.__enter__()
+        self.addCleanup(catcher.__exit__, None, None, None)
+        warnings.simplefilter("error", RuntimeWarning)
+
+    def fence(self, lock):
+        """The database has no fence, so a token that was accepted gives NO_KIT."""
+        with contextlib.closing(sqlite3.connect(":memory:")) as database:
+            try:
+                with fencelock.fenced(database, lock):
+                    self.fail("a transaction without a fence")
+            except fencelock.FenceError as error:
+                return error.reason
+
+
+class Threads(Strict):
+    def test_a_request_ends_its_own_hold_on_the_thread_of_another(self):
+        one, two, three = self.thread(), self.thread(), self.thread()
+        for lock in (self.client.lock(self.name, permits=2), self.client.lock(self.name, shared=True),
+                     self.client.lock(self.name, permits=2, lease=600),
+                     self.client.lock_all([self.name, self.name + "/b"], permits=2)):
+            for request in REQUESTS:
+                with self.subTest(request.__name__, members=lock.members):
+                    first, second = request(lock), request(lock)
+                    holds = one(next, first).result(), two(next, second).result()
+                    seen = three(lambda: [(hold.token, hold.slot) for hold in holds]).result()
+                    holders = self.client.describe(self.name).holders
+                    self.assertEqual(seen, [(holder.token, holder.slot) for holder in holders])
+                    one(list, second).result()
+                    self.assertEqual(self.tokens(), [two(lambda: holds[0].token).result()])
+                    self.assertRaises(fencelock.LockLost, one(holds[1].check).result)
+                    two(list, first).result()
+                    self.assertEqual(self.tokens(), [])
+
+    def test_a_lost_hold_stays_lost_on_the_thread_of_its_successor(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        for request in REQUESTS:
+            stale = request(lock)
+            lost = other(next, stale).result()
+            self.node.lose(self.name)
+            with lock as hold:
+                wait_for(lambda: lost.lost_cause, "the loss")
+                self.assertRaises(fencelock.LockLost, self.fence, lost)
+                self.assertRaises(fencelock.LockLost, next, stale)
+                self.assertEqual(self.tokens(), [hold.token])
+
+    def test_calls_with_contexts_of_their_own_share_a_thread(self):
+        lock = self.client.lock(self.name, permits=2)
+        requests = by_statement(lock), by_statement(lock)
+        holds = [contextvars.Context().run(next, request) for request in requests]
+        self.assertEqual([hold.slot for hold in holds], [0, 1])
+        contextvars.Context().run(list, requests[0])
+        self.assertEqual(self.tokens(), [holds[1].token])
+        list(requests[1])
+
+    def test_any_thread_can_release_a_hold_once(self):
+        with self.client.lock(self.name) as hold:
+            self.thread()(hold.release).result()
+            self.assertEqual(self.tokens(), [])
+            self.assertRaisesRegex(RuntimeError, "not acquired", hold.release)
+
+    def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        earlier = lock.acquire()
+        self.assertIsInstance(earlier, fencelock.Lock)
+        self.assertIsInstance(other(earlier.__enter__).exception(), fencelock.LockTimeout)
+        earlier.release()
+        with lock as hold:
+            self.assertFalse(earlier.is_valid())
+        for _ in range(2):
+            again = hold.acquire()
+            self.assertEqual([[each.token] for each in (lock, hold, again)], [self.tokens()] * 3)
+            hold.release()
+        with hold:
+            self.assertEqual([other(lambda: hold.token).result()], self.tokens())
+        self.assertEqual(self.tokens(), [])
+
+    def test_a_decorator_gives_each_call_its_hold(self):
+        other, third = self.thread(), self.thread()
+        for decorator in self.client.lock(self.name, permits=2), self.client.locked(self.name, permits=2):
+            @decorator
+            def slots(outer=None):
+                hold = fencelock.current_lock()
+                return third(lambda: (outer.slot, hold.slot)).result() if outer else other(slots, hold).result()
+
+            self.assertEqual(slots(), (0, 1))
+
+    def test_the_lock_object_warns_strangers_after_several_holders(self):
+        lock, stranger = self.client.lock(self.name), self.thread()
+        for _ in range(2):
+            with lock:
+                self.assertEqual(stranger(lambda: (lock.token, self.fence(lock))).result(), (lock.token, "NO_KIT"))
+        self.thread()(lambda: lock.acquire().release()).result()
+        with lock as hold:
+            self.assertEqual((self.fence(lock), stranger(self.fence, hold).result()), ("NO_KIT", "NO_KIT"))
+            for several in lock, [lock]:
+                self.assertEqual(stranger(self.fence, several).result(), "NOT_A_HOLD")
+            self.assertEqual(stranger(fencelock.postgresql.claim, None, lock).exception().reason, "NOT_A_HOLD")
+            with self.assertWarnsRegex(RuntimeWarning, "several holders") as caught:
+                self.assertEqual(stranger(lambda: lock.token).result(), hold.token)
+            self.assertEqual(caught.filename, __file__)
+
+    def test_a_stranger_that_calls_exit_ends_no_hold_that_may_be_in_use(self):
+        lock, one, two = self.client.lock(self.name, permits=4), self.thread(), self.thread()
+        with lock as own:
+            holds = [thread(lock.__enter__).result() for thread in (one, two, self.thread())]
+            lock.__exit__(None, None, None)
+            self.assertEqual(len(self.tokens()), 4)
+            one(lock.__exit__, None, None, None).result()
+            self.assertEqual(self.tokens(), [own.token, holds[1].token, holds[2].token])
+            lock.__exit__(None, None, None)
+            wait_for(lambda: self.tokens() == [own.token], "the releases")
+
+    def test_threads_wait_for_each_other_with_every_option(self):
+        other = self.thread()
+        for options in ({"lease": 600}, {"fast": True}, {"permits": 1}, {"newest_only": True},
+                        {"max_hold": 600, "value": "v"}):
+            with self.subTest(options):
+                lock = self.client.lock(self.name, wait=PATIENCE, **options)
+                with lock as first:
+                    token = first.token
+                    for wait in 0, 0.05:
+                        self.assertIsInstance(other(lock.acquire, wait).exception(), fencelock.LockTimeout)
+                    second = other(lock(lambda: lock.token))
+                self.assertGreater(second.result(), token)
+
+    def test_only_one_thread_works_under_a_lease_id(self):
+        other, found = self.thread(), self.connect().lock(self.name, lease=600).acquire().lease_id
+        for options in {"lease_id": found}, {"lease": 600, "lease_id": fencelock.new_lease_id()}:
+            lock = self.client.lock(self.name, **options)
+            with lock:
+                for wait in 0, 0.05:
+                    self.assertIsInstance(other(lock.acquire, wait).exception(), fencelock.LockTimeout)
+                second = other(lock.acquire, PATIENCE)
+            self.assertIsInstance(second.exception(), fencelock.LockLost)
+
+    def test_closing_the_client_ends_the_wait_for_a_lease_id(self):
+        lock = self.client.lock(self.name, lease=600, lease_id=fencelock.new_lease_id(), wait=None)
+        lock.acquire()
+        second = self.thread()(lock.acquire)
+        wait_for(lambda: len(lock._lease_queue) == 2, "the wait")
+        self.client.close()
+        self.assertIsInstance(second.exception(PATIENCE), fencelock.ClientClosed)
+
+    def test_an_option_without_effect_warns(self):
+        with self.assertWarnsRegex(RuntimeWarning, "`shared` has no effect"):
+            self.client.lock_all([fencelock.Member(self.name, shared=True, permits=2)]).acquire().release()
+        with self.assertWarnsRegex(RuntimeWarning, "has_waiter has no effect"):
+            self.assertFalse(self.client.lock(self.name, lease=600).has_waiter)
+
+
+class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+        self.aio = self.connect(fencelock.aio.Client)
+
+    async def test_a_request_ends_its_own_hold_in_the_task_of_another(self):
+        async def by_async_statement():
+            async with lock as hold:
+                yield hold
+
+        async def by_async_stack():
+            async with contextlib.AsyncExitStack() as stack:
+                yield await stack.enter_async_context(lock)
+
+        lock = self.aio.lock(self.name, permits=2)
+        for request in by_async_statement(), by_async_stack():
+            theirs = await asyncio.ensure_future(request.__anext__())
+            async with await lock.acquire() as mine:
+                self.assertIsInstance(mine, fencelock.aio.Lock)
+                self.assertEqual((theirs.slot, mine.slot, lock.slot), (0, 1, 1))
+                self.assertEqual([hold async for hold in request], [])
+                self.assertEqual(self.tokens(), [mine.token])
+
+    async def test_holds_from_a_pool_are_released_in_it(self):
+        lock = self.client.lock(self.name, permits=8)
+        holds = [await asyncio.to_thread(lock.acquire) for _ in range(8)]
+        self.assertEqual([await asyncio.to_thread(getattr, hold, "slot") for hold in holds], list(range(8)))
+        while holds:
+            await asyncio.to_thread(holds.pop().release)
+            self.assertEqual(self.tokens(), [hold.token for hold in holds])
+
+    async def test_only_a_task_that_the_holder_started_can_fence_with_the_lock_object(self):
+        lock = self.aio.lock(self.name)
+        await asyncio.create_task(lock(asyncio.sleep)(0))
+        stranger = contextvars.copy_context()
+        async with lock:
+            self.assertEqual(await asyncio.to_thread(self.fence, lock), "NO_KIT")
+            self.assertEqual(await stranger.run(asyncio.create_task, asyncio.to_thread(self.fence, lock)), "NOT_A_HOLD")
+
+    async def test_only_one_task_works_under_a_lease_id(self):
+        work = self.aio.locked(self.name, lease=600, lease_id=fencelock.new_lease_id(), wait=PATIENCE)(asyncio.sleep)
+        results = await asyncio.gather(work(0.1, "done"), work(0, "done"), return_exceptions=True)
+        self.assertEqual([type(result) for result in results], [str, fencelock.LockLost])

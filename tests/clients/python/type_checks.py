@@ -1,0 +1,48 @@
+"""What mypy says about a program that uses the installed package."""
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+
+PROGRAM = """
+import contextlib, fencelock
+
+async def use(client: fencelock.Client, aio: fencelock.aio.Client) -> None:
+    with client.lock_all(names=["a", fencelock.Member("b")], wait=5) as hold:
+        token: int = hold.token
+    contextlib.ExitStack().enter_context(client.lock("a")).release()
+    async with aio.lock(name="a", permits=2) as task_hold:
+        await task_hold.release()
+    await (await aio.lock_all(["a"], lease=60).acquire()).extend(120)
+    await aio.describe("a", waiters=1), await aio.names(fast=True), await aio.history("a", limit=1)
+
+    @client.locked("{number}", max_hold=60)
+    def pay(number: str) -> int:
+        return token
+
+    pay(7)  # arg-type
+    client.lock_all(["a"], wiat=5)  # call-arg
+    client.lock_all(["a"], wait="5")  # arg-type
+    client.locked("a", wiat=5)  # call-arg
+    client.locked("a", shared="no")  # arg-type
+    aio.lock("a", wiat=5)  # call-arg
+    aio.lock("a", permits=1.5)  # arg-type
+    aio.lock_all(["a"], wiat=5)  # call-arg
+    aio.locked("a", wiat=5)  # call-arg
+    await aio.describe("a", waiter=1)  # call-arg
+    await aio.names(fats=True)  # call-arg
+    await aio.history("a", max=1)  # call-arg
+"""
+
+
+class Types(unittest.TestCase):
+    def test_mypy_finds_each_wrong_option_and_no_other(self):
+        with tempfile.TemporaryDirectory() as directory:
+            pathlib.Path(directory, "program.py").write_text(PROGRAM)
+            said = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--python-version=3.9", "program.py"],
+                                  cwd=directory, capture_output=True, text=True)
+        expected = [(str(number), line.partition("  # ")[2])
+                    for number, line in enumerate(PROGRAM.splitlines(), 1) if "  # " in line]
+        self.assertEqual(re.findall(r":(\d+): error: .*\[(.*)\]", said.stdout), expected, said.stdout + said.stderr)
