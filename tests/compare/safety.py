@@ -9,7 +9,7 @@ import time
 
 from clock import set_clock
 
-from rig import Process
+from rig import Process, wait_for
 
 TTL_S = 5  # of locks whose expiry is part of a test
 LONG_TTL_S = 60
@@ -39,6 +39,11 @@ class Client:
         """granted, held or unreachable"""
         self.send(f"acquire {name} {int(timeout_s * 1000)}")
         return self.receive()
+
+    def tries(self, name):
+        """granted, held, or None if no server answered"""
+        answer = self.acquire(name, 1)
+        return None if answer == "unreachable" else answer
 
     def acquires(self, name, timeout_s):
         return self.acquire(name, timeout_s) == "granted"
@@ -81,10 +86,9 @@ class Safety:
     def next_holder_pays(self, holder, invoice):
         """Another client tries to get the lock and to pay, then the first holder pays. None: the lock is held."""
         other = self.client()
-        answer = other.acquire(invoice, 1)
+        answer = wait_for(lambda: other.tries(invoice), f"an answer of {self.recipe}")
         if answer == "held":
             return None
-        assert answer == "granted", f"{self.recipe}: {answer}"
         assert other.pays(invoice)
         return PAID_TWICE if holder.pays(invoice) else "safe: write refused"
 
