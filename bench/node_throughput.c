@@ -87,8 +87,8 @@ static void open_sessions(struct bench *bench, struct fl_buf *buf)
             &(struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                  .tag = i,
                                  .session = session_id(i),
-                                 .client = FL_STR("bench"),
-                                 .ttl_ms = FL_TTL_MS_MAX});
+                                 .open.client = FL_STR("bench"),
+                                 .open.ttl_ms = FL_TTL_MS_MAX});
     commit(bench);
 }
 
@@ -106,11 +106,11 @@ static uint64_t run_turn(struct bench *bench, struct fl_buf *buf, uint64_t done,
 
         if (done % 2 == 0) {
             request.type = FL_REQ_ACQUIRE;
-            request.request_id = pair + 1;
-            request.mode = FL_MODE_EXCLUSIVE;
+            request.acquire.request_id = pair + 1;
+            request.acquire.mode = FL_MODE_EXCLUSIVE;
         } else {
             request.type = FL_REQ_RELEASE;
-            request.token = pair + 1;
+            request.release.token = pair + 1;
         }
         ask(bench, buf, &request);
     }

@@ -100,7 +100,7 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
         return FL_E_PROTOCOL;
     if (push.type != FL_PUSH_LEADER)
         return FL_OK;
-    if (push.leader_id == 0)
+    if (push.leader.id == 0)
         return FL_E_CLOSED;
     peer->probe->found = peer->node;
     close_all(peer->probe);

@@ -26,8 +26,8 @@ ProtobufCMessage *fl_answer_create_session(struct fl_arena *arena, const struct 
 {
     FL_WIRE_NEW(arena, response, CreateSessionResponse, CREATE_SESSION_RESPONSE);
 
-    response->session_id = fl_wire_session(arena, reply->session);
-    response->ttl_ms = reply->ttl_ms;
+    response->session_id = fl_wire_session(arena, reply->session.id);
+    response->ttl_ms = reply->session.ttl_ms;
     return &response->base;
 }
 
@@ -35,7 +35,7 @@ ProtobufCMessage *fl_answer_keep_alive(struct fl_arena *arena, const struct fl_r
 {
     FL_WIRE_NEW(arena, response, KeepAliveResponse, KEEP_ALIVE_RESPONSE);
 
-    response->ttl_ms = reply->ttl_ms;
+    response->ttl_ms = reply->session.ttl_ms;
     return &response->base;
 }
 
@@ -69,21 +69,21 @@ fl_answer_opened(struct fl_arena *arena, struct fl_request_place page, const str
 {
     FL_WIRE_NEW(arena, opened, OpenSessionResponse__Opened, OPEN_SESSION_RESPONSE__OPENED);
 
-    opened->session_id = fl_wire_session(arena, reply->session);
-    opened->ttl_ms = reply->ttl_ms;
+    opened->session_id = fl_wire_session(arena, reply->session.id);
+    opened->ttl_ms = reply->session.ttl_ms;
     if (page.key != 0)
         opened->page_token = fl_page_of_place(arena, page);
-    if (reply->more)
-        opened->next_page_token = fl_page_of_place(arena, reply->place);
-    if (reply->n_requests == 0)
+    if (reply->session.more)
+        opened->next_page_token = fl_page_of_place(arena, reply->session.place);
+    if (reply->session.n_requests == 0)
         return opened;
-    opened->holds = fl_arena_alloc(arena, reply->n_requests * sizeof *opened->holds);
-    opened->waits = fl_arena_alloc(arena, reply->n_requests * sizeof *opened->waits);
-    for (size_t i = 0; i < reply->n_requests; i++) {
-        if (reply->requests[i].token != 0)
-            opened->holds[opened->n_holds++] = hold_of(arena, &reply->requests[i]);
+    opened->holds = fl_arena_alloc(arena, reply->session.n_requests * sizeof *opened->holds);
+    opened->waits = fl_arena_alloc(arena, reply->session.n_requests * sizeof *opened->waits);
+    for (size_t i = 0; i < reply->session.n_requests; i++) {
+        if (reply->session.requests[i].token != 0)
+            opened->holds[opened->n_holds++] = hold_of(arena, &reply->session.requests[i]);
         else
-            opened->waits[opened->n_waits++] = wait_of(arena, &reply->requests[i]);
+            opened->waits[opened->n_waits++] = wait_of(arena, &reply->session.requests[i]);
     }
     return opened;
 }
@@ -92,13 +92,13 @@ fl_answer_opened(struct fl_arena *arena, struct fl_request_place page, const str
 
 static Fencelock__V1__Holder *present_holder(struct fl_arena *arena, const struct fl_reply *reply)
 {
-    if (reply->holder_token == 0) /* closed by a lock-delay */
+    if (reply->acquire.holder.token == 0) /* closed by a lock-delay */
         return NULL;
     FL_WIRE_NEW(arena, holder, Holder, HOLDER);
-    holder->client = fl_arena_text(arena, reply->holder_client);
-    PUT_TOKEN(holder, HOLDER, reply->tier, reply->holder_token);
-    holder->held_for_ms = reply->holder_for_ms;
-    holder->mode = fl_wire_mode(reply->mode);
+    holder->client = fl_arena_text(arena, reply->acquire.holder.client);
+    PUT_TOKEN(holder, HOLDER, reply->tier, reply->acquire.holder.token);
+    holder->held_for_ms = reply->acquire.holder.held_for_ms;
+    holder->mode = fl_wire_mode(reply->acquire.mode);
     return holder;
 }
 
@@ -120,16 +120,16 @@ static Fencelock__V1__AcquireResponse *begin_acquired(struct fl_arena *arena, st
 ProtobufCMessage *fl_answer_acquire(struct fl_arena *arena, const struct fl_reply *reply,
                                     uint64_t request_id, uint64_t wall_ms)
 {
-    Fencelock__V1__AcquireResponse *response = begin_acquired(arena, reply->body);
+    Fencelock__V1__AcquireResponse *response = begin_acquired(arena, reply->acquire.details);
 
     response->request_id = request_id;
     response->log_index = reply->index;
     if (reply->answer == FL_ANS_GRANTED) {
         response->granted = true;
         response->tier = tier_of(reply->tier);
-        PUT_TOKEN(response, ACQUIRE_RESPONSE, reply->tier, reply->token);
-        response->lease_ms = reply->ttl_ms;
-        response->lease_until_ms = wall_ms + reply->ttl_ms;
+        PUT_TOKEN(response, ACQUIRE_RESPONSE, reply->tier, reply->acquire.token);
+        response->lease_ms = reply->acquire.lease_ms;
+        response->lease_until_ms = wall_ms + reply->acquire.lease_ms;
         return &response->base;
     }
     response->cause = reply->answer == FL_ANS_CANCELLED    ? FENCELOCK__V1__CAUSE__CANCELLED
@@ -145,12 +145,12 @@ Fencelock__V1__OpenSessionResponse__Lost *fl_answer_lost(struct fl_arena *arena,
 {
     FL_WIRE_NEW(arena, lost, OpenSessionResponse__Lost, OPEN_SESSION_RESPONSE__LOST);
 
-    lost->name = fl_arena_text(arena, push->name);
-    PUT_TOKEN(lost, OPEN_SESSION_RESPONSE__LOST, push->tier, push->token);
-    lost->request_id = push->request_id;
-    lost->cause = fl_wire_cause(push->cause);
-    lost->by = fl_arena_text(arena, push->actor);
-    lost->reason = fl_arena_text(arena, push->reason);
+    lost->name = fl_arena_text(arena, push->notice.name);
+    PUT_TOKEN(lost, OPEN_SESSION_RESPONSE__LOST, push->tier, push->notice.token);
+    lost->request_id = push->notice.request_id;
+    lost->cause = fl_wire_cause(push->notice.cause);
+    lost->by = fl_arena_text(arena, push->notice.actor);
+    lost->reason = fl_arena_text(arena, push->notice.reason);
     return lost;
 }
 
@@ -159,9 +159,9 @@ Fencelock__V1__OpenSessionResponse__Contended *fl_answer_contended(struct fl_are
 {
     FL_WIRE_NEW(arena, contended, OpenSessionResponse__Contended, OPEN_SESSION_RESPONSE__CONTENDED);
 
-    contended->name = fl_arena_text(arena, push->name);
-    contended->token = push->token;
-    contended->waiters = push->waiters;
+    contended->name = fl_arena_text(arena, push->notice.name);
+    contended->token = push->notice.token;
+    contended->waiters = push->notice.waiters;
     return contended;
 }
 

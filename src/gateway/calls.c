@@ -69,11 +69,12 @@ static uint32_t check_acquire_rates(struct fl_gateway *gateway, uint64_t now_ms,
                                     const struct fl_request *request, const char *peer)
 {
     struct fl_str session = {(const char *)&request->session, sizeof request->session};
-    struct fl_str who = request->identity.len != 0     ? request->identity
-                        : request->terms.lease_ms != 0 ? host_of(peer)
-                                                       : session;
+    struct fl_str who = request->identity.len != 0             ? request->identity
+                        : request->acquire.terms.lease_ms != 0 ? host_of(peer)
+                                                               : session;
     struct fl_part parts[FL_TERMS_PARTS_MAX];
-    unsigned n = fl_parts_sort((struct fl_part){.name = request->name}, request->terms.also, parts);
+    unsigned n =
+        fl_parts_sort((struct fl_part){.name = request->name}, request->acquire.terms.also, parts);
     uint32_t retry_ms = fl_rates_take_many(gateway->rates, now_ms, FL_RATE_CLIENT, who, n);
 
     for (unsigned i = 0; i < n && retry_ms == 0; i++)

@@ -81,11 +81,16 @@ void fl_claim__drop(struct claim *claim)
 
 /* --- Answers --- */
 
-void fl_fast_link__answer_call(struct fl_fast_link *link, uint64_t tag, struct fl_reply *reply)
+void fl_fast_link__answer_call(struct fl_fast_link *link, uint64_t tag, enum fl_request_type type,
+                               struct fl_reply reply)
 {
-    reply->tag = tag;
-    reply->tier = FL_TIER_FAST;
-    fl_router_answer(link->gateway->router, reply);
+    /* The end of a claim also answers a release that waits for it. */
+    if (reply.request_type == FL_REQ_ACQUIRE && type != FL_REQ_ACQUIRE)
+        reply = (struct fl_reply){.answer = reply.answer};
+    reply.tag = tag;
+    reply.request_type = type;
+    reply.tier = FL_TIER_FAST;
+    fl_router_answer(link->gateway->router, &reply);
 }
 
 void fl_claim__reply(struct claim *claim, struct fl_reply *reply)
@@ -93,10 +98,11 @@ void fl_claim__reply(struct claim *claim, struct fl_reply *reply)
     for (struct fl_list *at; (at = fl_list_first(&claim->calls)) != NULL;) {
         struct call *call = FL_CONTAINER_OF(at, struct call, in_claim);
         uint64_t tag = call->tag;
+        enum fl_request_type type = call->type;
 
         fl_list_remove(at);
         free(call);
-        fl_fast_link__answer_call(claim->link, tag, reply);
+        fl_fast_link__answer_call(claim->link, tag, type, *reply);
     }
 }
 
@@ -105,31 +111,34 @@ void fl_claim__add_call(struct claim *claim, const struct fl_request *request)
     struct call *call = fl_xcalloc(1, sizeof *call);
 
     call->tag = request->tag;
+    call->type = request->type;
     fl_list_append(&claim->calls, &call->in_claim);
 }
 
 void fl_claim__answer(struct claim *claim, enum fl_answer answer)
 {
     struct fl_reply reply = {
-        .answer = answer, .request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE};
+        .request_type = FL_REQ_ACQUIRE,
+        .answer = answer,
+        .acquire = {.request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE}};
 
     if (answer == FL_ANS_GRANTED) {
-        reply.token = claim->hold.token;
-        reply.ttl_ms = claim->session->ttl_ms;
+        reply.acquire.token = claim->hold.token;
+        reply.acquire.lease_ms = claim->session->ttl_ms;
     }
     fl_claim__reply(claim, &reply);
 }
 
 void fl_claim__refuse(struct claim *claim, enum fl_reply_status status, const char *text)
 {
-    fl_claim__reply(claim, &(struct fl_reply){.status = status, .text = fl_str_from(text)});
+    fl_claim__reply(claim, &(struct fl_reply){.status = status, .refusal.text = fl_str_from(text)});
 }
 
 void fl_claim__refuse_quota(struct claim *claim, const struct fl_quota_refusal *refusal)
 {
     fl_claim__reply(claim, &(struct fl_reply){.status = FL_REPLY_OVER_QUOTA,
-                                              .text = fl_str_from(refusal->why),
-                                              .retry_ms = refusal->retry_ms});
+                                              .refusal.text = fl_str_from(refusal->why),
+                                              .refusal.retry_ms = refusal->retry_ms});
 }
 
 bool fl_claim__may_read(const struct claim *claim, struct fl_str name)
@@ -142,13 +151,15 @@ void fl_claim__answer_held(struct claim *claim, enum fl_answer answer,
                            const struct fl_fast_holder *holder)
 {
     struct fl_reply reply = {
-        .answer = answer, .request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE};
+        .request_type = FL_REQ_ACQUIRE,
+        .answer = answer,
+        .acquire = {.request_id = claim->request_id, .mode = FL_MODE_EXCLUSIVE}};
 
     if (holder != NULL) {
         if (fl_claim__may_read(claim, fl_str_from(claim->name)))
-            reply.holder_client = holder->client;
-        reply.holder_token = holder->token;
-        reply.holder_for_ms = clamp_ms(holder->held_for_ms);
+            reply.acquire.holder.client = holder->client;
+        reply.acquire.holder.token = holder->token;
+        reply.acquire.holder.held_for_ms = clamp_ms(holder->held_for_ms);
     }
     fl_claim__reply(claim, &reply);
 }
@@ -157,15 +168,15 @@ void fl_claim__notify_lost(struct claim *claim, const char *why)
 {
     struct fl_push push = {.type = FL_PUSH_LOST,
                            .tier = FL_TIER_FAST,
-                           .request_id = claim->request_id,
-                           .name = fl_str_from(claim->name),
-                           .token = claim->hold.token,
-                           .cause = FL_CAUSE_FORGOTTEN,
-                           .reason = fl_str_from(why)};
+                           .notice.request_id = claim->request_id,
+                           .notice.name = fl_str_from(claim->name),
+                           .notice.token = claim->hold.token,
+                           .notice.cause = FL_CAUSE_FORGOTTEN,
+                           .notice.reason = fl_str_from(why)};
 
     if (claim->session == NULL)
         return;
-    push.session = claim->session->id;
+    push.notice.session = claim->session->id;
     fl_gateway__streams_push(claim->link->gateway, &push);
 }
 
@@ -189,18 +200,21 @@ struct claim *fl_claim__new(struct fl_fast_link *link, const struct fl_request *
     claim->link = link;
     claim->name = fl_xcalloc(request->name.len + 1, 1);
     memcpy(claim->name, request->name.data, request->name.len);
-    claim->request_id = request->request_id;
-    claim->call_id = request->call_id;
     snprintf(claim->identity, sizeof claim->identity, "%.*s", FL_STR_ARGS(request->identity));
     claim->hold = (struct fl_fast_hold){.name = claim->name,
                                         .owner = claim->owner,
                                         .client = claim->client,
-                                        .token = request->token,
                                         .ttl_ms = FL_TTL_MS_MIN, /* until the session is known */
-                                        .wait_ms = request->wait_ms,
                                         .timeout_ms = REDIS_TIMEOUT_MS,
                                         .errors_ms = REDIS_ERRORS_MS,
                                         .handler = handler};
+    if (request->type == FL_REQ_ACQUIRE) {
+        claim->request_id = request->acquire.request_id;
+        claim->call_id = request->acquire.call_id;
+        claim->hold.wait_ms = request->acquire.wait_ms;
+    } else if (request->type == FL_REQ_RELEASE) {
+        claim->hold.token = request->release.token;
+    }
     fl_list_init(&claim->in_session);
     fl_list_init(&claim->calls);
     fl_claim__add_call(claim, request);

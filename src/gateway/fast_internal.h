@@ -48,6 +48,7 @@ struct claim {
 struct call {
     struct fl_list in_claim;
     uint64_t tag;
+    enum fl_request_type type;
 };
 
 struct fl_fast_link {
@@ -100,7 +101,8 @@ struct claim *fl_claim__find(const struct fl_fast_link *link, const struct fl_re
 void fl_claim__free(struct claim *claim);
 void fl_claim__on_done(struct fl_fast_hold *hold);
 void fl_claim__drop(struct claim *claim);
-void fl_fast_link__answer_call(struct fl_fast_link *link, uint64_t tag, struct fl_reply *reply);
+void fl_fast_link__answer_call(struct fl_fast_link *link, uint64_t tag, enum fl_request_type type,
+                               struct fl_reply reply);
 /* Answers all calls of the claim. */
 void fl_claim__reply(struct claim *claim, struct fl_reply *reply);
 void fl_claim__add_call(struct claim *claim, const struct fl_request *request);

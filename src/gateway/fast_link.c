@@ -15,9 +15,9 @@ static void dispatch(struct fl_fast_link *link, const struct fl_request *request
     const struct fast_session *session = fl_fast_link__find_session(link, request->session);
 
     if (session != NULL && fl_fast_link__has_other_owner(session, request->identity)) {
-        fl_fast_link__answer_call(
-            link, request->tag,
-            &(struct fl_reply){.status = FL_REPLY_DENIED, .text = fl_str_from(ANOTHER_OWNER)});
+        fl_fast_link__answer_call(link, request->tag, request->type,
+                                  (struct fl_reply){.status = FL_REPLY_DENIED,
+                                                    .refusal.text = fl_str_from(ANOTHER_OWNER)});
         return;
     }
     switch (request->type) {
@@ -71,10 +71,10 @@ static void on_turn(struct fl_turn_hook *hook)
         if (fl_call_open(&arena, &args))
             dispatch(link, &request);
         else /* the gateway already checked all fields, except those of a later release */
-            fl_fast_link__answer_call(link, request.tag,
-                                      &(struct fl_reply){.status = FL_REPLY_INVALID,
-                                                         .field = fl_str_from(args.field),
-                                                         .text = fl_str_from(args.why)});
+            fl_fast_link__answer_call(link, request.tag, request.type,
+                                      (struct fl_reply){.status = FL_REPLY_INVALID,
+                                                        .refusal.field = fl_str_from(args.field),
+                                                        .refusal.text = fl_str_from(args.why)});
         fl_arena_deinit(&arena);
     }
     fl_buf_deinit(&requests);
@@ -168,9 +168,9 @@ void fl_fast_link_set_strict(struct fl_fast_link *link, const struct fl_strict *
 }
 
 void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *arena,
-                            struct fl_reply *reply)
+                            struct fl_session_reply *reply)
 {
-    const struct fast_session *session = fl_fast_link__find_session(link, reply->session);
+    const struct fast_session *session = fl_fast_link__find_session(link, reply->id);
     size_t n = reply->n_requests;
     struct fl_reply_request *all;
 

@@ -51,7 +51,7 @@ void fl_fast_link_set_quotas(struct fl_fast_link *link, const struct fl_quotas *
 /* Adds the session's fast locks and waits to a node's reply. Allocates the list in the arena; its
  * strings are borrowed. */
 void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *arena,
-                            struct fl_reply *reply);
+                            struct fl_session_reply *reply);
 
 /* Tells a client how to reach the servers directly. */
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,

@@ -90,8 +90,8 @@ static const struct fl_fast_handler handler = {
 static void reply_plain(struct fl_fast_link *link, const struct fl_request *request,
                         enum fl_reply_status status, enum fl_answer answer)
 {
-    fl_fast_link__answer_call(link, request->tag,
-                              &(struct fl_reply){.status = status, .answer = answer});
+    fl_fast_link__answer_call(link, request->tag, request->type,
+                              (struct fl_reply){.status = status, .answer = answer});
 }
 
 /* For requests that Redis must answer. */
@@ -105,7 +105,7 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request, 
         return;
     }
     claim = fl_claim__new(link, request, &handler);
-    claim->hold.request = is_shared ? request->request_id : ++link->last_attempt; /* K7 */
+    claim->hold.request = is_shared ? request->acquire.request_id : ++link->last_attempt; /* K7 */
     claim->hold.is_shared = is_shared;
     claim->session = session;
     fl_list_append(&session->claims, &claim->in_session);
@@ -116,15 +116,16 @@ static void submit(struct fl_fast_link *link, const struct fl_request *request, 
 
 void fl_fast_link__acquire(struct fl_fast_link *link, const struct fl_request *request)
 {
-    struct claim *claim = fl_claim__find(link, request, request->request_id, 0);
+    struct claim *claim = fl_claim__find(link, request, request->acquire.request_id, 0);
 
     if (claim == NULL || claim->hold.state == FL_FAST_RELEASING) {
         if (claim != NULL)
             claim->request_id = 0; /* further retries must find the new claim */
-        submit(link, request, request->call_id != 0 && (claim == NULL || claim->hold.is_shared));
+        submit(link, request,
+               request->acquire.call_id != 0 && (claim == NULL || claim->hold.is_shared));
         return;
     }
-    claim->call_id = request->call_id;
+    claim->call_id = request->acquire.call_id;
     fl_claim__add_call(claim, request);
     if (claim->hold.state == FL_FAST_HELD)
         fl_claim__answer(claim, FL_ANS_GRANTED);
@@ -135,14 +136,14 @@ static bool was_released(const struct fl_fast_link *link, const struct fl_reques
     const struct fast_session *session = fl_fast_link__find_session(link, request->session);
 
     for (unsigned i = 0; session != NULL && i < RELEASED_TOKENS; i++)
-        if (session->released[i] == request->token)
+        if (session->released[i] == request->release.token)
             return true;
     return false;
 }
 
 void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *request)
 {
-    struct claim *claim = fl_claim__find(link, request, 0, request->token);
+    struct claim *claim = fl_claim__find(link, request, 0, request->release.token);
 
     if (claim != NULL) {
         fl_claim__add_call(claim, request);
@@ -182,7 +183,7 @@ static struct claim *find_request(const struct fl_fast_link *link, const struct 
     {
         struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
 
-        if (claim->request_id == request->request_id)
+        if (claim->request_id == request->cancel.request_id)
             found = claim;
     }
     return found;
@@ -192,9 +193,10 @@ void fl_fast_link__cancel(struct fl_fast_link *link, const struct fl_request *re
 {
     struct claim *claim = find_request(link, request);
     bool is_held = claim != NULL && claim->hold.state == FL_FAST_HELD;
-    bool has_other_owner = claim != NULL && request->abandon && request->call_id != claim->call_id;
+    bool has_other_owner =
+        claim != NULL && request->cancel.abandon && request->cancel.call_id != claim->call_id;
 
-    if (claim == NULL || has_other_owner || (is_held && !request->abandon)) {
+    if (claim == NULL || has_other_owner || (is_held && !request->cancel.abandon)) {
         reply_plain(link, request, FL_REPLY_ANSWER, FL_ANS_NOT_WAITING);
         return;
     }

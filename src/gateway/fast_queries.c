@@ -9,7 +9,7 @@
 
 static void respond(struct claim *claim, struct fl_arena *arena, const ProtobufCMessage *response)
 {
-    fl_claim__reply(claim, &(struct fl_reply){.body = fl_wire_packed(arena, response)});
+    fl_claim__reply(claim, &(struct fl_reply){.result.body = fl_wire_packed(arena, response)});
 }
 
 /* Redis has no queue of waiters: they wait in their own processes. */
@@ -113,7 +113,7 @@ void fl_fast_link__describe(struct fl_fast_link *link, const struct fl_request *
 
 void fl_fast_link__list(struct fl_fast_link *link, const struct fl_request *request)
 {
-    const Fencelock__V1__ListRequest *q = (const Fencelock__V1__ListRequest *)request->message;
+    const Fencelock__V1__ListRequest *q = (const Fencelock__V1__ListRequest *)request->body.message;
     struct claim *claim = fl_claim__new(link, request, &list_handler);
     char bytes[FL_NAME_MAX], place[32];
     struct fl_str after;
@@ -127,9 +127,10 @@ void fl_fast_link__list(struct fl_fast_link *link, const struct fl_request *requ
         claim->hold.scan.bucket = UINT_MAX; /* a page token of the strict tier */
     r = fl_fast_scan(link->fast, &claim->hold);
     if (r == FL_E_INVALID) {
-        fl_claim__reply(claim, &(struct fl_reply){.status = FL_REPLY_INVALID,
-                                                  .field = FL_STR("page_token"),
-                                                  .text = FL_STR("is not a token from this list")});
+        fl_claim__reply(
+            claim, &(struct fl_reply){.status = FL_REPLY_INVALID,
+                                      .refusal.field = FL_STR("page_token"),
+                                      .refusal.text = FL_STR("is not a token from this list")});
         fl_claim__free(claim);
     } else if (r < 0) {
         fl_claim__fail(claim, r);

@@ -236,9 +236,9 @@ static void on_session_info(struct fl_routed_request *routed, enum fl_routed_res
         end_session(session, reply->answer);
         return;
     }
-    session->ttl_ms = reply->ttl_ms;
-    snprintf(session->client, sizeof session->client, "%.*s", FL_STR_ARGS(reply->holder_client));
-    snprintf(session->owner, sizeof session->owner, "%.*s", FL_STR_ARGS(reply->text));
+    session->ttl_ms = reply->info.ttl_ms;
+    snprintf(session->client, sizeof session->client, "%.*s", FL_STR_ARGS(reply->info.client));
+    snprintf(session->owner, sizeof session->owner, "%.*s", FL_STR_ARGS(reply->info.owner));
     FL_LIST_EACH(at, &session->claims)
     {
         fl_claim__begin(FL_CONTAINER_OF(at, struct claim, in_session));

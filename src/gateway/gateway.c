@@ -143,6 +143,7 @@ static const struct fl_router_ops router_ops = {
     .leader_up = fl_gateway__streams_resume,
     .members = router_members,
     .rules = fl_gateway__rules_received,
+    .predecessors = fl_gateway__predecessors_received,
     .placement = fl_gateway__placement_received,
     .strict = router_strict,
 };

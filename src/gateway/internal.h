@@ -122,6 +122,7 @@ extern const struct fl_rpc_handler fl_gateway__watch_handler;
 
 /* --- placement.c --- */
 
+void fl_gateway__predecessors_received(void *gateway, struct fl_str ids);
 void fl_gateway__placement_received(void *gateway, uint64_t instance, struct fl_str text);
 /* True: another cluster grants the name, and the outcome is WRONG_HOME. */
 bool fl_gateway__redirect(const struct fl_gateway *gateway, const struct fl_request *request,

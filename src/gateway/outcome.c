@@ -159,64 +159,90 @@ void fl_outcome_set_home(struct fl_outcome *outcome, const struct fl_reply_home 
     outcome->status.home_url = outcome->home_url;
 }
 
-/* Adds details from the reply. */
-static void add_details(struct fl_outcome *outcome, const struct fl_reply *reply)
+static void explain_refusal(struct fl_outcome *outcome, const struct fl_reply *reply)
 {
     enum fl_reason reason = outcome->reason;
-    const char *sentence = fl_reasons[reason].sentence;
+    struct fl_str field = reply->refusal.field, text = reply->refusal.text;
 
     switch (reason) {
     case FL_REASON_BAD_ARGUMENT:
-        if (fl_str_equal(reply->field, FL_STR("call"))) /* its "this node" is not the endpoint */
+        if (fl_str_equal(field, FL_STR("call"))) /* its "this node" is not the endpoint */
             fl_outcome_set_text(outcome, reason,
                                 "the leader's release does not know this call, or one of its "
                                 "options: upgrade all nodes first");
         else
-            fl_outcome_set_text(outcome, reason, "%.*s %.*s", FL_STR_ARGS(reply->field),
-                                FL_STR_ARGS(reply->text));
+            fl_outcome_set_text(outcome, reason, "%.*s %.*s", FL_STR_ARGS(field),
+                                FL_STR_ARGS(text));
         break;
     case FL_REASON_PERMISSION_DENIED: /* the node names the rule or quota */
     case FL_REASON_CREDENTIAL_MISSING:
     case FL_REASON_OVER_QUOTA:
-        fl_outcome_set_text(outcome, reason, "%.*s", FL_STR_ARGS(reply->text));
+        fl_outcome_set_text(outcome, reason, "%.*s", FL_STR_ARGS(text));
         break;
-    case FL_REASON_MODE_CONFLICT:
-        if (reply->mode == FL_MODE_COUNTED)
-            fl_outcome_set_text(outcome, reason,
-                                "the name is in use in mode counted with limit %u: use the same "
-                                "mode and limit, or wait until the name is free",
-                                reply->limit);
-        else
-            fl_outcome_set_text(
-                outcome, reason,
-                "the name is in use in mode %s: use the same mode, or wait until the name is free",
-                fl_mode_text(reply->mode));
-        break;
-    case FL_REASON_STALE_TOKEN:
-        if (reply->token != 0)
-            fl_outcome_set_text(outcome, reason, "%s; the current token is %llu", sentence,
-                                (unsigned long long)reply->token);
-        break;
-    case FL_REASON_WRONG_HOME:
-        fl_outcome_set_home(outcome, &reply->home);
-        break;
-    case FL_REASON_NAME_MOVING:
-        if (reply->request_type != FL_REQ_ACQUIRE)
-            fl_outcome_set_text(outcome, reason,
-                                "names are moving to another cluster, which may grant them "
-                                "already: retry shortly");
-        break;
-    case FL_REASON_SET_SPLIT:
     case FL_REASON_FAST_TIER_FAILED:
-        fl_outcome_set_text(outcome, reason, "%s (%.*s)", sentence, FL_STR_ARGS(reply->text));
+        fl_outcome_set_text(outcome, reason, "%s (%.*s)", fl_reasons[reason].sentence,
+                            FL_STR_ARGS(text));
         break;
     default:
         break;
     }
-    if (reply->field.len != 0)
-        set_field(outcome, reply->field);
-    if (reply->retry_ms != 0)
-        outcome->status.retry_after_ms = reply->retry_ms;
+    if (field.len != 0)
+        set_field(outcome, field);
+    if (reply->refusal.retry_ms != 0)
+        outcome->status.retry_after_ms = reply->refusal.retry_ms;
+}
+
+static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_reply *reply)
+{
+    enum fl_reason reason = outcome->reason;
+
+    if (reason == FL_REASON_SET_SPLIT)
+        fl_outcome_set_text(outcome, reason, "%s (%.*s)", fl_reasons[reason].sentence,
+                            FL_STR_ARGS(reply->split));
+    else if (reason == FL_REASON_MODE_CONFLICT && reply->mode == FL_MODE_COUNTED)
+        fl_outcome_set_text(outcome, reason,
+                            "the name is in use in mode counted with limit %u: use the same "
+                            "mode and limit, or wait until the name is free",
+                            reply->limit);
+    else if (reason == FL_REASON_MODE_CONFLICT)
+        fl_outcome_set_text(
+            outcome, reason,
+            "the name is in use in mode %s: use the same mode, or wait until the name is free",
+            fl_mode_text(reply->mode));
+}
+
+static void explain_result(struct fl_outcome *outcome, fl_token current)
+{
+    enum fl_reason reason = outcome->reason;
+
+    if (reason == FL_REASON_STALE_TOKEN && current != 0)
+        fl_outcome_set_text(outcome, reason, "%s; the current token is %llu",
+                            fl_reasons[reason].sentence, (unsigned long long)current);
+    else if (reason == FL_REASON_NAME_MOVING)
+        fl_outcome_set_text(outcome, reason,
+                            "names are moving to another cluster, which may grant them "
+                            "already: retry shortly");
+}
+
+/* Adds details from the reply. */
+static void add_details(struct fl_outcome *outcome, const struct fl_reply *reply)
+{
+    switch (fl_reply_kind(reply)) {
+    case FL_REPLY_HAS_REFUSAL:
+        explain_refusal(outcome, reply);
+        break;
+    case FL_REPLY_HAS_HOME:
+        fl_outcome_set_home(outcome, &reply->home);
+        break;
+    case FL_REPLY_HAS_ACQUIRE:
+        explain_acquire(outcome, &reply->acquire);
+        break;
+    case FL_REPLY_HAS_RESULT:
+        explain_result(outcome, reply->result.token);
+        break;
+    default:
+        break;
+    }
 }
 
 bool fl_outcome_of(struct fl_outcome *outcome, enum fl_routed_result how,

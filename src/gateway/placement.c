@@ -22,15 +22,20 @@ static void keep_newest_table(struct fl_gateway *gateway, struct fl_str text)
     gateway->placement = table;
 }
 
+/* The table follows. */
+void fl_gateway__predecessors_received(void *ctx, struct fl_str ids)
+{
+    struct fl_gateway *gateway = ctx;
+    struct fl_lineage lineage = fl_lineage_parse(ids);
+
+    if (lineage.n != 0)
+        gateway->lineage = lineage;
+}
+
 void fl_gateway__placement_received(void *ctx, uint64_t instance, struct fl_str text)
 {
     struct fl_gateway *gateway = ctx;
-    struct fl_lineage lineage = fl_lineage_parse(text);
 
-    if (lineage.n != 0) {
-        gateway->lineage = lineage; /* the table follows */
-        return;
-    }
     if (instance != 0)
         gateway->instance = instance;
     keep_newest_table(gateway, text);

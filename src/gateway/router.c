@@ -164,8 +164,8 @@ static void resend_to_link(struct fl_router *router, uint64_t now_ms,
 
     FL_REQUIRE(r == FL_OK); /* our own encoding */
     request.tag = routed->tag = ++router->last_tag;
-    if (request.wait_ms != 0)
-        request.wait_ms =
+    if (request.type == FL_REQ_ACQUIRE && request.acquire.wait_ms != 0)
+        request.acquire.wait_ms =
             routed->wait_until_ms > now_ms ? (uint32_t)(routed->wait_until_ms - now_ms) : 0;
     set_frame(router, routed, &request);
     free(old);
@@ -176,7 +176,7 @@ static void resend_to_link(struct fl_router *router, uint64_t now_ms,
 static void send_about_watch(struct fl_router *router, const struct fl_routed_request *routed,
                              enum fl_request_type type)
 {
-    struct fl_request request = {.type = type, .request_id = routed->tag};
+    struct fl_request request = {.type = type, .of_watch.tag = routed->tag};
 
     if (routed->is_sent && router->links[routed->link].is_up)
         send_oneway(router, routed->link, &request);
@@ -307,7 +307,7 @@ static void on_not_leader(struct fl_router *router, uint64_t now_ms, struct link
 {
     requeue_request(router, now_ms, routed);
     if (reply->status == FL_REPLY_NOT_LEADER)
-        on_leader_report(router, now_ms, link, reply->leader_id, reply->term);
+        on_leader_report(router, now_ms, link, reply->leader.id, reply->leader.term);
     /* The leader may have changed while this reply was on its way: then send the request to the new
      * one now. If the leader itself refused it (transferring, or starting), the next tick sends it
      * again. */
@@ -330,7 +330,7 @@ static int on_reply(struct fl_router *router, uint64_t now_ms, struct link *link
         if (reply.tag == link->probe_tag)
             link->probe_tag = 0;
         if (reply.request_type == FL_REQ_PING && reply.status == FL_REPLY_ANSWER)
-            on_leader_report(router, now_ms, link, reply.leader_id, reply.term);
+            on_leader_report(router, now_ms, link, reply.leader.id, reply.leader.term);
         fl_reply_deinit(&reply);
         return FL_OK;
     }
@@ -353,16 +353,15 @@ static int on_reply(struct fl_router *router, uint64_t now_ms, struct link *link
 
 static void on_watch_push(struct fl_router *router, struct link *link, const struct fl_push *push)
 {
-    struct fl_routed_request *routed = find_sent(router, push->tag);
+    struct fl_routed_request *routed = find_sent(router, push->watch.tag);
 
     if (routed == NULL || routed->type != FL_REQ_WATCH || &router->links[routed->link] != link)
         return;
     if (push->type == FL_PUSH_WATCH_END) {
-        struct fl_reply reply = {.tag = push->tag,
+        struct fl_reply reply = {.tag = push->watch.tag,
                                  .request_type = FL_REQ_WATCH,
                                  .status = FL_REPLY_ANSWER,
-                                 .answer = FL_ANS_ENDED,
-                                 .text = push->text};
+                                 .answer = FL_ANS_ENDED};
 
         end_request(router, routed, FL_ROUTED_REPLIED, &reply);
         return;
@@ -380,7 +379,7 @@ static int on_push(struct fl_router *router, uint64_t now_ms, struct link *link,
         return r;
     switch (push.type) {
     case FL_PUSH_LEADER:
-        on_leader_report(router, now_ms, link, push.leader_id, push.term);
+        on_leader_report(router, now_ms, link, push.leader.id, push.leader.term);
         break;
     case FL_PUSH_WATCH:
     case FL_PUSH_WATCH_END:
@@ -389,21 +388,25 @@ static int on_push(struct fl_router *router, uint64_t now_ms, struct link *link,
         break;
     case FL_PUSH_MEMBERS:
         if (router->ops.members != NULL)
-            router->ops.members(router->ctx, push.index, push.text);
+            router->ops.members(router->ctx, push.members.index, push.members.text);
         break;
     case FL_PUSH_RULES:
     case FL_PUSH_LARGE_RULES:
         if (router->ops.rules != NULL)
-            router->ops.rules(router->ctx, push.index, push.text);
+            router->ops.rules(router->ctx, push.rules.serial, push.rules.bytes);
         break;
     case FL_PUSH_PLACEMENT:
     case FL_PUSH_LARGE_PLACEMENT:
         if (router->ops.placement != NULL)
-            router->ops.placement(router->ctx, push.tag, push.text);
+            router->ops.placement(router->ctx, push.placement.cluster_id, push.placement.table);
+        break;
+    case FL_PUSH_PREDECESSORS:
+        if (router->ops.predecessors != NULL)
+            router->ops.predecessors(router->ctx, push.predecessors.ids);
         break;
     case FL_PUSH_STRICT:
         if (router->ops.strict != NULL)
-            router->ops.strict(router->ctx, (unsigned)(link - router->links), push.text);
+            router->ops.strict(router->ctx, (unsigned)(link - router->links), push.strict.prefixes);
         break;
     case FL_PUSH_LOST:
     case FL_PUSH_SESSION_END:
@@ -473,7 +476,7 @@ void fl_router_retire_link(struct fl_router *router, uint64_t now_ms, unsigned n
 void fl_router_greet(struct fl_router *router, unsigned link)
 {
     send_oneway(router, link,
-                &(struct fl_request){.type = FL_REQ_HELLO, .from_index = fl_format_level});
+                &(struct fl_request){.type = FL_REQ_HELLO, .hello.format_level = fl_format_level});
 }
 
 void fl_router_link_up(struct fl_router *router, uint64_t now_ms, unsigned number)
@@ -713,7 +716,8 @@ int fl_router_send(struct fl_router *router, uint64_t now_ms, struct fl_routed_r
     routed->is_pending = true;
     routed->is_sent = routed->was_sent = routed->is_watching = false;
     routed->unsent_since_ms = now_ms;
-    routed->wait_until_ms = now_ms + request->wait_ms;
+    routed->wait_until_ms =
+        now_ms + (request->type == FL_REQ_ACQUIRE ? request->acquire.wait_ms : 0);
     routed->frame = NULL;
     routed->len = 0;
     fl_list_init(&routed->in_place);
@@ -733,7 +737,7 @@ void fl_router_post(struct fl_router *router, uint64_t now_ms, const struct fl_r
 {
     struct detached_request *detached = fl_xcalloc(1, sizeof *detached);
 
-    FL_REQUIRE(request->name.len == 0 && request->client.len == 0 &&
+    FL_REQUIRE((request->type == FL_REQ_CANCEL || request->type == FL_REQ_CLOSE_SESSION) &&
                request->identity.len <= sizeof detached->identity);
     detached->routed.done = on_detached_done;
     detached->router = router;

@@ -65,6 +65,8 @@ struct fl_router_ops {
     /* May be NULL. The ID of the cluster, and its placement table (empty: none); a node that is
      * behind reports older ones. */
     void (*placement)(void *ctx, uint64_t instance, struct fl_str table);
+    /* May be NULL. The IDs of a restored cluster and of its predecessors. */
+    void (*predecessors)(void *ctx, struct fl_str ids);
     /* May be NULL. The strict prefixes in the configuration of that link's node: "PREFIX,...".
      * Empty when the link is retired. */
     void (*strict)(void *ctx, unsigned link, struct fl_str prefixes);

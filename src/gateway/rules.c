@@ -88,9 +88,9 @@ void fl_gateway__rules_tick(struct fl_gateway *gateway, uint64_t now_ms)
         return;
     offer->again_ms = now_ms + OFFER_AGAIN_MS;
     offer->routed.done = on_offered;
-    request.from_index = fl_rules_serial(offer->rules);
-    request.rules = fl_rules_bytes(offer->rules);
-    if (request.rules.len > FL_RULES_LEVEL_1_BYTES_MAX)
+    request.rules.serial = fl_rules_serial(offer->rules);
+    request.rules.bytes = fl_rules_bytes(offer->rules);
+    if (request.rules.bytes.len > FL_RULES_LEVEL_1_BYTES_MAX)
         request.type = FL_REQ_SET_LARGE_RULES;
     (void)fl_router_send(gateway->router, now_ms, &offer->routed, &request, FL_ROUTE_LEADER, 0);
 }

@@ -256,7 +256,8 @@ static void end_of_session(struct stream *stream, const struct fl_push *push)
 /* The node reports no reason. */
 static void session_not_found(struct stream *stream)
 {
-    static const struct fl_push unknown = {.cause = FL_CAUSE_NONE};
+    static const struct fl_push unknown = {.type = FL_PUSH_SESSION_END,
+                                           .notice.cause = FL_CAUSE_NONE};
 
     end_of_session(stream, &unknown);
 }
@@ -299,8 +300,8 @@ static bool send_opened(struct stream *stream, const struct fl_reply *reply)
     struct fl_arena arena;
 
     fl_arena_init(&arena);
-    if (stream->gateway->fast != NULL && !reply->more)
-        fl_fast_link_add_locks(stream->gateway->fast, &arena, &all);
+    if (stream->gateway->fast != NULL && !reply->session.more)
+        fl_fast_link_add_locks(stream->gateway->fast, &arena, &all.session);
     return send_part(stream, &arena, PART(OPENED), fl_answer_opened(&arena, stream->page, &all));
 }
 
@@ -327,7 +328,7 @@ static void request_page(struct stream *stream, struct fl_request_place page)
 
     fl_router_abandon(router, &stream->opening);
     stream->opening.done = on_resumed_done;
-    stream->page = request.place = page;
+    stream->page = request.resume.after = page;
     (void)fl_router_send(router, now_ms(stream), &stream->opening, &request, FL_ROUTE_LEADER,
                          0); /* fails only while we stop */
 }
@@ -400,9 +401,10 @@ static void on_heartbeat_done(struct fl_routed_request *routed, enum fl_routed_r
         return;
     }
     if (fl_outcome_of(&outcome, how, reply) &&
-        !acknowledge(stream, stream->heartbeat_seq, reply->ttl_ms))
+        !acknowledge(stream, stream->heartbeat_seq, reply->session.ttl_ms))
         return;
-    if (how == FL_ROUTED_REPLIED && reply->must_resume && !stream->opening.is_pending)
+    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER &&
+        reply->session.must_resume && !stream->opening.is_pending)
         request_page(stream, (struct fl_request_place){0}); /* G10 */
     if (!stream->has_next_heartbeat)
         return;
@@ -626,7 +628,7 @@ static void on_opening_done(struct fl_routed_request *routed, enum fl_routed_res
     if (older != NULL)
         stream_fail(older, FL_REASON_STREAM_REPLACED);
     stream->state = OPEN;
-    stream->ttl_ms = reply->ttl_ms;
+    stream->ttl_ms = reply->session.ttl_ms;
     stream->is_listed = true;
     fl_map_insert(&stream->gateway->sessions, fl_gateway__hash_session(stream->session), stream);
     stream->received_ms = now_ms(stream);
@@ -862,7 +864,7 @@ static void send_contended(struct stream *stream, const struct fl_push *push)
 
 void fl_gateway__streams_push(void *gateway, const struct fl_push *push)
 {
-    struct stream *stream = find_stream(gateway, push->session);
+    struct stream *stream = find_stream(gateway, push->notice.session);
 
     if (stream == NULL || stream->state != OPEN)
         return; /* no stream here, or it is closing */

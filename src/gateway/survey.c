@@ -114,7 +114,7 @@ static void on_part_done(struct fl_routed_request *routed, enum fl_routed_result
     struct fl_outcome outcome;
 
     if (fl_outcome_of(&outcome, how, reply))
-        read_reply(part, reply->body);
+        read_reply(part, reply->result.body);
     else if (how != FL_ROUTED_UNREACHABLE)
         part->node->error =
             fl_arena_text(&part->survey->arena, fl_str_from(outcome.status.message));

@@ -102,9 +102,9 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
         request.type = FL_REQ_CLOSE_SESSION;
     } else {
         request.type = FL_REQ_CANCEL;
-        request.request_id = unary->request_id;
-        request.abandon = true;
-        request.call_id = unary->call_id;
+        request.cancel.request_id = unary->request_id;
+        request.cancel.abandon = true;
+        request.cancel.call_id = unary->call_id;
     }
     fl_router_post(unary->gateway->router, now_ms(unary), &request,
                    is_urgent ? 0 : REPEAT_WITHIN_MS);
@@ -113,17 +113,18 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
 static ProtobufCMessage *unpack_reply(struct fl_arena *arena, const struct fl_unary *unary,
                                       const struct fl_reply *reply)
 {
+    /* has_no_features() takes a refusal for an empty response. */
+    struct fl_str body = reply->status == FL_REPLY_ANSWER ? reply->result.body : FL_STR("");
     const char *field;
 
-    return fl_wire_unpack(arena, fl_calls[unary->type].response, reply->body.data, reply->body.len,
-                          &field);
+    return fl_wire_unpack(arena, fl_calls[unary->type].response, body.data, body.len, &field);
 }
 
 /* A leader of format level 1 does not know the call. */
 static bool has_no_features(enum fl_routed_result how, const struct fl_reply *reply)
 {
     return how == FL_ROUTED_REPLIED && reply->request_type == FL_REQ_GET_FEATURES &&
-           reply->status == FL_REPLY_INVALID && fl_str_equal(reply->field, FL_STR("call"));
+           reply->status == FL_REPLY_INVALID && fl_str_equal(reply->refusal.field, FL_STR("call"));
 }
 
 static ProtobufCMessage *limit_features(ProtobufCMessage *response)
@@ -193,7 +194,7 @@ static void respond(struct fl_unary *unary, const struct fl_reply *reply)
     if (response != NULL)
         fl_aliases_add(unary->aliases, response);
     unary->sink->reply(unary->ctx,
-                       response != NULL ? fl_wire_packed(&arena, response) : reply->body,
+                       response != NULL ? fl_wire_packed(&arena, response) : reply->result.body,
                        unary->is_answered);
     fl_arena_deinit(&arena);
 }
@@ -288,7 +289,7 @@ static const ProtobufCMessage *name_actor(const struct fl_unary *unary,
 static uint16_t new_call_id(struct fl_gateway *gateway, const struct fl_request *request)
 {
     uint64_t hash =
-        fl_hash_mix64(request->session.high ^ request->session.low ^ request->request_id);
+        fl_hash_mix64(request->session.high ^ request->session.low ^ request->acquire.request_id);
     uint16_t *last = &gateway->call_ids[hash % FL_ARRAY_LEN(gateway->call_ids)];
 
     *last = (uint16_t)(1 + (*last != 0 ? *last : fl_gateway__new_request_id()) % UINT16_MAX);
@@ -301,30 +302,31 @@ static void fill_request(struct fl_unary *unary, struct fl_request *request,
 {
     if (request->type == FL_REQ_OPEN_SESSION)
         request->session = fl_gateway__new_session_id();
-    if (request->type == FL_REQ_ACQUIRE && request->request_id == 0) {
-        request->request_id = fl_gateway__new_request_id();
+    if (request->type == FL_REQ_ACQUIRE && request->acquire.request_id == 0) {
+        request->acquire.request_id = fl_gateway__new_request_id();
         unary->is_own_request_id = true;
     }
-    unary->is_lease = request->type == FL_REQ_ACQUIRE && request->terms.lease_ms != 0;
+    unary->is_lease = request->type == FL_REQ_ACQUIRE && request->acquire.terms.lease_ms != 0;
     if (unary->is_lease)
         unary->started_ms = now_ms(unary);
     if (unary->is_lease && fl_session_id_is_none(request->session)) {
         request->session = fl_gateway__new_session_id();
         unary->is_own_request_id = true;
     }
-    if (request->type == FL_REQ_ACQUIRE)
-        request->call_id = unary->call_id = new_call_id(unary->gateway, request);
+    if (request->type == FL_REQ_ACQUIRE) {
+        request->acquire.call_id = unary->call_id = new_call_id(unary->gateway, request);
+        unary->request_id = request->acquire.request_id;
+    }
     unary->aliases = fl_aliases_read(unary->gateway, &unary->caller, message);
     if (fl_request_has_body(request->type)) {
         message = name_actor(unary, fl_aliases_remove(arena, message), arena);
-        request->body = fl_wire_packed(arena, message);
+        request->body.packed = fl_wire_packed(arena, message);
         unary->order = fl_audit_begin(&unary->gateway->audit, &unary->caller,
                                       &fl_calls[request->type], message);
     }
     unary->type = (uint8_t)request->type;
     unary->tier = (uint8_t)request->tier;
     unary->session = request->session;
-    unary->request_id = request->request_id;
 }
 
 /* Returns the node's link, or an error. */

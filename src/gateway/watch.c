@@ -79,7 +79,7 @@ static void send_request(struct fl_watch *watch)
                                  .identity = watch->base.caller.identity,
                                  .name = fl_str_from(watch->name),
                                  .is_prefix = watch->is_prefix,
-                                 .from_index = next_index(watch)};
+                                 .watch.from_index = next_index(watch)};
     struct fl_outcome outcome;
     int r = fl_router_send(watch->gateway->router, fl_loop_now_ms(watch->gateway->loop),
                            &watch->routed, &request, FL_ROUTE_LEADER, 0);
@@ -127,11 +127,11 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
 /* Whether the client already has this change. */
 static bool is_known(struct fl_watch *watch, const struct fl_push *push)
 {
-    if (push->index <= watch->complete_index)
+    if (push->watch.index <= watch->complete_index)
         return true;
-    if (push->index != watch->index) {
-        watch->complete_index = push->index - 1;
-        watch->index = push->index;
+    if (push->watch.index != watch->index) {
+        watch->complete_index = push->watch.index - 1;
+        watch->index = push->watch.index;
         watch->n_sent = watch->n_skip = 0;
     }
     watch->n_sent++;
@@ -145,10 +145,10 @@ static Fencelock__V1__WatchResponse__Kind kind_of(const struct fl_push *push)
 {
     if (push->type == FL_PUSH_CAUGHT_UP)
         return FENCELOCK__V1__WATCH_RESPONSE__KIND__CAUGHT_UP;
-    if (push->present)
+    if (push->watch.present)
         return FENCELOCK__V1__WATCH_RESPONSE__KIND__PRESENT;
-    return push->granted ? FENCELOCK__V1__WATCH_RESPONSE__KIND__GRANTED
-                         : FENCELOCK__V1__WATCH_RESPONSE__KIND__ENDED;
+    return push->watch.granted ? FENCELOCK__V1__WATCH_RESPONSE__KIND__GRANTED
+                               : FENCELOCK__V1__WATCH_RESPONSE__KIND__ENDED;
 }
 
 static void send_event(struct fl_watch *watch, const struct fl_push *push)
@@ -159,16 +159,16 @@ static void send_event(struct fl_watch *watch, const struct fl_push *push)
 
     fl_arena_init(&arena);
     response.kind = kind_of(push);
-    response.name = fl_arena_text(&arena, push->name);
-    response.token = push->token;
-    response.client = fl_arena_text(&arena, push->client);
-    if (push->granted)
-        response.value = fl_arena_text(&arena, push->value);
+    response.name = fl_arena_text(&arena, push->watch.name);
+    response.token = push->watch.token;
+    response.client = fl_arena_text(&arena, push->watch.client);
+    if (push->watch.granted)
+        response.value = fl_arena_text(&arena, push->watch.value);
     else
-        response.cause_text = fl_arena_text(&arena, push->value);
-    response.mode = fl_wire_mode(push->mode);
-    response.cause = fl_wire_cause(push->cause);
-    response.index = push->index;
+        response.cause_text = fl_arena_text(&arena, push->watch.why);
+    response.mode = fl_wire_mode(push->watch.mode);
+    response.cause = fl_wire_cause(push->watch.cause);
+    response.index = push->watch.index;
     if (push->type == FL_PUSH_CAUGHT_UP && watch->is_prefix)
         response.other_homes =
             fl_call_other_homes(&arena, watch->gateway->placement, watch->gateway->instance,
@@ -202,8 +202,8 @@ static bool on_caught_up(struct fl_watch *watch, const struct fl_push *push)
     bool is_first = !watch->was_caught_up;
 
     watch->is_caught_up = watch->was_caught_up = watch->is_complete = true;
-    if (push->index > watch->complete_index)
-        watch->complete_index = push->index;
+    if (push->watch.index > watch->complete_index)
+        watch->complete_index = push->watch.index;
     return is_first;
 }
 
@@ -211,7 +211,7 @@ static void on_pushed(struct fl_routed_request *routed, const struct fl_push *pu
 {
     struct fl_watch *watch = FL_CONTAINER_OF(routed, struct fl_watch, routed);
     bool is_new = push->type == FL_PUSH_CAUGHT_UP ? on_caught_up(watch, push)
-                                                  : push->present || !is_known(watch, push);
+                                                  : push->watch.present || !is_known(watch, push);
 
     watch->n_received++;
     request_more(watch);
@@ -234,9 +234,9 @@ void fl_watch_begin(struct fl_watch *watch, const Fencelock__V1__WatchRequest *m
     watch->name = fl_xstrdup(message->name);
     watch->is_prefix = request.is_prefix;
     /* The client may have a part of this entry: send all of it again. */
-    watch->index = request.from_index;
-    watch->complete_index = request.from_index != 0 ? request.from_index - 1 : 0;
-    watch->is_complete = request.from_index != 0;
+    watch->index = request.watch.from_index;
+    watch->complete_index = request.watch.from_index != 0 ? request.watch.from_index - 1 : 0;
+    watch->is_complete = request.watch.from_index != 0;
     send_request(watch);
 }
 

@@ -81,6 +81,7 @@ struct details {
     struct pending *p;
     struct fl_reply *reply;
     Fencelock__V1__AcquireResponse response;
+    uint32_t lease_left_ms; /* add_held() sets it for a lease */
     struct fl_arena arena;
 };
 
@@ -90,15 +91,19 @@ static void details_begin(struct details *d, struct fl_node *node, struct pendin
     d->node = node;
     d->p = p;
     d->reply = reply;
+    d->lease_left_ms = 0;
     d->response = (Fencelock__V1__AcquireResponse)FENCELOCK__V1__ACQUIRE_RESPONSE__INIT;
     fl_arena_init(&d->arena);
 }
 
 static void details_send(struct details *d, const ProtobufCMessage *message)
 {
+    struct fl_reply *reply = d->reply;
+
     if (d->p->link->knows_level_2 && message != NULL)
-        d->reply->body = fl_wire_packed(&d->arena, message);
-    fl_node__answer(d->node, d->p, d->reply);
+        *(d->p->type == FL_REQ_ACQUIRE ? &reply->acquire.details : &reply->result.body) =
+            fl_wire_packed(&d->arena, message);
+    fl_node__answer(d->node, d->p, reply);
     fl_arena_deinit(&d->arena);
 }
 
@@ -108,7 +113,7 @@ static void add_held(void *ctx, const struct fl_request_info *info)
     Fencelock__V1__AcquireResponse *response = &d->response;
 
     if (info->lease_until_ms != 0) {
-        d->reply->ttl_ms = lease_left_ms(d->node, info);
+        d->lease_left_ms = lease_left_ms(d->node, info);
         response->lease_id = fl_wire_session(&d->arena, info->session);
         response->waited_ms = (uint32_t)(d->node->now_ms - d->p->received_ms);
     }
@@ -127,18 +132,27 @@ static void add_held(void *ctx, const struct fl_request_info *info)
 
 void fl_node__answer_granted(struct fl_node *node, struct pending *p, struct fl_reply *reply)
 {
-    Fencelock__V1__ExtendLeaseResponse extended = FENCELOCK__V1__EXTEND_LEASE_RESPONSE__INIT;
-    bool is_extension = p->type == FL_REQ_EXTEND_LEASE;
     struct details d;
 
     details_begin(&d, node, p, reply);
-    fl_machine_each_hold(node->machine, p->session,
-                         is_extension ? FL_LEASE_REQUEST_ID : p->request_id, add_held, &d);
-    extended.lease_ms = reply->ttl_ms;
-    extended.token = reply->token;
+    d.lease_left_ms = reply->acquire.lease_ms;
+    fl_machine_each_hold(node->machine, p->session, p->request_id, add_held, &d);
+    reply->acquire.lease_ms = d.lease_left_ms;
+    details_send(&d, &d.response.base);
+}
+
+void fl_node__answer_extended(struct fl_node *node, struct pending *p, struct fl_reply *reply)
+{
+    Fencelock__V1__ExtendLeaseResponse extended = FENCELOCK__V1__EXTEND_LEASE_RESPONSE__INIT;
+    struct details d;
+
+    details_begin(&d, node, p, reply);
+    fl_machine_each_hold(node->machine, p->session, FL_LEASE_REQUEST_ID, add_held, &d);
+    extended.lease_ms = d.lease_left_ms;
+    extended.token = reply->result.token;
     extended.locks = d.response.locks;
     extended.n_locks = d.response.n_locks;
-    details_send(&d, is_extension ? &extended.base : &d.response.base);
+    details_send(&d, &extended.base);
 }
 
 static void set_holder(void *ctx, const struct fl_request_info *info)
@@ -148,11 +162,11 @@ static void set_holder(void *ctx, const struct fl_request_info *info)
 
     if (!d->p->may_read)
         seen.client = seen.value = FL_STR("");
-    d->reply->mode = info->mode;
-    d->reply->limit = info->limit;
-    d->reply->holder_client = seen.client;
-    d->reply->holder_token = info->token;
-    d->reply->holder_for_ms = fl_node__since_ms(d->node, info->since_ms);
+    d->reply->acquire.mode = info->mode;
+    d->reply->acquire.limit = info->limit;
+    d->reply->acquire.holder.client = seen.client;
+    d->reply->acquire.holder.token = info->token;
+    d->reply->acquire.holder.held_for_ms = fl_node__since_ms(d->node, info->since_ms);
     if (seen.value.len != 0 || info->has_slot || info->lease_until_ms != 0)
         d->response.holder = fl_node__holder(d->node, &d->arena, &seen);
 }

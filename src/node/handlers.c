@@ -20,14 +20,14 @@ FL_SERVE(get_features)
 }
 
 fl_node__handler *const fl_node__handlers[FL_REQ_LAST + 1] = {
-    [FL_REQ_OPEN_SESSION] = fl_node__submit,
+    [FL_REQ_OPEN_SESSION] = fl_node__open_session,
     [FL_REQ_RESUME_SESSION] = fl_node__resume,
     [FL_REQ_KEEP_ALIVE] = fl_node__keep_alive,
-    [FL_REQ_CLOSE_SESSION] = fl_node__submit,
-    [FL_REQ_ACQUIRE] = fl_node__submit,
-    [FL_REQ_RELEASE] = fl_node__submit,
-    [FL_REQ_CANCEL] = fl_node__submit,
-    [FL_REQ_EXTEND_LEASE] = fl_node__submit,
+    [FL_REQ_CLOSE_SESSION] = fl_node__close_session,
+    [FL_REQ_ACQUIRE] = fl_node__acquire,
+    [FL_REQ_RELEASE] = fl_node__release,
+    [FL_REQ_CANCEL] = fl_node__cancel,
+    [FL_REQ_EXTEND_LEASE] = fl_node__extend_lease,
     [FL_REQ_RELEASE_LEASE] = fl_node__release_lease,
     [FL_REQ_DESCRIBE] = fl_node__describe,
     [FL_REQ_LIST] = fl_node__list,

@@ -348,6 +348,7 @@ Fencelock__V1__Block **fl_node__blocks(const struct fl_node *node, struct fl_are
 void fl_node__answer_granted(struct fl_node *node, struct pending *p, struct fl_reply *reply);
 void fl_node__answer_busy(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                           struct fl_str name);
+void fl_node__answer_extended(struct fl_node *node, struct pending *p, struct fl_reply *reply);
 void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                             bool was_lease);
 
@@ -360,12 +361,17 @@ typedef void fl_node__handler(struct fl_node *node, struct link *link,
                               const struct fl_request *request);
 /* By enum fl_request_type. That of a read is called after the confirmation. */
 extern fl_node__handler *const fl_node__handlers[FL_REQ_LAST + 1];
-#define FL_MESSAGE(request, TYPE) ((const Fencelock__V1__##TYPE *)(request)->message)
+#define FL_MESSAGE(request, TYPE) ((const Fencelock__V1__##TYPE *)(request)->body.message)
 
 /* Whether the request is already in the log or in flight: its answer must come from the log.
  * Refusing it could leave a grant that its client does not know (L11). */
 bool fl_node__is_repeated(const struct fl_node *node, const struct fl_request *request);
-FL_SERVE(submit); /* adds a command to the next entry */
+FL_SERVE(open_session);
+FL_SERVE(close_session);
+FL_SERVE(acquire);
+FL_SERVE(release);
+FL_SERVE(cancel);
+FL_SERVE(extend_lease); /* adds a command to the next entry */
 void fl_node__submit_command(struct fl_node *node, struct link *link,
                              const struct fl_request *request, const struct fl_command *command);
 FL_SERVE(force_release);

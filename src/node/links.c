@@ -41,7 +41,7 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t id)
 FL_SERVE(hello)
 {
     (void)node;
-    link->knows_level_2 = request->from_index >= 2;
+    link->knows_level_2 = request->hello.format_level >= 2;
 }
 
 static void link_free(struct fl_node *node, struct link *link)
@@ -163,10 +163,12 @@ struct pending *fl_node__pending_new(struct fl_node *node, struct link *link,
                           .tag = request->tag,
                           .type = request->type,
                           .session = request->session,
-                          .request_id = request->request_id,
-                          .received_ms = node->now_ms,
-                          .is_set = request->terms.also.len != 0,
-                          .call_id = request->type == FL_REQ_ACQUIRE ? request->call_id : 0};
+                          .received_ms = node->now_ms};
+    if (request->type == FL_REQ_ACQUIRE) {
+        p->request_id = request->acquire.request_id;
+        p->call_id = request->acquire.call_id;
+        p->is_set = request->acquire.terms.also.len != 0;
+    }
     fl_list_init(&p->in_place);
     fl_list_append(&link->pendings, &p->in_link);
     node->n_pendings++;

@@ -89,8 +89,8 @@ static void acknowledge(struct fl_node *node, const struct live_session *live, s
 {
     struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_OK);
 
-    reply.ttl_ms = live->ttl_ms;
-    reply.must_resume =
+    reply.session.ttl_ms = live->ttl_ms;
+    reply.session.must_resume =
         p->link->knows_level_2 && (live->is_stream_behind || live->stream_link != p->link);
     fl_node__answer(node, p, &reply);
 }

@@ -67,7 +67,8 @@ void fl_node__call_lost(struct fl_node *node, struct fl_session_id session, uint
 
 void fl_node__call_repeated(struct fl_node *node, const struct fl_request *request)
 {
-    struct fl_command cancel = cancel_of(request->session, request->request_id, request->call_id);
+    struct fl_command cancel =
+        cancel_of(request->session, request->acquire.request_id, request->acquire.call_id);
     struct lost_call *call =
         node->lost_calls.len == 0
             ? NULL

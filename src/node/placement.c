@@ -156,7 +156,7 @@ static bool may_have_left(const struct fl_node *node, const struct fl_request *r
     if (request->name.len == 0 && !request->is_prefix) /* a lease, by its ID alone */
         return false;
     /* A resumed watch only gets changes, and is interrupted by the end of the move. */
-    if (request->type == FL_REQ_WATCH && request->from_index != 0)
+    if (request->type == FL_REQ_WATCH && request->watch.from_index != 0)
         return false;
     /* A lease that waits for a set may not have reached the name yet. */
     return fl_machine_may_have_left(node->machine, request->name, request->is_prefix) &&

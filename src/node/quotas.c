@@ -140,7 +140,8 @@ static uint64_t count_own(const struct quotas *quotas)
 
 static uint64_t key_of_request(const struct fl_node *node, const struct fl_request *request)
 {
-    const uint64_t ids[] = {request->session.high, request->session.low, request->request_id};
+    const uint64_t ids[] = {request->session.high, request->session.low,
+                            request->type == FL_REQ_ACQUIRE ? request->acquire.request_id : 0};
 
     return key_of(node, OF_REQUEST, (struct fl_str){(const char *)ids, sizeof ids});
 }
@@ -167,7 +168,7 @@ static void explain_set(struct fl_quota_refusal *refusal)
 
 static bool open_is_over(struct fl_node *node, const struct fl_request *request)
 {
-    struct fl_user client = fl_user_of(request->identity, request->client);
+    struct fl_user client = fl_user_of(request->identity, request->open.client);
     uint64_t reserved =
         count_key(node, client.is_proven ? OF_PROVEN_OPENER : OF_OPENER, client.name);
     struct fl_usage usage;
@@ -190,7 +191,7 @@ static unsigned count_superseded(const struct fl_node *node, const struct fl_req
 {
     struct fl_user waiter;
 
-    return request->terms.newest_only && request->wait_ms != 0 &&
+    return request->acquire.terms.newest_only && request->acquire.wait_ms != 0 &&
            fl_machine_newest_waiter(node->machine, request->name, &waiter) &&
            (client == NULL ||
             (client->is_proven == waiter.is_proven && fl_str_equal(client->name, waiter.name)));
@@ -199,13 +200,14 @@ static unsigned count_superseded(const struct fl_node *node, const struct fl_req
 static bool client_is_over(struct fl_node *node, const struct fl_request *request, bool waits)
 {
     const struct fl_quotas *limits = &node->quotas.limits;
-    struct fl_session_info session = {.owner = request->identity, .client = request->client};
+    struct fl_session_info session = {.owner = request->identity,
+                                      .client = request->acquire.client};
     struct fl_user client;
     struct fl_usage usage;
     uint64_t reserved;
 
     if (!fl_machine_session(node->machine, request->session, &session) &&
-        request->terms.lease_ms == 0)
+        request->acquire.terms.lease_ms == 0)
         return false; /* the machine will refuse the request */
     client = fl_user_of(session.owner, session.client);
     reserved = count_key(node, client.is_proven ? OF_PROVEN_CLIENT : OF_CLIENT, client.name);
@@ -251,7 +253,7 @@ static bool name_is_over(struct fl_node *node, const struct fl_request *request,
     bool waits;
 
     fl_machine_name_usage(node->machine, text, &name);
-    waits = request->wait_ms != 0 && !is_free(&name, reserved);
+    waits = request->acquire.wait_ms != 0 && !is_free(&name, reserved);
     name.waits -= count_superseded(node, request, NULL);
     return (waits && is_full(node, FL_QUOTA_NAME_WAITS, name.waits + reserved,
                              node->quotas.limits.name_waits, NULL)) ||
@@ -261,11 +263,11 @@ static bool name_is_over(struct fl_node *node, const struct fl_request *request,
 static bool acquire_is_over(struct fl_node *node, const struct fl_request *request)
 {
     struct fl_part part = {.name = request->name};
-    struct fl_str also = request->terms.also;
+    struct fl_str also = request->acquire.terms.also;
 
     do {
         if (name_is_over(node, request, part.name)) {
-            if (request->terms.also.len != 0)
+            if (request->acquire.terms.also.len != 0)
                 explain_set(&node->quotas.refusal);
             return true;
         }

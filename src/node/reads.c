@@ -265,9 +265,7 @@ FL_SERVE(get_session)
         .request_type = request->type,
         .index = node->applied_index,
         .answer = is_there ? FL_ANS_OK : FL_ANS_SESSION_NOT_FOUND,
-        .ttl_ms = info.ttl_ms,
-        .holder_client = info.client,
-        .text = info.owner,
+        .info = {.ttl_ms = info.ttl_ms, .client = info.client, .owner = info.owner},
     };
 
     fl_node__send_reply(node, link, &reply);
@@ -278,7 +276,7 @@ FL_SERVE(get_session)
 
 static void add_resumed(void *ctx, const struct fl_request_info *info)
 {
-    struct fl_reply *reply = ctx;
+    struct fl_session_reply *reply = ctx;
 
     reply->requests[reply->n_requests++] = (struct fl_reply_request){.name = info->name,
                                                                      .request_id = info->request_id,
@@ -298,8 +296,8 @@ FL_SERVE(resume)
     struct fl_reply reply = {.tag = request->tag,
                              .request_type = request->type,
                              .index = node->applied_index,
-                             .session = request->session,
-                             .place = request->place};
+                             .session = {.id = request->session, .place = request->resume.after}};
+    struct fl_session_reply *page = &reply.session;
     struct live_session *live = fl_node__live_session(node, request->session);
     struct fl_session_info info;
     size_t n;
@@ -307,17 +305,17 @@ FL_SERVE(resume)
     if (fl_machine_session(node->machine, request->session, &info) && !info.is_lease) {
         if (live != NULL) {
             fl_node__live_resumed(node, live, link);
-            if (is_first_page(request->place))
+            if (is_first_page(request->resume.after))
                 live->is_stream_behind = false;
         }
         n = (size_t)info.holds + info.waits;
-        reply.ttl_ms = info.ttl_ms;
-        reply.requests =
-            fl_xcalloc(n < RESUME_PAGE_MAX ? n + 1 : RESUME_PAGE_MAX, sizeof *reply.requests);
-        reply.more = fl_machine_page_requests(node->machine, request->session, RESUME_PAGE_MAX,
-                                              &reply.place, add_resumed, &reply);
-        for (size_t i = 0; i < reply.n_requests; i++)
-            reply.requests[i].has_slot &= link->knows_level_2;
+        page->ttl_ms = info.ttl_ms;
+        page->requests =
+            fl_xcalloc(n < RESUME_PAGE_MAX ? n + 1 : RESUME_PAGE_MAX, sizeof *page->requests);
+        page->more = fl_machine_page_requests(node->machine, request->session, RESUME_PAGE_MAX,
+                                              &page->place, add_resumed, page);
+        for (size_t i = 0; i < page->n_requests; i++)
+            page->requests[i].has_slot &= link->knows_level_2;
     } else {
         reply.answer = FL_ANS_SESSION_NOT_FOUND;
     }
@@ -509,8 +507,7 @@ FL_SERVE(pong)
 {
     struct fl_reply reply = {.tag = request->tag,
                              .request_type = request->type,
-                             .leader_id = node->leader_id,
-                             .term = node->term};
+                             .leader = {node->leader_id, node->term}};
 
     fl_node__send_reply(node, link, &reply);
 }

@@ -49,7 +49,7 @@ void fl_node__respond(struct fl_node *node, struct link *link, const struct fl_r
     struct fl_reply reply = {.tag = request->tag,
                              .request_type = request->type,
                              .index = node->applied_index,
-                             .body = response};
+                             .result.body = response};
 
     fl_node__send_reply(node, link, &reply);
 }
@@ -57,14 +57,16 @@ void fl_node__respond(struct fl_node *node, struct link *link, const struct fl_r
 struct fl_reply fl_node__reply_to(const struct fl_node *node, const struct pending *p,
                                   enum fl_answer answer)
 {
-    return (struct fl_reply){
-        .tag = p->tag,
-        .request_type = p->type,
-        .answer = answer,
-        .index = node->applied_index,
-        .session = p->session,
-        .request_id = p->request_id,
-    };
+    struct fl_reply reply = {
+        .tag = p->tag, .request_type = p->type, .answer = answer, .index = node->applied_index};
+
+    if (fl_reply_kind(&reply) == FL_REPLY_HAS_ACQUIRE) {
+        reply.acquire.session = p->session;
+        reply.acquire.request_id = p->request_id;
+    } else if (fl_reply_kind(&reply) == FL_REPLY_HAS_SESSION) {
+        reply.session.id = p->session;
+    }
+    return reply;
 }
 
 void fl_node__answer(struct fl_node *node, struct pending *p, const struct fl_reply *reply)
@@ -84,8 +86,7 @@ void fl_node__answer_plain(struct fl_node *node, struct pending *p, enum fl_answ
 static void fill_not_leader(const struct fl_node *node, struct fl_reply *reply)
 {
     reply->status = FL_REPLY_NOT_LEADER;
-    reply->leader_id = node->is_leader ? 0 : node->leader_id;
-    reply->term = node->term;
+    reply->leader = (struct fl_leader_report){node->is_leader ? 0 : node->leader_id, node->term};
 }
 
 void fl_node__answer_not_leader(struct fl_node *node, struct pending *p)
@@ -104,7 +105,7 @@ void fl_node__refuse(struct fl_node *node, struct link *link, const struct fl_re
     if (status == FL_REPLY_NOT_LEADER)
         fill_not_leader(node, &reply);
     else
-        reply.retry_ms = status == node->refusal ? FULL_RETRY_MS : BUSY_RETRY_MS;
+        reply.refusal.retry_ms = status == node->refusal ? FULL_RETRY_MS : BUSY_RETRY_MS;
     fl_node__send_reply(node, link, &reply);
 }
 
@@ -115,8 +116,8 @@ void fl_node__refuse_quota(struct fl_node *node, struct link *link,
         .tag = request->tag,
         .request_type = request->type,
         .status = FL_REPLY_OVER_QUOTA,
-        .text = fl_str_from(node->quotas.refusal.why),
-        .retry_ms = node->quotas.refusal.retry_ms,
+        .refusal.text = fl_str_from(node->quotas.refusal.why),
+        .refusal.retry_ms = node->quotas.refusal.retry_ms,
     };
 
     fl_node__send_reply(node, link, &reply);
@@ -145,8 +146,8 @@ void fl_node__refuse_invalid(struct fl_node *node, struct link *link,
         .tag = request->tag,
         .request_type = request->type,
         .status = FL_REPLY_INVALID,
-        .field = fl_str_from(field),
-        .text = fl_str_from(why),
+        .refusal.field = fl_str_from(field),
+        .refusal.text = fl_str_from(why),
     };
 
     fl_node__send_reply(node, link, &reply);
@@ -158,8 +159,7 @@ void fl_node__refuse_invalid(struct fl_node *node, struct link *link,
 
 void fl_node__push_leader(struct fl_node *node, struct link *link)
 {
-    struct fl_push push = {
-        .type = FL_PUSH_LEADER, .leader_id = node->leader_id, .term = node->term};
+    struct fl_push push = {.type = FL_PUSH_LEADER, .leader = {node->leader_id, node->term}};
 
     fl_node__send_push(node, link, &push);
 }
@@ -167,8 +167,8 @@ void fl_node__push_leader(struct fl_node *node, struct link *link)
 void fl_node__push_members(struct fl_node *node, struct link *link)
 {
     struct fl_push push = {.type = FL_PUSH_MEMBERS,
-                           .index = node->members_index,
-                           .text = {(const char *)node->members.data, node->members.len}};
+                           .members.index = node->members_index,
+                           .members.text = {(const char *)node->members.data, node->members.len}};
 
     if (node->members_index != 0)
         fl_node__send_push(node, link, &push);
@@ -185,23 +185,23 @@ void fl_node__push_strict(struct fl_node *node, struct link *link)
         while (cut > 0 && rest.data[cut] != ',')
             cut--;
         FL_REQUIRE(cut > 0);
-        push.text = (struct fl_str){rest.data, cut + 1};
+        push.strict.prefixes = (struct fl_str){rest.data, cut + 1};
         fl_node__send_push(node, link, &push);
         rest = (struct fl_str){rest.data + cut, rest.len - cut};
     }
-    push.text = rest;
+    push.strict.prefixes = rest;
     fl_node__send_push(node, link, &push);
 }
 
 void fl_node__push_rules(struct fl_node *node, struct link *link)
 {
     const struct fl_rules *rules = fl_machine_rules(node->machine);
-    struct fl_push push = {.type = FL_PUSH_RULES, .index = fl_rules_serial(rules)};
+    struct fl_push push = {.type = FL_PUSH_RULES, .rules.serial = fl_rules_serial(rules)};
 
     if (rules == NULL)
         return;
-    push.text = fl_rules_bytes(rules);
-    if (push.text.len > FL_RULES_LEVEL_1_BYTES_MAX)
+    push.rules.bytes = fl_rules_bytes(rules);
+    if (push.rules.bytes.len > FL_RULES_LEVEL_1_BYTES_MAX)
         push.type = FL_PUSH_LARGE_RULES;
     fl_node__send_push(node, link, &push);
 }
@@ -216,15 +216,16 @@ static void push_predecessors(struct fl_node *node, struct link *link)
         return;
     fl_lineage_add(&lineage, predecessors->ids, predecessors->n);
     fl_lineage_format(&lineage, text);
-    fl_node__send_push(node, link,
-                       &(struct fl_push){.type = FL_PUSH_PLACEMENT, .text = fl_str_from(text)});
+    fl_node__send_push(
+        node, link,
+        &(struct fl_push){.type = FL_PUSH_PREDECESSORS, .predecessors.ids = fl_str_from(text)});
 }
 
 void fl_node__push_placement(struct fl_node *node, struct link *link)
 {
     struct fl_push push = {.type = FL_PUSH_PLACEMENT,
-                           .tag = node->instance,
-                           .text = fl_machine_placement_text(node->machine)};
+                           .placement.cluster_id = node->instance,
+                           .placement.table = fl_machine_placement_text(node->machine)};
     const struct fl_placement *table = fl_machine_placement(node->machine);
 
     if (table != NULL && fl_placement_is_large(table))
@@ -246,15 +247,15 @@ static void push_effect(struct fl_node *node, const struct fl_effect *effect,
     struct link *link = stream_link_of(node, effect->session);
     struct fl_push push = {
         .type = type,
-        .index = effect->index,
-        .session = effect->session,
-        .request_id = effect->request_id,
-        .name = effect->name,
-        .token = effect->token,
-        .waiters = effect->waiters,
-        .cause = effect->cause,
-        .actor = effect->actor,
-        .reason = effect->reason,
+        .notice.index = effect->index,
+        .notice.session = effect->session,
+        .notice.request_id = effect->request_id,
+        .notice.name = effect->name,
+        .notice.token = effect->token,
+        .notice.waiters = effect->waiters,
+        .notice.cause = effect->cause,
+        .notice.actor = effect->actor,
+        .notice.reason = effect->reason,
     };
 
     if (link != NULL)
@@ -272,11 +273,11 @@ static void send_contended(void *ctx, const struct fl_request_info *info)
     struct link *link = stream_link_of(contended->node, info->session);
     struct fl_push push = {
         .type = FL_PUSH_CONTENDED,
-        .index = contended->node->applied_index,
-        .session = info->session,
-        .name = info->name,
-        .token = info->token,
-        .waiters = contended->waiters,
+        .notice.index = contended->node->applied_index,
+        .notice.session = info->session,
+        .notice.name = info->name,
+        .notice.token = info->token,
+        .notice.waiters = contended->waiters,
     };
 
     if (link != NULL)
@@ -348,7 +349,7 @@ static void answer_split(struct fl_node *node, struct pending *p, const struct f
     fl_buf_printf(&text, "cluster \"%.*s\" grants \"%.*s\", but cluster \"%.*s\" grants \"%.*s\"",
                   FL_STR_ARGS(first), FL_STR_ARGS(effect->other_name), FL_STR_ARGS(second),
                   FL_STR_ARGS(effect->name));
-    reply.text = (struct fl_str){(const char *)text.data, text.len};
+    reply.acquire.split = (struct fl_str){(const char *)text.data, text.len};
     fl_node__answer(node, p, &reply);
     fl_buf_deinit(&text);
 }
@@ -362,11 +363,13 @@ static void answer_outcome(struct fl_node *node, struct pending *p, const struct
     if (answer == FL_ANS_WRONG_HOME) {
         reply.status = FL_REPLY_WRONG_HOME;
         reply.home = home_of(fl_machine_home(node->machine, effect->name));
+        fl_node__answer(node, p, &reply);
+        return;
     }
-    reply.token = effect->token;
-    reply.mode = effect->mode;
-    reply.limit = effect->limit;
-    reply.ttl_ms = ttl_of(node, p->session);
+    reply.acquire.token = effect->token;
+    reply.acquire.mode = effect->mode;
+    reply.acquire.limit = effect->limit;
+    reply.acquire.lease_ms = ttl_of(node, p->session);
     if (answer == FL_ANS_SET_SPLIT)
         answer_split(node, p, effect);
     else if (answer == FL_ANS_GRANTED && (effect->is_lease || p->is_set || effect->limit != 0))
@@ -401,7 +404,7 @@ static void answer_open(struct fl_node *node, struct pending *p, const struct fl
     struct live_session *live = fl_node__live_session(node, p->session);
 
     if (effect->answer == FL_ANS_OK) {
-        reply.ttl_ms = ttl_ms;
+        reply.session.ttl_ms = ttl_ms;
         if (live != NULL)
             fl_node__live_set_stream(live, p->link);
     }
@@ -432,8 +435,6 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
         own_command_done(node, command, effect);
     } else if (effect->answer == FL_ANS_TOO_LONG) {
         answer_too_long(node, p, &command->terms);
-    } else if (p->type == FL_REQ_EXTEND_LEASE) {
-        answer_outcome(node, p, effect, effect->answer);
     } else if (p->type == FL_REQ_ACQUIRE) {
         answer_acquire(node, p, effect);
     } else if (p->type == FL_REQ_OPEN_SESSION) {
@@ -447,9 +448,11 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
     } else {
         struct fl_reply reply = fl_node__reply_to(node, p, effect->answer);
 
-        reply.token = effect->token;
+        reply.result.token = effect->token;
         if (p->type == FL_REQ_FORCE_RELEASE)
             fl_node__answer_forced(node, p, &reply, effect->is_lease);
+        else if (p->type == FL_REQ_EXTEND_LEASE && effect->answer == FL_ANS_GRANTED)
+            fl_node__answer_extended(node, p, &reply);
         else
             fl_node__answer(node, p, &reply);
     }
@@ -594,7 +597,7 @@ static void answer_timed_out(struct fl_node *node, struct pending *p)
     struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_TIMED_OUT);
     struct fl_str name = {(const char *)p->message, p->message_len};
 
-    reply.ttl_ms = ttl_of(node, p->session);
+    reply.acquire.lease_ms = ttl_of(node, p->session);
     fl_node__answer_busy(node, p, &reply, name);
 }
 

@@ -18,8 +18,8 @@ static void refuse_access(struct fl_node *node, struct link *link, const struct 
         .tag = request->tag,
         .request_type = request->type,
         .status = request->identity.len != 0 ? FL_REPLY_DENIED : FL_REPLY_UNAUTHENTICATED,
-        .field = fl_str_from(field),
-        .text = fl_str_from(text),
+        .refusal.field = fl_str_from(field),
+        .refusal.text = fl_str_from(text),
     };
 
     fl_node__send_reply(node, link, &reply);
@@ -31,7 +31,7 @@ void fl_node__deny(struct fl_node *node, struct link *link, const struct fl_requ
     struct fl_str name = right != FL_RIGHT_ADMIN ? request->name : FL_STR("");
     char text[FL_MISSING_RULE_BYTES];
 
-    if (request->terms.also.len != 0)
+    if (fl_request_also(request).len != 0)
         name = fl_call_denied_name(fl_machine_rules(node->machine), request, right);
     fl_missing_rule(request->identity, right, name, text);
     refuse_access(node, link, request, name.len != 0 ? "name" : "", text);
@@ -91,7 +91,8 @@ bool fl_node__authorize(struct fl_node *node, struct link *link, const struct fl
         deny_session(node, link, request);
         return false;
     }
-    if (request->type == FL_REQ_EXTEND_LEASE && request->terms.lease_ms != 0)
+    if (request->type == FL_REQ_EXTEND_LEASE &&
+        FL_MESSAGE(request, ExtendLeaseRequest)->lease_ms != 0)
         return authorize_extension(node, link, request);
     if (fl_call_is_allowed(fl_machine_rules(node->machine), request) ||
         fl_node__is_repeated(node, request))
@@ -244,16 +245,15 @@ bool fl_node__is_repeated(const struct fl_node *node, const struct fl_request *r
         return true;
     return request->type == FL_REQ_OPEN_SESSION
                ? fl_machine_session(node->machine, request->session, &session)
-               : fl_machine_has_request(node->machine, request->session, request->request_id);
+               : fl_machine_has_request(node->machine, request->session,
+                                        request->acquire.request_id);
 }
 
 /* Answers OK without details. */
 static void answer_ok(struct fl_node *node, struct link *link, const struct fl_request *request)
 {
-    struct fl_reply reply = {.tag = request->tag,
-                             .request_type = request->type,
-                             .index = node->applied_index,
-                             .session = request->session};
+    struct fl_reply reply = {
+        .tag = request->tag, .request_type = request->type, .index = node->applied_index};
 
     fl_node__send_reply(node, link, &reply);
 }
@@ -318,46 +318,93 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         fl_node__quotas_reserve(node, p->batch);
 }
 
-/* Fields that the request's type does not have are zero. */
-FL_SERVE(submit)
+FL_SERVE(open_session)
 {
-    struct fl_command command = {
-        .type = fl_calls[request->type].command,
-        .session = request->session,
-        .request_id = request->request_id,
-        .name = request->name,
-        .token = request->token,
-        .mode = request->mode,
-        .limit = request->limit,
-        .wait_ms = request->wait_ms,
-        .terms = request->terms,
-        .abandon = request->abandon,
-        .call_id = request->call_id,
-        .client = request->client,
-        .ttl_ms = request->ttl_ms,
-        .lock_delay_ms = request->lock_delay_ms,
-        .serial = request->from_index,
-        .rules = request->rules,
-    };
+    struct fl_command command = {.type = FL_CMD_OPEN_SESSION,
+                                 .session = request->session,
+                                 .client = request->open.client,
+                                 .ttl_ms = request->open.ttl_ms,
+                                 .lock_delay_ms = request->open.lock_delay_ms,
+                                 .owner = request->identity};
 
-    if (request->type == FL_REQ_OPEN_SESSION || request->terms.lease_ms != 0 ||
-        command.type >= FL_CMD_EXTEND_LEASE)
+    fl_node__submit_command(node, link, request, &command);
+}
+
+FL_SERVE(close_session)
+{
+    struct fl_command command = {.type = FL_CMD_CLOSE_SESSION, .session = request->session};
+
+    fl_node__submit_command(node, link, request, &command);
+}
+
+FL_SERVE(acquire)
+{
+    const struct fl_acquire_request *q = &request->acquire;
+    struct fl_command command = {.type = FL_CMD_ACQUIRE,
+                                 .session = request->session,
+                                 .request_id = q->request_id,
+                                 .call_id = q->call_id,
+                                 .name = request->name,
+                                 .mode = q->mode,
+                                 .limit = q->limit,
+                                 .wait_ms = q->wait_ms,
+                                 .terms = q->terms,
+                                 .client = q->client};
+
+    if (q->terms.lease_ms != 0)
         command.owner = request->identity;
-    if (request->type == FL_REQ_ACQUIRE)
-        fl_node__call_repeated(node, request);
+    fl_node__call_repeated(node, request);
+    fl_node__submit_command(node, link, request, &command);
+}
+
+FL_SERVE(release)
+{
+    struct fl_command command = {.type = FL_CMD_RELEASE,
+                                 .session = request->session,
+                                 .name = request->name,
+                                 .token = request->release.token};
+
+    fl_node__submit_command(node, link, request, &command);
+}
+
+FL_SERVE(cancel)
+{
+    struct fl_command command = {.type = FL_CMD_CANCEL,
+                                 .session = request->session,
+                                 .request_id = request->cancel.request_id,
+                                 .call_id = request->cancel.call_id,
+                                 .abandon = request->cancel.abandon};
+
+    fl_node__submit_command(node, link, request, &command);
+}
+
+FL_SERVE(extend_lease)
+{
+    struct fl_command command = {.type = FL_CMD_EXTEND_LEASE,
+                                 .session = request->session,
+                                 .name = request->name,
+                                 .terms.lease_ms =
+                                     FL_MESSAGE(request, ExtendLeaseRequest)->lease_ms,
+                                 .owner = request->identity};
+
     fl_node__submit_command(node, link, request, &command);
 }
 
 /* The state remembers the release of an unknown ID: only for callers that could take a lease. */
 FL_SERVE(release_lease)
 {
+    struct fl_command command = {.type = FL_CMD_RELEASE_LEASE,
+                                 .session = request->session,
+                                 .name = request->name,
+                                 .token = FL_MESSAGE(request, ReleaseLeaseRequest)->token,
+                                 .owner = request->identity};
     struct fl_reply unknown = {
         .tag = request->tag, .request_type = request->type, .answer = FL_ANS_LEASE_NOT_FOUND};
 
     if (fl_machine_has_request(node->machine, request->session, FL_LEASE_REQUEST_ID) ||
         (node->refusal == FL_REPLY_ANSWER &&
          fl_rules_know(fl_machine_rules(node->machine), request->identity, FL_RIGHT_ACQUIRE)))
-        fl_node__submit(node, link, request);
+        fl_node__submit_command(node, link, request, &command);
     else
         fl_node__send_reply(node, link, &unknown);
 }
@@ -390,18 +437,20 @@ FL_SERVE(set_rules)
 {
     struct fl_reply reply = {
         .tag = request->tag, .request_type = request->type, .index = node->applied_index};
+    struct fl_command command = {
+        .type = FL_CMD_SET_RULES, .serial = request->rules.serial, .rules = request->rules.bytes};
     struct fl_rules *rules;
-    int r = fl_rules_new(request->from_index, request->rules, &rules);
+    int r = fl_rules_new(request->rules.serial, request->rules.bytes, &rules);
 
     if (r == FL_OK) {
         r = fl_rules_compare(fl_machine_rules(node->machine), rules);
         fl_rules_free(rules);
     }
-    if (r == 1 && request->rules.len > FL_RULES_LEVEL_1_BYTES_MAX &&
+    if (r == 1 && request->rules.bytes.len > FL_RULES_LEVEL_1_BYTES_MAX &&
         !fl_feature_is_available(FL_FEATURE_LARGE_RULES, fl_node__level(node))) {
         fl_node__refuse_invalid(node, link, request, "rules", "need format level 2");
     } else if (r == 1) {
-        fl_node__submit(node, link, request);
+        fl_node__submit_command(node, link, request, &command);
     } else {
         reply.answer = r == 0 ? FL_ANS_OK : FL_ANS_OLD_RULES;
         fl_node__send_reply(node, link, &reply);
@@ -454,7 +503,7 @@ static void cancel_watch(struct fl_node *node, const struct link *link, uint64_t
 
 FL_SERVE(unwatch)
 {
-    uint64_t tag = request->request_id;
+    uint64_t tag = request->of_watch.tag;
 
     if (!fl_node__watch_end(node, link, tag)) {
         cancel_watch(node, link, tag, &node->rounds.reads);

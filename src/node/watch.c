@@ -316,9 +316,11 @@ void fl_node__watch_entry_done(struct fl_node *node)
 
 static void send_event(struct fl_node *node, struct watch *watch, struct fl_push *push)
 {
-    if (push->value.len != 0 &&
-        (!watch->link->knows_level_2 || !fl_node__may_read(node, watch->identity, push->name)))
-        push->value.len = 0;
+    struct fl_watch_push *event = &push->watch;
+
+    if ((event->value.len != 0 || event->why.len != 0) &&
+        (!watch->link->knows_level_2 || !fl_node__may_read(node, watch->identity, event->name)))
+        event->value.len = event->why.len = 0;
     watch->credit--;
     fl_node__send_push(node, watch->link, push);
 }
@@ -327,20 +329,20 @@ static void send_change(struct fl_node *node, struct watch *watch, const struct 
 {
     struct fl_push push = {
         .type = FL_PUSH_WATCH,
-        .tag = watch->tag,
-        .index = change->index,
-        .session = change->session,
-        .client = fl_machine_session_client(node->machine, change->session),
-        .name = {change->name, change->name_len},
-        .token = change->token,
-        .mode = (enum fl_mode)change->mode,
-        .cause = (enum fl_cause)change->cause,
-        .granted = change->granted,
-        .value = {change->name + change->name_len, change->value_len},
+        .watch.tag = watch->tag,
+        .watch.index = change->index,
+        .watch.session = change->session,
+        .watch.client = fl_machine_session_client(node->machine, change->session),
+        .watch.name = {change->name, change->name_len},
+        .watch.token = change->token,
+        .watch.mode = (enum fl_mode)change->mode,
+        .watch.cause = (enum fl_cause)change->cause,
+        .watch.granted = change->granted,
+        .watch.value = {change->name + change->name_len, change->value_len},
     };
 
     if (change->is_lease && change->cause == FL_CAUSE_EXPIRED) /* the API has one cause for both */
-        push.value = FL_STR("lease expired");
+        push.watch.why = FL_STR("lease expired");
     send_event(node, watch, &push);
 }
 
@@ -385,16 +387,16 @@ static void send_holder(void *ctx, const struct fl_request_info *info)
     struct present *present = ctx;
     struct fl_push push = {
         .type = FL_PUSH_WATCH,
-        .tag = present->watch->tag,
-        .index = present->node->applied_index,
-        .session = info->session,
-        .client = info->client,
-        .name = info->name,
-        .token = info->token,
-        .mode = info->mode,
-        .granted = true,
-        .present = true,
-        .value = info->value,
+        .watch.tag = present->watch->tag,
+        .watch.index = present->node->applied_index,
+        .watch.session = info->session,
+        .watch.client = info->client,
+        .watch.name = info->name,
+        .watch.token = info->token,
+        .watch.mode = info->mode,
+        .watch.granted = true,
+        .watch.present = true,
+        .watch.value = info->value,
     };
 
     send_event(present->node, present->watch, &push);
@@ -465,7 +467,8 @@ static void send_page(struct fl_node *node, struct watch *watch)
 
 static void send_end(struct fl_node *node, const struct watch *watch, const char *why)
 {
-    struct fl_push push = {.type = FL_PUSH_WATCH_END, .tag = watch->tag, .text = fl_str_from(why)};
+    struct fl_push push = {.type = FL_PUSH_WATCH_END,
+                           .watch = {.tag = watch->tag, .why = fl_str_from(why)}};
 
     fl_node__send_push(node, watch->link, &push);
 }
@@ -494,7 +497,7 @@ static void end_watch(struct fl_node *node, struct watch *watch, const char *why
 static void send_caught_up(struct fl_node *node, struct watch *watch)
 {
     struct fl_push push = {
-        .type = FL_PUSH_CAUGHT_UP, .tag = watch->tag, .index = node->applied_index};
+        .type = FL_PUSH_CAUGHT_UP, .watch.tag = watch->tag, .watch.index = node->applied_index};
 
     if (!watch->is_caught_up)
         send_event(node, watch, &push);
@@ -591,7 +594,7 @@ static struct watch *watch_new(struct fl_node *node, struct link *link,
     *watch = (struct watch){.link = link,
                             .tag = request->tag,
                             .hash = hash_name(node, request->name),
-                            .from_index = request->from_index,
+                            .from_index = request->watch.from_index,
                             .position = watches->end,
                             .credit = FL_WATCH_WINDOW,
                             .is_prefix = request->is_prefix,
@@ -649,7 +652,7 @@ FL_SERVE(watch_begin)
     const char *why = NULL;
 
     answer_ok(node, link, request);
-    if (request->from_index == 0)
+    if (request->watch.from_index == 0)
         start_with_holders(watch);
     else
         why = continue_from(node, watch);
@@ -666,7 +669,7 @@ static struct watch *find_watch(const struct fl_node *node, const struct link *l
 
 FL_SERVE(watch_more)
 {
-    struct watch *watch = find_watch(node, link, request->request_id);
+    struct watch *watch = find_watch(node, link, request->of_watch.tag);
 
     answer_ok(node, link, request);
     if (watch == NULL)

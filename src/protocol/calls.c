@@ -59,14 +59,11 @@ static bool read_prefix(struct fl_arguments *args, const char *field, const char
     return why == NULL || fault(args, field, why);
 }
 
-static bool read_token(struct fl_arguments *args, const char *field, uint64_t token)
+static bool check_token(struct fl_arguments *args, const char *field, uint64_t token)
 {
     if (token == 0)
         return fault(args, field, "is missing");
-    if (token > FL_TOKEN_MAX)
-        return fault(args, field, "must be at most 2^53 - 1");
-    args->request->token = token;
-    return true;
+    return token <= FL_TOKEN_MAX || fault(args, field, "must be at most 2^53 - 1");
 }
 
 static void set_fast_tier(struct fl_arguments *args)
@@ -95,19 +92,19 @@ static bool read_options(struct fl_arguments *args, const Fencelock__V1__Session
         options = &none;
     if (!knows_all_fields(args, &options->base))
         return false;
-    q->client = fl_str_from(options->client);
-    why = fl_client_name_fault(q->client);
+    q->open.client = fl_str_from(options->client);
+    why = fl_client_name_fault(q->open.client);
     if (why != NULL)
         return fault(args, "client", why);
-    q->ttl_ms = FL_TTL_MS_DEFAULT;
+    q->open.ttl_ms = FL_TTL_MS_DEFAULT;
     if (options->has_ttl_ms_case != FENCELOCK__V1__SESSION_OPTIONS__HAS_TTL_MS__NOT_SET)
-        q->ttl_ms = options->ttl_ms;
-    if (q->ttl_ms < FL_TTL_MS_MIN || q->ttl_ms > FL_TTL_MS_MAX)
+        q->open.ttl_ms = options->ttl_ms;
+    if (q->open.ttl_ms < FL_TTL_MS_MIN || q->open.ttl_ms > FL_TTL_MS_MAX)
         return fault(args, "ttl_ms", "must be from 1000 to 3600000");
     if (options->has_lock_delay_ms_case !=
         FENCELOCK__V1__SESSION_OPTIONS__HAS_LOCK_DELAY_MS__NOT_SET)
-        q->lock_delay_ms = options->lock_delay_ms;
-    if (q->lock_delay_ms > FL_LOCK_DELAY_MS_MAX)
+        q->open.lock_delay_ms = options->lock_delay_ms;
+    if (q->open.lock_delay_ms > FL_LOCK_DELAY_MS_MAX)
         return fault(args, "lock_delay_ms", "must be at most 600000");
     return true;
 }
@@ -134,7 +131,8 @@ static bool read_parts(struct fl_arguments *args, const Fencelock__V1__AcquireRe
         if (i != 0)
             fl_part_put(args->parts, PART_OF(message->locks[i]));
     }
-    args->request->terms.also = (struct fl_str){(const char *)args->parts->data, args->parts->len};
+    args->request->acquire.terms.also =
+        (struct fl_str){(const char *)args->parts->data, args->parts->len};
     return true;
 }
 
@@ -144,18 +142,18 @@ static bool read_acquisition(struct fl_arguments *args,
     struct fl_request *q = args->request;
     struct fl_part first;
 
-    q->wait_ms = message->wait_ms;
-    q->terms = (struct fl_terms){.min_hold_ms = message->min_hold_ms,
-                                 .lease_ms = message->lease_ms,
-                                 .newest_only = message->newest_only,
-                                 .value = fl_str_from(message->value)};
+    q->acquire.wait_ms = message->wait_ms;
+    q->acquire.terms = (struct fl_terms){.min_hold_ms = message->min_hold_ms,
+                                         .lease_ms = message->lease_ms,
+                                         .newest_only = message->newest_only,
+                                         .value = fl_str_from(message->value)};
     if (!read_parts(args, message, &first) || !read_tier(args, (int)message->tier))
         return false;
     q->name = first.name;
-    q->mode = first.mode;
-    q->limit = first.limit;
+    q->acquire.mode = first.mode;
+    q->acquire.limit = first.limit;
     /* FAST counts also without Redis, so that clients behave the same with and without it. */
-    args->field = fl_terms_fault(first, q->wait_ms, &q->terms,
+    args->field = fl_terms_fault(first, q->acquire.wait_ms, &q->acquire.terms,
                                  message->tier == FENCELOCK__V1__TIER__FAST, &args->why);
     return args->field == NULL;
 }
@@ -172,16 +170,16 @@ static bool read_new_lease(struct fl_arguments *args, const Fencelock__V1__Acqui
 {
     struct fl_request *q = args->request;
 
-    q->client = fl_str_from(message->client);
-    q->request_id = FL_LEASE_REQUEST_ID;
+    q->acquire.client = fl_str_from(message->client);
+    q->acquire.request_id = FL_LEASE_REQUEST_ID;
     if (message->lease_ms == 0)
         return fault(args, "lease_ms", fl_lease_fault(0));
     if (args->in_stream || message->session_id[0] != '\0')
         return fault(args, "lease_ms", "is not valid in a session: a lease needs none");
     if (message->has_request_id_case != 0)
         return fault(args, "request_id", "is not valid for a lease: use lease_id");
-    if (fl_client_name_fault(q->client) != NULL)
-        return fault(args, "client", fl_client_name_fault(q->client));
+    if (fl_client_name_fault(q->acquire.client) != NULL)
+        return fault(args, "client", fl_client_name_fault(q->acquire.client));
     return message->lease_id[0] == '\0' || read_lease_id(args, message->lease_id);
 }
 
@@ -191,8 +189,8 @@ static bool read_request_id(struct fl_arguments *args, const Fencelock__V1__Acqu
 
     if (message->has_request_id_case == FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID__NOT_SET)
         return !args->in_stream || fault(args, "request_id", "is missing");
-    q->request_id = message->request_id;
-    return q->request_id != 0 || fault(args, "request_id", "must not be 0");
+    q->acquire.request_id = message->request_id;
+    return q->acquire.request_id != 0 || fault(args, "request_id", "must not be 0");
 }
 
 /* The field shows the tier of the lock. */
@@ -200,13 +198,16 @@ static bool read_grant(struct fl_arguments *args, const Fencelock__V1__ReleaseRe
 {
     if (!read_name(args, message->name))
         return false;
-    if (message->has_fast_token_case == FENCELOCK__V1__RELEASE_REQUEST__HAS_FAST_TOKEN__NOT_SET)
-        return read_token(args, "token", message->token);
+    if (message->has_fast_token_case == FENCELOCK__V1__RELEASE_REQUEST__HAS_FAST_TOKEN__NOT_SET) {
+        args->request->release.token = message->token;
+        return check_token(args, "token", message->token);
+    }
     /* Without Redis a grant has its token in both fields, and a client may send both back. */
     if (message->token != 0 && (args->has_fast_tier || message->token != message->fast_token))
         return fault(args, "fast_token", "cannot be combined with token");
     set_fast_tier(args);
-    return read_token(args, "fast_token", message->fast_token);
+    args->request->release.token = message->fast_token;
+    return check_token(args, "fast_token", message->fast_token);
 }
 
 static bool read_page_size(struct fl_arguments *args, uint32_t page_size)
@@ -279,7 +280,6 @@ READER(extend_lease)
 {
     const Fencelock__V1__ExtendLeaseRequest *q = AS(ExtendLeaseRequest);
 
-    args->request->terms.lease_ms = q->lease_ms;
     return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name);
 }
 
@@ -288,7 +288,7 @@ READER(release_lease)
     const Fencelock__V1__ReleaseLeaseRequest *q = AS(ReleaseLeaseRequest);
 
     return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name) &&
-           (q->token == 0 || read_token(args, "token", q->token));
+           (q->token == 0 || check_token(args, "token", q->token));
 }
 
 READER(release)
@@ -299,9 +299,9 @@ READER(release)
 
 READER(cancel)
 {
-    args->request->request_id = AS(CancelRequest)->request_id;
-    args->request->abandon = AS(CancelRequest)->withdraw;
-    if (args->request->request_id == 0)
+    args->request->cancel.request_id = AS(CancelRequest)->request_id;
+    args->request->cancel.abandon = AS(CancelRequest)->withdraw;
+    if (args->request->cancel.request_id == 0)
         return fault(args, "request_id", "is missing");
     return read_tier(args, (int)AS(CancelRequest)->tier);
 }
@@ -345,7 +345,7 @@ READER(watch)
     const Fencelock__V1__WatchRequest *q = AS(WatchRequest);
 
     args->request->is_prefix = q->is_prefix;
-    args->request->from_index = q->from_index;
+    args->request->watch.from_index = q->from_index;
     if (q->has_from_index_case != FENCELOCK__V1__WATCH_REQUEST__HAS_FROM_INDEX__NOT_SET &&
         q->from_index == 0)
         return fault(args, "from_index", "must not be 0: omit it to start with the current state");
@@ -411,7 +411,7 @@ READER(force_release)
 {
     const Fencelock__V1__ForceReleaseRequest *q = AS(ForceReleaseRequest);
 
-    if (!read_name(args, q->name) || !read_token(args, "token", q->token) ||
+    if (!read_name(args, q->name) || !check_token(args, "token", q->token) ||
         !read_actor(args, q->by, q->reason))
         return false;
     return q->reason[0] != '\0' ||
@@ -480,8 +480,7 @@ static bool accept_any(struct fl_arguments *args, const ProtobufCMessage *messag
 #define read_get_features    accept_any
 #define read_set_placement   accept_any
 
-/* --- The table. Columns: name, path, messages and checks; way, right, rate limit, traits,
- * command --- */
+/* --- The table. Columns: name, path, messages and checks; way, right, rate limit, traits --- */
 
 #define CALL(NAME, PATH, call)                                                                     \
     .name = NAME, .path = "/fencelock.v1." PATH,                                                   \
@@ -501,21 +500,19 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     /* Sessions and locks. */
     [FL_REQ_OPEN_SESSION] = {CALL("OpenSession", "LockService/CreateSession", create_session),
                              WRITES, FL_RIGHT_ACQUIRE, BY_PEER,
-                             FL_CALL_GRANTS | FL_CALL_FOR_ANY_NAME, FL_CMD_OPEN_SESSION},
+                             FL_CALL_GRANTS | FL_CALL_FOR_ANY_NAME},
     [FL_REQ_RESUME_SESSION] =
         {.name = "ResumeSession", .read = read_resume_session, READS, 0, UNLIMITED, OF_OWNER},
     [FL_REQ_KEEP_ALIVE] = {LOCK(KeepAlive, keep_alive), WRITES, 0, UNLIMITED, OF_OWNER},
-    [FL_REQ_CLOSE_SESSION] = {LOCK(CloseSession, close_session), WRITES, 0, UNLIMITED, OF_OWNER,
-                              FL_CMD_CLOSE_SESSION},
+    [FL_REQ_CLOSE_SESSION] = {LOCK(CloseSession, close_session), WRITES, 0, UNLIMITED, OF_OWNER},
     [FL_REQ_ACQUIRE] = {LOCK(Acquire, acquire), WRITES, FL_RIGHT_ACQUIRE,
-                        FL_CALL_BY_CLIENT_AND_NAME, FL_CALL_GRANTS | FL_CALL_USES_SESSION,
-                        FL_CMD_ACQUIRE},
-    [FL_REQ_RELEASE] = {LOCK(Release, release), WRITES, 0, UNLIMITED, OF_OWNER, FL_CMD_RELEASE},
-    [FL_REQ_CANCEL] = {.read = read_cancel, WRITES, 0, UNLIMITED, OF_OWNER, FL_CMD_CANCEL},
+                        FL_CALL_BY_CLIENT_AND_NAME, FL_CALL_GRANTS | FL_CALL_USES_SESSION},
+    [FL_REQ_RELEASE] = {LOCK(Release, release), WRITES, 0, UNLIMITED, OF_OWNER},
+    [FL_REQ_CANCEL] = {.read = read_cancel, WRITES, 0, UNLIMITED, OF_OWNER},
     [FL_REQ_EXTEND_LEASE] = {LOCK(ExtendLease, extend_lease), WRITES, 0, UNLIMITED,
-                             FL_CALL_USES_SESSION | FL_CALL_AT_HOME, FL_CMD_EXTEND_LEASE},
+                             FL_CALL_USES_SESSION | FL_CALL_AT_HOME},
     [FL_REQ_RELEASE_LEASE] = {LOCK(ReleaseLease, release_lease), WRITES, 0, UNLIMITED,
-                              OF_OWNER | FL_CALL_AT_HOME, FL_CMD_RELEASE_LEASE},
+                              OF_OWNER | FL_CALL_AT_HOME},
 
     /* Queries. */
     [FL_REQ_DESCRIBE] = {LOCK(Describe, describe), READS, FL_RIGHT_READ, BY_PEER, FL_CALL_AT_HOME},
@@ -562,8 +559,8 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     [FL_REQ_GET_SESSION] = {.way = READS, 0, UNLIMITED},
     [FL_REQ_PING] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_HELLO] = {.way = ANYWHERE, 0, UNLIMITED},
-    [FL_REQ_SET_RULES] = {.way = WRITES, 0, UNLIMITED, 0, FL_CMD_SET_RULES},
-    [FL_REQ_SET_LARGE_RULES] = {.way = WRITES, 0, UNLIMITED, 0, FL_CMD_SET_RULES},
+    [FL_REQ_SET_RULES] = {.way = WRITES, 0, UNLIMITED},
+    [FL_REQ_SET_LARGE_RULES] = {.way = WRITES, 0, UNLIMITED},
 };
 
 enum fl_request_type fl_call_find(const char *path)
@@ -584,13 +581,13 @@ bool fl_call_open(struct fl_arena *arena, struct fl_arguments *args)
 
     if (call->request == NULL || !fl_request_has_body(request->type))
         return true;
-    request->message =
-        fl_wire_unpack(arena, call->request, request->body.data, request->body.len, &field);
-    if (request->message == NULL && field != NULL)
+    request->body.message = fl_wire_unpack(arena, call->request, request->body.packed.data,
+                                           request->body.packed.len, &field);
+    if (request->body.message == NULL && field != NULL)
         return fault(args, field, "is not valid UTF-8, or contains a zero byte");
-    if (request->message == NULL)
+    if (request->body.message == NULL)
         return fault(args, "message", "is not the message of this call");
-    return knows_all_fields(args, request->message) && call->read(args, request->message);
+    return knows_all_fields(args, request->body.message) && call->read(args, request->body.message);
 }
 
 bool fl_call_read(struct fl_arguments *args, const ProtobufCMessage *message)
@@ -605,7 +602,7 @@ struct fl_str fl_call_denied_name(const struct fl_rules *rules, const struct fl_
                                   enum fl_right right)
 {
     struct fl_part part = {.name = request->name};
-    struct fl_str also = request->terms.also;
+    struct fl_str also = fl_request_also(request);
 
     do {
         if (!fl_rules_allow(rules, request->identity, right, part.name))
@@ -626,7 +623,7 @@ bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *r
         return true;
     if (fl_call_has(request->type, FL_CALL_FOR_ANY_NAME))
         return fl_rules_know(rules, request->identity, call->right);
-    if (request->terms.also.len != 0)
+    if (fl_request_also(request).len != 0)
         return fl_call_denied_name(rules, request, call->right).len == 0;
     return request->is_prefix
                ? fl_rules_allow_some(rules, request->identity, call->right, request->name)

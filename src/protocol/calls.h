@@ -60,8 +60,7 @@ struct fl_call {
     enum fl_call_way way;
     enum fl_right right; /* required on the request's name or prefix; 0: none */
     enum fl_call_rate rate;
-    unsigned traits;              /* enum fl_call_trait */
-    enum fl_command_type command; /* for fl_node__submit() */
+    unsigned traits; /* enum fl_call_trait */
 };
 
 extern const struct fl_call fl_calls[FL_REQ_LAST + 1]; /* by enum fl_request_type */

@@ -48,101 +48,130 @@ static enum fl_request_type decoded_type(uint8_t type)
 
 static uint8_t encoded_type(const struct fl_request *q)
 {
-    bool has_terms = q->type == FL_REQ_ACQUIRE && fl_terms_beyond_basic(&q->terms) != NULL;
+    bool has_terms = q->type == FL_REQ_ACQUIRE && fl_terms_beyond_basic(&q->acquire.terms) != NULL;
 
     return has_terms ? ACQUIRE_WITH_TERMS : (uint8_t)q->type;
 }
 
 /* --- Requests --- */
 
-/* The encoded fields of each type, in this order. */
-enum field {
-    F_SESSION = 1 << 0,
-    F_REQUEST_ID = 1 << 1,
-    F_NAME = 1 << 2,
-    F_TOKEN = 1 << 3,
-    F_MODE = 1 << 4,    /* with limit */
-    F_WAIT = 1 << 5,    /* wait_ms, terms */
-    F_OPTIONS = 1 << 6, /* client, ttl_ms, lock_delay_ms */
-    F_FLAGS = 1 << 7,   /* abandon, is_prefix */
-    F_FROM_INDEX = 1 << 8,
-    F_IDENTITY = 1 << 9,
-    F_RULES = 1 << 10,
-    F_PLACE = 1 << 11,
-    F_BODY = 1 << 12,
-};
+static void code_open(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+    fl_codec_str(c, &q->open.client, FL_MESSAGE_STR_MAX);
+    fl_codec_varint32(c, &q->open.ttl_ms);
+    fl_codec_varint32(c, &q->open.lock_delay_ms);
+}
+
+static void code_resume(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+    code_place(c, &q->resume.after);
+}
+
+static void code_session(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+}
+
+static void code_acquire(struct fl_codec *c, struct fl_request *q, bool has_terms)
+{
+    struct fl_acquire_request *acquire = &q->acquire;
+
+    fl_session_id_code(c, &q->session);
+    fl_codec_varint(c, &acquire->request_id);
+    fl_codec_str(c, &q->name, FL_MESSAGE_STR_MAX);
+    fl_codec_enum(c, &acquire->mode, UINT8_MAX);
+    fl_codec_varint32(c, &acquire->limit);
+    fl_codec_varint32(c, &acquire->wait_ms);
+    if (has_terms)
+        fl_terms_code(c, &acquire->terms);
+    else
+        fl_codec_varint32(c, &acquire->terms.min_hold_ms);
+    if (acquire->terms.lease_ms != 0)
+        fl_codec_str(c, &acquire->client, FL_MESSAGE_STR_MAX);
+    fl_codec_u16(c, &acquire->call_id);
+}
+
+static void code_basic_acquire(struct fl_codec *c, struct fl_request *q)
+{
+    code_acquire(c, q, false);
+}
+
+static void code_release(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+    fl_codec_str(c, &q->name, FL_MESSAGE_STR_MAX);
+    fl_codec_varint(c, &q->release.token);
+}
+
+static void code_cancel(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+    fl_codec_varint(c, &q->cancel.request_id);
+    fl_codec_bool(c, &q->cancel.abandon);
+    fl_codec_u16(c, &q->cancel.call_id);
+}
+
+static void code_watch(struct fl_codec *c, struct fl_request *q)
+{
+    bool reserved = false;
+
+    fl_codec_str(c, &q->name, FL_MESSAGE_STR_MAX);
+    code_flags(c, &reserved, &q->is_prefix);
+    fl_codec_varint(c, &q->watch.from_index);
+    if (reserved)
+        c->from->failed = true;
+}
+
+static void code_of_watch(struct fl_codec *c, struct fl_request *q)
+{
+    fl_codec_varint(c, &q->of_watch.tag);
+}
+
+static void code_rules(struct fl_codec *c, struct fl_request *q)
+{
+    fl_codec_varint(c, &q->rules.serial);
+    fl_codec_str(c, &q->rules.bytes, FL_RULES_BYTES_MAX);
+}
+
+static void code_hello(struct fl_codec *c, struct fl_request *q)
+{
+    fl_codec_varint(c, &q->hello.format_level);
+}
 
 /* All other types contain their protobuf message. */
-static const uint32_t own_fields[FL_REQ_LAST + 1] = {
-    [FL_REQ_OPEN_SESSION] = F_SESSION | F_OPTIONS,
-    [FL_REQ_RESUME_SESSION] = F_SESSION | F_PLACE,
-    [FL_REQ_KEEP_ALIVE] = F_SESSION,
-    [FL_REQ_CLOSE_SESSION] = F_SESSION,
-    [FL_REQ_AWAIT_SESSION_END] = F_SESSION,
-    [FL_REQ_ACQUIRE] = F_SESSION | F_REQUEST_ID | F_NAME | F_MODE | F_WAIT | F_IDENTITY,
-    [FL_REQ_RELEASE] = F_SESSION | F_NAME | F_TOKEN,
-    [FL_REQ_CANCEL] = F_SESSION | F_REQUEST_ID | F_FLAGS | F_IDENTITY,
-    [FL_REQ_WATCH] = F_NAME | F_FLAGS | F_FROM_INDEX,
-    [FL_REQ_UNWATCH] = F_REQUEST_ID,
-    [FL_REQ_WATCH_MORE] = F_REQUEST_ID,
-    [FL_REQ_SET_RULES] = F_FROM_INDEX | F_RULES,
-    [FL_REQ_SET_LARGE_RULES] = F_FROM_INDEX | F_RULES,
-    [FL_REQ_GET_SESSION] = F_SESSION,
-    [FL_REQ_HELLO] = F_FROM_INDEX,
+static void (*const request_codes[FL_REQ_LAST + 1])(struct fl_codec *c, struct fl_request *q) = {
+    [FL_REQ_OPEN_SESSION] = code_open,
+    [FL_REQ_RESUME_SESSION] = code_resume,
+    [FL_REQ_KEEP_ALIVE] = code_session,
+    [FL_REQ_CLOSE_SESSION] = code_session,
+    [FL_REQ_AWAIT_SESSION_END] = code_session,
+    [FL_REQ_ACQUIRE] = code_basic_acquire,
+    [FL_REQ_RELEASE] = code_release,
+    [FL_REQ_CANCEL] = code_cancel,
+    [FL_REQ_WATCH] = code_watch,
+    [FL_REQ_UNWATCH] = code_of_watch,
+    [FL_REQ_WATCH_MORE] = code_of_watch,
+    [FL_REQ_SET_RULES] = code_rules,
+    [FL_REQ_SET_LARGE_RULES] = code_rules,
+    [FL_REQ_GET_SESSION] = code_session,
+    [FL_REQ_HELLO] = code_hello,
 };
-
-static uint32_t fields_of(enum fl_request_type type)
-{
-    return own_fields[type] != 0 ? own_fields[type] : F_BODY;
-}
 
 bool fl_request_has_body(enum fl_request_type type)
 {
-    return fields_of(type) == F_BODY;
+    return request_codes[type] == NULL;
 }
 
 static void code_fields(struct fl_codec *c, struct fl_request *q, uint8_t type)
 {
-    uint32_t fields = fields_of(q->type);
-
-    if (fields & F_SESSION)
-        fl_session_id_code(c, &q->session);
-    if (fields & F_REQUEST_ID)
-        fl_codec_varint(c, &q->request_id);
-    if (fields & F_NAME)
-        fl_codec_str(c, &q->name, FL_MESSAGE_STR_MAX);
-    if (fields & F_TOKEN)
-        fl_codec_varint(c, &q->token);
-    if (fields & F_MODE) {
-        fl_codec_enum(c, &q->mode, UINT8_MAX);
-        fl_codec_varint32(c, &q->limit);
-    }
-    if (fields & F_WAIT) {
-        fl_codec_varint32(c, &q->wait_ms);
-        if (type == ACQUIRE_WITH_TERMS)
-            fl_terms_code(c, &q->terms);
-        else
-            fl_codec_varint32(c, &q->terms.min_hold_ms);
-        if (q->terms.lease_ms != 0)
-            fl_codec_str(c, &q->client, FL_MESSAGE_STR_MAX);
-    }
-    if (fields & F_OPTIONS) {
-        fl_codec_str(c, &q->client, FL_MESSAGE_STR_MAX);
-        fl_codec_varint32(c, &q->ttl_ms);
-        fl_codec_varint32(c, &q->lock_delay_ms);
-    }
-    if (fields & F_FLAGS)
-        code_flags(c, &q->abandon, &q->is_prefix);
-    if (fields & F_FROM_INDEX)
-        fl_codec_varint(c, &q->from_index);
-    if (fields & F_IDENTITY)
-        fl_codec_u16(c, &q->call_id);
-    if (fields & F_RULES)
-        fl_codec_str(c, &q->rules, FL_RULES_BYTES_MAX);
-    if (fields & F_PLACE)
-        code_place(c, &q->place);
-    if (fields & F_BODY)
-        fl_codec_str(c, &q->body, SIZE_MAX);
+    if (type == ACQUIRE_WITH_TERMS)
+        code_acquire(c, q, true);
+    else if (fl_request_has_body(q->type))
+        fl_codec_str(c, &q->body.packed, SIZE_MAX);
+    else
+        request_codes[q->type](c, q);
 }
 
 void fl_request_encode(struct fl_buf *buf, const struct fl_request *request)
@@ -190,7 +219,7 @@ int fl_request_decode(const void *data, size_t len, struct fl_request *ret_reque
  * allocated. */
 #define REQUEST_BYTES_MIN 4
 
-static void make_requests(struct fl_reader *r, uint64_t n, struct fl_reply *reply)
+static void make_requests(struct fl_reader *r, uint64_t n, struct fl_session_reply *reply)
 {
     if (n > fl_reader_left(r) / REQUEST_BYTES_MIN)
         r->failed = true;
@@ -200,7 +229,7 @@ static void make_requests(struct fl_reader *r, uint64_t n, struct fl_reply *repl
     reply->n_requests = n;
 }
 
-static void code_requests(struct fl_codec *c, struct fl_reply *reply)
+static void code_requests(struct fl_codec *c, struct fl_session_reply *reply)
 {
     uint64_t n = reply->n_requests;
 
@@ -217,7 +246,7 @@ static void code_requests(struct fl_codec *c, struct fl_reply *reply)
     }
 }
 
-static bool has_slots(const struct fl_reply *reply)
+static bool has_slots(const struct fl_session_reply *reply)
 {
     for (size_t i = 0; i < reply->n_requests; i++)
         if (reply->requests[i].has_slot)
@@ -225,7 +254,7 @@ static bool has_slots(const struct fl_reply *reply)
     return false;
 }
 
-static void code_slots(struct fl_codec *c, struct fl_reply *reply)
+static void code_slots(struct fl_codec *c, struct fl_session_reply *reply)
 {
     if (!has_tail(c, has_slots(reply)))
         return;
@@ -238,96 +267,115 @@ static void code_slots(struct fl_codec *c, struct fl_reply *reply)
         c->from->failed = true;
 }
 
-static void code_acquired(struct fl_codec *c, struct fl_reply *reply)
+static void code_session_reply(struct fl_codec *c, enum fl_request_type type,
+                               struct fl_session_reply *reply)
+{
+    fl_session_id_code(c, &reply->id);
+    fl_codec_varint32(c, &reply->ttl_ms);
+    if (type == FL_REQ_RESUME_SESSION) {
+        code_requests(c, reply);
+        fl_codec_bool(c, &reply->more);
+        code_place(c, &reply->place);
+        code_slots(c, reply);
+    } else if (type == FL_REQ_KEEP_ALIVE && has_tail(c, reply->must_resume)) {
+        fl_codec_bool(c, &reply->must_resume);
+        if (!reply->must_resume)
+            c->from->failed = true;
+    }
+}
+
+static void code_acquired(struct fl_codec *c, enum fl_answer answer, struct fl_acquire_reply *reply)
 {
     fl_session_id_code(c, &reply->session);
     fl_codec_varint(c, &reply->request_id);
     fl_codec_varint(c, &reply->token);
     fl_codec_enum(c, &reply->mode, FL_MODE_COUNTED);
     fl_codec_varint32(c, &reply->limit);
-    fl_codec_varint32(c, &reply->ttl_ms);
-    fl_codec_str(c, &reply->holder_client, FL_MESSAGE_STR_MAX);
-    fl_codec_varint(c, &reply->holder_token);
-    fl_codec_varint32(c, &reply->holder_for_ms);
-    code_tail(c, reply->answer == FL_ANS_SET_SPLIT ? &reply->text : &reply->body);
+    fl_codec_varint32(c, &reply->lease_ms);
+    fl_codec_str(c, &reply->holder.client, FL_MESSAGE_STR_MAX);
+    fl_codec_varint(c, &reply->holder.token);
+    fl_codec_varint32(c, &reply->holder.held_for_ms);
+    code_tail(c, answer == FL_ANS_SET_SPLIT ? &reply->split : &reply->details);
 }
 
-static void code_answer(struct fl_codec *c, struct fl_reply *reply)
+static void code_leader(struct fl_codec *c, struct fl_leader_report *leader)
 {
-    fl_codec_enum(c, &reply->answer, FL_ANS_LAST);
-    fl_codec_varint(c, &reply->index);
+    fl_codec_varint(c, &leader->id);
+    fl_codec_varint(c, &leader->term);
+}
+
+static void code_refusal(struct fl_codec *c, struct fl_reply *reply)
+{
+    FL_REQUIRE(reply->status <= FL_REPLY_LAST);
+    if (reply->status == FL_REPLY_INVALID || reply->status == FL_REPLY_DENIED ||
+        reply->status == FL_REPLY_UNAUTHENTICATED) {
+        fl_codec_str(c, &reply->refusal.field, FL_MESSAGE_STR_MAX);
+        fl_codec_str(c, &reply->refusal.text, FL_MESSAGE_STR_MAX);
+        return;
+    }
+    if (reply->status == FL_REPLY_OVER_QUOTA)
+        fl_codec_str(c, &reply->refusal.text, FL_MESSAGE_STR_MAX);
+    fl_codec_varint32(c, &reply->refusal.retry_ms);
+}
+
+enum fl_reply_kind fl_reply_kind(const struct fl_reply *reply)
+{
+    if (reply->status == FL_REPLY_NOT_LEADER)
+        return FL_REPLY_HAS_LEADER;
+    if (reply->status == FL_REPLY_WRONG_HOME)
+        return FL_REPLY_HAS_HOME;
+    if (reply->status != FL_REPLY_ANSWER)
+        return FL_REPLY_HAS_REFUSAL;
     switch (reply->request_type) {
+    case FL_REQ_ACQUIRE:
+        return FL_REPLY_HAS_ACQUIRE;
     case FL_REQ_OPEN_SESSION:
     case FL_REQ_KEEP_ALIVE:
     case FL_REQ_RESUME_SESSION:
-        fl_session_id_code(c, &reply->session);
-        fl_codec_varint32(c, &reply->ttl_ms);
-        if (reply->request_type == FL_REQ_RESUME_SESSION) {
-            code_requests(c, reply);
-            fl_codec_bool(c, &reply->more);
-            code_place(c, &reply->place);
-            code_slots(c, reply);
-        } else if (reply->request_type == FL_REQ_KEEP_ALIVE && has_tail(c, reply->must_resume)) {
-            fl_codec_bool(c, &reply->must_resume);
-            if (!reply->must_resume)
-                c->from->failed = true;
-        }
-        break;
-    case FL_REQ_ACQUIRE:
-        code_acquired(c, reply);
-        break;
+        return FL_REPLY_HAS_SESSION;
     case FL_REQ_GET_SESSION:
-        fl_codec_varint32(c, &reply->ttl_ms);
-        fl_codec_str(c, &reply->holder_client, FL_MESSAGE_STR_MAX);
-        fl_codec_str(c, &reply->text, FL_MESSAGE_STR_MAX);
-        break;
+        return FL_REPLY_HAS_INFO;
     case FL_REQ_PING:
-        fl_codec_varint(c, &reply->leader_id);
-        fl_codec_varint(c, &reply->term);
-        break;
+        return FL_REPLY_HAS_LEADER;
     default:
-        fl_codec_varint(c, &reply->token);
-        if (fl_request_has_body(reply->request_type))
-            fl_codec_str(c, &reply->body, SIZE_MAX);
+        return FL_REPLY_HAS_RESULT;
     }
 }
 
-static void code_by_status(struct fl_codec *c, struct fl_reply *reply)
+static void code_reply(struct fl_codec *c, struct fl_reply *reply)
 {
-    switch (reply->status) {
-    case FL_REPLY_ANSWER:
-        code_answer(c, reply);
+    if (reply->status == FL_REPLY_ANSWER) {
+        fl_codec_enum(c, &reply->answer, FL_ANS_LAST);
+        fl_codec_varint(c, &reply->index);
+    }
+    switch (fl_reply_kind(reply)) {
+    case FL_REPLY_HAS_ACQUIRE:
+        code_acquired(c, reply->answer, &reply->acquire);
         break;
-    case FL_REPLY_NOT_LEADER:
-        fl_codec_varint(c, &reply->leader_id);
-        fl_codec_varint(c, &reply->term);
+    case FL_REPLY_HAS_SESSION:
+        code_session_reply(c, reply->request_type, &reply->session);
         break;
-    case FL_REPLY_INVALID:
-    case FL_REPLY_DENIED:
-    case FL_REPLY_UNAUTHENTICATED:
-        fl_codec_str(c, &reply->field, FL_MESSAGE_STR_MAX);
-        fl_codec_str(c, &reply->text, FL_MESSAGE_STR_MAX);
+    case FL_REPLY_HAS_INFO:
+        fl_codec_varint32(c, &reply->info.ttl_ms);
+        fl_codec_str(c, &reply->info.client, FL_MESSAGE_STR_MAX);
+        fl_codec_str(c, &reply->info.owner, FL_MESSAGE_STR_MAX);
         break;
-    case FL_REPLY_BUSY:
-    case FL_REPLY_DISK_FULL:
-    case FL_REPLY_MEMORY_FULL:
-    case FL_REPLY_STATES_DIFFER:
-    case FL_REPLY_NOT_READY:
-    case FL_REPLY_CHANGING:
-        fl_codec_varint32(c, &reply->retry_ms);
+    case FL_REPLY_HAS_LEADER:
+        code_leader(c, &reply->leader);
         break;
-    case FL_REPLY_OVER_QUOTA:
-        fl_codec_str(c, &reply->text, FL_MESSAGE_STR_MAX);
-        fl_codec_varint32(c, &reply->retry_ms);
+    case FL_REPLY_HAS_RESULT:
+        fl_codec_varint(c, &reply->result.token);
+        if (fl_request_has_body(reply->request_type))
+            fl_codec_str(c, &reply->result.body, SIZE_MAX);
         break;
-    case FL_REPLY_WRONG_HOME:
+    case FL_REPLY_HAS_HOME:
         fl_codec_str(c, &reply->home.name, FL_MESSAGE_STR_MAX);
         fl_codec_str(c, &reply->home.endpoints, FL_MESSAGE_STR_MAX);
         fl_codec_str(c, &reply->home.url, FL_MESSAGE_STR_MAX);
         break;
-    case FL_REPLY_STRICT_ONLY:
-    case FL_REPLY_FAST_FAILED:
-        FL_UNREACHABLE(); /* above FL_REPLY_LAST: never encoded */
+    case FL_REPLY_HAS_REFUSAL:
+        code_refusal(c, reply);
+        break;
     }
 }
 
@@ -339,7 +387,7 @@ void fl_reply_encode(struct fl_buf *buf, const struct fl_reply *reply)
     fl_buf_put_u8(buf, (uint8_t)copy.request_type);
     fl_buf_put_u8(buf, (uint8_t)copy.status);
     fl_buf_put_varint(buf, copy.tag);
-    code_by_status(&c, &copy);
+    code_reply(&c, &copy);
 }
 
 int fl_reply_decode(const void *data, size_t len, struct fl_reply *ret_reply)
@@ -358,7 +406,7 @@ int fl_reply_decode(const void *data, size_t len, struct fl_reply *ret_reply)
     reply.request_type = type;
     reply.status = (enum fl_reply_status)status;
     reply.tag = fl_reader_varint(&r);
-    code_by_status(&c, &reply);
+    code_reply(&c, &reply);
     result = fl_reader_end(&r);
     if (result == FL_OK)
         *ret_reply = reply;
@@ -371,84 +419,88 @@ void fl_reply_deinit(struct fl_reply *reply)
 {
     if (reply == NULL)
         return;
-    free(reply->requests);
+    if (fl_reply_kind(reply) == FL_REPLY_HAS_SESSION)
+        free(reply->session.requests);
     *reply = (struct fl_reply){0};
 }
 
 /* --- Pushes --- */
 
-enum push_field {
-    P_LEADER = 1 << 0, /* leader_id, term */
-    P_TAG = 1 << 1,
-    P_INDEX = 1 << 2,
-    P_SESSION = 1 << 3,
-    P_REQUEST_ID = 1 << 4,
-    P_NAME = 1 << 5, /* with token */
-    P_CAUSE = 1 << 6,
-    P_WAITERS = 1 << 7,
-    P_HOLDER = 1 << 8, /* client, mode, granted, present, value; comes last */
-    P_WHO = 1 << 9,    /* actor, reason */
-    P_TEXT = 1 << 10,
-    P_LONG_TEXT = 1 << 11,
-};
-
-static const uint32_t push_fields[FL_PUSH_LAST + 1] = {
-    [FL_PUSH_LEADER] = P_LEADER,
-    [FL_PUSH_LOST] = P_INDEX | P_SESSION | P_REQUEST_ID | P_NAME | P_CAUSE | P_WHO,
-    [FL_PUSH_SESSION_END] = P_INDEX | P_SESSION | P_CAUSE | P_WHO,
-    [FL_PUSH_CONTENDED] = P_INDEX | P_SESSION | P_NAME | P_WAITERS,
-    [FL_PUSH_WATCH] = P_TAG | P_INDEX | P_SESSION | P_NAME | P_CAUSE | P_HOLDER,
-    [FL_PUSH_WATCH_END] = P_TAG | P_TEXT,
-    [FL_PUSH_CAUGHT_UP] = P_TAG | P_INDEX,
-    [FL_PUSH_MEMBERS] = P_INDEX | P_TEXT,
-    [FL_PUSH_RULES] = P_INDEX | P_LONG_TEXT,
-    [FL_PUSH_STRICT] = P_TEXT,
-    [FL_PUSH_PLACEMENT] = P_TAG | P_LONG_TEXT,
-    [FL_PUSH_LARGE_PLACEMENT] = P_TAG | P_LONG_TEXT,
-    [FL_PUSH_LARGE_RULES] = P_INDEX | P_LONG_TEXT,
-};
-
-static void code_push(struct fl_codec *c, struct fl_push *p)
+static void code_notice(struct fl_codec *c, enum fl_push_type type, struct fl_notice *notice)
 {
-    uint32_t fields = push_fields[p->type];
+    fl_codec_varint(c, &notice->index);
+    fl_session_id_code(c, &notice->session);
+    if (type == FL_PUSH_LOST)
+        fl_codec_varint(c, &notice->request_id);
+    if (type != FL_PUSH_SESSION_END) {
+        fl_codec_str(c, &notice->name, FL_MESSAGE_STR_MAX);
+        fl_codec_varint(c, &notice->token);
+    }
+    if (type == FL_PUSH_CONTENDED) {
+        fl_codec_varint32(c, &notice->waiters);
+        return;
+    }
+    fl_codec_enum(c, &notice->cause, FL_CAUSE_LAST);
+    fl_codec_str(c, &notice->actor, FL_MESSAGE_STR_MAX);
+    fl_codec_str(c, &notice->reason, FL_MESSAGE_STR_MAX);
+}
 
-    if (fields & P_LEADER) {
-        fl_codec_varint(c, &p->leader_id);
-        fl_codec_varint(c, &p->term);
+static void code_watch_push(struct fl_codec *c, enum fl_push_type type, struct fl_watch_push *watch)
+{
+    fl_codec_varint(c, &watch->tag);
+    if (type == FL_PUSH_WATCH_END) {
+        fl_codec_str(c, &watch->why, FL_MESSAGE_STR_MAX);
+        return;
     }
-    if (fields & P_TAG)
-        fl_codec_varint(c, &p->tag);
-    if (fields & P_INDEX)
-        fl_codec_varint(c, &p->index);
-    if (fields & P_SESSION)
-        fl_session_id_code(c, &p->session);
-    if (fields & P_REQUEST_ID)
-        fl_codec_varint(c, &p->request_id);
-    if (fields & P_NAME) {
-        fl_codec_str(c, &p->name, FL_MESSAGE_STR_MAX);
-        fl_codec_varint(c, &p->token);
+    fl_codec_varint(c, &watch->index);
+    if (type == FL_PUSH_CAUGHT_UP)
+        return;
+    fl_session_id_code(c, &watch->session);
+    fl_codec_str(c, &watch->name, FL_MESSAGE_STR_MAX);
+    fl_codec_varint(c, &watch->token);
+    fl_codec_enum(c, &watch->cause, FL_CAUSE_LAST);
+    fl_codec_str(c, &watch->client, FL_MESSAGE_STR_MAX);
+    fl_codec_enum(c, &watch->mode, FL_MODE_COUNTED);
+    code_flags(c, &watch->granted, &watch->present);
+    code_tail(c, watch->granted ? &watch->value : &watch->why);
+}
+
+static void code_push(struct fl_codec *c, struct fl_push *push)
+{
+    switch (push->type) {
+    case FL_PUSH_LEADER:
+        code_leader(c, &push->leader);
+        break;
+    case FL_PUSH_LOST:
+    case FL_PUSH_SESSION_END:
+    case FL_PUSH_CONTENDED:
+        code_notice(c, push->type, &push->notice);
+        break;
+    case FL_PUSH_WATCH:
+    case FL_PUSH_WATCH_END:
+    case FL_PUSH_CAUGHT_UP:
+        code_watch_push(c, push->type, &push->watch);
+        break;
+    case FL_PUSH_MEMBERS:
+        fl_codec_varint(c, &push->members.index);
+        fl_codec_str(c, &push->members.text, FL_MESSAGE_STR_MAX);
+        break;
+    case FL_PUSH_RULES:
+    case FL_PUSH_LARGE_RULES:
+        fl_codec_varint(c, &push->rules.serial);
+        fl_codec_str(c, &push->rules.bytes, FL_RULES_BYTES_MAX);
+        break;
+    case FL_PUSH_STRICT:
+        fl_codec_str(c, &push->strict.prefixes, FL_MESSAGE_STR_MAX);
+        break;
+    case FL_PUSH_PLACEMENT:
+    case FL_PUSH_LARGE_PLACEMENT:
+        fl_codec_varint(c, &push->placement.cluster_id);
+        fl_codec_str(c, &push->placement.table, FL_PLACEMENT_BYTES_MAX);
+        break;
+    case FL_PUSH_PREDECESSORS:
+        FL_UNREACHABLE(); /* encoded as a PLACEMENT */
     }
-    if (fields & P_CAUSE)
-        fl_codec_enum(c, &p->cause, FL_CAUSE_LAST);
-    if (fields & P_WAITERS)
-        fl_codec_varint32(c, &p->waiters);
-    if (fields & P_HOLDER) {
-        fl_codec_str(c, &p->client, FL_MESSAGE_STR_MAX);
-        fl_codec_enum(c, &p->mode, FL_MODE_COUNTED);
-        code_flags(c, &p->granted, &p->present);
-        code_tail(c, &p->value);
-    }
-    if (fields & P_WHO) {
-        fl_codec_str(c, &p->actor, FL_MESSAGE_STR_MAX);
-        fl_codec_str(c, &p->reason, FL_MESSAGE_STR_MAX);
-    }
-    if (fields & P_TEXT)
-        fl_codec_str(c, &p->text, FL_MESSAGE_STR_MAX);
-    if (fields & P_LONG_TEXT)
-        fl_codec_str(c, &p->text,
-                     p->type == FL_PUSH_PLACEMENT || p->type == FL_PUSH_LARGE_PLACEMENT
-                         ? FL_PLACEMENT_BYTES_MAX
-                         : FL_RULES_BYTES_MAX);
 }
 
 void fl_push_encode(struct fl_buf *buf, const struct fl_push *push)
@@ -456,6 +508,8 @@ void fl_push_encode(struct fl_buf *buf, const struct fl_push *push)
     struct fl_codec c = {.to = buf};
     struct fl_push p = *push;
 
+    if (p.type == FL_PUSH_PREDECESSORS)
+        p = (struct fl_push){.type = FL_PUSH_PLACEMENT, .placement.table = push->predecessors.ids};
     FL_REQUIRE(p.type >= FL_PUSH_LEADER && p.type <= FL_PUSH_LAST);
     fl_buf_put_u8(buf, (uint8_t)p.type);
     code_push(&c, &p);
@@ -474,7 +528,12 @@ int fl_push_decode(const void *data, size_t len, struct fl_push *ret_push)
         return FL_E_VERSION;
     code_push(&c, &p);
     result = fl_reader_end(&r);
-    if (result == FL_OK)
+    if (result < 0)
+        return result;
+    if (p.type == FL_PUSH_PLACEMENT && p.placement.cluster_id == 0 && p.placement.table.len != 0)
+        *ret_push =
+            (struct fl_push){.type = FL_PUSH_PREDECESSORS, .predecessors.ids = p.placement.table};
+    else
         *ret_push = p;
-    return result;
+    return FL_OK;
 }

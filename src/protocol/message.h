@@ -25,29 +25,25 @@
  * ends one part and also begins the next. A gateway of level 1 keeps only the last part. */
 #define FL_STRICT_BYTES_MAX ((size_t)256 * 1024)
 
-/* protocol/calls.h describes each type. Types with fields listed here have a binary encoding: they
- * are frequent, or internal to the cluster. All others, and their replies, contain the message of
- * the .proto. */
+/* protocol/calls.h describes each type. Requests that are frequent, or internal to the cluster,
+ * have a binary encoding. All others, and their replies, contain the message of the .proto. */
 enum fl_request_type {
-    FL_REQ_OPEN_SESSION = 1,      /* session, client, ttl_ms, lock_delay_ms */
-    FL_REQ_RESUME_SESSION = 2,    /* session: its stream now uses this link; the reply has a page of
-                                   * holds and waits, after `place` */
-    FL_REQ_KEEP_ALIVE = 3,        /* session */
-    FL_REQ_CLOSE_SESSION = 4,     /* session */
-    FL_REQ_AWAIT_SESSION_END = 5, /* session: answered when it ended, or moved to another link */
-    FL_REQ_ACQUIRE = 6, /* session, request_id, call_id, name, mode, limit, wait_ms, terms; for a
-                           lease: client */
-    FL_REQ_RELEASE = 7, /* session, name, token */
-    FL_REQ_CANCEL = 8,  /* session, request_id, abandon, call_id */
+    FL_REQ_OPEN_SESSION = 1,
+    FL_REQ_RESUME_SESSION = 2, /* the session's stream now uses this link */
+    FL_REQ_KEEP_ALIVE = 3,
+    FL_REQ_CLOSE_SESSION = 4,
+    FL_REQ_AWAIT_SESSION_END = 5, /* answered when the session ended, or moved to another link */
+    FL_REQ_ACQUIRE = 6,
+    FL_REQ_RELEASE = 7,
+    FL_REQ_CANCEL = 8,
     FL_REQ_DESCRIBE = 9,
     FL_REQ_LIST = 10,
     FL_REQ_LIST_SESSIONS = 11,
     FL_REQ_FORCE_RELEASE = 12,
     FL_REQ_END_SESSION = 13,
     FL_REQ_STATUS = 14,
-    FL_REQ_WATCH = 15,   /* name or prefix, from_index: see node/watch.c. Its tag stays in use for
-                            pushes until UNWATCH or FL_PUSH_WATCH_END */
-    FL_REQ_UNWATCH = 16, /* request_id: the tag of the WATCH */
+    FL_REQ_WATCH = 15, /* its tag stays in use for pushes until UNWATCH or FL_PUSH_WATCH_END */
+    FL_REQ_UNWATCH = 16,
     FL_REQ_TRANSFER_LEADER = 17,
     FL_REQ_ADD_NODE = 18,
     FL_REQ_PROMOTE_NODE = 19,
@@ -55,12 +51,12 @@ enum fl_request_type {
     FL_REQ_LIST_WAITS = 21,
     FL_REQ_BEGIN_BACKUP = 22, /* like READ_BACKUP, answered by raft/member.c */
     FL_REQ_READ_BACKUP = 23,
-    FL_REQ_SET_RULES = 24,     /* from_index: the serial of the rules; rules */
-    FL_REQ_GET_SESSION = 25,   /* session: returns its client, owner and TTL */
-    FL_REQ_PING = 26,          /* any node answers, with the `leader_id` and `term` that it knows */
+    FL_REQ_SET_RULES = 24,
+    FL_REQ_GET_SESSION = 25,
+    FL_REQ_PING = 26,          /* any node answers, with the leader that it knows */
     FL_REQ_GET_FAST_TIER = 27, /* answered by the gateway itself */
     FL_REQ_HISTORY = 28,
-    FL_REQ_WATCH_MORE = 29, /* request_id: the tag of the WATCH; see FL_WATCH_WINDOW */
+    FL_REQ_WATCH_MORE = 29, /* see FL_WATCH_WINDOW */
     FL_REQ_GET_PLACEMENT = 30,
     FL_REQ_SET_PLACEMENT = 31,
     FL_REQ_LIST_PLACED = 32,
@@ -69,8 +65,8 @@ enum fl_request_type {
     FL_REQ_LIST_HOLDS = 35,
     FL_REQ_EXTEND_LEASE = 36,
     FL_REQ_RELEASE_LEASE = 37,
-    FL_REQ_HELLO = 38, /* from_index: the gateway's format level. First on a link, and not answered.
-                          Without it, replies and pushes lack what level 2 adds */
+    FL_REQ_HELLO = 38, /* first on a link, and not answered. Without it, replies and pushes lack
+                          what level 2 adds */
 };
 #define FL_REQ_LAST FL_REQ_HELLO
 
@@ -85,33 +81,75 @@ enum fl_request_tier {
     FL_TIER_FAST = 1,
 };
 
+struct fl_acquire_request {
+    uint64_t request_id;
+    uint16_t call_id; /* core/command.h */
+    enum fl_mode mode;
+    uint32_t limit, wait_ms;
+    struct fl_terms terms;
+    struct fl_str client; /* of a lease */
+};
+
 struct fl_request {
     enum fl_request_type type;
     uint64_t tag; /* chosen by the gateway, unique on its link while unanswered */
     /* The authenticated identity (certificate or token) of the caller; empty: unauthenticated.
      * Nodes trust it, because only gateways may connect to their port. */
     struct fl_str identity;
-    struct fl_session_id session;
-    uint64_t request_id;
-    struct fl_str name; /* or prefix */
-    fl_token token;
-    enum fl_mode mode;
-    uint32_t limit, wait_ms, ttl_ms, lock_delay_ms;
-    struct fl_terms terms;
-    uint16_t call_id; /* core/command.h */
-    bool abandon, is_prefix;
-    uint64_t from_index;
-    struct fl_str client;
-    struct fl_request_place place;
-    struct fl_str rules; /* core/rules.h */
-    struct fl_str body;  /* the packed message of types without a binary encoding */
 
-    /* Not encoded: */
-    struct fl_str frame;             /* the encoded request */
-    const ProtobufCMessage *message; /* `body`, unpacked and checked by fl_call_open() */
-    bool stale_ok;                   /* the message's stale_ok */
+    /* What the request is about, for routing and authorization. Zero if its type has no such
+     * thing. With a `body`, fl_call_open() reads them from there. */
+    struct fl_session_id session; /* or lease */
+    struct fl_str name;
+    bool is_prefix; /* the request is about all names that begin with `name` */
+    bool stale_ok;
     enum fl_request_tier tier;
+
+    struct fl_str frame; /* after decoding: the encoded request */
+
+    /* By `type`. */
+    union {
+        struct fl_acquire_request acquire;
+        struct {
+            struct fl_str client;
+            uint32_t ttl_ms, lock_delay_ms;
+        } open;
+        struct {
+            struct fl_request_place after; /* where the page of holds and waits begins */
+        } resume;
+        struct {
+            fl_token token;
+        } release;
+        struct {
+            uint64_t request_id;
+            uint16_t call_id;
+            bool abandon;
+        } cancel;
+        struct {
+            uint64_t from_index; /* node/watch.c */
+        } watch;
+        struct {
+            uint64_t tag;
+        } of_watch; /* UNWATCH, WATCH_MORE */
+        struct {
+            uint64_t serial;
+            struct fl_str bytes; /* core/rules.h */
+        } rules;                 /* SET_RULES, SET_LARGE_RULES */
+        struct {
+            uint64_t format_level;
+        } hello;
+        struct {
+            struct fl_str packed;
+            const ProtobufCMessage *message; /* unpacked and checked by fl_call_open() */
+        } body;                              /* if fl_request_has_body() */
+    };
 };
+
+/* The further names of a set (base/terms.h); empty for any other request. */
+static inline struct fl_str fl_request_also(const struct fl_request *request)
+{
+    return request->type == FL_REQ_ACQUIRE ? request->acquire.terms.also : FL_STR("");
+}
 
 void fl_request_encode(struct fl_buf *buf, const struct fl_request *request);
 /* Strings point into `data`. FL_E_MALFORMED; FL_E_VERSION for a type of a later release: type, tag
@@ -122,14 +160,14 @@ int fl_request_decode(const void *data, size_t len, struct fl_request *ret_reque
 bool fl_request_has_body(enum fl_request_type type);
 
 enum fl_reply_status {
-    FL_REPLY_ANSWER = 0, /* see `answer` */
-    FL_REPLY_NOT_LEADER, /* ask `leader_id` (0: unknown); the request may or may not take effect */
-    FL_REPLY_INVALID,    /* `field` is invalid, `text` has the reason */
-    FL_REPLY_BUSY,       /* a limit of this node is reached: retry after `retry_ms` */
-    FL_REPLY_DISK_FULL,  /* no new locks; releases still work */
-    FL_REPLY_NOT_READY,  /* the node is starting */
-    FL_REPLY_CHANGING,   /* another change of members or of the leader is in progress */
-    FL_REPLY_DENIED,     /* access denied: `text` names the missing rule, `field` the field */
+    FL_REPLY_ANSWER = 0,      /* see `answer` */
+    FL_REPLY_NOT_LEADER,      /* ask `leader`; the request may or may not take effect */
+    FL_REPLY_INVALID,         /* `field` is invalid, `text` has the reason */
+    FL_REPLY_BUSY,            /* a limit of this node is reached: retry after `retry_ms` */
+    FL_REPLY_DISK_FULL,       /* no new locks; releases still work */
+    FL_REPLY_NOT_READY,       /* the node is starting */
+    FL_REPLY_CHANGING,        /* another change of members or of the leader is in progress */
+    FL_REPLY_DENIED,          /* access denied: `text` names the missing rule, `field` the field */
     FL_REPLY_UNAUTHENTICATED, /* the same, for an unauthenticated caller */
     FL_REPLY_OVER_QUOTA,  /* a quota is used up: `text` names it; `retry_ms` if a retry may help */
     FL_REPLY_MEMORY_FULL, /* no new locks; releases still work */
@@ -143,48 +181,97 @@ enum fl_reply_status {
 };
 #define FL_REPLY_LAST FL_REPLY_WRONG_HOME
 
-/* All possible fields of a reply; those that the request's type does not have are zero. The list is
- * owned by the reply (fl_reply_deinit); strings are borrowed. */
+struct fl_leader_report {
+    uint64_t id; /* 0: unknown */
+    uint64_t term;
+};
+
+struct fl_reply_home {
+    struct fl_str name, endpoints, url; /* placement/placement.h */
+};
+
+struct fl_acquire_reply {
+    struct fl_session_id session;
+    uint64_t request_id;
+    fl_token token;
+    enum fl_mode mode; /* of the grant, or else of the name's holders */
+    uint32_t limit;
+    uint32_t lease_ms; /* how long a grant lasts without a heartbeat */
+    struct {
+        struct fl_str client;
+        fl_token token; /* 0: the name has no holder */
+        uint32_t held_for_ms;
+    } holder;
+    struct fl_str details; /* from level 2: an AcquireResponse with the fields that are not above */
+    struct fl_str split;   /* for FL_ANS_SET_SPLIT: a sentence that names two homes */
+};
+
+/* A hold or a wait of a resumed session. */
+struct fl_reply_request {
+    struct fl_str name;
+    uint64_t request_id;
+    enum fl_mode mode;
+    fl_token token; /* 0: waiting */
+    enum fl_request_tier tier;
+    bool has_slot; /* level 2 */
+    uint32_t slot;
+};
+
+struct fl_session_reply {
+    struct fl_session_id id;
+    uint32_t ttl_ms;
+    bool must_resume; /* for KEEP_ALIVE, from level 2: a stream on this link may lack news (G10) */
+
+    /* For RESUME_SESSION: */
+    struct fl_reply_request *requests; /* holds, then waits; owned (fl_reply_deinit) */
+    size_t n_requests;
+    bool more;                     /* there is another page ... */
+    struct fl_request_place place; /* ... after this place */
+};
+
+/* Which member of its union a reply has. */
+enum fl_reply_kind {
+    FL_REPLY_HAS_ACQUIRE, /* the answer to ACQUIRE */
+    FL_REPLY_HAS_SESSION, /* the answer to OPEN_SESSION, KEEP_ALIVE or RESUME_SESSION */
+    FL_REPLY_HAS_INFO,    /* the answer to GET_SESSION */
+    FL_REPLY_HAS_LEADER,  /* the answer to PING, and NOT_LEADER */
+    FL_REPLY_HAS_RESULT,  /* any other answer */
+    FL_REPLY_HAS_HOME,    /* WRONG_HOME */
+    FL_REPLY_HAS_REFUSAL, /* any other status */
+};
+
+/* Strings are borrowed. */
 struct fl_reply {
     uint64_t tag;
     enum fl_request_type request_type;
     enum fl_request_tier tier;
     enum fl_reply_status status;
-    uint64_t leader_id, term;
-    struct fl_str field, text;
-    uint32_t retry_ms;
-    struct fl_reply_home {
-        struct fl_str name, endpoints, url; /* placement/placement.h */
-    } home;
-
+    /* For FL_REPLY_ANSWER: */
     enum fl_answer answer;
     uint64_t index; /* log index of the result, or of the state that was read */
-    struct fl_session_id session;
-    uint64_t request_id;
-    fl_token token;
-    enum fl_mode mode;
-    uint32_t limit, ttl_ms;
-    struct fl_str holder_client;
-    fl_token holder_token;
-    uint32_t holder_for_ms;
-    bool must_resume; /* for KEEP_ALIVE, from level 2: a stream on this link may lack news (G10) */
 
-    struct fl_reply_request { /* for RESUME_SESSION: holds, then waits */
-        struct fl_str name;
-        uint64_t request_id;
-        enum fl_mode mode;
-        fl_token token; /* 0: waiting */
-        enum fl_request_tier tier;
-        bool has_slot; /* level 2 */
-        uint32_t slot;
-    } *requests;
-    size_t n_requests;
-    bool more;                     /* for RESUME_SESSION: there is another page ... */
-    struct fl_request_place place; /* ... after this place */
-    struct fl_str body; /* the packed response, like in a request. For ACQUIRE, from level 2: those
-                           fields of it that are not above */
+    /* By fl_reply_kind(). */
+    union {
+        struct fl_acquire_reply acquire;
+        struct fl_session_reply session;
+        struct {
+            uint32_t ttl_ms;
+            struct fl_str client, owner;
+        } info;
+        struct fl_leader_report leader;
+        struct {
+            fl_token token;     /* the current one, for FL_ANS_STALE_TOKEN */
+            struct fl_str body; /* the packed response, if fl_request_has_body() */
+        } result;
+        struct fl_reply_home home;
+        struct {
+            struct fl_str field, text;
+            uint32_t retry_ms;
+        } refusal;
+    };
 };
 
+enum fl_reply_kind fl_reply_kind(const struct fl_reply *reply);
 void fl_reply_encode(struct fl_buf *buf, const struct fl_reply *reply);
 /* FL_E_MALFORMED; FL_E_VERSION for a type or status of a later release. On failure, *ret_reply
  * needs no free. */
@@ -193,49 +280,93 @@ void fl_reply_deinit(struct fl_reply *reply);
 
 /* Notifications from a node to a gateway. */
 enum fl_push_type {
-    FL_PUSH_LEADER = 1, /* leader_id (0: unknown) of `term`: after the handshake and each change */
-    FL_PUSH_LOST = 2,   /* session, name, token, request_id, cause, actor, reason */
-    FL_PUSH_SESSION_END = 3, /* session, cause, actor, reason: all its holds and waits ended */
-    FL_PUSH_CONTENDED = 4,   /* session, name, token: another session waits for its lock */
-    FL_PUSH_WATCH = 5,       /* tag: one event of a watch */
-    FL_PUSH_WATCH_END = 6,   /* tag: the watch ended (reason in `text`): start it again */
-    FL_PUSH_CAUGHT_UP = 7,   /* tag, index: all events up to `index` were sent */
-    FL_PUSH_MEMBERS = 8,     /* text: "ID=ADDRESS,..." as of entry `index`; after the handshake and
-                              * on each change */
-    FL_PUSH_RULES = 9,       /* index: the serial, text: core/rules.h; after the handshake and on
-                              * each change, if there are any */
-    FL_PUSH_STRICT = 10,     /* text: "PREFIX,...", configured prefixes of names that allow only
-                              * strict locks; after the handshake and on each change */
-    FL_PUSH_PLACEMENT = 11,  /* tag: the ID of this cluster, text: placement/placement.h; after the
-                              * handshake and on each change; empty: no table. A restored cluster
-                              * first sends one with tag 0 and the text of identity/lineage.h, which
-                              * a gateway of level 1 ignores */
+    FL_PUSH_LEADER = 1,      /* after the handshake, and on each change */
+    FL_PUSH_LOST = 2,        /* a hold was released by force */
+    FL_PUSH_SESSION_END = 3, /* all holds and waits of a session ended */
+    FL_PUSH_CONTENDED = 4,   /* another session waits for a hold's name */
+    FL_PUSH_WATCH = 5,       /* one event of a watch */
+    FL_PUSH_WATCH_END = 6,   /* the watch ended: start it again */
+    FL_PUSH_CAUGHT_UP = 7,   /* all events up to an index were sent */
+    /* After the handshake, and on each change: */
+    FL_PUSH_MEMBERS = 8,
+    FL_PUSH_RULES = 9, /* only if there are any */
+    FL_PUSH_STRICT = 10,
+    FL_PUSH_PLACEMENT = 11,
     /* As RULES. A gateway of level 1 would ignore these rules: this type closes its link. */
     FL_PUSH_LARGE_RULES = 12,
     FL_PUSH_LARGE_PLACEMENT = 13, /* as PLACEMENT, for the same reason */
+    /* The clusters that this one was restored from, before its PLACEMENT. It is encoded as the
+     * PLACEMENT of cluster 0, which a gateway of level 1 ignores. */
+    FL_PUSH_PREDECESSORS,
 };
-#define FL_PUSH_LAST FL_PUSH_LARGE_PLACEMENT
+#define FL_PUSH_LAST FL_PUSH_LARGE_PLACEMENT /* of the encoded types */
+
+/* About one session. A type leaves zero what it does not have. */
+struct fl_notice {
+    uint64_t index;
+    struct fl_session_id session;
+    uint64_t request_id;         /* LOST */
+    struct fl_str name;          /* LOST, CONTENDED */
+    fl_token token;              /* LOST, CONTENDED */
+    uint32_t waiters;            /* CONTENDED */
+    enum fl_cause cause;         /* LOST, SESSION_END */
+    struct fl_str actor, reason; /* LOST, SESSION_END */
+};
+
+struct fl_watch_push {
+    uint64_t tag;   /* of the WATCH request */
+    uint64_t index; /* WATCH, CAUGHT_UP */
+    /* WATCH: */
+    struct fl_session_id session;
+    struct fl_str name, client;
+    fl_token token;
+    enum fl_mode mode;
+    bool granted;        /* a hold began, with `value`; else it ended, for `cause` */
+    bool present;        /* with granted: held already when the watch started */
+    struct fl_str value; /* from level 2 */
+    enum fl_cause cause;
+    /* Why the hold ended, more exactly than `cause` (from level 2), or why the watch ended. */
+    struct fl_str why;
+};
 
 struct fl_push {
     enum fl_push_type type;
     enum fl_request_tier tier;
-    uint64_t leader_id, term, tag, index;
-    struct fl_session_id session;
-    uint64_t request_id;
-    struct fl_str name, client;
-    fl_token token;
-    enum fl_mode mode;
-    enum fl_cause cause;
-    uint32_t waiters;
-    bool granted; /* for WATCH: a hold began (else: ended, for `cause`) */
-    bool present; /* for WATCH, with granted: held already when the watch started */
-    struct fl_str actor, reason, text;
-    struct fl_str value; /* for WATCH, from level 2; without granted: a more exact cause */
+
+    /* By `type`. */
+    union {
+        struct fl_watch_push watch; /* WATCH, WATCH_END, CAUGHT_UP */
+        struct fl_notice notice;    /* LOST, SESSION_END, CONTENDED */
+        struct fl_leader_report leader;
+        struct {
+            uint64_t index;     /* of the entry that made them the members */
+            struct fl_str text; /* "ID=ADDRESS,..." */
+        } members;
+        struct {
+            uint64_t serial;
+            struct fl_str bytes; /* core/rules.h */
+        } rules;
+        struct {
+            struct fl_str prefixes; /* "PREFIX,...": names that allow only strict locks */
+        } strict;
+        struct {
+            uint64_t cluster_id;
+            struct fl_str table; /* placement/placement.h; empty: none */
+        } placement;
+        struct {
+            struct fl_str ids; /* this cluster's and those of its predecessors, as text */
+        } predecessors;
+    };
 };
 
-/* Encodes the fields of the push's type; the others are zero. */
 void fl_push_encode(struct fl_buf *buf, const struct fl_push *push);
 int fl_push_decode(const void *data, size_t len, struct fl_push *ret_push);
+
+#define FL_IS_LARGEST(type, member)                                                                \
+    (offsetof(type, member) + sizeof((type *)0)->member == sizeof(type))
+_Static_assert(FL_IS_LARGEST(struct fl_request, acquire) &&
+                   FL_IS_LARGEST(struct fl_reply, acquire) && FL_IS_LARGEST(struct fl_push, watch),
+               "an initializer clears only the first member of a union");
 
 /* The first byte of a frame on a link. */
 enum fl_link_frame { FL_LINK_REQUEST = 1, FL_LINK_REPLY = 2, FL_LINK_PUSH = 3 };

@@ -48,7 +48,7 @@ static void backup_respond(const struct fl_backups *b, uint64_t link, uint64_t t
     struct fl_arena arena;
 
     fl_arena_init(&arena);
-    reply.body = fl_wire_packed(&arena, response);
+    reply.result.body = fl_wire_packed(&arena, response);
     backup_send_reply(b, link, &reply);
     fl_arena_deinit(&arena);
 }
@@ -60,11 +60,13 @@ static void backup_refuse(const struct fl_backups *b, uint64_t link, uint64_t ta
         .tag = tag,
         .request_type = FL_REQ_BEGIN_BACKUP,
         .status = status,
-        .retry_ms = RETRY_MS,
-        .leader_id = fl_engine_leader(b->engine),
-        .term = fl_engine_term(b->engine),
     };
 
+    if (status == FL_REPLY_NOT_LEADER)
+        reply.leader =
+            (struct fl_leader_report){fl_engine_leader(b->engine), fl_engine_term(b->engine)};
+    else
+        reply.refusal.retry_ms = RETRY_MS;
     backup_send_reply(b, link, &reply);
 }
 
@@ -75,8 +77,7 @@ static void backup_refuse_read(const struct fl_backups *b, uint64_t link,
         .tag = request->tag,
         .request_type = FL_REQ_READ_BACKUP,
         .status = FL_REPLY_INVALID,
-        .field = FL_STR("backup_id"),
-        .text = fl_str_from(why),
+        .refusal = {.field = FL_STR("backup_id"), .text = fl_str_from(why)},
     };
 
     backup_send_reply(b, link, &reply);
@@ -255,7 +256,7 @@ static void backup_read(struct fl_backups *b, uint64_t now_ms, uint64_t link,
                         const struct fl_request *request)
 {
     const Fencelock__V1__ReadBackupRequest *q =
-        (const Fencelock__V1__ReadBackupRequest *)request->message;
+        (const Fencelock__V1__ReadBackupRequest *)request->body.message;
     Fencelock__V1__ReadBackupResponse response = FENCELOCK__V1__READ_BACKUP_RESPONSE__INIT;
     struct fl_backup_taking *taking = b->taking;
 

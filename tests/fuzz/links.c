@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "../unit/message_samples.h"
 #include "base/error.h"
 #include "messages.h"
 #include "protocol/calls.h"
@@ -41,28 +42,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
-static const struct fl_request request = {.tag = 300,
-                                          .session = {1, 2},
-                                          .request_id = 9,
-                                          .name = FL_STR("held"),
-                                          .token = 1,
-                                          .mode = FL_MODE_EXCLUSIVE,
-                                          .wait_ms = 1000,
-                                          .ttl_ms = 10000,
-                                          .client = FL_STR("api")};
-
 static void seed_requests(void)
 {
     struct fl_buf frame = FL_BUF_INIT, input = FL_BUF_INIT, body = FL_BUF_INIT;
 
     for (unsigned type = FL_REQ_OPEN_SESSION; type <= FL_REQ_LAST; type++) {
-        struct fl_request one = request;
+        struct fl_request one = sample_request((enum fl_request_type)type);
 
-        one.type = (enum fl_request_type)type;
+        one.identity = FL_STR("");
+        one.session = (struct fl_session_id){1, 2}; /* which holds this name: */
+        one.name = FL_STR("held");
         fl_buf_clear(&body);
         if (fl_calls[type].request != NULL && fl_request_has_body(one.type))
             messages_put(&body, fl_calls[type].request, 0);
-        one.body = (struct fl_str){(const char *)body.data, body.len};
+        if (fl_request_has_body(one.type))
+            one.body.packed = (struct fl_str){(const char *)body.data, body.len};
         fl_buf_clear(&frame);
         fl_buf_put_u8(&frame, FL_LINK_REQUEST);
         fl_request_encode(&frame, &one);
@@ -82,7 +76,7 @@ static void seed_answer(const char *question, enum fl_request_type type)
     snprintf(text, sizeof text, "GET /v1/%s HTTP/1.1\r\nHost: localhost\r\n\r\n", question);
     fuzz_put_piece(&input, text, strlen(text));
     messages_put(&body, fl_calls[type].response, 0);
-    reply.body = (struct fl_str){(const char *)body.data, body.len};
+    reply.result.body = (struct fl_str){(const char *)body.data, body.len};
     fl_buf_put_u8(&frame, FL_LINK_REPLY);
     fl_reply_encode(&frame, &reply);
     fuzz_put_piece(&input, frame.data, frame.len);

@@ -1,8 +1,8 @@
 /* Frames between gateways and nodes: requests, replies and what is told unasked. */
 #include "fuzz.h"
 
+#include "../unit/message_samples.h"
 #include "base/error.h"
-#include "protocol/message.h"
 
 static void try_request(const uint8_t *data, size_t size)
 {
@@ -56,17 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 static void seed_reply(enum fl_request_type type, enum fl_reply_status status)
 {
-    struct fl_reply_request request = {.name = FL_STR("x"), .token = 5};
-    struct fl_reply reply = {.request_type = type,
-                             .status = status,
-                             .tag = 300,
-                             .field = FL_STR("ttl_ms"),
-                             .text = FL_STR("is too short"),
-                             .session = {1, 2},
-                             .token = 7,
-                             .requests = &request,
-                             .n_requests = 1,
-                             .body = FL_STR("\x0a\x01x")};
+    struct fl_reply reply = sample_reply(type, status);
     struct fl_buf buf = FL_BUF_INIT;
 
     fl_buf_put_u8(&buf, FL_LINK_REPLY);
@@ -76,25 +66,11 @@ static void seed_reply(enum fl_request_type type, enum fl_reply_status status)
 
 void fuzz_seeds(void)
 {
-    struct fl_request request = {.tag = 300,
-                                 .identity = FL_STR("me"),
-                                 .session = {1, 2},
-                                 .name = FL_STR("a/b"),
-                                 .token = 9,
-                                 .mode = FL_MODE_COUNTED,
-                                 .limit = 3,
-                                 .call_id = 7,
-                                 .client = FL_STR("api"),
-                                 .body = FL_STR("\x0a\x01x")};
-    struct fl_push push = {.name = FL_STR("a/b"),
-                           .token = 9,
-                           .cause = FL_CAUSE_FORCED,
-                           .mode = FL_MODE_SHARED,
-                           .text = FL_STR("1=h:1")};
     struct fl_buf buf = FL_BUF_INIT;
 
     for (unsigned type = FL_REQ_OPEN_SESSION; type <= FL_REQ_LAST; type++) {
-        request.type = (enum fl_request_type)type;
+        struct fl_request request = sample_request((enum fl_request_type)type);
+
         fl_buf_put_u8(&buf, FL_LINK_REQUEST);
         fl_request_encode(&buf, &request);
         fuzz_seed_buf(&buf);
@@ -103,7 +79,8 @@ void fuzz_seeds(void)
     for (unsigned status = FL_REPLY_NOT_LEADER; status <= FL_REPLY_LAST; status++)
         seed_reply(FL_REQ_ACQUIRE, (enum fl_reply_status)status);
     for (unsigned type = FL_PUSH_LEADER; type <= FL_PUSH_LAST; type++) {
-        push.type = (enum fl_push_type)type;
+        struct fl_push push = sample_push((enum fl_push_type)type);
+
         fl_buf_put_u8(&buf, FL_LINK_PUSH);
         fl_push_encode(&buf, &push);
         fuzz_seed_buf(&buf);

@@ -81,14 +81,14 @@ static void begin_session(struct service *service)
     struct fl_request open = {.type = FL_REQ_OPEN_SESSION,
                               .tag = 1000001,
                               .session = {1, 2},
-                              .client = FL_STR("before"),
-                              .ttl_ms = 3600000};
+                              .open.client = FL_STR("before"),
+                              .open.ttl_ms = 3600000};
     struct fl_request acquire = {.type = FL_REQ_ACQUIRE,
                                  .tag = 1000002,
                                  .session = {1, 2},
-                                 .request_id = 1,
+                                 .acquire.request_id = 1,
                                  .name = FL_STR("held"),
-                                 .mode = FL_MODE_EXCLUSIVE};
+                                 .acquire.mode = FL_MODE_EXCLUSIVE};
 
     ask(service, &open);
     ask(service, &acquire);

@@ -31,11 +31,12 @@ TEST_WITH(an_acquire_reaches_the_leader_and_its_grant_the_client, struct rig *ri
 
     call = acquire(rig, 11, 3000);
     assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->link, 1);
-    assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.wait_ms, 3000);
-    assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.request_id, 11);
+    assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.wait_ms, 3000);
+    assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.request_id, 11);
     rig_reply(
         rig, rig_last(rig, FL_REQ_ACQUIRE),
-        (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42, .ttl_ms = 10000, .index = 7});
+        (struct fl_reply){
+            .answer = FL_ANS_GRANTED, .acquire.token = 42, .acquire.lease_ms = 10000, .index = 7});
     assert_ended(call, FL_RPC_OK, "");
     response = call_read(call, &fencelock__v1__acquire_response__descriptor);
     assert_true(response->granted);
@@ -54,19 +55,19 @@ TEST_WITH(an_acquire_without_request_id_gets_a_chosen_one, struct rig *rig)
     uint64_t chosen;
 
     call = acquire(rig, 0, 0);
-    chosen = rig_last(rig, FL_REQ_ACQUIRE)->request.request_id;
+    chosen = rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.request_id;
     assert_true(chosen != 0 && chosen < UINT64_C(1) << 53);
     rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
               (struct fl_reply){.answer = FL_ANS_HELD,
-                                .holder_client = FL_STR("payouts"),
-                                .holder_token = 8,
-                                .mode = FL_MODE_EXCLUSIVE});
+                                .acquire.holder.client = FL_STR("payouts"),
+                                .acquire.holder.token = 8,
+                                .acquire.mode = FL_MODE_EXCLUSIVE});
     response = call_read(call, &fencelock__v1__acquire_response__descriptor);
     assert_false(response->granted);
     assert_int_equal(response->request_id, chosen);
     assert_string_equal(response->holder->client, "payouts");
     acquire(rig, 0, 0);
-    assert_true(rig_last(rig, FL_REQ_ACQUIRE)->request.request_id != chosen);
+    assert_true(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.request_id != chosen);
 }
 
 /* C04, C05: no abandoned wait or grant may be left. */
@@ -80,14 +81,15 @@ TEST_WITH(a_cancelled_call_is_abandoned_at_the_leader, struct rig *rig)
         rig_forget_requests(rig);
         call = acquire(rig, 11, 60000);
         call_gone(call, whys[i]);
-        assert_true(rig_last(rig, FL_REQ_CANCEL)->request.abandon);
-        assert_int_equal(rig_last(rig, FL_REQ_CANCEL)->request.request_id, 11);
-        assert_int_not_equal(rig_last(rig, FL_REQ_CANCEL)->request.call_id, 0);
-        assert_int_equal(rig_last(rig, FL_REQ_CANCEL)->request.call_id,
-                         rig->requests[0].request.call_id);
+        assert_true(rig_last(rig, FL_REQ_CANCEL)->request.cancel.abandon);
+        assert_int_equal(rig_last(rig, FL_REQ_CANCEL)->request.cancel.request_id, 11);
+        assert_int_not_equal(rig_last(rig, FL_REQ_CANCEL)->request.cancel.call_id, 0);
+        assert_int_equal(rig_last(rig, FL_REQ_CANCEL)->request.cancel.call_id,
+                         rig->requests[0].request.acquire.call_id);
         assert_true(fl_session_id_equal(rig_last(rig, FL_REQ_CANCEL)->request.session, SESSION_ID));
         /* A grant may arrive at the same time, without a client. */
-        rig_reply(rig, &rig->requests[0], (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42});
+        rig_reply(rig, &rig->requests[0],
+                  (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 42});
         assert_false(call_has_message(call));
     }
 }
@@ -99,12 +101,12 @@ TEST_WITH(an_undelivered_grant_is_released, struct rig *rig)
         struct fl_rpc_call *call = acquire(rig, 0, 60000);
 
         rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
-                  (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42});
+                  (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 42});
         assert_ended(call, FL_RPC_OK, "");
         call_gone(call, i == 0 ? FL_RPC_GONE_DONE : FL_RPC_GONE_CANCELLED);
         assert_int_equal(rig_count(rig, FL_REQ_CANCEL), i);
     }
-    assert_true(rig_last(rig, FL_REQ_CANCEL)->request.abandon);
+    assert_true(rig_last(rig, FL_REQ_CANCEL)->request.cancel.abandon);
 }
 
 /* C04: the grant would arrive at the deadline, and the client may report the deadline. */
@@ -114,9 +116,9 @@ TEST_WITH(a_grant_at_the_deadline_is_released, struct rig *rig)
 
     call->is_late = true;
     rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
-              (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42});
+              (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 42});
     assert_false(call->is_finished);
-    assert_true(rig_last(rig, FL_REQ_CANCEL)->request.abandon);
+    assert_true(rig_last(rig, FL_REQ_CANCEL)->request.cancel.abandon);
     call_gone(call, FL_RPC_GONE_DEADLINE);
     assert_int_equal(rig_count(rig, FL_REQ_CANCEL), 1);
 }
@@ -138,8 +140,9 @@ TEST_WITH(no_retry_has_the_id_of_an_earlier_call, struct rig *rig)
     for (int i = 0; i < 8; i++) {
         acquire(rig, 11, 60000);
         if (last != 0) /* so all other IDs come first */
-            assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.call_id, last % UINT16_MAX + 1);
-        last = rig_last(rig, FL_REQ_ACQUIRE)->request.call_id;
+            assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.call_id,
+                             last % UINT16_MAX + 1);
+        last = rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.call_id;
         assert_int_not_equal(last, 0);
     }
 }
@@ -220,10 +223,10 @@ TEST_WITH(sessions_are_created_kept_and_closed, struct rig *rig)
     call = call_open(rig, LOCK("CreateSession"));
     call_send(call, &create.base);
     assert_true(
-        fl_str_equal(rig_last(rig, FL_REQ_OPEN_SESSION)->request.client, FL_STR("payouts")));
-    assert_int_equal(rig_last(rig, FL_REQ_OPEN_SESSION)->request.ttl_ms, 10000);
+        fl_str_equal(rig_last(rig, FL_REQ_OPEN_SESSION)->request.open.client, FL_STR("payouts")));
+    assert_int_equal(rig_last(rig, FL_REQ_OPEN_SESSION)->request.open.ttl_ms, 10000);
     rig_reply(rig, rig_last(rig, FL_REQ_OPEN_SESSION),
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
     created = call_read(call, &fencelock__v1__create_session_response__descriptor);
     assert_string_equal(created->session_id, SESSION_TEXT);
 
@@ -231,7 +234,7 @@ TEST_WITH(sessions_are_created_kept_and_closed, struct rig *rig)
     call = call_open(rig, LOCK("KeepAlive"));
     call_send(call, &keep.base);
     assert_false(call->is_finished); /* T11: only a node acknowledges */
-    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.session.ttl_ms = 10000});
     kept_alive = call_read(call, &fencelock__v1__keep_alive_response__descriptor);
     assert_int_equal(kept_alive->ttl_ms, 10000);
 
@@ -259,9 +262,9 @@ TEST_WITH(a_release_with_a_stale_token_is_a_failed_precondition, struct rig *rig
     q.token = 5;
     call = call_open(rig, LOCK("Release"));
     call_send(call, &q.base);
-    assert_int_equal(rig_last(rig, FL_REQ_RELEASE)->request.token, 5);
+    assert_int_equal(rig_last(rig, FL_REQ_RELEASE)->request.release.token, 5);
     rig_reply(rig, rig_last(rig, FL_REQ_RELEASE),
-              (struct fl_reply){.answer = FL_ANS_STALE_TOKEN, .token = 9});
+              (struct fl_reply){.answer = FL_ANS_STALE_TOKEN, .result.token = 9});
     assert_ended(call, FL_RPC_FAILED_PRECONDITION, "STALE_TOKEN");
     assert_non_null(strstr(call->message, "9"));
 }

@@ -134,7 +134,7 @@ static struct rig *begin(void)
     static struct rig rig;
 
     rig_init(&rig, &config);
-    rig_push(&rig, 0, &(struct fl_push){.type = FL_PUSH_PLACEMENT, .tag = 0xe1});
+    rig_push(&rig, 0, &(struct fl_push){.type = FL_PUSH_PLACEMENT, .placement.cluster_id = 0xe1});
     return &rig;
 }
 FIXTURE(begin, rig_deinit)
@@ -182,7 +182,7 @@ static struct fl_rpc_call *holding_for(struct rig *rig, uint32_t ttl_ms)
     call = acquire(rig, "a");
     rig_wait(rig, has_asked_who, rig);
     rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION),
-              (struct fl_reply){.ttl_ms = ttl_ms, .holder_client = FL_STR("resizer")});
+              (struct fl_reply){.info.ttl_ms = ttl_ms, .info.client = FL_STR("resizer")});
     rig_wait(rig, has_asked_redis, NULL);
     assert_string_equal(asked->owner, SESSION_TEXT);
     assert_string_equal(asked->client, "resizer");
@@ -258,7 +258,7 @@ static struct fl_rpc_call *resume(struct rig *rig)
     q.resume = &part;
     call_send(stream, &q.base);
     rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 600000});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 600000});
     return stream;
 }
 
@@ -317,7 +317,7 @@ static void send_acquire(struct rig *rig, struct fl_rpc_call *stream, uint32_t t
     q.acquire = &part;
     call_send(stream, &q.base);
     rig_wait(rig, has_asked_who, rig);
-    rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION), (struct fl_reply){.ttl_ms = ttl_ms});
+    rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION), (struct fl_reply){.info.ttl_ms = ttl_ms});
     rig_wait(rig, has_asked_redis, NULL);
 }
 
@@ -352,11 +352,11 @@ static struct fl_rpc_call *release(struct rig *rig, uint64_t token)
 TEST_WITH(fast_locks_are_in_the_redis_of_the_names_home, struct rig *rig)
 {
     struct fl_push push = {.type = FL_PUSH_PLACEMENT,
-                           .tag = 0xe1,
-                           .text = FL_STR("version 1\ncoordinator eu\n"
-                                          "cluster eu eu:1 id=00000000000000e1\n"
-                                          "cluster us us:1 id=00000000000000e2\n"
-                                          "prefix * eu\nprefix us/ us\n")};
+                           .placement.cluster_id = 0xe1,
+                           .placement.table = FL_STR("version 1\ncoordinator eu\n"
+                                                     "cluster eu eu:1 id=00000000000000e1\n"
+                                                     "cluster us us:1 id=00000000000000e2\n"
+                                                     "prefix * eu\nprefix us/ us\n")};
 
     rig_push(rig, 0, &push);
     assert_ended(acquire(rig, "us/a"), FL_RPC_FAILED_PRECONDITION, "WRONG_HOME");
@@ -371,7 +371,7 @@ TEST_WITH(a_repeated_release_waits_with_the_first, struct rig *rig)
     for (int i = 0; i < 2; i++)
         calls[i] = release(rig, 9);
     rig_wait(rig, has_asked_who, rig);
-    rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION), (struct fl_reply){.info.ttl_ms = 10000});
     rig_wait(rig, has_asked_redis, NULL);
     fl_fast_release(NULL, asked);
     for (int i = 0; i < 2; i++) {
@@ -409,8 +409,9 @@ TEST_WITH(a_client_name_does_not_use_the_quota_of_an_identity, struct rig *rig)
     acquire_as(rig, "resizer", "s_00000000000000000000000000000002", "b");
     rig_wait(rig, has_asked_who_twice, rig);
     rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION),
-              (struct fl_reply){
-                  .ttl_ms = 10000, .holder_client = FL_STR("another"), .text = FL_STR("resizer")});
+              (struct fl_reply){.info.ttl_ms = 10000,
+                                .info.client = FL_STR("another"),
+                                .info.owner = FL_STR("resizer")});
     rig_wait(rig, has_asked_redis, NULL);
 }
 

@@ -80,9 +80,9 @@ TEST(absent_fields_of_an_acquire_are_its_documented_defaults)
 
     reading_init(&r);
     assert_true(read_as(&r, FL_REQ_ACQUIRE, &q.base));
-    assert_int_equal(r.request.mode, FL_MODE_EXCLUSIVE);
-    assert_int_equal(r.request.wait_ms, 0);
-    assert_int_equal(r.request.request_id, 0);
+    assert_int_equal(r.request.acquire.mode, FL_MODE_EXCLUSIVE);
+    assert_int_equal(r.request.acquire.wait_ms, 0);
+    assert_int_equal(r.request.acquire.request_id, 0);
     assert_true(r.request.session.high == 0x0123456789abcdef);
     assert_true(fl_str_equal(r.request.name, FL_STR("invoice/1")));
 }
@@ -148,7 +148,7 @@ TEST(a_ttl_of_zero_is_refused_and_an_absent_one_is_ten_seconds)
 
     reading_init(&r);
     assert_true(read_options(&r, NULL));
-    assert_int_equal(r.request.ttl_ms, FL_TTL_MS_DEFAULT);
+    assert_int_equal(r.request.open.ttl_ms, FL_TTL_MS_DEFAULT);
     options.has_ttl_ms_case = FENCELOCK__V1__SESSION_OPTIONS__HAS_TTL_MS_TTL_MS;
     options.ttl_ms = 0;
     assert_false(read_options(&r, &options));
@@ -224,7 +224,9 @@ static const struct {
     {{.answer = FL_ANS_STALE_TOKEN}, "STALE_TOKEN", FL_RPC_FAILED_PRECONDITION},
     {{.answer = FL_ANS_MODE_CONFLICT}, "MODE_CONFLICT", FL_RPC_FAILED_PRECONDITION},
     {{.answer = FL_ANS_LEASE_NOT_FOUND}, "LEASE_NOT_FOUND", FL_RPC_NOT_FOUND},
-    {{.answer = FL_ANS_SET_SPLIT, .text = {"why", 3}}, "SET_SPLIT", FL_RPC_FAILED_PRECONDITION},
+    {{.request_type = FL_REQ_ACQUIRE, .answer = FL_ANS_SET_SPLIT, .acquire.split = {"why", 3}},
+     "SET_SPLIT",
+     FL_RPC_FAILED_PRECONDITION},
     {{.answer = FL_ANS_REQUEST_REUSED}, "REQUEST_REUSED", FL_RPC_FAILED_PRECONDITION},
     {{.answer = FL_ANS_ENDED}, "REQUEST_ENDED", FL_RPC_FAILED_PRECONDITION},
     {{.answer = FL_ANS_TOKENS_EXHAUSTED}, "TOKENS_EXHAUSTED", FL_RPC_RESOURCE_EXHAUSTED},
@@ -243,7 +245,7 @@ static const struct {
     {{.status = FL_REPLY_DISK_FULL}, "DISK_FULL", FL_RPC_RESOURCE_EXHAUSTED},
     {{.status = FL_REPLY_MEMORY_FULL}, "MEMORY_FULL", FL_RPC_RESOURCE_EXHAUSTED},
     {{.status = FL_REPLY_STATES_DIFFER}, "STATES_DIFFER", FL_RPC_RESOURCE_EXHAUSTED},
-    {{.status = FL_REPLY_INVALID, .field = {"name", 4}, .text = {"is empty", 8}},
+    {{.status = FL_REPLY_INVALID, .refusal.field = {"name", 4}, .refusal.text = {"is empty", 8}},
      "BAD_ARGUMENT",
      FL_RPC_INVALID_ARGUMENT},
 };
@@ -300,7 +302,7 @@ TEST(every_answer_of_a_node_has_its_code_and_reason)
 
 TEST(retryable_errors_say_when_to_retry)
 {
-    struct fl_reply busy = {.status = FL_REPLY_BUSY, .retry_ms = 250};
+    struct fl_reply busy = {.status = FL_REPLY_BUSY, .refusal.retry_ms = 250};
     struct fl_outcome outcome;
 
     fl_outcome_of(&outcome, FL_ROUTED_REPLIED, &busy);
@@ -312,9 +314,13 @@ TEST(retryable_errors_say_when_to_retry)
 /* C32, C75: the message contains the state, so that no query is needed. */
 TEST(a_mode_conflict_names_the_present_mode)
 {
-    struct fl_reply shared = {.answer = FL_ANS_MODE_CONFLICT, .mode = FL_MODE_SHARED};
-    struct fl_reply counted = {
-        .answer = FL_ANS_MODE_CONFLICT, .mode = FL_MODE_COUNTED, .limit = 17};
+    struct fl_reply shared = {.request_type = FL_REQ_ACQUIRE,
+                              .answer = FL_ANS_MODE_CONFLICT,
+                              .acquire.mode = FL_MODE_SHARED};
+    struct fl_reply counted = {.request_type = FL_REQ_ACQUIRE,
+                               .answer = FL_ANS_MODE_CONFLICT,
+                               .acquire.mode = FL_MODE_COUNTED,
+                               .acquire.limit = 17};
     struct fl_outcome outcome;
 
     fl_outcome_of(&outcome, FL_ROUTED_REPLIED, &shared);
@@ -355,12 +361,13 @@ TEST(every_reason_is_documented_with_its_code)
 
 TEST(a_grant_has_both_lease_fields_and_a_refusal_the_holder)
 {
-    struct fl_reply granted = {.answer = FL_ANS_GRANTED, .token = 9, .ttl_ms = 10000};
+    struct fl_reply granted = {
+        .answer = FL_ANS_GRANTED, .acquire.token = 9, .acquire.lease_ms = 10000};
     struct fl_reply held = {.answer = FL_ANS_HELD,
-                            .holder_client = FL_STR("payouts"),
-                            .holder_token = 8,
-                            .holder_for_ms = 1500,
-                            .mode = FL_MODE_EXCLUSIVE};
+                            .acquire.holder.client = FL_STR("payouts"),
+                            .acquire.holder.token = 8,
+                            .acquire.holder.held_for_ms = 1500,
+                            .acquire.mode = FL_MODE_EXCLUSIVE};
     const Fencelock__V1__AcquireResponse *response;
     struct fl_arena arena;
 

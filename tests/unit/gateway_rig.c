@@ -317,7 +317,7 @@ void rig_push(struct rig *rig, unsigned link, const struct fl_push *push)
 
 void rig_push_leader(struct rig *rig, unsigned link, uint64_t leader_id, uint64_t term)
 {
-    struct fl_push push = {.type = FL_PUSH_LEADER, .leader_id = leader_id, .term = term};
+    struct fl_push push = {.type = FL_PUSH_LEADER, .leader.id = leader_id, .leader.term = term};
 
     rig_push(rig, link, &push);
 }
@@ -338,14 +338,14 @@ void rig_respond(struct rig *rig, const struct rig_request *to, const ProtobufCM
     struct fl_arena arena;
 
     fl_arena_init(&arena);
-    rig_reply(rig, to, (struct fl_reply){.body = fl_wire_packed(&arena, response)});
+    rig_reply(rig, to, (struct fl_reply){.result.body = fl_wire_packed(&arena, response)});
     fl_arena_deinit(&arena);
 }
 
 const void *rig_message(const struct rig_request *request)
 {
-    return unpack(fl_calls[request->request.type].request, request->request.body.data,
-                  request->request.body.len);
+    return unpack(fl_calls[request->request.type].request, request->request.body.packed.data,
+                  request->request.body.packed.len);
 }
 
 const struct rig_request *rig_last(const struct rig *rig, enum fl_request_type type)

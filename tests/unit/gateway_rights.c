@@ -121,7 +121,7 @@ static struct fl_rpc_call *resume(struct rig *rig)
     call_send(call, &message.base);
     if (!call->is_finished)
         rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
-                  (struct fl_reply){.session = SESSION_ID, .ttl_ms = 60000});
+                  (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 60000});
     return call;
 }
 
@@ -250,8 +250,9 @@ static struct fl_rules *parse_rules(const char *text)
 static void push_rules(struct rig *rig, const char *text)
 {
     struct fl_rules *rules = parse_rules(text);
-    struct fl_push push = {
-        .type = FL_PUSH_RULES, .index = fl_rules_serial(rules), .text = fl_rules_bytes(rules)};
+    struct fl_push push = {.type = FL_PUSH_RULES,
+                           .rules.serial = fl_rules_serial(rules),
+                           .rules.bytes = fl_rules_bytes(rules)};
 
     rig_push(rig, 0, &push);
     fl_rules_free(rules);
@@ -299,7 +300,7 @@ TEST_WITH(the_rules_file_is_sent_to_the_leader, struct rights *r)
     struct fl_rules *rules = parse_rules("serial 5\nops all *");
 
     fl_gateway_offer_rules(r->rig.gateway, rules);
-    assert_int_equal(rig_last(&r->rig, FL_REQ_SET_RULES)->request.from_index, 5);
+    assert_int_equal(rig_last(&r->rig, FL_REQ_SET_RULES)->request.rules.serial, 5);
     rig_reply(&r->rig, rig_last(&r->rig, FL_REQ_SET_RULES),
               (struct fl_reply){.status = FL_REPLY_CHANGING});
     rig_forget_requests(&r->rig);
@@ -358,7 +359,9 @@ TEST_WITH(the_gateway_authorizes_fast_locks, struct rights *r)
     rig_authorization = NULL;
     rig_certificate = "payments";
     rig_restart(rig, &with_redis);
-    rig_push(rig, 0, &(struct fl_push){.type = FL_PUSH_PLACEMENT, .tag = 0xe1}); /* no table */
+    rig_push(
+        rig, 0,
+        &(struct fl_push){.type = FL_PUSH_PLACEMENT, .placement.cluster_id = 0xe1}); /* no table */
     push_rules(rig, "serial 1\npayments acquire payout/");
     call = acquire_fast(rig, "invoice/1");
     rig_wait(rig, is_finished, call);
@@ -369,7 +372,7 @@ TEST_WITH(the_gateway_authorizes_fast_locks, struct rights *r)
     call = acquire_fast(rig, "payout/1");
     rig_wait(rig, has_request, rig);
     rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION),
-              (struct fl_reply){.ttl_ms = 10000, .text = FL_STR("reports")});
+              (struct fl_reply){.info.ttl_ms = 10000, .refusal.text = FL_STR("reports")});
     rig_wait(rig, is_finished, call);
     assert_ended(call, FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
 }
@@ -390,7 +393,8 @@ TEST_WITH(admin_operations_are_logged_with_their_outcome, struct rights *r)
     asked = rig_message(rig_last(&r->rig, FL_REQ_FORCE_RELEASE));
     assert_string_equal(asked->by, "payments (ada)");
     assert_string_equal(audited, "");
-    rig_reply(&r->rig, rig_last(&r->rig, FL_REQ_FORCE_RELEASE), (struct fl_reply){.token = 17});
+    rig_reply(&r->rig, rig_last(&r->rig, FL_REQ_FORCE_RELEASE),
+              (struct fl_reply){.result.token = 17});
     assert_string_equal(audited, "what=ForceRelease who=\"payments\" from=\"192.0.2.1:5000\" "
                                  "name=\"payout/1\" token=17 by=\"payments (ada)\" "
                                  "reason=\"it says \\\"stuck\\\"\" outcome=OK\n");

@@ -40,6 +40,22 @@ struct asked {
     uint64_t pushed_index;
 };
 
+/* The request ID, or the tag of the watch that the request is about. */
+static uint64_t id_in(const struct fl_request *q)
+{
+    switch (q->type) {
+    case FL_REQ_ACQUIRE:
+        return q->acquire.request_id;
+    case FL_REQ_CANCEL:
+        return q->cancel.request_id;
+    case FL_REQ_UNWATCH:
+    case FL_REQ_WATCH_MORE:
+        return q->of_watch.tag;
+    default:
+        return 0;
+    }
+}
+
 static void on_send(void *ctx, unsigned link, const void *data, size_t len)
 {
     struct world *w = ctx;
@@ -49,7 +65,9 @@ static void on_send(void *ctx, unsigned link, const void *data, size_t len)
     assert_int_equal(fl_request_decode((const uint8_t *)data + 1, len - 1, &q), FL_OK);
     assert_true(w->n_sent < SENT_MAX);
     w->sent[w->n_sent] =
-        (struct sent){link, q.type, q.tag, q.request_id, q.session.low, q.wait_ms, ""};
+        (struct sent){link,      q.type,        q.tag,
+                      id_in(&q), q.session.low, q.type == FL_REQ_ACQUIRE ? q.acquire.wait_ms : 0,
+                      ""};
     snprintf(w->sent[w->n_sent++].identity, sizeof w->sent[0].identity, "%.*s",
              FL_STR_ARGS(q.identity));
 }
@@ -93,7 +111,7 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     asked->how = how;
     if (reply != NULL) {
         asked->answer = reply->answer;
-        asked->token = reply->token;
+        asked->token = reply->acquire.token;
     }
 }
 
@@ -102,7 +120,7 @@ static void on_pushed(struct fl_routed_request *routed, const struct fl_push *pu
     struct asked *asked = FL_CONTAINER_OF(routed, struct asked, routed);
 
     asked->n_pushed++;
-    asked->pushed_index = push->index;
+    asked->pushed_index = push->watch.index;
 }
 
 /* Links 0, 1, 2 lead to nodes 1, 2, 3; node 1 is in this process. */
@@ -150,7 +168,7 @@ static void push(struct world *w, unsigned link, const struct fl_push *message)
 
 static void push_leader(struct world *w, unsigned link, uint64_t leader_id, uint64_t term)
 {
-    struct fl_push message = {.type = FL_PUSH_LEADER, .leader_id = leader_id, .term = term};
+    struct fl_push message = {.type = FL_PUSH_LEADER, .leader.id = leader_id, .leader.term = term};
 
     push(w, link, &message);
 }
@@ -167,8 +185,10 @@ static void reply(struct world *w, unsigned link, const struct fl_reply *message
 
 static void reply_granted(struct world *w, const struct sent *to, fl_token token)
 {
-    struct fl_reply message = {
-        .tag = to->tag, .request_type = FL_REQ_ACQUIRE, .answer = FL_ANS_GRANTED, .token = token};
+    struct fl_reply message = {.tag = to->tag,
+                               .request_type = FL_REQ_ACQUIRE,
+                               .answer = FL_ANS_GRANTED,
+                               .acquire.token = token};
 
     reply(w, to->link, &message);
 }
@@ -179,8 +199,8 @@ static void reply_not_leader(struct world *w, const struct sent *to, uint64_t le
     struct fl_reply message = {.tag = to->tag,
                                .request_type = to->type,
                                .status = FL_REPLY_NOT_LEADER,
-                               .leader_id = leader_id,
-                               .term = term};
+                               .leader.id = leader_id,
+                               .leader.term = term};
 
     reply(w, to->link, &message);
 }
@@ -196,10 +216,10 @@ static int ask_acquire(struct world *w, struct asked *asked, uint64_t request_id
 {
     struct fl_request request = {.type = FL_REQ_ACQUIRE,
                                  .session = {1, 7},
-                                 .request_id = request_id,
+                                 .acquire.request_id = request_id,
                                  .name = FL_STR("invoice/1"),
-                                 .mode = FL_MODE_EXCLUSIVE,
-                                 .wait_ms = wait_ms};
+                                 .acquire.mode = FL_MODE_EXCLUSIVE,
+                                 .acquire.wait_ms = wait_ms};
 
     return ask(w, asked, &request, FL_ROUTE_LEADER);
 }
@@ -436,12 +456,13 @@ TEST_WITH(a_watch_gets_its_pushes_and_ends_with_a_leader_change, struct world *w
 {
     struct fl_request request = {.type = FL_REQ_WATCH, .name = FL_STR("invoice/")};
     struct fl_reply begun = {.request_type = FL_REQ_WATCH, .answer = FL_ANS_OK};
-    struct fl_push event = {.type = FL_PUSH_WATCH, .index = 9, .name = FL_STR("invoice/1")};
+    struct fl_push event = {
+        .type = FL_PUSH_WATCH, .watch.index = 9, .watch.name = FL_STR("invoice/1")};
     static struct asked a;
 
     push_leader(w, 0, 2, 5);
     ask(w, &a, &request, FL_ROUTE_LEADER);
-    begun.tag = event.tag = last_sent(w)->tag;
+    begun.tag = event.watch.tag = last_sent(w)->tag;
     reply(w, 1, &begun);
     assert_int_equal(a.n_done, 0);
     push(w, 1, &event);
@@ -451,7 +472,7 @@ TEST_WITH(a_watch_gets_its_pushes_and_ends_with_a_leader_change, struct world *w
     assert_int_equal(a.n_done, 1);
     assert_int_equal(a.how, FL_ROUTED_LEADER_CHANGED);
     assert_int_equal(last_sent(w)->type, FL_REQ_UNWATCH); /* the old node may stop */
-    assert_int_equal(last_sent(w)->request_id, event.tag);
+    assert_int_equal(last_sent(w)->request_id, event.watch.tag);
     push(w, 1, &event);
     assert_int_equal(a.n_pushed, 1);
 }
@@ -464,8 +485,8 @@ TEST_WITH(a_cancel_is_retried_until_there_is_a_leader, struct world *w)
     struct fl_request cancel = {.type = FL_REQ_CANCEL,
                                 .identity = fl_str_from(caller),
                                 .session = {1, 7},
-                                .request_id = 11,
-                                .abandon = true};
+                                .cancel.request_id = 11,
+                                .cancel.abandon = true};
 
     fl_router_post(w->router, w->now_ms, &cancel, 0);
     memset(caller, 'x', sizeof caller - 1);
@@ -482,11 +503,11 @@ TEST_WITH(a_cancel_is_retried_until_there_is_a_leader, struct world *w)
 /* C02: a client that lost its connection has time to repeat its request. */
 TEST_WITH(a_delayed_cancel_is_sent_in_time_or_when_the_gateway_stops, struct world *w)
 {
-    struct fl_request cancel = {.type = FL_REQ_CANCEL, .session = {1, 7}, .request_id = 11};
+    struct fl_request cancel = {.type = FL_REQ_CANCEL, .session = {1, 7}, .cancel.request_id = 11};
 
     push_leader(w, 0, 2, 5);
     fl_router_post(w->router, w->now_ms, &cancel, 300);
-    cancel.request_id = 12;
+    cancel.cancel.request_id = 12;
     fl_router_post(w->router, w->now_ms, &cancel, 5000);
     pass(w, 200);
     assert_int_equal(w->n_sent, 0);
@@ -500,7 +521,7 @@ TEST_WITH(a_delayed_cancel_is_sent_in_time_or_when_the_gateway_stops, struct wor
  * was reported only once, and ignored. */
 TEST_WITH(a_gateway_without_a_leader_asks_until_it_knows, struct world *w)
 {
-    struct fl_reply status = {.request_type = FL_REQ_PING, .leader_id = 1, .term = 6};
+    struct fl_reply status = {.request_type = FL_REQ_PING, .leader.id = 1, .leader.term = 6};
     static struct asked a;
 
     push_leader(w, 0, 2, 6);
@@ -521,7 +542,8 @@ TEST_WITH(a_gateway_without_a_leader_asks_until_it_knows, struct world *w)
 /* A leader is removed: its requests go to the next leader, and its link number may be reused. */
 TEST_WITH(a_retired_link_gives_its_requests_to_the_next_leader, struct world *w)
 {
-    struct fl_push members = {.type = FL_PUSH_MEMBERS, .index = 9, .text = FL_STR("1=a:1,3=c:3")};
+    struct fl_push members = {
+        .type = FL_PUSH_MEMBERS, .members.index = 9, .members.text = FL_STR("1=a:1,3=c:3")};
     static struct asked a, b;
 
     push_leader(w, 1, 2, 5);
@@ -584,7 +606,7 @@ TEST_WITH(a_link_is_congested_until_its_node_has_read_the_probe, struct world *w
     assert_true(fl_router_is_congested(w->router, w->now_ms));
     reply(w, 1,
           &(struct fl_reply){
-              .tag = probe.tag, .request_type = FL_REQ_PING, .leader_id = 2, .term = 5});
+              .tag = probe.tag, .request_type = FL_REQ_PING, .leader.id = 2, .leader.term = 5});
     assert_true(fl_router_has_leader(w->router));
     assert_false(fl_router_is_congested(w->router, w->now_ms));
     ask_many(w, 100);

@@ -123,7 +123,7 @@ static struct fl_rpc_call *opened(struct rig *rig, struct fl_session_id *ret_id)
 
     if (ret_id != NULL)
         *ret_id = id;
-    rig_reply(rig, open, (struct fl_reply){.session = id, .ttl_ms = 10000});
+    rig_reply(rig, open, (struct fl_reply){.session.id = id, .session.ttl_ms = 10000});
     hear(call, HEARS(OPENED));
     return call;
 }
@@ -141,9 +141,9 @@ TEST_WITH(early_messages_wait_until_the_session_is_open, struct rig *rig)
     say_acquire(call, 11, "invoice/1"); /* was on its way already */
     say_heartbeat(call, 1);
     assert_int_equal(rig->n_requests, 1);
-    assert_true(fl_str_equal(open->request.client, FL_STR("payouts")));
+    assert_true(fl_str_equal(open->request.open.client, FL_STR("payouts")));
     assert_true((open->request.session.high | open->request.session.low) != 0);
-    rig_reply(rig, open, (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+    rig_reply(rig, open, (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
     assert_string_equal(hear(call, HEARS(OPENED))->opened->session_id, SESSION_TEXT);
     assert_false(call->is_paused);
     assert_int_equal(rig->requests[1].request.type, FL_REQ_ACQUIRE);
@@ -158,7 +158,7 @@ TEST_WITH(an_invalid_early_message_ends_the_stream, struct rig *rig)
     call_send_bytes(call, "\xff\xff", 2);
     say_heartbeat(call, 1);
     rig_reply(rig, rig_last(rig, FL_REQ_OPEN_SESSION),
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
     assert_ended(call, FL_RPC_INVALID_ARGUMENT, "BAD_MESSAGE");
     assert_int_equal(rig_count(rig, FL_REQ_KEEP_ALIVE), 0);
 }
@@ -174,12 +174,12 @@ TEST_WITH(a_heartbeat_is_acknowledged_only_after_the_node_did, struct rig *rig)
     say_heartbeat(call, 2);
     say_heartbeat(call, 3);
     assert_int_equal(rig_count(rig, FL_REQ_KEEP_ALIVE), 1);
-    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.session.ttl_ms = 10000});
     ack = hear(call, HEARS(KEEP_ALIVE_ACK));
     assert_int_equal(ack->keep_alive_ack->seq, 1);
     assert_int_equal(ack->keep_alive_ack->ttl_ms, 10000);
     assert_false(call_has_message(call));
-    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.session.ttl_ms = 10000});
     assert_int_equal(hear(call, HEARS(KEEP_ALIVE_ACK))->keep_alive_ack->seq, 3);
     assert_int_equal(rig_count(rig, FL_REQ_KEEP_ALIVE), 2);
 }
@@ -192,12 +192,12 @@ TEST_WITH(a_stream_lists_its_holds_again_if_the_leader_says_so, struct rig *rig)
     for (unsigned i = 0; i < 3; i++) {
         say_heartbeat(call, i + 1);
         rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE),
-                  (struct fl_reply){.ttl_ms = 10000, .must_resume = i > 0});
+                  (struct fl_reply){.session.ttl_ms = 10000, .session.must_resume = i > 0});
         hear(call, HEARS(KEEP_ALIVE_ACK));
         assert_int_equal(rig_count(rig, FL_REQ_RESUME_SESSION), i > 0);
     }
     rig_reply(rig, &rig->requests[rig->n_requests - 2],
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
     assert_string_equal(hear(call, HEARS(OPENED))->opened->page_token, "");
 }
 
@@ -214,7 +214,7 @@ TEST_WITH(acquires_and_releases_are_pipelined_and_answered_by_their_ids, struct 
     say_acquire(call, 12, "invoice/2");
     second = rig_last(rig, FL_REQ_ACQUIRE);
     assert_true(fl_session_id_equal(second->request.session, id));
-    rig_reply(rig, second, (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42});
+    rig_reply(rig, second, (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 42});
     response = hear(call, HEARS(ACQUIRED));
     assert_int_equal(response->acquired->request_id, 12);
     assert_int_equal(response->acquired->response->token, 42);
@@ -277,7 +277,7 @@ TEST_WITH(a_cancel_after_the_grant_has_no_effect, struct rig *rig)
     say_acquire(call, 11, "invoice/1");
     acquire = rig_last(rig, FL_REQ_ACQUIRE);
     say_cancel(call, 11);
-    assert_false(rig_last(rig, FL_REQ_CANCEL)->request.abandon);
+    assert_false(rig_last(rig, FL_REQ_CANCEL)->request.cancel.abandon);
     rig_reply(rig, acquire, (struct fl_reply){.answer = FL_ANS_CANCELLED});
     assert_int_equal(hear(call, HEARS(ACQUIRED))->acquired->response->cause,
                      FENCELOCK__V1__CAUSE__CANCELLED);
@@ -302,15 +302,18 @@ TEST_WITH(a_stream_survives_its_leader, struct rig *rig)
     rig_push_leader(rig, 0, 3, 6);
     assert_int_equal(rig->n_requests, 3);
     assert_int_equal(rig->requests[0].request.type, FL_REQ_ACQUIRE);
-    assert_int_equal(rig->requests[0].request.request_id, 11);
+    assert_int_equal(rig->requests[0].request.acquire.request_id, 11);
     assert_int_equal(rig->requests[1].request.type, FL_REQ_KEEP_ALIVE);
     assert_int_equal(rig->requests[2].request.type, FL_REQ_RESUME_SESSION);
     assert_true(fl_session_id_equal(rig->requests[2].request.session, id));
-    rig_reply(rig, &rig->requests[0], (struct fl_reply){.answer = FL_ANS_GRANTED, .token = 42});
-    rig_reply(rig, &rig->requests[1], (struct fl_reply){.ttl_ms = 10000});
-    rig_reply(
-        rig, &rig->requests[2],
-        (struct fl_reply){.session = id, .ttl_ms = 10000, .requests = &held, .n_requests = 1});
+    rig_reply(rig, &rig->requests[0],
+              (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 42});
+    rig_reply(rig, &rig->requests[1], (struct fl_reply){.session.ttl_ms = 10000});
+    rig_reply(rig, &rig->requests[2],
+              (struct fl_reply){.session.id = id,
+                                .session.ttl_ms = 10000,
+                                .session.requests = &held,
+                                .session.n_requests = 1});
     assert_int_equal(hear(call, HEARS(ACQUIRED))->acquired->response->token, 42);
     assert_int_equal(hear(call, HEARS(KEEP_ALIVE_ACK))->keep_alive_ack->seq, 1);
     response = hear(call, HEARS(OPENED)); /* what the session has now */
@@ -342,21 +345,23 @@ TEST_WITH(a_stream_ends_when_no_leader_comes_back, struct rig *rig)
 TEST_WITH(losses_are_sent_only_to_their_sessions_stream, struct rig *rig)
 {
     struct fl_push lost = {.type = FL_PUSH_LOST,
-                           .name = FL_STR("invoice/1"),
-                           .token = 42,
-                           .request_id = 11,
-                           .cause = FL_CAUSE_FORCED,
-                           .actor = FL_STR("ops"),
-                           .reason = FL_STR("stuck")};
-    struct fl_push contended = {
-        .type = FL_PUSH_CONTENDED, .name = FL_STR("invoice/1"), .token = 42, .waiters = 3};
+                           .notice.name = FL_STR("invoice/1"),
+                           .notice.token = 42,
+                           .notice.request_id = 11,
+                           .notice.cause = FL_CAUSE_FORCED,
+                           .notice.actor = FL_STR("ops"),
+                           .notice.reason = FL_STR("stuck")};
+    struct fl_push contended = {.type = FL_PUSH_CONTENDED,
+                                .notice.name = FL_STR("invoice/1"),
+                                .notice.token = 42,
+                                .notice.waiters = 3};
     struct fl_rpc_call *call, *other;
     struct fl_session_id id, other_id;
     const response_t *response;
 
     call = opened(rig, &id);
     other = opened(rig, &other_id);
-    lost.session = contended.session = id;
+    lost.notice.session = contended.notice.session = id;
     rig_push(rig, 1, &contended);
     assert_int_equal(hear(call, HEARS(CONTENDED))->contended->waiters, 3);
     rig_push(rig, 1, &lost);
@@ -372,11 +377,11 @@ TEST_WITH(losses_are_sent_only_to_their_sessions_stream, struct rig *rig)
 /* C10 */
 TEST_WITH(the_end_of_a_session_is_reported_and_ends_its_stream, struct rig *rig)
 {
-    struct fl_push end = {.type = FL_PUSH_SESSION_END, .cause = FL_CAUSE_EXPIRED};
+    struct fl_push end = {.type = FL_PUSH_SESSION_END, .notice.cause = FL_CAUSE_EXPIRED};
     struct fl_rpc_call *call;
     const response_t *response;
 
-    call = opened(rig, &end.session);
+    call = opened(rig, &end.notice.session);
     rig_push(rig, 1, &end);
     response = hear(call, HEARS(LOST));
     assert_string_equal(response->lost->name, "");
@@ -400,8 +405,10 @@ TEST_WITH(a_resume_shows_holds_and_waits_and_replaces_the_older_stream, struct r
     struct fl_reply_request requests[] = {
         {.name = FL_STR("invoice/1"), .token = 42, .request_id = 11, .mode = FL_MODE_SHARED},
         {.name = FL_STR("invoice/2"), .request_id = 12, .mode = FL_MODE_EXCLUSIVE}};
-    struct fl_reply reply = {
-        .session = SESSION_ID, .ttl_ms = 10000, .requests = requests, .n_requests = 2};
+    struct fl_reply reply = {.session.id = SESSION_ID,
+                             .session.ttl_ms = 10000,
+                             .session.requests = requests,
+                             .session.n_requests = 2};
     const Fencelock__V1__OpenSessionResponse__Opened *shown;
     struct fl_rpc_call *older, *newer;
 
@@ -434,18 +441,18 @@ static void say_more(struct fl_rpc_call *call, const char *page_token)
 TEST_WITH(a_client_requests_further_pages_of_holds, struct rig *rig)
 {
     struct fl_reply_request held = {.name = FL_STR("x"), .token = 42, .request_id = 11};
-    struct fl_reply reply = {.session = SESSION_ID,
-                             .ttl_ms = 10000,
-                             .requests = &held,
-                             .n_requests = 1,
-                             .more = true,
-                             .place = {11, 42}};
+    struct fl_reply reply = {.session.id = SESSION_ID,
+                             .session.ttl_ms = 10000,
+                             .session.requests = &held,
+                             .session.n_requests = 1,
+                             .session.more = true,
+                             .session.place = {11, 42}};
     const Fencelock__V1__OpenSessionResponse__Opened *shown;
     struct fl_rpc_call *call;
     char token[64];
 
     call = say_resume(rig);
-    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.place.rank, 0);
+    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.resume.after.rank, 0);
     rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION), reply);
     shown = hear(call, HEARS(OPENED))->opened;
     assert_string_equal(shown->page_token, "");
@@ -453,9 +460,9 @@ TEST_WITH(a_client_requests_further_pages_of_holds, struct rig *rig)
     say_more(call, "a00");
     assert_string_equal(hear(call, HEARS(ERROR))->error->field, "page_token");
     say_more(call, token);
-    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.place.key, 11);
-    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.place.rank, 42);
-    reply.more = false;
+    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.resume.after.key, 11);
+    assert_int_equal(rig_last(rig, FL_REQ_RESUME_SESSION)->request.resume.after.rank, 42);
+    reply.session.more = false;
     rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION), reply);
     shown = hear(call, HEARS(OPENED))->opened;
     assert_string_equal(shown->page_token, token);
@@ -528,7 +535,7 @@ TEST_WITH(a_slow_reader_loses_its_stream_but_not_its_session, struct rig *rig)
 
     say_heartbeat(call, 1);
     call->queued = 8 << 20;
-    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.session.ttl_ms = 10000});
     assert_ended(call, FL_RPC_RESOURCE_EXHAUSTED, "SLOW_READER");
     assert_int_equal(rig_count(rig, FL_REQ_CLOSE_SESSION), 0);
 }
@@ -540,7 +547,7 @@ TEST_WITH(a_client_that_does_not_read_is_not_read, struct rig *rig)
 
     say_heartbeat(call, 1);
     call->queued = 100000;
-    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.ttl_ms = 10000});
+    rig_reply(rig, rig_last(rig, FL_REQ_KEEP_ALIVE), (struct fl_reply){.session.ttl_ms = 10000});
     assert_true(call->is_paused);
     call->queued = 0;
     call->method->handler->on_writable(call);
@@ -557,7 +564,7 @@ TEST_WITH(an_overloaded_leader_gets_few_more_acquires_than_it_accepts, struct ri
 
     say_acquire(call, 1, "invoice/1");
     rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
-              (struct fl_reply){.status = FL_REPLY_BUSY, .retry_ms = 100});
+              (struct fl_reply){.status = FL_REPLY_BUSY, .refusal.retry_ms = 100});
     assert_int_equal(hear(call, HEARS(ERROR))->error->request_id, 1);
     rig_forget_requests(rig);
     say_acquire(call, 2, "invoice/1");
@@ -597,18 +604,18 @@ TEST_WITH(the_home_comes_before_overload, struct rig *rig)
 {
     static const struct fl_gateway_config small = {.router = {.requests_max = 4}};
     struct fl_push push = {.type = FL_PUSH_PLACEMENT,
-                           .tag = 0xe1,
-                           .text = FL_STR("version 1\ncoordinator eu\n"
-                                          "cluster eu eu:1 id=00000000000000e1\n"
-                                          "cluster us us:1 id=00000000000000e2\n"
-                                          "prefix * eu\nprefix us/ us\n")};
+                           .placement.cluster_id = 0xe1,
+                           .placement.table = FL_STR("version 1\ncoordinator eu\n"
+                                                     "cluster eu eu:1 id=00000000000000e1\n"
+                                                     "cluster us us:1 id=00000000000000e2\n"
+                                                     "prefix * eu\nprefix us/ us\n")};
     struct fl_rpc_call *call;
 
     rig_push(rig, 0, &push);
     call = opened(rig, NULL);
     say_acquire(call, 1, "a");
     rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
-              (struct fl_reply){.status = FL_REPLY_BUSY, .retry_ms = 100});
+              (struct fl_reply){.status = FL_REPLY_BUSY, .refusal.retry_ms = 100});
     assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "BUSY");
     say_acquire(call, 2, "us/a");
     assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "WRONG_HOME");
@@ -628,13 +635,13 @@ TEST_WITH(acquires_of_a_resumed_session_always_go_to_the_leader, struct rig *rig
 
     call = say_resume(rig);
     rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 10000});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
     hear(call, HEARS(OPENED));
     for (uint64_t id = 1; id <= 3; id++) {
         say_acquire(call, id, "invoice/1");
-        assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.request_id, id);
+        assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.request_id, id);
         rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
-                  (struct fl_reply){.status = FL_REPLY_BUSY, .retry_ms = 100});
+                  (struct fl_reply){.status = FL_REPLY_BUSY, .refusal.retry_ms = 100});
         hear(call, HEARS(ERROR));
     }
 }
@@ -645,7 +652,7 @@ TEST_WITH(a_client_that_is_silent_for_its_ttl_loses_its_stream, struct rig *rig)
 
     call = say_open(rig);
     rig_reply(rig, rig_last(rig, FL_REQ_OPEN_SESSION),
-              (struct fl_reply){.session = SESSION_ID, .ttl_ms = 20});
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 20});
     rig_wait(rig, is_finished, call);
     assert_ended(call, FL_RPC_ABORTED, "STREAM_SILENT");
 }
@@ -713,18 +720,19 @@ static void push_event(struct rig *rig, const struct rig_request *of, uint64_t i
                        fl_token token, bool granted)
 {
     struct fl_push push = {.type = FL_PUSH_WATCH,
-                           .tag = of->request.tag,
-                           .index = index,
-                           .name = FL_STR("invoice/1"),
-                           .token = token,
-                           .granted = granted};
+                           .watch.tag = of->request.tag,
+                           .watch.index = index,
+                           .watch.name = FL_STR("invoice/1"),
+                           .watch.token = token,
+                           .watch.granted = granted};
 
     rig_push(rig, of->link, &push);
 }
 
 static void push_caught_up(struct rig *rig, const struct rig_request *of, uint64_t index)
 {
-    struct fl_push push = {.type = FL_PUSH_CAUGHT_UP, .tag = of->request.tag, .index = index};
+    struct fl_push push = {
+        .type = FL_PUSH_CAUGHT_UP, .watch.tag = of->request.tag, .watch.index = index};
 
     rig_push(rig, of->link, &push);
 }
@@ -732,16 +740,16 @@ static void push_caught_up(struct rig *rig, const struct rig_request *of, uint64
 TEST_WITH(a_watch_shows_holders_then_changes, struct rig *rig)
 {
     struct fl_push present = {.type = FL_PUSH_WATCH,
-                              .index = 4,
-                              .name = FL_STR("invoice/1"),
-                              .client = FL_STR("payouts"),
-                              .token = 40,
-                              .granted = true,
-                              .present = true};
+                              .watch.index = 4,
+                              .watch.name = FL_STR("invoice/1"),
+                              .watch.client = FL_STR("payouts"),
+                              .watch.token = 40,
+                              .watch.granted = true,
+                              .watch.present = true};
     struct fl_rpc_call *call;
 
     call = watch(rig, 0);
-    present.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
+    present.watch.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
     rig_push(rig, 1, &present);
     push_caught_up(rig, rig_last(rig, FL_REQ_WATCH), 4);
     push_event(rig, rig_last(rig, FL_REQ_WATCH), 5, 40, false);
@@ -751,7 +759,7 @@ TEST_WITH(a_watch_shows_holders_then_changes, struct rig *rig)
     assert_int_equal(see(call, KIND(ENDED))->token, 40);
     assert_int_equal(see(call, KIND(GRANTED))->index, 5);
     call_gone(call, FL_RPC_GONE_CANCELLED);
-    assert_int_equal(rig_last(rig, FL_REQ_UNWATCH)->request.request_id, present.tag);
+    assert_int_equal(rig_last(rig, FL_REQ_UNWATCH)->request.of_watch.tag, present.watch.tag);
 }
 
 /* The client sets the pace: the node sends more only after the client has read the last events. */
@@ -765,7 +773,7 @@ TEST_WITH(a_watch_gets_no_more_events_than_its_client_reads, struct rig *rig)
     assert_int_equal(rig_count(rig, FL_REQ_WATCH_MORE), 0);
     push_event(rig, asked, 1000, 1000, true);
     assert_int_equal(rig_count(rig, FL_REQ_WATCH_MORE), 1);
-    assert_int_equal(rig_last(rig, FL_REQ_WATCH_MORE)->request.request_id, asked->request.tag);
+    assert_int_equal(rig_last(rig, FL_REQ_WATCH_MORE)->request.of_watch.tag, asked->request.tag);
     call->queued = 1 << 20;
     for (unsigned i = 0; i < FL_WATCH_WINDOW; i++)
         push_event(rig, asked, 1001 + i, 1001 + i, true);
@@ -789,7 +797,7 @@ TEST_WITH(a_watch_continues_at_the_next_leader, struct rig *rig)
     rig_push_leader(rig, 0, 3, 6);
     again = rig_last(rig, FL_REQ_WATCH);
     assert_int_equal(again->link, 2);
-    assert_int_equal(again->request.from_index, 9);
+    assert_int_equal(again->request.watch.from_index, 9);
     rig_reply(rig, again, (struct fl_reply){0});
     push_event(rig, again, 9, 41, false); /* the client has it */
     push_event(rig, again, 9, 42, true);
@@ -811,14 +819,14 @@ TEST_WITH(a_watch_ended_by_its_node_is_tried_once_at_the_next, struct rig *rig)
 
     call = watch(rig, 0);
     push_caught_up(rig, rig_last(rig, FL_REQ_WATCH), 4);
-    end.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
+    end.watch.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
     rig_push(rig, 1, &end);
-    assert_int_equal(rig_last(rig, FL_REQ_WATCH)->request.from_index, 4);
+    assert_int_equal(rig_last(rig, FL_REQ_WATCH)->request.watch.from_index, 4);
     rig_reply(rig, rig_last(rig, FL_REQ_WATCH), (struct fl_reply){0});
     push_event(rig, rig_last(rig, FL_REQ_WATCH), 4, 40, true); /* of what was told */
     see(call, KIND(CAUGHT_UP));
     assert_false(call_has_message(call));
-    end.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
+    end.watch.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
     rig_push(rig, 1, &end);
     assert_ended(call, FL_RPC_ABORTED, "WATCH_INTERRUPTED");
 }
@@ -829,8 +837,8 @@ TEST_WITH(a_watch_that_missed_changes_ends_with_a_reason, struct rig *rig)
     struct fl_rpc_call *call;
 
     call = watch(rig, 77);
-    assert_int_equal(rig_last(rig, FL_REQ_WATCH)->request.from_index, 77);
-    end.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
+    assert_int_equal(rig_last(rig, FL_REQ_WATCH)->request.watch.from_index, 77);
+    end.watch.tag = rig_last(rig, FL_REQ_WATCH)->request.tag;
     rig_push(rig, 1, &end);
     assert_ended(call, FL_RPC_ABORTED, "WATCH_INTERRUPTED");
     call = watch(rig, 0); /* and a watch without all present holders */

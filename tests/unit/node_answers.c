@@ -47,7 +47,7 @@ static void release(struct rig *rig, uint64_t session, fl_token token)
             (struct fl_request){.type = FL_REQ_RELEASE,
                                 .session = rig_session(session),
                                 .name = FL_STR("x"),
-                                .token = token});
+                                .release.token = token});
     rig_settle(rig);
 }
 
@@ -61,11 +61,11 @@ TEST_WITH(a_grant_carries_token_index_and_lease, struct rig *rig)
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
     reply = rig_reply(rig, tag);
-    assert_true(reply->token > 0);
+    assert_true(reply->acquire.token > 0);
     assert_int_equal(reply->index, rig->last);
-    assert_int_equal(reply->ttl_ms, TTL);
-    assert_int_equal(reply->mode, FL_MODE_EXCLUSIVE);
-    assert_int_equal(reply->request_id, 1);
+    assert_int_equal(reply->acquire.lease_ms, TTL);
+    assert_int_equal(reply->acquire.mode, FL_MODE_EXCLUSIVE);
+    assert_int_equal(reply->acquire.request_id, 1);
 }
 
 TEST_WITH(a_refused_acquire_names_the_holder_and_its_hold_time, struct rig *rig)
@@ -78,9 +78,9 @@ TEST_WITH(a_refused_acquire_names_the_holder_and_its_hold_time, struct rig *rig)
     tag = rig_acquire(rig, 2, 1, "x", 0);
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_HELD));
-    assert_str(rig_reply(rig, tag)->holder_client, "client");
-    assert_true(rig_reply(rig, tag)->holder_token > 0);
-    assert_in_range(rig_reply(rig, tag)->holder_for_ms, 300, 400);
+    assert_str(rig_reply(rig, tag)->acquire.holder.client, "client");
+    assert_true(rig_reply(rig, tag)->acquire.holder.token > 0);
+    assert_in_range(rig_reply(rig, tag)->acquire.holder.held_for_ms, 300, 400);
 }
 
 TEST_WITH(a_waiting_acquire_is_answered_when_it_is_granted, struct rig *rig)
@@ -90,7 +90,7 @@ TEST_WITH(a_waiting_acquire_is_answered_when_it_is_granted, struct rig *rig)
     release(rig, 1, last_token(rig));
     assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
     assert_int_equal(rig_reply(rig, tag)->index, rig->last);
-    assert_int_equal(rig_reply(rig, tag)->ttl_ms, TTL);
+    assert_int_equal(rig_reply(rig, tag)->acquire.lease_ms, TTL);
 }
 
 /* The gateway's link broke, or the client uses another gateway: both links get the answer. */
@@ -99,10 +99,10 @@ TEST_WITH(a_repeated_acquire_is_answered_on_both_links, struct rig *rig)
     uint64_t first = waits_for_x(rig), second;
     struct fl_request again = {.type = FL_REQ_ACQUIRE,
                                .session = rig_session(2),
-                               .request_id = 1,
+                               .acquire.request_id = 1,
                                .name = FL_STR("x"),
-                               .mode = FL_MODE_EXCLUSIVE,
-                               .wait_ms = 5000};
+                               .acquire.mode = FL_MODE_EXCLUSIVE,
+                               .acquire.wait_ms = 5000};
 
     second = rig_ask(rig, 2, again);
     rig_settle(rig);
@@ -110,7 +110,7 @@ TEST_WITH(a_repeated_acquire_is_answered_on_both_links, struct rig *rig)
     release(rig, 1, last_token(rig));
     assert_true(rig_has_reply(rig, first, FL_ANS_GRANTED));
     assert_true(rig_has_reply(rig, second, FL_ANS_GRANTED));
-    assert_int_equal(rig_reply(rig, first)->token, rig_reply(rig, second)->token);
+    assert_int_equal(rig_reply(rig, first)->acquire.token, rig_reply(rig, second)->acquire.token);
 }
 
 TEST_WITH(a_wait_that_times_out_names_the_holder, struct rig *rig)
@@ -121,16 +121,17 @@ TEST_WITH(a_wait_that_times_out_names_the_holder, struct rig *rig)
     assert_null(rig_reply(rig, tag));
     rig_live(rig, 200);
     assert_true(rig_has_reply(rig, tag, FL_ANS_TIMED_OUT));
-    assert_str(rig_reply(rig, tag)->holder_client, "client");
-    assert_in_range(rig_reply(rig, tag)->holder_for_ms, 5000, 5200);
+    assert_str(rig_reply(rig, tag)->acquire.holder.client, "client");
+    assert_in_range(rig_reply(rig, tag)->acquire.holder.held_for_ms, 5000, 5200);
 }
 
 TEST_WITH(a_cancelled_wait_is_answered, struct rig *rig)
 {
     uint64_t tag = waits_for_x(rig);
-    uint64_t cancel = rig_ask(
-        rig, 1,
-        (struct fl_request){.type = FL_REQ_CANCEL, .session = rig_session(2), .request_id = 1});
+    uint64_t cancel =
+        rig_ask(rig, 1,
+                (struct fl_request){
+                    .type = FL_REQ_CANCEL, .session = rig_session(2), .cancel.request_id = 1});
 
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_CANCELLED));
@@ -165,7 +166,7 @@ TEST_WITH(a_broken_link_ends_no_wait_and_no_session, struct rig *rig)
                   (struct fl_request){.type = FL_REQ_RELEASE,
                                       .session = rig_session(1),
                                       .name = FL_STR("x"),
-                                      .token = last_token(rig)});
+                                      .release.token = last_token(rig)});
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
@@ -186,11 +187,11 @@ static void call_for_y(struct rig *rig, uint64_t link, uint16_t call_id)
     rig_ask(rig, link,
             (struct fl_request){.type = FL_REQ_ACQUIRE,
                                 .session = rig_session(3),
-                                .request_id = call_id,
-                                .call_id = call_id,
+                                .acquire.request_id = call_id,
+                                .acquire.call_id = call_id,
                                 .name = FL_STR("y"),
-                                .mode = FL_MODE_EXCLUSIVE,
-                                .wait_ms = 600000});
+                                .acquire.mode = FL_MODE_EXCLUSIVE,
+                                .acquire.wait_ms = 600000});
     rig_settle(rig);
 }
 
@@ -233,10 +234,10 @@ TEST_WITH(a_forced_release_notifies_the_former_holder, struct rig *rig)
     frame = rig_push(rig, FL_PUSH_LOST, 0);
     assert_non_null(frame);
     assert_int_equal(frame->link, 1);
-    assert_str(frame->push.name, "x");
-    assert_str(frame->push.actor, "ada");
-    assert_int_equal(frame->push.cause, FL_CAUSE_FORCED);
-    assert_int_equal(frame->push.request_id, 4);
+    assert_str(frame->push.notice.name, "x");
+    assert_str(frame->push.notice.actor, "ada");
+    assert_int_equal(frame->push.notice.cause, FL_CAUSE_FORCED);
+    assert_int_equal(frame->push.notice.request_id, 4);
 }
 
 TEST_WITH(the_end_of_a_session_is_sent_to_its_last_link, struct rig *rig)
@@ -248,9 +249,10 @@ TEST_WITH(the_end_of_a_session_is_sent_to_its_last_link, struct rig *rig)
     rig_live(rig, TTL + 200);
     frame = rig_push(rig, FL_PUSH_SESSION_END, 0);
     assert_non_null(frame);
-    assert_int_equal(frame->push.cause, FL_CAUSE_EXPIRED);
+    assert_int_equal(frame->push.notice.cause, FL_CAUSE_EXPIRED);
     for (size_t n = 0; (frame = rig_push(rig, FL_PUSH_SESSION_END, n)) != NULL; n++)
-        assert_int_equal(frame->link, frame->push.session.high == rig_session(1).high ? 2 : 1);
+        assert_int_equal(frame->link,
+                         frame->push.notice.session.high == rig_session(1).high ? 2 : 1);
 }
 
 static const struct fl_reply *ask_for_session(struct rig *rig, uint64_t link,
@@ -266,7 +268,8 @@ static const struct fl_reply *ask_for_session(struct rig *rig, uint64_t link,
 
 static bool must_resume(struct rig *rig)
 {
-    return ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_KEEP_ALIVE})->must_resume;
+    return ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_KEEP_ALIVE})
+        ->session.must_resume;
 }
 
 /* G10 */
@@ -276,9 +279,10 @@ TEST_WITH(a_stream_is_told_to_resume_after_a_late_resume_elsewhere, struct rig *
 
     ask_for_session(rig, 2, resume);
     assert_false(must_resume(rig)); /* a gateway of level 1 could not decode it */
-    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .hello.format_level = 2});
     assert_true(must_resume(rig));
-    ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_RESUME_SESSION, .place.rank = 1});
+    ask_for_session(rig, 1,
+                    (struct fl_request){.type = FL_REQ_RESUME_SESSION, .resume.after.rank = 1});
     assert_true(must_resume(rig));
     ask_for_session(rig, 1, resume);
     assert_false(must_resume(rig));
@@ -290,13 +294,13 @@ TEST_WITH(a_stream_is_told_to_resume_after_a_late_resume_elsewhere, struct rig *
 TEST_WITH(a_stream_is_told_to_resume_after_a_grant_that_missed_it, struct rig *rig)
 {
     struct fl_request late = {.type = FL_REQ_ACQUIRE,
-                              .request_id = 3,
+                              .acquire.request_id = 3,
                               .name = FL_STR("x"),
-                              .mode = FL_MODE_EXCLUSIVE,
-                              .wait_ms = 60000};
+                              .acquire.mode = FL_MODE_EXCLUSIVE,
+                              .acquire.wait_ms = 60000};
     fl_token token = rig_hold(rig, 1, "x");
 
-    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_HELLO, .hello.format_level = 2});
     rig_acquire(rig, 1, 2, "x", 60000);
     ask_for_session(rig, 2, late);
     rig_release(rig, "x", token);
@@ -305,7 +309,7 @@ TEST_WITH(a_stream_is_told_to_resume_after_a_grant_that_missed_it, struct rig *r
     assert_true(must_resume(rig));
     ask_for_session(rig, 1, (struct fl_request){.type = FL_REQ_RESUME_SESSION});
     assert_false(must_resume(rig));
-    late.request_id++;
+    late.acquire.request_id++;
     late.name = FL_STR("free");
     ask_for_session(rig, 2, late);
     assert_true(must_resume(rig));
@@ -318,9 +322,9 @@ TEST_WITH(a_holder_is_notified_of_a_waiter, struct rig *rig)
     waits_for_x(rig);
     frame = rig_push(rig, FL_PUSH_CONTENDED, 0);
     assert_non_null(frame);
-    assert_true(fl_session_id_equal(frame->push.session, rig_session(1)));
-    assert_str(frame->push.name, "x");
-    assert_int_equal(frame->push.waiters, 1);
+    assert_true(fl_session_id_equal(frame->push.notice.session, rig_session(1)));
+    assert_str(frame->push.notice.name, "x");
+    assert_int_equal(frame->push.notice.waiters, 1);
     assert_null(rig_push(rig, FL_PUSH_CONTENDED, 1));
 }
 
@@ -331,20 +335,20 @@ TEST_WITH(a_value_out_of_range_is_answered_with_its_field, struct rig *rig)
     uint64_t tag = rig_ask(rig, 1,
                            (struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                                .session = rig_session(3),
-                                               .client = FL_STR("c"),
-                                               .ttl_ms = 1});
+                                               .open.client = FL_STR("c"),
+                                               .open.ttl_ms = 1});
 
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
-    assert_str(rig_reply(rig, tag)->field, "ttl_ms");
+    assert_str(rig_reply(rig, tag)->refusal.field, "ttl_ms");
     tag = rig_acquire(rig, 1, 1, "", 0);
-    assert_str(rig_reply(rig, tag)->field, "name");
+    assert_str(rig_reply(rig, tag)->refusal.field, "name");
     tag = rig_call(rig, "", FL_REQ_LIST, RIG_MESSAGE(ListRequest, list_request, .page_size = 1001));
-    assert_str(rig_reply(rig, tag)->field, "page_size");
+    assert_str(rig_reply(rig, tag)->refusal.field, "page_size");
     tag = rig_call(rig, "", FL_REQ_DESCRIBE,
                    RIG_MESSAGE(DescribeRequest, describe_request, .name = "\n"));
-    assert_str(rig_reply(rig, tag)->field, "name");
+    assert_str(rig_reply(rig, tag)->refusal.field, "name");
     tag = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_WATCH});
-    assert_str(rig_reply(rig, tag)->field, "name");
+    assert_str(rig_reply(rig, tag)->refusal.field, "name");
 }
 
 /* Gateways may be updated before nodes, and clients before both: the link stays open. */
@@ -353,11 +357,11 @@ TEST_WITH(a_call_of_a_later_release_is_refused_without_closing_the_link, struct 
     static const uint8_t call[] = {FL_REQ_LAST + 1, 77, 0, 1, 2, 3};
     struct fl_str unknown_field = FL_STR("\x0a\x01x\xa2\x06\x01y"), garbage = FL_STR("\x0a\x7f");
     uint64_t tag =
-        rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_DESCRIBE, .body = unknown_field});
+        rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_DESCRIBE, .body.packed = unknown_field});
 
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
-    assert_str(rig_reply(rig, tag)->field, "message");
-    tag = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_DESCRIBE, .body = garbage});
+    assert_str(rig_reply(rig, tag)->refusal.field, "message");
+    tag = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_DESCRIBE, .body.packed = garbage});
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
     rig->is_of_later_release = true;
     assert_int_equal(fl_node_request(rig->node, rig->now_ms, 1, call, sizeof call), FL_OK);
@@ -395,7 +399,7 @@ TEST(a_full_node_still_accepts_heartbeats_and_releases)
     rig_acquire(rig, 1, 2, "y", 0);
     tag = rig_acquire(rig, 1, 3, "z", 0);
     assert_true(rig_has_status(rig, tag, FL_REPLY_BUSY));
-    assert_true(rig_reply(rig, tag)->retry_ms > 0);
+    assert_true(rig_reply(rig, tag)->refusal.retry_ms > 0);
     tag = rig_beat(rig, 1);
     release(rig, 1, 1);
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
@@ -447,7 +451,7 @@ TEST_WITH(a_follower_names_the_leader_and_answers_status_and_stale_reads, struct
     rig_follow(rig);
     tag = rig_acquire(rig, 1, 1, "x", 0);
     assert_true(rig_has_status(rig, tag, FL_REPLY_NOT_LEADER));
-    assert_int_equal(rig_reply(rig, tag)->leader_id, 2);
+    assert_int_equal(rig_reply(rig, tag)->leader.id, 2);
     tag = rig_call(rig, "", FL_REQ_LIST, RIG_MESSAGE(ListRequest, list_request, .stale_ok = true));
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
     tag = rig_call(rig, "", FL_REQ_STATUS, RIG_MESSAGE(StatusRequest, status_request, ));
@@ -456,8 +460,8 @@ TEST_WITH(a_follower_names_the_leader_and_answers_status_and_stale_reads, struct
     assert_int_equal(status->nodes[0]->sessions, 2);
     assert_int_equal(status->nodes[0]->applied_index, rig->applied);
     tag = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_PING});
-    assert_int_equal(rig_reply(rig, tag)->leader_id, 2);
-    assert_int_equal(rig_reply(rig, tag)->term, rig->term);
+    assert_int_equal(rig_reply(rig, tag)->leader.id, 2);
+    assert_int_equal(rig_reply(rig, tag)->leader.term, rig->term);
 }
 
 TEST_WITH(an_invalid_request_is_malformed, struct rig *rig)
@@ -481,12 +485,13 @@ TEST_WITH(a_resumed_session_gets_its_holds_and_waits, struct rig *rig)
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
     reply = rig_reply(rig, tag);
-    assert_int_equal(reply->ttl_ms, TTL);
-    assert_int_equal(reply->n_requests, 2);
-    assert_str(reply->requests[0].name, "y");
-    assert_true(reply->requests[0].token > 0 && reply->requests[0].request_id == 2);
-    assert_str(reply->requests[1].name, "x");
-    assert_true(reply->requests[1].token == 0 && reply->requests[1].request_id == 1);
+    assert_int_equal(reply->session.ttl_ms, TTL);
+    assert_int_equal(reply->session.n_requests, 2);
+    assert_str(reply->session.requests[0].name, "y");
+    assert_true(reply->session.requests[0].token > 0 && reply->session.requests[0].request_id == 2);
+    assert_str(reply->session.requests[1].name, "x");
+    assert_true(reply->session.requests[1].token == 0 &&
+                reply->session.requests[1].request_id == 1);
 }
 
 TEST_WITH(many_holds_are_sent_in_pages, struct rig *rig)
@@ -508,11 +513,11 @@ TEST_WITH(many_holds_are_sent_in_pages, struct rig *rig)
 
         rig_settle(rig);
         reply = rig_reply(rig, tag);
-        for (size_t i = 0; i < reply->n_requests; i++)
-            assert_int_equal(reply->requests[i].request_id, ++n);
-        assert_true(reply->n_requests <= 1000);
-        request.place = reply->place;
-        more = reply->more;
+        for (size_t i = 0; i < reply->session.n_requests; i++)
+            assert_int_equal(reply->session.requests[i].request_id, ++n);
+        assert_true(reply->session.n_requests <= 1000);
+        request.resume.after = reply->session.place;
+        more = reply->session.more;
         pages++;
     } while (more);
     assert_int_equal(n, 2500);
@@ -554,10 +559,10 @@ TEST_WITH(describe_comes_in_pages, struct rig *rig)
         rig_ask(rig, 1,
                 (struct fl_request){.type = FL_REQ_ACQUIRE,
                                     .session = rig_session(i <= 150 ? 1 : 2),
-                                    .request_id = i,
+                                    .acquire.request_id = i,
                                     .name = FL_STR("x"),
-                                    .mode = i <= 150 ? FL_MODE_SHARED : FL_MODE_EXCLUSIVE,
-                                    .wait_ms = 60000});
+                                    .acquire.mode = i <= 150 ? FL_MODE_SHARED : FL_MODE_EXCLUSIVE,
+                                    .acquire.wait_ms = 60000});
     rig_settle(rig);
     do {
         uint64_t tag = rig_call(
@@ -638,7 +643,7 @@ TEST_WITH(a_transfer_starts_or_names_the_wrong_field, struct rig *rig)
     tag = rig_call(rig, "", FL_REQ_TRANSFER_LEADER,
                    RIG_MESSAGE(TransferLeaderRequest, transfer_leader_request, .node_id = 99));
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
-    assert_str(rig_reply(rig, tag)->field, "node_id");
+    assert_str(rig_reply(rig, tag)->refusal.field, "node_id");
 }
 
 TEST_WITH(a_membership_change_starts_or_is_refused_with_a_reason, struct rig *rig)
@@ -665,7 +670,7 @@ TEST_WITH(a_membership_change_starts_or_is_refused_with_a_reason, struct rig *ri
                        RIG_MESSAGE(RemoveNodeRequest, remove_node_request, .node_id = 3));
         assert_true(rig_has_status(rig, tag, refusals[i].status));
     }
-    assert_str(rig_reply(rig, tag)->field, "node_id");
+    assert_str(rig_reply(rig, tag)->refusal.field, "node_id");
 }
 
 /* Gateways connect to all members. */
@@ -674,8 +679,8 @@ TEST_WITH(every_link_gets_the_members, struct rig *rig)
     fl_node_set_members(rig->node, 7, FL_STR("1=a:1,2=b:2"));
     assert_int_equal(rig_push(rig, FL_PUSH_MEMBERS, 0)->link, 1);
     assert_int_equal(rig_push(rig, FL_PUSH_MEMBERS, 1)->link, 2);
-    assert_str(rig_push(rig, FL_PUSH_MEMBERS, 1)->push.text, "1=a:1,2=b:2");
-    assert_int_equal(rig_push(rig, FL_PUSH_MEMBERS, 1)->push.index, 7);
+    assert_str(rig_push(rig, FL_PUSH_MEMBERS, 1)->push.members.text, "1=a:1,2=b:2");
+    assert_int_equal(rig_push(rig, FL_PUSH_MEMBERS, 1)->push.members.index, 7);
     fl_node_link_up(rig->node, rig->now_ms, 3);
     assert_int_equal(rig_push(rig, FL_PUSH_MEMBERS, 2)->link, 3);
 }
@@ -736,7 +741,7 @@ TEST_WITH(requests_for_names_of_another_cluster_name_their_home, struct rig *rig
     while (rig_push(rig, FL_PUSH_PLACEMENT, n_pushes) != NULL)
         n_pushes++;
     assert_true(n_pushes != 0);
-    assert_str(rig_push(rig, FL_PUSH_PLACEMENT, n_pushes - 1)->push.text, two_clusters);
+    assert_str(rig_push(rig, FL_PUSH_PLACEMENT, n_pushes - 1)->push.placement.table, two_clusters);
     acquired = rig_acquire(rig, 1, 1, "us/1", 5000);
     described = rig_call(rig, "", FL_REQ_DESCRIBE,
                          RIG_MESSAGE(DescribeRequest, describe_request, .name = (char *)"us/1"));
@@ -819,7 +824,7 @@ TEST_WITH(invalid_placement_table_is_refused, struct rig *rig)
                                .table = (char *)"version 1\nprefix * eu\n"));
     rig_settle(rig);
     assert_true(rig_has_status(rig, tag, FL_REPLY_INVALID));
-    assert_str(rig_reply(rig, tag)->field, "table");
+    assert_str(rig_reply(rig, tag)->refusal.field, "table");
 }
 
 /* --- Options of level 2 --- */
@@ -829,11 +834,11 @@ static uint64_t ask_permit(struct rig *rig, uint64_t link, uint64_t request_id, 
     uint64_t tag = rig_ask(rig, link,
                            (struct fl_request){.type = FL_REQ_ACQUIRE,
                                                .session = rig_session(1),
-                                               .request_id = request_id,
+                                               .acquire.request_id = request_id,
                                                .name = FL_STR("gpu"),
-                                               .mode = FL_MODE_COUNTED,
-                                               .limit = 4,
-                                               .terms.value = fl_str_from(value)});
+                                               .acquire.mode = FL_MODE_COUNTED,
+                                               .acquire.limit = 4,
+                                               .acquire.terms.value = fl_str_from(value)});
 
     rig_settle(rig);
     return tag;
@@ -846,10 +851,10 @@ TEST(options_need_level_2_and_details_a_gateway_of_that_level)
 
     rig_lead(rig);
     rig_open(rig, 1, 60000);
-    rig_ask(rig, 2, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+    rig_ask(rig, 2, (struct fl_request){.type = FL_REQ_HELLO, .hello.format_level = 2});
     assert_true(rig_has_status(rig, ask_permit(rig, 2, 1, "v"), FL_REPLY_INVALID));
     fl_node_set_level(rig->node, 2);
-    assert_int_equal(rig_reply(rig, ask_permit(rig, 1, 2, ""))->body.len, 0);
+    assert_int_equal(rig_reply(rig, ask_permit(rig, 1, 2, ""))->acquire.details.len, 0);
     assert_true(rig_has_reply(rig, ask_permit(rig, 2, 3, "v"), FL_ANS_GRANTED));
     response = rig_response(rig, ask_permit(rig, 2, 3, "v"));
     assert_int_equal(response->slot, 1);

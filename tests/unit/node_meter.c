@@ -190,7 +190,7 @@ TEST(the_oldest_present_hold_of_each_prefix_is_reported)
             (struct fl_request){.type = FL_REQ_RELEASE,
                                 .session = rig_session(1),
                                 .name = FL_STR("backup/a"),
-                                .token = 2});
+                                .release.token = 2});
     rig_settle(rig);
     assert_float_equal(oldest_hold_s(meter, rig, 0), 10, 0.2);
     fl_meter_free(meter);

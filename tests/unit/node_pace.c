@@ -112,17 +112,18 @@ static fl_token hold_a_and_b(struct rig *rig, uint64_t session, uint32_t lease_m
     fl_node_set_level(rig->node, 2);
     rig_settle(rig);
     fl_part_put(&also, (struct fl_part){FL_STR("b"), FL_MODE_EXCLUSIVE, 0});
-    tag = rig_ask(rig, 1,
-                  (struct fl_request){.type = FL_REQ_ACQUIRE,
-                                      .session = rig_session(session),
-                                      .request_id = FL_LEASE_REQUEST_ID,
-                                      .name = FL_STR("a"),
-                                      .mode = FL_MODE_EXCLUSIVE,
-                                      .terms = {.also = fl_buf_str(&also), .lease_ms = lease_ms}});
+    tag = rig_ask(
+        rig, 1,
+        (struct fl_request){.type = FL_REQ_ACQUIRE,
+                            .session = rig_session(session),
+                            .acquire.request_id = FL_LEASE_REQUEST_ID,
+                            .name = FL_STR("a"),
+                            .acquire.mode = FL_MODE_EXCLUSIVE,
+                            .acquire.terms = {.also = fl_buf_str(&also), .lease_ms = lease_ms}});
     fl_buf_deinit(&also);
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
-    return rig_reply(rig, tag)->token;
+    return rig_reply(rig, tag)->acquire.token;
 }
 
 TEST_WITH(a_waiter_for_any_name_of_a_released_set_ends_the_pause, struct rig *rig)

@@ -29,7 +29,7 @@ static uint64_t release(struct rig *rig, uint64_t session, const char *name, fl_
                    (struct fl_request){.type = FL_REQ_RELEASE,
                                        .session = rig_session(session),
                                        .name = fl_str_from(name),
-                                       .token = token});
+                                       .release.token = token});
 }
 
 static unsigned count_status(const struct rig *rig, const uint64_t *tags, unsigned n,
@@ -69,8 +69,8 @@ TEST_WITH(a_release_frees_quota, struct rig *rig)
     rig_settle(rig);
     second = rig_acquire(rig, 2, 1, "b", 0);
     assert_true(rig_has_status(rig, second, FL_REPLY_OVER_QUOTA));
-    assert_int_equal(rig_reply(rig, second)->retry_ms, 0); /* waiting does not help */
-    release(rig, 1, "a", rig_reply(rig, first)->token);
+    assert_int_equal(rig_reply(rig, second)->refusal.retry_ms, 0); /* waiting does not help */
+    release(rig, 1, "a", rig_reply(rig, first)->acquire.token);
     rig_settle(rig);
     again = rig_acquire(rig, 2, 1, "b", 0);
     rig_settle(rig);
@@ -100,9 +100,9 @@ static uint64_t acquire_on(struct rig *rig, uint64_t link, uint64_t session, uin
     return rig_ask(rig, link,
                    (struct fl_request){.type = FL_REQ_ACQUIRE,
                                        .session = rig_session(session),
-                                       .request_id = request_id,
+                                       .acquire.request_id = request_id,
                                        .name = fl_str_from(name),
-                                       .mode = FL_MODE_EXCLUSIVE});
+                                       .acquire.mode = FL_MODE_EXCLUSIVE});
 }
 
 static void assert_granted_when_repeated(struct rig *rig)
@@ -166,8 +166,8 @@ TEST_WITH(sessions_are_counted_by_client, struct rig *rig)
     tag = rig_ask(rig, 1,
                   (struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                       .session = rig_session(4),
-                                      .client = FL_STR("another"),
-                                      .ttl_ms = TTL});
+                                      .open.client = FL_STR("another"),
+                                      .open.ttl_ms = TTL});
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
@@ -176,7 +176,7 @@ TEST_WITH(sessions_are_counted_by_client, struct rig *rig)
 TEST_WITH(a_client_name_does_not_use_the_quota_of_an_identity, struct rig *rig)
 {
     struct fl_request open = {
-        .type = FL_REQ_OPEN_SESSION, .client = FL_STR("payments"), .ttl_ms = TTL};
+        .type = FL_REQ_OPEN_SESSION, .open.client = FL_STR("payments"), .open.ttl_ms = TTL};
     uint64_t tag;
 
     fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_sessions = 2, .client_holds = 1});
@@ -199,9 +199,9 @@ TEST_WITH(a_client_name_does_not_use_the_quota_of_an_identity, struct rig *rig)
                   (struct fl_request){.type = FL_REQ_ACQUIRE,
                                       .session = rig_session(5),
                                       .identity = FL_STR("payments"),
-                                      .request_id = 1,
+                                      .acquire.request_id = 1,
                                       .name = FL_STR("b"),
-                                      .mode = FL_MODE_EXCLUSIVE});
+                                      .acquire.mode = FL_MODE_EXCLUSIVE});
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
 }
@@ -218,7 +218,7 @@ TEST_WITH(a_queue_has_a_quota_and_a_free_name_has_no_queue, struct rig *rig)
     rig_settle(rig);
     assert_int_equal(count_status(rig, tags, 3, FL_REPLY_OVER_QUOTA), 1);
     assert_true(rig_has_status(rig, tags[2], FL_REPLY_OVER_QUOTA));
-    assert_true(rig_reply(rig, tags[2])->retry_ms > 0);
+    assert_true(rig_reply(rig, tags[2])->refusal.retry_ms > 0);
     /* Its client already has the maximum of two waits, but this request is granted at once. */
     other = rig_acquire(rig, 2, 9, "b", 5000);
     rig_settle(rig);
@@ -245,7 +245,7 @@ TEST_WITH(prefix_quotas_survive_a_leader_change, struct rig *rig)
     other = rig_acquire(rig, 1, 3, "pay", 0);
     rig_settle(rig);
     assert_true(rig_has_status(rig, tag, FL_REPLY_OVER_QUOTA));
-    assert_non_null(strstr(rig_reply(rig, tag)->text.data, "payout/"));
+    assert_non_null(strstr(rig_reply(rig, tag)->refusal.text.data, "payout/"));
     assert_true(rig_has_reply(rig, other, FL_ANS_GRANTED));
 }
 
@@ -258,15 +258,16 @@ static bool is_refused(struct rig *rig, const char *names, struct fl_terms terms
     for (const char *name = names + 1; *name != '\0'; name++)
         fl_part_put(&also, (struct fl_part){{name, 1}, FL_MODE_EXCLUSIVE, 0});
     terms.also = fl_buf_str(&also);
-    tag = rig_ask(rig, 1,
-                  (struct fl_request){
-                      .type = FL_REQ_ACQUIRE,
-                      .session = rig_session(terms.lease_ms != 0 ? (uint64_t)names[0] : 2),
-                      .request_id = terms.lease_ms != 0 ? FL_LEASE_REQUEST_ID : (uint64_t)names[0],
-                      .name = {names, 1},
-                      .mode = FL_MODE_EXCLUSIVE,
-                      .wait_ms = 5000,
-                      .terms = terms});
+    tag = rig_ask(
+        rig, 1,
+        (struct fl_request){.type = FL_REQ_ACQUIRE,
+                            .session = rig_session(terms.lease_ms != 0 ? (uint64_t)names[0] : 2),
+                            .acquire.request_id =
+                                terms.lease_ms != 0 ? FL_LEASE_REQUEST_ID : (uint64_t)names[0],
+                            .name = {names, 1},
+                            .acquire.mode = FL_MODE_EXCLUSIVE,
+                            .acquire.wait_ms = 5000,
+                            .acquire.terms = terms});
     fl_buf_deinit(&also);
     rig_settle(rig);
     assert_false(rig_has_status(rig, tag, FL_REPLY_INVALID));
@@ -312,10 +313,11 @@ TEST_WITH(releases_are_never_refused, struct rig *rig)
                                                       .client_waits = 1,
                                                       .name_waits = 1});
     tags[0] = rig_beat(rig, 1);
-    tags[1] = rig_ask(
-        rig, 1,
-        (struct fl_request){.type = FL_REQ_CANCEL, .session = rig_session(2), .request_id = 1});
-    tags[2] = release(rig, 1, "a", rig_reply(rig, held)->token);
+    tags[1] =
+        rig_ask(rig, 1,
+                (struct fl_request){
+                    .type = FL_REQ_CANCEL, .session = rig_session(2), .cancel.request_id = 1});
+    tags[2] = release(rig, 1, "a", rig_reply(rig, held)->acquire.token);
     tags[3] = rig_ask(rig, 1,
                       (struct fl_request){.type = FL_REQ_CLOSE_SESSION, .session = rig_session(2)});
     rig_settle(rig);

@@ -236,7 +236,7 @@ uint64_t rig_call(struct rig *rig, const char *who, enum fl_request_type type,
     return rig_ask(rig, 1,
                    (struct fl_request){.type = type,
                                        .identity = fl_str_from(who),
-                                       .body = fl_wire_packed(&rig->arena, message)});
+                                       .body.packed = fl_wire_packed(&rig->arena, message)});
 }
 
 uint64_t rig_open(struct rig *rig, uint64_t session, uint32_t ttl_ms)
@@ -244,8 +244,8 @@ uint64_t rig_open(struct rig *rig, uint64_t session, uint32_t ttl_ms)
     uint64_t tag = rig_ask(rig, 1,
                            (struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                                .session = rig_session(session),
-                                               .client = FL_STR("client"),
-                                               .ttl_ms = ttl_ms});
+                                               .open.client = FL_STR("client"),
+                                               .open.ttl_ms = ttl_ms});
 
     rig_settle(rig);
     return tag;
@@ -263,10 +263,10 @@ uint64_t rig_acquire(struct rig *rig, uint64_t session, uint64_t request_id, con
     return rig_ask(rig, 1,
                    (struct fl_request){.type = FL_REQ_ACQUIRE,
                                        .session = rig_session(session),
-                                       .request_id = request_id,
+                                       .acquire.request_id = request_id,
                                        .name = fl_str_from(name),
-                                       .mode = FL_MODE_EXCLUSIVE,
-                                       .wait_ms = wait_ms});
+                                       .acquire.mode = FL_MODE_EXCLUSIVE,
+                                       .acquire.wait_ms = wait_ms});
 }
 
 const struct fl_reply *rig_reply(const struct rig *rig, uint64_t tag)
@@ -287,10 +287,12 @@ const void *rig_response(struct rig *rig, uint64_t tag)
     const struct fl_reply *reply = rig_reply(rig, tag);
     const char *field;
     const void *response;
+    struct fl_str body;
 
     FL_REQUIRE(reply != NULL && reply->status == FL_REPLY_ANSWER);
-    response = fl_wire_unpack(&rig->arena, fl_calls[reply->request_type].response, reply->body.data,
-                              reply->body.len, &field);
+    body = reply->request_type == FL_REQ_ACQUIRE ? reply->acquire.details : reply->result.body;
+    response = fl_wire_unpack(&rig->arena, fl_calls[reply->request_type].response, body.data,
+                              body.len, &field);
     FL_REQUIRE(response != NULL);
     return response;
 }
@@ -355,6 +357,6 @@ void rig_release(struct rig *rig, const char *name, fl_token token)
             (struct fl_request){.type = FL_REQ_RELEASE,
                                 .session = rig_session(1),
                                 .name = fl_str_from(name),
-                                .token = token});
+                                .release.token = token});
     rig_settle(rig);
 }

@@ -35,8 +35,8 @@ static uint64_t open_session(struct rig *rig, const char *who, uint64_t session)
     return ask(rig, who,
                (struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                    .session = rig_session(session),
-                                   .client = FL_STR("worker"),
-                                   .ttl_ms = TTL});
+                                   .open.client = FL_STR("worker"),
+                                   .open.ttl_ms = TTL});
 }
 
 static uint64_t acquire(struct rig *rig, const char *who, uint64_t session, uint64_t request_id,
@@ -45,9 +45,9 @@ static uint64_t acquire(struct rig *rig, const char *who, uint64_t session, uint
     return ask(rig, who,
                (struct fl_request){.type = FL_REQ_ACQUIRE,
                                    .session = rig_session(session),
-                                   .request_id = request_id,
+                                   .acquire.request_id = request_id,
                                    .name = fl_str_from(name),
-                                   .mode = FL_MODE_EXCLUSIVE});
+                                   .acquire.mode = FL_MODE_EXCLUSIVE});
 }
 
 static uint64_t call(struct rig *rig, const char *who, enum fl_request_type type,
@@ -97,8 +97,8 @@ static uint64_t set_rules(struct rig *rig, uint64_t serial, const struct fl_acce
         fl_access_rule_put(&buf, &rules[i]);
     tag = ask(rig, "",
               (struct fl_request){.type = FL_REQ_SET_RULES,
-                                  .from_index = serial,
-                                  .rules = {(const char *)buf.data, buf.len}});
+                                  .rules.serial = serial,
+                                  .rules.bytes = {(const char *)buf.data, buf.len}});
     fl_buf_deinit(&buf);
     return tag;
 }
@@ -124,8 +124,8 @@ static void assert_denied(const struct rig *rig, uint64_t tag, const char *text)
 
     assert_non_null(reply);
     assert_int_equal(reply->status, FL_REPLY_DENIED);
-    if (!fl_str_equal(reply->text, fl_str_from(text)))
-        fail_msg("\"%.*s\" is not \"%s\"", FL_STR_ARGS(reply->text), text);
+    if (!fl_str_equal(reply->refusal.text, fl_str_from(text)))
+        fail_msg("\"%.*s\" is not \"%s\"", FL_STR_ARGS(reply->refusal.text), text);
 }
 
 /* --- Sessions --- */
@@ -148,13 +148,16 @@ TEST_WITH(a_session_is_only_usable_by_its_owner, struct rig *rig)
     open_session(rig, "payments", 1);
     assert_true(rig_has_reply(rig, acquire(rig, "payments", 1, 1, "x"), FL_ANS_GRANTED));
     for (size_t i = 0; i < sizeof uses / sizeof *uses; i++) {
-        struct fl_request request = {.type = uses[i],
-                                     .session = rig_session(1),
-                                     .request_id = 1,
-                                     .name = FL_STR("x"),
-                                     .token = 1,
-                                     .mode = FL_MODE_EXCLUSIVE};
+        struct fl_request request = {
+            .type = uses[i], .session = rig_session(1), .name = FL_STR("x")};
 
+        if (uses[i] == FL_REQ_ACQUIRE)
+            request.acquire =
+                (struct fl_acquire_request){.request_id = 1, .mode = FL_MODE_EXCLUSIVE};
+        else if (uses[i] == FL_REQ_RELEASE)
+            request.release.token = 1;
+        else if (uses[i] == FL_REQ_CANCEL)
+            request.cancel.request_id = 1;
         assert_denied(
             rig, ask(rig, "billing", request),
             "the session belongs to another identity: use the credential of that identity");
@@ -181,9 +184,9 @@ TEST_WITH(a_new_leader_authorizes_requests_once_it_knows_the_owners, struct rig 
     struct fl_request request = {.type = FL_REQ_ACQUIRE,
                                  .identity = FL_STR("billing"),
                                  .session = rig_session(1),
-                                 .request_id = 1,
+                                 .acquire.request_id = 1,
                                  .name = FL_STR("x"),
-                                 .mode = FL_MODE_EXCLUSIVE};
+                                 .acquire.mode = FL_MODE_EXCLUSIVE};
     uint64_t foreign, own, foreign_beat, own_beat;
 
     rig_follow(rig);
@@ -301,9 +304,9 @@ TEST_WITH(a_refused_acquire_names_the_holder_if_the_caller_may_read, struct rig 
     open_session(rig, "billing", 3);
     acquire(rig, "ops", 1, 1, "shared/1");
     reply = rig_reply(rig, acquire(rig, "payments", 2, 1, "shared/1"));
-    assert_true(reply->answer == FL_ANS_HELD && reply->holder_client.len != 0);
+    assert_true(reply->answer == FL_ANS_HELD && reply->acquire.holder.client.len != 0);
     reply = rig_reply(rig, acquire(rig, "billing", 3, 1, "shared/1"));
-    assert_true(reply->answer == FL_ANS_HELD && reply->holder_client.len == 0);
+    assert_true(reply->answer == FL_ANS_HELD && reply->acquire.holder.client.len == 0);
 }
 
 TEST_WITH(other_clients_sessions_are_visible_to_admins, struct rig *rig)
@@ -331,10 +334,10 @@ TEST_WITH(ids_of_sessions_without_owner_are_visible_only_to_admins, struct rig *
     ask(rig, "",
         (struct fl_request){.type = FL_REQ_ACQUIRE,
                             .session = rig_session(2),
-                            .request_id = 1,
+                            .acquire.request_id = 1,
                             .name = FL_STR("pay/1"),
-                            .mode = FL_MODE_EXCLUSIVE,
-                            .wait_ms = TTL});
+                            .acquire.mode = FL_MODE_EXCLUSIVE,
+                            .acquire.wait_ms = TTL});
     set_usual_rules(rig);
     assert_true(rig_has_status(rig, list_sessions(rig, ""), FL_REPLY_UNAUTHENTICATED));
 
@@ -394,10 +397,10 @@ TEST_WITH(a_revoked_right_stops_new_requests, struct rig *rig)
     waiting = ask(rig, "payments",
                   (struct fl_request){.type = FL_REQ_ACQUIRE,
                                       .session = rig_session(1),
-                                      .request_id = 2,
+                                      .acquire.request_id = 2,
                                       .name = FL_STR("pay/2"),
-                                      .mode = FL_MODE_EXCLUSIVE,
-                                      .wait_ms = 60000});
+                                      .acquire.mode = FL_MODE_EXCLUSIVE,
+                                      .acquire.wait_ms = 60000});
     set_rules(rig, 2, &rule, 1);
     assert_true(rig_has_status(rig, acquire(rig, "payments", 1, 3, "pay/3"), FL_REPLY_DENIED));
     assert_true(rig_has_reply(rig, acquire(rig, "payments", 1, 1, "pay/1"), FL_ANS_GRANTED));
@@ -409,7 +412,7 @@ TEST_WITH(a_revoked_right_stops_new_requests, struct rig *rig)
         (struct fl_request){.type = FL_REQ_RELEASE,
                             .session = rig_session(2),
                             .name = FL_STR("pay/2"),
-                            .token = 2});
+                            .release.token = 2});
     assert_denied(rig, waiting,
                   "no access rule gives \"payments\" the right \"acquire\" on \"pay/2\"; add a "
                   "rule like: payments acquire pay/");
@@ -417,7 +420,7 @@ TEST_WITH(a_revoked_right_stops_new_requests, struct rig *rig)
               (struct fl_request){.type = FL_REQ_RELEASE,
                                   .session = rig_session(1),
                                   .name = FL_STR("pay/1"),
-                                  .token = 1});
+                                  .release.token = 1});
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
 
@@ -433,8 +436,8 @@ TEST_WITH(a_watch_shows_only_watchable_names, struct rig *rig)
     assert_true(rig_has_reply(rig, ask(rig, "payments", request), FL_ANS_OK));
     acquire(rig, "ops", 1, 3, "bill/2");
     acquire(rig, "ops", 1, 4, "pay/2");
-    assert_true(fl_str_equal(rig_push(rig, FL_PUSH_WATCH, 0)->push.name, FL_STR("pay/1")));
-    assert_true(fl_str_equal(rig_push(rig, FL_PUSH_WATCH, 1)->push.name, FL_STR("pay/2")));
+    assert_true(fl_str_equal(rig_push(rig, FL_PUSH_WATCH, 0)->push.watch.name, FL_STR("pay/1")));
+    assert_true(fl_str_equal(rig_push(rig, FL_PUSH_WATCH, 1)->push.watch.name, FL_STR("pay/2")));
     assert_null(rig_push(rig, FL_PUSH_WATCH, 2));
     /* It was authorized at its start. */
     set_rules(rig, 2, &rule, 1);
@@ -480,8 +483,8 @@ TEST_WITH(gateways_get_the_rules, struct rig *rig)
     assert_null(rig_push(rig, FL_PUSH_RULES, 0));
     set_usual_rules(rig);
     push = &rig_push(rig, FL_PUSH_RULES, 1)->push; /* of two links */
-    assert_int_equal(push->index, 1);
-    assert_int_equal(fl_rules_new(push->index, push->text, &rules), 0);
+    assert_int_equal(push->rules.serial, 1);
+    assert_int_equal(fl_rules_new(push->rules.serial, push->rules.bytes, &rules), 0);
     assert_true(fl_rules_allow(rules, FL_STR("payments"), FL_RIGHT_READ, FL_STR("pay/1")));
     fl_rules_free(rules);
     fl_node_link_up(rig->node, rig->now_ms, 7);

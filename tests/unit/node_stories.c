@@ -28,7 +28,7 @@ TEST_WITH(a_heartbeat_is_acknowledged_after_a_confirmation, struct rig *rig)
     assert_null(rig_reply(rig, tag));
     rig_confirm(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
-    assert_true(rig_reply(rig, tag)->ttl_ms == TTL);
+    assert_true(rig_reply(rig, tag)->session.ttl_ms == TTL);
 }
 
 /* Another node may be elected between the start of a round and a later heartbeat. */
@@ -488,7 +488,7 @@ TEST_WITH(an_entry_of_another_leader_answers_none_of_our_requests, struct rig *r
     rig_append(rig, 2000, &theirs, 1);
     rig_commit(rig);
     assert_true(rig_has_status(rig, tag, FL_REPLY_NOT_LEADER));
-    assert_true(rig_reply(rig, tag)->leader_id == 2);
+    assert_true(rig_reply(rig, tag)->leader.id == 2);
 }
 
 TEST_WITH(a_former_leader_redirects_all_requests, struct rig *rig)
@@ -523,7 +523,7 @@ TEST_WITH(proposals_refused_by_consensus_are_answered_not_leader, struct rig *ri
     tag = rig_acquire(rig, 1, 1, "x", 0);
     rig_flush(rig);
     assert_true(rig_has_status(rig, tag, FL_REPLY_NOT_LEADER));
-    assert_true(rig_reply(rig, tag)->leader_id == 0);
+    assert_true(rig_reply(rig, tag)->leader.id == 0);
     rig->refuses = false;
     tag = rig_acquire(rig, 1, 1, "x", 0);
     rig_settle(rig);
@@ -603,10 +603,11 @@ TEST_WITH(under_overload_only_acquires_are_refused, struct rig *rig)
     assert_true(ask_for_many(rig, 2 * RIG_BATCH_MAX) == 0); /* a burst is no overload */
     assert_true(ask_for_many(rig, 8 * RIG_BATCH_MAX) > 5 * RIG_BATCH_MAX);
     beat = rig_beat(rig, 1);
-    release = rig_ask(
-        rig, 1,
-        (struct fl_request){
-            .type = FL_REQ_RELEASE, .session = rig_session(1), .name = FL_STR("x"), .token = 1});
+    release = rig_ask(rig, 1,
+                      (struct fl_request){.type = FL_REQ_RELEASE,
+                                          .session = rig_session(1),
+                                          .name = FL_STR("x"),
+                                          .release.token = 1});
     rig_settle(rig);
     assert_true(rig_has_status(rig, beat, FL_REPLY_ANSWER) &&
                 rig_has_status(rig, release, FL_REPLY_ANSWER));
@@ -731,12 +732,12 @@ static uint64_t ask_lease(struct rig *rig, uint64_t link)
     uint64_t tag = rig_ask(rig, link,
                            (struct fl_request){.type = FL_REQ_ACQUIRE,
                                                .session = rig_session(77),
-                                               .request_id = FL_LEASE_REQUEST_ID,
-                                               .call_id = (uint16_t)link,
+                                               .acquire.request_id = FL_LEASE_REQUEST_ID,
+                                               .acquire.call_id = (uint16_t)link,
                                                .name = FL_STR("leased"),
-                                               .mode = FL_MODE_EXCLUSIVE,
-                                               .wait_ms = 60000,
-                                               .terms.lease_ms = 60000});
+                                               .acquire.mode = FL_MODE_EXCLUSIVE,
+                                               .acquire.wait_ms = 60000,
+                                               .acquire.terms.lease_ms = 60000});
 
     rig_settle(rig);
     return tag;
@@ -758,7 +759,7 @@ TEST(each_call_for_a_lease_learns_its_own_wait_and_the_time_left)
     rig_lead(rig);
     rig_open(rig, 1, 60000);
     for (uint64_t link = 1; link <= 2; link++)
-        rig_ask(rig, link, (struct fl_request){.type = FL_REQ_HELLO, .from_index = 2});
+        rig_ask(rig, link, (struct fl_request){.type = FL_REQ_HELLO, .hello.format_level = 2});
     token = rig_hold(rig, 1, "leased");
     tag = ask_lease(rig, 1);
     rig_live(rig, 2000);
@@ -767,7 +768,7 @@ TEST(each_call_for_a_lease_learns_its_own_wait_and_the_time_left)
     assert_in_range(waited_ms(rig, tag), 2000, 2100);
     tag = ask_lease(rig, 2);
     assert_in_range(waited_ms(rig, tag), 0, 100);
-    assert_in_range(rig_reply(rig, tag)->ttl_ms, 58900, 59100);
+    assert_in_range(rig_reply(rig, tag)->acquire.lease_ms, 58900, 59100);
     rig_free(rig);
 }
 

@@ -28,7 +28,7 @@ static uint64_t watch(struct rig *rig, uint64_t link, const char *name, bool is_
                            (struct fl_request){.type = FL_REQ_WATCH,
                                                .name = fl_str_from(name),
                                                .is_prefix = is_prefix,
-                                               .from_index = from_index});
+                                               .watch.from_index = from_index});
 
     assert_null(rig_reply(rig, tag));
     rig_settle(rig);
@@ -42,7 +42,7 @@ static const struct fl_push *told(const struct rig *rig, uint64_t tag, size_t n)
     for (size_t i = 0; i < rig->n_frames; i++) {
         const struct fl_push *push = &rig->frames[i].push;
 
-        if (rig->frames[i].type == FL_LINK_PUSH && push->tag == tag &&
+        if (rig->frames[i].type == FL_LINK_PUSH && push->watch.tag == tag &&
             push->type >= FL_PUSH_WATCH && n-- == 0)
             return push;
     }
@@ -54,9 +54,9 @@ TEST_WITH(a_watch_starts_with_the_present_holders, struct rig *rig)
     fl_token token = rig_hold(rig, 1, "x");
     uint64_t tag = watch(rig, 1, "x", false, 0);
 
-    assert_true(told(rig, tag, 0)->present && told(rig, tag, 0)->granted);
-    assert_int_equal(told(rig, tag, 0)->token, token);
-    assert_str(told(rig, tag, 0)->client, "client");
+    assert_true(told(rig, tag, 0)->watch.present && told(rig, tag, 0)->watch.granted);
+    assert_int_equal(told(rig, tag, 0)->watch.token, token);
+    assert_str(told(rig, tag, 0)->watch.client, "client");
     assert_int_equal(told(rig, tag, 1)->type, FL_PUSH_CAUGHT_UP);
     assert_null(told(rig, tag, 2));
 }
@@ -70,12 +70,12 @@ TEST_WITH(a_watch_gets_each_change_of_its_name_only, struct rig *rig)
     token = rig_hold(rig, 2, "x");
     rig_release(rig, "x", token);
     assert_int_equal(told(rig, tag, 0)->type, FL_PUSH_CAUGHT_UP);
-    assert_true(told(rig, tag, 1)->granted && !told(rig, tag, 1)->present);
-    assert_int_equal(told(rig, tag, 1)->token, token);
-    assert_str(told(rig, tag, 1)->client, "client");
-    assert_false(told(rig, tag, 2)->granted);
-    assert_int_equal(told(rig, tag, 2)->cause, FL_CAUSE_RELEASED);
-    assert_int_equal(told(rig, tag, 2)->index, rig->last);
+    assert_true(told(rig, tag, 1)->watch.granted && !told(rig, tag, 1)->watch.present);
+    assert_int_equal(told(rig, tag, 1)->watch.token, token);
+    assert_str(told(rig, tag, 1)->watch.client, "client");
+    assert_false(told(rig, tag, 2)->watch.granted);
+    assert_int_equal(told(rig, tag, 2)->watch.cause, FL_CAUSE_RELEASED);
+    assert_int_equal(told(rig, tag, 2)->watch.index, rig->last);
     assert_null(told(rig, tag, 3));
 }
 
@@ -87,8 +87,8 @@ TEST_WITH(a_prefix_is_watched_as_a_whole, struct rig *rig)
     tag = watch(rig, 1, "a/", true, 0);
     rig_hold(rig, 2, "a/2");
     rig_hold(rig, 3, "b");
-    assert_str(told(rig, tag, 0)->name, "a/1");
-    assert_str(told(rig, tag, 2)->name, "a/2");
+    assert_str(told(rig, tag, 0)->watch.name, "a/1");
+    assert_str(told(rig, tag, 2)->watch.name, "a/2");
     assert_null(told(rig, tag, 3));
 }
 
@@ -104,9 +104,9 @@ TEST_WITH(a_watch_continues_from_an_index_without_a_gap, struct rig *rig)
     from = rig->last;
     rig_hold(rig, 4, "a/3");
     tag = watch(rig, 2, "a/", true, from);
-    assert_str(told(rig, tag, 0)->name, "a/1");
-    assert_str(told(rig, tag, 1)->name, "a/2");
-    assert_str(told(rig, tag, 2)->name, "a/3");
+    assert_str(told(rig, tag, 0)->watch.name, "a/1");
+    assert_str(told(rig, tag, 1)->watch.name, "a/2");
+    assert_str(told(rig, tag, 2)->watch.name, "a/3");
     assert_int_equal(told(rig, tag, 3)->type, FL_PUSH_CAUGHT_UP);
     assert_null(told(rig, tag, 4));
 }
@@ -127,7 +127,7 @@ TEST_WITH(every_node_keeps_changes_in_case_it_becomes_leader, struct rig *rig)
     rig_commit(rig);
     rig_lead(rig);
     second = watch(rig, 1, "x", false, from);
-    assert_true(told(rig, second, 0)->granted);
+    assert_true(told(rig, second, 0)->watch.granted);
     assert_int_equal(told(rig, second, 1)->type, FL_PUSH_CAUGHT_UP);
 }
 
@@ -164,11 +164,11 @@ TEST_WITH(a_watch_ends_if_its_changes_were_deleted, struct rig *rig)
     rig_lead(rig);
     tag = watch(rig, 1, "x", false, 1);
     assert_int_equal(told(rig, tag, 0)->type, FL_PUSH_WATCH_END);
-    assert_true(told(rig, tag, 0)->text.len > 0);
+    assert_true(told(rig, tag, 0)->watch.why.len > 0);
     rig_hold(rig, 2, "y");
     assert_null(told(rig, tag, 1));
     tag = watch(rig, 1, "x", false, 0);
-    assert_true(told(rig, tag, 0)->present);
+    assert_true(told(rig, tag, 0)->watch.present);
     fl_buf_deinit(&buf);
 }
 
@@ -176,7 +176,7 @@ TEST_WITH(an_ended_watch_gets_nothing_but_others_of_its_name_continue, struct ri
 {
     uint64_t first = watch(rig, 1, "x", false, 0), second = watch(rig, 2, "x", false, 0);
     uint64_t tag =
-        rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_UNWATCH, .request_id = first});
+        rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_UNWATCH, .of_watch.tag = first});
 
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
     rig_hold(rig, 1, "x");
@@ -190,7 +190,8 @@ TEST_WITH(an_ended_watch_gets_nothing_but_others_of_its_name_continue, struct ri
 TEST_WITH(a_watch_waits_for_its_confirmation_and_can_be_ended_before, struct rig *rig)
 {
     uint64_t tag = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_WATCH, .name = FL_STR("x")});
-    uint64_t end = rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_UNWATCH, .request_id = tag});
+    uint64_t end =
+        rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_UNWATCH, .of_watch.tag = tag});
 
     assert_true(rig_has_reply(rig, tag, FL_ANS_CANCELLED));
     assert_true(rig_has_reply(rig, end, FL_ANS_OK));
@@ -240,7 +241,7 @@ static void look(struct view *view, const struct rig *rig, uint64_t tag)
         const struct rig_frame *frame = &rig->frames[view->n_seen];
         const struct fl_push *push = &frame->push;
 
-        if (frame->type != FL_LINK_PUSH || push->tag != tag)
+        if (frame->type != FL_LINK_PUSH || push->watch.tag != tag)
             continue;
         view->n_events++;
         if (push->type == FL_PUSH_CAUGHT_UP) {
@@ -248,9 +249,9 @@ static void look(struct view *view, const struct rig *rig, uint64_t tag)
             continue;
         }
         assert_int_equal(push->type, FL_PUSH_WATCH);
-        assert_int_equal(view->is_held[push->token], !push->granted);
-        view->is_held[push->token] = push->granted;
-        view->n_held += push->granted ? 1 : (size_t)-1;
+        assert_int_equal(view->is_held[push->watch.token], !push->watch.granted);
+        view->is_held[push->watch.token] = push->watch.granted;
+        view->n_held += push->watch.granted ? 1 : (size_t)-1;
     }
 }
 
@@ -261,7 +262,7 @@ static void check_hold(void *ctx, const struct fl_request_info *info)
 
 static void read_on(struct rig *rig, uint64_t tag)
 {
-    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_WATCH_MORE, .request_id = tag});
+    rig_ask(rig, 1, (struct fl_request){.type = FL_REQ_WATCH_MORE, .of_watch.tag = tag});
     rig_live(rig, 50);
 }
 

@@ -29,8 +29,8 @@ TEST(a_heartbeat_counts_from_its_arrival)
     assert_non_null(rig_ask_leader(&rig, 0, 1,
                                    (struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                                        .session = session,
-                                                       .client = FL_STR("test"),
-                                                       .ttl_ms = TTL}));
+                                                       .open.client = FL_STR("test"),
+                                                       .open.ttl_ms = TTL}));
     (void)fl_loop_now_ms(rig.loop); /* read at the start of a turn that takes 200 ms */
     usleep(200 * 1000);
     arrived_ms = fl_boot_ms();

@@ -32,7 +32,7 @@ static const struct fl_reply *order(struct rig *rig, unsigned from, unsigned to,
     fl_arena_init(&arena);
     reply = rig_ask_leader(
         rig, from, to,
-        (struct fl_request){.type = type, .body = fl_wire_packed(&arena, &message.base)});
+        (struct fl_request){.type = type, .body.packed = fl_wire_packed(&arena, &message.base)});
     fl_arena_deinit(&arena);
     return reply;
 }
@@ -56,12 +56,12 @@ TEST(a_node_added_by_another_cluster_disturbs_nobody)
 
     rig_begin(&rig, (const uint64_t[]){1, 2, 3, 11, 12, 13}, 6);
     start_both(&rig);
-    while (status(&rig, 3).term < status(&rig, 0).term + 3) {
+    while (status(&rig, 3).leader.term < status(&rig, 0).leader.term + 3) {
         order(&rig, THEIRS, FL_REQ_TRANSFER_LEADER, 0, NULL);
         rig_run(&rig, 200);
     }
     they_add_our_third_node(&rig);
-    assert_true(status(&rig, 0).term < status(&rig, 3).term);
+    assert_true(status(&rig, 0).leader.term < status(&rig, 3).leader.term);
     rig_end(&rig);
 }
 
@@ -76,9 +76,9 @@ TEST(two_of_three_form_no_cluster)
     rig_start(&rig, 0, OURS, false);
     rig_start(&rig, 1, OURS, false);
     rig_run(&rig, 2000);
-    assert_int_equal(status(&rig, 2).leader_id, 3);
-    assert_int_equal(status(&rig, 0).leader_id, 0);
-    assert_int_equal(status(&rig, 1).leader_id, 0);
+    assert_int_equal(status(&rig, 2).leader.id, 3);
+    assert_int_equal(status(&rig, 0).leader.id, 0);
+    assert_int_equal(status(&rig, 1).leader.id, 0);
     rig_end(&rig);
 }
 
@@ -93,7 +93,7 @@ TEST(ids_of_another_cluster_stay_free)
     they_add_our_third_node(&rig);
     order(&rig, THEIRS, FL_REQ_REMOVE_NODE, 3, NULL);
     rig_start(&rig, 6, 6, 7, true);
-    while (status(&rig, 6).leader_id == 0) { /* a leader that loses leadership forgets which node it
+    while (status(&rig, 6).leader.id == 0) { /* a leader that loses leadership forgets which node it
                                               * was adding */
         order(&rig, OURS, FL_REQ_ADD_NODE, 4, rig.nodes[6].address);
         rig_run(&rig, 100);
@@ -110,13 +110,13 @@ TEST(a_clone_does_not_replace_its_original)
     rig_begin(&rig, (const uint64_t[]){1, 2, 3, 3}, 4);
     for (unsigned i = 0; i < 3; i++)
         rig_start(&rig, i, OURS, false);
-    while (status(&rig, 2).leader_id == 0)
+    while (status(&rig, 2).leader.id == 0)
         rig_run(&rig, 100);
     rig_run(&rig, 1000);
     rig_copy_directory(&rig, 2, 3);
     rig_start(&rig, 3, OURS, false);
     rig_run(&rig, 3000);
-    assert_int_not_equal(status(&rig, 2).leader_id, 0);
-    assert_int_equal(status(&rig, 3).leader_id, 0);
+    assert_int_not_equal(status(&rig, 2).leader.id, 0);
+    assert_int_equal(status(&rig, 3).leader.id, 0);
     rig_end(&rig);
 }

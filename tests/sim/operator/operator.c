@@ -83,9 +83,9 @@ static void order(struct site *site, enum fl_request_type type, unsigned id, con
     message.address = fl_arena_text(&arena, fl_str_from(address));
     message.role = fl_arena_text(&arena, fl_str_from(role));
     message.replaces = replaces;
-    host_request(leader, &(struct fl_request){.type = type,
-                                              .tag = 1,
-                                              .body = fl_wire_packed(&arena, &message.base)});
+    host_request(leader,
+                 &(struct fl_request){
+                     .type = type, .tag = 1, .body.packed = fl_wire_packed(&arena, &message.base)});
     fl_arena_deinit(&arena);
 }
 

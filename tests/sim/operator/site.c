@@ -198,9 +198,9 @@ static void op_send_to_link(void *ctx, uint64_t link, const void *data, size_t l
         host->opened_ms = reply.tag;
     if (reply.status == FL_REPLY_ANSWER && reply.answer == FL_ANS_GRANTED) {
         site_require(site, site->now_ms >= site->held_until_ms, "the lock has two holders");
-        site_require(site, reply.token > site->token, "a token does not rise");
+        site_require(site, reply.acquire.token > site->token, "a token does not rise");
         site->held_until_ms = reply.tag + SITE_TTL_MS;
-        site->token = reply.token;
+        site->token = reply.acquire.token;
         site->grants++;
     }
     fl_reply_deinit(&reply);
@@ -339,16 +339,16 @@ static void run_client(struct host *host)
         host_request(host, &(struct fl_request){.type = FL_REQ_ACQUIRE,
                                                 .tag = host->opened_ms,
                                                 .session = {host->id, host->opened_ms},
-                                                .request_id = 1,
+                                                .acquire.request_id = 1,
                                                 .name = FL_STR("job"),
-                                                .mode = FL_MODE_EXCLUSIVE});
+                                                .acquire.mode = FL_MODE_EXCLUSIVE});
     host->opened_ms = 0;
     if (now_ms % ASK_EVERY_MS == 0)
         host_request(host, &(struct fl_request){.type = FL_REQ_OPEN_SESSION,
                                                 .tag = now_ms,
                                                 .session = {host->id, now_ms},
-                                                .client = FL_STR("client"),
-                                                .ttl_ms = SITE_TTL_MS});
+                                                .open.client = FL_STR("client"),
+                                                .open.ttl_ms = SITE_TTL_MS});
 }
 
 static void run_disk(struct host *host)

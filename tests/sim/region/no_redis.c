@@ -49,7 +49,7 @@ void fl_fast_link_set_quotas(struct fl_fast_link *link, const struct fl_quotas *
 }
 
 void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *arena,
-                            struct fl_reply *reply)
+                            struct fl_session_reply *reply)
 {
     (void)link;
     (void)arena;

@@ -690,7 +690,7 @@ static int order(struct replica *r, enum fl_request_type type, unsigned id)
     if (type == FL_REQ_ADD_NODE)
         message.address = address;
     fl_arena_init(&arena);
-    request.body = fl_wire_packed(&arena, &message.base);
+    request.body.packed = fl_wire_packed(&arena, &message.base);
     turn(r, do_order, &request, sizeof request);
     fl_arena_deinit(&arena);
     return replica_is_up(r) ? r->order_result : FL_E_CLOSED;
