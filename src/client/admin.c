@@ -3,9 +3,8 @@
 #include <string.h>
 
 #include "admin.pb-c.h"
-#include "client/call.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
+#include "base/alloc.h"
+#include "client/job.h"
 #include "lock.pb-c.h"
 
 #include <fencelock/inspect.h>
@@ -433,24 +432,64 @@ static bool is_unanswered(int code)
     return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
 }
 
+struct listing {
+    struct fl_query query;
+    struct fl_home_list *homes;
+};
+
+static void end_listing(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    struct listing *listing = FL_CONTAINER_OF(call, struct listing, query.call);
+    struct fl_error_info unusable;
+
+    if (error == NULL &&
+        fl_home__list_after(call->cluster, response, "", listing->homes, &unusable) < 0)
+        error = &unusable;
+    fl_client__finish(fl_client__of(call->service), &listing->query.job.op, error);
+}
+
+static void start_listing(struct fl_op *op, struct fl_client *client)
+{
+    struct fl_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
+
+    if (!client->service.routing.has_read)
+        fl_home__read(client->service.configured, call);
+    else
+        end_listing(call, NULL, NULL);
+}
+
+/* First reads a table, if the client has none yet. */
+static int list_clusters(struct fl_client *client, struct fl_home_list *ret,
+                         struct fl_error_info *error)
+{
+    struct listing listing = {.query.job.op = {.start = start_listing, .error = error},
+                              .query.call = {.service = &client->service,
+                                             .cluster = client->service.configured,
+                                             .done = end_listing},
+                              .homes = ret};
+
+    return fl_client__run(client, &listing.query.job.op);
+}
+
 /* Any cluster can have the session. */
 static int order_session(struct fl_client *client, const char *path, bool is_repeatable,
                          const ProtobufCMessage *request, struct fl_error_info *error)
 {
     struct fl_error_info answer, no_answer = {0};
     struct fl_home_list clusters = {0};
+    struct fl_call call = {.path = path, .request = request, .is_repeatable = is_repeatable};
     int r = order(client, path, is_repeatable, request, &answer);
 
     /* A client that has not read a table yet can do so only at the cluster that does not answer. */
-    if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->routing.has_read))
-        (void)fl_home__list(client, &clusters, &no_answer);
+    if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->service.routing.has_read))
+        (void)list_clusters(client, &clusters, &no_answer);
     for (size_t i = 0; i < clusters.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
-        if (clusters.clusters[i] == client->configured)
+        if (clusters.clusters[i] == client->service.configured)
             continue;
         if (is_unanswered(r))
             no_answer = answer;
-        (void)fl_call__unary_at(client, clusters.clusters[i], path, is_repeatable, request, NULL,
-                                &r, &answer);
+        call.cluster = clusters.clusters[i];
+        (void)fl_query__run(client, call, &r, &answer);
     }
     if (r == FL_E_SESSION_GONE && no_answer.code != 0)
         answer = no_answer;
@@ -711,8 +750,8 @@ int fl_placement_pin(struct fl_client *client, uint64_t cluster_id, struct fl_er
 {
     if (client == NULL)
         return fl_error_set_null(error, "client");
-    client->routing.configured->instance = cluster_id;
-    client->routing.is_pinned = cluster_id != 0;
+    client->service.routing.configured->instance = cluster_id;
+    client->service.routing.is_pinned = cluster_id != 0;
     return FL_OK;
 }
 

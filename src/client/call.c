@@ -6,16 +6,14 @@
 
 #include "admin.pb-c.h"
 #include "base/alloc.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
 #include "rpc/server.h" /* message blocks */
 
 static void end(struct fl_call *unary, const struct fl_error_info *error)
 {
     void *response = unary->response;
 
+    fl_list_remove(&unary->link);
     unary->response = NULL;
     if (error != NULL)
         fl_unpacked_free(response);
@@ -75,7 +73,8 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
          fl_routing_is_wrong_home(&unary->last_error)))
         error = unary->last_error;
     unary->last_error = error;
-    if (!unary->has_one_attempt && fl_home__retry(unary->cluster, &unary->route, &error, was_sent))
+    if (!unary->has_one_attempt &&
+        fl_cluster__retry(unary->cluster, &unary->route, &error, was_sent))
         return;
     fl_cluster__add_connect_error(unary->cluster, &error);
     end(unary, &error);
@@ -120,11 +119,14 @@ static int attempt(struct fl_call *unary)
     return unary->rpc != NULL ? FL_OK : FL_E_NOMEM;
 }
 
-static void end_nomem(struct fl_call *unary)
+static void end_unsent(struct fl_call *unary)
 {
     struct fl_error_info error;
 
-    fl_error_set_nomem(&error);
+    if (unary->service->is_stopping)
+        fl_error_set_closed(&error);
+    else
+        fl_error_set_nomem(&error);
     end(unary, &error);
 }
 
@@ -134,7 +136,7 @@ static void attempt_at(struct fl_client_route *route, struct fl_target *target)
 
     unary->cluster = fl_cluster__of(target);
     if (attempt(unary) < 0)
-        end_nomem(unary);
+        end_unsent(unary);
 }
 
 /* NULL: the request has no such field. */
@@ -153,17 +155,18 @@ static enum fl_route_kind kind_of(const struct fl_call *call)
     return call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE;
 }
 
-void fl_call__start(struct fl_client *client, struct fl_call *call)
+void fl_call__start(struct fl_service *service, struct fl_call *call)
 {
-    if (fl_call__try_start(client, call) < 0)
-        end_nomem(call);
+    if (fl_call__try_start(service, call) < 0)
+        end_unsent(call);
 }
 
-int fl_call__try_start(struct fl_client *client, struct fl_call *call)
+int fl_call__try_start(struct fl_service *service, struct fl_call *call)
 {
-    uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : client->timeout_ms;
+    uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : service->timeout_ms;
+    int r;
 
-    call->client = client;
+    call->service = service;
     call->last_error.code = FL_OK;
     call->last_error.reason[0] = '\0';
     call->route = (struct fl_client_route){.kind = kind_of(call),
@@ -173,8 +176,12 @@ int fl_call__try_start(struct fl_client *client, struct fl_call *call)
                                            .send = attempt_at};
     fl_list_init(&call->route.link);
     if (call->cluster == NULL)
-        call->cluster = fl_home__of(client, call->route.name);
-    return attempt(call);
+        call->cluster = fl_cluster__home(service, call->route.name);
+    fl_list_init(&call->link);
+    r = service->is_stopping ? FL_E_CLOSED : attempt(call);
+    if (r == FL_OK)
+        fl_list_append(&service->calls, &call->link);
+    return r;
 }
 
 void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)
@@ -188,55 +195,12 @@ void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)
     end(call, error);
 }
 
-/* ---- Calls of the application's threads ---- */
-
-void fl_query__start(struct fl_op *op, struct fl_client *client)
+void fl_call__stop_all(struct fl_service *service)
 {
-    fl_call__start(client, &FL_CONTAINER_OF(op, struct fl_query, job.op)->call);
-}
+    struct fl_error_info error;
 
-void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
-{
-    (void)client;
-    fl_call__cancel(&FL_CONTAINER_OF(op, struct fl_query, job.op)->call, error);
-}
-
-void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error)
-{
-    struct fl_job *job = &FL_CONTAINER_OF(call, struct fl_query, call)->job;
-    struct fl_error_info no_memory;
-
-    if (result == NULL && error == NULL && call->type != NULL) {
-        fl_error_set_nomem(&no_memory);
-        error = &no_memory;
-    }
-    job->result = result;
-    fl_client__finish(call->client, &job->op, error);
-}
-
-void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeatable,
-                     const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                     int *ret_code, struct fl_error_info *error)
-{
-    return fl_call__unary_at(client, NULL, path, is_repeatable, request, type, ret_code, error);
-}
-
-void *fl_call__unary_at(struct fl_client *client, struct fl_cluster *cluster, const char *path,
-                        bool is_repeatable, const ProtobufCMessage *request,
-                        const ProtobufCMessageDescriptor *type, int *ret_code,
-                        struct fl_error_info *error)
-{
-    struct fl_query query = {
-        .job.op = {.start = fl_query__start, .cancel = fl_query__cancel, .error = error},
-        .call = {.cluster = cluster,
-                 .path = path,
-                 .request = request,
-                 .type = type,
-                 .is_repeatable = is_repeatable,
-                 .done = fl_query__finish}};
-
-    *ret_code = fl_client__check(client, error);
-    if (*ret_code == FL_OK)
-        *ret_code = fl_client__run(client, &query.job.op);
-    return query.job.result;
+    service->is_stopping = true;
+    fl_error_set_closed(&error);
+    while (!fl_list_is_empty(&service->calls))
+        fl_call__cancel(FL_CONTAINER_OF(service->calls.next, struct fl_call, link), &error);
 }

@@ -2,7 +2,7 @@
 #ifndef FL_CLIENT_CALL_H
 #define FL_CLIENT_CALL_H
 
-#include "client/job.h"
+#include "client/cluster.h"
 
 struct fl_call {
     /* The owner sets these, and the rest to zero. */
@@ -19,7 +19,8 @@ struct fl_call {
     /* Runs once, and may free or reuse the call. Owns `response`. `error` NULL: success. */
     void (*done)(struct fl_call *call, void *response, const struct fl_error_info *error);
 
-    struct fl_client *client;
+    struct fl_service *service;
+    struct fl_list link;            /* in fl_service.calls */
     struct fl_rpc_client_call *rpc; /* NULL: between two attempts */
     struct fl_client_route route;
     bool has_response;
@@ -28,24 +29,20 @@ struct fl_call {
     struct fl_error_info last_error; /* of the attempt before this one */
 };
 
-/* Retries for at most timeout_ms, as fl_call__unary() does. */
-void fl_call__start(struct fl_client *client, struct fl_call *call);
-/* The same, but never calls `done` before it returns. FL_E_NOMEM: `done` does not follow. */
-int fl_call__try_start(struct fl_client *client, struct fl_call *call);
+/* Retries for at most timeout_ms while no server can answer; a call that is not repeatable only if
+ * it was never sent. */
+void fl_call__start(struct fl_service *service, struct fl_call *call);
+/* The same, but never calls `done` before it returns. FL_E_NOMEM, FL_E_CLOSED: `done` does not
+ * follow. */
+int fl_call__try_start(struct fl_service *service, struct fl_call *call);
 /* Calls `done` with this error. */
 void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error);
+/* Cancels all calls of the service, and refuses later ones. */
+void fl_call__stop_all(struct fl_service *service);
 
-/* A job that consists of calls, one at a time. */
-struct fl_query {
-    struct fl_job job;
-    struct fl_call call;
-};
-
-/* For job.op. */
-void fl_query__start(struct fl_op *op, struct fl_client *client);
-void fl_query__cancel(struct fl_op *op, struct fl_client *client,
-                      const struct fl_error_info *error);
-/* Ends the query of this call. Neither the expected result nor an error: out of memory. */
-void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error);
+/* Starts a call without retries, and sends its only request. NULL: out of memory. */
+struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char *path,
+                                          unsigned deadline_ms, const ProtobufCMessage *request,
+                                          const struct fl_rpc_call_handler *handler, void *ctx);
 
 #endif

@@ -95,7 +95,7 @@ void fl_client__call_back(struct fl_client *client, struct fl_callback *callback
     fl_list_append(&client->callbacks, &callback->link);
     /* One signal for all callbacks of a loop iteration. */
     if (!client->is_closed && pthread_equal(pthread_self(), client->thread))
-        fl_turn_hook_mark(client->loop, &client->callback_hook);
+        fl_turn_hook_mark(client->service.loop, &client->callback_hook);
     else
         fl_client__signal_callbacks(client);
     pthread_mutex_unlock(&client->mutex);

@@ -1,7 +1,6 @@
 /* Cancels running operations. */
 #include "base/alloc.h"
 #include "client/client.h"
-#include "client/error_info.h"
 
 struct selection {
     struct fl_op op;

@@ -3,8 +3,7 @@
 #include <string.h>
 
 #include "admin.pb-c.h"
-#include "client/call.h"
-#include "client/error_info.h"
+#include "client/job.h"
 
 #include <fencelock/inspect.h>
 

@@ -2,10 +2,9 @@
  * the loop thread ends all calls and holds, the lost callbacks run, the sessions close. The last
  * step waits for work that asked for it. */
 #include "base/alloc.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/cluster.h"
 #include "client/job.h"
+#include "client/lock.h"
 
 /* A release cannot wake the loop of a closing client, whose inbox is shut. */
 #define WORK_POLL_MS 5
@@ -15,7 +14,7 @@ static bool has_running_work(struct fl_client *client)
     bool has_work = client->delaying_elections > 0;
 
     pthread_mutex_lock(&client->mutex);
-    FL_LIST_EACH(link, &client->granted)
+    FL_LIST_EACH(link, &client->locks)
     {
         const struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
 
@@ -26,22 +25,52 @@ static bool has_running_work(struct fl_client *client)
     return has_work;
 }
 
+static void end_if_closed(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_client *client = FL_CONTAINER_OF(timer, struct fl_client, close_timer);
+
+    (void)now_ms;
+    FL_LIST_EACH(link, &client->service.clusters)
+    {
+        const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
+
+        if (!fl_session_is_closed(&cluster->session) || fl_direct__counts(cluster) != NULL)
+            return;
+    }
+    fl_home__disconnect(&client->service);
+    fl_wake_close(&client->wake, NULL);
+    fl_loop_stop(client->service.loop);
+}
+
+void fl_client__service_changed(struct fl_service *service)
+{
+    struct fl_client *client = fl_client__of(service);
+
+    fl_client__state_changed(client);
+    if (client->close_timer.fire == end_if_closed) /* later, when no callback of a channel runs */
+        (void)fl_timer_set(service->loop, &client->close_timer, 0);
+}
+
 static void close_sessions(struct fl_op *op, struct fl_client *client)
 {
     uint64_t now_ms = fl_client_now_ms();
 
     (void)op;
     if (now_ms < client->work_deadline_ms && has_running_work(client) &&
-        fl_timer_set(client->loop, &client->work_timer, now_ms + WORK_POLL_MS) == 0)
+        fl_timer_set(client->service.loop, &client->close_timer, now_ms + WORK_POLL_MS) == 0)
         return;
-    FL_LIST_EACH(link, &client->clusters)
-    fl_cluster__close(FL_CONTAINER_OF(link, struct fl_cluster, link));
+    client->close_timer.fire = end_if_closed;
+    FL_LIST_EACH(link, &client->service.clusters)
+    {
+        fl_direct__stop(FL_CONTAINER_OF(link, struct fl_cluster, link));
+        fl_cluster__close(FL_CONTAINER_OF(link, struct fl_cluster, link));
+    }
 }
 
 static void poll_work(struct fl_timer *timer, uint64_t now_ms)
 {
     (void)now_ms;
-    close_sessions(NULL, FL_CONTAINER_OF(timer, struct fl_client, work_timer));
+    close_sessions(NULL, FL_CONTAINER_OF(timer, struct fl_client, close_timer));
 }
 
 static void on_holders_notified(struct fl_callback *callback)
@@ -55,13 +84,13 @@ static void on_holders_notified(struct fl_callback *callback)
 
 static void end_calls_and_holds(struct fl_op *op, struct fl_client *client)
 {
-    uint32_t ttl_ms = client->wire.ttl_ms;
+    uint32_t ttl_ms = client->service.wire.ttl_ms, timeout_ms = client->service.timeout_ms;
 
-    client->is_stopping = true;
-    client->work_timer = FL_TIMER_INIT(poll_work);
-    client->work_deadline_ms =
-        fl_client_now_ms() + (client->timeout_ms < ttl_ms ? client->timeout_ms : ttl_ms);
+    client->service.is_stopping = true;
+    client->close_timer = FL_TIMER_INIT(poll_work);
+    client->work_deadline_ms = fl_client_now_ms() + (timeout_ms < ttl_ms ? timeout_ms : ttl_ms);
     fl_client__cancel_all(client);
+    fl_call__stop_all(&client->service);
     fl_client__state_changed(client);
     client->close_callback.run = on_holders_notified;
     if (fl_lock__end_holds(client, client->is_closed_by_free ? &client->closing_thread : NULL))
@@ -92,7 +121,7 @@ void fl_client__loop_ended(struct fl_client *client)
 {
     pthread_rwlock_wrlock(&client->waking); /* until the last caller has woken the loop */
     pthread_rwlock_unlock(&client->waking);
-    fl_loop_free(client->loop);
+    fl_loop_free(client->service.loop);
     pthread_mutex_lock(&client->mutex);
     client->is_closed = true;
     fl_list_move_all(&client->callbacks, &client->after_close);

@@ -5,9 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/error_info.h"
 
 #define SESSION_PATH "/fencelock.v1.LockService/OpenSession"
 
@@ -18,7 +16,7 @@ enum { CLOSE_CURRENT = 1, CLOSE_LEFT = 2 };
 
 static void defer(struct fl_cluster *cluster)
 {
-    struct fl_loop *loop = cluster->client->loop;
+    struct fl_loop *loop = cluster->service->loop;
 
     fl_timer_set(loop, &cluster->deferred_timer, fl_loop_now_ms(loop));
 }
@@ -61,8 +59,6 @@ static void do_deferred(struct fl_timer *timer, uint64_t now_ms)
     struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_cluster, deferred_timer);
 
     (void)now_ms;
-    if (fl_client__end_if_closed(cluster->client))
-        return;
     cancel_dropped(cluster);
     if ((cluster->closing & CLOSE_LEFT) != 0)
         fl_rpc_channel_close_left(cluster->channel, "it does not answer");
@@ -83,7 +79,7 @@ static void begin_stream(struct fl_cluster *cluster)
                                                        .on_done = on_done};
 
     cancel_dropped(cluster);
-    (void)fl_credential_renew(&cluster->client->credential);
+    (void)fl_credential_renew(&cluster->service->credential);
     cluster->stream =
         fl_rpc_channel_call(cluster->channel, SESSION_PATH, 0, true, &handler, cluster);
     if (cluster->stream == NULL)
@@ -98,7 +94,7 @@ static void send_message(struct fl_cluster *cluster, const struct fl_session_eff
 
     if (cluster->stream == NULL)
         return; /* it could not be opened; settle() reports this to the session */
-    r = fl_wire_pack(effect, &cluster->client->wire, &message, &len);
+    r = fl_wire_pack(effect, &cluster->service->wire, &message, &len);
     if (r == 0)
         r = fl_rpc_client_call_send(cluster->stream, message, len);
     if (r < 0)
@@ -114,10 +110,41 @@ static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
         atomic_fetch_add(&cluster->lease_session, 1);
     if (strcmp(cluster->session_id, cluster->session.id) == 0)
         return;
-    pthread_mutex_lock(&cluster->client->mutex);
+    pthread_mutex_lock(&cluster->service->mutex);
     memcpy(cluster->session_id, cluster->session.id, sizeof cluster->session_id);
-    pthread_mutex_unlock(&cluster->client->mutex);
-    fl_client__state_changed(cluster->client);
+    pthread_mutex_unlock(&cluster->service->mutex);
+    cluster->service->on_change(cluster->service);
+}
+
+static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_effect *effect)
+{
+    static const enum fl_hold_event_type types[] = {
+        [FL_SESSION_FX_GRANTED] = FL_HOLD_EV_GRANTED,
+        [FL_SESSION_FX_REFUSED] = FL_HOLD_EV_REFUSED,
+        [FL_SESSION_FX_RELEASED] = FL_HOLD_EV_RELEASED,
+        [FL_SESSION_FX_UNRELEASED] = FL_HOLD_EV_UNRELEASED,
+        [FL_SESSION_FX_LOST] = FL_HOLD_EV_LOST,
+        [FL_SESSION_FX_DONE] = FL_HOLD_EV_DONE,
+        [FL_SESSION_FX_CONTENDED] = FL_HOLD_EV_CONTENDED};
+    struct fl_hold *hold = FL_CONTAINER_OF(effect->request, struct fl_hold, request);
+    struct fl_hold_event event = {.type = types[effect->type],
+                                  .now_ms = fl_client_now_ms(),
+                                  .error = effect->error,
+                                  .cause = effect->cause,
+                                  .by = effect->by,
+                                  .reason = effect->reason};
+    struct fl_error_info refusal;
+
+    if (effect->type == FL_SESSION_FX_GRANTED) {
+        hold->session_number = atomic_load(&cluster->lease_session);
+        cluster->service->latest = cluster;
+    } else if (effect->type == FL_SESSION_FX_REFUSED) {
+        refusal = *effect->error;
+        fl_cluster__add_connect_error(cluster, &refusal);
+        event.error = &refusal;
+        event.cause = cluster->session.end_cause;
+    }
+    fl_hold_step(hold, &event);
 }
 
 static void handle_effect(void *ctx, const struct fl_session_effect *effect)
@@ -151,7 +178,7 @@ static void handle_effect(void *ctx, const struct fl_session_effect *effect)
         set_belief(cluster, effect->until_ms);
         break;
     default:
-        fl_lock__effect(effect);
+        report_to_hold(cluster, effect);
     }
 }
 
@@ -167,9 +194,9 @@ static void arm(struct fl_cluster *cluster)
     uint64_t next_ms = fl_session_next_ms(&cluster->session);
 
     if (next_ms == UINT64_MAX)
-        fl_timer_clear(cluster->client->loop, &cluster->tick);
+        fl_timer_clear(cluster->service->loop, &cluster->tick);
     else
-        fl_timer_set(cluster->client->loop, &cluster->tick, next_ms);
+        fl_timer_set(cluster->service->loop, &cluster->tick, next_ms);
 }
 
 static void update_connection_error(struct fl_cluster *cluster)
@@ -182,14 +209,13 @@ static void update_connection_error(struct fl_cluster *cluster)
     if (cluster->connection_error.code == error->code &&
         strcmp(cluster->connection_error.message, error->message) == 0)
         return;
-    pthread_mutex_lock(&cluster->client->mutex);
+    pthread_mutex_lock(&cluster->service->mutex);
     cluster->connection_error = *error;
-    pthread_mutex_unlock(&cluster->client->mutex);
-    fl_client__state_changed(cluster->client);
+    pthread_mutex_unlock(&cluster->service->mutex);
+    cluster->service->on_change(cluster->service);
 }
 
-/* Called after each step: handles a broken stream, sets the timer for the next tick, ends the
- * client. */
+/* Called after each step: handles a broken stream, and sets the timer for the next tick. */
 static void settle(struct fl_cluster *cluster)
 {
     struct fl_error_info error;
@@ -203,11 +229,11 @@ static void settle(struct fl_cluster *cluster)
     }
     update_connection_error(cluster);
     arm(cluster);
-    if (fl_cluster__is_closed(cluster))
-        defer(cluster);
+    if (fl_session_is_closed(&cluster->session))
+        cluster->service->on_change(cluster->service);
 }
 
-void fl_cluster__step(struct fl_cluster *cluster, struct fl_session_event *event)
+static void step(struct fl_cluster *cluster, struct fl_session_event *event)
 {
     event->now_ms = fl_client_now_ms();
     fl_session_step(&cluster->session, event);
@@ -259,8 +285,73 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_cluster, tick);
     (void)now_ms;
-    fl_cluster__step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_TICK});
+    step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_TICK});
 }
+
+/* ---- The session as a back end ---- */
+
+void fl_backend__report(struct fl_hold *hold, enum fl_hold_event_type type,
+                        const struct fl_error_info *error)
+{
+    fl_hold_step(
+        hold, &(struct fl_hold_event){.type = type, .now_ms = fl_client_now_ms(), .error = error});
+}
+
+void fl_backend__refuse(struct fl_hold *hold, const struct fl_error_info *error)
+{
+    fl_backend__report(hold, FL_HOLD_EV_REFUSED, error);
+    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+}
+
+static void step_request(struct fl_hold *hold, enum fl_session_event_type type)
+{
+    step(fl_cluster__of(hold->target),
+         &(struct fl_session_event){.type = type, .request = &hold->request});
+}
+
+static void acquire(struct fl_hold *hold)
+{
+    step_request(hold, FL_SESSION_EV_ACQUIRE);
+}
+
+static void cancel(struct fl_hold *hold)
+{
+    step_request(hold, FL_SESSION_EV_CANCEL);
+}
+
+static void withdraw(struct fl_hold *hold)
+{
+    if (!fl_session_withdraw(&hold->request))
+        return;
+    step_request(hold, FL_SESSION_EV_TICK); /* the session may need no stream now */
+    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+}
+
+static void release(struct fl_hold *hold)
+{
+    step_request(hold, FL_SESSION_EV_RELEASE);
+}
+
+static uint64_t trusted_until_ms(const struct fl_hold *hold)
+{
+    const struct fl_cluster *cluster = fl_cluster__of(hold->target);
+    uint64_t until_ms = atomic_load(&cluster->lease_until_ms);
+
+    return atomic_load(&cluster->lease_session) == hold->session_number ? until_ms : 0;
+}
+
+static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
+{
+    *error = fl_cluster__of(hold->target)->connection_error;
+    fl_cluster__add_connect_error(fl_cluster__of(hold->target), error);
+}
+
+const struct fl_hold_backend fl_session_backend = {.acquire = acquire,
+                                                   .cancel = cancel,
+                                                   .withdraw = withdraw,
+                                                   .release = release,
+                                                   .trusted_until_ms = trusted_until_ms,
+                                                   .connection_error = connection_error};
 
 /* ---- Connections ---- */
 
@@ -269,9 +360,14 @@ struct fl_cluster *fl_cluster__of(struct fl_target *target)
     return FL_CONTAINER_OF(target, struct fl_cluster, target);
 }
 
+struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name)
+{
+    return fl_cluster__of(fl_routing_home(&service->routing, name));
+}
+
 int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints)
 {
-    const char *kept = cluster == cluster->client->configured ? cluster->endpoints : "";
+    const char *kept = cluster == cluster->service->configured ? cluster->endpoints : "";
     size_t size = strlen(kept) + strlen(endpoints) + 2;
     char *all = malloc(size), why[256];
     int r;
@@ -299,7 +395,22 @@ void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_cal
     if (!fl_routing_leaves_endpoint(error))
         return;
     fl_rpc_client_call_leave_endpoint(call);
-    fl_routing_unreachable(&cluster->client->routing, &cluster->target, fl_client_now_ms());
+    fl_routing_unreachable(&cluster->service->routing, &cluster->target, fl_client_now_ms());
+}
+
+bool fl_cluster__retry(struct fl_cluster *cluster, struct fl_client_route *route,
+                       const struct fl_error_info *error, bool was_sent)
+{
+    struct fl_service *service = cluster->service;
+    const struct fl_route_failure failure = {.now_ms = fl_client_now_ms(),
+                                             .target = &cluster->target,
+                                             .error = error,
+                                             .was_sent = was_sent,
+                                             .has_new_credential =
+                                                 error->code == FL_E_CREDENTIAL &&
+                                                 fl_credential_renew(&service->credential)};
+
+    return fl_routing_retry(&service->routing, route, &failure);
 }
 
 static void note_connection(void *ctx, int code, const char *endpoint, const char *message)
@@ -311,12 +422,12 @@ static void note_connection(void *ctx, int code, const char *endpoint, const cha
         return;
     snprintf(cluster->connect_message, sizeof cluster->connect_message, "%.100s: %.255s", endpoint,
              message);
-    fl_routing_unreachable(&cluster->client->routing, &cluster->target, fl_client_now_ms());
+    fl_routing_unreachable(&cluster->service->routing, &cluster->target, fl_client_now_ms());
 }
 
 static const char *authorization(void *ctx)
 {
-    return ((const struct fl_cluster *)ctx)->client->credential.header;
+    return ((const struct fl_cluster *)ctx)->service->credential.header;
 }
 
 static uint64_t expected_cluster(void *ctx)
@@ -328,7 +439,7 @@ static bool accepts_cluster(void *ctx, const struct fl_lineage *lineage, uint64_
 {
     struct fl_cluster *cluster = ctx;
 
-    return fl_routing_meet(&cluster->client->routing, &cluster->target, lineage, placement_version,
+    return fl_routing_meet(&cluster->service->routing, &cluster->target, lineage, placement_version,
                            fl_client_now_ms());
 }
 
@@ -346,22 +457,22 @@ void fl_cluster__add_connect_error(const struct fl_cluster *cluster, struct fl_e
 static int start_channels(struct fl_cluster *cluster, const char *endpoints, uint64_t seed,
                           struct fl_error_info *error)
 {
-    struct fl_client *client = cluster->client;
+    struct fl_service *service = cluster->service;
     struct fl_rpc_channel_config config = {.endpoints = endpoints,
                                            .user_agent = "libfencelock/" FL_VERSION " (level 2)",
                                            .random_seed = seed,
-                                           .tls = client->tls,
-                                           .tls_name = client->server_name,
+                                           .tls = service->tls,
+                                           .tls_name = service->server_name,
                                            .authorization = authorization,
                                            .expected_cluster = expected_cluster,
                                            .accepts_cluster = accepts_cluster,
                                            .on_state = note_connection,
                                            .ctx = cluster};
     char fault[256] = "";
-    int r = fl_rpc_channel_new(client->loop, &config, &cluster->channel, fault);
+    int r = fl_rpc_channel_new(service->loop, &config, &cluster->channel, fault);
 
     if (r == 0)
-        r = fl_rpc_channel_new(client->loop, &config, &cluster->calls, fault);
+        r = fl_rpc_channel_new(service->loop, &config, &cluster->calls, fault);
     if (r == FL_E_NOMEM)
         return fl_error_set_nomem(error);
     if (r == FL_OK)
@@ -377,66 +488,52 @@ static void on_stop_timeout(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_cluster, stop_timer);
     (void)now_ms;
-    fl_cluster__step(
-        cluster, &(struct fl_session_event){.type = FL_SESSION_EV_ENDED, .cause = FL_LOST_LEASE});
+    step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_ENDED, .cause = FL_LOST_LEASE});
 }
 
-int fl_cluster__new(struct fl_client *client, const char *endpoints,
+int fl_cluster__new(struct fl_service *service, const char *endpoints,
                     struct fl_cluster **ret_cluster, struct fl_error_info *error)
 {
     struct fl_cluster *cluster = calloc(1, sizeof *cluster + strlen(endpoints) + 1);
-    uint64_t seed = fl_random_u64(&client->random);
+    uint64_t seed = fl_random_u64(&service->random);
     int r;
 
     *ret_cluster = NULL;
     if (cluster == NULL)
         return fl_error_set_nomem(error);
-    cluster->client = client;
+    cluster->service = service;
     strcpy(cluster->endpoints, endpoints);
     atomic_init(&cluster->lease_until_ms, 0);
     atomic_init(&cluster->lease_session, 1);
     cluster->tick = FL_TIMER_INIT(on_tick);
     cluster->deferred_timer = FL_TIMER_INIT(do_deferred);
     cluster->stop_timer = FL_TIMER_INIT(on_stop_timeout);
-    fl_session_init(&cluster->session, client->wire.ttl_ms, client->timeout_ms, seed, handle_effect,
-                    cluster);
-    fl_direct__init(&cluster->direct, &client->redis, seed);
+    fl_session_init(&cluster->session, service->wire.ttl_ms, service->timeout_ms, seed,
+                    handle_effect, cluster);
     r = start_channels(cluster, endpoints, seed, error);
     if (r < 0) {
         fl_cluster__disconnect(cluster);
-        fl_cluster__free(cluster);
+        free(cluster);
         return r;
     }
-    pthread_mutex_lock(&client->mutex);
-    fl_list_append(&client->clusters, &cluster->link);
-    pthread_mutex_unlock(&client->mutex);
+    pthread_mutex_lock(&service->mutex);
+    fl_list_append(&service->clusters, &cluster->link);
+    pthread_mutex_unlock(&service->mutex);
     *ret_cluster = cluster;
     return FL_OK;
 }
 
-void fl_cluster__free(struct fl_cluster *cluster)
-{
-    fl_direct__deinit(&cluster->direct);
-    free(cluster);
-}
-
 void fl_cluster__close(struct fl_cluster *cluster)
 {
-    struct fl_client *client = cluster->client;
+    struct fl_service *service = cluster->service;
 
-    fl_timer_set(client->loop, &cluster->stop_timer, fl_client_now_ms() + client->timeout_ms);
-    fl_direct__stop(cluster, defer);
-    fl_cluster__step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_CLOSE});
-}
-
-bool fl_cluster__is_closed(const struct fl_cluster *cluster)
-{
-    return fl_session_is_closed(&cluster->session) && cluster->direct.fast == NULL;
+    fl_timer_set(service->loop, &cluster->stop_timer, fl_client_now_ms() + service->timeout_ms);
+    step(cluster, &(struct fl_session_event){.type = FL_SESSION_EV_CLOSE});
 }
 
 void fl_cluster__disconnect(struct fl_cluster *cluster)
 {
-    struct fl_loop *loop = cluster->client->loop;
+    struct fl_loop *loop = cluster->service->loop;
 
     cluster->stream = cluster->kept = cluster->dropped = NULL; /* ignore their last events */
     fl_rpc_channel_free(cluster->channel);                     /* NULL is fine */

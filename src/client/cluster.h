@@ -1,22 +1,46 @@
-/* A cluster that a client uses: the connections, the session and the fast locks. A client has one
- * session per cluster, and losing a session affects only the locks of its cluster.
+/* The clusters that a client uses, which form one service. Each has its connections and its
+ * session, and losing a session affects only the locks of its cluster.
  *
- * Only for the loop thread, except fl_cluster__free() and the fields that say so. */
+ * Only for the loop thread, except the fields that say so. */
 #ifndef FL_CLIENT_CLUSTER_H
 #define FL_CLIENT_CLUSTER_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
-#include "client/call.h"
-#include "client/direct.h"
-#include "client/routing.h"
-#include "client/session.h"
+#include "client/credential.h"
+#include "client/direct_options.h"
+#include "client/hold.h"
+#include "client/wire.h"
 #include "net/loop.h"
 #include "rpc/channel.h"
 
+struct fl_service {
+    /* The owner sets and frees these (home.h). Any thread may read them. */
+    struct fl_loop *loop;
+    struct fl_wire_options wire;
+    uint32_t timeout_ms;
+    struct fl_tls *tls; /* NULL: no TLS */
+    char *server_name;  /* NULL: the endpoint's host */
+    struct fl_credential_source credential;
+    struct fl_direct_options redis;
+    /* A cluster has another session or connection error, or has closed. */
+    void (*on_change)(struct fl_service *service);
+
+    pthread_mutex_t mutex;   /* for other threads: over `clusters`, and their fields that say so */
+    struct fl_list clusters; /* of fl_cluster.link */
+    struct fl_cluster *configured;     /* at the application's endpoints */
+    struct fl_cluster *_Atomic latest; /* granted the latest lock of a session */
+    struct fl_random random;
+    struct fl_routing routing;
+    struct fl_timer routing_timer;
+    struct fl_list calls; /* of fl_call.link */
+    bool is_stopping;     /* no call starts any more */
+};
+
 struct fl_cluster {
-    struct fl_list link; /* in fl_client.clusters */
-    struct fl_client *client;
+    struct fl_list link; /* in fl_service.clusters */
+    struct fl_service *service;
 
     /* The lease, for fl_lock_valid() on any thread. `lease_until_ms` is valid only for locks of
      * `lease_session`. When a session ends, `lease_until_ms` becomes 0 before `lease_session`
@@ -26,15 +50,14 @@ struct fl_cluster {
 
     struct fl_target target;
 
-    /* Under the client's mutex. */
+    /* Under the service's mutex. */
     char session_id[FL_CLIENT_SESSION_ID_SIZE];
     struct fl_error_info connection_error; /* of the session stream; code 0: none */
 
     struct fl_rpc_channel *channel; /* only the session stream, so that nothing delays heartbeats */
     struct fl_rpc_channel *calls;   /* other calls; connects with the first call */
     struct fl_session session;
-    struct fl_direct direct;
-    struct fl_call table_call, fast_tier_call; /* each serves all requests that wait for it */
+    struct fl_direct *direct; /* for direct.h; NULL: no fast lock was requested */
     struct fl_timer tick, deferred_timer, stop_timer;
     struct fl_rpc_client_call *stream;  /* of the session; NULL: none */
     struct fl_rpc_client_call *kept;    /* a silent one, until another answers; NULL: none */
@@ -46,13 +69,21 @@ struct fl_cluster {
     char endpoints[];                   /* of fl_cluster__new() */
 };
 
-/* Adds a cluster to the client. It connects when it is used. FL_E_INVALID, FL_E_NOMEM. */
-int fl_cluster__new(struct fl_client *client, const char *endpoints,
+/* Locks of the session. They need no `backend_data`. */
+extern const struct fl_hold_backend fl_session_backend;
+/* For all back ends: passes an event with the present time to the hold. */
+void fl_backend__report(struct fl_hold *hold, enum fl_hold_event_type type,
+                        const struct fl_error_info *error);
+/* Reports the refusal, and that the request is done. */
+void fl_backend__refuse(struct fl_hold *hold, const struct fl_error_info *error);
+
+/* Adds a cluster to the service. It connects when it is used. FL_E_INVALID, FL_E_NOMEM. */
+int fl_cluster__new(struct fl_service *service, const char *endpoints,
                     struct fl_cluster **ret_cluster, struct fl_error_info *error);
-/* After fl_cluster__disconnect(), when no lock uses the cluster. */
-void fl_cluster__free(struct fl_cluster *cluster);
 
 struct fl_cluster *fl_cluster__of(struct fl_target *target);
+/* `name` NULL: the configured cluster. */
+struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name);
 /* For the next connections. The configured cluster also keeps its first ones. FL_E_INVALID,
  * FL_E_NOMEM. */
 int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints);
@@ -62,16 +93,14 @@ void fl_cluster__reconnect(struct fl_cluster *cluster);
  */
 void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_call *call,
                             const struct fl_rpc_status *status, struct fl_error_info *error);
-
-/* Passes the event to the session and carries out the effects. */
-void fl_cluster__step(struct fl_cluster *cluster, struct fl_session_event *event);
+/* The request has failed at this cluster. True: route->send() follows. */
+bool fl_cluster__retry(struct fl_cluster *cluster, struct fl_client_route *route,
+                       const struct fl_error_info *error, bool was_sent);
 /* Adds the reason to an error that no endpoint was reached. */
 void fl_cluster__add_connect_error(const struct fl_cluster *cluster, struct fl_error_info *error);
 
-/* Closes the session and releases the fast locks, within the client's timeout. Then calls
- * fl_client__end_if_closed(). */
+/* Closes the session, within the timeout. */
 void fl_cluster__close(struct fl_cluster *cluster);
-bool fl_cluster__is_closed(const struct fl_cluster *cluster);
 /* Ends all calls and closes the connections. */
 void fl_cluster__disconnect(struct fl_cluster *cluster);
 

@@ -8,8 +8,7 @@
 #include "base/background_task.h"
 #include "base/file.h"
 #include "base/value.h"
-#include "client/client.h"
-#include "client/error_info.h"
+#include "client/settings.h"
 
 #define SCHEME           "Bearer "
 #define SECRET_BYTES_MAX 4096

@@ -6,12 +6,9 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/hash.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
-#include "lock.pb-c.h"
+#include "client/direct_check.h"
+#include "client/home.h"
 
 #define FAST_TIER_PATH "/fencelock.v1.LockService/GetFastTier"
 /* An acquire waits for a new answer if the last one is older. */
@@ -19,11 +16,32 @@
 /* While locks are in use. Limits how long they stay on servers that the gateways have left. */
 #define ASK_INTERVAL_MS 10000
 
+struct fl_direct {
+    struct fl_cluster *cluster;
+    bool uses_redis;              /* else the session acquires fast locks */
+    struct fl_direct_check check; /* of configured servers */
+    bool has_warned_of_servers, has_warned_of_renewal;
+    struct fl_call call;       /* to the gateway; serves all requests that wait for it */
+    uint64_t renew_at_ms;      /* request the servers and the table again; UINT64_MAX: never */
+    struct fl_timer ask_timer; /* requests them in the background, while Redis is in use */
+    uint64_t next_ask_ms;      /* on the clock of the loop */
+    struct fl_tls *system_tls; /* owned; NULL: not needed yet */
+    struct fl_fast *fast;      /* NULL: not needed yet, or freed */
+    char owner[FL_FAST_OWNER_MAX + 1];
+    uint64_t last_request;
+    struct fl_list waits; /* of fl_direct_hold.link: for the gateway's answer, or for a grant */
+};
+
 /* ---- Events of the fast tier ---- */
 
-static struct fl_lock *lock_of(struct fl_fast_hold *hold)
+static struct fl_direct_hold *wait_of(struct fl_fast_hold *fast)
 {
-    return FL_CONTAINER_OF(hold, struct fl_lock, fast);
+    return FL_CONTAINER_OF(fast, struct fl_direct_hold, fast);
+}
+
+static struct fl_direct *direct_of(const struct fl_hold *hold)
+{
+    return fl_cluster__of(hold->target)->direct;
 }
 
 static const char *reason_of(int code)
@@ -48,132 +66,174 @@ static const char *reason_of(int code)
     }
 }
 
-static void set_error(const struct fl_lock *lock, const struct fl_fast_why *from,
-                      struct fl_error_info *error)
+static void set_error(const char *name, const struct fl_fast_why *from, struct fl_error_info *error)
 {
     struct fl_holder holder = {.mode = FL_EXCLUSIVE};
 
     if (from->holder == NULL) {
         fl_error_set(error, from->code, from->code != 0 ? reason_of(from->code) : NULL, "%s: %s",
-                     lock->name, from->text);
+                     name, from->text);
         return;
     }
     snprintf(holder.client, sizeof holder.client, "%.*s", FL_STR_ARGS(from->holder->client));
     holder.fast_token.value = from->holder->token;
     holder.held_for_ms = from->holder->held_for_ms;
     holder.lease_left_ms = from->holder->lease_left_ms;
-    fl_error_set_held(error, lock->name, from->code, &holder);
+    fl_error_set_held(error, name, from->code, &holder);
 }
 
-static void on_acquired(struct fl_fast_hold *hold, const struct fl_fast_why *from)
+static void on_acquired(struct fl_fast_hold *fast, const struct fl_fast_why *from)
 {
-    struct fl_lock *lock = lock_of(hold);
+    struct fl_hold *hold = wait_of(fast)->hold;
     struct fl_error_info error;
 
-    fl_list_remove(&lock->route.link);
+    fl_list_remove(&wait_of(fast)->link);
     if (from->code == 0) {
-        fl_lock__granted(lock);
+        hold->request.token = fast->token;
+        fl_backend__report(hold, FL_HOLD_EV_GRANTED, NULL);
         return;
     }
-    set_error(lock, from, &error);
-    fl_lock__refused(lock, &error);
+    set_error(fast->name, from, &error);
+    fl_backend__report(hold, FL_HOLD_EV_REFUSED, &error);
 }
 
-static void on_released(struct fl_fast_hold *hold, const struct fl_fast_why *from)
+static void on_released(struct fl_fast_hold *fast, const struct fl_fast_why *from)
 {
-    struct fl_lock *lock = lock_of(hold);
     struct fl_error_info error = {0};
 
     if (from->code != 0)
-        set_error(lock, from, &error);
-    fl_lock__released(lock, &error);
+        set_error(fast->name, from, &error);
+    fl_backend__report(wait_of(fast)->hold,
+                       from->code == FL_E_UNREACHABLE ? FL_HOLD_EV_UNRELEASED : FL_HOLD_EV_RELEASED,
+                       &error);
 }
 
-static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
+static void on_lost(struct fl_fast_hold *fast, enum fl_fast_loss loss)
 {
     static const enum fl_lost_cause causes[] = {[FL_FAST_LOST_LEASE] = FL_LOST_LEASE,
                                                 [FL_FAST_LOST_GONE] = FL_LOST_SESSION_UNKNOWN,
                                                 [FL_FAST_LOST_TAKEN] = FL_LOST_SECOND_HOLDER,
                                                 [FL_FAST_LOST_STRICT_ONLY] = FL_LOST_STRICT_ONLY};
-    struct fl_lock *lock = lock_of(hold);
+    const struct fl_hold_event event = {
+        .type = FL_HOLD_EV_LOST,
+        .now_ms = fl_client_now_ms(),
+        .cause = causes[loss],
+        .reason = loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(fast->cause).remedy : ""};
 
-    fl_lock__lost(lock, causes[loss], "",
-                  loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(hold->cause).remedy : "");
+    fl_hold_step(wait_of(fast)->hold, &event);
 }
 
 /* A holder that watches its lease stops before on_lost, and would never learn why. */
-static void on_renewal_refused(struct fl_fast_hold *hold, const char *why)
+static void on_renewal_refused(struct fl_fast_hold *fast, const char *why)
 {
-    struct fl_direct *direct = &lock_of(hold)->cluster->direct;
+    struct fl_direct *direct = direct_of(wait_of(fast)->hold);
 
     if (!direct->has_warned_of_renewal)
-        fprintf(stderr, "libfencelock: Redis refuses to renew %s: %s\n", hold->name, why);
+        fprintf(stderr, "libfencelock: Redis refuses to renew %s: %s\n", fast->name, why);
     direct->has_warned_of_renewal = true;
 }
 
-static void on_done(struct fl_fast_hold *hold)
+static void on_done(struct fl_fast_hold *fast)
 {
-    fl_lock__ended(lock_of(hold));
+    fl_backend__report(wait_of(fast)->hold, FL_HOLD_EV_DONE, NULL);
 }
 
 /* ---- Acquiring ---- */
 
 static int use_config(struct fl_cluster *cluster, const struct fl_fast_config *config)
 {
-    struct fl_direct *direct = &cluster->direct;
+    struct fl_direct *direct = cluster->direct;
     char fault[FL_FAST_WHY_BYTES];
 
     return direct->fast != NULL ? fl_fast_configure(direct->fast, config, fault)
-                                : fl_fast_new(cluster->client->loop, config, &direct->fast, fault);
+                                : fl_fast_new(cluster->service->loop, config, &direct->fast, fault);
 }
 
 /* Without memory, the next acquire tries again. */
 static void ask_gateway_later(struct fl_cluster *cluster)
 {
-    struct fl_direct *direct = &cluster->direct;
-    const struct fl_direct_options *options = &cluster->client->redis;
+    struct fl_direct *direct = cluster->direct;
+    const struct fl_direct_options *options = &cluster->service->redis;
 
-    if ((options->config.servers == NULL || options->has_endpoints) && !direct->is_asking &&
-        !cluster->client->is_stopping)
-        (void)fl_timer_set(cluster->client->loop, &direct->ask_timer, direct->next_ask_ms);
+    if ((options->config.servers == NULL || options->has_endpoints) &&
+        !fl_list_is_linked(&direct->call.link))
+        (void)fl_timer_set(cluster->service->loop, &direct->ask_timer, direct->next_ask_ms);
 }
 
-static void acquire(struct fl_lock *lock)
+static void acquire_at_redis(struct fl_cluster *cluster, struct fl_direct_hold *wait)
 {
     static const struct fl_fast_handler handler = {.on_acquired = on_acquired,
                                                    .on_released = on_released,
                                                    .on_lost = on_lost,
                                                    .on_renewal_refused = on_renewal_refused,
                                                    .on_done = on_done};
-    struct fl_client *client = lock->client;
-    struct fl_direct *direct = &lock->cluster->direct;
+    struct fl_service *service = cluster->service;
+    struct fl_direct *direct = cluster->direct;
     struct fl_error_info error;
     int r;
 
-    lock->is_direct = true;
-    lock->fast = (struct fl_fast_hold){.name = lock->name,
+    wait->fast = (struct fl_fast_hold){.name = wait->hold->request.name,
                                        .owner = direct->owner,
-                                       .client = client->name,
+                                       .client = service->wire.name,
                                        .request = ++direct->last_request,
-                                       .ttl_ms = client->wire.ttl_ms,
-                                       .wait_ms = lock->request.wait_ms,
-                                       .timeout_ms = client->timeout_ms,
+                                       .ttl_ms = service->wire.ttl_ms,
+                                       .wait_ms = wait->hold->request.wait_ms,
+                                       .timeout_ms = service->timeout_ms,
                                        .handler = &handler};
-    fl_list_append(&direct->waits, &lock->route.link);
-    ask_gateway_later(lock->cluster);
-    r = direct->fast != NULL ? FL_OK : use_config(lock->cluster, &client->redis.config);
+    fl_list_append(&direct->waits, &wait->link);
+    ask_gateway_later(cluster);
+    r = direct->fast != NULL ? FL_OK : use_config(cluster, &service->redis.config);
     if (r == 0)
-        r = fl_fast_acquire(direct->fast, &lock->fast);
+        r = fl_fast_acquire(direct->fast, &wait->fast);
     if (r == 0)
         return;
-    fl_list_remove(&lock->route.link);
+    fl_list_remove(&wait->link);
     if (r == FL_E_CONFLICT)
         fl_error_set(&error, r, reason_of(r), "%s can be locked only on the strict tier",
-                     lock->name);
+                     wait->fast.name);
     else
         fl_error_set_nomem(&error);
-    fl_lock__refused(lock, &error);
-    fl_lock__ended(lock);
+    fl_backend__refuse(wait->hold, &error);
+}
+
+static void start(struct fl_cluster *cluster, struct fl_direct_hold *wait)
+{
+    const char *unequal_setting = cluster->direct->check.unequal_setting;
+    struct fl_error_info error;
+
+    if (unequal_setting != NULL) {
+        fl_error_set(&error, FL_E_UNSUPPORTED, reason_of(FL_E_UNSUPPORTED),
+                     "%s: FENCELOCK_REDIS would lock other keys than the gateways: use their %s in "
+                     "its URL, or unset it",
+                     wait->hold->request.name, unequal_setting);
+        fl_backend__refuse(wait->hold, &error);
+    } else if (cluster->direct->uses_redis) {
+        acquire_at_redis(cluster, wait);
+    } else { /* the session also reports why the gateway does not answer */
+        fl_hold_step(wait->hold, &(struct fl_hold_event){.type = FL_HOLD_EV_DECLINED,
+                                                         .backend = &fl_session_backend});
+    }
+}
+
+static void cancel(struct fl_hold *hold)
+{
+    struct fl_direct_hold *wait = hold->backend_data;
+
+    if (!fl_list_is_linked(&wait->link))
+        return; /* Redis has refused, and the request ends by itself */
+    fl_list_remove(&wait->link);
+    if (wait->fast.state == FL_FAST_OVER)
+        on_done(&wait->fast);
+    else
+        fl_fast_forget(direct_of(hold)->fast, &wait->fast);
+}
+
+static void withdraw(struct fl_hold *hold)
+{
+    const struct fl_direct_hold *wait = hold->backend_data;
+
+    if (wait->fast.state == FL_FAST_OVER || !wait->fast.is_last)
+        cancel(hold);
 }
 
 /* ---- Requesting the Redis servers from a gateway ---- */
@@ -197,13 +257,13 @@ static char *join(char *const *items, size_t n)
 /* The client's own CAs, else those of the system: a password must never travel as plain text. */
 static int choose_tls(struct fl_cluster *cluster, struct fl_tls **ret_tls)
 {
-    struct fl_direct *direct = &cluster->direct;
+    struct fl_direct *direct = cluster->direct;
     char fault[FL_TLS_WHY_BYTES];
     int r = FL_OK;
 
-    if (cluster->client->tls == NULL && direct->system_tls == NULL)
+    if (cluster->service->tls == NULL && direct->system_tls == NULL)
         r = fl_tls_new(&(struct fl_tls_files){0}, &direct->system_tls, fault);
-    *ret_tls = cluster->client->tls != NULL ? cluster->client->tls : direct->system_tls;
+    *ret_tls = cluster->service->tls != NULL ? cluster->service->tls : direct->system_tls;
     return r;
 }
 
@@ -229,7 +289,7 @@ static int use_announced_servers(struct fl_cluster *cluster, struct fl_fast_conf
     int r = needs_tls && config.tls == NULL ? choose_tls(cluster, &config.tls) : FL_OK;
 
     if (config.sentinels == NULL)
-        config.sentinels = cluster->client->redis.config.sentinels;
+        config.sentinels = cluster->service->redis.config.sentinels;
     return r == FL_OK ? use_config(cluster, &config) : r;
 }
 
@@ -246,8 +306,8 @@ static void warn_of_servers(struct fl_direct *direct, const char *variable, cons
 
 static int use_own_servers(struct fl_cluster *cluster, const struct fl_fast_config *announced)
 {
-    struct fl_direct *direct = &cluster->direct;
-    struct fl_fast_config config = cluster->client->redis.config;
+    struct fl_direct *direct = cluster->direct;
+    struct fl_fast_config config = cluster->service->redis.config;
 
     if (announced->servers[0] == '\0')
         direct->check = (struct fl_direct_check){0};
@@ -264,7 +324,7 @@ static int use_own_servers(struct fl_cluster *cluster, const struct fl_fast_conf
 
 static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
 {
-    struct fl_fast_config config = cluster->client->redis.config;
+    struct fl_fast_config config = cluster->service->redis.config;
     char *servers = answer->layout != NULL
                         ? join(answer->layout->servers, answer->layout->n_servers)
                         : join(answer->redis, answer->n_redis);
@@ -280,39 +340,17 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     config.servers = servers;
     config.cluster_nodes = nodes;
     config.sentinels = answer->n_sentinels > 0 ? sentinels : NULL;
-    if (r != FL_E_NOMEM && cluster->client->redis.config.servers != NULL)
+    if (r != FL_E_NOMEM && cluster->service->redis.config.servers != NULL)
         r = use_own_servers(cluster, &config);
     else if (r == 0)
         r = use_announced_servers(cluster, config, answer->tls);
     if (r == 0)
-        r = fl_fast_set_strict_prefixes(cluster->direct.fast, strict_prefixes);
+        r = fl_fast_set_strict_prefixes(cluster->direct->fast, strict_prefixes);
     free(servers);
     free(nodes);
     free(sentinels);
     free(strict_prefixes);
     return r;
-}
-
-static void refuse_other_keys(struct fl_lock *lock)
-{
-    struct fl_error_info error;
-
-    fl_error_set(&error, FL_E_UNSUPPORTED, reason_of(FL_E_UNSUPPORTED),
-                 "%s: FENCELOCK_REDIS would lock other keys than the gateways: use their %s in its "
-                 "URL, or unset it",
-                 lock->name, lock->cluster->direct.check.unequal_setting);
-    fl_lock__refused(lock, &error);
-    fl_lock__ended(lock);
-}
-
-static void start(struct fl_lock *lock)
-{
-    if (lock->cluster->direct.check.unequal_setting != NULL)
-        refuse_other_keys(lock);
-    else if (lock->cluster->direct.uses_redis)
-        acquire(lock);
-    else
-        fl_lock__acquire_in_session(lock); /* which reports errors */
 }
 
 static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
@@ -324,65 +362,51 @@ static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
                                                           : FL_E_NOT_FOUND;
     if (r == FL_E_NOMEM)
         return;
-    cluster->direct.uses_redis = r == FL_OK;
-    cluster->direct.renew_at_ms = UINT64_MAX; /* the session finds the home of each name */
+    cluster->direct->uses_redis = r == FL_OK;
+    cluster->direct->renew_at_ms = UINT64_MAX; /* the session finds the home of each name */
 }
 
-/* Ends the waits for names that have moved, without an answer: fl_lock__ended() then requests them
- * at their new home. */
-static void withdraw_moved_waits(struct fl_cluster *cluster)
+static void continue_waits(struct fl_cluster *cluster)
 {
+    struct fl_direct *direct = cluster->direct;
     struct fl_list taken;
 
     fl_list_init(&taken);
-    fl_list_move_all(&taken, &cluster->direct.waits);
+    fl_list_move_all(&taken, &direct->waits);
     while (!fl_list_is_empty(&taken)) {
-        struct fl_lock *lock = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_lock, route.link);
+        struct fl_direct_hold *wait = FL_CONTAINER_OF(taken.next, struct fl_direct_hold, link);
+        bool is_home = fl_cluster__home(cluster->service, wait->hold->request.name) == cluster;
 
-        fl_list_remove(&lock->route.link);
-        if (lock->fast.is_last ||
-            (cluster->direct.uses_redis && fl_home__of(cluster->client, lock->name) == cluster))
-            fl_list_append(&cluster->direct.waits, &lock->route.link);
-        else
-            fl_direct__forget(lock);
+        fl_list_move(&direct->waits, &wait->link);
+        if (is_home && wait->fast.state == FL_FAST_OVER) {
+            fl_list_remove(&wait->link);
+            start(cluster, wait);
+        } else if (!is_home || !direct->uses_redis) {
+            withdraw(wait->hold);
+        }
     }
 }
 
 static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct fl_cluster *cluster = call->cluster;
-    struct fl_client *client = cluster->client;
-    struct fl_direct *direct = &cluster->direct;
-    struct fl_list taken;
+    struct fl_direct *direct = cluster->direct;
 
-    direct->is_asking = false;
-    if (client->redis.config.servers != NULL) {
-        if (error == NULL && !client->is_stopping)
+    if (cluster->service->redis.config.servers != NULL) {
+        if (error == NULL)
             (void)use_servers(cluster, response); /* without memory: as without an answer */
         direct->renew_at_ms = direct->check.unequal_setting != NULL ? 0 : UINT64_MAX;
     } else {
-        if (error == NULL && !client->is_stopping) {
+        if (error == NULL)
             use_answer(cluster, response);
-            withdraw_moved_waits(cluster);
-        }
         if (direct->uses_redis) /* without an answer: the same servers and table as before */
             direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
     }
     fl_unpacked_free(response);
-    direct->next_ask_ms = fl_loop_now_ms(client->loop) + ASK_INTERVAL_MS;
+    direct->next_ask_ms = fl_loop_now_ms(cluster->service->loop) + ASK_INTERVAL_MS;
     if (direct->fast != NULL && !fl_fast_is_idle(direct->fast))
         ask_gateway_later(cluster);
-    fl_list_init(&taken);
-    fl_list_move_all(&taken, &direct->undecided);
-    while (!fl_list_is_empty(&taken)) {
-        struct fl_lock *lock = FL_CONTAINER_OF(fl_list_first(&taken), struct fl_lock, route.link);
-
-        fl_list_remove(&lock->route.link);
-        if (fl_home__of(client, lock->name) != cluster)
-            lock->route.send(&lock->route, fl_routing_home(&client->routing, lock->name));
-        else
-            start(lock);
-    }
+    continue_waits(cluster);
 }
 
 /* False: out of memory. */
@@ -391,144 +415,139 @@ static bool ask_gateway(struct fl_cluster *cluster)
     static const Fencelock__V1__GetFastTierRequest request =
         FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
 
-    if (cluster->direct.is_asking)
+    if (fl_list_is_linked(&cluster->direct->call.link))
         return true;
     /* The other half of the timeout is for the lock. Configured servers work without a gateway. */
-    cluster->fast_tier_call =
+    cluster->direct->call =
         (struct fl_call){.cluster = cluster,
                          .path = FAST_TIER_PATH,
                          .request = &request.base,
                          .type = &fencelock__v1__get_fast_tier_response__descriptor,
                          .is_repeatable = true,
-                         .has_one_attempt = cluster->client->redis.config.servers != NULL,
-                         .timeout_ms = cluster->client->timeout_ms / 2,
+                         .has_one_attempt = cluster->service->redis.config.servers != NULL,
+                         .timeout_ms = cluster->service->timeout_ms / 2,
                          .done = on_fast_tier};
-    cluster->direct.is_asking =
-        fl_call__try_start(cluster->client, &cluster->fast_tier_call) == FL_OK;
-    return cluster->direct.is_asking;
+    return fl_call__try_start(cluster->service, &cluster->direct->call) == FL_OK;
 }
 
 static void on_ask_timer(struct fl_timer *timer, uint64_t now_ms)
 {
-    struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_cluster, direct.ask_timer);
+    struct fl_cluster *cluster = FL_CONTAINER_OF(timer, struct fl_direct, ask_timer)->cluster;
 
-    cluster->direct.next_ask_ms = now_ms + ASK_INTERVAL_MS;
+    cluster->direct->next_ask_ms = now_ms + ASK_INTERVAL_MS;
     if (!ask_gateway(cluster))
         ask_gateway_later(cluster);
 }
 
-/* ---- Operations of locks ---- */
+/* ---- The back end ---- */
 
-void fl_direct__acquire(struct fl_lock *lock)
+/* NULL: out of memory. */
+static struct fl_direct *new_direct(struct fl_cluster *cluster)
 {
-    struct fl_direct *direct = &lock->cluster->direct;
+    const struct fl_direct_options *options = &cluster->service->redis;
+    struct fl_random *random = &cluster->service->random;
+    struct fl_direct *direct = calloc(1, sizeof *direct);
 
-    if (fl_client_now_ms() >= direct->renew_at_ms && ask_gateway(lock->cluster))
-        fl_list_append(&direct->undecided, &lock->route.link);
+    if (direct == NULL)
+        return NULL;
+    direct->cluster = cluster;
+    fl_list_init(&direct->waits);
+    snprintf(direct->owner, sizeof direct->owner, "c_%016" PRIx64 "%016" PRIx64,
+             fl_random_u64(random), fl_random_u64(random));
+    direct->ask_timer = FL_TIMER_INIT(on_ask_timer);
+    direct->uses_redis = options->config.servers != NULL;
+    if (options->uses_gateway || (direct->uses_redis && !options->has_endpoints))
+        direct->renew_at_ms = UINT64_MAX;
+    return direct;
+}
+
+static void acquire(struct fl_hold *hold)
+{
+    struct fl_cluster *cluster = fl_cluster__of(hold->target);
+    struct fl_direct_hold *wait = hold->backend_data;
+    struct fl_error_info error;
+
+    wait->hold = hold;
+    if (cluster->direct == NULL)
+        cluster->direct = new_direct(cluster);
+    if (cluster->direct == NULL) {
+        fl_error_set_nomem(&error);
+        fl_backend__refuse(hold, &error);
+    } else if (fl_client_now_ms() >= cluster->direct->renew_at_ms && ask_gateway(cluster)) {
+        fl_list_append(&cluster->direct->waits, &wait->link);
+    } else {
+        start(cluster, wait);
+    }
+}
+
+/* The tier deletes the key of a lock that it has lost, and the result does not matter. */
+static void release(struct fl_hold *hold)
+{
+    struct fl_direct_hold *wait = hold->backend_data;
+
+    if (hold->state == FL_HOLD_LOST && wait->fast.state != FL_FAST_HELD)
+        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, NULL);
     else
-        start(lock);
+        fl_fast_release(direct_of(hold)->fast, &wait->fast);
 }
 
-void fl_direct__release(struct fl_lock *lock)
+static uint64_t trusted_until_ms(const struct fl_hold *hold)
 {
-    fl_fast_release(lock->cluster->direct.fast, &lock->fast);
+    return atomic_load(&((struct fl_direct_hold *)hold->backend_data)->fast.until_ms);
 }
 
-void fl_direct__forget(struct fl_lock *lock)
+static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
-    fl_fast_forget(lock->cluster->direct.fast, &lock->fast);
-}
-
-void fl_direct__connection_error(const struct fl_lock *lock, struct fl_error_info *error)
-{
+    const struct fl_direct_hold *wait = hold->backend_data;
     struct fl_fast_server server;
     int code;
 
-    *error = (struct fl_error_info){0};
-    if (lock->fast.state == FL_FAST_OVER)
+    if (wait->fast.state == FL_FAST_OVER)
         return;
-    server = fl_fast_server_of(lock->cluster->direct.fast, &lock->fast);
+    server = fl_fast_server_of(direct_of(hold)->fast, &wait->fast);
     code = fl_fast_fault_of(server.cause).code;
     if (code != FL_OK)
         fl_error_set(error, code, reason_of(code), "Redis %s: %s", server.name, server.why);
 }
 
-/* ---- Statistics ---- */
-
-struct stats_op {
-    struct fl_op op;
-    struct fl_fast_stats *stats;
-};
-
-static void read_stats(struct fl_op *op, struct fl_client *client)
-{
-    struct fl_fast_stats *stats = FL_CONTAINER_OF(op, struct stats_op, op)->stats;
-
-    FL_LIST_EACH(link, &client->clusters)
-    {
-        const struct fl_fast *fast = FL_CONTAINER_OF(link, struct fl_cluster, link)->direct.fast;
-        const struct fl_fast_counts *counts = fast != NULL ? fl_fast_counts(fast) : NULL;
-
-        if (counts == NULL)
-            continue;
-        stats->grants += counts->grants;
-        stats->releases += counts->releases;
-        stats->overlaps += counts->overlaps;
-        stats->vanished += counts->vanished;
-        stats->expired_leases += counts->expired_leases;
-        stats->late_grants += counts->late_grants;
-        stats->disconnects += counts->disconnects;
-    }
-    fl_client__finish(client, op, NULL);
-}
-
-void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_stats)
-{
-    struct stats_op asked = {.op = {.start = read_stats}, .stats = ret_stats};
-
-    if (ret_stats == NULL)
-        return;
-    *ret_stats = (struct fl_fast_stats){0};
-    if (fl_client__is_usable(client))
-        fl_client__run(client, &asked.op);
-}
+const struct fl_hold_backend fl_direct_backend = {.acquire = acquire,
+                                                  .cancel = cancel,
+                                                  .withdraw = withdraw,
+                                                  .release = release,
+                                                  .trusted_until_ms = trusted_until_ms,
+                                                  .connection_error = connection_error};
 
 /* ---- Life cycle ---- */
 
-void fl_direct__init(struct fl_direct *direct, const struct fl_direct_options *options,
-                     uint64_t seed)
+const struct fl_fast_counts *fl_direct__counts(const struct fl_cluster *cluster)
 {
-    fl_list_init(&direct->waits);
-    fl_list_init(&direct->undecided);
-    snprintf(direct->owner, sizeof direct->owner, "c_%016" PRIx64 "%016" PRIx64, seed,
-             fl_hash_mix64(seed ^ (uint64_t)(uintptr_t)direct));
-    direct->ask_timer = FL_TIMER_INIT(on_ask_timer);
-    if (options->config.servers == NULL && !options->uses_gateway)
-        return;
-    direct->uses_redis = !options->uses_gateway;
-    direct->renew_at_ms = direct->uses_redis && options->has_endpoints ? 0 : UINT64_MAX;
-}
+    const struct fl_direct *direct = cluster->direct;
 
-void fl_direct__deinit(struct fl_direct *direct)
-{
-    fl_tls_free(direct->system_tls);
+    return direct != NULL && direct->fast != NULL ? fl_fast_counts(direct->fast) : NULL;
 }
 
 static void on_freed(void *ctx)
 {
     struct fl_cluster *cluster = ctx;
 
-    cluster->direct.fast = NULL;
-    cluster->direct.stopped(cluster);
+    cluster->direct->fast = NULL;
+    cluster->service->on_change(cluster->service);
 }
 
-void fl_direct__stop(struct fl_cluster *cluster, void (*stopped)(struct fl_cluster *cluster))
+void fl_direct__stop(struct fl_cluster *cluster)
 {
-    struct fl_direct *direct = &cluster->direct;
+    struct fl_direct *direct = cluster->direct;
 
-    fl_timer_clear(cluster->client->loop, &direct->ask_timer);
-    if (direct->fast == NULL)
+    if (direct == NULL)
         return;
-    direct->stopped = stopped;
-    fl_fast_free(direct->fast, cluster->client->timeout_ms, on_freed, cluster);
+    fl_timer_clear(cluster->service->loop, &direct->ask_timer);
+    if (direct->fast != NULL)
+        fl_fast_free(direct->fast, cluster->service->timeout_ms, on_freed, cluster);
+}
+
+void fl_direct__free(struct fl_cluster *cluster)
+{
+    if (cluster->direct != NULL)
+        fl_tls_free(cluster->direct->system_tls);
+    free(cluster->direct);
 }

@@ -1,8 +1,7 @@
 #include "client/direct_options.h"
 
 #include "base/value.h"
-#include "client/client.h"
-#include "client/error_info.h"
+#include "client/settings.h"
 
 #define SETTING(given, name) fl_client__setting(given, "FENCELOCK_REDIS" name)
 

@@ -6,9 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/backoff.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/error_info.h"
 #include "client/job.h"
 
 #include <fencelock/election.h>
@@ -57,7 +55,7 @@ static void remove_user(struct fl_election *e)
 
 static void end_pause(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
 {
-    fl_timer_clear(client->loop, &FL_CONTAINER_OF(op, struct fl_election, pause_op)->pause);
+    fl_timer_clear(client->service.loop, &FL_CONTAINER_OF(op, struct fl_election, pause_op)->pause);
     fl_client__finish(client, op, error);
 }
 
@@ -72,9 +70,9 @@ static void pause_over(struct fl_timer *timer, uint64_t now_ms)
 static void begin_pause(struct fl_op *op, struct fl_client *client)
 {
     struct fl_election *e = FL_CONTAINER_OF(op, struct fl_election, pause_op);
-    uint64_t ms = fl_backoff_ms(round_backoff, 0, &client->random);
+    uint64_t ms = fl_backoff_ms(round_backoff, 0, &client->service.random);
 
-    if (e->is_ending || fl_timer_set(client->loop, &e->pause, fl_client_now_ms() + ms) < 0)
+    if (e->is_ending || fl_timer_set(client->service.loop, &e->pause, fl_client_now_ms() + ms) < 0)
         end_pause(op, client, NULL);
 }
 

@@ -4,7 +4,6 @@
 #include <time.h>
 
 #include "base/alloc.h"
-#include "client/error_info.h"
 
 #define EAGER_WAIT_NS 10000000
 #define SECOND_NS     1000000000
@@ -124,4 +123,52 @@ struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx)
         return NULL;
     *job = (struct fl_job){.callback.run = run_done, .done = done, .ctx = ctx};
     return &job->callback;
+}
+
+/* ---- Queries ---- */
+
+void fl_query__start(struct fl_op *op, struct fl_client *client)
+{
+    fl_call__start(&client->service, &FL_CONTAINER_OF(op, struct fl_query, job.op)->call);
+}
+
+void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
+{
+    (void)client;
+    fl_call__cancel(&FL_CONTAINER_OF(op, struct fl_query, job.op)->call, error);
+}
+
+void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error)
+{
+    struct fl_job *job = &FL_CONTAINER_OF(call, struct fl_query, call)->job;
+    struct fl_error_info no_memory;
+
+    if (result == NULL && error == NULL && call->type != NULL) {
+        fl_error_set_nomem(&no_memory);
+        error = &no_memory;
+    }
+    job->result = result;
+    fl_client__finish(fl_client__of(call->service), &job->op, error);
+}
+
+void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeatable,
+                     const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
+                     int *ret_code, struct fl_error_info *error)
+{
+    struct fl_call call = {
+        .path = path, .request = request, .type = type, .is_repeatable = is_repeatable};
+
+    return fl_query__run(client, call, ret_code, error);
+}
+
+void *fl_query__run(struct fl_client *client, struct fl_call call, int *ret_code,
+                    struct fl_error_info *error)
+{
+    struct fl_query query = {.job.op = {.start = fl_query__start, .error = error}, .call = call};
+
+    query.call.done = fl_query__finish;
+    *ret_code = fl_client__check(client, error);
+    if (*ret_code == FL_OK)
+        *ret_code = fl_client__run(client, &query.job.op);
+    return query.job.result;
 }

@@ -1,6 +1,5 @@
 #include "client/lease.h"
 
-#include <fencelock/lease.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,10 +8,9 @@
 
 #include "base/alloc.h"
 #include "base/lease.h"
+#include "base/process.h"
 #include "client/call.h"
 #include "client/clock.h"
-#include "client/cluster.h"
-#include "client/request.h"
 
 #define PATH "/fencelock.v1.LockService/"
 
@@ -20,72 +18,54 @@
  * minute. If the call took more than this part of the lease, a second call asks what is left. */
 #define SLOW_CALL_PART 10
 
-struct fl_lease {
-    struct fl_lock *lock;
-    char id[FL_LEASE_ID_SIZE];
-    bool has_given_id; /* so another process may be working under this lease */
-    bool is_released;
-    bool takes_any_mode;
-    _Atomic uint64_t until_ms;
-    struct fl_timer deadline;
-    struct lease_call *acquire; /* until its answer */
-};
-
-/* One call about a lease. It is a running operation, so that a closing client cancels it. */
-struct lease_call {
-    struct fl_query query;
-    struct fl_lock *lock; /* with a reference */
-    struct fl_op *caller; /* of an extension or a release; NULL: nobody waits */
-    char id[FL_LEASE_ID_SIZE];
-    uint64_t sent_ms; /* of the last attempt */
+struct fl_lease_call {
+    struct fl_call call;
+    struct fl_hold *hold; /* NULL: it no longer waits for this call */
+    uint64_t sent_ms;     /* of the last attempt */
     unsigned attempts;
+    void (*extended)(void *ctx, const struct fl_error_info *error);
+    void *ctx;
     union {
         struct fl_wire_acquire acquire;
         Fencelock__V1__ExtendLeaseRequest extend;
         Fencelock__V1__ReleaseLeaseRequest release;
     };
+    char id[FL_LEASE_ID_SIZE], name[];
 };
 
 typedef void call_done(struct fl_call *call, void *response, const struct fl_error_info *error);
 
 /* ---- Calls ---- */
 
-static struct lease_call *lease_call_of(struct fl_call *call)
+static struct fl_lease *lease_of(const struct fl_hold *hold)
 {
-    return FL_CONTAINER_OF(call, struct lease_call, query.call);
+    return hold->backend_data;
 }
 
-/* NULL: out of memory; `caller` is finished then. */
-static struct lease_call *new_call(struct fl_lock *lock, struct fl_op *caller)
+static struct fl_lease_call *lease_call_of(struct fl_call *call)
 {
-    struct lease_call *c = calloc(1, sizeof *c);
-    struct fl_error_info error;
+    return FL_CONTAINER_OF(call, struct fl_lease_call, call);
+}
+
+/* NULL: out of memory, and `error` says so. */
+static struct fl_lease_call *new_call(struct fl_hold *hold, struct fl_error_info *error)
+{
+    struct fl_lease_call *c = calloc(1, sizeof *c + strlen(hold->request.name) + 1);
 
     if (c == NULL) {
-        fl_error_set_nomem(&error);
-        if (caller != NULL)
-            fl_client__finish(lock->client, caller, &error);
+        fl_error_set_nomem(error);
         return NULL;
     }
-    c->lock = lock;
-    c->caller = caller;
-    memcpy(c->id, lock->lease->id, sizeof c->id);
-    c->query.job.op.cancel = fl_query__cancel;
-    fl_list_append(&lock->client->running, &c->query.job.op.link);
-    atomic_fetch_add(&lock->refs, 1);
+    c->hold = hold;
+    memcpy(c->id, lease_of(hold)->id, sizeof c->id);
+    strcpy(c->name, hold->request.name);
     return c;
 }
 
-static void end_call(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void start_call(struct fl_lease_call *c, struct fl_call call)
 {
-    struct lease_call *c = lease_call_of(call);
-
-    fl_list_remove(&c->query.job.op.link);
-    if (c->caller != NULL)
-        fl_client__finish(c->lock->client, c->caller, error);
-    fl_unpacked_free(response);
-    fl_lock__unref(c->lock);
-    free(c);
+    c->call = call;
+    fl_call__start(fl_cluster__of(c->hold->target)->service, &c->call);
 }
 
 static void note_attempt(struct fl_call *call)
@@ -94,133 +74,91 @@ static void note_attempt(struct fl_call *call)
     lease_call_of(call)->attempts++;
 }
 
-static void send_extension(struct lease_call *c, uint32_t lease_ms, call_done *done)
+static void send_extension(struct fl_lease_call *c, uint32_t lease_ms, call_done *done)
 {
     fencelock__v1__extend_lease_request__init(&c->extend);
     c->extend.lease_id = c->id;
-    c->extend.name = c->lock->name;
+    c->extend.name = c->name;
     c->extend.lease_ms = lease_ms;
-    c->query.call = (struct fl_call){.path = PATH "ExtendLease",
-                                     .request = &c->extend.base,
-                                     .type = &fencelock__v1__extend_lease_response__descriptor,
-                                     .is_repeatable = true,
-                                     .prepare = note_attempt,
-                                     .done = done};
-    fl_call__start(c->lock->client, &c->query.call);
+    start_call(c, (struct fl_call){.path = PATH "ExtendLease",
+                                   .request = &c->extend.base,
+                                   .type = &fencelock__v1__extend_lease_response__descriptor,
+                                   .is_repeatable = true,
+                                   .prepare = note_attempt,
+                                   .done = done});
 }
 
-static void send_lease_release(struct fl_lock *lock, struct fl_op *caller, call_done *done)
+/* `cluster` NULL: the home of the name. */
+static void send_release(struct fl_lease_call *c, struct fl_cluster *cluster, call_done *done)
 {
-    struct lease_call *c = new_call(lock, caller);
-
-    if (c == NULL)
-        return;
     fencelock__v1__release_lease_request__init(&c->release);
     c->release.lease_id = c->id;
-    c->release.name = lock->name;
-    c->release.token = lock->request.token;
-    c->query.call = (struct fl_call){.path = PATH "ReleaseLease",
-                                     .request = &c->release.base,
-                                     .is_repeatable = true,
-                                     .done = done};
-    fl_call__start(lock->client, &c->query.call);
+    c->release.name = c->name;
+    c->release.token = c->hold->request.token;
+    start_call(c, (struct fl_call){.cluster = cluster,
+                                   .path = PATH "ReleaseLease",
+                                   .request = &c->release.base,
+                                   .is_repeatable = true,
+                                   .done = done});
 }
 
-/* ---- The deadline ---- */
+static void free_call(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    (void)error;
+    fl_unpacked_free(response);
+    free(lease_call_of(call));
+}
 
-static void trust_for(const struct lease_call *c, uint32_t ms)
+static void trust_for(const struct fl_lease_call *c, uint32_t ms)
 {
     uint64_t until_ms = c->sent_ms + fl_lease_validity_ms(ms);
 
-    if (until_ms > c->lock->lease->until_ms)
-        c->lock->lease->until_ms = until_ms;
+    if (until_ms > lease_of(c->hold)->until_ms)
+        lease_of(c->hold)->until_ms = until_ms;
 }
 
-static bool has_run_out(const struct fl_lock *lock)
+static void report_ended(struct fl_hold *hold)
 {
-    return fl_client_now_ms() >= lock->lease->until_ms;
-}
-
-static void lose_lease(struct fl_lock *lock)
-{
-    if (!lock->lease->is_released)
-        fl_lock__lost(lock, FL_LOST_LEASE_ENDED, "", "");
-    fl_lease__detach(lock);
-}
-
-static void on_deadline(struct fl_timer *timer, uint64_t now_ms)
-{
-    struct fl_lease *lease = FL_CONTAINER_OF(timer, struct fl_lease, deadline);
-
-    (void)now_ms;
-    if (has_run_out(lease->lock) ||
-        fl_timer_set(lease->lock->client->loop, timer, lease->until_ms) < 0)
-        lose_lease(lease->lock);
-}
-
-int fl_lease__attach(struct fl_lock *lock, const char *id, bool takes_any_mode)
-{
-    lock->lease = malloc(sizeof *lock->lease);
-    if (lock->lease == NULL)
-        return FL_E_NOMEM;
-    *lock->lease = (struct fl_lease){.lock = lock,
-                                     .has_given_id = id != NULL,
-                                     .takes_any_mode = takes_any_mode,
-                                     .deadline = FL_TIMER_INIT(on_deadline)};
-    fl_error_copy_text(lock->lease->id, sizeof lock->lease->id, id);
-    return FL_OK;
-}
-
-void fl_lease__detach(struct fl_lock *lock)
-{
-    if (!fl_list_is_linked(&lock->link))
-        return;
-    fl_list_remove(&lock->link);
-    fl_timer_clear(lock->client->loop, &lock->lease->deadline);
-    fl_lock__unref(lock);
-}
-
-uint64_t fl_lease__until_ms(const struct fl_lock *lock)
-{
-    return lock->lease->until_ms;
+    fl_hold_step(hold, &(struct fl_hold_event){.type = FL_HOLD_EV_LOST,
+                                               .now_ms = fl_client_now_ms(),
+                                               .cause = FL_LOST_LEASE_ENDED});
 }
 
 /* ---- Acquire ---- */
 
-static bool may_be_granted(const struct lease_call *c, int code)
+/* Ends a lease that may have been granted, if nobody else knows its ID. */
+static void abandon(struct fl_hold *hold)
+{
+    struct fl_lease_call *c = lease_of(hold)->has_given_id ? NULL : new_call(hold, NULL);
+
+    if (c != NULL)
+        send_release(c, fl_cluster__of(hold->target), free_call);
+}
+
+static bool may_be_granted(const struct fl_lease_call *c, int code)
 {
     return c->attempts > 1 || code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER ||
            code == FL_E_CLOSED || code == FL_E_NOMEM || code == FL_E_INTERNAL;
 }
 
 /* `error` NULL: granted. */
-static void end_acquire(struct lease_call *c, void *response, const struct fl_error_info *error)
+static void end_acquire(struct fl_lease_call *c, void *response, const struct fl_error_info *error)
 {
-    struct fl_lock *lock = c->lock;
-    struct fl_lease *lease = lock->lease;
-    struct fl_error_info no_memory;
-
-    lease->acquire = NULL;
-    if (error == NULL && fl_timer_set(lock->client->loop, &lease->deadline, lease->until_ms) < 0) {
-        fl_error_set_nomem(&no_memory);
-        error = &no_memory;
-    }
-    if (error == NULL) {
-        fl_lock__granted(lock);
-    } else {
-        if (may_be_granted(c, error->code) && !lease->has_given_id && !lock->client->is_stopping)
-            send_lease_release(lock, NULL, end_call); /* nobody else knows the ID */
-        fl_lock__refused(lock, error);
-        fl_lock__ended(lock);
-    }
-    end_call(&c->query.call, response, NULL);
+    lease_of(c->hold)->call = NULL;
+    if (error != NULL && may_be_granted(c, error->code))
+        abandon(c->hold);
+    if (error != NULL)
+        fl_backend__refuse(c->hold, error);
+    else
+        fl_backend__report(c->hold, FL_HOLD_EV_GRANTED, NULL);
+    free_call(&c->call, response, NULL);
 }
 
 /* The lease must have each name that the caller expects, in its mode. It may have more. */
-static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseResponse *found,
+static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseResponse *found,
                        struct fl_error_info *error)
 {
-    struct fl_client_request *request = &lock->request;
+    struct fl_client_request *request = &hold->request;
     struct fl_part parts[FL_TERMS_PARTS_MAX];
     unsigned n = 0, n_matched = 0;
 
@@ -231,7 +169,7 @@ static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseRes
         parts[n] = (struct fl_part){fl_str_from(held->name), held->mode, held->limit};
         if (n_matched == request->n_members || strcmp(wanted->name, held->name) != 0)
             continue;
-        if (!lock->lease->takes_any_mode &&
+        if (!lease_of(hold)->takes_any_mode &&
             (wanted->mode != parts[n].mode || wanted->limit != held->limit))
             return fl_error_set_invalid(
                 error, "lease_id",
@@ -240,7 +178,7 @@ static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseRes
     }
     if (n_matched < request->n_members)
         return fl_error_set_invalid(error, "lease_id", "belongs to a lease on other names");
-    if (fl_request__set_members(lock, parts, n) < 0)
+    if (fl_hold_set_members(hold, parts, n) < 0)
         return fl_error_set_nomem(error);
     for (unsigned i = 0; i < n; i++)
         request->members[i].slot = FL_WIRE_SLOT(found->locks[i]);
@@ -251,10 +189,10 @@ static int adopt_names(struct fl_lock *lock, const Fencelock__V1__ExtendLeaseRes
 static void on_found(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__ExtendLeaseResponse *found = response;
-    struct lease_call *c = lease_call_of(call);
+    struct fl_lease_call *c = lease_call_of(call);
     struct fl_error_info unusable;
 
-    if (error == NULL && adopt_names(c->lock, found, &unusable) < 0)
+    if (error == NULL && adopt_names(c->hold, found, &unusable) < 0)
         error = &unusable;
     if (error == NULL)
         trust_for(c, found->lease_ms);
@@ -264,20 +202,20 @@ static void on_found(struct fl_call *call, void *response, const struct fl_error
 static void on_answered(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__AcquireResponse *grant = response;
-    struct lease_call *c = lease_call_of(call);
+    struct fl_lease_call *c = lease_call_of(call);
     struct fl_wire_answer answer;
     struct fl_error_info refusal;
 
     if (error != NULL) {
         end_acquire(c, NULL, error);
     } else if (fl_wire_answer(&answer, grant) < 0 || !grant->granted) {
-        fl_request_refusal(&c->lock->request, &answer.event, &refusal);
+        fl_request_refusal(&c->hold->request, &answer.event, &refusal);
         end_acquire(c, response, &refusal);
     } else if (fl_client_now_ms() - c->sent_ms > grant->lease_ms / SLOW_CALL_PART) {
         fl_unpacked_free(response);
         send_extension(c, 0, on_found);
     } else {
-        fl_request_note_grant(&c->lock->request, &answer.event);
+        fl_request_note_grant(&c->hold->request, &answer.event);
         trust_for(c, grant->waited_ms + grant->lease_ms);
         end_acquire(c, response, NULL);
     }
@@ -285,109 +223,124 @@ static void on_answered(struct fl_call *call, void *response, const struct fl_er
 
 static void prepare_acquire(struct fl_call *call)
 {
-    struct lease_call *c = lease_call_of(call);
-    uint64_t until_ms = c->lock->request.wait_until_ms;
+    struct fl_lease_call *c = lease_call_of(call);
+    uint64_t until_ms = c->hold->request.wait_until_ms;
 
     note_attempt(call);
     c->acquire.message.wait_ms = until_ms > c->sent_ms ? (uint32_t)(until_ms - c->sent_ms) : 0;
-    call->route.name = fl_wait__queues_once(c->lock) ? NULL : c->lock->name;
+    call->route.name = NULL; /* the hold follows the name */
 }
 
-static void send_lease_acquire(struct lease_call *c)
+static void send_acquire(struct fl_lease_call *c)
 {
-    struct fl_lock *lock = c->lock;
-    uint64_t timeout_ms = (uint64_t)lock->request.wait_ms + lock->client->timeout_ms;
+    struct fl_client_request *request = &c->hold->request;
+    struct fl_cluster *cluster = fl_cluster__of(c->hold->target);
+    uint64_t timeout_ms = (uint64_t)request->wait_ms + cluster->service->timeout_ms;
 
-    lock->request.wait_until_ms = fl_client_now_ms() + lock->request.wait_ms;
-    fl_wire_acquire(&c->acquire, &lock->request, lock->request.wait_ms);
+    request->wait_until_ms = fl_client_now_ms() + request->wait_ms;
+    fl_wire_acquire(&c->acquire, request, request->wait_ms);
     c->acquire.message.lease_id = c->id;
-    c->acquire.message.client = lock->client->name;
+    c->acquire.message.client = (char *)cluster->service->wire.name;
     /* A wait leaves the queue with its call, so a second call would queue again. */
-    c->query.call =
-        (struct fl_call){.cluster = lock->cluster,
-                         .path = PATH "Acquire",
-                         .request = &c->acquire.message.base,
-                         .type = &fencelock__v1__acquire_response__descriptor,
-                         .is_repeatable = !fl_wait__queues_once(lock),
-                         .timeout_ms = timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
-                         .prepare = prepare_acquire,
-                         .done = on_answered};
-    fl_call__start(lock->client, &c->query.call);
+    start_call(c, (struct fl_call){.cluster = cluster,
+                                   .path = PATH "Acquire",
+                                   .request = &c->acquire.message.base,
+                                   .type = &fencelock__v1__acquire_response__descriptor,
+                                   .is_repeatable = !fl_hold_queues_once(c->hold),
+                                   .timeout_ms =
+                                       timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
+                                   .prepare = prepare_acquire,
+                                   .done = on_answered});
 }
 
-void fl_lease__acquire(struct fl_lock *lock)
+static void acquire(struct fl_hold *hold)
 {
-    struct fl_lease *lease = lock->lease;
-    bool has_id = lease->has_given_id || fl_lease_new_id(lease->id) == FL_OK;
+    struct fl_lease *lease = lease_of(hold);
     struct fl_error_info error;
 
-    lease->acquire = has_id ? new_call(lock, NULL) : NULL;
-    if (lease->acquire == NULL) {
-        if (has_id)
-            fl_error_set_nomem(&error);
-        else
-            fl_error_set(&error, FL_E_INTERNAL, NULL, "no lease ID: getrandom() has failed");
-        fl_lock__refused(lock, &error);
-        fl_lock__ended(lock);
-    } else if (lock->request.terms.lease_ms == 0) {
-        send_extension(lease->acquire, 0, on_found);
-    } else {
-        send_lease_acquire(lease->acquire);
+    if (lease->has_given_id || fl_lease_new_id(lease->id) == FL_OK)
+        lease->call = new_call(hold, &error);
+    else
+        fl_error_set(&error, FL_E_INTERNAL, NULL, "no lease ID: getrandom() has failed");
+    if (lease->call == NULL)
+        fl_backend__refuse(hold, &error);
+    else if (hold->request.terms.lease_ms == 0)
+        send_extension(lease->call, 0, on_found);
+    else
+        send_acquire(lease->call);
+}
+
+/* A release continues without the hold, and a lease that is held stays so. */
+static void cancel(struct fl_hold *hold)
+{
+    struct fl_lease_call *c = lease_of(hold)->call;
+
+    lease_of(hold)->call = NULL;
+    if (c != NULL)
+        c->call.done = free_call;
+    if (c != NULL && hold->request.token == 0) {
+        fl_call__cancel(&c->call, NULL);
+        abandon(hold);
     }
+    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
 }
 
-void fl_lease__cancel(struct fl_lock *lock, const struct fl_error_info *error)
+static void withdraw(struct fl_hold *hold)
 {
-    fl_call__cancel(&lock->lease->acquire->query.call, error);
+    if (!fl_hold_queues_once(hold))
+        cancel(hold);
 }
 
-void fl_lease__connection_error(const struct fl_lock *lock, struct fl_error_info *error)
+static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
-    const struct fl_call *call = &lock->lease->acquire->query.call;
-    bool is_waiting = call->rpc != NULL && call->cluster->connect_error == FL_OK;
+    const struct fl_call *call = &lease_of(hold)->call->call;
 
-    *error = is_waiting ? (struct fl_error_info){0} : call->last_error;
-}
-
-/* ---- Extend and release ---- */
-
-static void on_lease_released(struct fl_call *call, void *response,
-                              const struct fl_error_info *error)
-{
-    struct fl_lock *lock = lease_call_of(call)->lock;
-    struct fl_error_info lost;
-
-    if (error != NULL && error->code == FL_E_LOST)
-        lose_lease(lock);
-    if (error == NULL) {
-        lock->lease->is_released = true;
-        atomic_store(&lock->is_over, true);
-    }
-    fl_lock__end_error(lock, &lost);
-    end_call(call, response, lost.code != 0 ? &lost : error);
-}
-
-/* Also after the client's deadline: that of the cluster is later. */
-void fl_lease__release(struct fl_lock *lock, struct fl_op *op)
-{
-    if (lock->lease->is_released && lock->end_code == FL_OK) {
-        fl_client__finish(lock->client, op, NULL);
+    if (call->rpc != NULL && call->cluster->connect_error == FL_OK)
         return;
+    *error = call->last_error;
+    fl_cluster__add_connect_error(call->cluster, error);
+}
+
+/* ---- Release and extend ---- */
+
+static void on_released(struct fl_call *call, void *response, const struct fl_error_info *error)
+{
+    static const struct fl_error_info success;
+    struct fl_hold *hold = lease_call_of(call)->hold;
+
+    lease_of(hold)->call = NULL;
+    if (error != NULL && error->code != FL_E_LOST) {
+        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, error);
+    } else {
+        if (error != NULL)
+            report_ended(hold);
+        fl_backend__report(hold, FL_HOLD_EV_RELEASED, &success);
+        fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
     }
-    if (has_run_out(lock))
-        lose_lease(lock);
-    fl_lease__detach(lock);
-    send_lease_release(lock, op, on_lease_released);
+    free_call(call, response, NULL);
+}
+
+static void release(struct fl_hold *hold)
+{
+    struct fl_lease *lease = lease_of(hold);
+    struct fl_error_info error;
+
+    if (lease->call != NULL)
+        return; /* its answer serves both releases */
+    lease->call = new_call(hold, &error);
+    if (lease->call != NULL)
+        send_release(lease->call, NULL, on_released);
+    else
+        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, &error);
 }
 
 /* A lock that was invalid for a moment stays lost. True: `error` is set. */
-static bool has_ended(struct fl_lock *lock, struct fl_error_info *error)
+static bool has_ended(struct fl_hold *hold, struct fl_error_info *error)
 {
-    if (has_run_out(lock))
-        lose_lease(lock);
-    if (fl_lock_valid(lock, 0))
+    fl_backend__report(hold, FL_HOLD_EV_TICK, NULL);
+    if (hold->state == FL_HOLD_HELD)
         return false;
-    fl_error_set(error, FL_E_LOST, "LOST", "%s: %s", lock->name,
+    fl_error_set(error, FL_E_LOST, "LOST", "%s: %s", hold->request.name,
                  fl_lost_cause_text(FL_LOST_LEASE_ENDED));
     return true;
 }
@@ -395,132 +348,49 @@ static bool has_ended(struct fl_lock *lock, struct fl_error_info *error)
 static void on_extended(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__ExtendLeaseResponse *extended = response;
-    struct lease_call *c = lease_call_of(call);
+    struct fl_lease_call *c = lease_call_of(call);
+    /* With another token, the lease has ended, and somebody has used its ID again. */
+    bool is_gone =
+        error != NULL ? error->code == FL_E_LOST : extended->token != c->hold->request.token;
     struct fl_error_info lost;
 
-    /* With another token, the lease has ended, and somebody has used its ID again. */
-    if (error != NULL ? error->code == FL_E_LOST : extended->token != c->lock->request.token)
-        lose_lease(c->lock);
-    if (has_ended(c->lock, &lost))
+    if (is_gone && c->hold->state == FL_HOLD_HELD) /* else the owner may have ended it */
+        report_ended(c->hold);
+    if (has_ended(c->hold, &lost))
         error = &lost;
     if (error == NULL)
         trust_for(c, extended->lease_ms);
-    end_call(call, response, error);
+    c->extended(c->ctx, error);
+    free_call(call, response, NULL);
 }
 
-struct extension {
-    struct fl_job job;
-    uint32_t lease_ms;
-};
-
-static void start_extension(struct fl_op *op, struct fl_client *client)
+void fl_lease__extend(struct fl_hold *hold, uint32_t lease_ms,
+                      void (*done)(void *ctx, const struct fl_error_info *error), void *ctx)
 {
-    struct fl_error_info lost;
-    struct lease_call *c;
+    struct fl_error_info error;
+    struct fl_lease_call *c = has_ended(hold, &error) ? NULL : new_call(hold, &error);
 
-    if (has_ended(op->lock, &lost)) {
-        fl_client__finish(client, op, &lost);
+    if (c == NULL) {
+        done(ctx, &error);
         return;
     }
-    c = new_call(op->lock, op);
-    if (c != NULL)
-        send_extension(c, FL_CONTAINER_OF(op, struct extension, job.op)->lease_ms, on_extended);
+    c->extended = done;
+    c->ctx = ctx;
+    send_extension(c, lease_ms, on_extended);
 }
 
-/* ---- The application's threads ---- */
-
-static int check_extension(const struct fl_lock *lock, uint32_t lease_ms,
-                           struct fl_error_info *error)
+static uint64_t trusted_until_ms(const struct fl_hold *hold)
 {
-    const char *why = lease_ms != 0 ? fl_lease_fault(lease_ms) : NULL;
-
-    if (lock == NULL || lock->lease == NULL)
-        return fl_error_set_invalid(error, "lock", "is not a lease: heartbeats extend it");
-    return why != NULL ? fl_error_set_invalid(error, "lease_ms", why) : FL_OK;
+    return lease_of(hold)->until_ms;
 }
 
-static struct fl_job *new_extension(struct fl_lock *lock, uint32_t lease_ms)
-{
-    struct extension *extension = malloc(sizeof *extension);
-
-    if (extension == NULL)
-        return NULL;
-    *extension = (struct extension){.job.op = {.start = start_extension, .lock = lock},
-                                    .lease_ms = lease_ms};
-    return &extension->job;
-}
-
-int fl_extend(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error)
-{
-    int r = check_extension(lock, lease_ms, error);
-
-    if (r == FL_OK)
-        (void)fl_job__run(lock->client, new_extension(lock, lease_ms), &r, error);
-    return r;
-}
-
-int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done, void *ctx,
-                    struct fl_error_info *error)
-{
-    int r = check_extension(lock, lease_ms, error);
-
-    return r < 0 ? r : fl_job__start(lock->client, new_extension(lock, lease_ms), done, ctx, error);
-}
-
-struct release_by_id {
-    struct fl_query query;
-    Fencelock__V1__ReleaseLeaseRequest request;
-    char texts[];
-};
-
-static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)
-{
-    size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
-    struct release_by_id *release = calloc(1, sizeof *release + name_size + id_size);
-
-    if (release == NULL)
-        return NULL;
-    fencelock__v1__release_lease_request__init(&release->request);
-    release->request.name = memcpy(release->texts, name, name_size);
-    release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
-    release->request.token = token;
-    release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    release->query.call = (struct fl_call){.path = PATH "ReleaseLease",
-                                           .request = &release->request.base,
-                                           .is_repeatable = true,
-                                           .done = fl_query__finish};
-    return &release->query.job;
-}
-
-int fl_release_lease_by_token(struct fl_client *client, const char *name, const char *lease_id,
-                              uint64_t token, struct fl_error_info *error)
-{
-    int r;
-
-    if (name == NULL || lease_id == NULL)
-        return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    (void)fl_job__run(client, new_release_by_id(name, lease_id, token), &r, error);
-    return r;
-}
-
-int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
-                     struct fl_error_info *error)
-{
-    return fl_release_lease_by_token(client, name, lease_id, 0, error);
-}
-
-int fl_release_lease_async(struct fl_client *client, const char *name, const char *lease_id,
-                           fl_done_callback done, void *ctx, struct fl_error_info *error)
-{
-    if (name == NULL || lease_id == NULL)
-        return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    return fl_job__start(client, new_release_by_id(name, lease_id, 0), done, ctx, error);
-}
-
-const char *fl_lock_lease_id(const struct fl_lock *lock)
-{
-    return lock != NULL && lock->lease != NULL ? lock->lease->id : "";
-}
+const struct fl_hold_backend fl_lease_backend = {.acquire = acquire,
+                                                 .cancel = cancel,
+                                                 .withdraw = withdraw,
+                                                 .release = release,
+                                                 .trusted_until_ms = trusted_until_ms,
+                                                 .connection_error = connection_error,
+                                                 .has_deadline = true};
 
 int fl_lease_new_id(char out[FL_LEASE_ID_SIZE])
 {

@@ -1,19 +1,17 @@
+#include "client/lock.h"
+
+#include <fencelock/lease.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/client.h"
 #include "client/clock.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
 #include "client/job.h"
-#include "client/lease.h"
-#include "client/request.h"
 
 #define BLOCKED_MS 500u
 
-void fl_lock__unref(struct fl_lock *lock)
+static void unref(struct fl_lock *lock)
 {
     struct fl_client *client = lock->client;
 
@@ -22,55 +20,79 @@ void fl_lock__unref(struct fl_lock *lock)
     free(lock->lost_by);
     free(lock->lost_reason);
     free(lock->holder_value);
-    fl_request__free_lock(lock);
+    fl_hold_deinit(&lock->hold);
+    free(lock);
     fl_client__unref(client);
 }
 
-/* ---- The loop thread ---- */
+/* ---- Effects of the hold, on the loop thread ---- */
 
-static void answer_acquire(struct fl_lock *lock, const struct fl_error_info *error)
+static struct fl_lock *lock_of(struct fl_hold *hold)
 {
-    struct fl_op *op = lock->acquire_op;
-
-    lock->acquire_op = NULL;
-    fl_list_remove(&lock->follower.link);
-    fl_wait__end(lock);
-    if (op != NULL)
-        fl_client__finish(lock->client, op, error);
+    return FL_CONTAINER_OF(hold, struct fl_lock, hold);
 }
 
-void fl_lock__refused(struct fl_lock *lock, const struct fl_error_info *error)
+/* The callback gets a reference. */
+static void call_back(struct fl_lock *lock, struct fl_callback *callback,
+                      void (*run)(struct fl_callback *callback))
 {
-    struct fl_error_info fuller = *error;
+    callback->run = run;
+    atomic_fetch_add(&lock->refs, 1);
+    fl_client__call_back(lock->client, callback);
+}
 
-    if (!lock->is_direct)
-        fl_cluster__add_connect_error(lock->cluster, &fuller);
-    if (lock->acquire_op == NULL || fl_wait__continues(lock, &fuller))
+/* Cannot fail: the timer keeps its place from start_acquire() on. */
+static void set_timer(struct fl_hold *hold, uint64_t at_ms)
+{
+    (void)fl_timer_set(lock_of(hold)->client->service.loop, &lock_of(hold)->timer, at_ms);
+}
+
+struct report {
+    struct fl_callback callback;
+    struct fl_lock *lock;
+    struct fl_error_info error;
+};
+
+static void run_report(struct fl_callback *callback)
+{
+    struct report *report = FL_CONTAINER_OF(callback, struct report, callback);
+    struct fl_lock *lock = report->lock;
+    bool is_waiting = lock->hold.state < FL_HOLD_CANCELLING;
+
+    if (is_waiting && lock->on_wait_error != NULL)
+        lock->on_wait_error(lock->ctx, &report->error);
+    else if (is_waiting)
+        fprintf(stderr, "fencelock: still waiting for %s after an error: %s\n", lock->name,
+                report->error.message);
+    unref(lock);
+    free(report);
+}
+
+static void on_wait_failed(struct fl_hold *hold, const struct fl_error_info *error)
+{
+    struct fl_lock *lock = lock_of(hold);
+    struct report *report;
+
+    if (lock->on_wait_error == NULL && hold->wait_until_ms != UINT64_MAX)
+        return; /* a wait with a limit returns the error in the end */
+    report = fl_client__need_callbacks(lock->client) == FL_OK ? malloc(sizeof *report) : NULL;
+    if (report == NULL)
         return;
-    if (fl_request_is_too_new(&lock->request, error))
-        fl_error_set(
-            &fuller, FL_E_UNSUPPORTED, "UNSUPPORTED",
-            "this endpoint runs release 0.1.0, which lacks sets, leases, values, newest-only and "
-            "minimum holds above 10 minutes: upgrade all nodes and gateways");
-    if (fuller.holder.value != NULL)
-        fuller.holder.value = lock->holder_value = strdup(fuller.holder.value);
-    answer_acquire(lock, &fuller);
+    *report = (struct report){.lock = lock, .error = *error};
+    call_back(lock, &report->callback, run_report);
 }
 
-static void answer_releases(struct fl_lock *lock, const struct fl_error_info *error)
+static void on_answered(struct fl_hold *hold, const struct fl_error_info *error)
 {
-    while (!fl_list_is_empty(&lock->release_ops)) {
-        struct fl_op *op = FL_CONTAINER_OF(fl_list_first(&lock->release_ops), struct fl_op, link);
+    struct fl_lock *lock = lock_of(hold);
+    struct fl_error_info kept;
 
-        fl_client__finish(lock->client, op, error->code != 0 ? error : NULL);
+    if (error != NULL && error->holder.value != NULL) {
+        kept = *error;
+        kept.holder.value = lock->holder_value = strdup(error->holder.value);
+        error = &kept;
     }
-}
-
-void fl_lock__end_error(const struct fl_lock *lock, struct fl_error_info *error)
-{
-    fl_error_set(error, lock->end_code, lock->end_code != 0 ? "LOST" : NULL, "%s: %s", lock->name,
-                 lock->end_code == FL_E_LOST ? fl_lost_cause_text(lock->lost_cause)
-                                             : fl_error_text(lock->end_code));
+    fl_client__finish(lock->client, lock->acquire_op, error);
 }
 
 static void run_lost(struct fl_callback *callback)
@@ -78,10 +100,10 @@ static void run_lost(struct fl_callback *callback)
     struct fl_lock *lock = FL_CONTAINER_OF(callback, struct fl_lock, lost_callback);
 
     if (atomic_load(&lock->has_owner))
-        lock->on_lost(lock->on_lost_ctx, lock, lock->lost_cause,
+        lock->on_lost(lock->on_lost_ctx, lock, lock->hold.lost_cause,
                       lock->lost_by != NULL ? lock->lost_by : "",
                       lock->lost_reason != NULL ? lock->lost_reason : "");
-    fl_lock__unref(lock);
+    unref(lock);
 }
 
 /* The loss cannot overtake it: programs rely on one callback at a time, and share data without a
@@ -97,22 +119,16 @@ static void warn_of_blocked_callback(const struct fl_lock *lock)
                 lock->name);
 }
 
-void fl_lock__lost(struct fl_lock *lock, enum fl_lost_cause cause, const char *by,
-                   const char *reason)
+static void on_lost(struct fl_hold *hold, const char *by, const char *reason)
 {
-    if (lock->end_code == FL_E_LOST)
-        return; /* already reported; the session ended during the release */
-    lock->end_code = FL_E_LOST;
-    lock->lost_cause = cause; /* first, for a thread that sees the lock invalid */
-    atomic_store(&lock->is_over, true);
+    struct fl_lock *lock = lock_of(hold);
+
     if (lock->on_lost == NULL || !atomic_load(&lock->has_owner))
         return;
     warn_of_blocked_callback(lock);
     lock->lost_by = strdup(by);
     lock->lost_reason = strdup(reason);
-    lock->lost_callback.run = run_lost;
-    atomic_fetch_add(&lock->refs, 1);
-    fl_client__call_back(lock->client, &lock->lost_callback);
+    call_back(lock, &lock->lost_callback, run_lost);
 }
 
 static void run_waiter(struct fl_callback *callback)
@@ -121,7 +137,7 @@ static void run_waiter(struct fl_callback *callback)
 
     if (fl_lock_valid(lock, 0))
         lock->on_waiter(lock->ctx, lock);
-    fl_lock__unref(lock);
+    unref(lock);
 }
 
 /* on_waiter runs when both are true. Two threads report them, in any order. */
@@ -131,254 +147,50 @@ static void note_waiter_condition(struct fl_lock *lock, enum waiter_condition co
 {
     unsigned other = condition == HAS_WAITER ? IS_DELIVERED : HAS_WAITER;
 
-    if (lock->on_waiter == NULL || atomic_fetch_or(&lock->waiter_conditions, condition) != other)
-        return;
-    lock->waiter_callback.run = run_waiter;
-    atomic_fetch_add(&lock->refs, 1);
-    fl_client__call_back(lock->client, &lock->waiter_callback);
+    if (lock->on_waiter != NULL && atomic_fetch_or(&lock->waiter_conditions, condition) == other)
+        call_back(lock, &lock->waiter_callback, run_waiter);
 }
 
-void fl_lock__ended(struct fl_lock *lock)
+static void on_contended(struct fl_hold *hold)
 {
-    struct fl_error_info error;
+    note_waiter_condition(lock_of(hold), HAS_WAITER);
+}
 
-    if (lock->acquire_op != NULL) {
-        fl_wait__pause(lock);
-        return;
+static void on_released(struct fl_hold *hold, const struct fl_error_info *error)
+{
+    struct fl_lock *lock = lock_of(hold);
+
+    while (!fl_list_is_empty(&lock->release_ops)) {
+        struct fl_op *op = FL_CONTAINER_OF(fl_list_first(&lock->release_ops), struct fl_op, link);
+
+        fl_client__finish(lock->client, op, error->code != 0 ? error : NULL);
     }
+}
+
+static void on_done(struct fl_hold *hold)
+{
+    struct fl_lock *lock = lock_of(hold);
+
     fl_list_remove(&lock->link);
-    fl_timer_clear(lock->client->loop, &lock->hold_timer);
-    atomic_store(&lock->is_over, true);
-    fl_lock__end_error(lock, &error);
-    answer_releases(lock, &error);
-    fl_lock__unref(lock);
+    fl_timer_clear(lock->client->service.loop, &lock->timer);
+    unref(lock);
 }
 
-static void start_hold_timer(struct fl_lock *lock)
-{
-    uint64_t now_ms = fl_client_now_ms();
+/* ---- Events for the hold, on the loop thread. Each may free the lock. ---- */
 
-    if (lock->max_hold_ms == 0)
-        return;
-    atomic_store(&lock->progress_ms, now_ms);
-    /* Cannot fail: start_acquire() has set the timer before. */
-    (void)fl_timer_set(lock->client->loop, &lock->hold_timer, now_ms + lock->max_hold_ms);
+static void step(struct fl_lock *lock, struct fl_hold_event event)
+{
+    event.now_ms = fl_client_now_ms();
+    fl_hold_step(&lock->hold, &event);
 }
 
-void fl_lock__granted(struct fl_lock *lock)
+static void on_timer(struct fl_timer *timer, uint64_t now_ms)
 {
-    fl_list_append(&lock->client->granted, &lock->link);
-    start_hold_timer(lock);
-    answer_acquire(lock, NULL);
-}
+    struct fl_lock *lock = FL_CONTAINER_OF(timer, struct fl_lock, timer);
 
-void fl_lock__released(struct fl_lock *lock, const struct fl_error_info *error)
-{
-    struct fl_error_info lost;
-
-    if (lock->lost_cause == FL_LOST_NO_PROGRESS || lock->request.is_broken) { /* lost before */
-        fl_lock__end_error(lock, &lost);
-        error = &lost;
-    }
-    if (error->code != FL_E_UNREACHABLE) {
-        if (lock->end_code != FL_E_LOST)
-            lock->end_code = error->code;
-        atomic_store(&lock->is_over, true);
-    }
-    answer_releases(lock, error);
-}
-
-/* The request may follow its name to another cluster, for as long as any acquire waits for an
- * answer. */
-static void limit_route(struct fl_lock *lock)
-{
-    if (lock->route.give_up_ms == 0)
-        lock->route.give_up_ms = lock->request.wait_until_ms + lock->client->timeout_ms;
-}
-
-static void refused_in_session(struct fl_lock *lock, const struct fl_error_info *error)
-{
-    /* A wait outlasts its session by itself. */
-    bool may_follow = fl_routing_is_wrong_home(error) ||
-                      (error->code == FL_E_SESSION_GONE && lock->request.wait_ms == 0);
-
-    limit_route(lock);
-    if (!may_follow || fl_wait__queues_once(lock) ||
-        !fl_home__retry(lock->cluster, &lock->route, error, true))
-        fl_lock__refused(lock, error);
-}
-
-static void granted_in_session(struct fl_lock *lock)
-{
-    struct fl_client *client = lock->client;
-
-    lock->lease_session = atomic_load(&lock->cluster->lease_session);
-    if (client->latest != lock->cluster) {
-        pthread_mutex_lock(&client->mutex);
-        client->latest = lock->cluster;
-        pthread_mutex_unlock(&client->mutex);
-    }
-    fl_lock__granted(lock);
-}
-
-void fl_lock__effect(const struct fl_session_effect *effect)
-{
-    struct fl_lock *lock = FL_CONTAINER_OF(effect->request, struct fl_lock, request);
-
-    switch (effect->type) {
-    case FL_SESSION_FX_GRANTED:
-        granted_in_session(lock);
-        break;
-    case FL_SESSION_FX_REFUSED:
-        refused_in_session(lock, effect->error);
-        break;
-    case FL_SESSION_FX_RELEASED:
-        fl_lock__released(lock, effect->error);
-        break;
-    case FL_SESSION_FX_UNRELEASED:
-        answer_releases(lock, effect->error);
-        break;
-    case FL_SESSION_FX_LOST:
-        fl_lock__lost(lock, effect->cause, effect->by, effect->reason);
-        break;
-    case FL_SESSION_FX_CONTENDED:
-        note_waiter_condition(lock, HAS_WAITER);
-        break;
-    default:                                       /* FL_SESSION_FX_DONE */
-        if (!fl_list_is_linked(&lock->route.link)) /* else it waits for its home */
-            fl_lock__ended(lock);
-    }
-}
-
-static void step_request(struct fl_lock *lock, enum fl_session_event_type type)
-{
-    fl_cluster__step(lock->cluster,
-                     &(struct fl_session_event){.type = type, .request = &lock->request});
-}
-
-void fl_lock__acquire_in_session(struct fl_lock *lock)
-{
-    step_request(lock, FL_SESSION_EV_ACQUIRE);
-}
-
-/* ---- Locks of the session or on Redis ---- */
-
-static bool is_held(const struct fl_lock *lock)
-{
-    return lock->is_direct ? lock->fast.state == FL_FAST_HELD
-                           : lock->request.state == FL_REQUEST_HELD;
-}
-
-/* Whether a release must be sent. Redis may still have the key of a lock whose lease ended on the
- * client's clock; the result of deleting it does not matter to the holder. */
-static bool needs_release(const struct fl_lock *lock)
-{
-    return lock->is_direct ? lock->fast.state != FL_FAST_OVER && lock->end_code != FL_E_LOST
-                           : lock->request.state != FL_REQUEST_DONE;
-}
-
-static void send_release(struct fl_lock *lock)
-{
-    if (lock->is_direct)
-        fl_direct__release(lock);
-    else
-        step_request(lock, FL_SESSION_EV_RELEASE);
-}
-
-/* C73. Reports the loss, then releases the lock. */
-static void check_progress(struct fl_timer *timer, uint64_t now_ms)
-{
-    struct fl_lock *lock = FL_CONTAINER_OF(timer, struct fl_lock, hold_timer);
-    uint64_t due_ms = atomic_load(&lock->progress_ms) + lock->max_hold_ms;
-
-    if (!is_held(lock) || (now_ms < due_ms && fl_timer_set(lock->client->loop, timer, due_ms) == 0))
-        return;
-    fl_lock__lost(lock, FL_LOST_NO_PROGRESS, "", "");
-    send_release(lock);
-}
-
-static void acquire_at(struct fl_client_route *route, struct fl_target *target)
-{
-    struct fl_lock *lock = FL_CONTAINER_OF(route, struct fl_lock, route);
-    struct fl_client_request *request = &lock->request;
-    uint64_t now_ms;
-
-    if (route->give_up_ms != 0 && request->wait_ms != 0) {
-        now_ms = fl_client_now_ms();
-        request->wait_ms =
-            request->wait_until_ms > now_ms ? (uint32_t)(request->wait_until_ms - now_ms) : 1;
-    }
-    lock->cluster = fl_cluster__of(target);
-    if (lock->lease != NULL)
-        fl_lease__acquire(lock);
-    else if (request->tier == FL_FAST)
-        fl_direct__acquire(lock);
-    else
-        fl_lock__acquire_in_session(lock);
-}
-
-static void reroute_acquire(struct fl_follower *follower)
-{
-    struct fl_lock *lock = FL_CONTAINER_OF(follower, struct fl_lock, follower);
-    struct fl_cluster *home = fl_home__of(lock->client, lock->name);
-
-    if (home == lock->cluster || !fl_session_withdraw(&lock->request))
-        return;
-    step_request(lock, FL_SESSION_EV_TICK); /* the old session may need no stream now */
-    limit_route(lock);
-    acquire_at(&lock->route, &home->target);
-}
-
-void fl_lock__request(struct fl_lock *lock)
-{
-    lock->is_direct = false;
-    lock->route.give_up_ms = 0;
-    acquire_at(&lock->route, fl_routing_home(&lock->client->routing, lock->name));
-}
-
-/* A late grant is released. */
-static void cancel_acquire(struct fl_op *op, struct fl_client *client,
-                           const struct fl_error_info *error)
-{
-    struct fl_lock *lock = op->lock;
-    bool is_outside_session = fl_list_is_linked(&lock->route.link);
-
-    (void)client;
-    answer_acquire(lock, error);
-    fl_list_remove(&lock->route.link);
-    if (lock->long_wait.is_paused || (is_outside_session && !lock->is_direct))
-        fl_lock__ended(lock);
-    else if (lock->lease != NULL)
-        fl_lease__cancel(lock, error);
-    else if (is_outside_session)
-        fl_direct__forget(lock);
-    else if (!lock->is_direct) /* else Redis has refused, and the request ends by itself */
-        step_request(lock, FL_SESSION_EV_CANCEL);
-}
-
-bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)
-{
-    bool has_callback = false;
-
-    FL_LIST_EACH(link, &client->granted)
-    {
-        struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
-
-        if (lock->lease != NULL) {
-            fl_lease__detach(lock);
-            continue;
-        }
-        if (!is_held(lock))
-            continue;
-        if (releaser != NULL && pthread_equal(*releaser, lock->requester)) {
-            atomic_store(&lock->has_owner, false);
-            atomic_store(&lock->is_over, true);
-        } else {
-            fl_lock__lost(lock, FL_LOST_CLIENT_CLOSED, "", "");
-            has_callback |= lock->on_lost != NULL;
-        }
-    }
-    return has_callback;
+    (void)now_ms;
+    set_timer(&lock->hold, UINT64_MAX);
+    step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_TICK});
 }
 
 static void start_acquire(struct fl_op *op, struct fl_client *client)
@@ -386,45 +198,55 @@ static void start_acquire(struct fl_op *op, struct fl_client *client)
     struct fl_lock *lock = op->lock;
     struct fl_error_info error;
 
-    if (fl_wait__begin(lock) < 0 ||
-        (lock->max_hold_ms != 0 && fl_timer_set(client->loop, &lock->hold_timer, UINT64_MAX) < 0)) {
-        fl_wait__end(lock);
+    if (fl_timer_set(client->service.loop, &lock->timer, UINT64_MAX) < 0) {
         fl_error_set_nomem(&error);
         fl_client__finish(client, op, &error);
         return;
     }
     lock->acquire_op = op;
-    fl_routing_follow(&client->routing, &lock->follower);
-    atomic_fetch_add(&lock->refs, 1); /* of the session, until FL_SESSION_FX_DONE */
-    fl_wait__start(lock);             /* last, since it may free the lock */
+    fl_list_append(&client->locks, &lock->link);
+    atomic_fetch_add(&lock->refs, 1);
+    step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_START});
+}
+
+static void cancel_acquire(struct fl_op *op, struct fl_client *client,
+                           const struct fl_error_info *error)
+{
+    (void)client;
+    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_CANCEL, .error = error});
 }
 
 static void start_release(struct fl_op *op, struct fl_client *client)
 {
-    struct fl_lock *lock = op->lock;
-    struct fl_error_info error;
-
-    if (lock->lease != NULL) {
-        fl_lease__release(lock, op);
-        return;
-    }
-    if (needs_release(lock)) {
-        fl_list_append(&lock->release_ops, &op->link);
-        send_release(lock);
-        return;
-    }
-    fl_lock__end_error(lock, &error);
-    fl_client__finish(client, op, error.code != 0 ? &error : NULL);
+    (void)client;
+    fl_list_append(&op->lock->release_ops, &op->link);
+    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_RELEASE});
 }
 
 static void start_free(struct fl_op *op, struct fl_client *client)
 {
     (void)client;
-    if (op->lock->lease != NULL)
-        fl_lease__detach(op->lock);
-    else if (is_held(op->lock))
-        send_release(op->lock);
-    fl_lock__unref(op->lock);
+    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_FORGET});
+    unref(op->lock);
+}
+
+bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)
+{
+    bool has_callback = false;
+
+    FL_LIST_EACH(link, &client->locks)
+    {
+        struct fl_lock *lock = FL_CONTAINER_OF(link, struct fl_lock, link);
+        bool is_own = releaser != NULL && pthread_equal(*releaser, lock->requester);
+        bool ends = lock->hold.state >= FL_HOLD_HELD && !lock->hold.backend->has_deadline;
+
+        if (ends && is_own)
+            atomic_store(&lock->has_owner, false);
+        has_callback |= ends && !is_own && lock->on_lost != NULL;
+        step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_CLOSE,
+                                          .cause = is_own ? 0 : FL_LOST_CLIENT_CLOSED});
+    }
+    return has_callback;
 }
 
 /* ---- Callers ---- */
@@ -432,25 +254,28 @@ static void start_free(struct fl_op *op, struct fl_client *client)
 static void init_lock(struct fl_lock *lock, struct fl_client *client,
                       const struct fl_acquire_options *options)
 {
+    static const struct fl_hold_effects effects = {.set_timer = set_timer,
+                                                   .wait_failed = on_wait_failed,
+                                                   .answered = on_answered,
+                                                   .contended = on_contended,
+                                                   .lost = on_lost,
+                                                   .released = on_released,
+                                                   .done = on_done};
+
     lock->client = client;
-    lock->cluster = client->configured;
-    lock->wants_fast = options->tier == FL_FAST;
-    lock->max_hold_ms = options->max_hold_ms;
-    lock->hold_timer = FL_TIMER_INIT(check_progress);
+    lock->hold.effects = &effects;
+    lock->hold.routing = &client->service.routing;
+    lock->hold.request_wait_ms_max = FL_TERMS_WAIT_MS_MAX;
+    lock->hold.max_hold_ms = options->max_hold_ms;
+    lock->timer = FL_TIMER_INIT(on_timer);
     lock->on_lost = options->on_lost != NULL ? options->on_lost : client->on_lost;
     lock->on_lost_ctx = options->on_lost != NULL ? options->ctx : client->on_lost_ctx;
     lock->on_waiter = options->on_waiter;
-    lock->long_wait.on_error = options->on_wait_error;
+    lock->on_wait_error = options->on_wait_error;
     lock->ctx = options->ctx;
     lock->requester = pthread_self();
     atomic_init(&lock->refs, 1);
-    fl_list_init(&lock->link);
     fl_list_init(&lock->release_ops);
-    lock->route =
-        (struct fl_client_route){.kind = FL_ROUTE_ACQUIRE, .name = lock->name, .send = acquire_at};
-    fl_list_init(&lock->route.link);
-    lock->follower.reroute = reroute_acquire;
-    fl_list_init(&lock->follower.link);
     fl_client__ref(client);
 }
 
@@ -470,7 +295,7 @@ static int prepare(struct fl_client *client, const struct fl_set_member *members
          options->on_wait_error != NULL) &&
         fl_client__need_callbacks(client) < 0)
         return fl_error_set_nomem(error);
-    *ret_lock = fl_request__new_lock(members, n_members, options, &r, error);
+    *ret_lock = fl_request__new_lock(client, members, n_members, options, &r, error);
     if (*ret_lock != NULL)
         init_lock(*ret_lock, client, options);
     return r;
@@ -487,7 +312,7 @@ static int deliver_grant(struct fl_lock *lock, struct fl_error_info *error)
         note_waiter_condition(lock, IS_DELIVERED);
         return FL_OK;
     }
-    if (lock->lost_cause == FL_LOST_CLIENT_CLOSED)
+    if (lock->hold.lost_cause == FL_LOST_CLIENT_CLOSED)
         r = fl_error_set_closed(error);
     else
         r = fl_error_set(error, FL_E_LOST, "LOST",
@@ -531,7 +356,7 @@ int fl_acquire_all(struct fl_client *client, const struct fl_set_member *members
     r = fl_client__run(client, &op);
     if (r < 0) {
         keep_holder_value(error);
-        fl_lock__unref(op.lock);
+        unref(op.lock);
         return r;
     }
     r = deliver_grant(op.lock, error);
@@ -543,10 +368,8 @@ int fl_acquire_all(struct fl_client *client, const struct fl_set_member *members
 /* That the lock was lost matters more to the caller than that its client is closed. */
 static int prefer_loss(const struct fl_lock *lock, int code, struct fl_error_info *error)
 {
-    if (code != FL_E_CLOSED || lock->lost_cause == 0)
-        return code;
-    fl_lock__end_error(lock, error);
-    return FL_E_LOST;
+    return code == FL_E_CLOSED && lock->hold.lost_cause != 0 ? fl_hold_end_error(&lock->hold, error)
+                                                             : code;
 }
 
 int fl_release(struct fl_lock *lock, struct fl_error_info *error)
@@ -569,32 +392,17 @@ void fl_lock_free(struct fl_lock *lock)
         return;
     atomic_store(&lock->has_owner, false);
     lock->free_op = (struct fl_op){.start = start_free, .lock = lock};
-    /* A lost set may still hold names. */
-    if ((atomic_load(&lock->is_over) && lock->request.n_members == 1) ||
-        fl_client__post(lock->client, &lock->free_op) < 0)
-        fl_lock__unref(lock);
-}
-
-static uint64_t trusted_until_ms(const struct fl_lock *lock)
-{
-    uint64_t until_ms;
-
-    if (lock->lease != NULL)
-        return fl_lease__until_ms(lock);
-    if (lock->is_direct)
-        return atomic_load(&lock->fast.until_ms);
-    until_ms = atomic_load(&lock->cluster->lease_until_ms);
-    return atomic_load(&lock->cluster->lease_session) == lock->lease_session ? until_ms : 0;
+    if (lock->hold.state == FL_HOLD_ENDED || fl_client__post(lock->client, &lock->free_op) < 0)
+        unref(lock);
 }
 
 uint64_t fl_lock_remaining_ms(const struct fl_lock *lock)
 {
     uint64_t until_ms, now_ms;
 
-    if (lock == NULL || atomic_load(&lock->is_over) || !atomic_load(&lock->has_owner) ||
-        !fl_client__is_usable(lock->client))
+    if (lock == NULL || !atomic_load(&lock->has_owner) || !fl_client__is_usable(lock->client))
         return 0;
-    until_ms = trusted_until_ms(lock);
+    until_ms = fl_hold_trusted_until_ms(&lock->hold);
     now_ms = fl_client_now_ms();
     return until_ms > now_ms ? until_ms - now_ms : 0;
 }
@@ -606,14 +414,13 @@ bool fl_lock_valid(const struct fl_lock *lock, uint32_t need_ms)
 
 uint64_t fl_lock_token(const struct fl_lock *lock)
 {
-    return lock != NULL && lock->request.tier == FL_STRICT ? lock->request.token : 0;
+    return lock != NULL && lock->hold.request.tier == FL_STRICT ? lock->hold.request.token : 0;
 }
 
 struct fl_fast_token fl_lock_fast_token(const struct fl_lock *lock)
 {
-    if (lock == NULL || !lock->wants_fast)
-        return (struct fl_fast_token){0};
-    return (struct fl_fast_token){lock->is_direct ? lock->fast.token : lock->request.token};
+    return (struct fl_fast_token){
+        lock != NULL && lock->hold.tier == FL_FAST ? lock->hold.request.token : 0};
 }
 
 enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock)
@@ -626,15 +433,15 @@ enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock)
         return FL_LOST_FORKED;
     /* After a pause of the process, this thread can run before the loop thread. */
     has_expired = !fl_lock_valid(lock, 0) && atomic_load(&lock->has_owner);
-    if (lock->lost_cause != 0 || !has_expired)
-        return lock->lost_cause;
-    return lock->lease != NULL ? FL_LOST_LEASE_ENDED : FL_LOST_LEASE;
+    if (lock->hold.lost_cause != 0 || !has_expired)
+        return lock->hold.lost_cause;
+    return lock->hold.backend->has_deadline ? FL_LOST_LEASE_ENDED : FL_LOST_LEASE;
 }
 
 void fl_lock_progress(struct fl_lock *lock)
 {
     if (lock != NULL)
-        atomic_store(&lock->progress_ms, fl_client_now_ms());
+        atomic_store(&lock->hold.progress_ms, fl_client_now_ms());
 }
 
 const char *fl_lock_name(const struct fl_lock *lock)
@@ -659,7 +466,7 @@ static void run_acquired(void *ctx, int code, void *result, const struct fl_erro
     (void)result, (void)error;
     if (code < 0) {
         async->acquired(async->ctx, code, NULL, &async->job.error);
-        fl_lock__unref(lock); /* last: it has the holder's value */
+        unref(lock); /* last: it has the holder's value */
         return;
     }
     code = deliver_grant(lock, &async->job.error);
@@ -711,7 +518,7 @@ int fl_acquire_all_async(struct fl_client *client, const struct fl_set_member *m
     job = new_acquire_job(lock, done, ctx);
     r = fl_job__start(client, job, run_acquired, job, error);
     if (r < 0)
-        fl_lock__unref(lock);
+        unref(lock);
     return r;
 }
 
@@ -733,7 +540,7 @@ int fl_acquire_eagerly(struct fl_client *client, const char *name,
     r = fl_job__start_eagerly(client, job, run_acquired, job, error);
     if (r < 0) {
         keep_holder_value(error);
-        fl_lock__unref(lock);
+        unref(lock);
     }
     if (r != FL_AT_ONCE)
         return r;
@@ -784,4 +591,120 @@ int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ct
     job = new_release_job(lock, done, ctx);
     return prefer_loss(lock, fl_job__start_eagerly(lock->client, job, run_released, job, error),
                        error);
+}
+
+/* ---- Leases ---- */
+
+struct extension {
+    struct fl_job job;
+    uint32_t lease_ms;
+};
+
+static void on_extended(void *ctx, const struct fl_error_info *error)
+{
+    struct fl_lock *lock = ((struct fl_op *)ctx)->lock;
+
+    fl_client__finish(lock->client, ctx, error);
+    unref(lock);
+}
+
+static void start_extension(struct fl_op *op, struct fl_client *client)
+{
+    (void)client;
+    atomic_fetch_add(&op->lock->refs, 1);
+    fl_lease__extend(&op->lock->hold, FL_CONTAINER_OF(op, struct extension, job.op)->lease_ms,
+                     on_extended, op);
+}
+
+static int check_extension(const struct fl_lock *lock, uint32_t lease_ms,
+                           struct fl_error_info *error)
+{
+    const char *why = lease_ms != 0 ? fl_lease_fault(lease_ms) : NULL;
+
+    if (lock == NULL || !lock->hold.backend->has_deadline)
+        return fl_error_set_invalid(error, "lock", "is not a lease: heartbeats extend it");
+    return why != NULL ? fl_error_set_invalid(error, "lease_ms", why) : FL_OK;
+}
+
+static struct fl_job *new_extension(struct fl_lock *lock, uint32_t lease_ms)
+{
+    struct extension *extension = malloc(sizeof *extension);
+
+    if (extension == NULL)
+        return NULL;
+    *extension = (struct extension){.job.op = {.start = start_extension, .lock = lock},
+                                    .lease_ms = lease_ms};
+    return &extension->job;
+}
+
+int fl_extend(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error)
+{
+    int r = check_extension(lock, lease_ms, error);
+
+    if (r == FL_OK)
+        (void)fl_job__run(lock->client, new_extension(lock, lease_ms), &r, error);
+    return r;
+}
+
+int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done, void *ctx,
+                    struct fl_error_info *error)
+{
+    int r = check_extension(lock, lease_ms, error);
+
+    return r < 0 ? r : fl_job__start(lock->client, new_extension(lock, lease_ms), done, ctx, error);
+}
+
+struct release_by_id {
+    struct fl_query query;
+    Fencelock__V1__ReleaseLeaseRequest request;
+    char texts[];
+};
+
+static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)
+{
+    size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
+    struct release_by_id *release = calloc(1, sizeof *release + name_size + id_size);
+
+    if (release == NULL)
+        return NULL;
+    fencelock__v1__release_lease_request__init(&release->request);
+    release->request.name = memcpy(release->texts, name, name_size);
+    release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
+    release->request.token = token;
+    release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
+    release->query.call = (struct fl_call){.path = "/fencelock.v1.LockService/ReleaseLease",
+                                           .request = &release->request.base,
+                                           .is_repeatable = true,
+                                           .done = fl_query__finish};
+    return &release->query.job;
+}
+
+int fl_release_lease_by_token(struct fl_client *client, const char *name, const char *lease_id,
+                              uint64_t token, struct fl_error_info *error)
+{
+    int r;
+
+    if (name == NULL || lease_id == NULL)
+        return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
+    (void)fl_job__run(client, new_release_by_id(name, lease_id, token), &r, error);
+    return r;
+}
+
+int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,
+                     struct fl_error_info *error)
+{
+    return fl_release_lease_by_token(client, name, lease_id, 0, error);
+}
+
+int fl_release_lease_async(struct fl_client *client, const char *name, const char *lease_id,
+                           fl_done_callback done, void *ctx, struct fl_error_info *error)
+{
+    if (name == NULL || lease_id == NULL)
+        return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
+    return fl_job__start(client, new_release_by_id(name, lease_id, 0), done, ctx, error);
+}
+
+const char *fl_lock_lease_id(const struct fl_lock *lock)
+{
+    return lock != NULL && lock->hold.backend->has_deadline ? lock->lease.id : "";
 }

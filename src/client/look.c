@@ -5,9 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/call.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
+#include "client/job.h"
 #include "lock.pb-c.h"
 
 #define PATH "/fencelock.v1.LockService/"
@@ -108,7 +106,7 @@ static void on_described(struct fl_call *call, void *response, const struct fl_e
                (page->n_waiters == 0 || q->box->description.n_waiters < q->waiters_max)) {
         q->request.page_token = page->next_page_token;
         q->request.page_size = LATER_PAGE_SIZE;
-        fl_call__start(call->client, call);
+        fl_call__start(call->service, call);
         return;
     }
     fl_query__finish(call, q->box, error);
@@ -338,7 +336,7 @@ static void request_page(struct fl_call *call, void *table, const struct fl_erro
 static void on_listed(struct fl_call *call, void *response, const struct fl_error_info *error)
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
-    const struct fl_routing *routing = &call->client->routing;
+    const struct fl_routing *routing = &call->service->routing;
     struct fl_home_list homes;
 
     if (error != NULL && fl_routing_is_wrong_home(error) &&
@@ -374,13 +372,13 @@ static void finish_empty(struct fl_call *call, const struct fl_home_list *homes,
 static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error)
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
-    struct fl_client *client = call->client;
+    struct fl_service *service = call->service;
     struct fl_error_info invalid;
     struct fl_home_list homes;
 
     if (error != NULL ||
-        fl_home__list_after(client->configured, table, q->request.prefix, &homes, &invalid) < 0 ||
-        read_page(&client->routing, &homes, q->page_text, &q->page, &invalid) < 0) {
+        fl_home__list_after(service->configured, table, q->request.prefix, &homes, &invalid) < 0 ||
+        read_page(&service->routing, &homes, q->page_text, &q->page, &invalid) < 0) {
         fl_query__finish(call, NULL, error != NULL ? error : &invalid);
         return;
     }
@@ -395,16 +393,16 @@ static void request_page(struct fl_call *call, void *table, const struct fl_erro
                              .type = &fencelock__v1__list_response__descriptor,
                              .is_repeatable = true,
                              .done = on_listed};
-    fl_call__start(client, call);
+    fl_call__start(service, call);
 }
 
 static void start_list(struct fl_op *op, struct fl_client *client)
 {
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
 
-    q->query.call = (struct fl_call){.client = client, .done = request_page};
-    if (q->page_text[0] == '\0' || !client->routing.has_read)
-        fl_home__read(fl_home__source(client), &q->query.call);
+    q->query.call = (struct fl_call){.service = &client->service, .done = request_page};
+    if (q->page_text[0] == '\0' || !client->service.routing.has_read)
+        fl_home__read(fl_home__source(&client->service), &q->query.call);
     else
         request_page(&q->query.call, NULL, NULL);
 }

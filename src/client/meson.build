@@ -1,5 +1,6 @@
-# Session and routing without I/O, tested with a simulated clock.
+# Hold, session and routing without I/O, tested with a simulated clock.
 client_pure = files(
+    'hold.c',
     'routing.c',
     'session.c',
     'error_info.c',
@@ -29,7 +30,6 @@ client_sources = client_pure + files(
     'direct_check.c',
     'direct_options.c',
     'election.c',
-    'endpoints.c',
     'fence.c',
     'home.c',
     'idempotency.c',
@@ -38,9 +38,10 @@ client_sources = client_pure + files(
     'lock.c',
     'look.c',
     'observer.c',
+    'open.c',
     'request.c',
+    'settings.c',
     'state.c',
-    'wait.c',
     'watch.c',
     'wire.c',
 )

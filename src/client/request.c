@@ -1,10 +1,10 @@
-#include "client/request.h"
-
+/* What a lock asks for: the arguments of an acquire, checked and copied. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/lease.h"
+#include "client/lock.h"
 
 #define PART_HEAD_MAX 30 /* three varints */
 
@@ -102,6 +102,31 @@ static int check_terms(struct fl_part first, const struct fl_terms *terms,
     return fl_error_set_invalid(error, strcmp(field, "locks") == 0 ? "names" : field, why);
 }
 
+/* Release 0.2.0 accepted these combinations, so they are no errors. */
+static void warn_of_idle_options(const struct fl_acquire_options *options, uint32_t lock_delay_ms)
+{
+    FL_NOT_CANCELLED;
+    static atomic_uint warned; /* one bit for each row */
+    bool is_fast = options->tier == FL_FAST;
+    bool only_finds = is_lease(options) && options->lease_ms == 0;
+    const struct {
+        bool applies;
+        const char *option, *lock;
+    } rows[] = {
+        {is_fast && options->on_waiter != NULL, "on_waiter", "a fast lock"},
+        {is_fast && lock_delay_ms != 0, "lock_delay_ms", "a fast lock"},
+        {is_lease(options) && options->on_waiter != NULL, "on_waiter", "a lease"},
+        {is_lease(options) && lock_delay_ms != 0, "lock_delay_ms", "a lease"},
+        {only_finds && fl_str_from(options->value).len != 0, "value", "an existing lease"},
+        {only_finds && options->min_hold_ms != 0, "min_hold_ms", "an existing lease"},
+        {only_finds && options->newest_only, "newest_only", "an existing lease"},
+    };
+
+    for (unsigned i = 0; i < FL_ARRAY_LEN(rows); i++)
+        if (rows[i].applies && (atomic_fetch_or(&warned, 1u << i) >> i & 1) == 0)
+            fprintf(stderr, "libfencelock: %s has no effect on %s\n", rows[i].option, rows[i].lock);
+}
+
 /* Copies the text and a zero byte to *at, and advances *at. */
 static struct fl_str copy_text(char **at, struct fl_str text)
 {
@@ -125,22 +150,30 @@ static struct fl_lock *allocate_lock(struct fl_part first, const struct fl_terms
     if (lock == NULL)
         return NULL;
     at = lock->name;
-    lock->request = (struct fl_client_request){.name = copy_text(&at, first.name).data,
-                                               .mode = (int)first.mode,
-                                               .tier = options->tier,
-                                               .limit = first.limit,
-                                               .wait_ms = options->wait_ms,
-                                               .terms = *terms};
-    lock->request.terms.value = copy_text(&at, terms->value);
-    lock->request.terms.also = copy_text(&at, terms->also);
-    if (fl_request__set_members(lock, parts, fl_parts_sort(first, terms->also, parts)) == FL_OK &&
-        (!is_lease(options) || fl_lease__attach(lock, options->lease_id, takes_any_mode) == FL_OK))
+    lock->hold.request = (struct fl_client_request){.name = copy_text(&at, first.name).data,
+                                                    .mode = (int)first.mode,
+                                                    .limit = first.limit,
+                                                    .wait_ms = options->wait_ms,
+                                                    .terms = *terms};
+    lock->hold.request.terms.value = copy_text(&at, terms->value);
+    lock->hold.request.terms.also = copy_text(&at, terms->also);
+    lock->hold.tier = options->tier;
+    lock->hold.first_backend = options->tier == FL_FAST ? &fl_direct_backend : &fl_session_backend;
+    lock->hold.backend_data = &lock->direct;
+    if (is_lease(options)) {
+        lock->hold.first_backend = &fl_lease_backend;
+        lock->lease.has_given_id = options->lease_id != NULL;
+        lock->lease.takes_any_mode = takes_any_mode;
+        fl_error_copy_text(lock->lease.id, sizeof lock->lease.id, options->lease_id);
+    }
+    if (fl_hold_set_members(&lock->hold, parts, fl_parts_sort(first, terms->also, parts)) == FL_OK)
         return lock;
-    fl_request__free_lock(lock);
+    free(lock);
     return NULL;
 }
 
-struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t n_members,
+struct fl_lock *fl_request__new_lock(const struct fl_client *client,
+                                     const struct fl_set_member *members, size_t n_members,
                                      const struct fl_acquire_options *options, int *ret_code,
                                      struct fl_error_info *error)
 {
@@ -163,6 +196,7 @@ struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t
     terms.also = (struct fl_str){(const char *)also.data, also.len};
     *ret_code = check_terms(first, &terms, options, error);
     if (*ret_code == FL_OK) {
+        warn_of_idle_options(options, client->service.wire.lock_delay_ms);
         lock = allocate_lock(first, &terms, options, has_no_mode(members, n_members, options));
         *ret_code = lock != NULL ? FL_OK : fl_error_set_nomem(error);
     }
@@ -170,46 +204,10 @@ struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t
     return lock;
 }
 
-static void free_members(struct fl_lock *lock)
-{
-    if (lock->request.n_members > 1)
-        free(lock->request.members);
-}
-
-void fl_request__free_lock(struct fl_lock *lock)
-{
-    free_members(lock);
-    free(lock->lease);
-    free(lock);
-}
-
-int fl_request__set_members(struct fl_lock *lock, const struct fl_part *parts, unsigned n)
-{
-    size_t size = n * sizeof(struct fl_set_member);
-    struct fl_set_member *members;
-    char *at;
-
-    for (unsigned i = 0; i < n; i++)
-        size += parts[i].name.len + 1;
-    members = n > 1 ? malloc(size) : &lock->only_member;
-    if (members == NULL)
-        return FL_E_NOMEM;
-    at = (char *)(members + n);
-    for (unsigned i = 0; i < n; i++)
-        members[i] =
-            (struct fl_set_member){.name = n > 1 ? copy_text(&at, parts[i].name).data : lock->name,
-                                   .mode = parts[i].mode,
-                                   .limit = parts[i].limit,
-                                   .slot = FL_NO_SLOT};
-    free_members(lock);
-    lock->request.members = members;
-    lock->request.n_members = n;
-    return FL_OK;
-}
-
 const struct fl_set_member *fl_lock_member(const struct fl_lock *lock, size_t index)
 {
-    return lock != NULL && index < lock->request.n_members ? &lock->request.members[index] : NULL;
+    return lock != NULL && index < lock->hold.request.n_members ? &lock->hold.request.members[index]
+                                                                : NULL;
 }
 
 int32_t fl_lock_slot(const struct fl_lock *lock)

@@ -120,8 +120,10 @@ static void reroute(struct fl_routing *routing)
 {
     FL_LIST_EACH(link, &routing->waiting)
     {
-        if (next_target(routing, route_of(link)) != route_of(link)->target)
-            schedule(routing, route_of(link), 0);
+        struct fl_client_route *route = route_of(link);
+
+        if (route->target != NULL && next_target(routing, route) != route->target)
+            schedule(routing, route, 0);
     }
 }
 
@@ -277,6 +279,10 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
     {
         struct fl_client_route *route = route_of(link);
 
+        /* A cluster that fails is no longer the source. */
+        if (route->target == NULL &&
+            (routing->source == target || !read_table(routing, routing->source)))
+            schedule(routing, route, 0);
         if (route->target != target || route->send_at_ms != UINT64_MAX)
             continue;
         (void)begin_pause(routing, &target->refusal, refusal_backoff, now_ms);
@@ -446,6 +452,15 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
     return true;
 }
 
+void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
+                           uint64_t now_ms, uint64_t until_ms)
+{
+    if (until_ms > now_ms + routing->timeout_ms)
+        until_ms = now_ms + routing->timeout_ms;
+    fl_list_append(&routing->waiting, &route->link);
+    schedule(routing, route, read_table(routing, routing->source) ? until_ms : 0);
+}
+
 static void notify_followers(struct fl_routing *routing)
 {
     struct fl_list left;
@@ -469,6 +484,7 @@ void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms)
     if (routing->has_new_homes)
         notify_followers(routing);
     fl_list_init(&due);
+    routing->now_ms = now_ms;
     routing->tick_at_ms = UINT64_MAX;
     FL_LIST_EACH(link, &routing->waiting)
     {

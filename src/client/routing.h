@@ -47,7 +47,7 @@ struct fl_client_route {
     void (*send)(struct fl_client_route *route, struct fl_target *target);
 
     struct fl_list link;      /* in fl_routing.waiting; to cancel, remove it */
-    struct fl_target *target; /* where it failed */
+    struct fl_target *target; /* where it failed; NULL: not sent yet */
     uint64_t send_at_ms;      /* UINT64_MAX: after the table of `target` was read */
 };
 
@@ -99,6 +99,7 @@ struct fl_routing {
     bool has_new_homes;     /* which the followers do not know yet */
     struct fl_list waiting; /* of fl_client_route.link, oldest first */
     uint64_t tick_at_ms;    /* at most the earliest send_at_ms */
+    uint64_t now_ms;        /* of the last tick, for `send` */
 };
 
 void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
@@ -138,6 +139,9 @@ bool fl_routing_leaves_endpoint(const struct fl_error_info *error);
 /* True: route->send() follows. False: the error is final. */
 bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
                       const struct fl_route_failure *failure);
+/* route->send() follows a read of the table; without an answer, the timeout or `until_ms`. */
+void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
+                           uint64_t now_ms, uint64_t until_ms);
 void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms);
 
 #endif

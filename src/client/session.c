@@ -172,7 +172,7 @@ static void acquire(struct fl_session *s, struct fl_client_request *request, uin
 {
     request->id = ++s->last_request_id;
     request->token = 0;
-    request->is_sent = request->was_sent = false;
+    request->is_sent = request->was_sent = request->is_broken = false;
     request->state = FL_REQUEST_WAITING;
     request->wait_until_ms = now_ms + request->wait_ms;
     fl_list_append(&s->unanswered, &request->link);

@@ -1,18 +1,17 @@
-/* The state of a client's connections, for the application. */
+/* The state of a client's connections and its statistics, for the application. */
 #include <string.h>
 
 #include "base/alloc.h"
 #include "client/client.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
+#include "client/direct.h"
 
-/* Under the mutex. */
+/* Under the service's mutex. */
 static enum fl_client_state state_of_clusters(const struct fl_client *client,
                                               struct fl_error_info *error)
 {
     enum fl_client_state state = FL_CLIENT_IDLE;
 
-    FL_LIST_EACH(link, &client->clusters)
+    FL_LIST_EACH(link, &client->service.clusters)
     {
         const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
 
@@ -34,12 +33,12 @@ enum fl_client_state fl_client_state(struct fl_client *client, struct fl_error_i
 
     if (r < 0)
         return r == FL_E_FORKED ? FL_CLIENT_FORKED : FL_CLIENT_CLOSED;
-    pthread_mutex_lock(&client->mutex);
+    pthread_mutex_lock(&client->service.mutex);
     if (client->is_stopped)
         fl_error_set_closed(error);
     else
         state = state_of_clusters(client, error);
-    pthread_mutex_unlock(&client->mutex);
+    pthread_mutex_unlock(&client->service.mutex);
     return state;
 }
 
@@ -60,9 +59,9 @@ const char *fl_client_session_id(struct fl_client *client, char *out)
     out[0] = '\0';
     if (fl_client__check(client, NULL) < 0)
         return out;
-    pthread_mutex_lock(&client->mutex);
-    memcpy(out, client->latest->session_id, FL_CLIENT_SESSION_ID_SIZE);
-    pthread_mutex_unlock(&client->mutex);
+    pthread_mutex_lock(&client->service.mutex);
+    memcpy(out, client->service.latest->session_id, FL_CLIENT_SESSION_ID_SIZE);
+    pthread_mutex_unlock(&client->service.mutex);
     return out;
 }
 
@@ -86,4 +85,44 @@ void fl_client__state_changed(struct fl_client *client)
         return;
     client->state_callback.run = report_state;
     fl_client__call_back(client, &client->state_callback);
+}
+
+/* ---- Statistics ---- */
+
+struct stats_op {
+    struct fl_op op;
+    struct fl_fast_stats *stats;
+};
+
+static void read_stats(struct fl_op *op, struct fl_client *client)
+{
+    struct fl_fast_stats *stats = FL_CONTAINER_OF(op, struct stats_op, op)->stats;
+
+    FL_LIST_EACH(link, &client->service.clusters)
+    {
+        const struct fl_fast_counts *counts =
+            fl_direct__counts(FL_CONTAINER_OF(link, struct fl_cluster, link));
+
+        if (counts == NULL)
+            continue;
+        stats->grants += counts->grants;
+        stats->releases += counts->releases;
+        stats->overlaps += counts->overlaps;
+        stats->vanished += counts->vanished;
+        stats->expired_leases += counts->expired_leases;
+        stats->late_grants += counts->late_grants;
+        stats->disconnects += counts->disconnects;
+    }
+    fl_client__finish(client, op, NULL);
+}
+
+void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_stats)
+{
+    struct stats_op asked = {.op = {.start = read_stats}, .stats = ret_stats};
+
+    if (ret_stats == NULL)
+        return;
+    *ret_stats = (struct fl_fast_stats){0};
+    if (fl_client__is_usable(client))
+        fl_client__run(client, &asked.op);
 }

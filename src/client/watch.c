@@ -6,10 +6,8 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "client/call.h"
 #include "client/clock.h"
-#include "client/cluster.h"
-#include "client/error_info.h"
+#include "client/job.h"
 #include "lock.pb-c.h"
 
 /* The client stops reading from the server while this many events wait for the caller. */
@@ -78,7 +76,7 @@ static void end(struct watch *watch, const struct fl_error_info *error)
     watch->error = *error;
     if (error->code == FL_OK)
         fl_error_set(&watch->error, FL_E_CLOSED, NULL, "the server ended the watch");
-    fl_turn_hook_mark(watch->client->loop, &watch->stop_hook);
+    fl_turn_hook_mark(watch->client->service.loop, &watch->stop_hook);
 }
 
 static void end_nomem(struct watch *watch)
@@ -139,7 +137,9 @@ static bool has_source(const struct watch *watch, const struct fl_cluster *clust
 static bool have_all_caught_up(const struct watch *watch)
 {
     struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
-    size_t n = watch->is_prefix ? fl_routing_homes(&watch->client->routing, watch->name, homes) : 0;
+    size_t n = watch->is_prefix
+                   ? fl_routing_homes(&watch->client->service.routing, watch->name, homes)
+                   : 0;
 
     for (size_t i = 0; i < n; i++)
         if (!has_source(watch, fl_cluster__of(homes[i])))
@@ -212,7 +212,7 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         fl_unpacked_free(watch->caught_up);
         watch->caught_up = response;
         if (watch->is_prefix &&
-            fl_routing_has_news(&watch->client->routing, &source->cluster->target))
+            fl_routing_has_news(&watch->client->service.routing, &source->cluster->target))
             read_table(watch, source->cluster);
         report_caught_up(watch);
     } else if (!append(source, response)) {
@@ -270,7 +270,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     }
     if (!source->has_caught_up)
         report_restart(source);
-    if (!fl_home__retry(source->cluster, &source->route, &error, was_sent))
+    if (!fl_cluster__retry(source->cluster, &source->route, &error, was_sent))
         end(watch, &error);
 }
 
@@ -302,12 +302,12 @@ static void add_source(struct watch *watch, struct fl_cluster *cluster)
     }
     *source = (struct source){
         .watch = watch, .cluster = cluster, .request = FENCELOCK__V1__WATCH_REQUEST__INIT};
-    source->route =
-        (struct fl_client_route){.kind = FL_ROUTE_WATCH,
-                                 .name = watch->is_prefix ? NULL : watch->name,
-                                 .prefix = watch->is_prefix ? watch->name : NULL,
-                                 .give_up_ms = fl_client_now_ms() + watch->client->timeout_ms,
-                                 .send = attempt_at};
+    source->route = (struct fl_client_route){.kind = FL_ROUTE_WATCH,
+                                             .name = watch->is_prefix ? NULL : watch->name,
+                                             .prefix = watch->is_prefix ? watch->name : NULL,
+                                             .give_up_ms = fl_client_now_ms() +
+                                                           watch->client->service.timeout_ms,
+                                             .send = attempt_at};
     fl_list_init(&source->route.link);
     source->request.name = watch->name;
     source->request.is_prefix = watch->is_prefix;
@@ -334,7 +334,7 @@ static void drop_sources(struct watch *watch)
 /* Watches the homes that are not watched yet. */
 static void add_sources(struct watch *watch)
 {
-    struct fl_routing *routing = &watch->client->routing;
+    struct fl_routing *routing = &watch->client->service.routing;
     struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX] = {fl_routing_home(routing, watch->name)};
     size_t n = watch->is_prefix ? fl_routing_homes(routing, watch->name, homes) : 1;
 
@@ -351,8 +351,9 @@ static bool is_outdated(const struct source *source)
 
     if (source->instance != 0 && source->instance != target->instance)
         return true; /* each cluster has its own indexes */
-    return watch->is_prefix ? !fl_routing_is_home(&watch->client->routing, target, watch->name)
-                            : fl_home__of(watch->client, watch->name) != source->cluster;
+    return watch->is_prefix
+               ? !fl_routing_is_home(&watch->client->service.routing, target, watch->name)
+               : fl_cluster__home(&watch->client->service, watch->name) != source->cluster;
 }
 
 static void reroute(struct fl_follower *follower)
@@ -410,7 +411,7 @@ static void start(struct fl_op *op, struct fl_client *client)
     struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
 
     if (watch->is_prefix)
-        read_table(watch, fl_home__source(client));
+        read_table(watch, fl_home__source(&client->service));
     else
         add_sources(watch);
 }

@@ -1,5 +1,5 @@
 # What the eye would miss. Each lint also shows that it can fail.
-foreach name : ['layers', 'purity', 'format', 'hosts', 'documentation', 'make_targets', 'versions', 'new_files']
+foreach name : ['layers', 'client_order', 'purity', 'format', 'hosts', 'documentation', 'make_targets', 'versions', 'new_files']
     test('lint_' + name, find_program('/usr/bin/python3'),
         args: [files(name + '.py')],
         env: {
@@ -7,6 +7,6 @@ foreach name : ['layers', 'purity', 'format', 'hosts', 'documentation', 'make_ta
             'PYTHONDONTWRITEBYTECODE': '1',
         },
         depends: [identity_lib, placement_lib, core_lib, protocol_lib, node_lib, base_lib, net_lib, store_lib, raft_lib, rpc_lib, fast_lib,
-            client_pure_lib],
+            client_pure_lib, client_threads_lib],
         suite: 'lint', timeout: 120)
 endforeach
