@@ -15,9 +15,24 @@ def has_option(fact):
     return fact.startswith("option ") and interface.programs.accepts(BUILD, *fact.split()[1:])
 
 
+def symbols(facts):
+    return {tuple(fact.split()[2].split("@")) for fact in facts if fact.startswith("binary symbol ")}
+
+
 class Kept(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.today = interface.facts(released.ROOT, BUILD)
+
+    def test_a_released_symbol_version_has_the_same_symbols(self):
+        """Else a newer program would start with an older library, and fail at its first call of the new symbol."""
+        promised = symbols(interface.record_of(released.commits()[-1]).read_text().splitlines())
+        versions = {version for _, version in promised}
+        self.assertIn(("fl_release_lease_by_token", "FENCELOCK_0.1"), promised)
+        self.assertEqual({symbol for symbol in symbols(self.today) if symbol[1] in versions}, promised)
+
     def test_nothing_is_removed_or_changed(self):
-        today = interface.facts(released.ROOT, BUILD)
+        today = set(self.today)
         for commit in released.commits():
             with self.subTest(commit):
                 promised = set(interface.record_of(commit).read_text().splitlines())

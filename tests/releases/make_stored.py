@@ -6,6 +6,7 @@ import glob
 import json
 import os
 import queue
+import shutil
 import signal
 import subprocess
 import sys
@@ -62,7 +63,8 @@ class Story:
         self.open_calls.append(stream(iter(requests.get, None)))
         requests.put(request(open={"options": {"client": self.prefix + client, "ttl_ms": HOUR_MS}}))
         next(self.open_calls[-1])
-        requests.put(request(acquire={"name": self.name(name), "request_id": 1, "wait_ms": HOUR_MS, **more}))
+        target = {} if "locks" in more else {"name": self.name(name)}
+        requests.put(request(acquire={"request_id": 1, "wait_ms": HOUR_MS, **target, **more}))
         wait_for(lambda: any(waiter.client == self.prefix + client
                              for waiter in self.stub.Describe(name=self.name(name)).waiters), "the wait")
 
@@ -99,6 +101,45 @@ class Story:
         self.acquire(self.b, "refused", request_id=12)
 
 
+class KindsStory(Story):
+    """Also the state of format level 2."""
+
+    def __init__(self, address, prefix):
+        super().__init__(address, prefix)
+        self.hold_sets()
+        self.hold_leases()
+        permits = [self.acquire(self.a, "slots", mode="COUNTED", limit=4, value=f"worker {i}") for i in range(3)]
+        self.release("slots", permits[0])
+        self.release("min-hold", self.acquire(self.a, "min-hold", min_hold_ms=HOUR_MS))
+        self.acquire(self.a, "newest")
+        self.wait_in_stream("superseded", "newest", newest_only=True)
+        self.wait_in_stream("patient", "newest")
+        self.wait_in_stream("newest", "newest", newest_only=True)
+
+    def hold_sets(self):
+        self.stub.Acquire(session_id=self.a, locks=[{"name": self.name("set/b")},
+                                                    {"name": self.name("set/c"), "mode": "SHARED"}])
+        self.wait_in_stream("set", "set/b", locks=[{"name": self.name("set/a")}, {"name": self.name("set/b")}])
+
+    def hold_leases(self):
+        def lease(client, **more):
+            return self.stub.Acquire(lease_id=stored.lease_id(self.prefix + client), client=self.prefix + client,
+                                     lease_ms=HOUR_MS, **more).lease_id
+
+        self.stub.ExtendLease(lease_id=lease("lease", name=self.name("lease"), value="frozen"), lease_ms=3 * HOUR_MS)
+        lease("leased-set", locks=[{"name": self.name("leased-set/a")}, {"name": self.name("leased-set/b")}])
+        self.stub.ReleaseLease(lease_id=lease("ended-lease", name=self.name("ended-lease")))
+
+
+def tell_story(commit, address, prefix):
+    return (KindsStory if stored.has_kinds(commit) else Story)(address, prefix)
+
+
+def facts_of(commit, stub, names):
+    facts = {"token": stored.next_token(stub), "state": stored.observe(stub, sorted(names))}
+    return {**facts, "kinds": stored.observe_kinds(stub, names)} if stored.has_kinds(commit) else facts
+
+
 def write_rules(bed, text):
     with open(f"{bed.dir}/rules", "w") as file:
         file.write(text)
@@ -123,7 +164,7 @@ def run_cluster(bed, commit, programs):
     stub = bed.lock(3)
     wait_for(lambda: stored.error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
     tool("transfer-leader", "--to", "3")
-    first = Story(bed.endpoints([3]), "snapshot/")
+    first = tell_story(commit, bed.endpoints([3]), "snapshot/")
     bed.kill(1)
     while not all(snapshots()):
         stored.next_token(stub, "snapshot/next")
@@ -138,10 +179,25 @@ def run_cluster(bed, commit, programs):
     write_rules(bed, RULES.format(serial=2) + TAIL_RULES)
     bed.nodes[3].process.send_signal(signal.SIGHUP)
     wait_for(lambda: may_acquire("tail/allowed"), "the new rules")
-    second = Story(bed.endpoints([3]), "tail/")
-    facts = {"token": stored.next_token(stub), "state": stored.observe(stub, sorted(first.names | second.names))}
+    second = tell_story(commit, bed.endpoints([3]), "tail/")
+    facts = facts_of(commit, stub, first.names | second.names)
     stored.kill_together(bed)
     assert snapshots() == before, "the second story must be only in the log"
+    return facts
+
+
+def run_without_snapshot(commit, programs, directory):
+    with stored.stopped_bed(1) as bed:
+        write_rules(bed, RULES.format(serial=1) + TAIL_RULES)
+        bed.programs = {1: f"{programs}/fencelockd"}
+        stored.use_stored_addresses(bed, commit)
+        bed.start(1, "--bootstrap", "--rules", f"{bed.dir}/rules")
+        wait_for(lambda: stored.error_of(bed.lock(1).ListSessions)[0].name == "OK", "a leader with rules")
+        stories = [tell_story(commit, bed.endpoints(), prefix) for prefix in ("snapshot/", "tail/")]
+        facts = facts_of(commit, bed.lock(1), stories[0].names | stories[1].names)
+        stored.kill_together(bed)
+        assert not glob.glob(f"{stored.data(bed, 1)}/snapshot-*"), "all state must be only in the log"
+        shutil.move(stored.data(bed, 1), directory)
     return facts
 
 
@@ -162,7 +218,7 @@ def pack(directory, archive):
         subprocess.run(["fallocate", "--dig-holes", segment], check=True)
     subprocess.run(["tar", "-cJf", archive, "--sparse", "--sort=name", "--owner=0", "--group=0", "-C", directory,
                     *(f"--exclude={name}" for name in ("log", "pid", "reserve", "spare.tmp")),
-                    "1", "2", "3", "4", "dev", "backup.flb"], check=True)
+                    "1", "2", "3", "4", "dev", "no-snapshot", "backup.flb"], check=True)
 
 
 def main(commit, build=None):
@@ -170,6 +226,7 @@ def main(commit, build=None):
     os.makedirs(stored.path(commit, ""), exist_ok=True)
     with stored.stopped_bed(3) as bed:
         facts = run_cluster(bed, commit, programs)
+        facts["no_snapshot"] = run_without_snapshot(commit, programs, f"{bed.dir}/no-snapshot")
         facts["dev_token"] = run_dev(f"{bed.dir}/dev", programs, 23462 + 30 * released.commits().index(commit))
         pack(bed.dir, stored.path(commit, "data.tar.xz"))
     with open(stored.path(commit, "data.json"), "w") as file:

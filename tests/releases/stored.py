@@ -1,8 +1,8 @@
 """The stored data of a release: COMMIT/data.tar.xz, and in COMMIT/data.json what that release said about it.
 
 The archive has `backup.flb`, a directory `dev` of `fencelock dev`, and the directories `N/data` of a killed cluster:
-node 1 was replaced by node 4, node 2 missed the end of the log, and nodes 3 and 4 have all of it. make_stored.py
-writes both files.
+node 1 was replaced by node 4, node 2 missed the end of the log, and nodes 3 and 4 have all of it. From 0.2.0 on,
+`no-snapshot` is the directory of a single node that never took a snapshot. make_stored.py writes both files.
 """
 import contextlib
 import hashlib
@@ -76,6 +76,27 @@ def observe(stub, names):
     return {"locks": {name: describe(name) for name in names},
             "sessions": {s.client: {"id": s.session_id, "identity": s.identity, "ttl_ms": s.ttl_ms, "holds": s.holds,
                                     "waits": s.waits} for s in stub.ListSessions(timeout=PATIENCE).sessions}}
+
+
+def has_kinds(commit):
+    return commit in released.commits(since=released.KINDS_SINCE)
+
+
+def lease_id(name):
+    return hashlib.sha256(name.encode()).hexdigest()[:32]
+
+
+def observe_kinds(stub, names):
+    """What format level 2 adds to observe()."""
+    def slot(item):
+        return f" slot {item.slot}" if item.HasField("slot") else ""
+
+    def describe(name):
+        lock = stub.Describe(name=name, timeout=PATIENCE)
+        return [*(f"{'lease' if h.is_lease else 'hold'} {h.token}{slot(h)} '{h.value}'" for h in lock.holders),
+                *(f"{b.Kind.Name(b.kind)} {b.token}{slot(b)} {b.client} '{b.waits_for}'" for b in lock.blocks)]
+
+    return {name: describe(name) for name in names}
 
 
 def next_token(stub, name="tail/next"):

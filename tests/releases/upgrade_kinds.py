@@ -1,4 +1,4 @@
-"""Sets, leases, values and newest-only, while a cluster of a release without them is upgraded under load."""
+"""Sets, leases, values and newest-only, while a cluster of a release is upgraded under load."""
 import collections
 import concurrent.futures
 import json
@@ -9,6 +9,7 @@ import uuid
 
 import grpc
 
+import released
 from rig import DAEMON, wait_for
 from rig.calls import error_of
 from rig.sessions import Session
@@ -27,8 +28,11 @@ def ask(stub, session, option):
 
 
 class UpgradeKinds(unittest.TestCase):
+    def setUp(self):
+        self.grants = []
+
     def keep_asking(self, bed, session, stopping):
-        grants, errors = [], collections.Counter()
+        grants, errors = self.grants, collections.Counter()
         while not stopping.wait(0.1):
             for i in bed.nodes:
                 for option in OPTIONS:
@@ -93,6 +97,34 @@ class UpgradeKinds(unittest.TestCase):
         wait_for(lambda: not stub.Describe(name="short").held, "the lease to run out")
         hold, = json.load(start("history", "short", "--json").stdout)["holds"]
         self.assertIn("expired", hold["cause"])
+
+    def upgrade_with_kinds(self, bed):
+        old, session, stopping = bed.programs[1], Session(bed, ttl_ms=600000), threading.Event()
+        self.addCleanup(session.crash)
+        asking = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(
+            self.keep_asking, bed, session, stopping)
+        self.addCleanup(stopping.set)
+        with contending_clients(bed) as history:
+            for i, program in (1, DAEMON), (2, DAEMON), (2, old), (2, DAEMON), (3, DAEMON):
+                restart(bed, i, program)
+                for leader in 3, 1:
+                    make_leader(bed, leader)
+                    goal = len(self.grants) + len(bed.nodes) * len(OPTIONS)
+                    wait_for(lambda: len(self.grants) > goal, "grants of all kinds")
+            stopping.set()
+        grants, errors = asking.result()
+        print(f"{history.check()} plain grants; with options: {len(grants)} grants, {dict(errors)}")
+        self.assertLessEqual(set(errors), {"UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED"})
+        self.assertEqual({option for option, *_ in grants}, set(OPTIONS))
+        bed.converged()
+        for grant in grants:
+            self.check_grant(session, *grant)
+
+    def test_all_kinds_are_granted_and_kept_during_an_upgrade(self):
+        for commit in released.commits(since=released.KINDS_SINCE):
+            self.grants.clear()
+            with self.subTest(commit), bed_of(commit) as bed:
+                self.upgrade_with_kinds(bed)
 
     def test_an_option_is_refused_or_kept(self):
         bed, stopping = self.enterContext(bed_of(LEVEL_1)), threading.Event()
