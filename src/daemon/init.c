@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "daemon/cluster_probe.h"
-
 #define INIT_EVERY_MS 500
 
 static int refuse_claimed(const struct fl_probed *node)
@@ -22,27 +20,43 @@ static int refuse_claimed(const struct fl_probed *node)
     return EXIT_FAILURE;
 }
 
-int fl_init_cluster(const struct fl_settings *settings)
+static bool has_leader(const struct fl_probed *nodes, unsigned n)
 {
-    struct fl_probed nodes[FL_PEERS_MAX];
-    char printed[FL_PEERS_MAX][FL_PROBE_WHY_BYTES] = {{0}};
-    unsigned n = fl_cluster_probe_peers(&settings->options, nodes);
-    bool forms = false;
+    for (unsigned i = 0; i < n; i++)
+        if (nodes[i].has_leader)
+            return true;
+    return false;
+}
 
-    while (fl_cluster_probe(settings, forms, nodes, n) == NULL) {
-        forms = true;
+int fl_init_cluster(const struct fl_prober *prober)
+{
+    struct fl_probed nodes[FL_MEMBERS_MAX];
+    char printed[FL_MEMBERS_MAX][FL_PROBE_WHY_BYTES] = {{0}};
+    enum fl_probe_purpose purpose = FL_PROBE_FOR_LEADER;
+    unsigned n = prober->n_peers;
+
+    for (unsigned i = 0; i < n; i++) {
+        nodes[i].id = prober->peers[i].id;
+        snprintf(nodes[i].address, sizeof nodes[i].address, "%s", prober->peers[i].address);
+    }
+    for (;;) {
+        fl_probe(prober, purpose, nodes, n);
+        if (has_leader(nodes, n))
+            break;
+        purpose = FL_PROBE_AND_FORM;
         for (unsigned i = 0; i < n; i++) {
-            const struct fl_probe_answer *answer = &nodes[i].answer;
+            const struct fl_probed *node = &nodes[i];
 
-            if (answer->is_claimed)
-                return refuse_claimed(&nodes[i]);
-            if (answer->why[0] != '\0' && strcmp(answer->why, printed[i]) != 0)
-                fprintf(stderr, "fencelock init: waiting: %s\n", answer->why);
-            memcpy(printed[i], answer->why, sizeof printed[i]);
-            forms = forms && answer->may_form;
+            if (node->is_claimed)
+                return refuse_claimed(node);
+            if (node->why[0] != '\0' && strcmp(node->why, printed[i]) != 0)
+                fprintf(stderr, "fencelock init: waiting: %s\n", node->why);
+            memcpy(printed[i], node->why, sizeof printed[i]);
+            if (!node->may_form)
+                purpose = FL_PROBE_FOR_LEADER;
         }
         usleep(INIT_EVERY_MS * 1000);
     }
-    printf("cluster \"%s\" has a leader\n", settings->options.cluster);
+    printf("cluster \"%s\" has a leader\n", prober->cluster);
     return EXIT_SUCCESS;
 }

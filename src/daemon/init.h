@@ -2,11 +2,11 @@
 #ifndef FL_DAEMON_INIT_H
 #define FL_DAEMON_INIT_H
 
-#include "daemon/settings.h"
+#include "recovery/probe.h"
 
 /* Waits until the cluster has a leader, and prints what is missing until then. Asks no node to form
  * the cluster before all have answered; then they continue without this process. Returns the exit
  * code. */
-int fl_init_cluster(const struct fl_settings *settings);
+int fl_init_cluster(const struct fl_prober *prober);
 
 #endif

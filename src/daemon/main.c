@@ -84,6 +84,8 @@ int main(int argc, char **argv)
     const char *const *old_directories = take_old_directories(&sources);
     struct fl_settings *settings;
     const struct fl_options *options;
+    struct fl_certificates certificates;
+    struct fl_prober prober;
     char why[WHY_BYTES];
     int code = EXIT_SUCCESS;
 
@@ -99,14 +101,14 @@ int main(int argc, char **argv)
         return EXIT_USAGE;
     }
     options = &settings->options;
+    fl_certificates_init(&certificates, settings);
+    prober = (struct fl_prober){options->cluster, fl_certificates_peers(&certificates),
+                                options->peers, options->n_peers};
     if (options->help) {
         fputs(fl_options_usage(), stdout);
     } else if (options->version) {
         printf("fencelockd %s\n", FL_VERSION);
     } else if (options->check_config) {
-        struct fl_certificates certificates;
-
-        fl_certificates_init(&certificates, settings);
         fl_certificates_warn(&certificates);
         fl_settings_warn(settings);
         fl_settings_print(settings);
@@ -114,11 +116,11 @@ int main(int argc, char **argv)
     } else if (old_directories != NULL) {
         code = fl_offline_convert(options, old_directories);
     } else if (options->init) {
-        code = fl_init_cluster(settings);
+        code = fl_init_cluster(&prober);
     } else if (options->check_backup != NULL) {
         code = fl_offline_check_backup(options);
     } else if (options->restore != NULL) {
-        code = fl_offline_restore(settings);
+        code = fl_offline_restore(options, &prober);
     } else {
         code = serve(settings, &sources);
     }

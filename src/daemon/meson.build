@@ -1,7 +1,6 @@
 daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
-    'cluster_probe.c',
     'init.c',
     'notify.c',
     'offline.c',
@@ -11,7 +10,6 @@ daemon_lib = static_library('fencelock-daemon', files(
     'options_read.c',
     'process.c',
     'reload.c',
-    'rivals.c',
     'settings.c',
 ),
     include_directories: src_inc,

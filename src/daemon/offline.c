@@ -1,7 +1,6 @@
 #include "daemon/offline.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,12 +10,11 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "daemon/cluster_probe.h"
 #include "daemon/option_row.h"
 #include "identity/token_line.h"
 #include "placement/placement.h"
 #include "recovery/convert.h"
-#include "recovery/probe.h"
+#include "recovery/succession.h"
 #include "store/backup.h"
 #include "store/store_files.h"
 
@@ -35,17 +33,14 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .has_default_name = strcmp(o->cluster, fl_option_row_find(FL_STR("cluster"))->preset) == 0,
         .node_id = o->node_id,
         .address = fl_options_peer(o, o->node_id),
+        .peers = o->peers,
+        .n_peers = o->n_peers,
         .token_floor = o->min_token,
         .now_ms = fl_wall_ms(),
         .old_ttl = o->old_ttl,
+        .is_old_stopped = o->old_cluster_stopped,
+        .lease_max_ms = o->quotas.lease_max_ms < FL_TERMS_LEASE_MS_MAX ? o->quotas.lease_max_ms : 0,
     };
-}
-
-static void list_peers(const struct fl_options *o, const char *ret_addresses[FL_PEERS_MAX + 1])
-{
-    for (unsigned i = 0; i < o->n_peers; i++)
-        ret_addresses[i] = o->peers[i].address;
-    ret_addresses[o->n_peers] = NULL;
 }
 
 static void print_next_steps(const struct fl_restore *node, uint64_t token)
@@ -97,7 +92,6 @@ static void print_origin(const struct fl_restore_source *source)
 /* Does all of a restore that depends on its source. */
 int fl_offline_check_backup(const struct fl_options *options)
 {
-    static const char *const no_peers[] = {NULL};
     struct fl_restore restore = describe_node(options, options->check_backup);
     struct fl_store_fault fault;
     struct fl_restore_source source;
@@ -105,7 +99,8 @@ int fl_offline_check_backup(const struct fl_options *options)
     int r;
 
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
-    if (fl_convert_adapt_restore(&restore, no_peers, &fault) < 0 ||
+    restore.n_peers = 0;           /* the old cluster may run */
+    if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
     r = fl_restore_floor(&restore, source.machine, source.made_at_ms, &floor, fault.text);
@@ -120,119 +115,35 @@ int fl_offline_check_backup(const struct fl_options *options)
     return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
 }
 
-/* A proxy or an unrelated cluster may have an old address: only the operator knows. */
-static int check_answer(const struct fl_options *options, const struct fl_restore_source *source,
-                        const struct fl_probed *node, bool has_leader, struct fl_store_fault *fault)
-{
-    const struct fl_probe_answer *answer = &node->answer;
-    bool is_old = answer->instance != 0 && answer->instance == source->instance;
-
-    if (options->old_cluster_stopped && !is_old)
-        return FL_OK;
-    if (answer->instance != 0)
-        return fl_store__refuse(
-            fault, FL_E_BUSY,
-            "the node at %s belongs to cluster \"%s\", %s: both clusters could grant the same "
-            "locks. Stop all its nodes first, or %s; nothing was changed",
-            node->address, options->cluster, has_leader ? "which has a leader" : "and still runs",
-            is_old ? "give another --cluster for a test"
-                   : "give --old-cluster-stopped if it is unrelated");
-    /* Without TLS, because a handshake that hangs or fails opens no connection. */
-    if (!answer->is_greeted && fl_probe_stopped((const char *[]){node->address, NULL}, fault) < 0)
-        return fl_store__refuse(fault, FL_E_BUSY,
-                                "%s accepts connections, but does not answer: it may be an old "
-                                "node that hangs or needs TLS. Stop it, or give "
-                                "--old-cluster-stopped if it is no node; nothing was changed",
-                                node->address);
-    return FL_OK;
-}
-
-static bool is_peer(const struct fl_options *options, const struct fl_probed *node)
-{
-    const char *address = fl_options_peer(options, node->id);
-
-    return address != NULL && strcmp(address, node->address) == 0;
-}
-
-/* With a placement table, the new cluster grants nothing before `placement replace`, which asks the
- * old members itself. */
-static int check_stopped(const struct fl_settings *settings, const struct fl_restore *restore,
-                         const struct fl_restore_source *source, struct fl_store_fault *fault)
-{
-    struct fl_probed nodes[FL_PROBED_MAX];
-    unsigned n = fl_cluster_probe_peers(&settings->options, nodes);
-    const char *at = source->members;
-    int r = FL_OK;
-
-    if (!fl_restore_is_copy(restore, source) && fl_machine_placement(source->machine) == NULL)
-        while (n < FL_PROBED_MAX && fl_handshake_next_member(&at, &nodes[n].id, nodes[n].address))
-            n += !is_peer(&settings->options, &nodes[n]);
-    /* One by one: a probe ends at the first leader, which may be that of an unrelated cluster. */
-    for (unsigned i = 0; i < n && r == FL_OK; i++) {
-        bool has_leader = fl_cluster_probe(settings, false, &nodes[i], 1) != NULL;
-
-        r = check_answer(&settings->options, source, &nodes[i], has_leader, fault);
-    }
-    return r;
-}
-
 /* `placement replace` asks only the endpoints in the table, which may be mistyped or outdated. */
-static void warn_of_old_members(const struct fl_settings *settings,
-                                const struct fl_restore_source *source)
+static void warn_of_old_members(struct fl_prober *prober, const struct fl_restore_source *source)
 {
     struct fl_probed nodes[FL_PROBED_MAX];
-    const char *at = source->members;
-    unsigned n = 0;
+    unsigned n = fl_succession_find_running(source, &fl_probe_ops, prober, nodes);
 
-    while (n < FL_PROBED_MAX && fl_handshake_next_member(&at, &nodes[n].id, nodes[n].address))
-        n++;
-    (void)fl_cluster_probe(settings, false, nodes, n);
     for (unsigned i = 0; i < n; i++)
-        if (nodes[i].answer.instance != 0 && nodes[i].answer.instance == source->instance)
-            fprintf(stderr,
-                    "Warning: the old cluster still runs at %s. Stop all its nodes before\n"
-                    "`placement replace`, or both clusters grant the same locks.\n",
-                    nodes[i].address);
+        fprintf(stderr,
+                "Warning: the old cluster still runs at %s. Stop all its nodes before\n"
+                "`placement replace`, or both clusters grant the same locks.\n",
+                nodes[i].address);
 }
 
-/* Asks again afterwards: a supervisor may have restarted the old nodes. */
-static int outwait_holders(const struct fl_settings *settings, const struct fl_restore *restore,
-                           const struct fl_restore_source *source, struct fl_store_fault *fault)
+int fl_offline_restore(const struct fl_options *options, struct fl_prober *prober)
 {
-    int r = fl_restore_check(restore, source, fault);
-    int wait_ms = r < 0 ? r : fl_restore_wait_ms(restore, source, fault->text);
-    uint32_t lease_max_ms = settings->options.quotas.lease_max_ms;
-
-    /* Who limits leases uses them, perhaps only since the backup. */
-    if (wait_ms > 0 && (uint32_t)wait_ms < lease_max_ms && !restore->old_ttl.have_leases_ended &&
-        lease_max_ms < FL_TERMS_LEASE_MS_MAX)
-        wait_ms =
-            fl_old_ttl_wait_ms(restore->old_ttl, lease_max_ms, fault->text, sizeof fault->text);
-    if (wait_ms <= 0)
-        return wait_ms;
-    puts(fault->text);
-    fflush(stdout);
-    (void)poll(NULL, 0, wait_ms); /* no signal handler returns */
-    return check_stopped(settings, restore, source, fault);
-}
-
-int fl_offline_restore(const struct fl_settings *settings)
-{
-    struct fl_restore restore = describe_node(&settings->options, settings->options.restore);
+    struct fl_restore restore = describe_node(options, options->restore);
     struct fl_restore_source source;
     struct fl_store_fault fault;
-    const char *peers[FL_PEERS_MAX + 1];
     int r;
 
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
-    list_peers(&settings->options, peers);
-    if (fl_convert_adapt_restore(&restore, peers, &fault) < 0 ||
+    if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
         return report(EXIT_FAILURE, fault.text);
-    r = check_stopped(settings, &restore, &source, &fault);
+    r = fl_succession_check(&restore, &source, &fl_probe_ops, prober, &fault);
     if (r == FL_OK)
-        r = outwait_holders(settings, &restore, &source, &fault);
-    restore.now_ms = fl_wall_ms(); /* the old cluster may have granted until the check */
+        r = fl_restore_check(&restore, &source, &fault);
+    if (r == FL_OK)
+        r = fl_succession_outwait(&restore, &source, &fl_probe_ops, prober, &fault);
     if (r == FL_OK)
         r = fl_restore_create(&restore, &source, fault.text);
     if (r == FL_OK)
@@ -248,15 +159,15 @@ int fl_offline_restore(const struct fl_settings *settings)
               "grant the same locks.\n",
               stderr);
     else if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
-        warn_of_old_members(settings, &source);
+        warn_of_old_members(prober, &source);
     if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
         puts("The new cluster grants nothing until you enter it into the placement table: run\n"
              "`fencelock placement replace` with the --endpoints of another cluster.");
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
-        fl_machine_placement(source.machine) == NULL && !settings->options.require_placement)
+        fl_machine_placement(source.machine) == NULL && !options->require_placement)
         puts("This backup has no placement table, so the new cluster grants every name. If the\n"
              "old one joined a table later, start all nodes with --require-placement.");
-    if (r == FL_OK && fl_restore_is_copy(&restore, &source) && settings->options.redis != NULL)
+    if (r == FL_OK && fl_restore_is_copy(&restore, &source) && options->redis != NULL)
         fputs("Warning: with the Redis of the old cluster, this copy shares its fast locks.\n"
               "Before you start it, remove `redis`, or set another `redis_prefix` and\n"
               "`redis_is_separate`.\n",
@@ -268,7 +179,6 @@ int fl_offline_restore(const struct fl_settings *settings)
 int fl_offline_convert(const struct fl_options *options, const char *const *sources)
 {
     struct fl_restore node = describe_node(options, NULL);
-    const char *peers[FL_PEERS_MAX + 1];
     struct fl_converted converted;
     struct fl_store_fault fault;
 
@@ -280,8 +190,7 @@ int fl_offline_convert(const struct fl_options *options, const char *const *sour
         return report(EX_USAGE, "--peer is missing for this node: give the address at which other "
                                 "nodes reach it");
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
-    list_peers(options, peers);
-    if (fl_convert_cluster(sources, peers, &node, &converted, &fault) < 0)
+    if (fl_convert_cluster(sources, &node, &converted, &fault) < 0)
         return report(EXIT_FAILURE, fault.text);
     printf("Converted %" PRIu64 " sessions, %" PRIu64 " holds and %" PRIu64 " waits from %s.\n"
            "The old directories are marked, so that no node starts with them. If they are copies,\n"

@@ -160,7 +160,8 @@ static bool add_peer(struct fl_options *o, const struct row *row, const char *va
         return false;
     for (unsigned i = 0; i < o->n_peers; i++) {
         if (o->peers[i].id == id) {
-            replace(&o->peers[i].address, address);
+            free((char *)o->peers[i].address);
+            o->peers[i].address = fl_xstrdup(address);
             return true;
         }
     }
@@ -567,7 +568,7 @@ void fl_options_deinit(struct fl_options *o)
     for (unsigned i = 0; i < o->n_metrics_prefixes; i++)
         free(o->metrics_prefixes[i]);
     for (unsigned i = 0; i < o->n_peers; i++)
-        free(o->peers[i].address);
+        free((char *)o->peers[i].address);
     for (unsigned i = 0; i < o->n_peer_names; i++)
         free(o->peer_names[i].name);
     memset(o, 0, sizeof *o);

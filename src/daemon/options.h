@@ -14,6 +14,7 @@
 #include "net/peer_tls.h"
 #include "node/meter.h"
 #include "node/quotas.h"
+#include "raft/member.h"
 
 #define FL_PEERS_MAX 16
 /* The same limit as in node/meter.h. */
@@ -33,10 +34,7 @@ struct fl_options {
     char *zone;        /* empty or NULL: none */
     char *http_listen; /* NULL: no HTTP port */
     char *http_hosts;  /* "HOST,HOST:PORT,...", including the peers' hosts */
-    struct fl_option_peer {
-        uint64_t id;
-        char *address;
-    } peers[FL_PEERS_MAX];
+    struct fl_member_peer peers[FL_PEERS_MAX]; /* their addresses are owned */
     unsigned n_peers;
     char *metrics_prefixes[FL_METER_PREFIXES_MAX];
     unsigned n_metrics_prefixes;

@@ -17,7 +17,6 @@
 #include "daemon/certificates.h"
 #include "daemon/notify.h"
 #include "daemon/reload.h"
-#include "daemon/rivals.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
 #include "net/address.h"
@@ -27,6 +26,7 @@
 #include "raft/driver.h"
 #include "recovery/confirmation.h"
 #include "recovery/restore.h"
+#include "recovery/succession.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
 #define DRAIN_MS  1000
@@ -556,12 +556,11 @@ static int check_copy(const struct fl_options *o, char *why)
 static int start_member(struct process *p, char *why)
 {
     const struct fl_options *o = p->options;
-    struct fl_member_peer peers[FL_PEERS_MAX];
     struct fl_driver_config config = {
         .member =
             {
                 .node_id = o->node_id,
-                .peers = peers,
+                .peers = o->peers,
                 .n_peers = o->n_peers,
                 .zone = o->zone,
                 .expiries = fl_certificates_expiries(&p->certificates),
@@ -586,13 +585,26 @@ static int start_member(struct process *p, char *why)
 
     if (r < 0)
         return r;
-    for (unsigned i = 0; i < o->n_peers; i++)
-        peers[i] = (struct fl_member_peer){o->peers[i].id, o->peers[i].address};
     r = fl_driver_new(p->loop, &config, &p->driver, why);
     if (r < 0)
         return r;
     set_node_options(fl_driver_node(p->driver), o);
     return check_cluster_id(o, fl_driver_instance(p->driver), why);
+}
+
+static int check_alone(const struct process *p, char *why)
+{
+    const struct fl_options *o = p->options;
+    struct fl_prober prober = {o->cluster, fl_certificates_peers(&p->certificates), o->peers,
+                               o->n_peers};
+    struct fl_store_fault fault;
+    int r = fl_succession_check_alone(o->peers, o->n_peers, o->node_id,
+                                      fl_driver_lone_instance(p->driver), &fl_probe_ops, &prober,
+                                      &fault);
+
+    if (r < 0)
+        snprintf(why, WHY_BYTES, "%s", fault.text);
+    return r;
 }
 
 static void start_confirmation(struct process *p)
@@ -727,7 +739,7 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     if (!options->gateway)
         r = start_member(&p, why);
     if (r == FL_OK && p.driver != NULL && fl_driver_lone_instance(p.driver) != 0)
-        r = fl_rivals_check(settings, fl_driver_lone_instance(p.driver), why);
+        r = check_alone(&p, why);
     p.gateway.driver = p.driver;
     if (r == FL_OK)
         r = prepare_gateway(&p.gateway, settings, why);

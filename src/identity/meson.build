@@ -2,6 +2,7 @@ identity_sources = files(
     'identity.c',
     'lineage.c',
     'old_ttl.c',
+    'predecessor.c',
     'refusal.c',
     'token_line.c',
 )

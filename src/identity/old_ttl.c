@@ -9,15 +9,30 @@
 /* The longest TTL of a session. */
 #define WAIT_MS_MAX 3600000u
 
-int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text, size_t text_size)
+static uint32_t max_of(uint32_t a, uint32_t b)
 {
-    uint32_t ms = vouched.is_given ? vouched.ms : WAIT_MS_MIN;
+    return a > b ? a : b;
+}
 
+static uint32_t longest_trust_ms(struct fl_old_ttl vouched, struct fl_old_locks known)
+{
+    uint32_t ms = max_of(vouched.is_given ? vouched.ms : WAIT_MS_MIN, known.session_ms);
+
+    if (vouched.is_given && vouched.ms == 0)
+        return 0;
+    if (!vouched.have_leases_ended)
+        ms = max_of(ms, known.lease_max_ms);
     /* A long lease hides the longest TTL on record, so the operator must give that. */
-    if (known_ms > WAIT_MS_MAX && vouched.have_leases_ended && vouched.is_given)
-        known_ms = 0;
-    if (ms != 0 && ms < known_ms)
-        ms = known_ms;
+    if (known.longest_ms > WAIT_MS_MAX && vouched.have_leases_ended && vouched.is_given)
+        return ms;
+    return max_of(ms, known.longest_ms);
+}
+
+int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, char *text,
+                       size_t text_size)
+{
+    uint32_t ms = longest_trust_ms(vouched, known);
+
     if (ms > WAIT_MS_MAX) {
         snprintf(
             text, text_size,

@@ -15,9 +15,17 @@ struct fl_old_ttl {
     uint32_t ms;
 };
 
-/* Returns the milliseconds to wait. `known_ms` is the longest TTL or lease that the caller found.
- * `text` is for the operator, in both cases.
+/* What is known of the old cluster's locks; 0: nothing. */
+struct fl_old_locks {
+    uint32_t longest_ms; /* of all TTLs and leases on record, so a lease hides the TTLs */
+    uint32_t session_ms; /* the longest TTL of the sessions that were open */
+    uint32_t
+        lease_max_ms; /* an operator who limits leases uses them, perhaps only since the backup */
+};
+
+/* Returns the milliseconds to wait. `text` is for the operator, in both cases.
  *   FL_E_INVALID  too long for a command to wait */
-int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, uint32_t known_ms, char *text, size_t text_size);
+int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, char *text,
+                       size_t text_size);
 
 #endif

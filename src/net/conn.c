@@ -72,7 +72,7 @@ struct fl_conn {
     const struct addrinfo *first_address; /* the first that was tried */
     unsigned first_address_index;
     unsigned connect_timeout_ms;
-    bool is_writing, is_handle_open, is_gentle, is_aborted;
+    bool is_writing, is_handle_open, is_gentle, is_aborted, has_connected;
     struct fl_timer read_timer;  /* connecting, or idle */
     struct fl_timer write_timer; /* stalled, or gentle close */
     struct fl_turn_hook turn;
@@ -476,6 +476,11 @@ static void begin_tls(struct fl_conn *c)
         continue_handshake(c);
 }
 
+bool fl_conn_has_connected(const struct fl_conn *c)
+{
+    return c->has_connected;
+}
+
 bool fl_conn_has_disconnected(const struct fl_conn *c)
 {
     uv_os_fd_t fd;
@@ -689,6 +694,7 @@ static void conn_begin(struct fl_conn *c)
     struct sockaddr_storage addr;
     int size = sizeof addr, r;
 
+    c->has_connected = true;
     fl_timer_clear(c->loop, &c->read_timer);
     tune_socket(&c->tcp);
     if (uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&addr, &size) == 0)

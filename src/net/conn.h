@@ -59,6 +59,8 @@ const char *fl_conn_identity(const struct fl_conn *c);
 /* Whether the peer's certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_conn_matches_name(const struct fl_conn *c, const char *name);
 bool fl_conn_is_open(const struct fl_conn *c);
+/* Whether TCP has ever connected, also if the TLS handshake failed. */
+bool fl_conn_has_connected(const struct fl_conn *c);
 /* The peer is authenticated: removes the connection from the limit of net/budget.h. Not needed
  * after a trusted certificate. */
 void fl_conn_trust(struct fl_conn *c);

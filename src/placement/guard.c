@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "identity/predecessor.h"
 #include "placement/internal.h"
 
 /* --- Names in use at a cluster without a table, which grants every name --- */
@@ -176,20 +177,31 @@ int fl_driver__find_clusters(const struct driver *d, struct found *found)
     return FL_OK;
 }
 
+static enum fl_finding find_lost(const struct driver *d, const struct fl_placed_cluster *lost,
+                                 const struct fl_greeting *greeting)
+{
+    struct fl_sighting sighting = {FL_PRESENCE_NODE, greeting->instance};
+
+    if (greeting->instance == 0)
+        sighting.presence = greeting->is_unknown ? FL_PRESENCE_UNREACHABLE : FL_PRESENCE_NONE;
+    return fl_predecessor_find(FL_OCCASION_REPLACE, lost->instance, sighting,
+                               d->task->is_old_stopped);
+}
+
 int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster *lost)
 {
     const struct fl_greeting *greetings;
     size_t n = d->ops->greet(d->ctx, lost->endpoints, &greetings);
 
     for (size_t i = 0; i < n; i++)
-        if (greetings[i].instance == lost->instance)
+        if (find_lost(d, lost, &greetings[i]) == FL_FINDING_RUNS)
             return fl_driver__fail(
                 d, FL_E_EXISTS,
                 "the cluster %.*s still answers at %.*s: repair it, or stop all its nodes for "
                 "good. To change its endpoints, use `fencelock placement apply`",
                 FL_STR_ARGS(lost->name), FL_STR_ARGS(greetings[i].endpoint));
-    for (size_t i = 0; i < n && !d->task->is_old_stopped; i++)
-        if (greetings[i].is_unknown)
+    for (size_t i = 0; i < n; i++)
+        if (find_lost(d, lost, &greetings[i]) == FL_FINDING_MAY_RUN)
             return fl_driver__fail(
                 d, FL_E_EXISTS,
                 "the cluster %.*s may still run at %.*s, and grant locks. If all its nodes are "

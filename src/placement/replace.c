@@ -192,8 +192,8 @@ static int check_protection(const struct driver *d, const struct replacement *re
 /* Surveys again afterwards: a supervisor may have restarted the old nodes. */
 static int outwait_holders(struct driver *d, struct replacement *rep)
 {
-    int wait_ms =
-        fl_old_ttl_wait_ms(d->task->old_ttl, (uint32_t)rep->ttl_ms, d->why, FL_PLACEMENT_WHY_BYTES);
+    struct fl_old_locks known = {.longest_ms = (uint32_t)rep->ttl_ms};
+    int wait_ms = fl_old_ttl_wait_ms(d->task->old_ttl, known, d->why, FL_PLACEMENT_WHY_BYTES);
 
     if (wait_ms <= 0)
         return wait_ms;

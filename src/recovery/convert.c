@@ -8,8 +8,7 @@
 #include "recovery/old_cluster.h"
 #include "recovery/old_log.h"
 #include "recovery/old_state.h"
-#include "recovery/probe.h"
-#include "recovery/restore_state.h"
+#include "recovery/succession.h"
 #include "recovery/target.h"
 #include "store/backup.h"
 
@@ -90,9 +89,16 @@ static int convert(const struct fl_old_cluster *cluster, struct fl_target *targe
     return r;
 }
 
-int fl_convert_cluster(const char *const *sources, const char *const *peers,
-                       const struct fl_restore *node, struct fl_converted *ret_converted,
-                       struct fl_store_fault *fault)
+static int check_stopped(const struct fl_restore *node, const char *const *addresses,
+                         struct fl_store_fault *fault)
+{
+    struct fl_prober prober = {.cluster = node->cluster};
+
+    return fl_succession_check_old_release(node, addresses, &fl_probe_ops, &prober, fault);
+}
+
+int fl_convert_cluster(const char *const *sources, const struct fl_restore *node,
+                       struct fl_converted *ret_converted, struct fl_store_fault *fault)
 {
     struct fl_old_cluster cluster = {0};
     struct fl_target target;
@@ -103,9 +109,7 @@ int fl_convert_cluster(const char *const *sources, const char *const *peers,
     if (r == FL_OK)
         r = check_sources(&cluster, node, target.id, fault);
     if (r == FL_OK)
-        r = fl_probe_stopped(cluster.addresses, fault);
-    if (r == FL_OK)
-        r = fl_probe_stopped(peers, fault);
+        r = check_stopped(node, cluster.addresses, fault);
     if (r == FL_OK)
         r = convert(&cluster, &target, node, ret_converted, fault);
     fl_old_cluster_deinit(&cluster);
@@ -115,8 +119,7 @@ int fl_convert_cluster(const char *const *sources, const char *const *peers,
 
 /* The old format is tried first. Today's header is eight bytes longer, so today's loader could take
  * the first access rule of an old state for a part of the header, and lose the rule. */
-int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peers,
-                             struct fl_store_fault *fault)
+int fl_convert_adapt_restore(struct fl_restore *restore, struct fl_store_fault *fault)
 {
     struct fl_machine *machine;
     struct fl_backup *backup;
@@ -135,7 +138,7 @@ int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peer
         restore->load = fl_old_state_load;
         fl_machine_free(machine);
         if (is_named(fl_backup_head(backup)->cluster_id, restore->cluster))
-            r = fl_probe_stopped(peers, fault);
+            r = check_stopped(restore, (const char *[]){NULL}, fault);
     }
     fl_backup_close(backup);
     return r;

@@ -20,17 +20,15 @@ struct fl_converted {
     uint64_t token; /* new tokens are above it */
 };
 
-/* Creates the first node of a new cluster from the directories of a stopped old one. `node`
- * describes it as for a restore, without a backup. Nothing may answer at the addresses of the old
- * members, or at `peers`. Both lists end with NULL. */
-int fl_convert_cluster(const char *const *sources, const char *const *peers,
-                       const struct fl_restore *node, struct fl_converted *ret_converted,
-                       struct fl_store_fault *fault);
+/* Creates the first node of a new cluster from the directories of a stopped old one, which end with
+ * NULL. `node` describes it as for a restore, without a backup. Nothing may answer at the addresses
+ * of the old members, or at its peers. */
+int fl_convert_cluster(const char *const *sources, const struct fl_restore *node,
+                       struct fl_converted *ret_converted, struct fl_store_fault *fault);
 
 /* If the backup is an old one, sets `restore` up to read it. Then, unless the new cluster has
- * another name, nothing may answer at `peers`. Leaves all other files to the restore. */
-int fl_convert_adapt_restore(struct fl_restore *restore, const char *const *peers,
-                             struct fl_store_fault *fault);
+ * another name, nothing may answer at its peers. Leaves all other files to the restore. */
+int fl_convert_adapt_restore(struct fl_restore *restore, struct fl_store_fault *fault);
 
 /* Before a node starts: refuses an old directory, and the result of an unfinished conversion or
  * restore. */

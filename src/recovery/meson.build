@@ -9,6 +9,7 @@ recovery_sources = files(
     'probe.c',
     'restore.c',
     'restore_state.c',
+    'succession.c',
     'survivor.c',
     'target.c',
 )

@@ -1,41 +1,193 @@
 #include "recovery/probe.h"
 
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/alloc.h"
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/error.h"
-#include "net/framed.h"
-#include "store/store_files.h"
+#include "net/dialer.h"
+#include "protocol/message.h"
+#include "raft/formation.h"
+#include "recovery/succession.h"
 
 /* Long enough for TCP to repeat a lost SYN twice. */
-#define CONNECT_TIMEOUT_MS 4000
+#define CONNECT_MS 4000
+#define ANSWER_MS  2000
 
-static void probe_on_open(struct fl_framed *c, void *ctx)
+struct probe {
+    const struct fl_prober *prober;
+    enum fl_probe_purpose purpose;
+    struct fl_handshake ours;
+    struct probe_peer {
+        struct probe *probe;
+        struct fl_probed *node;
+        struct fl_framed *connection; /* NULL: closed */
+        bool was_open;
+    } peers[FL_PROBED_MAX];
+};
+
+static void close_all(struct probe *probe)
 {
-    bool *answers = ctx;
-
-    *answers = true;
-    fl_framed_abort(c, "the probe ended");
+    for (size_t i = 0; i < FL_ARRAY_LEN(probe->peers); i++)
+        if (probe->peers[i].connection != NULL)
+            fl_framed_close(probe->peers[i].connection, "the probe ended");
 }
 
-static bool accepts_connections(const char *address)
+static void on_open(struct fl_framed *c, void *ctx)
 {
-    static const struct fl_framed_handler handler = {.on_open = probe_on_open};
-    struct fl_loop *loop = fl_loop_new();
-    bool answers = false;
+    struct probe_peer *peer = ctx;
 
-    FL_REQUIRE(loop != NULL);
-    FL_REQUIRE(fl_framed_connect(loop, address, CONNECT_TIMEOUT_MS, &handler, &answers) != NULL);
+    peer->was_open = true;
+    peer->probe->ours.to = peer->node->id;
+    fl_conn_set_deadline(fl_framed_conn(c), ANSWER_MS);
+    fl_dialer_greet(c, &peer->probe->ours);
+}
+
+static int on_greeting(struct probe_peer *peer, const uint8_t *data, size_t len)
+{
+    const struct fl_handshake *ours = &peer->probe->ours;
+    struct fl_probed *node = peer->node;
+    struct fl_handshake theirs;
+    int r = fl_handshake_decode(data, len, &theirs);
+    bool agrees;
+    uint8_t verdict;
+
+    if (r < 0)
+        return r;
+    node->sighting.presence = FL_PRESENCE_NODE;
+    verdict = fl_handshake_check(&theirs, ours->cluster_id, 0, node->id);
+    if (verdict != FL_PEER_WRONG_CLUSTER) {
+        node->sighting.cluster_id = theirs.instance;
+        node->is_claimed = fl_formation_is_claimed(&theirs);
+    }
+    agrees = theirs.instance != 0 || strcmp(theirs.members, ours->members) == 0;
+    node->may_form = verdict == FL_PEER_WELCOME && agrees;
+    if (verdict == FL_PEER_WELCOME)
+        verdict = theirs.verdict;
+    if (verdict != FL_PEER_WELCOME)
+        snprintf(node->why, FL_PROBE_WHY_BYTES, "node %llu at %s: %s", (unsigned long long)node->id,
+                 node->address,
+                 verdict == FL_PEER_UNPROVEN && theirs.members[0] == '\0'
+                     ? "it does not know the members of its cluster yet"
+                     : fl_peer_verdict_text(verdict));
+    else if (!agrees)
+        snprintf(node->why, FL_PROBE_WHY_BYTES,
+                 "node %llu at %.150s was started with other peers: %.300s",
+                 (unsigned long long)node->id, node->address, theirs.members);
+    return verdict == FL_PEER_WELCOME ? FL_OK : FL_E_WRONG_PEER;
+}
+
+/* A node's first message to a gateway names the leader. */
+static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t len)
+{
+    struct probe_peer *peer = ctx;
+    struct fl_push push;
+
+    (void)c;
+    if (peer->node->sighting.presence != FL_PRESENCE_NODE)
+        return on_greeting(peer, data, len);
+    if (len == 0 || data[0] != FL_LINK_PUSH || fl_push_decode(data + 1, len - 1, &push) < 0)
+        return FL_E_PROTOCOL;
+    if (push.type != FL_PUSH_LEADER)
+        return FL_OK;
+    peer->node->has_leader = push.leader.id != 0;
+    if (peer->node->has_leader && peer->probe->purpose != FL_PROBE_ALL)
+        close_all(peer->probe);
+    return FL_E_CLOSED;
+}
+
+/* Of an address that sent no greeting. */
+static enum fl_presence presence_of(const struct fl_conn *conn, int error)
+{
+    if (!fl_conn_has_connected(conn))
+        return FL_PRESENCE_UNREACHABLE;
+    return error == FL_E_TIMEOUT ? FL_PRESENCE_HANGS : FL_PRESENCE_CLOSES;
+}
+
+static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
+{
+    struct probe_peer *peer = ctx;
+    struct fl_probed *node = peer->node;
+    const char *hint = peer->probe->prober->tls != NULL
+                           ? FL_HANDSHAKE_SILENT_HINT
+                           : "; if it uses TLS, pass a node's --config" FL_HANDSHAKE_SILENT_HINT;
+
+    peer->connection = NULL;
+    if (node->sighting.presence == FL_PRESENCE_NODE)
+        return;
+    node->sighting.presence = presence_of(fl_framed_conn(c), error);
+    snprintf(node->why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
+             (unsigned long long)node->id, node->address, why,
+             peer->was_open && error == FL_E_CLOSED ? hint : "");
+}
+
+static const struct fl_framed_handler handler = {
+    .on_open = on_open,
+    .on_frame = on_frame,
+    .on_close = on_close,
+};
+
+static void dial(struct fl_loop *loop, struct probe_peer *peer)
+{
+    struct fl_probed *node = peer->node;
+    struct fl_probed blank = {.id = node->id};
+
+    memcpy(blank.address, node->address, sizeof blank.address);
+    *node = blank;
+    peer->connection = fl_framed_connect(loop, node->address, CONNECT_MS, &handler, peer);
+    FL_REQUIRE(peer->connection != NULL);
+    fl_peer_tls_dial(peer->probe->prober->tls, fl_framed_conn(peer->connection), node->id,
+                     node->address);
+}
+
+static void init_handshake(struct fl_handshake *ours, const struct fl_prober *prober, bool forms)
+{
+    struct fl_formation formation;
+
+    fl_formation_init(&formation, prober->peers, prober->n_peers, 0, forms);
+    *ours = (struct fl_handshake){
+        .version = FL_HANDSHAKE_VERSION, .role = FL_SPEAKS_LINK, .forms = forms};
+    fl_handshake_cluster_id(prober->cluster, ours->cluster_id);
+    snprintf(ours->members, sizeof ours->members, "%s", formation.list);
+    fl_formation_deinit(&formation);
+}
+
+void fl_probe(const struct fl_prober *prober, enum fl_probe_purpose purpose,
+              struct fl_probed *nodes, unsigned n)
+{
+    struct probe probe = {.prober = prober, .purpose = purpose};
+    struct fl_loop *loop = fl_loop_new();
+
+    FL_REQUIRE(loop != NULL && n <= FL_PROBED_MAX);
+    init_handshake(&probe.ours, prober, purpose == FL_PROBE_AND_FORM);
+    for (unsigned i = 0; i < n; i++) {
+        probe.peers[i] = (struct probe_peer){.probe = &probe, .node = &nodes[i]};
+        dial(loop, &probe.peers[i]);
+    }
     fl_loop_run(loop);
     fl_loop_free(loop);
-    return answers;
 }
 
-int fl_probe_stopped(const char *const *addresses, struct fl_store_fault *fault)
+static void probe_all(void *prober, struct fl_probed *nodes, unsigned n)
 {
-    for (; *addresses != NULL; addresses++)
-        if (accepts_connections(*addresses))
-            return fl_store__refuse(fault, FL_E_BUSY,
-                                    "a node still answers at %s: two clusters would grant the same "
-                                    "locks. Stop all nodes first; nothing was changed",
-                                    *addresses);
-    return FL_OK;
+    fl_probe(prober, FL_PROBE_ALL, nodes, n);
 }
+
+static void print_and_wait(void *prober, uint32_t ms, const char *text)
+{
+    (void)prober;
+    puts(text);
+    fflush(stdout);
+    (void)poll(NULL, 0, (int)ms); /* no signal handler returns */
+}
+
+static uint64_t wall_ms(void *prober)
+{
+    (void)prober;
+    return fl_wall_ms();
+}
+
+const struct fl_succession_ops fl_probe_ops = {probe_all, print_and_wait, wall_ms};

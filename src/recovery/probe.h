@@ -1,11 +1,49 @@
-/* Finds out whether old nodes still run. */
+/* Finds out who is at the peer ports of nodes: greets each as a gateway does. */
 #ifndef FL_RECOVERY_PROBE_H
 #define FL_RECOVERY_PROBE_H
 
-#include "store/store.h"
+#include "identity/predecessor.h"
+#include "net/handshake.h"
+#include "net/peer_tls.h"
+#include "raft/member.h"
+#include "raft/member_list.h"
 
-/* FL_E_BUSY if one of the addresses accepts a TCP connection; the list ends with NULL. Sends no
- * greeting, so it also finds a node that is frozen or rejects our certificate. */
-int fl_probe_stopped(const char *const *addresses, struct fl_store_fault *fault);
+#define FL_PROBE_WHY_BYTES 512
+/* The --peer options, and the members in a backup. */
+#define FL_PROBED_MAX (2 * FL_MEMBERS_MAX)
+
+/* Who asks. Its pointers are borrowed. */
+struct fl_prober {
+    const char *cluster;
+    const struct fl_peer_tls *tls;      /* NULL: without TLS */
+    const struct fl_member_peer *peers; /* the --peer options */
+    unsigned n_peers;
+};
+
+struct fl_probed {
+    uint64_t id;
+    char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
+
+    /* The result. */
+    struct fl_sighting sighting;
+    bool has_leader;
+    bool is_claimed; /* see raft/formation.h */
+    bool may_form;   /* it is the expected node: a member, or empty and with our --peer options */
+    char why[FL_PROBE_WHY_BYTES]; /* what is wrong; or empty */
+};
+
+enum fl_probe_purpose {
+    FL_PROBE_ALL,
+    FL_PROBE_FOR_LEADER, /* ends at the first node that has a leader; other results may be missing
+                          */
+    FL_PROBE_AND_FORM,   /* the same, and empty nodes with our --peer options form a cluster */
+};
+
+/* Probes all nodes at once, and blocks for some seconds at most. */
+void fl_probe(const struct fl_prober *prober, enum fl_probe_purpose purpose,
+              struct fl_probed *nodes, unsigned n);
+
+/* The real operations for recovery/succession.h. Their context is a struct fl_prober. */
+extern const struct fl_succession_ops fl_probe_ops;
 
 #endif

@@ -94,34 +94,27 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     return FL_OK;
 }
 
-static void raise_to_ttl(void *ctx, const struct fl_session_info *info)
+static void note_session(void *ctx, const struct fl_session_info *info)
 {
-    struct fl_old_ttl *vouched = ctx;
+    struct fl_old_locks *known = ctx;
 
-    if (!info->is_lease && vouched->ms != 0 && vouched->ms < info->ttl_ms)
-        vouched->ms = info->ttl_ms;
-}
-
-/* A lease can hide the longest TTL on record, but not those of open sessions. */
-static struct fl_old_ttl old_ttl_of(const struct fl_restore *restore,
-                                    const struct fl_restore_source *source)
-{
-    struct fl_old_ttl vouched = restore->old_ttl;
-
-    fl_machine_each_session(source->machine, raise_to_ttl, &vouched);
-    return vouched;
+    if (!info->is_lease && known->session_ms < info->ttl_ms)
+        known->session_ms = info->ttl_ms;
 }
 
 int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
                        char *text)
 {
+    struct fl_old_locks known = {.longest_ms = fl_machine_longest_ttl_ms(source->machine),
+                                 .lease_max_ms = restore->lease_max_ms};
+
     /* With a table, nothing is granted before `placement replace`, which waits. */
     if (!restore->old_ttl.is_given &&
         ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
          fl_machine_placement(source->machine) != NULL))
         return 0;
-    return fl_old_ttl_wait_ms(old_ttl_of(restore, source),
-                              fl_machine_longest_ttl_ms(source->machine), text, WHY_BYTES);
+    fl_machine_each_session(source->machine, note_session, &known);
+    return fl_old_ttl_wait_ms(restore->old_ttl, known, text, WHY_BYTES);
 }
 
 uint64_t fl_restore_term(uint64_t term)

@@ -7,6 +7,7 @@
 
 #include "core/machine.h"
 #include "identity/old_ttl.h"
+#include "raft/member.h"
 #include "store/store.h"
 
 /* Far above the old cluster's indexes, so that a client's watch cannot continue by mistake. */
@@ -17,10 +18,14 @@ struct fl_restore {
     const char *directory, *cluster;
     bool has_default_name; /* `cluster` may have been forgotten */
     uint64_t node_id;
-    const char *address;  /* the address of its peer port for other nodes */
+    const char *address;                /* the address of its peer port for other nodes */
+    const struct fl_member_peer *peers; /* the --peer options */
+    unsigned n_peers;
     uint64_t token_floor; /* --min-token; 0: none */
     uint64_t now_ms;      /* wall clock */
     struct fl_old_ttl old_ttl;
+    bool is_old_stopped;   /* --old-cluster-stopped */
+    uint32_t lease_max_ms; /* if the operator has lowered it; else 0 */
     /* Reads the backup's state; NULL: fl_machine_load(). */
     int (*load)(const uint64_t hash_key[2], fl_machine_source read, void *ctx,
                 struct fl_machine **ret_machine);

@@ -25,6 +25,7 @@ unit_tests = [
     [['raft_backup'], [], [recovery_dep]],
     [['raft_gossip', 'raft_message', 'raft_store', 'raft_store_golden'], [], [raft_dep]],
     [['raft_driver', 'raft_identity'], ['driver_rig.c'], [raft_dep, threads]],
+    [['succession'], [], [recovery_dep]],
     [['raft_transport'], [], [raft_dep, threads]],
     [['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
     [['gateway_cycles', 'gateway_outcome', 'gateway_router', 'gateway_strict', 'gateway_throttle'], [], [gateway_pure_dep]],
