@@ -4,14 +4,16 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/process.h"
 #include "daemon/certificates.h"
-#include "daemon/init.h"
-#include "daemon/offline.h"
+#include "daemon/option_row.h"
 #include "daemon/process.h"
 #include "daemon/settings.h"
+#include "recovery/commands.h"
 #include "recovery/convert.h"
+#include "recovery/init.h"
 
 #define WHY_BYTES 512
 
@@ -40,6 +42,47 @@ static int serve(struct fl_settings *settings, const struct fl_option_sources *s
         return EXIT_FAILURE;
     }
     return fl_process_run(settings, sources);
+}
+
+static struct fl_restore describe_node(const struct fl_options *o, const char *backup)
+{
+    return (struct fl_restore){
+        .backup = backup,
+        .directory = o->directory,
+        .cluster = o->cluster,
+        .has_default_name = strcmp(o->cluster, fl_option_row_find(FL_STR("cluster"))->preset) == 0,
+        .node_id = o->node_id,
+        .address = fl_options_peer(o, o->node_id),
+        .peers = o->peers,
+        .n_peers = o->n_peers,
+        .token_floor = o->min_token,
+        .now_ms = fl_wall_ms(),
+        .old_ttl = o->old_ttl,
+        .is_old_stopped = o->old_cluster_stopped,
+        .needs_table = o->require_placement,
+        .has_redis = o->redis != NULL,
+        .lease_max_ms = o->quotas.lease_max_ms < FL_TERMS_LEASE_MS_MAX ? o->quotas.lease_max_ms : 0,
+    };
+}
+
+static int refuse_usage(const char *why)
+{
+    fprintf(stderr, "fencelockd: %s\n", why);
+    return EXIT_USAGE;
+}
+
+static int convert(const struct fl_options *options, const char *const *sources)
+{
+    struct fl_restore node = describe_node(options, NULL);
+
+    if (options->gateway || options->init || options->restore != NULL ||
+        options->check_backup != NULL)
+        return refuse_usage("--convert cannot be combined with --gateway, --init, --restore or "
+                            "--check-backup");
+    if (node.address == NULL)
+        return refuse_usage("--peer is missing for this node: give the address at which other "
+                            "nodes reach it");
+    return fl_recovery_convert(node, sources);
 }
 
 /* `fencelock convert` runs `fencelockd --convert DIR... OPTION...`. Leaves only the options in
@@ -91,15 +134,11 @@ int main(int argc, char **argv)
 
     fl_open_standard_descriptors();
     handle_early_signals();
-    if (old_directories != NULL && old_directories[0] == NULL) {
-        fprintf(stderr, "fencelockd: give the old directories before the options: see `fencelock "
-                        "convert --help`\n");
-        return EXIT_USAGE;
-    }
-    if (fl_settings_load(&sources, &settings, why) < 0) {
-        fprintf(stderr, "fencelockd: %s\n", why);
-        return EXIT_USAGE;
-    }
+    if (old_directories != NULL && old_directories[0] == NULL)
+        return refuse_usage(
+            "give the old directories before the options: see `fencelock convert --help`");
+    if (fl_settings_load(&sources, &settings, why) < 0)
+        return refuse_usage(why);
     options = &settings->options;
     fl_certificates_init(&certificates, settings);
     prober = (struct fl_prober){options->cluster, fl_certificates_peers(&certificates),
@@ -114,13 +153,13 @@ int main(int argc, char **argv)
         fl_settings_print(settings);
         printf("fencelockd: the configuration is valid\n");
     } else if (old_directories != NULL) {
-        code = fl_offline_convert(options, old_directories);
+        code = convert(options, old_directories);
     } else if (options->init) {
         code = fl_init_cluster(&prober);
     } else if (options->check_backup != NULL) {
-        code = fl_offline_check_backup(options);
+        code = fl_recovery_check_backup(describe_node(options, options->check_backup));
     } else if (options->restore != NULL) {
-        code = fl_offline_restore(options, &prober);
+        code = fl_recovery_restore(describe_node(options, options->restore), &prober);
     } else {
         code = serve(settings, &sources);
     }

@@ -1,9 +1,7 @@
 daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
-    'init.c',
     'notify.c',
-    'offline.c',
     'option_value.c',
     'options.c',
     'options_check.c',

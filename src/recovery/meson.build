@@ -1,6 +1,8 @@
 recovery_sources = files(
+    'commands.c',
     'confirmation.c',
     'convert.c',
+    'init.c',
     'old_cluster.c',
     'old_directory.c',
     'old_files.c',

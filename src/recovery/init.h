@@ -1,6 +1,6 @@
 /* `fencelock init`. */
-#ifndef FL_DAEMON_INIT_H
-#define FL_DAEMON_INIT_H
+#ifndef FL_RECOVERY_INIT_H
+#define FL_RECOVERY_INIT_H
 
 #include "recovery/probe.h"
 

@@ -1,4 +1,4 @@
-#include "daemon/init.h"
+#include "recovery/init.h"
 
 #include <inttypes.h>
 #include <stdio.h>

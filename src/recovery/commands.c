@@ -1,16 +1,12 @@
-#include "daemon/offline.h"
+#include "recovery/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sysexits.h>
 #include <time.h>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "daemon/option_row.h"
 #include "identity/token_line.h"
 #include "placement/placement.h"
 #include "recovery/convert.h"
@@ -18,29 +14,10 @@
 #include "store/backup.h"
 #include "store/store_files.h"
 
-static int report(int exit_code, const char *why)
+static int fail(const char *why)
 {
     fprintf(stderr, "fencelockd: %s\n", why);
-    return exit_code;
-}
-
-static struct fl_restore describe_node(const struct fl_options *o, const char *backup)
-{
-    return (struct fl_restore){
-        .backup = backup,
-        .directory = o->directory,
-        .cluster = o->cluster,
-        .has_default_name = strcmp(o->cluster, fl_option_row_find(FL_STR("cluster"))->preset) == 0,
-        .node_id = o->node_id,
-        .address = fl_options_peer(o, o->node_id),
-        .peers = o->peers,
-        .n_peers = o->n_peers,
-        .token_floor = o->min_token,
-        .now_ms = fl_wall_ms(),
-        .old_ttl = o->old_ttl,
-        .is_old_stopped = o->old_cluster_stopped,
-        .lease_max_ms = o->quotas.lease_max_ms < FL_TERMS_LEASE_MS_MAX ? o->quotas.lease_max_ms : 0,
-    };
+    return EXIT_FAILURE;
 }
 
 static void print_next_steps(const struct fl_restore *node, uint64_t token)
@@ -90,9 +67,8 @@ static void print_origin(const struct fl_restore_source *source)
 }
 
 /* Does all of a restore that depends on its source. */
-int fl_offline_check_backup(const struct fl_options *options)
+int fl_recovery_check_backup(struct fl_restore restore)
 {
-    struct fl_restore restore = describe_node(options, options->check_backup);
     struct fl_store_fault fault;
     struct fl_restore_source source;
     uint64_t floor;
@@ -102,7 +78,7 @@ int fl_offline_check_backup(const struct fl_options *options)
     restore.n_peers = 0;           /* the old cluster may run */
     if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
-        return report(EXIT_FAILURE, fault.text);
+        return fail(fault.text);
     r = fl_restore_floor(&restore, source.machine, source.made_at_ms, &floor, fault.text);
     if (r == FL_OK && fl_restore_reads_directory(&restore))
         printf("%s is valid: a data directory, entry %" PRIu64 ", token %" PRIu64 "\n",
@@ -112,7 +88,7 @@ int fl_offline_check_backup(const struct fl_options *options)
     if (r == FL_OK)
         print_origin(&source);
     fl_machine_free(source.machine);
-    return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
+    return r < 0 ? fail(fault.text) : EXIT_SUCCESS;
 }
 
 /* `placement replace` asks only the endpoints in the table, which may be mistyped or outdated. */
@@ -128,9 +104,8 @@ static void warn_of_old_members(struct fl_prober *prober, const struct fl_restor
                 nodes[i].address);
 }
 
-int fl_offline_restore(const struct fl_options *options, struct fl_prober *prober)
+int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober)
 {
-    struct fl_restore restore = describe_node(options, options->restore);
     struct fl_restore_source source;
     struct fl_store_fault fault;
     int r;
@@ -138,7 +113,7 @@ int fl_offline_restore(const struct fl_options *options, struct fl_prober *probe
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
     if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
-        return report(EXIT_FAILURE, fault.text);
+        return fail(fault.text);
     r = fl_succession_check(&restore, &source, &fl_probe_ops, prober, &fault);
     if (r == FL_OK)
         r = fl_restore_check(&restore, &source, &fault);
@@ -164,34 +139,26 @@ int fl_offline_restore(const struct fl_options *options, struct fl_prober *probe
         puts("The new cluster grants nothing until you enter it into the placement table: run\n"
              "`fencelock placement replace` with the --endpoints of another cluster.");
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
-        fl_machine_placement(source.machine) == NULL && !options->require_placement)
+        fl_machine_placement(source.machine) == NULL && !restore.needs_table)
         puts("This backup has no placement table, so the new cluster grants every name. If the\n"
              "old one joined a table later, start all nodes with --require-placement.");
-    if (r == FL_OK && fl_restore_is_copy(&restore, &source) && options->redis != NULL)
+    if (r == FL_OK && fl_restore_is_copy(&restore, &source) && restore.has_redis)
         fputs("Warning: with the Redis of the old cluster, this copy shares its fast locks.\n"
               "Before you start it, remove `redis`, or set another `redis_prefix` and\n"
               "`redis_is_separate`.\n",
               stderr);
     fl_machine_free(source.machine);
-    return r < 0 ? report(EXIT_FAILURE, fault.text) : EXIT_SUCCESS;
+    return r < 0 ? fail(fault.text) : EXIT_SUCCESS;
 }
 
-int fl_offline_convert(const struct fl_options *options, const char *const *sources)
+int fl_recovery_convert(struct fl_restore node, const char *const *sources)
 {
-    struct fl_restore node = describe_node(options, NULL);
     struct fl_converted converted;
     struct fl_store_fault fault;
 
-    if (options->gateway || options->init || options->restore != NULL ||
-        options->check_backup != NULL)
-        return report(EX_USAGE, "--convert cannot be combined with --gateway, --init, --restore or "
-                                "--check-backup");
-    if (node.address == NULL)
-        return report(EX_USAGE, "--peer is missing for this node: give the address at which other "
-                                "nodes reach it");
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
     if (fl_convert_cluster(sources, &node, &converted, &fault) < 0)
-        return report(EXIT_FAILURE, fault.text);
+        return fail(fault.text);
     printf("Converted %" PRIu64 " sessions, %" PRIu64 " holds and %" PRIu64 " waits from %s.\n"
            "The old directories are marked, so that no node starts with them. If they are copies,\n"
            "copy the file \"identity\" of each back to its original now.\n",

@@ -1,0 +1,14 @@
+/* The commands that work on files instead of serving. Each prints its result, and returns the exit
+ * code. */
+#ifndef FL_RECOVERY_COMMANDS_H
+#define FL_RECOVERY_COMMANDS_H
+
+#include "recovery/probe.h"
+#include "recovery/restore_state.h"
+
+int fl_recovery_check_backup(struct fl_restore restore);
+int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober);
+/* `sources` ends with NULL. */
+int fl_recovery_convert(struct fl_restore node, const char *const *sources);
+
+#endif
