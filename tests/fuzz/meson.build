@@ -32,6 +32,7 @@ foreach name, spec : fuzz_harnesses
     replay = executable('fuzz_' + name, name + '.c', 'replay.c', spec[1],
         include_directories: src_inc,
         link_with: fuzz_support,
+        override_options: 'optimization=0', # compiling takes longer than replaying
         dependencies: spec[0])
     test('fuzz_' + name, replay,
         args: meson.current_source_dir() / 'found' / name + '/',

@@ -62,6 +62,9 @@ seeded_tests = [
     [['gateway_calls', 'gateway_fast', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_bugs_dep]],
 ]
 
+# Optimizing a test's own code takes longer than running it, except in these and the simulators. The layers stay optimized.
+repetitive = ['core_bounds', 'core_kinds', 'core_order']
+
 unit_programs = {}
 foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_memory], [seeded_tests, '_bugs', 'bugs', leaving_memory]]
     foreach group : kind[0]
@@ -70,6 +73,7 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
             unit_programs += {name: executable('test_' + name, noun + '.c', group[1],
                 include_directories: [src_inc, include_directories('../../bench')],
                 c_args: unit_args,
+                override_options: noun in repetitive or noun.endswith('_sim') ? [] : ['optimization=0'],
                 dependencies: group[2] + [cmocka])}
             test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode', timeout: 120,
                 priority: noun == 'client_threads' ? 35 : 0)
