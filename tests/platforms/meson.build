@@ -9,7 +9,7 @@ foreach name, needs : {
     'dependencies': [[], 3, []],
     'image_context': [[], 5, []],
     'package_contents': [[], 1, packages],
-    'arm64_build': [[], 30, []],
+    'arm64_build': [['long'], 30, []],
     'arm64_emulated': [['long'], 90, both_programs],
     'new_gcc': [['long'], 30, both_programs],
     'new_openssl': [['long'], 60, []],
