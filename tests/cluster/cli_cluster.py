@@ -6,17 +6,17 @@ import subprocess
 import tempfile
 import unittest
 
-from rig import PATIENCE, TOOL, Dev, Process, Proxy, shown_on_terminal, tool, wait_for
+from rig import PATIENCE, TOOL, Bed, Dev, Process, Proxy, shown_on_terminal, tool, wait_for
 
 
 class ClusterTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Dev(nodes=3))
+        cls.cluster = cls.enterClassContext(Bed(nodes=3))
 
     def hold(self, name, *options):
         """A command under the lock that runs until its input ends; once it runs."""
-        process = self.cluster.start("run", name, *options, "--", "sh", "-c", "echo $FENCELOCK_TOKEN; read line",
+        process = self.cluster.start_tool("run", name, *options, "--", "sh", "-c", "echo $FENCELOCK_TOKEN; read line",
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         process.token = int(process.stdout.readline())
         self.addCleanup(self.end, process)
@@ -27,7 +27,7 @@ class ClusterTest(unittest.TestCase):
         return process.returncode
 
     def test_tokens_rise_over_holders(self):
-        tokens = [int(self.cluster.tool("run", "rise", "--", "sh", "-c", "echo $FENCELOCK_TOKEN", check=True).stdout)
+        tokens = [int(self.cluster.tool("run", "rise", "--", "sh", "-c", "echo $FENCELOCK_TOKEN").stdout)
                   for _ in range(5)]
         self.assertEqual(tokens, sorted(set(tokens)))
 
@@ -37,12 +37,12 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual([(h["client"], h["token"]) for h in told["holders"]], [("worker-7", holder.token)])
         self.assertEqual([item["name"] for item in self.cluster.json("ls", "show/")["names"]], ["show/a"])
         self.assertIn("worker-7", [s["client"] for s in self.cluster.json("sessions")["sessions"]])
-        self.assertIn("worker-7", self.cluster.tool("describe", "show/a").stdout)
-        self.assertIn("show/a", self.cluster.tool("ls").stdout)
+        self.assertIn("worker-7", self.cluster.tool("describe", "show/a", check=False).stdout)
+        self.assertIn("show/a", self.cluster.tool("ls", check=False).stdout)
 
     def test_history_shows_who_held_a_name_and_why_that_ended(self):
         first = self.hold("past/a", "--client-name", "worker-7")
-        self.cluster.tool("force-release", "past/a", "--token", str(first.token), "--reason", "stuck", "--by", "ada", check=True)
+        self.cluster.tool("force-release", "past/a", "--token", str(first.token), "--reason", "stuck", "--by", "ada")
         self.end(first)
         second = self.hold("past/a")
         told = self.cluster.json("history", "past/a")
@@ -50,12 +50,12 @@ class ClusterTest(unittest.TestCase):
                          [(second.token, "still held", "", ""), (first.token, "taken by an operator", "ada", "stuck")])
         self.assertEqual(told["holds"][1]["client"], "worker-7")
         self.assertLessEqual(told["complete_since"], told["holds"][1]["from"])
-        self.assertIn("worker-7", self.cluster.tool("history", "past/a").stdout)
+        self.assertIn("worker-7", self.cluster.tool("history", "past/a", check=False).stdout)
         self.assertEqual(self.cluster.json("history", "past/a", "--ago", "1h")["holds"], [])
 
     def test_the_next_in_the_queue_gets_it(self):
         first = self.hold("queue")
-        waiter = self.cluster.start("run", "queue", "--wait", "1m", "--", "sh", "-c", "echo $FENCELOCK_TOKEN",
+        waiter = self.cluster.start_tool("run", "queue", "--wait", "1m", "--", "sh", "-c", "echo $FENCELOCK_TOKEN",
                                     stdout=subprocess.PIPE)
         wait_for(lambda: self.cluster.json("describe", "queue")["waiter_count"] == 1, "a waiter")
         self.end(first)
@@ -69,19 +69,19 @@ class ClusterTest(unittest.TestCase):
             for option in ([], ["--tier", "fast"]):
                 self.assertEqual(self.cluster.json("describe", "cache/1", *option)["holders"][0]["token"], token)
                 self.assertEqual([item["token"] for item in self.cluster.json("ls", "cache/", *option)["names"]], [token])
-            self.cluster.tool("release", file, check=True)
+            self.cluster.tool("release", file)
         run = ["run", "cache/1", "--tier", "fast", "--", "sh", "-c", 'echo "$FENCELOCK_TOKEN $FENCELOCK_FAST_TOKEN"']
-        strict, fast = map(int, self.cluster.tool(*run, check=True).stdout.split())
+        strict, fast = map(int, self.cluster.tool(*run).stdout.split())
         self.assertGreater(strict, token)
         self.assertEqual(fast, strict)
-        self.assertEqual(self.cluster.tool("run", "cache/1", "--tier", "fast", "--shared", "--", "true").returncode, 64)
+        self.assertEqual(self.cluster.tool("run", "cache/1", "--tier", "fast", "--shared", "--", "true", check=False).returncode, 64)
 
     def test_a_run_that_would_wait_for_its_own_caller_says_so_at_once(self):
         def nested(*runs):
             command = ["true"]
             for run in reversed(runs):
                 command = [TOOL, "run", *run.split(), "--wait", "1h", "--", *command]
-            return self.cluster.tool(*command[1:])
+            return self.cluster.tool(*command[1:], check=False)
         for runs in (("in", "in"), ("in", "in/b", "in"), ("in", "in --shared"), ("in --limit 2", "in --limit 2", "in --limit 2")):
             done = nested(*runs)
             self.assertEqual(done.returncode, 64, runs)
@@ -91,22 +91,22 @@ class ClusterTest(unittest.TestCase):
 
     def test_a_short_job_in_the_crontab_of_several_hosts_runs_once(self):
         job = ["run", "cron/mail", "--at-least", "10m", "--conflict-exit-code", "0", "--quiet", "--", "echo", "ran"]
-        done = [self.cluster.tool(*job) for _ in range(3)]
+        done = [self.cluster.tool(*job, check=False) for _ in range(3)]
         self.assertEqual([(one.returncode, one.stdout + one.stderr) for one in done], [(0, "ran\n"), (0, ""), (0, "")])
         self.assertIn(self.cluster.json("describe", "cron/mail")["lock_delay_left_ms"], range(60_000, 600_001))
 
     def test_the_next_job_runs_when_that_time_is_over(self):
-        self.cluster.tool("run", "cron/log", "--at-least", "1s", "--", "true", check=True)
-        self.assertEqual(self.cluster.tool("run", "cron/log", "--wait", "1m", "--", "echo", "ran").stdout, "ran\n")
+        self.cluster.tool("run", "cron/log", "--at-least", "1s", "--", "true")
+        self.assertEqual(self.cluster.tool("run", "cron/log", "--wait", "1m", "--", "echo", "ran", check=False).stdout, "ran\n")
 
     def test_shared_and_counted_holders_share(self):
         self.hold("readers", "--shared")
         self.hold("readers", "--shared")
-        self.assertEqual(self.cluster.tool("run", "readers", "--", "true").returncode, 75)
+        self.assertEqual(self.cluster.tool("run", "readers", "--", "true", check=False).returncode, 75)
         self.hold("permits", "--limit", "2")
         self.hold("permits", "--limit", "2")
-        self.assertEqual(self.cluster.tool("run", "permits", "--limit", "2", "--", "true").returncode, 75)
-        self.assertEqual(self.cluster.tool("run", "permits", "--limit", "3", "--", "true").returncode, 70)
+        self.assertEqual(self.cluster.tool("run", "permits", "--limit", "2", "--", "true", check=False).returncode, 75)
+        self.assertEqual(self.cluster.tool("run", "permits", "--limit", "3", "--", "true", check=False).returncode, 70)
 
     def test_what_contradicts_itself_or_cannot_be_is_refused(self):
         for words, said in (("run x --shared --limit 3 -- true", "cannot be combined"),
@@ -115,14 +115,14 @@ class ClusterTest(unittest.TestCase):
                             ("status x", "unexpected argument: x"),
                             ("describe x y", "unexpected argument: y"),
                             ("force-release x --reason r --token 9007199254740992", "between 1 and 9007199254740991")):
-            done = self.cluster.tool(*words.split())
+            done = self.cluster.tool(*words.split(), check=False)
             self.assertEqual(done.returncode, 64, words)
             self.assertIn(said, done.stderr, words)
 
     def test_an_operator_takes_a_lock_and_the_holder_is_told_who_and_why(self):
         holder = self.hold("forced")
         self.cluster.tool("force-release", "forced", "--token", str(holder.token), "--by", "ops",
-                          "--reason", "host gone", check=True)
+                          "--reason", "host gone")
         self.assertEqual(holder.wait(PATIENCE), 76)
         said = holder.stderr.read()
         self.assertIn("ops", said)
@@ -132,17 +132,17 @@ class ClusterTest(unittest.TestCase):
         holder = self.hold("ended", "--client-name", "ended-by-hand")
         session = next(item["session_id"] for item in self.cluster.json("sessions")["sessions"]
                        if item["client"] == "ended-by-hand")
-        self.cluster.tool("end-session", session, check=True)
+        self.cluster.tool("end-session", session)
         self.assertEqual(holder.wait(PATIENCE), 76)
         self.assertFalse(self.cluster.json("describe", "ended")["held"])
 
     def test_a_command_survives_a_transfer_of_leadership(self):
         holder = self.hold("transfer")
         before = self.cluster.leader()
-        self.cluster.tool("transfer-leader", check=True)
+        self.cluster.tool("transfer-leader")
         wait_for(lambda: self.cluster.leader() != before, "another leader")
         # A repeated order finds that it was carried out.
-        self.cluster.tool("transfer-leader", "--to", str(self.cluster.leader()), check=True)
+        self.cluster.tool("transfer-leader", "--to", str(self.cluster.leader()))
         self.assertEqual(self.end(holder), 0)
 
     def test_bench_prints_what_it_measured(self):
@@ -155,7 +155,7 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(told["acquire"]["n"], 100)
 
     def test_bench_counts_late_answers_as_latency_but_not_as_throughput(self):
-        proxy = self.enterContext(Proxy(self.cluster.endpoints.split(",")[0], delay_s=1.2))
+        proxy = self.enterContext(Proxy(self.cluster.endpoints([1]), delay_s=1.2))
         told = self.cluster.json("bench", "--seconds", "1", "--rate", "2", "--connections", "1", "--ttl", "1m",
                                  "--timeout", "1m", "--endpoints", proxy.endpoint)
         self.assertEqual((told["acquire"]["n"], told["operations_per_second"]), (1, 0))
@@ -164,33 +164,33 @@ class ClusterTest(unittest.TestCase):
         self.assertGreater(told["acquire"]["max_us"], 2 * 600000)  # the first one, from the warm-up
 
     def test_bench_names_the_tier_that_it_got_and_no_latency_without_a_sample(self):
-        done = self.cluster.tool("bench", "--seconds", "1", "--rate", "1", "--tier", "fast", check=True)
+        done = self.cluster.tool("bench", "--seconds", "1", "--rate", "1", "--tier", "fast")
         self.assertIn("tier     strict", done.stdout)
         self.assertIn("acquire   none measured", done.stdout)
         self.assertIn("no Redis", done.stderr)
 
     def test_top_shows_the_busiest_and_the_most_contended_names(self):
         holder = self.hold("top/hot")
-        waiters = [self.cluster.start("run", "top/hot", "--wait", "60s", "--", "true") for _ in range(3)]
-        top = self.cluster.start("top", "--json", "--interval", "200ms", stdout=subprocess.PIPE)
+        waiters = [self.cluster.start_tool("run", "top/hot", "--wait", "60s", "--", "true") for _ in range(3)]
+        top = self.cluster.start_tool("top", "--json", "--interval", "200ms", stdout=subprocess.PIPE)
         looks = map(json.loads, top.stdout)
         look = next(look for look in looks if look["contended"] and look["contended"][0]["waiters"] == 3)
         self.assertEqual(look["contended"][0]["name"], "top/hot")
         self.assertGreater(look["leader_id"], 0)
         for _ in range(5):
-            self.cluster.tool("run", "top/busy", "--", "true", check=True)
+            self.cluster.tool("run", "top/busy", "--", "true")
         next(look for look in looks if [each for each in look["busiest"] if each["name"] == "top/busy"])
         top.kill()
         top.communicate()
-        self.assertIn("NODE  ROLE", self.cluster.tool("top", "--iterations", "1", check=True).stdout)
+        self.assertIn("NODE  ROLE", self.cluster.tool("top", "--iterations", "1").stdout)
         self.end(holder)
         self.assertEqual([waiter.wait(60) for waiter in waiters], [0, 0, 0])
 
     def test_tables_fit_the_terminal_and_are_whole_in_a_pipe(self):
         name = "narrow/" + "x" * 200
         self.hold(name)
-        self.assertIn(name, self.cluster.tool("ls", "narrow/", check=True).stdout)
-        shown = shown_on_terminal([TOOL, "ls", "narrow/"], self.cluster.env, columns=72)
+        self.assertIn(name, self.cluster.tool("ls", "narrow/").stdout)
+        shown = shown_on_terminal([TOOL, "ls", "narrow/"], self.cluster.environment(), columns=72)
         lines = shown.splitlines()
         self.assertGreaterEqual(len(lines), 2, shown)
         self.assertTrue(all(len(line) <= 72 for line in lines), lines)
@@ -208,18 +208,18 @@ class ClusterTest(unittest.TestCase):
                     file.write(text)
                 return tool("status", "--timeout", "10s", env=dict(env, **more), code=None)
 
-            self.assertEqual(ask(f"# ours\nendpoints = {self.cluster.endpoints}\n").returncode, 0)
-            self.assertEqual(ask("endpoints = 127.0.0.1:1\n", FENCELOCK_ENDPOINTS=self.cluster.endpoints).returncode, 0)
+            self.assertEqual(ask(f"# ours\nendpoints = {self.cluster.endpoints()}\n").returncode, 0)
+            self.assertEqual(ask("endpoints = 127.0.0.1:1\n", FENCELOCK_ENDPOINTS=self.cluster.endpoints()).returncode, 0)
             for text, said in (("endpoint = x\n", 'unknown setting "endpoint"'), ("nonsense\n", "line 1")):
                 refused = ask(text)
                 self.assertEqual(refused.returncode, 64)
                 self.assertIn(said, refused.stderr)
 
     def test_watch_tells_grants_and_ends(self):
-        watch = self.enterContext(self.cluster.start("watch", "--prefix", "watched/", "--json", stdout=subprocess.PIPE))
+        watch = self.enterContext(self.cluster.start_tool("watch", "--prefix", "watched/", "--json", stdout=subprocess.PIPE))
         events = iter(watch.stdout.readline, "")
         next(event for event in events if json.loads(event)["kind"] == "caught-up")
-        self.cluster.tool("run", "watched/a", "--", "true", check=True)
+        self.cluster.tool("run", "watched/a", "--", "true")
         kinds = [json.loads(next(events))["kind"] for _ in range(2)]
         self.assertEqual(kinds, ["granted", "ended"])
 

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-from rig import BIN, PATIENCE, ROOT, TOOL, Dev, free_address, wait_for
+from rig import BIN, PATIENCE, ROOT, TOOL, Bed, Dev, free_address, wait_for
 
 PAGE = pathlib.Path(ROOT, "docs/locks.md")
 SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"]
@@ -93,8 +93,8 @@ class Kinds(unittest.TestCase):
 
     def test_another_service_does_not_take_a_lease_for_ended(self):
         self.lease()
-        with Dev(nodes=1) as other:
-            endpoints = "--endpoints", other.env["FENCELOCK_ENDPOINTS"]
+        with Bed(nodes=1) as other:
+            endpoints = "--endpoints", other.endpoints()
             self.refuse_acquire(*endpoints, "--lease", "1h", saying="but the endpoints reach")
             for command in "extend", "release":
                 self.tool(command, self.file, *endpoints, code=76, saying="but the endpoints reach")

@@ -1,11 +1,10 @@
 """One client of libfencelock with two clusters. It knows the endpoints of the first one."""
 import os
-import signal
 import tempfile
 import unittest
 
 import fencelock
-from rig import Dev, call_http, wait_for
+from rig import Bed, call_http, wait_for
 
 TABLE = """table 00000000000000aa
 version 1
@@ -20,15 +19,15 @@ prefix us/ us
 class Clusters(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.eu, cls.us = (cls.enterClassContext(Dev(nodes=1)) for _ in range(2))
-        http = [cluster.nodes[1]["http"] for cluster in (cls.eu, cls.us)]
+        cls.eu, cls.us = (cls.enterClassContext(Bed(nodes=1, http=True)) for _ in range(2))
+        http = [cluster.http[1] for cluster in (cls.eu, cls.us)]
         eu_id, us_id = (call_http(address, "LockService/GetPlacement")["cluster_id"] for address in http)
-        table = TABLE.format(eu=cls.eu.endpoints, eu_id=eu_id, us=cls.us.endpoints, us_id=us_id)
+        table = TABLE.format(eu=cls.eu.endpoints(), eu_id=eu_id, us=cls.us.endpoints(), us_id=us_id)
         for address in http:
             call_http(address, "AdminService/SetPlacement", table=table)
 
     def connect(self, **options):
-        client = fencelock.Client(self.eu.endpoints, timeout=60, **options)
+        client = fencelock.Client(self.eu.endpoints(), timeout=60, **options)
         self.addCleanup(client.close)
         return client
 
@@ -43,25 +42,25 @@ class Clusters(unittest.TestCase):
                 self.connect().lock("us/a", wait=0.05).acquire()
 
     def test_the_tool_needs_only_one_cluster(self):
-        self.eu.tool("run", "us/tool", "--", "true", check=True)
+        self.eu.tool("run", "us/tool", "--", "true")
         with tempfile.TemporaryDirectory() as directory:
             file = os.path.join(directory, "held")
-            self.eu.tool("acquire", "us/tool", "--hold-session", file, check=True)
-            self.eu.tool("release", file, check=True)
+            self.eu.tool("acquire", "us/tool", "--hold-session", file)
+            self.eu.tool("release", file)
         client = self.connect()
         with self.assertRaisesRegex(fencelock.LockLost, "operator"), client.lock("us/tool") as lock:
-            self.eu.tool("force-release", "us/tool", "--token", str(lock.token), "--by", "ops", "--reason", "test", check=True)
+            self.eu.tool("force-release", "us/tool", "--token", str(lock.token), "--by", "ops", "--reason", "test")
             wait_for(lambda: not lock.is_valid(), "the loss")
 
     def test_a_silent_cluster_costs_only_its_own_locks(self):
         client, causes = self.connect(ttl=3), []
         with client.lock("b") as lock:
             lost = client.lock("us/b", on_lost=causes.append).acquire()
-            self.us.signal(1, signal.SIGSTOP)
+            self.us.stop(1)
             wait_for(lambda: causes, "the loss")
             self.assertFalse(lost.is_valid())
             self.assertTrue(lock.is_valid())
-            self.us.signal(1, signal.SIGCONT)
+            self.us.cont(1)
             client.lock("us/c", wait=60).acquire().release()
             self.assertTrue(lock.is_valid())
 

@@ -7,7 +7,7 @@ import sys
 import tempfile
 import unittest
 
-from rig import BUILD, ROOT, TOOL, Dev, Process, output, wait_for
+from rig import BUILD, ROOT, TOOL, Bed, Process, output, wait_for
 
 EXAMPLE = os.path.join(ROOT, "examples", "grpc_stubs.py")
 EXAMPLES = f"{BUILD}/examples"
@@ -17,7 +17,7 @@ NAME = "payout/INV-55102"
 class Examples(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Dev(nodes=3))
+        cls.cluster = cls.enterClassContext(Bed(nodes=3))
         cls.dir = cls.enterClassContext(tempfile.TemporaryDirectory())
 
     def generate(self):
@@ -29,14 +29,14 @@ class Examples(unittest.TestCase):
         subprocess.run(command, cwd=ROOT, check=True)
 
     def run_stubs(self, seconds=0):
-        endpoint = self.cluster.endpoints.split(",")[0]
+        endpoint = self.cluster.endpoints([1])
         return output(sys.executable, EXAMPLE, endpoint, seconds, env=dict(os.environ, PYTHONPATH=self.dir))
 
     def run_example(self, name, *args):
-        return output(f"{EXAMPLES}/{name}", *args, env=self.cluster.env)
+        return output(f"{EXAMPLES}/{name}", *args, env=self.cluster.environment())
 
     def start_example(self, name, *args):
-        return Process(f"{EXAMPLES}/{name}", *args, env=self.cluster.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        return Process(f"{EXAMPLES}/{name}", *args, env=self.cluster.environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def test_stubs_acquire_a_lock_and_keep_it(self):
         self.generate()
@@ -44,7 +44,7 @@ class Examples(unittest.TestCase):
                          for _ in range(2))
         self.assertGreater(second, first)
 
-        holder = self.cluster.start("run", NAME, "--", "sh", "-c", "echo held; read _", stdin=subprocess.PIPE,
+        holder = self.cluster.start_tool("run", NAME, "--", "sh", "-c", "echo held; read _", stdin=subprocess.PIPE,
                                     stdout=subprocess.PIPE)
         self.assertEqual(holder.stdout.readline(), "held\n")
         self.assertRegex(self.run_stubs(), r"^held by \S+ for \d+ ms\n$")
@@ -72,7 +72,7 @@ class Examples(unittest.TestCase):
         path = os.path.join(self.dir, "catalog.txt")
         self.run_example("catalog", "write", path, "first")
         self.assertEqual(self.run_example("catalog", "read", path), "first\n")
-        reader = self.cluster.start("run", "catalog", "--shared", "--", "sh", "-c", "echo held; read _",
+        reader = self.cluster.start_tool("run", "catalog", "--shared", "--", "sh", "-c", "echo held; read _",
                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.assertEqual(reader.stdout.readline(), "held\n")
         self.assertEqual(self.run_example("catalog", "read", path), "first\n")  # beside the other reader
@@ -96,7 +96,7 @@ class Examples(unittest.TestCase):
 
     def test_a_nightly_job_runs_once_on_many_hosts(self):
         database, ran = (os.path.join(self.dir, name) for name in ("jobs.db", "ran"))
-        env = dict(self.cluster.env, PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"], NIGHT="2026-12-01")
+        env = dict(self.cluster.environment(), PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"], NIGHT="2026-12-01")
         command = [os.path.join(ROOT, "examples", "nightly.sh"), database, f"echo once >> {ran}"]
         hosts = [subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True) for _ in range(8)]
         said = "".join(host.communicate(timeout=60)[0] for host in hosts)

@@ -1,66 +1,11 @@
 """`tier: FAST` through real gateways, for clients without the SDK. Here there is no Redis; tests/fast has one."""
-import queue
-import threading
 import unittest
-
-import grpc
 
 from rig import Bed, call_http
 from rig.calls import lock_pb2
+from rig.streams import Stream
 
 FAST, STRICT = lock_pb2.FAST, lock_pb2.STRICT
-
-
-class Stream:
-    """A session on a stream, with its heartbeats: what it hears is in a queue, and at its end the error or None."""
-
-    def __init__(self, bed, node, ttl_ms=60000, resume=None):
-        self.said, self.heard = queue.Queue(), queue.Queue()
-        self.has_left = threading.Event()
-        if resume is None:
-            options = lock_pb2.SessionOptions(client="stream", ttl_ms=ttl_ms)
-            self.say(open=lock_pb2.OpenSessionRequest.Open(options=options))
-        else:
-            self.say(resume=lock_pb2.OpenSessionRequest.Resume(session_id=resume))
-        self.answers = bed.lock(node).open_session(iter(self.said.get, None))
-        threading.Thread(target=self.listen, daemon=True).start()
-        self.opened = self.hear("opened")
-        self.id = self.opened.session_id
-        threading.Thread(target=self.beat, args=[ttl_ms / 10000], daemon=True).start()
-
-    def beat(self, every_s):
-        seq = 0
-        while not self.has_left.wait(every_s):
-            seq += 1
-            self.say(keep_alive=lock_pb2.OpenSessionRequest.Heartbeat(seq=seq))
-
-    def listen(self):
-        try:
-            for message in self.answers:
-                self.heard.put(message)
-            self.heard.put(None)
-        except grpc.RpcError as error:
-            self.heard.put(error)
-        self.has_left.set()
-
-    def say(self, **message):
-        self.said.put(lock_pb2.OpenSessionRequest(**message))
-
-    def hear(self, kind, patience=60):
-        """The next message of that kind."""
-        while True:
-            message = self.heard.get(timeout=patience)
-            if not isinstance(message, lock_pb2.OpenSessionResponse):
-                raise AssertionError(f"no {kind}: the stream ended with {message}")
-            if message.WhichOneof("message") == kind:
-                return getattr(message, kind)
-
-    def acquire(self, name, request_id, **more):
-        self.say(acquire=lock_pb2.AcquireRequest(name=name, request_id=request_id, tier=FAST, **more))
-
-    def leave(self):
-        """Without a word."""
-        self.answers.cancel()
 
 
 class WithoutRedis(unittest.TestCase):

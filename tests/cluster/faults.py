@@ -2,7 +2,6 @@
 import concurrent.futures
 import itertools
 import os
-import queue
 import re
 import socket
 import threading
@@ -14,37 +13,9 @@ import grpc
 from rig import DAEMON, Bed, Daemon, free_address, now, run, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import History, Session
+from rig.streams import Stream
 
 Code = grpc.StatusCode
-
-
-class Stream:
-    """A session's stream, by plain gRPC."""
-
-    def __init__(self, bed, i, **first):
-        self.out = queue.SimpleQueue()
-        self.say(**first)
-        self.answers = bed.lock(i).open_session(iter(self.out.get, None))
-
-    def say(self, **what):
-        self.out.put(lock_pb2.OpenSessionRequest(**what))
-
-    def hear(self, kind):
-        """The next message of that kind."""
-        return next(getattr(a, kind) for a in self.answers if a.WhichOneof("message") == kind)
-
-    def holds(self):
-        """What the session holds, from the first page to the last; and how many pages."""
-        found, pages = [], 0
-        while True:
-            page = self.hear("opened")
-            if page.page_token == "":
-                found, pages = [], 0
-            found += [(hold.name, hold.token) for hold in page.holds]
-            pages += 1
-            if page.next_page_token == "":
-                return found, pages
-            self.say(more=dict(page_token=page.next_page_token))
 
 
 def children_of(pid):
@@ -65,17 +36,16 @@ class NodesDie(unittest.TestCase):
     def test_thousands_of_holds_are_told_page_by_page_after_a_reconnect_and_by_a_new_leader(self):
         with Bed() as bed:
             gateway = next(i for i in bed.nodes if i != bed.leader())
-            stream = Stream(bed, gateway, open=dict(options=dict(client="many", ttl_ms=60000)))
-            session = stream.hear("opened").session_id
+            stream = Stream(bed, gateway)
             for i in range(2500):
                 stream.say(acquire=dict(name=f"many/{i:04}", request_id=i + 1))
             held = sorted((f"many/{got.request_id - 1:04}", got.response.token)
                           for got in (stream.hear("acquired") for _ in range(2500)))
-            again = Stream(bed, gateway, resume=dict(session_id=session))
-            told, pages = again.holds()
+            again = Stream(bed, gateway, resume=stream.id)
+            told, pages = again.holds(again.opened)
             self.assertEqual((sorted(told), pages), (held, 3))
             bed.kill(bed.leader())
-            told, pages = again.holds()
+            told, pages = again.holds(again.hear("opened"))
             self.assertEqual((sorted(told), pages), (held, 3))
             again.say(close={})
 

@@ -11,7 +11,7 @@ import unittest
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from rig import PATIENCE, ROOT, Bed, Dev, ask_http, call_http, wait_for
+from rig import PATIENCE, ROOT, Bed, ask_http, call_http, wait_for
 
 MARK = "---- next ----"
 
@@ -36,8 +36,8 @@ def shape(text):
 class Http(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Dev(nodes=3))
-        cls.address = cls.cluster.nodes[1]["http"]
+        cls.cluster = cls.enterClassContext(Bed(nodes=3, http=True))
+        cls.address = cls.cluster.http[1]
         # Each takes ten seconds to be given up: they wait beside the other tests.
         cls.slow = [cls.dribble(b"GET / HTTP/1.1\r\nHost: localhost\r\n"), cls.dribble(b"")]
 
@@ -89,10 +89,9 @@ class Http(unittest.TestCase):
         self.assertEqual(self.ask("GET", "/healthz")[:2], (200, "alive\n"))
         self.assertEqual(self.ask("HEAD", "/healthz")[0], 200)
         wait_for(lambda: re.fullmatch(r"node [123] leads\n", self.ask("GET", "/readyz")[1]), "a node that is ready")
-        with Dev(nodes=3) as other:
-            address = other.nodes[1]["http"]
-            other.kill(2)
-            other.kill(3)
+        with Bed(nodes=3, http=True) as other:
+            address = other.http[1]
+            other.kill(2, 3)
             wait_for(lambda: self.ask("GET", "/readyz", address=address)[0] == 503, "a node that is of no use")
             self.assertEqual(self.ask("GET", "/healthz", address=address)[0], 200)
             status, document, _ = self.ask("POST", "/v1/LockService/OpenSession", {}, address)
@@ -227,7 +226,7 @@ class Http(unittest.TestCase):
         answers = []
         thread = threading.Thread(target=lambda: answers.append(self.call(
             "LockService/Acquire", {"session_id": waiter, "name": "handed", "wait_ms": 60000},
-            self.cluster.nodes[2]["http"])))
+            self.cluster.http[2])))
         thread.start()
         wait_for(lambda: self.ask("GET", "/v1/LockService/Describe?name=handed")[1]["waiter_count"] == 1, "a waiter")
         self.call("LockService/Release", {"session_id": holder, "name": "handed", "token": first["token"]})
@@ -313,7 +312,7 @@ class Http(unittest.TestCase):
         self.call("LockService/Acquire", {"session_id": two, "name": "circle/b"})
         self.start_waiting("circle/b", one)
         self.start_waiting("circle/a", two)
-        told = self.ask("GET", "/v1/AdminService/ListWaits", address=self.cluster.nodes[2]["http"])[1]
+        told = self.ask("GET", "/v1/AdminService/ListWaits", address=self.cluster.http[2])[1]
         cycles = [sorted((step["client"], step["waits_for"]) for step in cycle["steps"]) for cycle in told["cycles"]]
         self.assertEqual(cycles, [[("circle-one", "circle/b"), ("circle-two", "circle/a")]])
         name = next(name for name in told["names"] if name["name"] == "circle/a")
@@ -335,7 +334,7 @@ class Http(unittest.TestCase):
         self.assertEqual(self.ask("POST", "/v1/LockService/KeepAlive", {"session_id": holder})[0], 404)
 
     def families(self, node):
-        _, text, headers = self.ask("GET", "/metrics", address=self.cluster.nodes[node]["http"])
+        _, text, headers = self.ask("GET", "/metrics", address=self.cluster.http[node])
         self.assertEqual(headers["Content-Type"], "text/plain; version=0.0.4; charset=utf-8")
         return list(text_string_to_metric_families(text))
 
@@ -355,9 +354,9 @@ class Http(unittest.TestCase):
         before = self.samples(leader)
         for _ in range(20):
             granted = self.call("LockService/Acquire", {"session_id": session, "name": "counted"},
-                                self.cluster.nodes[leader]["http"])
+                                self.cluster.http[leader])
             self.call("LockService/Release", {"session_id": session, "name": "counted", "token": granted["token"]},
-                      self.cluster.nodes[leader]["http"])
+                      self.cluster.http[leader])
         wait_for(lambda: self.samples(leader).get(("fencelock_grants_total",), 0)
                  >= before.get(("fencelock_grants_total",), 0) + 20, "grants that are counted")
         acquired = ("fencelock_gateway_operations_total", ("operation", "Acquire"), ("outcome", "GRANTED"),
@@ -392,7 +391,7 @@ class Http(unittest.TestCase):
         top = ("fencelock_top_acquires_per_second", ("name", hostile))
         wait_for(lambda: top in self.samples(leader), "the hostile name")
         tokens = self.samples(leader)[("fencelock_token",)]
-        self.cluster.tool("bench", "--seconds", "3", "--names", "0", check=True)
+        self.cluster.tool("bench", "--seconds", "3", "--names", "0")
         after = self.samples(leader)
         self.assertGreater(after[("fencelock_token",)], tokens + 1000)
         self.assertLess(len(after), 1500)
@@ -420,7 +419,7 @@ class Http(unittest.TestCase):
 
     def test_the_monitor_tells_as_json_what_metrics_tell(self):
         leader = self.cluster.leader()
-        address = self.cluster.nodes[leader]["http"]
+        address = self.cluster.http[leader]
         self.call("LockService/Acquire", {"session_id": self.open(), "name": "monitored"}, address)
         told = wait_for(lambda: (lambda m: m if m["node"] and m["node"]["holds"] else None)(
             self.ask("GET", "/v1/Monitor", address=address)[1]), "a hold")

@@ -1,55 +1,11 @@
 """Members that come and go while the cluster serves: `fencelock node` on real nodes. Times are only printed."""
 import json
 import subprocess
-import threading
 import unittest
 
-from rig import PATIENCE, TOOL, Bed, now, wait_for
+from rig import PATIENCE, Bed, now, wait_for
 from rig.calls import error_of
-from rig.sessions import History, Session
-
-
-class Load:
-    """Clients that acquire and release all the time, recorded; a session that is lost is a failure."""
-
-    def __init__(self, bed, clients=4, ids=None):
-        self.history, self.stopping, self.failures = History(), threading.Event(), []
-        self.sessions = [Session(bed, ids=ids, ttl_ms=10000) for _ in range(clients)]
-        self.threads = [threading.Thread(target=self.run, args=(s, k), daemon=True) for k, s in enumerate(self.sessions)]
-        self.done = 0
-        self.longest = 0.0
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def run(self, session, k):
-        try:
-            while not self.stopping.is_set():
-                began = now()
-                got = session.acquire(f"load/{k % 2}", wait_ms=20000)
-                if got.granted:
-                    grant = self.history.granted(f"load/{k % 2}", got.token, session)
-                    grant.until = now()
-                    session.release(f"load/{k % 2}", got.token)
-                    self.done += 1
-                self.longest = max(self.longest, now() - began)
-        except Exception as error:  # told by check()
-            self.failures.append(repr(error))
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
-        for session in self.sessions:
-            session.crash()
-
-    def check(self, test):
-        test.assertEqual(self.failures, [])
-        test.assertFalse(any(s.is_lost() for s in self.sessions))
-        test.assertGreater(self.done, 0)
-        self.history.check()
+from rig.sessions import Session, contending_clients
 
 
 def members(bed, through):
@@ -72,17 +28,16 @@ class Members(unittest.TestCase):
     def test_three_grow_to_five_and_survive_two_deaths_and_a_restart(self):
         with Bed(nodes=3, options=["--snapshot-every", "256"]) as bed:
             first = [1, 2, 3]
-            with Load(bed, ids=first) as load:
+            with contending_clients(bed, ids=first, clients=4, ttl_ms=10000) as history:
                 began = now()
                 added = [self.add(bed, first), self.add(bed, first)]
-                print(f"two nodes added under load in {now() - began:.1f} s, {load.done} grants meanwhile")
+                print(f"two nodes added under load in {now() - began:.1f} s, {len(history.grants)} grants meanwhile")
                 self.assertEqual(members(bed, added), {i: "voter" for i in range(1, 6)})
                 bed.kill(1, 2)
-                held = load.sessions[0].retry(lambda stub: stub.create_session(ttl_ms=60000))
+                held = Session(bed, ids=first, ttl_ms=60000)
                 bed.start(1)
                 bed.start(2)
-            load.check(self)
-            self.assertTrue(held)
+            held.close()
             bed.converged()
             bed.kill(*bed.nodes)
             for i in bed.nodes:
@@ -95,10 +50,9 @@ class Members(unittest.TestCase):
         with Bed(nodes=3, options=["--snapshot-every", "256"]) as bed:
             bed.kill(3)
             new = bed.new_node()
-            with Load(bed, ids=[1, 2]) as load:
+            with contending_clients(bed, ids=[1, 2], clients=4, ttl_ms=10000):
                 bed.start(new)
                 bed.tool("node", "replace", "3", address(bed, new), "--endpoints", bed.endpoints([1, 2]))
-            load.check(self)
             self.assertEqual(members(bed, [1]), {1: "voter", 2: "voter", new: "voter"})
             del bed.nodes[3]
             bed.converged()
@@ -110,11 +64,10 @@ class Members(unittest.TestCase):
         with Bed(nodes=5) as bed:
             old = bed.leader()
             others = [i for i in bed.nodes if i != old]
-            with Load(bed, ids=others) as load:
+            with contending_clients(bed, ids=others, clients=4, ttl_ms=10000):
                 began = now()
                 bed.tool("node", "remove", str(old), "--endpoints", bed.endpoints(others))
-                print(f"leader removed in {now() - began:.2f} s; the longest acquire meanwhile {load.longest:.2f} s")
-            load.check(self)
+                print(f"leader removed in {now() - began:.2f} s")
             self.assertNotIn(old, members(bed, others))
             self.assertEqual(len(members(bed, others)), 4)
             self.assertEqual(bed.terminate(old), 0)
@@ -161,7 +114,7 @@ class Formed(unittest.TestCase):
         try:
             bed.start(1)
             bed.start(2)
-            init = subprocess.Popen([TOOL, "init", "--cluster", "bed", *peers], stderr=subprocess.PIPE, text=True)
+            init = bed.start_tool("init", "--cluster", "bed", *peers, stderr=subprocess.PIPE)
             self.assertIn("node 3 at", init.stderr.readline())
             bed.start(3)
             init.communicate()
@@ -200,7 +153,7 @@ class Wiped(unittest.TestCase):
     def wipe_each(self, bed, renew):
         """One after the other, with a load: then all three vote, and no grant was lost."""
         took = []
-        with Load(bed) as load:
+        with contending_clients(bed, clients=4, ttl_ms=10000):
             for victim in list(bed.nodes):
                 joined = "this node belongs to cluster"
                 before = bed.log(victim).count(joined)
@@ -212,7 +165,6 @@ class Wiped(unittest.TestCase):
                 wait_for(lambda: bed.log(victim).count(joined) > before, f"node {victim} to be added")
                 wait_for(lambda: self.votes(bed, victim), f"node {victim} to vote again")
                 took.append(now() - began)
-        load.check(self)
         print("each disk wiped, back as a voter after " + ", ".join(f"{t:.1f} s" for t in took))
         bed.converged()
 

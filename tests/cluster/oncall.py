@@ -20,9 +20,6 @@ class Case(unittest.TestCase):
         self.bed = self.enterContext(Bed(nodes, options=["--disk-reserve", "4MiB", *options], **more))
         self.stub = self.bed.lock(1)
 
-    def json(self, *args):
-        return json.loads(self.bed.tool(*args, "--json").stdout)
-
     def add_cluster(self):
         """It is the coordinator, and grants the names with us/."""
         other, table = self.enterContext(Bed(1, options=["--disk-reserve", "4MiB"])), self.directory() / "table"
@@ -49,8 +46,8 @@ class Verdicts(Case):
         self.expect(1, "2 of 3 voters: the next failure stops locks")
         self.bed.kill(2, 3)
         self.expect(2, "no leader: no locks are granted")
-        self.assertEqual(self.json("status")["verdict"]["problems"][0]["kind"], "NO_LEADER")
-        top = self.json("top", "--iterations", "1")
+        self.assertEqual(self.bed.json("status")["verdict"]["problems"][0]["kind"], "NO_LEADER")
+        top = self.bed.json("top", "--iterations", "1")
         self.assertEqual((top["verdict"]["level"], top["incomplete"][0]["list"]), ("critical", "all"))
         queries = [self.bed.start_tool(*args, stderr=subprocess.PIPE)
                    for args in (["describe", "a"], ["history", "a"], ["ls"], ["sessions"], ["waits"], ["holds"])]
@@ -135,7 +132,7 @@ class StuckJobs(Case):
             done = self.bed.tool(*command)
             self.assertEqual("omits fast locks" in done.stderr, is_due, command)
             self.assertNotIn("omits", done.stdout)
-            self.assertEqual(self.json(*command).get("omits_fast_locks", False), is_due, command)
+            self.assertEqual(self.bed.json(*command).get("omits_fast_locks", False), is_due, command)
 
     def test_history_marks_a_hold_that_lasted_through_an_outage(self):
         self.start(1)
@@ -144,23 +141,23 @@ class StuckJobs(Case):
         self.bed.kill(1)
         self.bed.start(1)
         self.bed.leader()
-        hold, = self.json("history", "a")["holds"]
+        hold, = self.bed.json("history", "a")["holds"]
         self.assertTrue(hold["may_be_longer"])
         self.assertIn(f"Token {hold['token']} may be older", self.bed.tool("history", "a").stdout)
         self.bed.tool("run", "b", "--", "true")
-        self.assertNotIn("may_be_longer", self.json("history", "b")["holds"][0])
+        self.assertNotIn("may_be_longer", self.bed.json("history", "b")["holds"][0])
 
     def test_a_deadlock_is_ended_with_an_id_from_a_narrow_terminal(self):
         self.start(1)
         one, two = self.hold("one", "a"), self.hold("two", "b")
         survivor = self.queue(one, "b")
         self.queue(two, "a")
-        deadlock, = wait_for(lambda: self.json("waits")["deadlocks"], "the deadlock")
+        deadlock, = wait_for(lambda: self.bed.json("waits")["deadlocks"], "the deadlock")
         self.assertEqual({step["session_id"]: step["waits_for"] for step in deadlock}, {one: "b", two: "a"})
-        self.assertTrue(self.json("top", "--iterations", "1")["has_deadlock"])
-        self.assertEqual([(r["state"], r["name"]) for r in self.json("holds", two)["requests"]],
+        self.assertTrue(self.bed.json("top", "--iterations", "1")["has_deadlock"])
+        self.assertEqual([(r["state"], r["name"]) for r in self.bed.json("holds", two)["requests"]],
                          [("holds", "b"), ("waits", "a")])
-        self.assertEqual([self.json("waits", "--max", n)["more"] for n in "12"], [True, False])
+        self.assertEqual([self.bed.json("waits", "--max", n)["more"] for n in "12"], [True, False])
         self.assertIn("deadlocks may be missing", self.bed.tool("waits", "--max", "1").stderr)
         screen = shown_on_terminal([TOOL, "waits"], self.bed.environment(), columns=40)
         shown = re.search(r"two +a +(\S+)", screen)[1]
@@ -181,7 +178,7 @@ class StuckJobs(Case):
             wait_for(lambda: self.stub.Describe(name=name).waiter_count == waiters, "the queue")
 
         def contended():
-            top = self.json("top", "--iterations", "1")
+            top = self.bed.json("top", "--iterations", "1")
             return ([(row["name"], row["waiters"]) for row in top["contended"]],
                     [gap["why"].partition(":")[0] for gap in top["incomplete"] if gap["list"] == "contended"])
         self.assertEqual(contended(), ([("us/b", 2), ("a", 1)], []))
@@ -213,12 +210,12 @@ class StuckJobs(Case):
         for name in names:
             self.stub.Acquire(session_id=chance.choice(sessions), name=name)
         for n in 1, 7, 59, 60:
-            oldest = self.json("holds", "--max", str(n))
+            oldest = self.bed.json("holds", "--max", str(n))
             self.assertEqual(([r["name"] for r in oldest["requests"]], oldest["more"]), (names[:n], n < 60))
         self.assertIn("only the oldest 20", self.bed.tool("holds").stderr)
         self.check_note_of_fast_locks(False)
         for search, found in ("ker-1", [1, 10, 11]), (sessions[5][:12], [5]), ("nobody", []):
-            self.assertCountEqual([s["session_id"] for s in self.json("sessions", "--search", search)["sessions"]],
+            self.assertCountEqual([s["session_id"] for s in self.bed.json("sessions", "--search", search)["sessions"]],
                                   [sessions[i] for i in found])
 
     def test_lists_show_only_what_the_rules_allow(self):

@@ -15,7 +15,7 @@ import sys
 import tempfile
 import time
 
-from rig import BUILD, PATIENCE, TOOL, Dev, Proxy, wait_for
+from rig import BUILD, PATIENCE, TOOL, Bed, Proxy, wait_for
 
 HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
 VICTIMS = ("tool", "supervisor", "shell")
@@ -76,13 +76,13 @@ def one_round(cluster, folder, number, chance):
     """Milliseconds between the two commands, or None: the first one never ran; and the fault."""
     first_path, second_path = (os.path.join(folder, f"{number}.{who}") for who in "ab")
     is_cut = number % 10 == 0
-    proxy = Proxy(cluster.endpoints.split(",")[number % len(cluster.nodes)]) if is_cut else None
+    proxy = Proxy(cluster.endpoints().split(",")[number % len(cluster.nodes)]) if is_cut else None
     work = f"{HARD_TO_KILL} mark {first_path} 30000"
-    endpoints = proxy.endpoint if is_cut else cluster.endpoints
+    endpoints = proxy.endpoint if is_cut else cluster.endpoints()
     first = start(endpoints, f"round/{number}", "2s", ["sh", "-c", f"{work} & {work}; true"])
     if is_cut or chance.random() < 0.6:  # else while it starts
         wait_for(lambda: marks(first_path), f"round {number}: the first command")
-    second = start(cluster.endpoints, f"round/{number}", "30s", [HARD_TO_KILL, "mark", second_path, "20"])
+    second = start(cluster.endpoints(), f"round/{number}", "30s", [HARD_TO_KILL, "mark", second_path, "20"])
     time.sleep(chance.random() * (0.7 if is_cut else 0.05))
     fault = "cut off"
     if is_cut:
@@ -116,7 +116,7 @@ def main():
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     gaps, unborn = collections.defaultdict(list), 0
-    with Dev(nodes=3) as cluster, tempfile.TemporaryDirectory(prefix="fencelock-rounds-") as folder, \
+    with Bed(nodes=3) as cluster, tempfile.TemporaryDirectory(prefix="fencelock-rounds-") as folder, \
             concurrent.futures.ThreadPoolExecutor(options.together) as pool:
         for gap, fault in pool.map(lambda i: one_round(cluster, folder, i, random.Random(options.seed + i)),
                                    range(options.rounds)):

@@ -4,7 +4,7 @@ import re
 import subprocess
 import unittest
 
-from rig import PATIENCE, Dev, call_http, metrics, wait_for
+from rig import PATIENCE, Bed, Dev, call_http, metrics, wait_for
 
 
 def store(node, table):
@@ -13,7 +13,7 @@ def store(node, table):
 
 
 def apply(cluster, table, *options):
-    return cluster.tool("placement", "apply", "-", *options, input=table)
+    return cluster.tool("placement", "apply", "-", *options, input=table, check=False)
 
 
 class PlacementTest(unittest.TestCase):
@@ -83,19 +83,19 @@ class PlacementTest(unittest.TestCase):
 
 class MoveTest(unittest.TestCase):
     def test_a_lock_in_use_stays_until_it_is_released(self):
-        with Dev(nodes=1) as a, Dev(nodes=1) as b:
-            self.assertIn("no placement table", a.tool("placement", "show", check=True).stderr)
-            self.assertIn("no placement table", a.tool("placement", "sync", check=True).stdout)
-            holder = a.start("run", "b/1", "--", "sh", "-c", "echo $FENCELOCK_TOKEN; read line", stdin=subprocess.PIPE,
+        with Bed(nodes=1) as a, Bed(nodes=1) as b:
+            self.assertIn("no placement table", a.tool("placement", "show").stderr)
+            self.assertIn("no placement table", a.tool("placement", "sync").stdout)
+            holder = a.start_tool("run", "b/1", "--", "sh", "-c", "echo $FENCELOCK_TOKEN; read line", stdin=subprocess.PIPE,
                              stdout=subprocess.PIPE)
             token = int(holder.stdout.readline())
-            done = apply(a, f"version 0\ncoordinator a\ncluster a {a.endpoints}\ncluster b {b.endpoints}\n"
+            done = apply(a, f"version 0\ncoordinator a\ncluster a {a.endpoints()}\ncluster b {b.endpoints()}\n"
                             "prefix * a\nprefix b/ b\n")
             self.assertEqual(done.returncode, 0, done.stderr)
-            self.assertIn("name b/1 a\n", a.tool("placement", "show", check=True).stdout)
+            self.assertIn("name b/1 a\n", a.tool("placement", "show").stdout)
             holder.communicate("go\n", timeout=PATIENCE)
-            a.tool("placement", "sync", check=True)
-            done = b.tool("run", "b/1", "--", "sh", "-c", "echo $FENCELOCK_TOKEN", check=True)
+            a.tool("placement", "sync")
+            done = b.tool("run", "b/1", "--", "sh", "-c", "echo $FENCELOCK_TOKEN")
             self.assertGreater(int(done.stdout), token)
 
 

@@ -7,11 +7,12 @@ import unittest
 
 import grpc
 
-from cluster.fast_tier import FAST, Stream
+from cluster.fast_tier import FAST
 from fast.actor import LOCK, Actor
 from rig import ROOT, Bed, Redis, ask_http, replace_file, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import Session
+from rig.streams import Stream
 
 
 class Gateway(unittest.TestCase):

@@ -1,18 +1,16 @@
 """Server and network faults, and fast locks of clients without the SDK (gRPC and JSON). Each gateway has its own proxy to
 Redis."""
-import json
 import time
 import unittest
-import urllib.error
-import urllib.request
 
 import grpc
 
-from cluster.fast_tier import FAST, Stream
+from cluster.fast_tier import FAST
 from fast.actor import LOCK
-from rig import Bed, Dated, Proxy, Redis, call_http, metrics, wait_for
+from rig import Bed, Dated, Proxy, Redis, ask_http, metrics, wait_for
 from rig.calls import error_of, lock_pb2
 from rig.sessions import Session
+from rig.streams import Stream
 
 STALE = (grpc.StatusCode.FAILED_PRECONDITION, "STALE_TOKEN")
 FAILED = (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED")
@@ -142,9 +140,8 @@ class Faults(unittest.TestCase):
         self.redis("DEL", LOCK + "L")
         new = self.acquire(b)
         self.assertEqual(self.release(a, old), STALE)
-        with self.assertRaises(urllib.error.HTTPError) as refusal:
-            call_http(self.bed.http[1], "LockService/Release", session_id=a.id, name="L", fast_token=old)
-        self.assertEqual(json.load(refusal.exception)["error"]["reason"], "STALE_TOKEN")
+        refusal = ask_http(self.bed.http[1], "/v1/LockService/Release", dict(session_id=a.id, name="L", fast_token=old))
+        self.assertEqual(refusal.body["error"]["reason"], "STALE_TOKEN")
         self.assertTrue(self.is_there())
         self.assertEqual(self.release(b, new)[0], grpc.StatusCode.OK)
 

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import unittest
 
-from rig import ROOT, Dev, output, wait_for
+from rig import ROOT, Bed, output, wait_for
 
 BUILD = sys.argv.pop(1)
 PROGRAM = r"""
@@ -73,7 +73,7 @@ class Installed(unittest.TestCase):
     def run_under_valgrind(self, program, cluster):
         done = subprocess.run(["valgrind", "-q", "--leak-check=full", "--show-leak-kinds=definite,indirect,possible",
                                "--errors-for-leak-kinds=definite,indirect,possible", "--error-exitcode=9", program],
-                              env=dict(cluster.env, LD_LIBRARY_PATH=self.libdir), capture_output=True, text=True,
+                              env=dict(cluster.environment(), LD_LIBRARY_PATH=self.libdir), capture_output=True, text=True,
                               timeout=300)
         self.assertEqual(done.returncode, 0, f"{program}: {done.stderr}")
         self.assertRegex(done.stdout, r"^token \d+\n$")
@@ -103,7 +103,7 @@ class Installed(unittest.TestCase):
                                          for flag in self.flags("--static")])
         self.assertIn("libfencelock.so.1", output_of("ldd", shared, env=dict(os.environ, LD_LIBRARY_PATH=self.libdir)))
         self.assertNotIn("libfencelock", output_of("ldd", static))
-        with Dev(nodes=1) as cluster:
+        with Bed(nodes=1) as cluster:
             for program in (shared, static):
                 self.run_under_valgrind(program, cluster)
 
@@ -117,9 +117,9 @@ class Installed(unittest.TestCase):
             exports, program, commands = re.findall(r"(?ms)^```\w+\n(.*?)^```$", file.read())
         work = tempfile.mkdtemp(dir=self.dir)
         os.symlink(os.path.abspath(BUILD), os.path.join(work, "build"))
-        with Dev(nodes=1) as cluster:
+        with Bed(nodes=1) as cluster:
             with open(os.path.join(work, "pay.c"), "w") as file:
-                file.write(program.replace("127.0.0.1:3362", cluster.endpoints))
+                file.write(program.replace("127.0.0.1:3362", cluster.endpoints()))
             script = f"PATH=$PWD/build/bin:$PATH\n{exports}{commands}sqlite3 pay.db 'SELECT * FROM paid'"
             self.assertEqual(output_of("bash", "-ec", script, cwd=work), "17\n")
 
@@ -173,13 +173,13 @@ class Installed(unittest.TestCase):
         return output_of("bash", "-c", script, "bash", file, *words, env=env).split()
 
     def test_bash_completes_commands_options_and_names(self):
-        with Dev(nodes=1) as cluster:
-            env = dict(cluster.env, PATH=os.path.join(self.prefix, "bin") + ":" + os.environ["PATH"])
+        with Bed(nodes=1) as cluster:
+            env = dict(cluster.environment(), PATH=os.path.join(self.prefix, "bin") + ":" + os.environ["PATH"])
             self.assertEqual(set(self.complete(env, "fencelock", "")) - {"--help", "--version"}, set(self.commands()))
             self.assertEqual(self.complete(env, "fencelock", "force"), ["force-release"])
             self.assertEqual(self.complete(env, "fencelock", "run", "x", "--sh"), ["--shared"])
             self.assertIn("cat", self.complete(env, "fencelock", "run", "x", "--", "ca"))
-            holder = cluster.start("run", "payout/INV-1", "--", "sh", "-c", "echo held; read _", stdin=subprocess.PIPE,
+            holder = cluster.start_tool("run", "payout/INV-1", "--", "sh", "-c", "echo held; read _", stdin=subprocess.PIPE,
                                    stdout=subprocess.PIPE)
             self.assertEqual(holder.stdout.readline(), "held\n")
             wait_for(lambda: self.complete(env, "fencelock", "describe", "pay") == ["payout/INV-1"],

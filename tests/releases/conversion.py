@@ -9,7 +9,10 @@ import struct
 import unittest
 
 import stored
-from stored import DAEMON, TOOL, run
+from stored import run
+
+from rig import DAEMON, TOOL, Dev, wait_for
+from rig.calls import Stub
 
 SEGMENT = f"log-{1:020}"
 USED_BYTES = 1 << 18  # the rest of a stored segment is zero
@@ -91,7 +94,7 @@ class Conversion(Case):
         self.assertEqual(done.returncode, 0, done.stderr)
         for i in bed.nodes:
             bed.start(i, "--cluster", "dev")
-        stored.wait_for(lambda: bed.tool("node", "ls", ids=[1], check=False).returncode == 0, "a leader")
+        wait_for(lambda: bed.tool("node", "ls", ids=[1], check=False).returncode == 0, "a leader")
         for _ in range(6):  # the first endpoint is random
             for command in ["node", "ls"], ["status"]:
                 self.assertIn("leader", bed.tool(*command, "--timeout", "60s").stdout)
@@ -188,8 +191,8 @@ class Conversion(Case):
         run("sh", "-ec", "\n".join(commands), cwd=self.old / "dev", check=True,
             env={"PATH": f"{os.path.dirname(TOOL)}:{os.defpath}"})
         self.assertIn("fencelock dev --nodes 1 --dir converted", start)
-        with stored.Dev(1, self.old / "dev/converted") as dev:
-            self.assertGreater(stored.next_token(stored.Stub(dev.endpoints)), self.facts["dev_token"] + 2**40)
+        with Dev(1, self.old / "dev/converted") as dev:
+            self.assertGreater(stored.next_token(Stub(dev.endpoints)), self.facts["dev_token"] + 2**40)
 
 
 class LaterReleases(Case):

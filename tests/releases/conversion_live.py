@@ -6,7 +6,10 @@ import unittest
 
 import released
 import stored
-from stored import HOUR_MS, TOOL, error_of, run, wait_for
+from stored import HOUR_MS, run
+
+from rig import TOOL, Bed, wait_for
+from rig.calls import error_of
 
 NAMES = [f"lock/{i}" for i in range(12)]
 
@@ -21,7 +24,7 @@ class LiveConversion(unittest.TestCase):
         self.stub = self.old.lock(self.leader)
 
     def start_old_cluster(self):
-        bed = stored.Bed(3, options=["--election-timeout", "3000"])
+        bed = Bed(3, options=["--election-timeout", "3000"])
         bed.programs = dict.fromkeys(bed.nodes, os.path.join(released.build(stored.CONVERTED), "bin", "fencelockd"))
         return self.enterContext(bed)
 

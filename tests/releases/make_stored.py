@@ -14,7 +14,10 @@ import time
 
 import released
 import stored
-from stored import HOUR_MS, wait_for
+from stored import HOUR_MS
+
+from rig import Dev, wait_for
+from rig.calls import Stub, error_of, lock_pb2
 
 RULES = """serial {serial}
 anonymous admin,read,force *
@@ -28,7 +31,7 @@ class Story:
     """Leaves every kind of state under one prefix."""
 
     def __init__(self, address, prefix):
-        self.stub, self.payments = stored.Stub(address), stored.Stub(address, stored.SECRET)
+        self.stub, self.payments = Stub(address), Stub(address, stored.SECRET)
         self.prefix, self.names, self.open_calls = prefix, set(), []
         self.a, self.b = self.session("a"), self.session("b")
         self.hold_and_wait()
@@ -58,7 +61,7 @@ class Story:
 
     def wait_in_stream(self, client, name, **more):
         """Unlike the wait of a single call, it stays when its gateway is lost."""
-        request, requests = stored.lock_pb2.OpenSessionRequest, queue.Queue()
+        request, requests = lock_pb2.OpenSessionRequest, queue.Queue()
         stream = self.stub.channel.stream_stream("/fencelock.v1.LockService/OpenSession", request.SerializeToString)
         self.open_calls.append(stream(iter(requests.get, None)))
         requests.put(request(open={"options": {"client": self.prefix + client, "ttl_ms": HOUR_MS}}))
@@ -153,7 +156,7 @@ def run_cluster(bed, commit, programs):
         return [glob.glob(f"{stored.data(bed, i)}/snapshot-*[0-9]") for i in (2, 3)]
 
     def may_acquire(name):
-        return stored.error_of(lambda: stub.Acquire(session_id=first.a, name=name))[1] is None
+        return error_of(lambda: stub.Acquire(session_id=first.a, name=name))[1] is None
 
     write_rules(bed, RULES.format(serial=1))
     bed.options += ["--rules", f"{bed.dir}/rules", "--snapshot-every", "150"]
@@ -162,7 +165,7 @@ def run_cluster(bed, commit, programs):
     for i in bed.nodes:
         bed.start(i, "--bootstrap")
     stub = bed.lock(3)
-    wait_for(lambda: stored.error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
+    wait_for(lambda: error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
     tool("transfer-leader", "--to", "3")
     first = tell_story(commit, bed.endpoints([3]), "snapshot/")
     bed.kill(1)
@@ -203,13 +206,8 @@ def run_without_snapshot(commit, programs, directory):
 
 def run_dev(directory, programs, port):
     """Returns the last token."""
-    tool = f"{programs}/fencelock"
-    with subprocess.Popen([tool, "dev", "--nodes", "3", "--port", str(port), "--dir", directory, "--json"],
-                          stdout=subprocess.PIPE) as dev:
-        try:
-            return stored.next_token(stored.Stub(json.loads(dev.stdout.readline())["nodes"][0]["grpc"]))
-        finally:
-            dev.terminate()
+    with Dev(3, directory, program=f"{programs}/fencelock", port=port) as dev:
+        return stored.next_token(Stub(dev.nodes[1]["grpc"]))
 
 
 def pack(directory, archive):

@@ -11,6 +11,8 @@ import unittest
 import interface
 import released
 
+from rig import Dev
+
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
@@ -56,10 +58,7 @@ class Mixed(unittest.TestCase):
 
     def test_a_released_node_grants_nothing_without_its_option(self):
         old = pathlib.Path(released.build("4a3fb76")).resolve()
-        nodes = self.enterContext(subprocess.Popen(
-            [old / "bin/fencelock", "dev", "--nodes", "1", "--port", "0", "--json"], stdout=subprocess.PIPE))
-        self.addCleanup(nodes.terminate)
-        env = dict(os.environ, FENCELOCK_ENDPOINTS=json.loads(nodes.stdout.readline())["endpoints"])
+        env = self.enterContext(Dev(1, program=old / "bin/fencelock")).env
         tool, file = BUILD / "bin/fencelock", self.scratch() / "lock"
         for option in "--also=b", "--value=v", "--newest-only", "--lease=1h", "--at-least=1h":
             done = subprocess.run([tool, "acquire", "a", "--wait=1m", option, "--hold-session", file], env=env,

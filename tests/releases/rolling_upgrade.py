@@ -1,20 +1,17 @@
 """A cluster of a real release is upgraded node by node, under load."""
-import concurrent.futures
-import contextlib
 import json
 import pathlib
 import signal
 import subprocess
-import threading
 import unittest
 
 import released
 from aliases import EARLIER_NAMES
 from cluster.features import wait_for_rules, write_rules
 from cluster.many_teams import table_of
-from rig import DAEMON, TOOL, Bed, free_ports, now, wait_for
+from rig import DAEMON, TOOL, Bed, wait_for
 from rig.calls import error_of
-from rig.sessions import History, Session
+from rig.sessions import contending_clients
 
 LEVEL_1 = "4a3fb76"
 
@@ -32,7 +29,7 @@ def restart(bed, i, program):
 
 
 def member(bed, i):
-    members = json.loads(bed.tool("node", "ls", "--json", "--timeout", "60s", ids=[bed.leader()]).stdout)["members"]
+    members = bed.json("node", "ls", "--timeout", "60s", ids=[bed.leader()])["members"]
     return next(m for m in members if m["node_id"] == i)
 
 
@@ -40,31 +37,6 @@ def make_leader(bed, i):
     wait_for(lambda: member(bed, i)["reachable"], f"the leader to reach node {i}")  # else the transfer is lost
     bed.tool("transfer-leader", "--to", str(i), "--timeout", "60s")
     wait_for(lambda: bed.leader() == i, f"node {i} to lead")
-
-
-@contextlib.contextmanager
-def contending_clients(bed):
-    history, stopping = History(), threading.Event()
-
-    def work(name):
-        session = Session(bed, ttl_ms=60000)
-        while not stopping.is_set():
-            answer = session.acquire(name, wait_ms=120000)
-            assert answer.granted
-            grant = history.granted(name, answer.token, session)
-            stopping.wait(0.002)
-            grant.until = now()
-            session.release(name, answer.token)
-        session.close()
-
-    with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        workers = [pool.submit(work, f"load/{i % 2}") for i in range(6)]
-        try:
-            yield history
-        finally:
-            stopping.set()
-    for worker in workers:
-        worker.result()
 
 
 class RollingUpgrade(unittest.TestCase):
@@ -90,7 +62,7 @@ class RollingUpgrade(unittest.TestCase):
                 for _ in range(2):
                     bed.tool("node", "replace", str(old), f"{new}=127.0.0.1:{bed.peer_ports[new]}", ids=[leader])
                 bed.kill(old)
-                members = json.loads(bed.tool("node", "ls", "--json", ids=[leader]).stdout)["members"]
+                members = bed.json("node", "ls", ids=[leader])["members"]
                 self.assertEqual([(m["node_id"], m["role"]) for m in members], [(i, "voter") for i in (1, 2, new)])
                 old = new
 
@@ -163,11 +135,7 @@ class RollingUpgrade(unittest.TestCase):
         bed = bed_of(LEVEL_1)
         old, bed.options = bed.programs[1], write_rules(bed, 1, teams=1)
         with bed:
-            address = f"127.0.0.1:{free_ports(1)[0]}"
-            peers = [word for i in bed.nodes for word in ("--peer", f"{i}=127.0.0.1:{bed.peer_ports[i]}")]
-            gateway = self.enterContext(subprocess.Popen(
-                [old, "--gateway", "--cluster", "bed", "--listen", address, *peers], stderr=subprocess.DEVNULL))
-            self.addCleanup(gateway.kill)
+            address = self.enterContext(bed.gateway(program=old)).grpc
             for i in 1, 2:
                 restart(bed, i, DAEMON)
             bed.converged()

@@ -11,8 +11,9 @@ import os
 import subprocess
 
 import released
-from rig import DAEMON, PATIENCE, TOOL, Bed, Dev, wait_for  # noqa: F401
-from rig.calls import Stub, error_of, lock_pb2  # noqa: F401
+import rig
+from rig import PATIENCE, Bed
+from rig.calls import lock_pb2
 
 CONVERTED = "a5448a7"  # the directories of this release need `fencelock convert`
 SECRET = "secret-of-the-payments-team"
@@ -23,8 +24,8 @@ def path(commit, name):
     return os.path.join(released.HERE, commit, name)
 
 
-def run(*command, **more):
-    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, **more)
+def run(*command, check=False, **more):
+    return rig.run(*command, code=0 if check else None, **more)
 
 
 def data(bed, node_id):

@@ -6,7 +6,10 @@ import unittest
 
 import released
 import stored
-from stored import DAEMON, TOOL, error_of, run
+from stored import run
+
+from rig import DAEMON, TOOL, Dev, wait_for
+from rig.calls import Stub, error_of
 
 
 def setUpModule():
@@ -21,7 +24,7 @@ def setUpModule():
 
     turn = socket.socket(socket.AF_UNIX)
     unittest.addModuleCleanup(turn.close)
-    stored.wait_for(take_turn, "another run of this test to end", 240)
+    wait_for(take_turn, "another run of this test to end", 240)
 
 
 class StoredData(unittest.TestCase):
@@ -103,8 +106,8 @@ class StoredData(unittest.TestCase):
             for i in 2, 3, 4:
                 bed.start(i)
             self.assert_whole(bed.lock(bed.leader()), facts)
-            with stored.Dev(3, f"{bed.dir}/dev") as dev:
-                self.assertGreater(stored.next_token(stored.Stub(dev.nodes[1]["grpc"])), facts["dev_token"])
+            with Dev(3, f"{bed.dir}/dev") as dev:
+                self.assertGreater(stored.next_token(Stub(dev.nodes[1]["grpc"])), facts["dev_token"])
 
     def test_directories_open(self):
         for commit in released.commits():

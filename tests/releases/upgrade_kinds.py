@@ -10,10 +10,10 @@ import uuid
 import grpc
 
 import released
-from rig import DAEMON, wait_for
+from rig import DAEMON, Process, wait_for
 from rig.calls import error_of
-from rig.sessions import Session
-from rolling_upgrade import LEVEL_1, bed_of, contending_clients, make_leader, restart
+from rig.sessions import Session, contending_clients
+from rolling_upgrade import LEVEL_1, bed_of, make_leader, restart
 
 HOUR_MS = 3600000
 OPTIONS = {"set": {}, "lease": {"lease_ms": HOUR_MS}, "value": {"value": "v"}, "newest": {"newest_only": True},
@@ -68,10 +68,8 @@ class UpgradeKinds(unittest.TestCase):
 
     def check_old_client(self, bed, session, tool):
         def start(*args):
-            process = self.enterContext(subprocess.Popen([tool, *args, "--timeout=60s"], env=bed.environment(),
-                                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
-            self.addCleanup(process.kill)
-            return process
+            return self.enterContext(Process(tool, *args, "--timeout=60s", env=bed.environment(),
+                                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
 
         def wait_for_waiters(n):
             wait_for(lambda: stub.Describe(name="z").waiter_count == n, f"{n} waiters")

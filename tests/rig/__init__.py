@@ -1,6 +1,6 @@
 """Starts nodes, gateways, Redis and proxies for the tests: see README.md.
 
-These names need only the standard library. `rig.calls` and `rig.sessions` also need grpcio and protoc."""
+These names need only the standard library. `calls`, `sessions` and `streams` also need grpcio and protoc."""
 # flake8: noqa: F401
 from .balancers import Haproxy, Nginx
 from .bed import Bed

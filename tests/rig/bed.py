@@ -4,6 +4,7 @@
         bed.kill(bed.leader())
         bed.tool("run", "L", "--", "true")
 """
+import contextlib
 import json
 import os
 import shutil
@@ -149,7 +150,8 @@ class Bed:
         return self.nodes[i].process.wait(60)
 
     def wipe(self, i):
-        shutil.rmtree(os.path.join(self.nodes[i].dir, "data"))
+        with contextlib.suppress(FileNotFoundError):
+            shutil.rmtree(os.path.join(self.nodes[i].dir, "data"))
 
     def strike(self, i):
         """Ends the process and does not wait for it."""
@@ -195,6 +197,9 @@ class Bed:
     def tool(self, *args, host=None, ids=None, check=True, **more):
         command = self.host_command(host or len(self.nodes) + 1, [TOOL, *args])
         return run(*command, **{"env": self.environment(ids), "code": 0 if check else None} | more)
+
+    def json(self, *args, **more):
+        return json.loads(self.tool(*args, "--json", **more).stdout)
 
     def statuses(self, i, ids=None):
         """What the nodes say of themselves, asked through node i, by id."""

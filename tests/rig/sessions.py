@@ -1,11 +1,13 @@
 """Clients on plain gRPC, whose beliefs about their locks are recorded and checked afterwards."""
+import concurrent.futures
+import contextlib
 import os
 import threading
 import time
 
 import grpc
 
-from .waiting import now
+from .waiting import now, wait_for
 
 RHO = 0.01  # clocks may run so much faster or slower
 
@@ -126,3 +128,33 @@ class Session:
     def close(self):
         self.crash()
         self.retry(lambda stub: stub.CloseSession(session_id=self.id))
+
+
+@contextlib.contextmanager
+def contending_clients(bed, ids=None, clients=6, ttl_ms=60000):
+    """They take turns at two locks while the block runs, which gets their history. At its end, none may have failed or
+    lost its session, and no grants may overlap."""
+    history, stopping = History(), threading.Event()
+    sessions = [Session(bed, ids, ttl_ms) for _ in range(clients)]
+
+    def work(session, name):
+        while not stopping.is_set():
+            answer = session.acquire(name, wait_ms=120000)
+            assert answer.granted
+            grant = history.granted(name, answer.token, session)
+            stopping.wait(0.002)
+            grant.until = now()
+            session.release(name, answer.token)
+
+    with concurrent.futures.ThreadPoolExecutor(clients) as pool:
+        workers = [pool.submit(work, session, f"load/{i % 2}") for i, session in enumerate(sessions)]
+        try:
+            wait_for(lambda: history.grants, "the first grant")
+            yield history
+        finally:
+            stopping.set()
+    for worker, session in zip(workers, sessions):
+        worker.result()
+        assert not session.is_lost()
+        session.close()
+    history.check()

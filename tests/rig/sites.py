@@ -1,35 +1,35 @@
-"""Clusters with one node that are created, lost and restored at fixed addresses."""
-import tempfile
+"""A cluster that is created, lost and restored at one address."""
+import os
 
-from .daemon import Daemon
+from .bed import Bed
 from .paths import DAEMON
-from .ports import free_address
-from .processes import environment, tool
 from .waiting import wait_for
 from .web import ask_http
 
 
 class Site:
-    """The addresses of a cluster with one node."""
+    """A bed with one node, whose data is replaced. Its tool runs in the directory `root`."""
 
     def __init__(self, test, program=DAEMON):
-        self.test, self.program = test, program
-        self.grpc, self.peer, self.http = (free_address() for _ in range(3))
-        self.root = test.enterContext(tempfile.TemporaryDirectory(prefix="fl-identity-"))
+        self.bed = Bed(nodes=1, http=True)
+        test.addCleanup(self.bed.__exit__)
+        self.bed.programs[1] = program
+        self.grpc, self.http, self.root = self.bed.endpoints(), self.bed.http[1], self.bed.dir
+        self.dir = os.path.join(self.bed.nodes[1].dir, "data")
 
     def tool(self, *words, **more):
-        return tool(*words, env=environment(ENDPOINTS=self.grpc), cwd=self.root, **more).stderr
+        return self.bed.tool(*words, cwd=self.root, **more).stderr
 
     def start(self, *options):
-        self.process = self.test.enterContext(Daemon(
-            "--node-id", "1", "--dir", self.dir, "--listen", self.grpc, "--peer-listen", self.peer,
-            "--http-listen", self.http, "--peer", f"1={self.peer}", *options, program=self.program, stderr=None))
-        self.process.await_ready()
+        self.bed.start(1, *options)
         self.id = wait_for(lambda: self.get("GetPlacement")[2].get("cluster_id"), "a leader")
         return self
 
+    def kill(self):
+        self.bed.kill(1)
+
     def create(self):
-        self.dir = tempfile.mkdtemp(dir=self.root)
+        self.bed.wipe(1)
         return self.start("--bootstrap")
 
     def back_up(self):
@@ -38,12 +38,9 @@ class Site:
         return f"{self.root}/backup"
 
     def restore(self, backup):
-        self.dir = tempfile.mkdtemp(dir=self.root)
-        self.tool("restore", backup, "--node-id", "1", "--dir", self.dir, "--peer", f"1={self.peer}", "--old-ttl", "0")
+        self.bed.wipe(1)
+        self.tool("restore", backup, "--node-id", "1", "--dir", self.dir, *self.bed.cluster_options(), "--old-ttl", "0")
         return self.start()
-
-    def kill(self):
-        self.process.close()
 
     def get(self, call, expected="", service="LockService", **body):
         answer = ask_http(self.http, f"/v1/{service}/{call}", body or None,

@@ -28,7 +28,7 @@ import unittest
 import cases
 import databases
 import page
-from rig import Dev, Redis, within
+from rig import Bed, Redis, within
 
 PG, MY, LITE = ("postgresql",), ("mysql",), ("sqlite",)
 ALL = PG + MY + LITE
@@ -125,9 +125,9 @@ def suite_of(language, stores, **shared):
 
 def main(language, *command):
     with contextlib.ExitStack() as stack:
-        cluster, redis = stack.enter_context(Dev(nodes=1)), stack.enter_context(Redis())
+        cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         stores = {name: stack.enter_context(getattr(databases, name)()) for name in ALL}
-        player = Player(command, dict(cluster.env, FENCELOCK_REDIS=redis.address))
+        player = Player(command, dict(cluster.environment(), FENCELOCK_REDIS=redis.address))
         stack.callback(player.close)
         result = unittest.TextTestRunner().run(suite_of(language, stores, cluster=cluster, player=player))
     return 0 if result.testsRun and result.wasSuccessful() else 1

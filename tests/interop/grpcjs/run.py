@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 
-from rig import Dev, Process
+from rig import Bed, Process
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -37,8 +37,8 @@ def echo(prefix, server):
 
 
 def locks(prefix, proto):
-    with Dev(nodes=3) as cluster:
-        return story(prefix, "locks", cluster.endpoints, proto)
+    with Bed(nodes=3) as cluster:
+        return story(prefix, "locks", cluster.endpoints(), proto)
 
 
 install(sys.argv[1])

@@ -4,9 +4,8 @@ import json
 import os
 import re
 import subprocess
-import urllib.request
 
-from rig import Redis, free_ports, wait_for, within
+from rig import Daemon, Redis, ask_http, free_ports, wait_for, within
 
 
 def accepts(build, program, *words):
@@ -91,18 +90,17 @@ class Tour:
             self.run("history a")
 
     def scrape(self):
-        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=60) as answer:
-            text = answer.read().decode()
+        text = ask_http(self.http, "/metrics").body
         self.facts |= {f"metric {declared}" for declared in re.findall(r"(?m)^# TYPE (.*)$", text)}
         for name, labels in re.findall(r"(?m)^(\w+)\{(.*)\}", text):
             self.facts |= {f"metric {name}{{{label}}}" for label in re.findall(r'(\w+)="', labels)}
 
     def visit(self, daemon):
         redis = self.stack.enter_context(Redis())
-        node = self.start(daemon, "--bootstrap", "--node-id", "1", "--dir", "data", "--listen", self.client,
-                          "--peer-listen", self.peer, "--peer", f"1={self.peer}", "--http-listen", self.http,
-                          "--redis", redis.address, "--log-level", "error")
-        within(node.stdout.readline, "the node")
+        self.stack.enter_context(Daemon(
+            "--bootstrap", "--node-id", "1", "--dir", "data", "--listen", self.client, "--peer-listen", self.peer,
+            "--peer", f"1={self.peer}", "--http-listen", self.http, "--redis", redis.address,
+            program=daemon, cwd=self.scratch, env=self.context["env"])).await_ready()
         commands = subprocess.check_output([self.tool, "--help"], text=True)
         self.use_locks("\n  history " in commands)
         for line in "bench --seconds 1 --rate 20", "cert one --dir certs", "credential one":
