@@ -522,7 +522,7 @@ void app_init(struct app *app, struct net *net, struct checker *checker, struct 
     app->wire = (struct fl_wire_options){.name = app->process.name,
                                          .ttl_ms = config->ttl_ms,
                                          .lock_delay_ms = config->lock_delay_ms};
-    look_init(&app->look, net, &app->process, checker);
+    look_init(&app->look, &app->process, checker);
     alarm_init(&app->tick, &app->process, on_tick, app);
     for (unsigned i = 0; i < APP_WORKERS_MAX; i++) {
         app->workers[i].app = app;
@@ -581,5 +581,6 @@ void app_wake(struct app *app)
 
 void app_deinit(struct app *app)
 {
+    look_deinit(&app->look);
     app->process.is_up = false;
 }

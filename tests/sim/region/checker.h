@@ -16,6 +16,7 @@
 #define CHECKER_NAMES_MAX    8
 #define CHECKER_HOLDERS_MAX  32
 #define CHECKER_CLUSTERS_MAX 64
+#define CHECKER_TABLES_MAX   256
 
 /* What an operator vouches for when a cluster is lost. If it is false, less is promised. */
 enum statement {
@@ -83,6 +84,10 @@ struct checker {
     uint64_t overlaps;           /* how often a property was violated for these two reasons */
     struct truth *clusters[CHECKER_CLUSTERS_MAX]; /* all that ever existed */
     unsigned n_clusters;
+    struct checker_table {
+        uint64_t version, hash;
+    } tables[CHECKER_TABLES_MAX]; /* the latest that clusters have got */
+    unsigned n_tables;
     uint64_t grants, expiries, acks, forced, kinds[CHECKER_KINDS];
     struct checker_session *sessions[CHECKER_SESSIONS_MAX]; /* owned; NULL: unknown */
     struct checker_name names[CHECKER_NAMES_MAX];

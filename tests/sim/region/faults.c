@@ -110,7 +110,8 @@ static void on_app_restart(void *ctx, uint64_t i, const void *data, size_t len)
 
     (void)data;
     (void)len;
-    app_start(&g->apps[i]);
+    if (g->has_clients)
+        app_start(&g->apps[i]);
 }
 
 static void crash_outside(struct region *g)
@@ -138,6 +139,24 @@ void region_cut(struct region *g, const struct process *a, const struct process 
     g->net->cut[a->number][b->number] = true;
     if (both_ways)
         g->net->cut[b->number][a->number] = true;
+}
+
+void region_isolate(struct region *g)
+{
+    count(g, FAULT_CUT_REGION);
+    timeline_tell(g->time, "region %s is disconnected", g->letter);
+    for (unsigned a = g->first_process; a < g->first_process + g->n_processes; a++)
+        for (unsigned b = 0; b < g->net->n_processes; b++)
+            if (b < g->first_process || b >= g->first_process + g->n_processes)
+                g->net->cut[a][b] = g->net->cut[b][a] = true;
+}
+
+void region_cut_gateways(struct region *g)
+{
+    timeline_tell(g->time, "the gateways of region %s reach no node", g->letter);
+    for (unsigned i = 0; i < g->options.gateways; i++)
+        for (unsigned id = 1; id <= g->options.nodes; id++)
+            region_cut(g, &g->gateways[i].process, &g->replicas[id].process, true);
 }
 
 static void on_heal(void *ctx, uint64_t a, const void *data, size_t len)
@@ -261,7 +280,9 @@ static void refuse_connections(struct region *g)
 
 static void cut_some(struct region *g)
 {
-    if (one_in(g, 3))
+    if (g->world->n_regions > 1 && one_in(g, 3))
+        region_isolate(g);
+    else if (one_in(g, 3))
         cut_leader(g);
     else if (one_in(g, 3))
         cut_outside(g);
@@ -462,7 +483,7 @@ static void on_fault(void *ctx, uint64_t a, const void *data, size_t len)
 
     (void)data;
     (void)len;
-    if (!g->has_faults)
+    if (!g->has_faults || a != g->storms)
         return;
     one_fault(g);
     timeline_in(g->time, between(g, 0, g->options.fault_every_us * 2), on_fault, g, a);
@@ -563,7 +584,7 @@ static void on_force(void *ctx, uint64_t a, const void *data, size_t len)
 void region_faults_begin(struct region *g)
 {
     g->has_faults = true;
-    timeline_in(g->time, S, on_fault, g, 0);
+    timeline_in(g->time, between(g, 0, g->options.fault_every_us), on_fault, g, ++g->storms);
     if (g->options.has_changes)
         timeline_in(g->time, 2 * S, on_change, g, 0);
     if (g->options.has_force)
@@ -596,10 +617,11 @@ void region_heal(struct region *g)
     for (unsigned i = 0; i < g->options.gateways; i++) {
         g->gateways[i].process.paused_until_us = 0;
         on_gateway_restart(g, i, NULL, 0);
-        alarm_set(&g->gateways[i].loop.alarm, process_now_ms(&g->gateways[i].process));
+        if (g->gateways[i].process.is_up)
+            alarm_set(&g->gateways[i].loop.alarm, process_now_ms(&g->gateways[i].process));
     }
     for (unsigned i = 0; i < g->options.apps; i++) {
-        app_start(&g->apps[i]);
+        on_app_restart(g, i, NULL, 0);
         app_wake(&g->apps[i]);
     }
     net_wake(g->net);

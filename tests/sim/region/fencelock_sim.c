@@ -3,9 +3,10 @@
  *
  *     fencelock-sim SEED [--seeds N | --seconds N | --hours N]   SEED: a number, or "fresh"
  *     fencelock-sim SEED --kinds       only seeds that draw more than plain locks
+ *     fencelock-sim SEED --plot NAME   only seeds with this plot (seeds.h)
  *     fencelock-sim SEED --twice       each twice: the same hash
  *     fencelock-sim SEED --bug NAME    one bug
- *     fencelock-sim --bugs             the table of seeded bugs (kill_table.h)
+ *     fencelock-sim --bugs [PREFIX]    the table of seeded bugs (kill_table.h)
  *
  * One line for each run; its hash is the history's. Fails when a property did not hold. */
 #include <getopt.h>
@@ -25,6 +26,7 @@ struct wishes {
     uint64_t first, count;
     time_t seconds; /* of real time; or 0 */
     double hours;   /* of virtual time; or 0. Without either, `count` says how many */
+    enum plot plot; /* PLOTS: any */
     bool is_telling, is_quiet, twice, kinds_only;
     const char *ledger, *commit; /* appends a line there; or NULL */
 };
@@ -89,7 +91,8 @@ static int run_seeds(const struct wishes *wishes)
     bool is_good = true;
 
     for (uint64_t seed = wishes->first, done = 0; wants_more(wishes, done, &totals, end); seed++) {
-        if (wishes->kinds_only && !seed_draws_kinds(seed))
+        if ((wishes->plot != PLOTS && seed_plot(seed) != wishes->plot) ||
+            (wishes->kinds_only && !seed_draws_kinds(seed)))
             continue;
         is_good = run_seed(wishes, seed, &totals) && is_good;
         done++;
@@ -104,10 +107,21 @@ static int run_seeds(const struct wishes *wishes)
 static void usage(void)
 {
     fprintf(stderr, "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
-                    "                          [--kinds] [--trace] [--quiet] [--twice]\n"
+                    "                          [--plot faults|operator|placement] [--kinds]\n"
+                    "                          [--trace] [--quiet] [--twice]\n"
                     "                          [--ledger FILE --commit ID] [--bug NAME]\n"
-                    "       fencelock-sim --bugs [--seeds N]\n");
+                    "       fencelock-sim --bugs [PREFIX] [--seeds N]\n");
     exit(2);
+}
+
+static enum plot plot_of(const char *text)
+{
+    enum plot plot = 0;
+
+    while (strcmp(text, plot_names[plot]) != 0)
+        if (++plot == PLOTS)
+            usage();
+    return plot;
 }
 
 /* "fresh": a different seed each time. */
@@ -120,14 +134,20 @@ static uint64_t seed_of(const char *text)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seeds", required_argument, NULL, 'n'},  {"seconds", required_argument, NULL, 's'},
-        {"trace", no_argument, NULL, 't'},        {"quiet", no_argument, NULL, 'q'},
-        {"twice", no_argument, NULL, '2'},        {"bugs", no_argument, NULL, 'b'},
-        {"bug", required_argument, NULL, 'B'},    {"ledger", required_argument, NULL, 'l'},
-        {"commit", required_argument, NULL, 'c'}, {"hours", required_argument, NULL, 'h'},
-        {"kinds", no_argument, NULL, 'k'},        {NULL, 0, NULL, 0}};
-    struct wishes wishes = {.commit = "-"};
+    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
+                                            {"seconds", required_argument, NULL, 's'},
+                                            {"trace", no_argument, NULL, 't'},
+                                            {"quiet", no_argument, NULL, 'q'},
+                                            {"twice", no_argument, NULL, '2'},
+                                            {"bugs", no_argument, NULL, 'b'},
+                                            {"bug", required_argument, NULL, 'B'},
+                                            {"ledger", required_argument, NULL, 'l'},
+                                            {"commit", required_argument, NULL, 'c'},
+                                            {"hours", required_argument, NULL, 'h'},
+                                            {"kinds", no_argument, NULL, 'k'},
+                                            {"plot", required_argument, NULL, 'p'},
+                                            {NULL, 0, NULL, 0}};
+    struct wishes wishes = {.plot = PLOTS, .commit = "-"};
     bool bugs = false;
     int option;
 
@@ -144,6 +164,9 @@ int main(int argc, char **argv)
             break;
         case 'k':
             wishes.kinds_only = true;
+            break;
+        case 'p':
+            wishes.plot = plot_of(optarg);
             break;
         case 't':
             wishes.is_telling = true;
@@ -174,8 +197,10 @@ int main(int argc, char **argv)
     }
     fl_log_set_level(FL_LOG_NONE);
     if (bugs)
-        return kill_table_run(wishes.count > 0 ? wishes.count : BUG_SEEDS_MAX) == 0 ? EXIT_SUCCESS
-                                                                                    : EXIT_FAILURE;
+        return kill_table_run(optind < argc ? argv[optind] : "",
+                              wishes.count > 0 ? wishes.count : BUG_SEEDS_MAX) == 0
+                   ? EXIT_SUCCESS
+                   : EXIT_FAILURE;
     if (optind + 1 != argc)
         usage();
     wishes.first = seed_of(argv[optind]);

@@ -113,7 +113,7 @@ void gateway_host_init(struct gateway_host *host, struct net *net)
     fl_list_append(&net->gateways, &host->in_net);
 }
 
-struct gateway_host *gateway_host_at(struct net *net, struct fl_str address)
+static struct gateway_host *host_at(struct net *net, struct fl_str address)
 {
     FL_LIST_EACH(at, &net->gateways)
     {
@@ -123,6 +123,24 @@ struct gateway_host *gateway_host_at(struct net *net, struct fl_str address)
             return host;
     }
     return NULL;
+}
+
+unsigned gateway_host_find(struct net *net, struct fl_str endpoints,
+                           struct gateway_host **ret_hosts, unsigned max)
+{
+    const char *at = endpoints.data, *end = at + endpoints.len;
+    unsigned n = 0;
+
+    for (; at < end; n++) {
+        const char *comma = memchr(at, ',', (size_t)(end - at));
+        struct fl_str address = {at, (size_t)((comma != NULL ? comma : end) - at)};
+
+        FL_REQUIRE(n < max);
+        ret_hosts[n] = host_at(net, address);
+        FL_REQUIRE(ret_hosts[n] != NULL);
+        at += address.len + 1;
+    }
+    return n;
 }
 
 static void open_link(struct gateway_host *host, unsigned target)

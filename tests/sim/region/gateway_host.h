@@ -6,7 +6,7 @@
 #include "gateway/gateway.h"
 #include "identity/lineage.h"
 #include "net.h"
-#include "rpc/status.h"
+#include "rpc/channel.h"
 
 #define RPC_NODES_MAX             15
 #define GATEWAY_HOST_ADDRESS_SIZE 8
@@ -46,8 +46,9 @@ struct gateway_host {
 };
 
 void gateway_host_init(struct gateway_host *host, struct net *net);
-/* NULL: nobody has this address. */
-struct gateway_host *gateway_host_at(struct net *net, struct fl_str address);
+/* The gateways at "a1:1,a2:1", which must exist. Returns their number. */
+unsigned gateway_host_find(struct net *net, struct fl_str endpoints,
+                           struct gateway_host **ret_hosts, unsigned max);
 /* Adds a node, also while the gateway runs. */
 void gateway_host_add_target(struct gateway_host *host, struct gateway_host_target target);
 void gateway_host_start(struct gateway_host *host, const struct fl_gateway_config *config);
@@ -78,6 +79,13 @@ void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_wo
                       const void *data, size_t len);
 /* Strings point into `data`. False: not a status. */
 bool gateway_host_read_status(const void *data, size_t len, struct fl_rpc_status *ret_status);
+
+/* channel.c has the functions of rpc/channel.h, and this one. */
+struct fl_rpc_client_call *gateway_host_unary(struct fl_rpc_channel *channel, const char *path,
+                                              const ProtobufCMessage *request, unsigned deadline_ms,
+                                              const struct fl_rpc_call_handler *handler, void *ctx);
+/* The message of a call if no process listens at the endpoint. */
+#define GATEWAY_HOST_REFUSED "Connection refused"
 
 /* The first frame of a link, in both directions. */
 #define RPC_HELLO "hello"

@@ -81,17 +81,6 @@ static const struct elsewhere {
     ELSEWHERE(FAST_SCRIPT_IS_ALWAYS_KNOWN, "unit/test_fast_tier_bugs", "there is no Redis here"),
     ELSEWHERE(FAST_LOSES_WAKE_UP, "unit/test_fast_tier_bugs", "there is no Redis here"),
     ELSEWHERE(FAST_OVERLAP_UNSEEN, "unit/test_fast_tier_bugs", "there is no Redis here"),
-    ELSEWHERE(PLACEMENT_FLOOR_IGNORED, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_GRANTS_WHILE_MOVING, "unit/test_placement_sim",
-              "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_READS_WHILE_MOVING, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_LIST_BEFORE_COPY, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_REPLACE_WITHOUT_SEAL, "unit/test_placement_sim",
-              "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_USED_NAMES_MOVE, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_TRUSTS_ADDRESS, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_FIRST_APPLY_BLIND, "unit/test_placement_sim", "there is one cluster here"),
-    ELSEWHERE(PLACEMENT_ERROR_MEANS_LOST, "unit/test_placement_sim", "there is one cluster here"),
     ELSEWHERE(CORE_IGNORES_RULES, "unit/test_core_rights", "no region has rules"),
     ELSEWHERE(CORE_RIGHT_ON_ANY_NAME, "unit/test_core_rights", "no region has rules"),
     ELSEWHERE(CORE_DIGEST_OF_COUNTERS, "sim/region/museum", "no bit of a memory changes here"),
@@ -104,10 +93,6 @@ static const struct elsewhere {
               "no disk is restored from a copy by chance"),
     ELSEWHERE(MEMBER_FORGETS_DISK_STATES, "sim/region/museum",
               "no disk is restored from a copy by chance"),
-    ELSEWHERE(INIT_IGNORES_MEMBERS, "sim/operator/operator-sim", "no operator errs here"),
-    ELSEWHERE(INIT_DOES_NOT_LISTEN, "sim/operator/operator-sim", "no operator errs here"),
-    ELSEWHERE(RESTORE_JUMPS_BY_AGE, "sim/operator/operator-sim", "no operator errs here"),
-    ELSEWHERE(RESTORE_DOES_NOT_WAIT, "sim/operator/operator-sim", "no operator errs here"),
     ELSEWHERE(MEMBER_REPLACES_AGAIN, "sim/region/museum", "affects fairness, not safety"),
     ELSEWHERE(MEMBER_KEEPS_WRONG_STATE, "sim/region/museum", "no bit of a memory changes here"),
     /* That test cuts the power between any two steps of the store; here this happens only by
@@ -139,6 +124,23 @@ static const struct {
     {"RULE_", "unit/test_raft_rules"},
     {"", "sim/region/museum"},
 };
+
+/* The seeds that look for a bug. Without a row, those of PLOT_FAULTS. */
+static const struct {
+    const char *prefix;
+    enum plot plot;
+} plots[] = {
+    {"PLACEMENT_", PLOT_PLACEMENT},
+    {"IDENTITY_", PLOT_PLACEMENT},
+    {"INIT_", PLOT_OPERATOR},
+    {"RESTORE_JUMPS_BY_AGE", PLOT_OPERATOR},
+    {"RESTORE_DOES_NOT_WAIT", PLOT_OPERATOR},
+};
+
+static bool has_prefix(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0;
+}
 
 /* --- Other tests --- */
 
@@ -180,8 +182,7 @@ static bool is_found_elsewhere(const struct elsewhere *other)
 static bool is_found_in_layer(const char *name)
 {
     for (size_t i = 0; i < FL_ARRAY_LEN(layer_tests); i++) {
-        if (strncmp(name, layer_tests[i].prefix, strlen(layer_tests[i].prefix)) == 0 &&
-            run_program(layer_tests[i].program, name)) {
+        if (has_prefix(name, layer_tests[i].prefix) && run_program(layer_tests[i].program, name)) {
             printf("%-34s %-8s by tests/%s\n", name, "found", layer_tests[i].program);
             return true;
         }
@@ -216,17 +217,27 @@ static void run_seed(uint64_t seed, enum fl_bug bug, struct seed_result *ret_res
     waitpid(child, NULL, 0);
 }
 
+static enum plot plot_of(enum fl_bug bug)
+{
+    for (size_t i = 0; i < FL_ARRAY_LEN(plots); i++)
+        if (has_prefix(fl_bug_names[bug], plots[i].prefix))
+            return plots[i].plot;
+    return PLOT_FAULTS;
+}
+
 static bool is_found(enum fl_bug bug, uint64_t seeds_max)
 {
     struct seed_result result = {.holds = true};
-    uint64_t seed = 0, virtual_us = 0;
+    uint64_t seed = 0, n = 0;
 
-    while (result.holds && seed < seeds_max) {
-        run_seed(++seed, bug, &result);
-        virtual_us += result.virtual_us;
+    while (result.holds && n < seeds_max) {
+        if (seed_plot(++seed) != plot_of(bug))
+            continue;
+        run_seed(seed, bug, &result);
+        n++;
     }
-    printf("%-34s %-8s %4" PRIu64 " seeds %7.0f s  %.80s\n", fl_bug_names[bug],
-           result.holds ? "missed" : "found", seed, (double)virtual_us / 1e6, result.failure);
+    printf("%-34s %-8s %4" PRIu64 " seeds, the last is %4" PRIu64 "  %.80s\n", fl_bug_names[bug],
+           result.holds ? "missed" : "found", n, seed, result.failure);
     return !result.holds;
 }
 
@@ -242,14 +253,14 @@ static bool is_seen_by_chance(enum fl_bug bug)
     return bug < FL_BUG_RULE_OLD_TERM;
 }
 
-unsigned kill_table_run(uint64_t seeds_max)
+unsigned kill_table_run(const char *prefix, uint64_t seeds_max)
 {
     unsigned survivors = 0, missed = 0, n = 0;
 
     for (unsigned bug = 1; bug < FL_BUG_COUNT; bug++) {
         const struct elsewhere *other = find_elsewhere((enum fl_bug)bug);
 
-        if (!is_seen_by_chance((enum fl_bug)bug))
+        if (!is_seen_by_chance((enum fl_bug)bug) || !has_prefix(fl_bug_names[bug], prefix))
             continue;
         n++;
         if (other != NULL) {

@@ -6,8 +6,8 @@
 
 #include "../../seeded/bugs.h"
 
-/* Prints the seed, and the virtual seconds after which each bug was found. For bugs that this
- * simulator cannot show, runs the test that can. Returns the number of bugs that were not found. */
-unsigned kill_table_run(uint64_t seeds_max);
+/* Prints the seed that finds each bug whose name has the prefix. For bugs that this simulator
+ * cannot show, runs the test that can. Returns the number of bugs that were not found. */
+unsigned kill_table_run(const char *prefix, uint64_t seeds_max);
 
 #endif

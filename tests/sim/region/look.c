@@ -42,13 +42,23 @@ static void check_order(const struct look *look, struct truth *cluster, uint64_t
     linear_add(&cluster->linear, index, true, look->asked_us, cluster->time->now_us);
 }
 
-static void on_message(struct channel_call *call, const uint8_t *data, size_t len)
+static bool on_cluster(void *ctx, const struct fl_lineage *cluster, uint64_t placement_version)
 {
-    struct look *look = FL_CONTAINER_OF(call, struct look, call);
-    struct truth *cluster = checker_cluster(look->checker, call->headers.cluster.ids[0]);
+    struct look *look = ctx;
+
+    look->cluster = checker_cluster(look->checker, cluster->ids[0]);
+    look->has_table = placement_version != 0;
+    return true;
+}
+
+static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
+{
+    struct look *look = ctx;
+    struct truth *cluster = look->cluster;
     Fencelock__V1__DescribeResponse *response =
         fencelock__v1__describe_response__unpack(NULL, len, data);
 
+    (void)call;
     if (response == NULL || cluster == NULL) {
         timeline_fail(look->checker->time, "a Describe response is invalid");
     } else {
@@ -57,34 +67,52 @@ static void on_message(struct channel_call *call, const uint8_t *data, size_t le
         check_order(look, cluster, response->log_index);
         check_holders(look, cluster, response);
         /* Without a table, it does not know that there are other clusters. */
-        if (response->n_holders == 0 && call->headers.placement_version != 0)
+        if (response->n_holders == 0 && look->has_table)
             check_other_clusters(look, cluster);
     }
     fencelock__v1__describe_response__free_unpacked(response, NULL);
 }
 
-void look_init(struct look *look, struct net *net, struct process *process, struct checker *checker)
+static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
+                    bool was_sent)
 {
-    *look = (struct look){.checker = checker, .channel = {.net = net, .process = process}};
-    channel_call_init(&look->call, &look->channel, on_message, NULL);
+    (void)call, (void)ctx, (void)status, (void)was_sent;
+}
+
+void look_init(struct look *look, struct process *process, struct checker *checker)
+{
+    *look = (struct look){.checker = checker};
+    gateway_host__loop_init(&look->loop, process);
+}
+
+void look_deinit(struct look *look)
+{
+    look_cancel(look);
+    gateway_host__loop_deinit(&look->loop);
 }
 
 void look_start(struct look *look, const char *endpoints, unsigned name)
 {
     Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
+    static const struct fl_rpc_call_handler handler = {on_message, on_done};
+    const struct fl_rpc_channel_config config = {
+        .endpoints = endpoints, .accepts_cluster = on_cluster, .ctx = look};
     const struct checker *checker = look->checker;
 
+    look_cancel(look);
     request.name = (char *)(uintptr_t)wish_name(name);
     look->name = name;
     look->asked_us = checker->time->now_us;
     look->last_token = checker->names[name].last_token;
     for (unsigned i = 0; i < checker->n_clusters; i++)
         look->committed[i] = checker->clusters[i]->committed;
-    channel_set_endpoints(&look->channel, fl_str_from(endpoints));
-    channel_unary(&look->call, "/fencelock.v1.LockService/Describe", &request.base, 0);
+    (void)fl_rpc_channel_new(&look->loop, &config, &look->channel, NULL);
+    gateway_host_unary(look->channel, "/fencelock.v1.LockService/Describe", &request.base, 0,
+                       &handler, look);
 }
 
 void look_cancel(struct look *look)
 {
-    channel_cancel(&look->call);
+    fl_rpc_channel_free(look->channel);
+    look->channel = NULL;
 }

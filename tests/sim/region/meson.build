@@ -2,9 +2,10 @@
 region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
     'gateway_host_rpc.c', 'lessee.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
-    'region.c', 'replica.c', 'replica_checks.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c',
-    'world.c')
-region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
+    'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c',
+    'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'tables.c', 'tool.c')
+region_others = files('../../../src/recovery/confirmation.c', '../../../src/recovery/survivor.c',
+    '../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
@@ -14,14 +15,16 @@ foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
     'fl_store_append', 'fl_store_close', 'fl_store_complete', 'fl_store_reset', 'fl_store_set_vote'] # observer.c
     region_wraps += '-Wl,--wrap=' + name
 endforeach
+# The first archive that has a function counts, and the client also names the placement without bugs.
+region_layers = [placement_bugs_dep, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
 region_lib = static_library('fencelock-region', region_sources, region_others,
     seeded.process(member_sources, src / 'recovery' / 'restore_state.c'),
     c_args: seeded_args,
-    dependencies: [client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep])
+    dependencies: region_layers)
 region_dep = declare_dependency(
     link_whole: region_lib, # replaces functions of the layers' archives
     link_args: region_wraps,
-    dependencies: [client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep])
+    dependencies: region_layers)
 fencelock_sim_sources = files('fencelock_sim.c', 'kill_table.c', 'seeds.c')
 fencelock_sim_args = '-DTESTS_BUILT="@0@/tests"'.format(meson.project_build_root())
 fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,

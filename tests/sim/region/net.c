@@ -48,6 +48,7 @@ void net_add(struct net *net, struct process *process)
 {
     FL_REQUIRE(net->n_processes < NET_PROCESSES_MAX);
     process->time = net->time;
+    process->net = net;
     process->number = net->n_processes++;
 }
 

@@ -29,7 +29,7 @@ typedef void (*net_datagram_fn)(void *ctx, const void *data, size_t len);
 
 void net_init(struct net *net, struct timeline *time);
 void net_deinit(struct net *net);
-/* Gives the process its number, and the time. */
+/* Gives the process its number, the time and the network. */
 void net_add(struct net *net, struct process *process);
 void net_heal(struct net *net);
 

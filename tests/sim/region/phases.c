@@ -321,11 +321,7 @@ void region_check_end(struct region *g)
     unsigned n;
 
     region_enter(g, "all clients have stopped");
-    for (unsigned i = 0; i < g->options.apps; i++)
-        app_crash(&g->apps[i], timeline_one_in(g->time, 2));
-    for (unsigned i = 0; i < g->options.lessees; i++)
-        lessee_stop(&g->lessees[i]);
-    rogue_end(&g->rogue);
+    region_stop_clients(g);
     region_run(g, REGION_SETTLE_US + ttl_us(g) * 3 / 2);
     outlast_leases(g);
     checker_end(g->checker);

@@ -8,6 +8,7 @@
 
 struct process {
     struct timeline *time;
+    struct net *net;
     unsigned number; /* index in the network's table */
     char name[16];   /* "node 3" */
     bool is_up;

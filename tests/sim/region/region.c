@@ -241,6 +241,7 @@ struct truth *region_cluster(struct region *g, uint64_t instance)
     if (g->truth->instance != 0)
         add_cluster(g);
     g->truth->instance = instance;
+    g->truth->lost_us = 0;
     timeline_tell(g->time, "region %s has the cluster %016llx", g->letter,
                   (unsigned long long)instance);
     return g->truth;
@@ -254,6 +255,7 @@ void region_init(struct region *g, struct world *w, const struct region_options 
     g->net = &w->net;
     g->fence = &w->fence;
     g->options = *options;
+    g->first_process = g->net->n_processes;
     add_cluster(g);
     for (unsigned i = 1; i <= g->options.nodes; i++)
         build_replica(g, i);
@@ -271,6 +273,7 @@ void region_init(struct region *g, struct world *w, const struct region_options 
     rogue_init(&g->rogue, g->net, &g->truth, g->gateways, g->options.gateways);
     settle_down(g, &g->caller.process, "caller", 1);
     caller_init(&g->caller, &g->gateways[g->options.gateways - 1]);
+    g->n_processes = g->net->n_processes - g->first_process;
     region_disturb(g, 1000000 * (uint64_t)S);
 }
 
@@ -282,11 +285,27 @@ void region_start(struct region *g)
         replica_start(&g->replicas[i]);
     for (unsigned i = 0; i < g->options.gateways && !g->options.has_gateways_in_nodes; i++)
         gateway_host_start(&g->gateways[i], &config);
+    region_start_clients(g);
+}
+
+void region_start_clients(struct region *g)
+{
+    g->has_clients = true;
     for (unsigned i = 0; i < g->options.apps; i++)
         app_start(&g->apps[i]);
     for (unsigned i = 0; i < g->options.lessees; i++)
         lessee_start(&g->lessees[i]);
     rogue_start(&g->rogue, g->options.has_rogue);
+}
+
+void region_stop_clients(struct region *g)
+{
+    g->has_clients = false;
+    for (unsigned i = 0; i < g->options.apps; i++)
+        app_crash(&g->apps[i], timeline_one_in(g->time, 2));
+    for (unsigned i = 0; i < g->options.lessees; i++)
+        lessee_stop(&g->lessees[i]);
+    rogue_end(&g->rogue);
 }
 
 void region_deinit(struct region *g)

@@ -6,6 +6,7 @@
 #include "app.h"
 #include "caller.h"
 #include "lessee.h"
+#include "recovery/restore_state.h"
 #include "replica.h"
 #include "rogue.h"
 
@@ -45,13 +46,18 @@ struct region {
     struct lessee lessees[REGION_LESSEES_MAX];
     struct rogue rogue;
     struct caller caller;
+    unsigned first_process, n_processes;
+    bool has_clients; /* they run, or are started again after a crash */
     bool has_faults;
+    uint64_t storms; /* how often faults have begun */
     const char *phase;
 };
 
 void region_draw(struct region_options *options, struct timeline *time);
 void region_init(struct region *region, struct world *world, const struct region_options *options);
 void region_start(struct region *region);
+void region_start_clients(struct region *region);
+void region_stop_clients(struct region *region);
 void region_deinit(struct region *region);
 /* Starts one more node, which waits to be added. */
 void region_grow(struct region *region);
@@ -71,6 +77,10 @@ void region_play(struct region *region);
 void region_faults_begin(struct region *region);
 void region_cut(struct region *region, const struct process *a, const struct process *b,
                 bool both_ways);
+/* From all other regions, and from the operator. */
+void region_isolate(struct region *region);
+/* From all nodes. */
+void region_cut_gateways(struct region *region);
 /* For a replica's `reached`. */
 void region_node_reached(void *region, struct replica *r);
 /* Starts no new faults; present ones continue. */
@@ -94,7 +104,11 @@ bool region_is_crowded(const struct region *region);
 void region_check_core(struct region *region);
 void region_check_power_cut(struct region *region);
 void region_check_losses(struct region *region); /* losses.c */
-/* restore.c: all disks are lost, and a new cluster starts with the backup. */
+/* restore.c: `fencelock restore` on the empty directory of node 1, with the options in `command`.
+ * False: it has refused. */
+bool region_restore_node(struct region *region, const struct truth_backup *backup,
+                         struct fl_restore *command, uint64_t clock_behind_ms);
+/* All disks are lost, and a new cluster starts with the backup. */
 void region_restore(struct region *region, const struct truth_backup *backup);
 void region_check_restore(struct region *region, const struct truth_backup *backup);
 void region_check_end(struct region *region);

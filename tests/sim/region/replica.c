@@ -309,6 +309,9 @@ static void op_set_peer(void *ctx, uint64_t id, const char *address)
     unsigned node = (unsigned)fl_server_node(id);
     struct replica_peer *peer = &r->met[node];
 
+    /* Whoever is there refuses a greeting for another node. */
+    if (address != NULL && strtoul(address + 1, NULL, 10) != node)
+        address = NULL;
     /* Two servers have the same address: one was lost, and connections to it fail. */
     if (address != NULL && r->peers[node].server != id && peer->is_dialled &&
         peer->server == r->peers[node].server)
@@ -716,6 +719,24 @@ int replica_transfer(struct replica *r, unsigned id)
     return order(r, FL_REQ_TRANSFER_LEADER, id);
 }
 
+static void do_form(struct replica *r, const void *data, size_t len)
+{
+    struct fl_handshake greeting = {0};
+
+    (void)data;
+    (void)len;
+    fl_member_introduce(r->member, &greeting);
+    greeting.forms = true;
+    greeting.change = 0;
+    fl_member_form(r->member, now_ms(r), &greeting);
+}
+
+void replica_form(struct replica *r)
+{
+    if (replica_is_up(r) && !process_is_paused(&r->process))
+        turn(r, do_form, NULL, 0);
+}
+
 void replica_pause(struct replica *r, uint64_t until_us)
 {
     if (until_us > r->process.paused_until_us)
@@ -838,7 +859,7 @@ static void do_start(struct replica *r, const void *data, size_t len)
         .node_id = r->id,
         .peers = r->is_joiner ? &peers[r->id - 1] : peers,
         .n_peers = r->is_joiner ? 1 : r->config->voters,
-        .bootstrap = !r->is_joiner,
+        .bootstrap = !r->is_joiner && !r->config->needs_init,
         .election_timeout_ms = r->config->election_ms,
         .auto_replace_ms = r->config->auto_replace_ms,
         .snapshot_every = r->config->snapshot_every,
@@ -869,7 +890,7 @@ static void do_start(struct replica *r, const void *data, size_t len)
     r->operator_link = ++r->last_link;
     fl_member_link_up(r->member, now_ms(r), r->operator_link);
     if (r->gateway != NULL)
-        gateway_host_start(r->gateway, &(struct fl_gateway_config){.address = "0.0.0.0:1"});
+        replica__start_gateway(r);
     r->reached(r->ctx, r);
 }
 
@@ -926,8 +947,6 @@ static void leave(struct replica *r, bool is_silent)
     r->process.is_up = false;
     r->process.life++;
     net_end_place(r->net, &r->process, is_silent);
-    if (r->gateway != NULL)
-        gateway_host_end(r->gateway, is_silent);
     memset(r->links, 0, sizeof r->links);
     alarm_set(&r->alarm, UINT64_MAX);
     for (unsigned i = 1; i <= REPLICAS_MAX; i++) {
@@ -963,6 +982,7 @@ static void end_in_order(struct replica *r)
 
     timeline_tell(r->process.time, "%s has shut down", r->process.name);
     forget_sender(r, "the node stops");
+    replica__end_gateway(r, false);
     leave(r, false);
     r->log_was_marked = fl_store__is_marked(fl_member_store(member));
     fl_member_free(member);
@@ -1052,6 +1072,7 @@ void replica_crash(struct replica *r, bool loses_power)
     r->counts.crashes++;
     disk = disk_after(r, loses_power);
     disk->capacity = capacity;
+    replica__end_gateway(r, loses_power);
     replica__bury(r);
     leave(r, loses_power);
     mem_disk_free(r->disk);

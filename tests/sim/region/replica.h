@@ -25,6 +25,8 @@ struct replica_config {
     unsigned snapshot_ms; /* maximum time to write a snapshot, on a disk that is not slow */
     unsigned transfer_ms; /* maximum time to send a snapshot to another node */
     uint32_t pending_max;
+    bool needs_init;                /* instead of --bootstrap */
+    struct fl_identity_terms terms; /* require_placement, confirm_placement */
     uint32_t work, holder_scan_max; /* limits of the machine's work per entry; 0: defaults */
 };
 
@@ -56,6 +58,10 @@ struct replica {
     unsigned id;
     uint64_t server; /* its server ID */
     uint64_t greetings;
+    /* Only a node with a gateway asks other clusters whether its own was replaced. */
+    struct fl_loop loop;
+    struct fl_confirmation *confirmation; /* owned; NULL: none */
+    _Atomic enum fl_identity_listing listing;
     struct net *net;
     uint64_t instance;            /* the ID of the cluster that its disk belongs to; 0: none yet */
     struct truth *truth;          /* of that cluster; or NULL */
@@ -180,6 +186,7 @@ int replica_add(struct replica *r, unsigned id);
 int replica_promote(struct replica *r, unsigned id);
 int replica_remove(struct replica *r, unsigned id);
 int replica_transfer(struct replica *r, unsigned id);
+void replica_form(struct replica *r); /* the greeting of `fencelock init` */
 void replica_pause(struct replica *r, uint64_t until_us);
 
 static inline bool replica_is_up(const struct replica *r)
@@ -197,6 +204,10 @@ void replica__bury(struct replica *r);
 void replica__join(struct replica *r, uint64_t instance);
 
 void replica__limit_work(const struct replica *r, struct fl_machine *machine);
+
+/* replica_gateway.c: the rest of a daemon whose node has a gateway. */
+void replica__start_gateway(struct replica *r);
+void replica__end_gateway(struct replica *r, bool is_silent);
 
 /* replica_checks.c */
 void replica__promise_vote(struct replica *r, uint64_t term, uint64_t voted_for);

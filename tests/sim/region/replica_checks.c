@@ -323,7 +323,7 @@ void replica__note_request(struct replica *r, uint64_t link, const void *data, s
         return;
     r->beats[request.tag % REPLICA_BEATS] = (struct replica_beat){
         link, request.tag, r->process.time->now_us, request.session.low, r->last_round + 1};
-    if (!r->leads)
+    if (!r->leads || r->truth->ceiling != 0) /* a replaced cluster refuses its holders */
         return;
     heard = heard_of(r, request.session.low);
     heard->term = r->term;

@@ -1,7 +1,5 @@
 /* All disks are lost, except a backup: a new cluster starts with it. Its tokens must be above all
  * earlier ones (L20), and clients must notice that their sessions ended. */
-#include <string.h>
-
 #include "base/error.h"
 #include "raft/formation.h"
 #include "recovery/restore_state.h"
@@ -42,27 +40,50 @@ static void lose_all(struct region *g)
     }
 }
 
-/* What `fencelock restore` does to the empty directory of a stopped node. */
-static void restore_node(struct region *g, struct replica *r, const struct truth_backup *backup)
+static void write_node(struct region *g, const struct truth_backup *backup,
+                       const struct fl_restore *command, const struct fl_restore_source *source)
 {
+    struct replica *r = &g->replicas[1];
     struct fl_store_config config = replica_store_config(r);
-    const struct fl_restore restore = {
-        .cluster = REPLICA_CLUSTER_NAME, .address = "n1:1", .now_ms = world_wall_ms(g->world)};
-    struct fl_restore_source source = {.machine = truth_backup_load(backup),
-                                       .index = backup->index,
-                                       .term = backup->term,
-                                       .made_at_ms = restore.now_ms -
-                                                     (g->time->now_us - backup->made_us) / MS,
-                                       .instance = backup->origin->instance};
     const struct fl_member_info self = {.id = fl_server_id(config.identity.directory, r->id)};
     char why[512];
 
-    memcpy(source.cluster_id, config.identity.cluster_id, sizeof source.cluster_id);
-    if (fl_restore_prepare(&restore, &source, why) != FL_OK ||
-        fl_restore_write(&config, restore.address, source.machine, source.term, why) != FL_OK)
+    if (fl_restore_write(&config, command->address, source->machine, source->term, why) != FL_OK)
         timeline_fail(g->time, "%s cannot be restored: %.200s", r->process.name, why);
     replica__join(r, fl_formation_instance(&self, 1));
-    truth_restored(r->truth, backup, source.machine);
+    truth_restored(r->truth, backup, source->machine);
+}
+
+bool region_restore_node(struct region *g, const struct truth_backup *backup,
+                         struct fl_restore *command, uint64_t clock_behind_ms)
+{
+    struct fl_restore_source source = {.machine = truth_backup_load(backup),
+                                       .index = backup->index,
+                                       .term = backup->term,
+                                       .made_at_ms = world_wall_ms(g->world) -
+                                                     (g->time->now_us - backup->made_us) / MS,
+                                       .instance = backup->origin->instance};
+    char why[512];
+    int r;
+
+    timeline_tell(g->time, "restore in region %s: entry %llu of the cluster %016llx", g->letter,
+                  (unsigned long long)backup->index, (unsigned long long)source.instance);
+    command->cluster = REPLICA_CLUSTER_NAME;
+    command->address = "n1:1";
+    fl_handshake_cluster_id(REPLICA_CLUSTER_NAME, source.cluster_id);
+    r = fl_restore_wait_ms(command, &source, why);
+    if (r >= 0) {
+        region_run(g, (uint64_t)r * MS);
+        command->now_ms = world_wall_ms(g->world) - clock_behind_ms;
+        r = fl_restore_prepare(command, &source, why);
+    }
+    if (r < 0) {
+        timeline_tell(g->time, "the restore is refused: %s", why);
+        fl_machine_free(source.machine);
+        return false;
+    }
+    write_node(g, backup, command, &source);
+    return true;
 }
 
 void region_restore(struct region *g, const struct truth_backup *backup)
@@ -74,8 +95,9 @@ void region_restore(struct region *g, const struct truth_backup *backup)
     region_run(g, timeline_between(g->time, 0, 2 * (uint64_t)g->options.app.ttl_ms * MS));
     /* Former holders may still rely on their locks, if the operator was quick: the fence must
      * protect. */
-    g->checker->false_statements |= HOLDERS_HAVE_STOPPED;
-    restore_node(g, &g->replicas[1], backup);
+    world_note_false(g->world, HOLDERS_HAVE_STOPPED);
+    if (!region_restore_node(g, backup, &(struct fl_restore){.old_ttl.is_given = true}, 0))
+        timeline_fail(g->time, "a restore is refused without a reason");
     checker_replaced(g->checker, backup->origin, fl_machine_token(g->truth->machine));
     if (timeline_has_failed(g->time))
         return;

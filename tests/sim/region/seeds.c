@@ -7,12 +7,20 @@
 
 #include "base/alloc.h"
 #include "fake_system.h"
+#include "operator.h"
 
 static const char *const fault_names[] = {
 #define X(name, what) what,
     WORLD_FAULT_TABLE(X)
 #undef X
 };
+
+const char *const plot_names[PLOTS] = {"faults", "operator", "placement"};
+
+enum plot seed_plot(uint64_t seed)
+{
+    return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
+}
 
 bool seed_draws_kinds(uint64_t seed)
 {
@@ -26,24 +34,37 @@ bool seed_draws_kinds(uint64_t seed)
     return options.app.term_one_in != 0;
 }
 
+static void play(struct world *world, enum plot plot, struct operator_desk *desk)
+{
+    struct operator_options options;
+
+    if (plot == PLOT_FAULTS) {
+        region_draw(&options.region, &world->time);
+        region_play(world_add_region(world, &options.region));
+        return;
+    }
+    operator_draw(&options, plot == PLOT_PLACEMENT, &world->time);
+    operator_init(desk, world, &options);
+    operator_play(desk);
+}
+
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result)
 {
     struct world *world = world_new(seed, is_telling);
-    struct region_options options;
-    struct region *region;
+    struct operator_desk desk = {0};
 
-    region_draw(&options, &world->time);
-    region = world_add_region(world, &options);
-    region_play(region);
+    play(world, seed_plot(seed), &desk);
     ret_result->hash = world->time.hash;
     ret_result->virtual_us = world->time.now_us;
     ret_result->holds = !timeline_has_failed(&world->time);
     memcpy(ret_result->failure, world->time.failure, sizeof ret_result->failure);
     totals->seeds++;
     totals->failed += !ret_result->holds;
-    totals->operations += region_operations(region);
-    totals->granted += region_granted(region);
+    for (unsigned i = 0; i < world->n_regions; i++) {
+        totals->operations += region_operations(&world->regions[i]);
+        totals->granted += region_granted(&world->regions[i]);
+    }
     totals->events += world->time.n_events;
     totals->expiries += world->checker.expiries;
     totals->refused_writes += world->fence.refused;
@@ -52,9 +73,10 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
         totals->happened[i] += world->happened[i];
     for (unsigned i = 0; i < CHECKER_KINDS; i++)
         totals->kinds[i] += world->checker.kinds[i];
-    if (region->options.app.term_one_in != 0)
+    if (world->regions[0].options.app.term_one_in != 0)
         totals->kinds_us += world->time.now_us;
     world_free(world);
+    operator_deinit(&desk);
 }
 
 uint64_t seed_totals_faults(const struct seed_totals *totals)

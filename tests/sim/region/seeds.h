@@ -4,6 +4,15 @@
 
 #include "world.h"
 
+/* What happens in the world of a seed. */
+enum plot {
+    PLOT_FAULTS,    /* one cluster, through all phases of region_play() */
+    PLOT_OPERATOR,  /* one cluster and its successors, and an operator who errs */
+    PLOT_PLACEMENT, /* the same with several clusters and a placement table */
+    PLOTS,
+};
+extern const char *const plot_names[PLOTS];
+
 struct seed_result {
     uint64_t hash, virtual_us;
     bool holds;
@@ -16,6 +25,7 @@ struct seed_totals {
     uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 
+enum plot seed_plot(uint64_t seed);
 /* Whether its clients ask for more than plain locks. */
 bool seed_draws_kinds(uint64_t seed);
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,

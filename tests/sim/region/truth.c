@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "core/internal.h"
 #include "recovery/restore_state.h"
+#include "tables.h"
 
 typedef unsigned long long ull;
 
@@ -125,12 +126,18 @@ static void compare(struct truth *t, uint64_t index)
         timeline_fail(t->time, "invariant: %s", why);
 }
 
-static bool sets_table(const struct fl_batch *batch)
+static void note_commands(struct truth *t, const struct fl_batch *batch)
 {
-    for (size_t i = 0; i < batch->n; i++)
-        if (batch->commands[i].type == FL_CMD_SET_PLACEMENT)
-            return true;
-    return false;
+    for (const struct fl_command *c = batch->commands; c != batch->commands + batch->n; c++) {
+        uint32_t ms = c->type == FL_CMD_OPEN_SESSION ? c->ttl_ms : c->terms.lease_ms;
+
+        if (ms > t->longest_ms && c->type != FL_CMD_SET_LEASE_MAX)
+            t->longest_ms = ms;
+        if (c->type == FL_CMD_SET_PLACEMENT) {
+            model_free(t->model);
+            t->model = NULL;
+        }
+    }
 }
 
 static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry)
@@ -144,10 +151,7 @@ static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry
     history_set_time(t->history, batch.now_ms);
     t->n_sessions_opened = 0;
     fl_machine_apply(t->machine, index, entry->term, entry->data, entry->len, hear_machine, t);
-    if (sets_table(&batch)) {
-        model_free(t->model);
-        t->model = NULL;
-    }
+    note_commands(t, &batch);
     if (t->model != NULL)
         model_apply(t->model, index, entry->term, &batch, hear_model, t);
     fl_batch_deinit(&batch);
@@ -162,6 +166,7 @@ static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry
             checker_session(t->checker, (uint32_t)t->sessions_opened[i], info.ttl_ms);
     }
     compare(t, index);
+    tables_check(t);
 }
 
 struct truth_log truth_extend(struct truth_log log, uint64_t index, const struct fl_entry *entry)
@@ -223,15 +228,31 @@ static long read_state(void *reader, void *data, size_t size)
     return (long)n;
 }
 
-void truth_back_up(struct truth *t, struct truth_backup *ret_backup)
+void truth_back_up_state(struct truth *t, const struct fl_machine *machine, uint64_t index,
+                         uint64_t term, struct truth_backup *ret_backup)
 {
     *ret_backup = (struct truth_backup){.origin = t,
                                         .state = FL_BUF_INIT,
-                                        .model = t->model != NULL ? model_copy(t->model) : NULL,
-                                        .index = t->committed,
-                                        .term = t->last_term,
-                                        .made_us = t->time->now_us};
-    FL_REQUIRE(fl_machine_save(t->machine, save_piece, &ret_backup->state) == FL_OK);
+                                        .index = index,
+                                        .term = term,
+                                        .made_us = t->time->now_us,
+                                        .longest_ms = fl_machine_longest_ttl_ms(machine),
+                                        .has_table = fl_machine_placement(machine) != NULL};
+    FL_REQUIRE(fl_machine_save(machine, save_piece, &ret_backup->state) == FL_OK);
+}
+
+void truth_back_up(struct truth *t, struct truth_backup *ret_backup)
+{
+    truth_back_up_state(t, t->machine, t->committed, t->last_term, ret_backup);
+    ret_backup->model = t->model != NULL ? model_copy(t->model) : NULL;
+}
+
+void truth_backup_copy(const struct truth_backup *backup, struct truth_backup *ret_copy)
+{
+    *ret_copy = *backup;
+    ret_copy->state = FL_BUF_INIT;
+    fl_buf_put(&ret_copy->state, backup->state.data, backup->state.len);
+    ret_copy->model = backup->model != NULL ? model_copy(backup->model) : NULL;
 }
 
 struct fl_machine *truth_backup_load(const struct truth_backup *backup)
@@ -342,6 +363,9 @@ void truth_restored(struct truth *t, const struct truth_backup *backup, struct f
     fl_machine_free(t->machine);
     t->machine = machine;
     t->committed = fl_machine_index(machine);
+    t->longest_ms = backup->origin->longest_ms;
+    /* Not checked: the table in a node's directory may never have been committed. */
+    t->table_version = backup->has_table ? fl_machine_placement(machine)->version : 0;
     make_room(t, t->committed);
     model_free(t->model);
     t->model = NULL;

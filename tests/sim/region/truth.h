@@ -30,11 +30,15 @@ struct fact {
 struct truth {
     struct timeline *time;
     struct checker *checker;
-    unsigned number;   /* in checker->clusters */
-    uint64_t instance; /* the cluster's ID; 0: it has not formed yet */
-    uint64_t lost_us;  /* when its nodes were stopped for good; 0: they were not */
-    fl_token ceiling;  /* tokens of its successor are higher; 0: it has no successor */
-    uint64_t log_ms;   /* time in the last batch */
+    unsigned number;         /* in checker->clusters */
+    uint64_t instance;       /* the cluster's ID; 0: it has not formed yet */
+    uint64_t lost_us;        /* when its nodes were stopped for good; 0: they were not */
+    fl_token ceiling;        /* tokens of its successor are higher; 0: it has no successor */
+    uint64_t log_ms;         /* time in the last batch */
+    uint32_t longest_ms;     /* of the TTLs and leases that it was asked for */
+    uint64_t table_version;  /* of its own table; 0: none */
+    uint64_t listed_version; /* the newest that lists it, at any cluster */
+    char line;               /* there it is "c0" for '0'; 0: no table has listed it */
     struct linear linear;
     uint32_t work, holder_scan_max; /* limits of the machine's work per entry; 0: defaults */
     struct fl_machine *machine;
@@ -87,7 +91,13 @@ struct truth_backup {
     struct fl_buf state; /* as written by fl_machine_save() */
     struct model *model; /* may be NULL */
     uint64_t index, term, made_us;
+    uint32_t longest_ms; /* the TTL or lease on record */
+    bool has_table;
 };
+/* Of a state that a node's directory has. */
+void truth_back_up_state(struct truth *truth, const struct fl_machine *machine, uint64_t index,
+                         uint64_t term, struct truth_backup *ret_backup);
+void truth_backup_copy(const struct truth_backup *backup, struct truth_backup *ret_copy);
 void truth_back_up(struct truth *truth, struct truth_backup *ret_backup);
 struct fl_machine *truth_backup_load(const struct truth_backup *backup);
 void truth_backup_deinit(struct truth_backup *backup);

@@ -63,3 +63,14 @@ uint64_t world_wall_ms(const struct world *w)
 {
     return STARTED_AT_MS + w->time.now_us / MS;
 }
+
+void world_note_false(struct world *w, enum statement statement)
+{
+    timeline_tell(&w->time, "the operator's statement is false: %s",
+                  statement == OLD_IS_GONE            ? "the old cluster is gone"
+                  : statement == HOLDERS_HAVE_STOPPED ? "its holders have stopped"
+                  : statement == BACKUP_KNOWS_ALL     ? "this backup knows all clusters"
+                                                      : "the clock is right");
+    w->happened[FAULT_FALSE_STATEMENT]++;
+    w->checker.false_statements |= statement;
+}

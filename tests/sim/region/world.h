@@ -5,7 +5,7 @@
 
 #include "region.h"
 
-#define WORLD_REGIONS_MAX 4
+#define WORLD_REGIONS_MAX 5
 
 /* The faults. A run counts each, and reports those that never happened. */
 #define WORLD_FAULT_TABLE(X)                                                                       \
@@ -48,6 +48,17 @@
     X(HANDED_OVER, "a leader transfers leadership")                                                \
     X(FORCED, "an operator releases a lock")                                                       \
     X(RESTORED, "all disks are lost, and a backup is restored")                                    \
+    X(CUT_REGION, "a region is disconnected from the others")                                      \
+    X(DISK_LOST, "a node loses its disk")                                                          \
+    X(WRONG_ADDRESS, "an operator mistypes an address")                                            \
+    X(INIT_MISPLACED, "an operator runs init although the cluster exists")                         \
+    X(TABLE_CHANGED, "an operator changes the placement table")                                    \
+    X(TOOL_KILLED, "an operator's command is killed")                                              \
+    X(TABLE_LATE, "a placement table arrives after its command has ended")                         \
+    X(CLUSTER_LOST, "a cluster is lost")                                                           \
+    X(OUTAGE_MISTAKEN, "an operator takes an outage for a loss")                                   \
+    X(OLD_RETURNS, "a replaced cluster starts again")                                              \
+    X(FALSE_STATEMENT, "what an operator vouches for is false")                                    \
     X(LATE_HEARTBEAT, "a heartbeat arrives during its session's expiry")
 
 enum world_fault {
@@ -70,6 +81,7 @@ struct world {
 struct world *world_new(uint64_t seed, bool is_telling);
 void world_free(struct world *world);
 struct region *world_add_region(struct world *world, const struct region_options *options);
+void world_note_false(struct world *world, enum statement statement);
 /* The true time since 1970. Only operators read it: the wall clocks of nodes jump. */
 uint64_t world_wall_ms(const struct world *world);
 

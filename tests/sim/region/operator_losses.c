@@ -1,0 +1,266 @@
+/* Backups, lost clusters and their successors, and what the operator vouches for then. */
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/error.h"
+#include "operator.h"
+#include "recovery/survivor.h"
+
+/* What `restore` and `replace` wait at least, without --old-ttl. */
+#define DEFAULT_WAIT_MS 10000u
+
+static bool dares(struct operator_desk *desk, enum statement statement)
+{
+    return desk->options.may_be_false == statement && timeline_one_in(desk->time, 2);
+}
+
+/* --- Statements --- */
+
+/* How long clients of lost clusters may still trust their locks. */
+static uint32_t trust_left_ms(const struct operator_desk *desk)
+{
+    const struct checker *j = &desk->world->checker;
+    uint64_t until_us = desk->time->now_us;
+
+    for (unsigned i = 0; i < j->n_clusters; i++) {
+        const struct truth *t = j->clusters[i];
+
+        if (t->lost_us != 0 && t->lost_us + t->longest_ms * (uint64_t)MS > until_us)
+            until_us = t->lost_us + t->longest_ms * (uint64_t)MS;
+    }
+    return (uint32_t)((until_us - desk->time->now_us + MS - 1) / MS);
+}
+
+struct fl_old_ttl operator_vouch_for_holders(struct operator_desk *desk, uint32_t on_record_ms)
+{
+    uint32_t left_ms = trust_left_ms(desk);
+
+    if (left_ms != 0 && dares(desk, HOLDERS_HAVE_STOPPED)) {
+        world_note_false(desk->world, HOLDERS_HAVE_STOPPED);
+        return (struct fl_old_ttl){.is_given = true};
+    }
+    /* One lease puts the longest possible one on record, and no command waits for that. */
+    if (desk->options.region.lessees != 0)
+        return (struct fl_old_ttl){.is_given = true, .have_leases_ended = true, .ms = left_ms};
+    if (left_ms != 0 && (left_ms <= DEFAULT_WAIT_MS || left_ms <= on_record_ms))
+        return (struct fl_old_ttl){0};
+    return (struct fl_old_ttl){.is_given = true, .ms = left_ms};
+}
+
+/* Sets the clock of the operator's machine for the next command. */
+uint64_t operator_vouch_for_tokens(struct operator_desk *desk)
+{
+    const struct checker *j = &desk->world->checker;
+    fl_token highest = 0;
+
+    desk->clock_behind_ms =
+        dares(desk, CLOCK_IS_RIGHT) ? timeline_between(desk->time, 1, 300000) : 0;
+    if (desk->clock_behind_ms == 0)
+        return 0;
+    if (timeline_one_in(desk->time, 2)) {
+        world_note_false(desk->world, CLOCK_IS_RIGHT);
+        return 0;
+    }
+    for (unsigned i = 0; i < j->n_clusters; i++)
+        if (fl_machine_token(j->clusters[i]->machine) > highest)
+            highest = fl_machine_token(j->clusters[i]->machine);
+    return highest + 10000; /* the clusters that run grant meanwhile */
+}
+
+uint64_t operator_wall_ms(const struct operator_desk *desk)
+{
+    return world_wall_ms(desk->world) - desk->clock_behind_ms;
+}
+
+void operator_tend_clients(struct operator_desk *desk)
+{
+    for (unsigned i = 0; i < desk->world->n_regions; i++) {
+        struct region *g = &desk->world->regions[i];
+        bool is_safe = desk->options.placed == 1 || g->truth == desk->first_used ||
+                       g->options.replica.terms.needs_table ||
+                       fl_machine_placement(g->truth->machine) != NULL;
+
+        if (g->has_clients || g->truth->lost_us != 0)
+            continue;
+        if (!is_safe && desk->is_founded && dares(desk, BACKUP_KNOWS_ALL))
+            world_note_false(desk->world, BACKUP_KNOWS_ALL);
+        else if (!is_safe)
+            continue;
+        region_start_clients(g);
+    }
+}
+
+/* --- Backups --- */
+
+static bool read_survivor(const struct replica *r, struct truth_backup *ret_backup)
+{
+    struct mem_disk *disk = mem_disk_copy(r->disk);
+    struct fl_restore_source source = {0};
+    struct fl_store_fault fault;
+    int e =
+        fl_survivor_read(&disk->disk, MEM_DIRECTORY, (const uint64_t[2]){1, 2}, &source, &fault);
+
+    mem_disk_free(disk);
+    if (e < 0)
+        return false;
+    truth_back_up_state(r->truth, source.machine, source.index, source.term, ret_backup);
+    fl_machine_free(source.machine);
+    return true;
+}
+
+/* Of a lost cluster: the directory of any of its nodes. */
+void operator_back_up(struct operator_desk *desk, struct region *g)
+{
+    const struct replica *r = &g->replicas[timeline_between(g->time, 1, g->options.nodes)];
+    struct truth_backup backup, *slot = &desk->backups[desk->n_backups % OPERATOR_BACKUPS_MAX];
+
+    if (g->truth->lost_us == 0 && g->truth->committed != 0)
+        truth_back_up(g->truth, &backup);
+    else if (r->truth == NULL || r->process.is_up || !read_survivor(r, &backup))
+        return;
+    timeline_tell(g->time, "a backup of region %s ends at entry %llu", g->letter,
+                  (unsigned long long)backup.index);
+    if (desk->n_backups++ >= OPERATOR_BACKUPS_MAX)
+        truth_backup_deinit(slot);
+    *slot = backup;
+}
+
+/* --- Losses --- */
+
+void operator_lose(struct operator_desk *desk, struct region *g)
+{
+    timeline_tell(g->time, "all nodes of region %s are stopped for good", g->letter);
+    for (unsigned id = 1; id <= g->options.nodes; id++) {
+        replica_crash(&g->replicas[id], timeline_one_in(g->time, 2));
+        g->replicas[id].is_gone = true;
+    }
+    if (g->truth->lost_us != 0)
+        return;
+    g->truth->lost_us = g->time->now_us + 1;
+    g->world->happened[FAULT_CLUSTER_LOST] += g->truth->instance != 0;
+    if (timeline_one_in(g->time, 2))
+        operator_back_up(desk, g);
+}
+
+void operator_start_nodes(struct region *g)
+{
+    for (unsigned id = 1; id <= g->options.nodes; id++) {
+        g->replicas[id].is_gone = false;
+        replica_start(&g->replicas[id]);
+    }
+}
+
+static void empty_region(struct operator_desk *desk, struct region *g)
+{
+    operator_lose(desk, g);
+    for (unsigned id = 1; id <= g->options.nodes; id++) {
+        replica_renew(&g->replicas[id]);
+        g->replicas[id].is_gone = true;
+    }
+}
+
+static bool restore(struct operator_desk *desk, struct region *g, const struct truth_backup *backup)
+{
+    struct fl_restore command = {.token_floor = operator_vouch_for_tokens(desk)};
+    struct checker *j = g->checker;
+
+    if (desk->options.placed == 1)
+        command.old_ttl = operator_vouch_for_holders(desk, backup->longest_ms);
+    if (!region_restore_node(g, backup, &command, desk->clock_behind_ms))
+        return false;
+    for (unsigned i = 0; i < j->n_clusters && desk->options.placed == 1; i++)
+        if (j->clusters[i] != g->truth && j->clusters[i]->instance != 0)
+            checker_replaced(j, j->clusters[i], fl_machine_token(g->truth->machine));
+    operator_start_nodes(g);
+    for (unsigned id = 2; id <= g->options.replica.voters; id++)
+        operator_add_node(desk, g, id, id, "voter", 0);
+    return true;
+}
+
+static void form(struct operator_desk *desk, struct region *g)
+{
+    operator_calm(desk);
+    operator_start_nodes(g);
+    operator_form(desk, g);
+    if (g->replicas[1].truth == NULL)
+        timeline_fail(g->time, "`init` forms no cluster");
+}
+
+bool operator_start_successor(struct operator_desk *desk, struct region *g,
+                              const struct truth_backup *backup)
+{
+    struct truth_backup copy;
+    bool has_started = true;
+
+    if (backup != NULL)
+        truth_backup_copy(backup, &copy); /* a new backup may take its place */
+    if (desk->options.placed > 1 && !g->options.replica.terms.needs_table &&
+        (backup == NULL || !backup->has_table))
+        region_stop_clients(g);
+    empty_region(desk, g);
+    if (backup != NULL) {
+        has_started = restore(desk, g, &copy);
+        truth_backup_deinit(&copy);
+    } else {
+        form(desk, g);
+    }
+    desk->has_lost_disks &= !has_started;
+    operator_tend_clients(desk);
+    return has_started;
+}
+
+/* --- An old cluster returns --- */
+
+static bool can_return(const struct region *g)
+{
+    return g->truth->ceiling != 0 && g->truth->lost_us != 0 && g->replicas[1].truth == g->truth;
+}
+
+/* Whether its own table names a cluster that still runs, and so knows of the replacement. */
+static bool can_find_out(const struct region *g)
+{
+    const struct fl_placement *table = fl_machine_placement(g->truth->machine);
+
+    for (unsigned i = 0; table != NULL && i < table->n_clusters; i++) {
+        const struct truth *other = checker_cluster(g->checker, table->clusters[i].instance);
+
+        if (other->lost_us == 0 && other->ceiling == 0)
+            return true;
+    }
+    return false;
+}
+
+void operator_start_old_clusters(struct operator_desk *desk)
+{
+    struct world *w = desk->world;
+    bool is_promised = desk->options.placed > 1 && operator_is_settled(desk), has_any = false;
+    bool is_cut_off = timeline_one_in(desk->time, 2);
+
+    for (struct region *g = w->regions; g != w->regions + w->n_regions; g++) {
+        has_any |= can_return(g);
+        is_promised &= !can_return(g) || can_find_out(g);
+    }
+    if (!has_any)
+        return;
+    if (dares(desk, OLD_IS_GONE))
+        world_note_false(w, OLD_IS_GONE);
+    else if (!is_promised)
+        return;
+    else if (!desk->options.region.replica.terms.needs_confirmation)
+        is_cut_off = false;
+    operator_calm(desk);
+    w->happened[FAULT_OLD_RETURNS]++;
+    for (struct region *g = w->regions; g != w->regions + w->n_regions; g++) {
+        if (can_return(g)) {
+            timeline_tell(g->time, "the old cluster of region %s starts again", g->letter);
+            operator_start_nodes(g);
+        } else if (is_cut_off && g->truth->ceiling == 0) {
+            region_isolate(g);
+        }
+    }
+    operator_wait(desk, timeline_between(desk->time, 3000, 15000));
+    for (struct region *g = w->regions; g != w->regions + w->n_regions; g++)
+        if (can_return(g) && (w->checker.false_statements & OLD_IS_GONE) == 0)
+            operator_lose(desk, g);
+    net_heal(&w->net);
+}

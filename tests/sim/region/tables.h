@@ -1,0 +1,12 @@
+/* The properties of placement tables across clusters: P1, P2 and P4. */
+#ifndef FL_TESTS_SIM_TABLES_H
+#define FL_TESTS_SIM_TABLES_H
+
+#include "truth.h"
+
+/* The cluster has applied an entry that may have changed its table. */
+void tables_check(struct truth *cluster);
+/* Whether it has a table, and would grant the name to the next who asks. */
+bool tables_may_grant(const struct truth *cluster, unsigned name);
+
+#endif
