@@ -2,11 +2,9 @@
 // Checks of the application's arguments. Only checked values reach native code.
 const { fileURLToPath } = require("node:url");
 const { inspect } = require("node:util");
-const { warn } = require("./notices");
+const { warnOnce } = require("./notices");
 
 const WAIT_FOREVER = 2 ** 32 - 1;
-/** @type {Set<string>} */
-const warned = new Set();
 
 /** Shows only the type, because the value can be a secret.
  * @param {unknown} value @param {string} name @param {string} expected */
@@ -101,11 +99,8 @@ function options(given, call, checks) {
   given ??= {};
   if (typeof given !== "object" || Array.isArray(given) || given instanceof AbortSignal)
     throw new TypeError(`the options of ${call} must be an object with any of: ${known.join(", ")}`);
-  for (const name of Object.keys(given).filter((key) => !known.includes(key))) {
-    const message = `${call} ignores the unknown option "${name}": it knows ${known.join(", ")}`;
-    if (!warned.has(message)) warn(message);
-    warned.add(message);
-  }
+  for (const name of Object.keys(given).filter((key) => !known.includes(key)))
+    warnOnce(`${call} ignores the unknown option "${name}": it knows ${known.join(", ")}`);
   const present = known.filter((name) => given[name] !== undefined && given[name] !== null);
   return /** @type {any} */ (Object.fromEntries(present.map((name) => [name, checks[name](given[name], name)])));
 }

@@ -1,8 +1,9 @@
 "use strict";
 const check = require("./arguments");
 const { asyncDispose } = require("./lock");
-const { lib, callbacks, listeners, listen } = require("./native");
+const { lib } = require("./native");
 const { notify, notifyAndWait, warn } = require("./notices");
+const { callbacks, functions, listeners, listen, run, atThreadEnd } = require("./relay");
 const { construct, stopping } = require("./session");
 const { errorAt, lossOf } = require("./values");
 
@@ -20,6 +21,7 @@ class Election {
   #closing;
   /** @type {(value?: unknown) => void} */
   #end = () => {};
+  #cancelFree = () => {};
 
   /** @param {import("./session").Session} session @param {string} name @param {unknown} options */
   constructor(session, name, options) {
@@ -29,11 +31,11 @@ class Election {
     let lastCode = 0;
     this.name = check.text(name, "name");
     this.#number = listen({
-      elected: (_election, token) => {
+      elected: (token) => {
         lastCode = 0;
         notify(onElected, token);
       },
-      deposed: (_election, cause) => {
+      deposed: (cause) => {
         const text = lib.fl_lost_cause_text(cause), loss = lossOf(cause);
         if (loss.cause === "client_closed") {
           this.#closeAfter(() => Promise.all([notifyAndWait(onDeposed, text), notifyAndWait(onLoss, loss)]));
@@ -42,7 +44,7 @@ class Election {
           notify(onLoss, loss);
         }
       },
-      failed: (_election, info) => {
+      failed: (_, info) => {
         const error = errorAt(info);
         if (onError) notify(onError, error);
         else if (error.code !== lastCode) warn(`cannot become the leader of ${name}, retrying: ${error.message}`);
@@ -50,11 +52,17 @@ class Election {
       },
     });
     this.#handle = construct(lib.fl_election_new, [client, name, {
-      on_elected: callbacks.elected, on_deposed: callbacks.deposed, on_error: callbacks.failed, ctx: this.#number,
+      on_elected: callbacks.elected, on_deposed: callbacks.deposed, on_error: callbacks.election_error, ctx: this.#number,
       max_hold_ms: maxHold, value,
     }], this.#number);
     this.#session = session;
-    session.elections.add(this);
+    const handle = this.#handle;
+    const freeAtThreadEnd = () => {
+      this.#cancelFree();
+      this.#cancelFree = atThreadEnd(functions.election_free, handle);
+    };
+    freeAtThreadEnd();
+    session.elections.set(this, freeAtThreadEnd);
     session.track(new Promise((resolve) => { this.#end = resolve; }));
   }
 
@@ -88,7 +96,7 @@ class Election {
   /** The closing client keeps the leadership meanwhile. @param {() => Promise<unknown>} stopWork */
   #closeAfter(stopWork) {
     lib.fl_election_delay_close(this.#handle);
-    this.#session.working.add(this);
+    this.#session.working.set(this, () => {});
     stopping.run(this, stopWork).then(() => this.close());
   }
 
@@ -98,7 +106,8 @@ class Election {
     this.#handle = null;
     listeners.delete(this.#number);
     await this.#session.end(lib.fl_election_close_async, handle).catch(() => {}); // the library retries the release
-    lib.fl_election_free(handle);
+    this.#cancelFree();
+    run(functions.election_free, handle);
     this.#session.elections.delete(this);
     this.#end();
   }

@@ -7,9 +7,10 @@ const {
 } = require("./errors");
 const { FenceError, fenced } = require("./fenced");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
-const { lib, callbacks } = require("./native");
+const { lib } = require("./native");
+const { callbacks, functions } = require("./relay");
 const { Session } = require("./session");
-const { takeDescription, takeHistory, takeListing } = require("./values");
+const { descriptionAt, historyAt, listingAt } = require("./values");
 const { follow } = require("./watch");
 
 const { text, file, flag, count, milliseconds } = check;
@@ -67,16 +68,16 @@ class Client {
   async describe(name, options) {
     const { waiters = 100, fast, signal } =
       check.options(options, "describe()", { waiters: count, fast: flag, signal: check.signal });
-    return takeDescription(
-      await this.#session.request(lib.fl_describe_async, [text(name, "name"), fast ? 1 : 0, waiters], signal));
+    return await this.#session.query(
+      lib.fl_describe_async, [text(name, "name"), fast ? 1 : 0, waiters], signal, functions.description_free, descriptionAt);
   }
 
   async *names(prefix = "", options = {}) {
     const { fast, signal } = check.options(options, "names()", { fast: flag, signal: check.signal });
     let page = "";
     do {
-      const { names, nextPage } = takeListing(
-        await this.#session.request(lib.fl_list_names_async, [text(prefix, "prefix"), fast ? 1 : 0, page, 1000], signal));
+      const { names, nextPage } = await this.#session.query(
+        lib.fl_list_names_async, [text(prefix, "prefix"), fast ? 1 : 0, page, 1000], signal, functions.listing_free, listingAt);
       yield* names;
       page = nextPage;
     } while (page);
@@ -86,7 +87,8 @@ class Client {
     const { ago = 0, max = 0, signal } = check.options(options, "history()", {
       ago: (value) => milliseconds(value, "ago", Number.MAX_SAFE_INTEGER), max: count, signal: check.signal,
     });
-    return takeHistory(await this.#session.request(lib.fl_history_async, [text(name, "name"), ago, max], signal));
+    return await this.#session.query(
+      lib.fl_history_async, [text(name, "name"), ago, max], signal, functions.history_free, historyAt);
   }
 
   watch(name, options) {

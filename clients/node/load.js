@@ -29,15 +29,17 @@ function hasGlibc() {
   }
 }
 
-/** A package has the library of the machine that built it, or one for each platform. */
-function libraryFile() {
+/** A package has the libraries of the machine that built it, or those of each platform. @param {string} name */
+function libraryFile(name) {
   const platforms = path.join(directory, "platforms");
-  if (!fs.existsSync(platforms)) return path.join(directory, "libfencelock.so");
+  if (!fs.existsSync(platforms)) return path.join(directory, `${name}.so`);
   const platform = `${process.platform}-${process.arch}${process.platform === "linux" && !hasGlibc() ? "-musl" : ""}`;
   const present = fs.readdirSync(platforms);
   if (!present.includes(platform))
     throw new Error(`Fencelock has no native library for ${platform}, only for ${present.join(", ")}`);
-  return path.join(platforms, platform, process.platform === "darwin" ? "libfencelock.dylib" : "libfencelock.so");
+  return path.join(platforms, platform, `${name}.${process.platform === "darwin" ? "dylib" : "so"}`);
 }
 
-module.exports = { koffi, library: koffi.load(libraryFile()), host };
+module.exports = {
+  koffi, host, library: koffi.load(libraryFile("libfencelock")), relay: koffi.load(libraryFile("librelay")),
+};

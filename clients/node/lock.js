@@ -1,10 +1,11 @@
 "use strict";
-/** @import { Session } from "./session" */
+/** @import { Result, Session } from "./session" */
 const { isGeneratorFunction, isGeneratorObject, isSet } = require("node:util").types;
 const check = require("./arguments");
 const { LockLost } = require("./errors");
-const { lib, callbacks, listeners, listen } = require("./native");
-const { notify, warn } = require("./notices");
+const { koffi, lib } = require("./native");
+const { notify, warn, warnOnce } = require("./notices");
+const { callbacks, functions, listeners, listen, freeResult } = require("./relay");
 const { MODES, errorAt, lossOf, membersOf, slotFrom } = require("./values");
 
 const OPTIONS = {
@@ -20,11 +21,12 @@ const GENERATOR_REFUSED = "work must not be or return a generator, which would r
 /** The method that `await using` calls. Compilers use the second symbol where Node.js lacks the first. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
-/** A lease often ends without a release by its object. @type {FinalizationRegistry<bigint>} */
-const droppedLeases = new FinalizationRegistry((handle) => lib.fl_lock_free(handle));
+/** A lease often ends without a release by its object. @type {FinalizationRegistry<bigint | null>} */
+const droppedLeases = new FinalizationRegistry((owner) => freeResult(owner));
 
 /** @param {{shared?: boolean, permits?: number}} options */
 function nativeMode({ shared, permits }) {
+  if (shared && permits) warnOnce('"shared" has no effect on a lock with "permits"');
   return { mode: MODES.indexOf(permits ? "counted" : shared ? "shared" : "exclusive"), limit: permits };
 }
 
@@ -32,6 +34,8 @@ class Lock {
   #session;
   /** @type {bigint | null} */
   #handle = null;
+  /** Of the handle. @type {bigint | null} */
+  #owner = null;
   #number = 0;
   #whileHeld = new AbortController();
   /** @type {Promise<void> | undefined} */
@@ -55,17 +59,17 @@ class Lock {
     const target = members ? [members.map((each) => ({ name: each.name, ...nativeMode(each) })), members.length] : [name];
     const lock = new Lock(session, name);
     lock.#number = listen({
-      lost: (_lock, cause, by, reason) => lock.#lose(cause, by, reason),
+      lost: (cause, by, reason) => lock.#lose(cause, koffi.decode.string(by), koffi.decode.string(reason)),
       // The notice can come with the grant: the caller gets the lock first.
       waiter: () => setImmediate(() => lock.isValid() && notify(onWaiter, lock)),
-      waitFailed: (error) => warn(`still waiting for ${name}: ${errorAt(error).message}`),
+      failed: (_, error) => warn(`still waiting for ${name}: ${errorAt(error).message}`),
     });
     try {
       lock.#adopt(await session.request(members ? lib.fl_acquire_all_async : lib.fl_acquire_async, [...target, {
         ...nativeMode(given), wait_ms: wait, max_hold_ms: maxHold, min_hold_ms: minHold, tier: fast ? 1 : 0,
         value, lease_ms: lease, lease_id: leaseId, newest_only: newestOnly, ctx: lock.#number,
-        on_lost: callbacks.lost, on_waiter: onWaiter && callbacks.waiter, on_wait_error: callbacks.waitFailed,
-      }], signal));
+        on_lost: callbacks.lost, on_waiter: onWaiter && callbacks.waiter, on_wait_error: callbacks.wait_error,
+      }], signal, functions.lock_free));
       signal?.throwIfAborted(); // granted at the same moment
       lock.check(); // the event loop may have been blocked since the grant
     } catch (error) {
@@ -77,9 +81,10 @@ class Lock {
     return lock;
   }
 
-  /** A lease that was found by its ID can have more names than the request. @param {bigint} handle */
-  #adopt(handle) {
+  /** A lease that was found by its ID can have more names than the request. @param {Result} result */
+  #adopt({ pointer: handle, owner }) {
     this.#handle = handle;
+    this.#owner = owner;
     this.members = membersOf(handle);
     this.mode = this.members.find(({ name }) => name === this.name)?.mode;
     this.tier = this.token === 0 ? "fast" : "strict";
@@ -87,7 +92,7 @@ class Lock {
     this.leaseId = lib.fl_lock_lease_id(handle);
     if (!this.leaseId) return;
     this.#session.leases.set(this.#number, () => this.#watchDeadline());
-    droppedLeases.register(this, handle, this);
+    droppedLeases.register(this, owner, this);
   }
 
   /** The work under a lease may continue after its client is closed. */
@@ -99,8 +104,7 @@ class Lock {
 
   /** A closing client then waits for the release. @param {Lock} lock */
   static delayClose(lock) {
-    lib.fl_lock_delay_close(lock.#handle);
-    lock.#session.working.add(lock);
+    lock.#session.waitAtClose(lock, () => lib.fl_lock_delay_close(lock.#handle));
   }
 
   /** @param {number} cause */
@@ -128,8 +132,8 @@ class Lock {
 
   #free() {
     droppedLeases.unregister(this);
-    lib.fl_lock_free(this.#handle);
-    this.#handle = null;
+    freeResult(this.#owner);
+    this.#handle = this.#owner = null;
     this.#stopListening();
   }
 

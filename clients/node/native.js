@@ -1,8 +1,9 @@
 "use strict";
 // libfencelock's C interface by koffi: see fencelock.h, which documents each field and function. The types have no names,
 // because koffi refuses a name that another package uses.
-const { koffi, library } = require("./load");
+const { koffi, host, library } = require("./load");
 const { withStructures } = require("./marshal");
+const { atThreadEnd } = require("./relay");
 
 /** @param {number} count */
 const reserved = (count) => koffi.array("uint64_t", count);
@@ -77,10 +78,8 @@ const FUNCTIONS = {
   fl_hold_kind_name: ["str", ["int"]],
   fl_client_new: ["int", ["str", koffi.pointer(ClientOptions), RESULT, ERROR]],
   fl_client_close_async: ["int", ["void *", ...DONE]],
-  fl_client_free: ["void", ["void *"]],
   fl_client_state: ["int", ["void *", ERROR]],
   fl_client_fd: ["int", ["void *"]],
-  fl_client_dispatch: ["void", ["void *"]],
   fl_cancel: ["void", ["void *", "uintptr_t"]],
   fl_acquire_async: ["int", ["void *", "str", koffi.pointer(AcquireOptions), ...DONE, ERROR]],
   fl_acquire_all_async:
@@ -89,7 +88,6 @@ const FUNCTIONS = {
   fl_release_lease_async: ["int", ["void *", "str", "str", ...DONE, ERROR]],
   fl_lease_new_id: ["int", ["void *"]],
   fl_release_async: ["int", ["void *", ...DONE]],
-  fl_lock_free: ["void", ["void *"]],
   fl_lock_remaining_ms: ["uint64_t", ["void *"]],
   fl_lock_token: ["uint64_t", ["void *"]],
   fl_lock_fast_token: ["uint64_t", ["void *"]], // a structure of one integer is returned as that integer
@@ -102,18 +100,14 @@ const FUNCTIONS = {
   fl_idempotency_key: ["int", ["str", "str", "void *", "size_t"]],
   fl_describe_async: ["int", ["void *", "str", "int", "uint32_t", ...DONE, ERROR]],
   fl_description_blocker: ["void *", ["void *", "size_t"]],
-  fl_description_free: ["void", ["void *"]],
   fl_list_names_async: ["int", ["void *", "str", "int", "str", "uint32_t", ...DONE, ERROR]],
-  fl_listing_free: ["void", ["void *"]],
   fl_history_async: ["int", ["void *", "str", "uint64_t", "uint32_t", ...DONE, ERROR]],
-  fl_history_free: ["void", ["void *"]],
   fl_watch_async: ["int", ["void *", "str", "bool", "void *", ...DONE, ERROR]],
   fl_watch_event_value: ["str", ["void *"]],
   fl_watch_pause: ["void", ["void *", "uintptr_t", "bool"]],
   fl_election_new: ["int", ["void *", "str", koffi.pointer(ElectionOptions), RESULT, ERROR]],
   fl_election_close_async: ["int", ["void *", ...DONE]],
   fl_election_delay_close: ["void", ["void *"]],
-  fl_election_free: ["void", ["void *"]],
   fl_election_is_leader: ["bool", ["void *", "uint32_t"]],
   fl_election_token: ["uint64_t", ["void *"]],
   fl_election_progress: ["void", ["void *"]],
@@ -123,39 +117,14 @@ const FUNCTIONS = {
 const lib = Object.fromEntries(Object.entries(FUNCTIONS).map(
   ([name, [result, parameters]]) => [name, withStructures(library.func(name, result, parameters), parameters)]));
 
-/** Room for the last arguments of most functions: `ret_...` and `error`. */
-const memory = { result: koffi.alloc("void *", 1), error: koffi.alloc(ErrorInfo, 1) };
-
-// C gets a number as `ctx`, and calls the listener with this number.
-/** @typedef {Record<string, (...args: any[]) => void>} Listener a method for each of `callbacks` that it expects */
-/** @type {Map<number, Listener>} */
-const listeners = new Map();
-let lastNumber = 0;
-
-/** @param {Listener} listener */
-function listen(listener) {
-  listeners.set(++lastNumber, listener);
-  return lastNumber;
+/** @param {string | import("koffi").TypeObject} type */
+function allocate(type) {
+  const block = koffi.alloc(type, 1);
+  atThreadEnd(host.symbol("free"), block);
+  return block;
 }
 
-/** The parameters after `ctx`. */
-const CALLBACKS = {
-  done: ["int", RESULT, ERROR],
-  released: ["void *", "int", ERROR],
-  lost: ["void *", "int", "str", "str"],
-  waiter: ["void *"],
-  waitFailed: [ERROR],
-  state: ["int", ERROR],
-  elected: ["void *", "uint64_t"],
-  deposed: ["void *", "int"],
-  failed: ["void *", ERROR],
-  event: ["void *"],
-  leader: ["void *"],
-};
-const callbacks = Object.fromEntries(Object.entries(CALLBACKS).map(([name, parameters]) => {
-  /** @param {number} number @param {unknown[]} args */
-  const call = (number, ...args) => listeners.get(number)?.[name](...args);
-  return [name, koffi.register(call, koffi.pointer(koffi.proto("void", ["uintptr_t", ...parameters])))];
-}));
+/** Room for the last arguments of most functions: `ret_...` and `error`. */
+const memory = { result: allocate("void *"), error: allocate(ErrorInfo) };
 
-module.exports = { koffi, lib, structs, memory, callbacks, listeners, listen };
+module.exports = { koffi, lib, structs, memory };

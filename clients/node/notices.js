@@ -1,6 +1,9 @@
 "use strict";
 // What the application learns outside the results of its calls.
 
+/** @type {Set<string>} */
+const warned = new Set();
+
 /** Calls a listener after the native callback, so that its errors are ordinary uncaught exceptions.
  * @param {Function | undefined} listener @param {unknown[]} values */
 function notify(listener, ...values) {
@@ -25,4 +28,10 @@ function warn(message) {
   process.emitWarning(message, "FencelockWarning");
 }
 
-module.exports = { notify, notifyAndWait, warn };
+/** @param {string} message */
+function warnOnce(message) {
+  if (!warned.has(message)) warn(message);
+  warned.add(message);
+}
+
+module.exports = { notify, notifyAndWait, warn, warnOnce };

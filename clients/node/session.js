@@ -1,23 +1,19 @@
 "use strict";
-/** @import { Listener } from "./native" */
+/** @import { Listener } from "./relay" */
 const { AsyncLocalStorage } = require("node:async_hooks");
 const net = require("node:net");
-const { isMainThread } = require("node:worker_threads");
 const { FencelockError } = require("./errors");
-const { host, library } = require("./load");
-const { koffi, lib, memory, callbacks, listeners, listen } = require("./native");
+const { host } = require("./load");
+const { koffi, lib, memory } = require("./native");
 const { notify } = require("./notices");
+const { callbacks, functions, listeners, listen, run, atThreadEnd, expectResult, freeResult } = require("./relay");
 const { errorAt, errorOf } = require("./values");
+
+/** @typedef {{pointer: bigint, owner: bigint | null}} Result */
 
 const STATES = ["idle", "connected", "disconnected", "closed"];
 const F_DUPFD_CLOEXEC = process.platform === "darwin" ? 67 : 1030;
 const fcntl = host.func("int fcntl(int, int, ...)");
-
-// Heartbeats would keep the locks of a worker thread that has ended. The hook is native, because no JavaScript runs after
-// terminate().
-const addCleanupHook = host.func("int napi_add_env_cleanup_hook(void *, void *, void *)");
-const removeCleanupHook = host.func("int napi_remove_env_cleanup_hook(void *, void *, void *)");
-const abandon = library.symbol("fl_client_abandon");
 
 /** The election whose last listeners the running code is part of. @type {AsyncLocalStorage<{close(): unknown}>} */
 const stopping = new AsyncLocalStorage();
@@ -39,10 +35,12 @@ class Session {
   #pending = 0;
   /** @type {Promise<void> | undefined} */
   #closing;
-  /** @type {Set<{close(): Promise<void>}>} */
-  elections = new Set();
-  /** What close() waits for: the locks of withLock(), and deposed elections. @type {Set<object>} */
-  working = new Set();
+  #cancelEnd;
+  /** Each has a function that makes it the first thing that the thread's end frees.
+   * @type {Map<{close(): Promise<void>}, () => void>} */
+  elections = new Map();
+  /** What close() waits for: the locks of withLock(), and deposed elections. @type {Map<object, () => void>} */
+  working = new Map();
   /** Leases outlast the client: what each does after close(), by its listener. @type {Map<number, () => void>} */
   leases = new Map();
 
@@ -58,10 +56,10 @@ class Session {
     const fd = fcntl(lib.fl_client_fd(this.#client), F_DUPFD_CLOEXEC, "int", 0);
     if (fd < 0) {
       listeners.delete(this.#number);
-      lib.fl_client_free(this.#client);
+      run(functions.client_free, this.#client);
       throw new FencelockError("cannot create a client: too many open files", { code: -1 });
     }
-    if (!isMainThread) addCleanupHook(koffi.node.env, abandon, this.#client);
+    this.#cancelEnd = atThreadEnd(functions.client_free, this.#client); // else heartbeats would keep its locks
     this.#wake = new net.Socket({ fd, readable: true, writable: false });
     this.#wake.on("data", () => this.dispatch()).unref();
   }
@@ -82,7 +80,24 @@ class Session {
   }
 
   dispatch() {
-    lib.fl_client_dispatch(this.#client);
+    run(functions.client_dispatch, this.#client);
+  }
+
+  /** The library learns it only at the close, so that the end of a thread waits for no work.
+   * @param {object} work @param {() => void} delayClose */
+  waitAtClose(work, delayClose) {
+    this.working.set(work, delayClose);
+    if (this.#closing) this.#delay(delayClose);
+  }
+
+  /** Only fl_client_abandon() ends this wait if the thread ends. Elections must be freed before it.
+   * @param {() => void} delayClose */
+  #delay(delayClose) {
+    if (!this.#client) return;
+    this.#cancelEnd();
+    this.#cancelEnd = atThreadEnd(functions.client_abandon, this.#client);
+    for (const freeAtThreadEnd of this.elections.values()) freeAtThreadEnd();
+    delayClose();
   }
 
   /** Keeps the process alive until the promise is settled. @template T @param {Promise<T>} promise */
@@ -98,33 +113,51 @@ class Session {
   /**
    * Starts a request, whose native function takes the client, `args`, a callback, its `ctx`, and an error.
    * @param {Function} start @param {unknown[]} args @param {AbortSignal} [signal] @param {Listener} [events]
-   * @returns {{answer: Promise<bigint>, cancel(): void, pause(isPaused: boolean): void}}
+   * @param {bigint} [free] the native function that frees the result, if there is one
+   * @returns {{answer: Promise<Result>, cancel(): void, pause(isPaused: boolean): void}}
    */
-  start(start, args, signal, events) {
+  start(start, args, signal, events, free) {
     signal?.throwIfAborted();
     const { client } = this, listener = { ...events }, number = listen(listener);
-    const cancel = () => lib.fl_cancel(this.#client, number);
+    const owner = free ? expectResult(number, free) : null, ctx = owner ?? number;
+    const cancel = () => lib.fl_cancel(this.#client, ctx);
     signal?.addEventListener("abort", cancel);
     const answer = new Promise((resolve, reject) => {
-      listener.done = (code, result, error) => {
+      listener.done = (code, pointer, error) => {
         listeners.delete(number);
         signal?.removeEventListener("abort", cancel);
-        if (code < 0) reject(signal?.aborted ? signal.reason : errorAt(error));
-        else resolve(result);
+        if (code >= 0) return resolve({ pointer, owner });
+        freeResult(owner);
+        reject(signal?.aborted ? signal.reason : errorAt(error));
       };
-      const code = start(client, ...args, callbacks.done, number, memory.error);
+      const code = start(client, ...args, owner ? callbacks.result : callbacks.done, ctx, memory.error);
       if (code < 0) listener.done(code, null, memory.error);
     });
     return { answer, cancel, pause: (isPaused) => lib.fl_watch_pause(this.#client, number, isPaused) };
   }
 
-  /** The result of a request. @param {Function} start @param {unknown[]} args @param {AbortSignal} [signal] */
-  async request(start, args, signal) {
+  /** The result of a request. The caller passes its owner to freeResult().
+   * @param {Function} start @param {unknown[]} args @param {AbortSignal} [signal] @param {bigint} [free] */
+  async request(start, args, signal, free) {
     try {
-      return await this.track(this.start(start, args, signal).answer);
+      return await this.track(this.start(start, args, signal, {}, free).answer);
     } catch (error) {
       if (error instanceof FencelockError && !signal?.aborted) Error.captureStackTrace(error); // shows the caller
       throw error;
+    }
+  }
+
+  /**
+   * A copy of a request's result.
+   * @template T @param {Function} start @param {unknown[]} args @param {AbortSignal | undefined} signal
+   * @param {bigint} free @param {(pointer: bigint) => T} read
+   */
+  async query(start, args, signal, free, read) {
+    const { pointer, owner } = await this.request(start, args, signal, free);
+    try {
+      return read(pointer);
+    } finally {
+      freeResult(owner);
     }
   }
 
@@ -140,10 +173,7 @@ class Session {
         if (code < 0) reject(error ? errorAt(error) : errorOf(code));
         else resolve(undefined);
       };
-      const number = listen({
-        done: (code, _result, error) => settle(code, error),
-        released: (_lock, code, error) => settle(code, error),
-      });
+      const number = listen({ done: (code, _object, error) => settle(code, error) });
       const code = start(handle, callback, number);
       if (code < 0) settle(code);
     }));
@@ -157,12 +187,13 @@ class Session {
 
   /** @param {bigint} client */
   async #close(client) {
+    for (const delayClose of this.working.values()) this.#delay(delayClose);
     await this.end(lib.fl_client_close_async, client);
-    await Promise.all([...this.elections].map((election) => election.close())); // only now: leaders were notified
+    await Promise.all([...this.elections.keys()].map((election) => election.close())); // only now: leaders were notified
     this.#client = null;
     this.#wake.destroy();
-    if (!isMainThread) removeCleanupHook(koffi.node.env, abandon, client);
-    lib.fl_client_free(client);
+    this.#cancelEnd();
+    run(functions.client_free, client);
     listeners.delete(this.#number);
     for (const afterClose of this.leases.values()) afterClose();
   }

@@ -74,13 +74,12 @@ function eventAt(pointer) {
 }
 
 /** @param {bigint} pointer @returns {api.Description} */
-function takeDescription(pointer) {
+function descriptionAt(pointer) {
   const found = read(pointer, structs.fl_description);
   const holders = readArray(found.holders, structs.fl_holder, found.n_holders).map(holderFrom);
   const blockers = readEach(lib.fl_description_blocker, pointer, structs.fl_holder).map(holderFrom);
   const waiters = readArray(found.waiters, structs.fl_waiter, found.n_waiters).map((waiter) => (
     { client: waiter.client, waitingFor: waiter.waiting_for_ms, mode: MODES[waiter.mode] }));
-  lib.fl_description_free(pointer);
   return {
     holders, waiters, waiterCount: found.waiter_count, limit: found.limit, lockDelayLeft: found.lock_delay_left_ms,
     blockers,
@@ -88,29 +87,27 @@ function takeDescription(pointer) {
 }
 
 /** @param {bigint} pointer @returns {{names: api.NameInfo[], nextPage: string}} */
-function takeListing(pointer) {
+function listingAt(pointer) {
   const found = read(pointer, structs.fl_listing);
   const names = readArray(found.items, structs.fl_list_item, found.n_items).map((item) => ({
     name: item.name, mode: MODES[item.mode], holders: item.holders, waiters: item.waiters, client: item.client,
     token: tokenOf(item), heldFor: item.held_for_ms, value: item.value ?? "", kind: lib.fl_hold_kind_name(item.kind),
   }));
-  lib.fl_listing_free(pointer);
   return { names, nextPage: found.next_page };
 }
 
 /** @param {bigint} pointer @returns {api.History} */
-function takeHistory(pointer) {
+function historyAt(pointer) {
   const found = read(pointer, structs.fl_history);
   const holds = readArray(found.holds, structs.fl_past_hold, found.n_holds).map((hold) => ({
     client: hold.client, identity: hold.identity, token: hold.token, mode: MODES[hold.mode], heldFor: hold.held_for_ms,
     endedAgo: hold.ended_ago_ms, cause: hold.cause, by: hold.by, reason: hold.reason, value: hold.value,
   }));
-  lib.fl_history_free(pointer);
   return {
     holds, more: found.more, completeFor: found.complete_for_ms, lossesCompleteFor: found.losses_complete_for_ms,
   };
 }
 
 module.exports = {
-  MODES, slotFrom, membersOf, leaderAt, errorAt, errorOf, lossOf, eventAt, takeDescription, takeListing, takeHistory,
+  MODES, slotFrom, membersOf, leaderAt, errorAt, errorOf, lossOf, eventAt, descriptionAt, listingAt, historyAt,
 };

@@ -25,8 +25,8 @@ async function* follow(session, start, args, signal) {
     wake();
   };
   const request = session.start(start, args, signal, {
-    event: (event) => add(eventAt(event)),
-    leader: (leader) => add(leaderAt(leader)),
+    event: (_, event) => add(eventAt(event)),
+    leader: (_, leader) => add(leaderAt(leader)),
   });
   request.answer.then(end, end);
   try {

@@ -21,6 +21,7 @@ COMPAT: dict[str, list[str]] = {
               "-Wno-unused-command-line-argument"],
 }
 EXPORTS = TOP / "src/client/fencelock.map"
+RELAY = TOP / "clients/node/relay.c"
 LINK_ELF = ["-shared", "-s", "-Wl,--gc-sections,-z,defs,-z,nodelete,-soname,libfencelock.so.1",
             f"-Wl,--version-script,{EXPORTS}"]
 LINK_MACOS = ["-shared", "-s", "-Wl,-dead_strip,-install_name,@rpath/libfencelock.dylib"]
@@ -110,6 +111,8 @@ class Build:
             yield variable("  flags", own + common)
         yield from self.link(target, target.library, LIBRARY, LINK_MACOS if target.system == "macos" else LINK_ELF,
                              INSIDE_LIBRARY)
+        yield f"build $builddir/{target.relay}: link {os.path.relpath(RELAY, self.directory)}"
+        yield variable("  flags", [*COMPILE, "-shared", "-s"])
         for program in programs:
             yield from self.link(target, program, program, LINK_PROGRAM, INSIDE_PROGRAMS)
 

@@ -42,8 +42,8 @@ class Downloads:
                 self.gather_image(target)
         for language in "node", "java":
             self.pack_client(language, gather(self.work / language, {
-                f"{getattr(target, language)}/{target.library}": self.build.file(target, target.library)
-                for target in TARGETS}))
+                f"{getattr(target, language)}/{file}": self.build.file(target, file) for target in TARGETS
+                for file in ([target.library, target.relay] if language == "node" else [target.library])}))
         name = f"fencelock-{self.build.version}"
         (self.out / "fencelock.jar").rename(self.out / f"{name}.jar")
         for download in [file for file in self.out.iterdir() if file.is_file()]:

@@ -28,6 +28,11 @@ class Target:
         return "libfencelock.dylib" if self.system == "macos" else "libfencelock.so"
 
     @property
+    def relay(self) -> str:
+        """Of the package for Node.js."""
+        return self.library.replace("fencelock", "relay")
+
+    @property
     def has_programs(self) -> bool:
         return self.system == "musl"
 

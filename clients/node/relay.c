@@ -1,0 +1,157 @@
+/* The callbacks that the Node.js package gives to libfencelock.
+ *
+ * koffi has 8,192 registered callbacks for the whole process, and never takes back those of a
+ * thread that has ended. No JavaScript runs after terminate() that could return them. So the
+ * library gets the fixed functions of this file, which pass each event to a listener that exists
+ * for one call of relay_run(). For the same reason, this file owns the results of requests.
+ *
+ * Callbacks run only on the thread that owns the client (`dispatch` in fl_client_options). The file
+ * is not linked with libfencelock: relay.js passes the functions that it needs. */
+#include <stdint.h>
+#include <stdlib.h>
+
+#define EXPORTED __attribute__((visibility("default")))
+
+typedef void listener_function(const char *event, void *ctx, int64_t number, const void *first,
+                               const void *second);
+typedef void object_function(void *object);
+
+/* A request, and later its result. One that has no function is the head of a circular list. */
+struct result {
+    struct result *previous, *next;
+    void *ctx;
+    void *object;
+    object_function *free_object;
+};
+
+static _Thread_local listener_function *listener;
+
+/* Calls a function of the library that runs callbacks. Outside of it, events are dropped. */
+EXPORTED void relay_run(object_function *function, void *object, listener_function *to)
+{
+    listener_function *outer = listener;
+
+    listener = to;
+    function(object);
+    listener = outer;
+}
+
+static void relay(const char *event, void *ctx, int64_t number, const void *first,
+                  const void *second)
+{
+    if (listener != NULL)
+        listener(event, ctx, number, first, second);
+}
+
+/* ---- Results ---- */
+
+/* NULL: out of memory. */
+EXPORTED struct result *relay_results_new(void)
+{
+    struct result *head = calloc(1, sizeof *head);
+
+    if (head != NULL)
+        head->previous = head->next = head;
+    return head;
+}
+
+/* Returns the `ctx` for a request whose callback is relay_on_result(). NULL: out of memory. */
+EXPORTED struct result *relay_result_new(struct result *head, void *ctx,
+                                         object_function *free_object)
+{
+    struct result *result = malloc(sizeof *result);
+
+    if (result == NULL)
+        return NULL;
+    *result = (struct result){head, head->next, ctx, NULL, free_object};
+    head->next = head->next->previous = result;
+    return result;
+}
+
+/* Only after the request has ended. NULL is allowed. */
+EXPORTED void relay_result_free(struct result *result)
+{
+    if (result == NULL)
+        return;
+    result->previous->next = result->next;
+    result->next->previous = result->previous;
+    if (result->object != NULL)
+        result->free_object(result->object);
+    free(result);
+}
+
+/* At the end of the thread, after its clients were freed. */
+EXPORTED void relay_results_free(struct result *head)
+{
+    for (struct result *result = head->next, *next; result != head; result = next) {
+        next = result->next;
+        relay_result_free(result);
+    }
+    free(head);
+}
+
+/* ---- Callbacks, as in fencelock.h, admin.h and election.h ---- */
+
+EXPORTED void relay_on_result(void *ctx, int code, void *object, const void *error)
+{
+    struct result *result = ctx;
+
+    result->object = object;
+    relay("done", result->ctx, code, object, error);
+}
+
+EXPORTED void relay_on_done(void *ctx, int code, void *nothing, const void *error)
+{
+    relay("done", ctx, code, nothing, error);
+}
+
+EXPORTED void relay_on_released(void *ctx, void *lock, int code, const void *error)
+{
+    relay("done", ctx, code, lock, error);
+}
+
+EXPORTED void relay_on_lost(void *ctx, void *lock, int cause, const char *by, const char *reason)
+{
+    (void)lock;
+    relay("lost", ctx, cause, by, reason);
+}
+
+EXPORTED void relay_on_waiter(void *ctx, void *lock)
+{
+    relay("waiter", ctx, 0, lock, NULL);
+}
+
+EXPORTED void relay_on_wait_error(void *ctx, const void *error)
+{
+    relay("failed", ctx, 0, error, NULL);
+}
+
+EXPORTED void relay_on_state(void *ctx, int state, const void *error)
+{
+    relay("state", ctx, state, error, NULL);
+}
+
+EXPORTED void relay_on_elected(void *ctx, void *election, uint64_t token)
+{
+    relay("elected", ctx, (int64_t)token, election, NULL);
+}
+
+EXPORTED void relay_on_deposed(void *ctx, void *election, int cause)
+{
+    relay("deposed", ctx, cause, election, NULL);
+}
+
+EXPORTED void relay_on_election_error(void *ctx, void *election, const void *error)
+{
+    relay("failed", ctx, 0, error, election);
+}
+
+EXPORTED void relay_on_event(void *ctx, const void *event)
+{
+    relay("event", ctx, 0, event, NULL);
+}
+
+EXPORTED void relay_on_leader(void *ctx, const void *leader)
+{
+    relay("leader", ctx, 0, leader, NULL);
+}

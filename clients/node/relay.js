@@ -1,0 +1,74 @@
+"use strict";
+// The events and results of libfencelock, through relay.c, and what is freed when a worker thread ends.
+const { isMainThread } = require("node:worker_threads");
+const { FencelockError } = require("./errors");
+const { koffi, host, library, relay } = require("./load");
+
+const LISTENER = koffi.pointer(koffi.proto("void", ["str", "uintptr_t", "int64_t", "void *", "void *"]));
+const runRelayed = relay.func("relay_run", "void", ["void *", "void *", LISTENER]);
+const newResults = relay.func("void *relay_results_new()");
+const newResult = relay.func("void *relay_result_new(void *, uintptr_t, void *)");
+const freeResult = relay.func("void relay_result_free(void *)");
+const addCleanupHook = host.func("int napi_add_env_cleanup_hook(void *, void *, void *)");
+const removeCleanupHook = host.func("int napi_remove_env_cleanup_hook(void *, void *, void *)");
+
+/** @param {import("koffi").LibraryHandle} file @param {string} prefix @param {string[]} names */
+const addresses = (file, prefix, names) => Object.fromEntries(names.map((name) => [name, file.symbol(prefix + name)]));
+const callbacks = addresses(relay, "relay_on_", [
+  "result", "done", "released", "lost", "waiter", "wait_error", "state", "elected", "deposed", "election_error", "event",
+  "leader"]);
+/** Those that native code calls. */
+const functions = addresses(library, "fl_", [
+  "client_dispatch", "client_free", "client_abandon", "election_free", "lock_free", "description_free", "listing_free",
+  "history_free"]);
+
+// C gets a number as `ctx`, and calls the listener with this number.
+/** @typedef {Record<string, (number: number, first: any, second: any) => void>} Listener a method for each event */
+/** @type {Map<number, Listener>} */
+const listeners = new Map();
+let lastNumber = 0;
+
+/** @param {Listener} listener */
+function listen(listener) {
+  listeners.set(++lastNumber, listener);
+  return lastNumber;
+}
+
+/** @param {string} event @param {number} ctx @param {number} number @param {unknown} first @param {unknown} second */
+function deliver(event, ctx, number, first, second) {
+  listeners.get(ctx)?.[event](number, first, second);
+}
+
+/** Calls one of `functions` that runs callbacks. @param {bigint} nativeFunction @param {bigint | null} object */
+function run(nativeFunction, object) {
+  runRelayed(nativeFunction, object, deliver);
+}
+
+/**
+ * Calls a native function when this worker ends, the latest first. No JavaScript runs after terminate().
+ * @param {bigint} nativeFunction @param {bigint} object @returns {() => void} cancels the call
+ */
+function atThreadEnd(nativeFunction, object) {
+  if (isMainThread) return () => {};
+  addCleanupHook(koffi.node.env, nativeFunction, object);
+  return () => removeCleanupHook(koffi.node.env, nativeFunction, object);
+}
+
+/** @param {bigint | null} pointer */
+function allocated(pointer) {
+  if (!pointer) throw new FencelockError("out of memory", { code: -1 });
+  return pointer;
+}
+
+const results = allocated(newResults());
+atThreadEnd(relay.symbol("relay_results_free"), results);
+
+/**
+ * The `ctx` for callbacks.result. It owns the request's result until freeResult(), or until the thread ends.
+ * @param {number} number of the listener @param {bigint} free one of `functions`
+ */
+function expectResult(number, free) {
+  return allocated(newResult(results, number, free));
+}
+
+module.exports = { callbacks, functions, listeners, listen, run, atThreadEnd, expectResult, freeResult };
