@@ -8,10 +8,13 @@ import static dev.fencelock.Arguments.waitMilliseconds;
 
 import dev.fencelock.FencelockLibrary.AcquireOptions;
 import java.time.Duration;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /** What kind of lock to acquire: {@code new LockOptions().shared()}. By default exclusive. */
 public final class LockOptions {
+    private static final AtomicBoolean hasWarned = new AtomicBoolean();
+
     private Mode mode = Mode.EXCLUSIVE;
     private int permits;
     private boolean isFast;
@@ -33,6 +36,8 @@ public final class LockOptions {
 
     /** A semaphore with this many holders. The first holder sets the number. */
     public LockOptions permits(int permits) {
+        if (mode == Mode.SHARED && !hasWarned.getAndSet(true))
+            Listeners.warn("shared() has no effect on a lock with permits()");
         mode = Mode.COUNTED;
         this.permits = permits;
         return this;
