@@ -353,7 +353,8 @@ static struct fl_history *history_from(Fencelock__V1__HistoryResponse *response)
     return &box->history;
 }
 
-static void on_history(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_history(struct fl_client_call *call, void *response,
+                       const struct fl_error_info *error)
 {
     fl_query__finish(call, error == NULL ? history_from(response) : NULL, error);
 }
@@ -371,11 +372,11 @@ static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t ma
     if (q == NULL)
         return NULL;
     q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_call){.path = "/fencelock.v1.LockService/History",
-                                     .request = &q->request.base,
-                                     .type = &fencelock__v1__history_response__descriptor,
-                                     .is_repeatable = true,
-                                     .done = on_history};
+    q->query.call = (struct fl_client_call){.path = "/fencelock.v1.LockService/History",
+                                            .request = &q->request.base,
+                                            .type = &fencelock__v1__history_response__descriptor,
+                                            .is_repeatable = true,
+                                            .done = on_history};
     fencelock__v1__history_request__init(&q->request);
     q->request.name = strcpy(q->name, text_or_empty(name));
     q->request.ago_ms = ago_ms;
@@ -437,7 +438,8 @@ struct listing {
     struct fl_home_list *homes;
 };
 
-static void end_listing(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void end_listing(struct fl_client_call *call, void *response,
+                        const struct fl_error_info *error)
 {
     struct listing *listing = FL_CONTAINER_OF(call, struct listing, query.call);
     struct fl_error_info unusable;
@@ -450,7 +452,7 @@ static void end_listing(struct fl_call *call, void *response, const struct fl_er
 
 static void start_listing(struct fl_op *op, struct fl_client *client)
 {
-    struct fl_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
+    struct fl_client_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
 
     if (!client->service.routing.has_read)
         fl_home__read(client->service.configured, call);
@@ -477,7 +479,7 @@ static int order_session(struct fl_client *client, const char *path, bool is_rep
 {
     struct fl_error_info answer, no_answer = {0};
     struct fl_home_list clusters = {0};
-    struct fl_call call = {.path = path, .request = request, .is_repeatable = is_repeatable};
+    struct fl_client_call call = {.path = path, .request = request, .is_repeatable = is_repeatable};
     int r = order(client, path, is_repeatable, request, &answer);
 
     /* A client that has not read a table yet can do so only at the cluster that does not answer. */

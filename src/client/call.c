@@ -9,7 +9,7 @@
 #include "client/clock.h"
 #include "rpc/server.h" /* message blocks */
 
-static void end(struct fl_call *unary, const struct fl_error_info *error)
+static void end(struct fl_client_call *unary, const struct fl_error_info *error)
 {
     void *response = unary->response;
 
@@ -22,7 +22,7 @@ static void end(struct fl_call *unary, const struct fl_error_info *error)
 
 static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
 {
-    struct fl_call *unary = ctx;
+    struct fl_client_call *unary = ctx;
     int code;
 
     (void)call;
@@ -33,7 +33,7 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
 }
 
 /* A node that is empty or cut off answers Status without an error. */
-static bool is_status_without_leader(const struct fl_call *unary)
+static bool is_status_without_leader(const struct fl_client_call *unary)
 {
     const Fencelock__V1__StatusResponse *status = unary->response;
 
@@ -49,7 +49,7 @@ static bool is_status_without_leader(const struct fl_call *unary)
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
-    struct fl_call *unary = ctx;
+    struct fl_client_call *unary = ctx;
     struct fl_error_info error;
 
     if (call != unary->rpc)
@@ -101,7 +101,7 @@ struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char
 
 /* ---- Calls with retries ---- */
 
-static int attempt(struct fl_call *unary)
+static int attempt(struct fl_client_call *unary)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
@@ -119,7 +119,7 @@ static int attempt(struct fl_call *unary)
     return unary->rpc != NULL ? FL_OK : FL_E_NOMEM;
 }
 
-static void end_unsent(struct fl_call *unary)
+static void end_unsent(struct fl_client_call *unary)
 {
     struct fl_error_info error;
 
@@ -132,7 +132,7 @@ static void end_unsent(struct fl_call *unary)
 
 static void attempt_at(struct fl_client_route *route, struct fl_target *target)
 {
-    struct fl_call *unary = FL_CONTAINER_OF(route, struct fl_call, route);
+    struct fl_client_call *unary = FL_CONTAINER_OF(route, struct fl_client_call, route);
 
     unary->cluster = fl_cluster__of(target);
     if (attempt(unary) < 0)
@@ -148,20 +148,20 @@ static const char *text_in(const ProtobufCMessage *request, const char *name)
     return field != NULL ? *(const char *const *)((const char *)request + field->offset) : NULL;
 }
 
-static enum fl_route_kind kind_of(const struct fl_call *call)
+static enum fl_route_kind kind_of(const struct fl_client_call *call)
 {
     if (call->reads_table && call->timeout_ms == 0)
         return FL_ROUTE_TABLE;
     return call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE;
 }
 
-void fl_call__start(struct fl_service *service, struct fl_call *call)
+void fl_call__start(struct fl_service *service, struct fl_client_call *call)
 {
     if (fl_call__try_start(service, call) < 0)
         end_unsent(call);
 }
 
-int fl_call__try_start(struct fl_service *service, struct fl_call *call)
+int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
 {
     uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : service->timeout_ms;
     int r;
@@ -184,7 +184,7 @@ int fl_call__try_start(struct fl_service *service, struct fl_call *call)
     return r;
 }
 
-void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error)
+void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error)
 {
     struct fl_rpc_client_call *rpc = call->rpc;
 
@@ -202,5 +202,5 @@ void fl_call__stop_all(struct fl_service *service)
     service->is_stopping = true;
     fl_error_set_closed(&error);
     while (!fl_list_is_empty(&service->calls))
-        fl_call__cancel(FL_CONTAINER_OF(service->calls.next, struct fl_call, link), &error);
+        fl_call__cancel(FL_CONTAINER_OF(service->calls.next, struct fl_client_call, link), &error);
 }

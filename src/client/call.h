@@ -4,7 +4,7 @@
 
 #include "client/cluster.h"
 
-struct fl_call {
+struct fl_client_call {
     /* The owner sets these, and the rest to zero. */
     struct fl_cluster *cluster; /* NULL: the home of the request's name, else the configured one */
     const char *path;
@@ -15,9 +15,9 @@ struct fl_call {
     bool reads_table;    /* any cluster may answer */
     uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
     /* Runs before each attempt, and may change the request and `route.name`. May be NULL. */
-    void (*prepare)(struct fl_call *call);
+    void (*prepare)(struct fl_client_call *call);
     /* Runs once, and may free or reuse the call. Owns `response`. `error` NULL: success. */
-    void (*done)(struct fl_call *call, void *response, const struct fl_error_info *error);
+    void (*done)(struct fl_client_call *call, void *response, const struct fl_error_info *error);
 
     struct fl_service *service;
     struct fl_list link;            /* in fl_service.calls */
@@ -31,12 +31,12 @@ struct fl_call {
 
 /* Retries for at most timeout_ms while no server can answer; a call that is not repeatable only if
  * it was never sent. */
-void fl_call__start(struct fl_service *service, struct fl_call *call);
+void fl_call__start(struct fl_service *service, struct fl_client_call *call);
 /* The same, but never calls `done` before it returns. FL_E_NOMEM, FL_E_CLOSED: `done` does not
  * follow. */
-int fl_call__try_start(struct fl_service *service, struct fl_call *call);
+int fl_call__try_start(struct fl_service *service, struct fl_client_call *call);
 /* Calls `done` with this error. */
-void fl_call__cancel(struct fl_call *call, const struct fl_error_info *error);
+void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error);
 /* Cancels all calls of the service, and refuses later ones. */
 void fl_call__stop_all(struct fl_service *service);
 

@@ -34,7 +34,7 @@ struct fl_service {
     struct fl_random random;
     struct fl_routing routing;
     struct fl_timer routing_timer;
-    struct fl_list calls; /* of fl_call.link */
+    struct fl_list calls; /* of fl_client_call.link */
     bool is_stopping;     /* no call starts any more */
 };
 

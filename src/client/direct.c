@@ -21,12 +21,12 @@ struct fl_direct {
     bool uses_redis;              /* else the session acquires fast locks */
     struct fl_direct_check check; /* of configured servers */
     bool has_warned_of_servers, has_warned_of_renewal;
-    struct fl_call call;       /* to the gateway; serves all requests that wait for it */
-    uint64_t renew_at_ms;      /* request the servers and the table again; UINT64_MAX: never */
-    struct fl_timer ask_timer; /* requests them in the background, while Redis is in use */
-    uint64_t next_ask_ms;      /* on the clock of the loop */
-    struct fl_tls *system_tls; /* owned; NULL: not needed yet */
-    struct fl_fast *fast;      /* NULL: not needed yet, or freed */
+    struct fl_client_call call; /* to the gateway; serves all requests that wait for it */
+    uint64_t renew_at_ms;       /* request the servers and the table again; UINT64_MAX: never */
+    struct fl_timer ask_timer;  /* requests them in the background, while Redis is in use */
+    uint64_t next_ask_ms;       /* on the clock of the loop */
+    struct fl_tls *system_tls;  /* owned; NULL: not needed yet */
+    struct fl_fast *fast;       /* NULL: not needed yet, or freed */
     char owner[FL_FAST_OWNER_MAX + 1];
     uint64_t last_request;
     struct fl_list waits; /* of fl_direct_hold.link: for the gateway's answer, or for a grant */
@@ -387,7 +387,8 @@ static void continue_waits(struct fl_cluster *cluster)
     }
 }
 
-static void on_fast_tier(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_fast_tier(struct fl_client_call *call, void *response,
+                         const struct fl_error_info *error)
 {
     struct fl_cluster *cluster = call->cluster;
     struct fl_direct *direct = cluster->direct;
@@ -419,14 +420,14 @@ static bool ask_gateway(struct fl_cluster *cluster)
         return true;
     /* The other half of the timeout is for the lock. Configured servers work without a gateway. */
     cluster->direct->call =
-        (struct fl_call){.cluster = cluster,
-                         .path = FAST_TIER_PATH,
-                         .request = &request.base,
-                         .type = &fencelock__v1__get_fast_tier_response__descriptor,
-                         .is_repeatable = true,
-                         .has_one_attempt = cluster->service->redis.config.servers != NULL,
-                         .timeout_ms = cluster->service->timeout_ms / 2,
-                         .done = on_fast_tier};
+        (struct fl_client_call){.cluster = cluster,
+                                .path = FAST_TIER_PATH,
+                                .request = &request.base,
+                                .type = &fencelock__v1__get_fast_tier_response__descriptor,
+                                .is_repeatable = true,
+                                .has_one_attempt = cluster->service->redis.config.servers != NULL,
+                                .timeout_ms = cluster->service->timeout_ms / 2,
+                                .done = on_fast_tier};
     return fl_call__try_start(cluster->service, &cluster->direct->call) == FL_OK;
 }
 

@@ -8,18 +8,18 @@
 #define PLACEMENT_PATH "/fencelock.v1.LockService/GetPlacement"
 #define FAST_TIER_PATH "/fencelock.v1.LockService/GetFastTier"
 
-static void prepare_read(struct fl_cluster *cluster, struct fl_call *call)
+static void prepare_read(struct fl_cluster *cluster, struct fl_client_call *call)
 {
     static const Fencelock__V1__GetPlacementRequest request =
         FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
 
-    *call = (struct fl_call){.cluster = cluster,
-                             .path = PLACEMENT_PATH,
-                             .request = &request.base,
-                             .type = &fencelock__v1__get_placement_response__descriptor,
-                             .is_repeatable = true,
-                             .reads_table = true,
-                             .done = call->done};
+    *call = (struct fl_client_call){.cluster = cluster,
+                                    .path = PLACEMENT_PATH,
+                                    .request = &request.base,
+                                    .type = &fencelock__v1__get_placement_response__descriptor,
+                                    .is_repeatable = true,
+                                    .reads_table = true,
+                                    .done = call->done};
 }
 
 /* ---- Effects of the routing ---- */
@@ -51,7 +51,7 @@ static uint32_t read_timeout_ms(const struct fl_service *service)
     return 1 + service->timeout_ms / 4;
 }
 
-static void end_read(struct fl_call *call, const char *id, const char *table)
+static void end_read(struct fl_client_call *call, const char *id, const char *table)
 {
     if (table != NULL) /* else the routing reads again */
         (void)fl_home__learn(call->cluster, id, table);
@@ -59,7 +59,7 @@ static void end_read(struct fl_call *call, const char *id, const char *table)
     free(call);
 }
 
-static void on_gateway_table(struct fl_call *call, void *response,
+static void on_gateway_table(struct fl_client_call *call, void *response,
                              const struct fl_error_info *error)
 {
     const Fencelock__V1__GetFastTierResponse *answer = response;
@@ -73,7 +73,7 @@ static void on_gateway_table(struct fl_call *call, void *response,
 
 /* Only a leader answers GetPlacement. Without one, the gateway's copy leads a new client to the
  * other clusters. False: not needed, or not possible. */
-static bool read_gateway_table(struct fl_call *call)
+static bool read_gateway_table(struct fl_client_call *call)
 {
     static const Fencelock__V1__GetFastTierRequest request =
         FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
@@ -90,7 +90,7 @@ static bool read_gateway_table(struct fl_call *call)
     return fl_call__try_start(service, call) == FL_OK;
 }
 
-static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_table(struct fl_client_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__GetPlacementResponse *answer = response;
 
@@ -103,7 +103,7 @@ static void on_table(struct fl_call *call, void *response, const struct fl_error
 
 static int read_table(void *ctx, struct fl_target *target)
 {
-    struct fl_call *call = malloc(sizeof *call);
+    struct fl_client_call *call = malloc(sizeof *call);
     int r;
 
     if (call == NULL)
@@ -189,7 +189,7 @@ int fl_home__learn(struct fl_cluster *cluster, const char *id, const char *table
 
 /* ---- The homes of a prefix ---- */
 
-void fl_home__read(struct fl_cluster *cluster, struct fl_call *call)
+void fl_home__read(struct fl_cluster *cluster, struct fl_client_call *call)
 {
     prepare_read(cluster, call);
     fl_call__start(cluster->service, call);

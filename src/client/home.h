@@ -28,7 +28,7 @@ struct fl_cluster *fl_home__source(const struct fl_service *service);
 int fl_home__learn(struct fl_cluster *cluster, const char *id, const char *table);
 
 /* Reads the table with `call`, whose `done` the caller has set. Tries `cluster` first. */
-void fl_home__read(struct fl_cluster *cluster, struct fl_call *call);
+void fl_home__read(struct fl_cluster *cluster, struct fl_client_call *call);
 /* All clusters that may grant names with this prefix. First learns from `response` of
  * fl_home__read(), unless it is NULL, and frees it. */
 int fl_home__list_after(struct fl_cluster *cluster, void *response, const char *prefix,

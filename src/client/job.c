@@ -138,7 +138,7 @@ void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct f
     fl_call__cancel(&FL_CONTAINER_OF(op, struct fl_query, job.op)->call, error);
 }
 
-void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error)
+void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error)
 {
     struct fl_job *job = &FL_CONTAINER_OF(call, struct fl_query, call)->job;
     struct fl_error_info no_memory;
@@ -155,13 +155,13 @@ void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeata
                      const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
                      int *ret_code, struct fl_error_info *error)
 {
-    struct fl_call call = {
+    struct fl_client_call call = {
         .path = path, .request = request, .type = type, .is_repeatable = is_repeatable};
 
     return fl_query__run(client, call, ret_code, error);
 }
 
-void *fl_query__run(struct fl_client *client, struct fl_call call, int *ret_code,
+void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
                     struct fl_error_info *error)
 {
     struct fl_query query = {.job.op = {.start = fl_query__start, .error = error}, .call = call};

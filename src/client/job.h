@@ -33,7 +33,7 @@ struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx);
 /* A job that consists of calls, one at a time. */
 struct fl_query {
     struct fl_job job;
-    struct fl_call call;
+    struct fl_client_call call;
 };
 
 /* For job.op. */
@@ -41,7 +41,7 @@ void fl_query__start(struct fl_op *op, struct fl_client *client);
 void fl_query__cancel(struct fl_op *op, struct fl_client *client,
                       const struct fl_error_info *error);
 /* Ends the query of this call. Neither the expected result nor an error: out of memory. */
-void fl_query__finish(struct fl_call *call, void *result, const struct fl_error_info *error);
+void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error);
 
 /* Makes a call of call.h, and waits. Returns the response, for fl_unpacked_free(). NULL: it failed
  * (*ret_code, `error`), or `type` is NULL, for an empty response. */
@@ -49,7 +49,7 @@ void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeata
                      const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
                      int *ret_code, struct fl_error_info *error);
 /* The same for any call. Sets its `done`. */
-void *fl_query__run(struct fl_client *client, struct fl_call call, int *ret_code,
+void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
                     struct fl_error_info *error);
 
 #endif

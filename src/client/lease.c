@@ -19,7 +19,7 @@
 #define SLOW_CALL_PART 10
 
 struct fl_lease_call {
-    struct fl_call call;
+    struct fl_client_call call;
     struct fl_hold *hold; /* NULL: it no longer waits for this call */
     uint64_t sent_ms;     /* of the last attempt */
     unsigned attempts;
@@ -33,7 +33,8 @@ struct fl_lease_call {
     char id[FL_LEASE_ID_SIZE], name[];
 };
 
-typedef void call_done(struct fl_call *call, void *response, const struct fl_error_info *error);
+typedef void call_done(struct fl_client_call *call, void *response,
+                       const struct fl_error_info *error);
 
 /* ---- Calls ---- */
 
@@ -42,7 +43,7 @@ static struct fl_lease *lease_of(const struct fl_hold *hold)
     return hold->backend_data;
 }
 
-static struct fl_lease_call *lease_call_of(struct fl_call *call)
+static struct fl_lease_call *lease_call_of(struct fl_client_call *call)
 {
     return FL_CONTAINER_OF(call, struct fl_lease_call, call);
 }
@@ -62,13 +63,13 @@ static struct fl_lease_call *new_call(struct fl_hold *hold, struct fl_error_info
     return c;
 }
 
-static void start_call(struct fl_lease_call *c, struct fl_call call)
+static void start_call(struct fl_lease_call *c, struct fl_client_call call)
 {
     c->call = call;
     fl_call__start(fl_cluster__of(c->hold->target)->service, &c->call);
 }
 
-static void note_attempt(struct fl_call *call)
+static void note_attempt(struct fl_client_call *call)
 {
     lease_call_of(call)->sent_ms = fl_client_now_ms();
     lease_call_of(call)->attempts++;
@@ -80,12 +81,12 @@ static void send_extension(struct fl_lease_call *c, uint32_t lease_ms, call_done
     c->extend.lease_id = c->id;
     c->extend.name = c->name;
     c->extend.lease_ms = lease_ms;
-    start_call(c, (struct fl_call){.path = PATH "ExtendLease",
-                                   .request = &c->extend.base,
-                                   .type = &fencelock__v1__extend_lease_response__descriptor,
-                                   .is_repeatable = true,
-                                   .prepare = note_attempt,
-                                   .done = done});
+    start_call(c, (struct fl_client_call){.path = PATH "ExtendLease",
+                                          .request = &c->extend.base,
+                                          .type = &fencelock__v1__extend_lease_response__descriptor,
+                                          .is_repeatable = true,
+                                          .prepare = note_attempt,
+                                          .done = done});
 }
 
 /* `cluster` NULL: the home of the name. */
@@ -95,14 +96,15 @@ static void send_release(struct fl_lease_call *c, struct fl_cluster *cluster, ca
     c->release.lease_id = c->id;
     c->release.name = c->name;
     c->release.token = c->hold->request.token;
-    start_call(c, (struct fl_call){.cluster = cluster,
-                                   .path = PATH "ReleaseLease",
-                                   .request = &c->release.base,
-                                   .is_repeatable = true,
-                                   .done = done});
+    start_call(c, (struct fl_client_call){.cluster = cluster,
+                                          .path = PATH "ReleaseLease",
+                                          .request = &c->release.base,
+                                          .is_repeatable = true,
+                                          .done = done});
 }
 
-static void free_call(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void free_call(struct fl_client_call *call, void *response,
+                      const struct fl_error_info *error)
 {
     (void)error;
     fl_unpacked_free(response);
@@ -186,7 +188,7 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
     return FL_OK;
 }
 
-static void on_found(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_found(struct fl_client_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__ExtendLeaseResponse *found = response;
     struct fl_lease_call *c = lease_call_of(call);
@@ -199,7 +201,8 @@ static void on_found(struct fl_call *call, void *response, const struct fl_error
     end_acquire(c, response, error);
 }
 
-static void on_answered(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_answered(struct fl_client_call *call, void *response,
+                        const struct fl_error_info *error)
 {
     const Fencelock__V1__AcquireResponse *grant = response;
     struct fl_lease_call *c = lease_call_of(call);
@@ -221,7 +224,7 @@ static void on_answered(struct fl_call *call, void *response, const struct fl_er
     }
 }
 
-static void prepare_acquire(struct fl_call *call)
+static void prepare_acquire(struct fl_client_call *call)
 {
     struct fl_lease_call *c = lease_call_of(call);
     uint64_t until_ms = c->hold->request.wait_until_ms;
@@ -242,15 +245,15 @@ static void send_acquire(struct fl_lease_call *c)
     c->acquire.message.lease_id = c->id;
     c->acquire.message.client = (char *)cluster->service->wire.name;
     /* A wait leaves the queue with its call, so a second call would queue again. */
-    start_call(c, (struct fl_call){.cluster = cluster,
-                                   .path = PATH "Acquire",
-                                   .request = &c->acquire.message.base,
-                                   .type = &fencelock__v1__acquire_response__descriptor,
-                                   .is_repeatable = !fl_hold_queues_once(c->hold),
-                                   .timeout_ms =
-                                       timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
-                                   .prepare = prepare_acquire,
-                                   .done = on_answered});
+    start_call(c, (struct fl_client_call){
+                      .cluster = cluster,
+                      .path = PATH "Acquire",
+                      .request = &c->acquire.message.base,
+                      .type = &fencelock__v1__acquire_response__descriptor,
+                      .is_repeatable = !fl_hold_queues_once(c->hold),
+                      .timeout_ms = timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
+                      .prepare = prepare_acquire,
+                      .done = on_answered});
 }
 
 static void acquire(struct fl_hold *hold)
@@ -293,7 +296,7 @@ static void withdraw(struct fl_hold *hold)
 
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
-    const struct fl_call *call = &lease_of(hold)->call->call;
+    const struct fl_client_call *call = &lease_of(hold)->call->call;
 
     if (call->rpc != NULL && call->cluster->connect_error == FL_OK)
         return;
@@ -303,7 +306,8 @@ static void connection_error(const struct fl_hold *hold, struct fl_error_info *e
 
 /* ---- Release and extend ---- */
 
-static void on_released(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_released(struct fl_client_call *call, void *response,
+                        const struct fl_error_info *error)
 {
     static const struct fl_error_info success;
     struct fl_hold *hold = lease_call_of(call)->hold;
@@ -345,7 +349,8 @@ static bool has_ended(struct fl_hold *hold, struct fl_error_info *error)
     return true;
 }
 
-static void on_extended(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_extended(struct fl_client_call *call, void *response,
+                        const struct fl_error_info *error)
 {
     const Fencelock__V1__ExtendLeaseResponse *extended = response;
     struct fl_lease_call *c = lease_call_of(call);

@@ -672,10 +672,10 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id, 
     release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
     release->request.token = token;
     release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    release->query.call = (struct fl_call){.path = "/fencelock.v1.LockService/ReleaseLease",
-                                           .request = &release->request.base,
-                                           .is_repeatable = true,
-                                           .done = fl_query__finish};
+    release->query.call = (struct fl_client_call){.path = "/fencelock.v1.LockService/ReleaseLease",
+                                                  .request = &release->request.base,
+                                                  .is_repeatable = true,
+                                                  .done = fl_query__finish};
     return &release->query.job;
 }
 

@@ -91,7 +91,8 @@ struct describe_query {
 };
 
 /* Reads pages until it has all holders, and `waiters_max` waiters. */
-static void on_described(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_described(struct fl_client_call *call, void *response,
+                         const struct fl_error_info *error)
 {
     struct describe_query *q = FL_CONTAINER_OF(call, struct describe_query, query.call);
     Fencelock__V1__DescribeResponse *page = response;
@@ -126,11 +127,11 @@ static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, boo
     if (q == NULL)
         return NULL;
     q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_call){.path = PATH "Describe",
-                                     .request = &q->request.base,
-                                     .type = &fencelock__v1__describe_response__descriptor,
-                                     .is_repeatable = true,
-                                     .done = on_described};
+    q->query.call = (struct fl_client_call){.path = PATH "Describe",
+                                            .request = &q->request.base,
+                                            .type = &fencelock__v1__describe_response__descriptor,
+                                            .is_repeatable = true,
+                                            .done = on_described};
     fencelock__v1__describe_request__init(&q->request);
     q->request.name = strcpy(q->name, text);
     q->request.tier = tier_of_query(tier);
@@ -331,9 +332,11 @@ struct list_query {
     char texts[];
 };
 
-static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error);
+static void request_page(struct fl_client_call *call, void *table,
+                         const struct fl_error_info *error);
 
-static void on_listed(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_listed(struct fl_client_call *call, void *response,
+                      const struct fl_error_info *error)
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
     const struct fl_routing *routing = &call->service->routing;
@@ -355,7 +358,7 @@ static void on_listed(struct fl_call *call, void *response, const struct fl_erro
     }
 }
 
-static void finish_empty(struct fl_call *call, const struct fl_home_list *homes,
+static void finish_empty(struct fl_client_call *call, const struct fl_home_list *homes,
                          const struct page *page)
 {
     struct fl_error_info error;
@@ -369,7 +372,8 @@ static void finish_empty(struct fl_call *call, const struct fl_home_list *homes,
         fl_query__finish(call, NULL, &error);
 }
 
-static void request_page(struct fl_call *call, void *table, const struct fl_error_info *error)
+static void request_page(struct fl_client_call *call, void *table,
+                         const struct fl_error_info *error)
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
     struct fl_service *service = call->service;
@@ -387,12 +391,12 @@ static void request_page(struct fl_call *call, void *table, const struct fl_erro
         return;
     }
     q->request.page_token = (char *)q->page.token;
-    *call = (struct fl_call){.cluster = q->page.cluster,
-                             .path = PATH "List",
-                             .request = &q->request.base,
-                             .type = &fencelock__v1__list_response__descriptor,
-                             .is_repeatable = true,
-                             .done = on_listed};
+    *call = (struct fl_client_call){.cluster = q->page.cluster,
+                                    .path = PATH "List",
+                                    .request = &q->request.base,
+                                    .type = &fencelock__v1__list_response__descriptor,
+                                    .is_repeatable = true,
+                                    .done = on_listed};
     fl_call__start(service, call);
 }
 
@@ -400,7 +404,7 @@ static void start_list(struct fl_op *op, struct fl_client *client)
 {
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
 
-    q->query.call = (struct fl_call){.service = &client->service, .done = request_page};
+    q->query.call = (struct fl_client_call){.service = &client->service, .done = request_page};
     if (q->page_text[0] == '\0' || !client->service.routing.has_read)
         fl_home__read(fl_home__source(&client->service), &q->query.call);
     else

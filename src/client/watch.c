@@ -43,8 +43,8 @@ struct watch {
     void (*on_event)(void *ctx, const struct fl_watch_event *event);
 
     /* Only for the loop thread. */
-    struct fl_list sources; /* owned */
-    struct fl_call table;   /* for the homes of a prefix */
+    struct fl_list sources;      /* owned */
+    struct fl_client_call table; /* for the homes of a prefix */
     bool is_reading_table;
     struct fl_follower follower;
     struct fl_cluster *next_table;           /* read after `table`; NULL: none */
@@ -377,7 +377,7 @@ static void reroute(struct fl_follower *follower)
     add_sources(watch);
 }
 
-static void on_table(struct fl_call *call, void *response, const struct fl_error_info *error)
+static void on_table(struct fl_client_call *call, void *response, const struct fl_error_info *error)
 {
     struct watch *watch = FL_CONTAINER_OF(call, struct watch, table);
     struct fl_error_info unusable;
