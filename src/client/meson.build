@@ -15,26 +15,24 @@ client_pure_dep = declare_dependency(
     include_directories: [src_inc, public_inc],
     dependencies: [placement_dep, base_dep])
 
-client_sources = client_pure + files(
+# The rest of what the simulator runs.
+client_loop = files('call.c', 'cluster.c', 'home.c', 'lease.c', 'wire.c')
+client_sources = client_pure + client_loop + files(
     'admin.c',
-    'call.c',
     'callbacks.c',
     'cancel.c',
     'claims.c',
     'client.c',
     'clock.c',
     'close.c',
-    'cluster.c',
     'credential.c',
     'direct.c',
     'direct_check.c',
     'direct_options.c',
     'election.c',
     'fence.c',
-    'home.c',
     'idempotency.c',
     'job.c',
-    'lease.c',
     'lock.c',
     'look.c',
     'observer.c',
@@ -43,7 +41,6 @@ client_sources = client_pure + files(
     'settings.c',
     'state.c',
     'watch.c',
-    'wire.c',
 )
 # All of libfencelock but the channel under it: for tests that put a double there.
 client_threads_lib = static_library('fencelock-client-threads', client_sources,

@@ -1,11 +1,12 @@
-/* An application on its own machine, with the real SDK session. A few workers acquire locks, write
- * to the fenced store while they hold one, and release it; sometimes they query a name. Reports its
- * requests, answers and leases to the checker. */
+/* An application on its own machine, with all of libfencelock below its threads: holds, leases,
+ * sessions, calls and routing. A few workers acquire locks, write to the fenced store while they
+ * hold one, and release it; sometimes they query a name. Reports its requests, answers and leases
+ * to the checker. */
 #ifndef FL_TESTS_SIM_APP_H
 #define FL_TESTS_SIM_APP_H
 
-#include "client/session.h"
-#include "client/wire.h"
+#include "client/home.h"
+#include "client/lease.h"
 #include "fence.h"
 #include "gateway_host.h"
 #include "look.h"
@@ -14,9 +15,12 @@
 
 #define APP_WORKERS_MAX 6
 #define APP_NAMES       WISH_NAMES_MAX
+/* Long enough to outlast restarts of all nodes. */
+#define APP_LEASE_MS_MAX 40000u
 
 struct app_config {
-    uint32_t ttl_ms, wait_ms_max, hold_ms_max, think_ms_max, timeout_ms;
+    uint32_t ttl_ms, hold_ms_max, think_ms_max, timeout_ms;
+    uint32_t wait_ms_max; /* of a request: the "day" of a wait without a limit */
     unsigned workers;
     uint32_t lock_delay_ms;
     unsigned cancel_one_in, look_one_in;
@@ -32,58 +36,89 @@ struct app_counts {
         crashes;
 };
 
-struct app {
-    struct process process;
-    struct net *net;
-    struct checker *checker;
-    struct fence *fence;
-    struct gateway_host *gateways;
-    unsigned n_gateways, host;
-    const struct app_config *config;
-    bool is_stopping; /* no new work */
-
-    struct fl_session session;
-    bool has_session;
-    struct fl_wire_options wire;
-    struct conn *stream, *kept;
-    unsigned kept_host;
-    uint64_t stream_number;
-    bool is_refused;      /* the stream could not be opened */
-    uint32_t number;      /* of the session; 0: none yet */
+/* Observes the session of one of the client's clusters. */
+struct app_session {
+    struct app *app;
+    struct fl_cluster *cluster;
+    fl_session_emit emit; /* of the cluster */
+    uint32_t number;      /* 0: none yet */
     uint64_t believed_ms; /* as reported to the checker */
     uint64_t beat_ms;     /* time of its last heartbeat or opening */
-    unsigned n_asked;     /* in this session */
-    bool wants_close;
-    uint64_t close_by_ms; /* the session must expire by then */
-    struct alarm tick;
+    unsigned n_asked;
+};
+
+struct app_worker {
+    struct app *app;
+    enum { WORKER_IDLE, WORKER_ASKS, WORKER_HOLDS, WORKER_RELEASES } state;
+    struct alarm alarm; /* for its next action */
+    struct wish wish;
+    struct fl_client_request wanted;
+    struct fl_hold hold;
+    struct fl_lease lease;
+    struct alarm timer;           /* of the hold */
+    enum fl_hold_state seen;      /* the last state of the hold */
+    uint32_t number;              /* of the session or lease that has granted the lock */
+    uint64_t asked_us;            /* of a lease with a given ID: for the first time */
+    uint64_t requested_us;        /* the last request */
+    uint64_t wait_until_ms;       /* UINT64_MAX: no limit */
+    struct fl_hold_event refusal; /* the last one, without its pointers; `now_ms` 0: none */
+    bool is_held;                 /* its names, as reported to the checker */
+    bool has_written;             /* so it releases next */
+    bool may_repeat;              /* its lease has a given ID, and was not released */
+    uint64_t extended_us;
+    uint32_t extension_ms;
+};
+
+struct app {
+    struct process process;
+    struct checker *checker;
+    struct fence *fence;
+    const char *endpoints;
+    const struct app_config *config;
+    bool takes_leases; /* with one worker, instead of sessions; set it before the start */
+    unsigned n_leases;
+
+    struct fl_loop loop;
+    struct fl_service service;
+    struct app_session sessions[CHECKER_CLUSTERS_MAX]; /* the first: at its endpoints */
+    unsigned n_sessions;
+    struct alarm reopen; /* after the client has closed */
     struct look look;
-    struct app_worker {
-        struct app *app;
-        struct fl_client_request request;
-        enum { WORKER_IDLE, WORKER_ASKS, WORKER_HOLDS, WORKER_RELEASES } state;
-        struct wish wish;
-        uint64_t asked_us;
-        bool is_held;      /* its names, as reported to the checker */
-        bool will_release; /* at the next alarm; otherwise it writes */
-        struct alarm alarm;
-    } workers[APP_WORKERS_MAX];
-    uint64_t lost_us, back_us; /* when its stream last broke, and when it opened another */
+    struct app_worker workers[APP_WORKERS_MAX];
+    uint64_t lost_us, back_us; /* when a stream last broke, and when it opened another */
     uint64_t done_us;          /* when the server last answered a request */
     struct app_counts counts;
 };
 
-void app_init(struct app *app, struct net *net, struct checker *checker, struct fence *fence,
-              struct gateway_host *gateways, unsigned n_gateways, const struct app_config *config);
+/* Borrows `endpoints` and `config`. */
+void app_init(struct app *app, struct checker *checker, struct fence *fence, const char *endpoints,
+              const struct app_config *config);
 void app_start(struct app *app);
 void app_crash(struct app *app, bool is_silent);
 void app_deinit(struct app *app);
 void app_pause(struct app *app, uint64_t until_us);
 void app_wake(struct app *app); /* ends its pause */
+/* The number of its live session with this cluster; 0: none. */
+uint32_t app_session_at(const struct app *app, const struct truth *cluster);
+/* That has the stream of its first session; NULL: none. */
+struct gateway_host *app_gateway(const struct app *app);
 
 /* For scripted applications. */
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms);
 void app_give_back(struct app *app, unsigned worker);
 void app_write(struct app *app, unsigned worker);
 bool app_holds(const struct app *app, unsigned worker);
+
+/* Between app.c and worker.c. */
+/* Sometimes, and before the checker runs out of room. Another client follows. */
+bool app__closes(struct app *app);
+struct app_session *app__session_of(const struct fl_hold *hold);
+void worker_init(struct app_worker *worker, struct app *app);
+void worker_start(struct app_worker *worker);
+/* The client closes. */
+void worker_cancel(struct app_worker *worker);
+void worker_close(struct app_worker *worker);
+/* The client is gone. */
+void worker_end(struct app_worker *worker);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "fake_system.h"
 #include "gateway_host.h"
 #include "rpc/channel.h"
 
@@ -56,11 +57,17 @@ static void report_state(const struct fl_rpc_channel *channel, int error,
 
 /* --- The end of calls --- */
 
+/* A process that has died sends nothing. */
+static bool is_connected(const struct fl_rpc_client_call *call)
+{
+    return call->conn != NULL && process_of(call->channel)->is_up;
+}
+
 static void finish(struct fl_rpc_client_call *call, const struct fl_rpc_status *status)
 {
     fl_list_remove(&call->link);
     fl_timer_clear(call->channel->loop, &call->deadline);
-    if (call->conn != NULL)
+    if (is_connected(call))
         conn_close(call->conn, process_of(call->channel));
     call->handler->on_done(call, call->ctx, status, call->host != NULL);
     fl_buf_deinit(&call->unsent);
@@ -70,7 +77,7 @@ static void finish(struct fl_rpc_client_call *call, const struct fl_rpc_status *
 /* Data on its way is lost. */
 static void fail(struct fl_rpc_client_call *call, enum fl_rpc_code code, const char *why)
 {
-    if (call->conn != NULL)
+    if (is_connected(call))
         conn_abort(call->conn, process_of(call->channel));
     call->conn = NULL;
     finish(call, &(struct fl_rpc_status){.code = code, .message = why});
@@ -101,7 +108,7 @@ static void on_deadline(struct fl_timer *timer, uint64_t now_ms)
 
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
 {
-    if (call->conn != NULL)
+    if (is_connected(call))
         gateway_host_say(call->conn, process_of(call->channel), RPC_RESET, NULL, 0);
     finish(call, &(struct fl_rpc_status){.code = FL_RPC_CANCELLED, .message = "cancelled"});
 }
@@ -136,6 +143,7 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
     struct fl_rpc_status status = {0};
 
     (void)conn;
+    fake_system_enter(process_of(call->channel));
     if (data == NULL) {
         call->conn = NULL;
         report_state(call->channel, FL_E_UNREACHABLE, call->host, "the connection broke");
@@ -387,6 +395,11 @@ void fl_rpc_channel_free(struct fl_rpc_channel *channel)
     fail_calls(channel, NULL, FL_RPC_CANCELLED, "the channel is closed");
     fl_timer_clear(channel->loop, &channel->dial);
     free(channel);
+}
+
+struct gateway_host *gateway_host_of(const struct fl_rpc_client_call *call)
+{
+    return call->host;
 }
 
 struct fl_rpc_client_call *gateway_host_unary(struct fl_rpc_channel *channel, const char *path,

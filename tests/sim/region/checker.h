@@ -13,6 +13,7 @@
 
 #define CHECKER_SESSIONS_MAX 16384
 #define CHECKER_REQUESTS_MAX 256
+#define CHECKER_HOLD_STATES  10
 #define CHECKER_NAMES_MAX    8
 #define CHECKER_HOLDERS_MAX  32
 #define CHECKER_CLUSTERS_MAX 64
@@ -30,6 +31,11 @@ enum statement {
 
 /* A run counts these, to show that it has drawn them. */
 enum checker_kind { KIND_SET, KIND_LEASE, KIND_VALUE, KIND_SLOT, KIND_SUPERSEDED, CHECKER_KINDS };
+
+/* How often the holds of clients have changed their state. */
+struct hold_changes {
+    uint64_t n[2][CHECKER_HOLD_STATES][CHECKER_HOLD_STATES]; /* of a session or a lease; from; to */
+};
 
 struct checker_request {
     uint64_t id; /* reused after a while, or by chance where IDs are random */
@@ -89,6 +95,7 @@ struct checker {
     } tables[CHECKER_TABLES_MAX]; /* the latest that clusters have got */
     unsigned n_tables;
     uint64_t grants, expiries, acks, forced, kinds[CHECKER_KINDS];
+    struct hold_changes hold_changes;
     struct checker_session *sessions[CHECKER_SESSIONS_MAX]; /* owned; NULL: unknown */
     struct checker_name names[CHECKER_NAMES_MAX];
 };

@@ -4,17 +4,30 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "client/clock.h"
+
 /* The program has one history at a time. */
 static struct timeline *history;
 static struct fl_random random_bytes;
 static uint64_t sessions;
 static pid_t pid = 1;
+static const struct process *running;
 
 void fake_system_begin(struct timeline *time)
 {
     history = time;
     sessions = 0;
     fl_random_init(&random_bytes, fl_random_u64(&time->random));
+}
+
+void fake_system_enter(const struct process *process)
+{
+    running = process;
+}
+
+uint64_t fl_client_now_ms(void)
+{
+    return process_now_ms(running);
 }
 
 void fake_system_fork(void)

@@ -4,6 +4,7 @@
  *     fencelock-sim SEED [--seeds N | --seconds N | --hours N]   SEED: a number, or "fresh"
  *     fencelock-sim SEED --kinds       only seeds that draw more than plain locks
  *     fencelock-sim SEED --plot NAME   only seeds with this plot (seeds.h)
+ *     fencelock-sim SEED --transitions fails unless holds make each transition; then it stops
  *     fencelock-sim SEED --twice       each twice: the same hash
  *     fencelock-sim SEED --bug NAME    one bug
  *     fencelock-sim --bugs [PREFIX]    the table of seeded bugs (kill_table.h)
@@ -27,7 +28,7 @@ struct wishes {
     time_t seconds; /* of real time; or 0 */
     double hours;   /* of virtual time; or 0. Without either, `count` says how many */
     enum plot plot; /* PLOTS: any */
-    bool is_telling, is_quiet, twice, kinds_only;
+    bool is_telling, is_quiet, twice, kinds_only, needs_transitions;
     const char *ledger, *commit; /* appends a line there; or NULL */
 };
 
@@ -78,6 +79,8 @@ static bool wants_more(const struct wishes *wishes, uint64_t done, const struct 
 {
     if (wishes->seconds > 0 && time(NULL) >= end)
         return false;
+    if (wishes->needs_transitions && seed_totals_unreached(totals, false) == 0)
+        return false;
     if (wishes->hours > 0)
         return seed_totals_hours(totals) < wishes->hours;
     return wishes->seconds > 0 || done < wishes->count;
@@ -99,6 +102,8 @@ static int run_seeds(const struct wishes *wishes)
     }
     printf("seeds from %" PRIu64 ": ", wishes->first);
     seed_totals_print(&totals, seconds_of_cpu() - begun_s);
+    if (wishes->needs_transitions && seed_totals_unreached(&totals, false) != 0)
+        is_good = false;
     if (wishes->ledger != NULL)
         add_to_ledger(wishes, &totals, is_good);
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
@@ -108,7 +113,7 @@ static void usage(void)
 {
     fprintf(stderr, "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
                     "                          [--plot faults|operator|placement] [--kinds]\n"
-                    "                          [--trace] [--quiet] [--twice]\n"
+                    "                          [--trace] [--quiet] [--twice] [--transitions]\n"
                     "                          [--ledger FILE --commit ID] [--bug NAME]\n"
                     "       fencelock-sim --bugs [PREFIX] [--seeds N]\n");
     exit(2);
@@ -134,19 +139,14 @@ static uint64_t seed_of(const char *text)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
-                                            {"seconds", required_argument, NULL, 's'},
-                                            {"trace", no_argument, NULL, 't'},
-                                            {"quiet", no_argument, NULL, 'q'},
-                                            {"twice", no_argument, NULL, '2'},
-                                            {"bugs", no_argument, NULL, 'b'},
-                                            {"bug", required_argument, NULL, 'B'},
-                                            {"ledger", required_argument, NULL, 'l'},
-                                            {"commit", required_argument, NULL, 'c'},
-                                            {"hours", required_argument, NULL, 'h'},
-                                            {"kinds", no_argument, NULL, 'k'},
-                                            {"plot", required_argument, NULL, 'p'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"seeds", required_argument, NULL, 'n'},  {"seconds", required_argument, NULL, 's'},
+        {"trace", no_argument, NULL, 't'},        {"quiet", no_argument, NULL, 'q'},
+        {"twice", no_argument, NULL, '2'},        {"bugs", no_argument, NULL, 'b'},
+        {"bug", required_argument, NULL, 'B'},    {"ledger", required_argument, NULL, 'l'},
+        {"commit", required_argument, NULL, 'c'}, {"hours", required_argument, NULL, 'h'},
+        {"kinds", no_argument, NULL, 'k'},        {"transitions", no_argument, NULL, 'T'},
+        {"plot", required_argument, NULL, 'p'},   {NULL, 0, NULL, 0}};
     struct wishes wishes = {.plot = PLOTS, .commit = "-"};
     bool bugs = false;
     int option;
@@ -164,6 +164,9 @@ int main(int argc, char **argv)
             break;
         case 'k':
             wishes.kinds_only = true;
+            break;
+        case 'T':
+            wishes.needs_transitions = true;
             break;
         case 'p':
             wishes.plot = plot_of(optarg);

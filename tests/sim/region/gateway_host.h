@@ -80,7 +80,8 @@ void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_wo
 /* Strings point into `data`. False: not a status. */
 bool gateway_host_read_status(const void *data, size_t len, struct fl_rpc_status *ret_status);
 
-/* channel.c has the functions of rpc/channel.h, and this one. */
+/* channel.c has the functions of rpc/channel.h, and these. NULL: the call has no connection. */
+struct gateway_host *gateway_host_of(const struct fl_rpc_client_call *call);
 struct fl_rpc_client_call *gateway_host_unary(struct fl_rpc_channel *channel, const char *path,
                                               const ProtobufCMessage *request, unsigned deadline_ms,
                                               const struct fl_rpc_call_handler *handler, void *ctx);

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/error.h"
+#include "fake_system.h"
 #include "gateway/internal.h"
 #include "gateway_host.h"
 
@@ -24,6 +25,7 @@ static void fire_timers(void *ctx)
         struct fl_timer *timer = FL_CONTAINER_OF(first, struct fl_timer, node);
 
         fl_heap_remove(&loop->timers, first);
+        fake_system_enter(loop->process);
         timer->fire(timer, process_now_ms(loop->process));
         if (!loop->process->is_up)
             return;

@@ -94,7 +94,8 @@ static struct gateway_host *busiest_gateway(struct region *g)
     unsigned n[REGION_GATEWAYS_MAX] = {0}, best = 0;
 
     for (unsigned i = 0; i < g->options.apps; i++)
-        n[g->apps[i].host] += g->apps[i].stream != NULL;
+        if (app_gateway(&g->apps[i]) != NULL)
+            n[app_gateway(&g->apps[i]) - g->gateways]++;
     for (unsigned i = 1; i < g->options.gateways; i++)
         if (n[i] > n[best])
             best = i;
@@ -195,10 +196,10 @@ static void cut_off_a_gateway(struct region *g)
 static void change_leaders(struct region *g)
 {
     struct app *dead = &g->apps[0];
-    struct fl_session_id session = {1, dead->number};
+    struct fl_session_id session = {1, app_session_at(dead, g->truth)};
     struct fl_session_info info;
 
-    if (g->options.clocks_are_off || dead->session.state != FL_SESSION_LIVE ||
+    if (g->options.clocks_are_off || session.low == 0 ||
         g->options.app.ttl_ms < 2 * g->options.replica.election_ms + 1000)
         return;
     region_enter(g, "a client dies, and leaders change");
@@ -213,7 +214,7 @@ static void change_leaders(struct region *g)
     }
     if (!timeline_has_failed(g->time) && fl_machine_session(g->truth->machine, session, &info))
         timeline_fail(g->time, "N2, V2: session %u never expires after its client died",
-                      dead->number);
+                      (unsigned)session.low);
     app_start(dead);
 }
 

@@ -1,14 +1,15 @@
 # A simulated region: all layers with decisions, with their seeded bugs, on a simulated network, disks and clocks.
 region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
-    'gateway_host_rpc.c', 'lessee.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
-    'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c',
+    'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
+    'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'tables.c', 'tool.c')
 region_others = files('../../../src/recovery/confirmation.c', '../../../src/recovery/survivor.c',
     '../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
+    'fl_hold_step', 'fl_session_init', 'fl_session_step', 'fl_wire_deliver', # app.c, worker.c
     'fl_engine_appended', 'fl_engine_confirm', 'fl_engine_form', 'fl_engine_installed', 'fl_engine_new', 'fl_engine_snapshot_finish',
     'fl_engine_start', 'fl_engine_submit', 'fl_meter_effect', 'fl_node_applied', 'fl_node_confirmed', 'fl_node_role',
     'fl_node_set_instance', 'fl_node_take_machine',
@@ -40,6 +41,7 @@ test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600, priority: 25)
 test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
+test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
@@ -55,7 +57,7 @@ test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
     seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
-        src / 'client' / 'wire.c', member_sources, src / 'recovery' / 'restore_state.c', preserve_path_from: src),
+        client_loop, member_sources, src / 'recovery' / 'restore_state.c', preserve_path_from: src),
     descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,

@@ -99,7 +99,8 @@ static void a_grant_after_the_lease_does_not_count(void)
     stands_still(BOB, 2 * TTL_MS);
     gives_back(ANN); /* granted to Bob: the message is in his socket */
     after(2 * TTL_MS + 500);
-    assert_false(holds(BOB));
+    assert_int_equal(counts_of(BOB)->granted, 1); /* his wait has continued in a new session */
+    assert_int_equal(token_of(BOB), token_of(ANN) + 2);
     the_end();
 }
 
@@ -169,8 +170,7 @@ static void a_session_outlives_every_gateway(void)
 static void a_broken_stream_ends_no_session(void)
 {
     ann_holds(3);
-    region_cut(region, &region->apps[ANN].process,
-               &region->gateways[region->apps[ANN].host].process, true);
+    region_cut(region, &region->apps[ANN].process, &app_gateway(&region->apps[ANN])->process, true);
     after(3000); /* it uses another gateway; the end of its first stream arrives only now */
     net_heal(region->net);
     after(3000);
@@ -317,7 +317,8 @@ static void a_late_release_frees_nobody(void)
     asks(ANN, 0);
     after(200);
     caller_start(&region->caller, TTL_MS);
-    caller_release_again(&region->caller, region->apps[ANN].session.id, "n0", first);
+    caller_release_again(&region->caller, region->apps[ANN].service.configured->session.id, "n0",
+                         first);
     after(500);
     asks(BOB, 0);
     after(500);

@@ -89,7 +89,7 @@ bool holds(unsigned who)
 
 fl_token token_of(unsigned who)
 {
-    return region->apps[who].workers[0].request.token;
+    return region->apps[who].workers[0].hold.request.token;
 }
 
 const struct app_counts *counts_of(unsigned who)

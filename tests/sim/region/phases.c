@@ -198,7 +198,7 @@ static void look_for_owner(void *ctx, const struct fl_request_info *info)
     for (unsigned i = 0; i < orphans->app->config->workers; i++) {
         const struct app_worker *worker = &orphans->app->workers[i];
 
-        if (worker->state != WORKER_IDLE && worker->request.id == info->request_id)
+        if (worker->state != WORKER_IDLE && worker->hold.request.id == info->request_id)
             return;
     }
     orphans->n++;
@@ -209,10 +209,10 @@ static void check_orphans(struct region *g)
 {
     for (unsigned i = 0; i < g->options.apps; i++) {
         struct orphans orphans = {.app = &g->apps[i]};
+        struct fl_session_id session = {1, app_session_at(&g->apps[i], g->truth)};
 
-        if (g->apps[i].process.is_up && g->apps[i].session.state == FL_SESSION_LIVE)
-            fl_machine_each_request(g->truth->machine, (struct fl_session_id){1, g->apps[i].number},
-                                    look_for_owner, &orphans);
+        if (session.low != 0)
+            fl_machine_each_request(g->truth->machine, session, look_for_owner, &orphans);
         if (orphans.n > 0)
             timeline_fail(g->time, "L11: %s lost track of %u of its holds and waits",
                           g->apps[i].process.name, orphans.n);
@@ -306,7 +306,7 @@ static void check_state(struct region *g, const struct replica *r)
 /* The leader writes an entry each second while it remembers a lease: stops between two of them. */
 static void outlast_leases(struct region *g)
 {
-    uint64_t until_us = g->time->now_us + (uint64_t)LESSEE_LEASE_MS_MAX * MS;
+    uint64_t until_us = g->time->now_us + (uint64_t)APP_LEASE_MS_MAX * MS;
 
     while (!timeline_has_failed(g->time) && g->time->now_us < until_us &&
            (fl_machine_has_holds(g->truth->machine) ||

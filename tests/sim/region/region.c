@@ -262,12 +262,12 @@ void region_init(struct region *g, struct world *w, const struct region_options 
     build_gateways(g);
     for (unsigned i = 0; i < g->options.apps; i++) {
         settle_down(g, &g->apps[i].process, "client", i + 1);
-        app_init(&g->apps[i], g->net, g->checker, g->fence, g->gateways, g->options.gateways,
-                 &g->options.app);
+        app_init(&g->apps[i], g->checker, g->fence, g->endpoints, &g->options.app);
     }
     for (unsigned i = 0; i < g->options.lessees; i++) {
         settle_down(g, &g->lessees[i].process, "lessee", i + 1);
-        lessee_init(&g->lessees[i], g->checker, g->gateways, g->options.gateways, &g->options.app);
+        app_init(&g->lessees[i], g->checker, g->fence, g->endpoints, &g->options.app);
+        g->lessees[i].takes_leases = true;
     }
     settle_down(g, &g->rogue.process, "stranger", 1);
     rogue_init(&g->rogue, g->net, &g->truth, g->gateways, g->options.gateways);
@@ -294,7 +294,7 @@ void region_start_clients(struct region *g)
     for (unsigned i = 0; i < g->options.apps; i++)
         app_start(&g->apps[i]);
     for (unsigned i = 0; i < g->options.lessees; i++)
-        lessee_start(&g->lessees[i]);
+        app_start(&g->lessees[i]);
     rogue_start(&g->rogue, g->options.has_rogue);
 }
 
@@ -304,7 +304,7 @@ void region_stop_clients(struct region *g)
     for (unsigned i = 0; i < g->options.apps; i++)
         app_crash(&g->apps[i], timeline_one_in(g->time, 2));
     for (unsigned i = 0; i < g->options.lessees; i++)
-        lessee_stop(&g->lessees[i]);
+        app_crash(&g->lessees[i], false);
     rogue_end(&g->rogue);
 }
 
@@ -312,6 +312,8 @@ void region_deinit(struct region *g)
 {
     for (unsigned i = 0; i < g->options.apps; i++)
         app_deinit(&g->apps[i]);
+    for (unsigned i = 0; i < g->options.lessees; i++)
+        app_deinit(&g->lessees[i]);
     for (unsigned i = 0; i < g->options.gateways; i++)
         gateway_host_deinit(&g->gateways[i]);
     for (unsigned i = 1; i <= g->options.nodes; i++)

@@ -5,7 +5,6 @@
 
 #include "app.h"
 #include "caller.h"
-#include "lessee.h"
 #include "recovery/restore_state.h"
 #include "replica.h"
 #include "rogue.h"
@@ -43,7 +42,7 @@ struct region {
     struct gateway_host gateways[REGION_GATEWAYS_MAX];
     char endpoints[REGION_GATEWAYS_MAX * GATEWAY_HOST_ADDRESS_SIZE];
     struct app apps[REGION_APPS_MAX];
-    struct lessee lessees[REGION_LESSEES_MAX];
+    struct app lessees[REGION_LESSEES_MAX]; /* those that take leases */
     struct rogue rogue;
     struct caller caller;
     unsigned first_process, n_processes;

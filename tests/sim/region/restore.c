@@ -112,10 +112,10 @@ void region_check_restore(struct region *g, const struct truth_backup *backup)
     uint64_t since_us;
 
     for (unsigned i = 0; i < g->options.lessees; i++)
-        lessee_stop(&g->lessees[i]);
+        app_crash(&g->lessees[i], false);
     region_restore(g, backup);
     for (unsigned i = 0; i < g->options.lessees; i++)
-        lessee_start(&g->lessees[i]);
+        app_start(&g->lessees[i]);
     since_us = g->time->now_us;
     region_run(g, (uint64_t)(g->options.app.wait_ms_max + 2 * g->options.app.ttl_ms) * MS + 10 * S);
     for (unsigned i = 0; i < g->options.apps && !timeline_has_failed(g->time); i++)

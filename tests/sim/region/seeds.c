@@ -15,6 +15,8 @@ static const char *const fault_names[] = {
 #undef X
 };
 
+_Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
+
 const char *const plot_names[PLOTS] = {"faults", "operator", "placement"};
 
 enum plot seed_plot(uint64_t seed)
@@ -73,6 +75,11 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
         totals->happened[i] += world->happened[i];
     for (unsigned i = 0; i < CHECKER_KINDS; i++)
         totals->kinds[i] += world->checker.kinds[i];
+    for (unsigned is_lease = 0; is_lease < 2; is_lease++)
+        for (unsigned from = 0; from <= FL_HOLD_ENDED; from++)
+            for (unsigned to = 0; to <= FL_HOLD_ENDED; to++)
+                totals->hold_changes.n[is_lease][from][to] +=
+                    world->checker.hold_changes.n[is_lease][from][to];
     if (world->regions[0].options.app.term_one_in != 0)
         totals->kinds_us += world->time.now_us;
     world_free(world);
@@ -93,6 +100,33 @@ double seed_totals_hours(const struct seed_totals *totals)
     return (double)totals->virtual_us / 3.6e9;
 }
 
+unsigned seed_totals_unreached(const struct seed_totals *totals, bool prints)
+{
+    static const char *const states[FL_HOLD_ENDED + 1] = {
+        "new",  "routing",   "requested", "paused",   "cancelling",
+        "held", "releasing", "lost",      "detached", "ended"};
+    unsigned n = 0, n_unreached = 0;
+
+    for (unsigned is_lease = 0; is_lease < 2; is_lease++) {
+        for (enum fl_hold_state from = 0; from <= FL_HOLD_ENDED; from++) {
+            for (enum fl_hold_state to = 0; to <= FL_HOLD_ENDED; to++) {
+                if (!fl_hold_may_change(from, to) || (to == FL_HOLD_DETACHED && !is_lease))
+                    continue;
+                n++;
+                if (totals->hold_changes.n[is_lease][from][to] != 0)
+                    continue;
+                n_unreached++;
+                if (prints)
+                    printf("never happened: a hold with a %s goes from %s to %s\n",
+                           is_lease ? "lease" : "session", states[from], states[to]);
+            }
+        }
+    }
+    if (prints)
+        printf("%u of %u transitions of a hold\n", n - n_unreached, n);
+    return n_unreached;
+}
+
 void seed_totals_print(const struct seed_totals *totals, double cpu_s)
 {
     double hours = seed_totals_hours(totals);
@@ -110,4 +144,5 @@ void seed_totals_print(const struct seed_totals *totals, double cpu_s)
     for (unsigned i = 0; i < WORLD_FAULTS; i++)
         if (totals->happened[i] == 0)
             printf("never happened: %s\n", fault_names[i]);
+    (void)seed_totals_unreached(totals, true);
 }

@@ -22,6 +22,7 @@ struct seed_result {
 struct seed_totals {
     uint64_t seeds, failed, operations, granted, events, expiries, refused_writes, virtual_us;
     uint64_t happened[WORLD_FAULTS], kinds[CHECKER_KINDS];
+    struct hold_changes hold_changes;
     uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 
@@ -32,7 +33,9 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result);
 uint64_t seed_totals_faults(const struct seed_totals *totals);
 double seed_totals_hours(const struct seed_totals *totals);
-/* Prints the totals, and the faults that never happened. */
+/* The transitions of client/hold.c, with a session and with a lease, that no seed has reached. */
+unsigned seed_totals_unreached(const struct seed_totals *totals, bool prints);
+/* Prints the totals, and the faults and transitions that never happened. */
 void seed_totals_print(const struct seed_totals *totals, double cpu_s);
 
 #endif
