@@ -89,7 +89,7 @@ format:
 bench:
 	$(install)
 	$(build_alias)
-	@scripts/bench $(ARGS)
+	@bench/run $(ARGS)
 
 # Very many sessions, waiters and locks, and overload: the section "Scale" of docs/performance.md.
 scale:

@@ -82,7 +82,7 @@ foreach name, program : example_programs
     product += program
 endforeach
 alias_target('product', product)
-subdir('bench/region')
+subdir('bench/load')
 subdir('clients')
 if get_option('tests')
     subdir('tests')

@@ -37,7 +37,7 @@ foreach scenario, size : {
 endforeach
 
 # `make bench` in small. Nothing is measured: its generator fails if a request fails or a lock is lost.
-test('bench_scenarios', find_program(meson.project_source_root() / 'scripts' / 'bench'),
+test('bench_scenarios', find_program(meson.project_source_root() / 'bench' / 'run'),
     args: ['--seconds', '0.2', '--rounds', '1', '--instances', '20', '--held', '2000'],
     env: {'FENCELOCK_BIN': meson.project_build_root() / 'bin'},
     depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],

@@ -1,6 +1,6 @@
 # For `make bench`, which needs none of the tests' packages.
 bench_programs = [
-    executable('load', 'load.c', 'load_fast.c', 'load_strict.c',
+    executable('load', 'load.c', 'fast.c', 'strict.c',
         dependencies: [client_threads_dep, rpc_client_dep],
         build_by_default: false),
     executable('delay', 'delay.c',

@@ -149,7 +149,7 @@ SCENARIOS = {run.__name__: run for run in (saturation, region, distance, crowd, 
 
 def read_options() -> Namespace:
     parser = argparse.ArgumentParser(
-        prog="scripts/bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
+        prog="bench/run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
         epilog="scenarios:\n" + "\n".join(f"  {name:13}{run.__doc__}" for name, run in SCENARIOS.items()))
     parser.add_argument("scenario", nargs="*", default=[name for name in SCENARIOS if name != "release"],
                         help="default: all except release")

@@ -58,7 +58,7 @@ class Nodes:
         clients, listeners, self.http = (free_addresses(NODES) for _ in range(3))
         peers = free_addresses(NODES) if round_trip_us else listeners
         if round_trip_us:
-            bed.start(BUILD / "bench/region/delay", round_trip_us // 2,
+            bed.start(BUILD / "bench/load/delay", round_trip_us // 2,
                       *(address for pair in zip(peers, listeners) for address in pair))
         options = ["--bootstrap", "--log-level=error", *(f"--peer={i + 1}={peer}" for i, peer in enumerate(peers))]
         if bed.tls:
@@ -116,7 +116,7 @@ class Load:
 
     def __init__(self, servers: Nodes | Redis, instances: int) -> None:
         self.servers = servers
-        self.process = servers.bed.start(BUILD / "bench/region/load", servers.tier, servers.address, instances,
+        self.process = servers.bed.start(BUILD / "bench/load/load", servers.tier, servers.address, instances,
                                          len(IDENTITIES), *(["."] if servers.bed.tls else []))
         self.begin("closed", instances, CONNECTING_AT_ONCE)
         self.end()
