@@ -92,14 +92,11 @@ bench:
 	@bench/run $(ARGS)
 
 # Very many sessions, waiters and locks, and overload: the section "Scale" of docs/performance.md.
+# ARGS: only these scenarios, or options for all (ARGS="queue --waiters 1000", ARGS=--brief).
 scale:
 	$(install)
 	$(build_alias)
-	@$(BUILD)/bench/core_scale
-	@for load in 1000000 leases churn; do $(BUILD)/bench/core_bench $$load || exit; done
-	@scripts/scale all
-	@scripts/overload flood
-	@scripts/scale-2m
+	@bench/run $(if $(filter -%,$(firstword $(ARGS) -)),scale) $(ARGS)
 
 # A whole region in one process on one seed (ARGS="42 --trace"; docs/simulator.md).
 sim:

@@ -13,7 +13,7 @@ struct fast_lock {
 };
 
 struct instance {
-    struct fl_fast *fast;
+    struct load_instance common;
     uint64_t last_request;
     char owner[40];
 };
@@ -31,11 +31,9 @@ static void require_success(struct fl_fast_hold *hold, const struct fl_fast_why 
 
 static void on_acquired(struct fl_fast_hold *hold, const struct fl_fast_why *why)
 {
-    const struct instance *instance = lock_of(hold)->instance;
-
     require_success(hold, why);
     if (load_granted(lock_of(hold)))
-        fl_fast_release(instance->fast, hold);
+        fl_fast_release(lock_of(hold)->instance->connection, hold);
 }
 
 static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
@@ -46,20 +44,19 @@ static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
 
 static void on_done(struct fl_fast_hold *hold)
 {
-    load_released(lock_of(hold));
+    load_done(lock_of(hold));
 }
 
-static void *open_instance(struct fl_loop *loop, const char *servers, struct fl_tls *tls,
-                           unsigned number)
+static void *new_connection(const char *servers, struct fl_tls *tls, unsigned number)
 {
-    struct instance *instance = fl_xcalloc(1, sizeof *instance);
     const struct fl_fast_config config = {.servers = servers, .tls = tls};
+    struct fl_fast *fast;
     char why[256] = "";
 
-    snprintf(instance->owner, sizeof instance->owner, "c_%016x%016x", (unsigned)getpid(), number);
-    if (fl_fast_new(loop, &config, &instance->fast, why) < 0)
+    (void)number;
+    if (fl_fast_new(load_loop, &config, &fast, why) < 0)
         load_fail(servers, why);
-    return instance;
+    return fast;
 }
 
 static void acquire(struct load_lock *common)
@@ -69,17 +66,21 @@ static void acquire(struct load_lock *common)
                                                    .on_lost = on_lost,
                                                    .on_done = on_done};
     struct fl_fast_hold *hold = &FL_CONTAINER_OF(common, struct fast_lock, common)->hold;
-    struct instance *instance = common->instance;
+    struct instance *instance = FL_CONTAINER_OF(common->instance, struct instance, common);
 
+    if (instance->last_request == 0)
+        snprintf(instance->owner, sizeof instance->owner, "c_%016x%016x", (unsigned)getpid(),
+                 instance->common.number);
     *hold = (struct fl_fast_hold){.name = common->name,
                                   .owner = instance->owner,
                                   .client = "load",
                                   .request = ++instance->last_request,
-                                  .ttl_ms = LOAD_TTL_MS,
-                                  .wait_ms = LOAD_TIMEOUT_MS,
+                                  .ttl_ms = instance->common.ttl_ms,
+                                  .wait_ms = common->wait_ms,
                                   .timeout_ms = LOAD_TIMEOUT_MS,
                                   .handler = &handler};
-    FL_REQUIRE(fl_fast_acquire(instance->fast, hold) == 0);
+    FL_REQUIRE(fl_fast_acquire(instance->common.connection, hold) == 0);
 }
 
-const struct load_tier load_fast = {sizeof(struct fast_lock), open_instance, acquire};
+const struct load_tier load_fast = {sizeof(struct instance), sizeof(struct fast_lock),
+                                    new_connection, acquire};

@@ -1,7 +1,7 @@
 # For `make bench`, which needs none of the tests' packages.
 bench_programs = [
     executable('load', 'load.c', 'fast.c', 'strict.c',
-        dependencies: [client_threads_dep, rpc_client_dep],
+        dependencies: [fast_dep, proto_dep, rpc_client_dep],
         build_by_default: false),
     executable('delay', 'delay.c',
         dependencies: [net_dep],

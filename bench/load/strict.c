@@ -1,198 +1,295 @@
-/* Strict locks: the session and the messages of libfencelock, on the generator's loop. */
-#include <stdlib.h>
+/* Strict locks: each instance has a session on a stream, and sends a heartbeat every third of its
+ * TTL. No session is resumed: a broken stream ends the process. */
+#include <stdio.h>
 #include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/hash.h"
-#include "client/wire.h"
+#include "base/list.h"
+#include "base/map.h"
 #include "load.h"
+#include "lock.pb-c.h"
 #include "rpc/channel.h"
 
-struct set {
-    char names[LOAD_SET_NAMES][LOAD_NAME_BYTES + 1];
-    struct fl_set_member members[LOAD_SET_NAMES];
-    struct fl_buf also;
-};
+#define MESSAGE(name)  FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_##name
+#define RESPONSE(name) FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_##name
+
+/* After an error that names no time, such as a change of the leader. */
+#define RETRY_MS 100
 
 struct strict_lock {
     struct load_lock common;
-    struct fl_client_request request;
-    struct set *set;             /* owned; NULL: one name */
-    struct fl_turn_hook release; /* an effect must not call the session */
+    struct fl_list in_unsent;
+    uint64_t request_id; /* of its acquire and its release, also if they are repeated */
+    uint64_t token;      /* 0: not granted */
 };
 
 struct instance {
-    struct fl_loop *loop;
-    struct fl_rpc_channel *channel;
-    struct fl_rpc_client_call *stream;
-    struct fl_timer tick;
-    struct fl_session session;
+    struct load_instance common;
+    struct fl_rpc_client_call *stream; /* NULL: before the first acquire */
+    enum { OPENING, OPEN, ENDED } state;
+    struct fl_list unsent; /* locks that wait for the session */
+    struct fl_timer heartbeat;
+    uint64_t seq, sent_us; /* of the last heartbeat */
 };
 
-static void set_tick(struct instance *instance)
+/* Locks by fl_hash_mix64() of their request IDs, which is different for each. */
+static struct fl_map unanswered;
+
+/* --- Requests --- */
+
+static void send_request(struct instance *instance, Fencelock__V1__OpenSessionRequest request)
 {
+    uint8_t *message;
+    size_t len;
+
+    request.base.descriptor = &fencelock__v1__open_session_request__descriptor;
+    len = protobuf_c_message_get_packed_size(&request.base);
+    message = fl_rpc_message_new(len);
+    FL_REQUIRE(message != NULL);
+    protobuf_c_message_pack(&request.base, message);
+    (void)fl_rpc_client_call_send(instance->stream, message, len); /* on_done() reports errors */
+}
+
+static void send_acquire(struct instance *instance, struct strict_lock *lock)
+{
+    Fencelock__V1__AcquireRequest acquire = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+    Fencelock__V1__AcquireRequest__Part parts[LOAD_SET_NAMES], *part_list[LOAD_SET_NAMES];
+    char names[LOAD_SET_NAMES][LOAD_NAME_BYTES + 1];
+
+    /* The names of a set differ in the first digit of their number, which is 0 in the first. */
+    for (unsigned i = 0; lock->common.is_set && i < LOAD_SET_NAMES; i++) {
+        fencelock__v1__acquire_request__part__init(&parts[i]);
+        parts[i].name = memcpy(names[i], lock->common.name, sizeof names[i]);
+        strrchr(names[i], '/')[1] = (char)('0' + i);
+        part_list[acquire.n_locks++] = &parts[i];
+    }
+    acquire.locks = part_list;
+    if (!lock->common.is_set)
+        acquire.name = lock->common.name;
+    acquire.has_wait_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS_WAIT_MS;
+    acquire.wait_ms = lock->common.wait_ms;
+    acquire.has_request_id_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID;
+    acquire.request_id = lock->request_id;
+    send_request(instance, (Fencelock__V1__OpenSessionRequest){.message_case = MESSAGE(ACQUIRE),
+                                                               .acquire = &acquire});
+}
+
+static void send_release(struct instance *instance, struct strict_lock *lock)
+{
+    Fencelock__V1__ReleaseRequest release = FENCELOCK__V1__RELEASE_REQUEST__INIT;
+
+    release.name = lock->common.name;
+    release.token = lock->token;
+    release.request_id = lock->request_id;
+    send_request(instance, (Fencelock__V1__OpenSessionRequest){.message_case = MESSAGE(RELEASE),
+                                                               .release = &release});
+}
+
+static void send_heartbeat(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct instance *instance = FL_CONTAINER_OF(timer, struct instance, heartbeat);
+    Fencelock__V1__OpenSessionRequest__Heartbeat heartbeat =
+        FENCELOCK__V1__OPEN_SESSION_REQUEST__HEARTBEAT__INIT;
+
+    if (load_is_silent())
+        return;
+    heartbeat.seq = ++instance->seq;
+    instance->sent_us = fl_monotonic_us();
+    send_request(instance, (Fencelock__V1__OpenSessionRequest){.message_case = MESSAGE(KEEP_ALIVE),
+                                                               .keep_alive = &heartbeat});
+    FL_REQUIRE(fl_timer_set(load_loop, timer, now_ms + instance->common.ttl_ms / 3) == 0);
+}
+
+/* --- Responses --- */
+
+static bool is_any(const void *lock, const void *key)
+{
+    (void)lock, (void)key;
+    return true;
+}
+
+static struct strict_lock *find_lock(uint64_t request_id)
+{
+    return fl_map_find(&unanswered, fl_hash_mix64(request_id), is_any, NULL);
+}
+
+static struct load_lock *forget_lock(struct strict_lock *lock)
+{
+    fl_map_remove(&unanswered, fl_hash_mix64(lock->request_id), lock);
+    return &lock->common;
+}
+
+static void on_opened(struct instance *instance)
+{
+    /* Real clients do not start together, so their heartbeats are spread. */
+    uint64_t first_ms = fl_hash_mix64(instance->common.number) % (instance->common.ttl_ms / 3);
+
+    if (instance->state != OPENING)
+        return; /* again, from a new leader */
+    instance->state = OPEN;
+    instance->heartbeat = FL_TIMER_INIT(send_heartbeat);
     FL_REQUIRE(
-        fl_timer_set(instance->loop, &instance->tick, fl_session_next_ms(&instance->session)) == 0);
+        fl_timer_set(load_loop, &instance->heartbeat, fl_loop_now_ms(load_loop) + first_ms) == 0);
+    FL_LIST_EACH(link, &instance->unsent)
+    {
+        fl_list_remove(link);
+        send_acquire(instance, FL_CONTAINER_OF(link, struct strict_lock, in_unsent));
+    }
 }
 
-static void step(struct instance *instance, struct fl_session_event event)
+static void on_acquired(struct instance *instance,
+                        const Fencelock__V1__OpenSessionResponse__Acquired *acquired)
 {
-    event.now_ms = fl_loop_now_ms(instance->loop);
-    fl_session_step(&instance->session, &event);
-    set_tick(instance);
+    struct strict_lock *lock = find_lock(acquired->request_id);
+
+    if (lock == NULL || lock->token != 0)
+        return; /* again, from a new leader */
+    lock->token = acquired->response->token;
+    if (!acquired->response->granted)
+        load_refused(forget_lock(lock), 0, "the lock was not granted");
+    else if (load_granted(&lock->common))
+        send_release(instance, lock);
+    else
+        load_done(forget_lock(lock));
 }
 
-static void on_tick(struct fl_timer *timer, uint64_t now_ms)
+static void on_released(uint64_t request_id)
 {
-    (void)now_ms;
-    step(FL_CONTAINER_OF(timer, struct instance, tick),
-         (struct fl_session_event){.type = FL_SESSION_EV_TICK});
+    struct strict_lock *lock = find_lock(request_id);
+
+    if (lock != NULL)
+        load_done(forget_lock(lock));
+}
+
+static void on_error(const Fencelock__V1__OpenSessionResponse__Error *error)
+{
+    struct strict_lock *lock = find_lock(error->request_id);
+    uint32_t retry_ms = error->code == FL_RPC_UNAVAILABLE ? RETRY_MS : 0;
+
+    if (lock == NULL)
+        load_fail("a request failed", error->message);
+    load_refused(forget_lock(lock), error->retry_after_ms != 0 ? error->retry_after_ms : retry_ms,
+                 error->message);
+}
+
+static void on_ended(struct instance *instance, const char *why)
+{
+    if (instance->state != ENDED)
+        load_session_ended(why);
+    instance->state = ENDED;
 }
 
 static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
 {
+    Fencelock__V1__OpenSessionResponse *response =
+        fencelock__v1__open_session_response__unpack(NULL, len, data);
     struct instance *instance = ctx;
 
-    if (call != instance->stream)
-        return;
-    FL_REQUIRE(fl_wire_deliver(&instance->session, fl_loop_now_ms(instance->loop), data, len) == 0);
-    set_tick(instance);
+    (void)call;
+    FL_REQUIRE(response != NULL);
+    switch (response->message_case) {
+    case RESPONSE(OPENED):
+        on_opened(instance);
+        break;
+    case RESPONSE(KEEP_ALIVE_ACK):
+        if (response->keep_alive_ack->seq == instance->seq)
+            load_heartbeat_acknowledged(instance->sent_us);
+        break;
+    case RESPONSE(ACQUIRED):
+        on_acquired(instance, response->acquired);
+        break;
+    case RESPONSE(RELEASED):
+        on_released(response->released->request_id);
+        break;
+    case RESPONSE(ERROR):
+        on_error(response->error);
+        break;
+    case RESPONSE(LOST):
+        if (response->lost->name[0] == '\0')
+            on_ended(instance, "the cluster ended it");
+        else if (!load_is_silent())
+            load_fail(response->lost->name, "the lock was lost");
+        break;
+    default:
+        break;
+    }
+    fencelock__v1__open_session_response__free_unpacked(response, NULL);
 }
 
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
-    struct instance *instance = ctx;
-    struct fl_error_info error;
+    const char *why = status->message != NULL ? status->message : "its stream ended";
 
-    (void)was_sent;
-    if (call != instance->stream)
-        return;
-    instance->stream = NULL;
-    fl_wire_error(status, &error);
-    step(instance, (struct fl_session_event){.type = FL_SESSION_EV_DOWN, .error = &error});
+    (void)call, (void)was_sent;
+    if (status->code == FL_RPC_UNAVAILABLE && !load_is_silent()) {
+        fprintf(stderr, "load: a stream broke: %s\n", why);
+        _exit(EX_TEMPFAIL);
+    }
+    on_ended(ctx, why);
 }
 
-static void open_stream(struct instance *instance)
+/* --- The tier --- */
+
+static void open_session(struct instance *instance)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
+    Fencelock__V1__SessionOptions options = FENCELOCK__V1__SESSION_OPTIONS__INIT;
+    Fencelock__V1__OpenSessionRequest__Open open = FENCELOCK__V1__OPEN_SESSION_REQUEST__OPEN__INIT;
 
-    instance->stream = fl_rpc_channel_call(
-        instance->channel, "/fencelock.v1.LockService/OpenSession", 0, true, &handler, instance);
+    fl_list_init(&instance->unsent);
+    instance->stream =
+        fl_rpc_channel_call(instance->common.connection, "/fencelock.v1.LockService/OpenSession", 0,
+                            true, &handler, instance);
     FL_REQUIRE(instance->stream != NULL);
-}
-
-static void send_message(struct instance *instance, const struct fl_session_effect *effect)
-{
-    static const struct fl_wire_options options = {.name = "load", .ttl_ms = LOAD_TTL_MS};
-    uint8_t *message;
-    size_t len;
-
-    FL_REQUIRE(fl_wire_pack(effect, &options, &message, &len) == 0);
-    (void)fl_rpc_client_call_send(instance->stream, message, len); /* on_done() reports errors */
-}
-
-static struct strict_lock *lock_of(const struct fl_session_effect *effect)
-{
-    return FL_CONTAINER_OF(effect->request, struct strict_lock, request);
-}
-
-/* The names differ in the first digit of their number, which is 0 in a single lock. */
-static void make_set(struct strict_lock *lock)
-{
-    struct set *set = lock->set = fl_xcalloc(1, sizeof *set);
-
-    for (unsigned i = 0; i < LOAD_SET_NAMES; i++) {
-        char *name = memcpy(set->names[i], lock->common.name, sizeof set->names[i]);
-
-        strrchr(name, '/')[1] = (char)('0' + i);
-        set->members[i] = (struct fl_set_member){.name = name, .mode = FL_EXCLUSIVE};
-        if (i > 0)
-            fl_part_put(&set->also, (struct fl_part){fl_str_from(name), FL_EXCLUSIVE, 0});
-    }
-    lock->request.members = set->members;
-    lock->request.n_members = LOAD_SET_NAMES;
-    lock->request.terms.also = (struct fl_str){(const char *)set->also.data, set->also.len};
-}
-
-static void free_set(struct set *set)
-{
-    if (set != NULL)
-        fl_buf_deinit(&set->also);
-    free(set);
-}
-
-static void on_effect(void *ctx, const struct fl_session_effect *effect)
-{
-    struct instance *instance = ctx;
-
-    switch (effect->type) {
-    case FL_SESSION_FX_CONNECT:
-        open_stream(instance);
-        break;
-    case FL_SESSION_FX_DROP:
-        instance->stream = NULL; /* the next one uses the same connection */
-        break;
-    case FL_SESSION_FX_GRANTED:
-        if (load_granted(&lock_of(effect)->common))
-            fl_turn_hook_mark(instance->loop, &lock_of(effect)->release);
-        break;
-    case FL_SESSION_FX_REFUSED:
-    case FL_SESSION_FX_RELEASED:
-    case FL_SESSION_FX_UNRELEASED:
-        if (effect->error->code != 0)
-            load_fail(effect->request->name, effect->error->message);
-        break;
-    case FL_SESSION_FX_LOST:
-        load_fail(effect->request->name, fl_lost_cause_text(effect->cause));
-    case FL_SESSION_FX_DONE:
-        free_set(lock_of(effect)->set);
-        load_released(&lock_of(effect)->common);
-        break;
-    default:
-        if (effect->type >= FL_SESSION_FX_SEND_OPEN && effect->type <= FL_SESSION_FX_SEND_CLOSE)
-            send_message(instance, effect);
-    }
-}
-
-static void *open_instance(struct fl_loop *loop, const char *servers, struct fl_tls *tls,
-                           unsigned number)
-{
-    struct instance *instance = fl_xcalloc(1, sizeof *instance);
-    const struct fl_rpc_channel_config config = {
-        .endpoints = servers, .tls = tls, .random_seed = fl_hash_mix64(number + 1)};
-    char why[256] = "";
-
-    instance->loop = loop;
-    instance->tick = FL_TIMER_INIT(on_tick);
-    if (fl_rpc_channel_new(loop, &config, &instance->channel, why) < 0)
-        load_fail(servers, why);
-    fl_session_init(&instance->session, LOAD_TTL_MS, LOAD_TIMEOUT_MS, config.random_seed, on_effect,
-                    instance);
-    return instance;
-}
-
-static void release(struct fl_turn_hook *hook)
-{
-    struct strict_lock *lock = FL_CONTAINER_OF(hook, struct strict_lock, release);
-
-    step(lock->common.instance,
-         (struct fl_session_event){.type = FL_SESSION_EV_RELEASE, .request = &lock->request});
+    options.client = "load";
+    options.has_ttl_ms_case = FENCELOCK__V1__SESSION_OPTIONS__HAS_TTL_MS_TTL_MS;
+    options.ttl_ms = instance->common.ttl_ms;
+    open.options = &options;
+    send_request(instance,
+                 (Fencelock__V1__OpenSessionRequest){.message_case = MESSAGE(OPEN), .open = &open});
 }
 
 static void acquire(struct load_lock *common)
 {
+    static uint64_t last_request_id;
     struct strict_lock *lock = FL_CONTAINER_OF(common, struct strict_lock, common);
+    struct instance *instance = FL_CONTAINER_OF(common->instance, struct instance, common);
 
-    lock->request = (struct fl_client_request){
-        .name = common->name, .mode = FL_EXCLUSIVE, .wait_ms = LOAD_TIMEOUT_MS};
-    if (common->is_set)
-        make_set(lock);
-    lock->release = FL_TURN_HOOK_INIT(release);
-    step(common->instance,
-         (struct fl_session_event){.type = FL_SESSION_EV_ACQUIRE, .request = &lock->request});
+    if (lock->request_id == 0)
+        lock->request_id = ++last_request_id;
+    fl_map_insert(&unanswered, fl_hash_mix64(lock->request_id), lock);
+    if (instance->stream == NULL)
+        open_session(instance);
+    if (instance->state == OPENING)
+        fl_list_append(&instance->unsent, &lock->in_unsent);
+    else if (instance->state == ENDED)
+        load_fail(common->name, "its session has ended");
+    else if (lock->token == 0)
+        send_acquire(instance, lock);
+    else
+        send_release(instance, lock);
 }
 
-const struct load_tier load_strict = {sizeof(struct strict_lock), open_instance, acquire};
+static void *new_connection(const char *servers, struct fl_tls *tls, unsigned number)
+{
+    const struct fl_rpc_channel_config config = {.endpoints = servers,
+                                                 .connect_timeout_ms = LOAD_TIMEOUT_MS,
+                                                 .tls = tls,
+                                                 .random_seed = fl_hash_mix64(number + 1)};
+    struct fl_rpc_channel *channel;
+    char why[256] = "";
+
+    if (fl_rpc_channel_new(load_loop, &config, &channel, why) < 0)
+        load_fail(servers, why);
+    return channel;
+}
+
+const struct load_tier load_strict = {sizeof(struct instance), sizeof(struct strict_lock),
+                                      new_connection, acquire};

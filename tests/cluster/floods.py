@@ -9,9 +9,9 @@ import threading
 import time
 import unittest
 
-from rig import PATIENCE, ROOT, Bed, ask_http, metrics, wait_for
+from rig import BUILD, PATIENCE, Bed, Process, ask_http, metrics, wait_for
 
-LOAD = os.environ.get("FENCELOCK_SCALE_LOAD", os.path.join(ROOT, "build", "tests", "scale", "scale_load"))
+LOAD = f"{BUILD}/bench/load/load"
 SESSIONS = 1000
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -163,9 +163,8 @@ class Floods(unittest.TestCase):
 
     def test_a_thousand_sessions_outlive_every_flood(self):
         """None of their connections is closed, and the leader stays. The program ends when one is lost."""
-        sessions = subprocess.Popen(
-            [LOAD, "sessions", "--endpoints", self.bed.endpoints([self.leader]), "--sessions", str(SESSIONS),
-             "--connections", str(SESSIONS), "--ttl-ms", "30000", "--seconds", "1000"], stdout=subprocess.PIPE, text=True)
+        sessions = self.enterContext(Process(LOAD, "strict", self.bed.endpoints([self.leader]), SESSIONS, SESSIONS, 1,
+                                             30000, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         term = self.bed.statuses(self.leader)[self.leader]["term"]
         over, healthz = threading.Event(), []
 
@@ -174,8 +173,8 @@ class Floods(unittest.TestCase):
                 healthz.append(self.time_healthz())
         prober = threading.Thread(target=probe)
         try:
-            while "steady" not in (line := sessions.stdout.readline()):
-                self.assertNotEqual(line, "")
+            print(f"closed {SESSIONS} 256\nfinish", file=sessions.stdin, flush=True)  # opens each session
+            self.assertNotEqual(sessions.stdout.readline(), "")
             before = self.memory()
             prober.start()
             for name, flood in self.floods():
@@ -194,9 +193,6 @@ class Floods(unittest.TestCase):
         finally:
             over.set()
             prober.join(PATIENCE)
-            sessions.kill()
-            sessions.wait()
-            sessions.stdout.close()
 
     def frames_until(self, s, seconds):
         """The types of what comes; None at the end: the connection is closed."""

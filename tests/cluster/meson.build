@@ -57,7 +57,7 @@ cluster_tests = {
     'fast_tier': [10],
     'faults': [110],
     'features': [5],
-    'floods': [40, scale_load],
+    'floods': [40, bench_programs],
     'half_moved': [15],
     'host_processes': [30, [fencelock_lib, host_process, plugin_host]],
     'http_api': [15],

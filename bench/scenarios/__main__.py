@@ -1,0 +1,117 @@
+"""Measures Fencelock on this machine, with nodes of its own (docs/performance.md). Nothing else should run.
+
+Fails if a request fails, a lock or a session is lost, or a waiter is not served. Only `static` also judges a figure."""
+import argparse
+import math
+import os
+import resource
+import signal
+import sys
+import tempfile
+from collections.abc import Callable
+
+from rig import stolen_seconds
+
+from . import BRIEF_S, IGNORED_SIGNALS, SCENARIOS, builds, latency, overload, scale, state  # noqa: F401
+from .generator import StreamBroke
+
+GROUPS = ("bench", "scale")
+# Each option that is a count: its least value, its greatest default under --brief, and its meaning.
+COUNTS = {
+    "rounds": (1, 1, "the figures are medians of this many runs"),
+    "instances": (5, 20, "sessions of the region, each with its connection"),
+    "held": (0, 2000, "locks that the region's sessions hold"),
+    "nodes": (1, 5, "of the cluster"),
+    "sessions": (1, 50, "of the load generator"),
+    "connections": (1, 10, "that these sessions share"),
+    "healthy": (1, 10, "other sessions, which must survive"),
+    "waiters": (0, 200, "for one lock"),
+    "locks": (1, 2000, "that are held"),
+    "rate": (1, 100, "acquires a second by other clients"),
+    "ttl-ms": (1000, 5000, "of the sessions"),
+    "times": (1, 2, "a flood has this many times the peak rate"),
+    "clients": (1, 20, "of `fencelock bench`"),
+    "holders": (0, 2, "commands that hold a lock during the overload"),
+}
+
+
+def within(convert: Callable[[str], float], least: float, most: float = math.inf) -> Callable[[str], float]:
+    def number(text: str) -> float:
+        if not least <= convert(text) <= most:
+            raise argparse.ArgumentTypeError(f"must be at least {least}" + f" and at most {most}" * (most < math.inf))
+        return convert(text)
+    return number
+
+
+def scenario_list(group: str | None) -> str:
+    return "\n".join(f"  {name:13}{one.play.__doc__}\n{'':17}{flags(one.defaults)}".rstrip()
+                     for name, one in SCENARIOS.items() if one.group == group)
+
+
+def flags(options: dict[str, object]) -> str:
+    return " ".join(f"--{name.replace('_', '-')}" + f" {value}" * (value is not True)
+                    for name, value in options.items() if value is not False)
+
+
+def read_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="bench/run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog="\n\n".join(f"{f'the group {group}' if group else 'other scenarios'}:\n{scenario_list(group)}"
+                           for group in (*GROUPS, None)))
+    parser.add_argument("scenario", nargs="*", default=["bench"], help="scenarios or groups; default: bench")
+    parser.add_argument("--brief", action="store_true", help="small defaults: shows only that the scenarios work")
+    parser.add_argument("--seconds", type=within(float, 0.01, 86400), default=os.environ.get("SECONDS_EACH"),
+                        help="of each run")
+    for name, (least, _, meaning) in COUNTS.items():
+        parser.add_argument(f"--{name}", type=within(int, least), metavar="N", help=meaning)
+    parser.add_argument("--through", choices=["leader", "follower"], help="whose gateway the sessions use")
+    parser.add_argument("--plain", action="store_true", default=None, help="the region without TLS and access rules")
+    parser.add_argument("--tls", action="store_true", default=None, help="`static` with TLS")
+    parser.add_argument("--against", help="a commit or a build directory")
+    parser.add_argument("--static", metavar="DIR", help="has the static fencelockd")
+    options = parser.parse_intermixed_args()
+    if unknown := [name for name in options.scenario if name not in (*SCENARIOS, *GROUPS)]:
+        parser.error(f"unknown scenario {unknown[0]}: choose from {', '.join((*SCENARIOS, *GROUPS))}")
+    if os.path.isdir(options.against or "") and not os.path.exists(f"{options.against}/bin/fencelockd"):
+        parser.error(f"--against: {options.against} is not a build directory: it has no bin/fencelockd")
+    return options
+
+
+def settings_of(name: str, options: argparse.Namespace) -> dict[str, object]:
+    brief = {"seconds": BRIEF_S, **{option.replace("-", "_"): most for option, (_, most, _) in COUNTS.items()}}
+    settings = dict(SCENARIOS[name].defaults)
+    for option, default in settings.items():
+        if getattr(options, option) is not None:
+            settings[option] = getattr(options, option)
+        elif options.brief and option in brief and isinstance(default, int):
+            settings[option] = min(default, brief[option])
+    return settings
+
+
+def prepare_process() -> None:
+    for stop in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):  # an exit stops the servers
+        signal.signal(stop, signal.SIG_IGN if stop in IGNORED_SIGNALS else lambda number, _: sys.exit(128 + number))
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    tempfile.tempdir = os.environ.get("TMPDIR", "/var/tmp")  # on a disk, as real data; /tmp may be in memory
+    # The user's settings, such as FENCELOCK_REDIS, must not lead the load to real servers.
+    for name in [name for name in os.environ if name.startswith("FENCELOCK_")]:
+        del os.environ[name]
+
+
+def main() -> None:
+    options = read_options()
+    prepare_process()
+    print(f"{os.cpu_count()} processors. Latencies are those of acquires.")
+    for name in [name for word in options.scenario for name, one in SCENARIOS.items() if word in (name, one.group)]:
+        settings, stolen_before = settings_of(name, options), stolen_seconds()
+        print(f"\n{name} {flags(settings)}".rstrip(), SCENARIOS[name].play.__doc__, sep="\n")
+        try:
+            SCENARIOS[name].play(argparse.Namespace(**settings, brief=options.brief))
+        except StreamBroke:
+            print(f"{name} is not measured: the cluster had no leader for too long", file=sys.stderr)
+            sys.exit(os.EX_TEMPFAIL)
+        print(f"load average {os.getloadavg()[0]:.1f}; the hypervisor took {stolen_seconds() - stolen_before:.1f} s")
+
+
+main()

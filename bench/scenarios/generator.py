@@ -1,0 +1,112 @@
+"""The clients of a scenario: the load generator (bench/load), and `fencelock bench` for loads through libfencelock."""
+import json
+import math
+import os
+import resource
+import subprocess
+from typing import Any
+
+import rig
+
+from .servers import ENDS_WITH_US, IDENTITIES, Nodes, Redis
+
+CONNECTING_AT_ONCE = 256
+CONNECTING_AT_ONCE_TLS = 6  # on a busy machine, more handshakes would time out
+SPARE_DESCRIPTORS = 200
+ENDLESS = 10**12  # locks
+PATIENCE_S = 1800  # whatever happens, a scenario ends
+
+Figures = dict[str, float]
+
+
+class StreamBroke(Exception):
+    """Nothing is known about the sessions of a generator."""
+
+
+class Load:
+    """A generator whose sessions are all open. It ends with its servers. load.c lists its runs and figures."""
+
+    def __init__(self, servers: Nodes | Redis, sessions: int, connections: int | None = None, ttl_ms: int = 10000,
+                 through: list[int] | None = None, **more: Any) -> None:
+        connections = min(connections or sessions, sessions)
+        if resource.getrlimit(resource.RLIMIT_NOFILE)[0] < connections + SPARE_DESCRIPTORS:
+            raise SystemExit(f"{connections:,} connections need more file descriptors: raise `ulimit -Hn`")
+        self.servers, self.sessions = servers, sessions
+        self.process = servers.helpers.enter_context(rig.Process(
+            *ENDS_WITH_US, f"{rig.BUILD}/bench/load/load", servers.tier, servers.endpoints(through), sessions,
+            connections, len(IDENTITIES), ttl_ms, *([servers.certs.dir] if servers.certs else []),
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, **more))
+        self.run("closed", sessions, CONNECTING_AT_ONCE_TLS if servers.certs else CONNECTING_AT_ONCE)
+
+    def begin(self, kind: str, count: int, pace: int) -> None:
+        self.cpu_before = self.cpu_seconds()
+        self.send(f"{kind} {count} {pace}")
+
+    def report(self) -> Figures:
+        """About the time since the last report, or the start of the run."""
+        return self.ask("report")
+
+    def finish(self) -> Figures:
+        """The same, at the end of the run."""
+        return self.ask("finish")
+
+    def run(self, kind: str, count: int, pace: int) -> Figures:
+        self.begin(kind, count, pace)
+        return self.finish()
+
+    def name(self, i: int) -> str:
+        """Of lock i of the first run, if there is one session."""
+        return f"{IDENTITIES[0]}/settlement/customer/{self.process.pid:08x}/invoice/{self.sessions + 1 + i:011}"
+
+    def cpu_seconds(self) -> tuple[float, float]:
+        return self.servers.cpu_seconds(), rig.cpu_seconds(self.process.pid)
+
+    def send(self, command: str) -> None:
+        try:
+            print(command, file=self.process.stdin, flush=True)
+        except BrokenPipeError:
+            raise self.failure() from None
+
+    def failure(self) -> BaseException:
+        code = self.process.wait()
+        return StreamBroke() if code == os.EX_TEMPFAIL else SystemExit(f"the load generator failed: exit code {code}")
+
+    def ask(self, command: str) -> Figures:
+        self.send(command)
+        line = rig.within(self.process.stdout.readline, f"the load generator to {command}", PATIENCE_S)
+        if not line:
+            raise self.failure()
+        figures: Figures = json.loads(line)
+        cpu, seconds = self.cpu_seconds(), figures["seconds"]
+        servers, generator = ((now - before) / seconds for now, before in zip(cpu, self.cpu_before))
+        self.cpu_before = cpu
+        return figures | {"operations/s": 2 * figures["grants"] / seconds, "p50 ms": figures["grants p50 ms"],
+                          "p99 ms": figures["grants p99 ms"], "server cores": servers, "generator cores": generator}
+
+
+def latencies(figures: Figures, what: str = "grants") -> str:
+    return ", ".join(f"{part} {figures[f'{what} {part} ms']:.2f} ms" for part in ("p50", "p99", "p99.9", "max"))
+
+
+class ToolLoad:
+    """A running `fencelock bench`."""
+
+    def __init__(self, nodes: Nodes, seconds: float, *options: object, **more: Any) -> None:
+        self.nodes, self.seconds, self.cpu_before = nodes, math.ceil(seconds), nodes.cpu_seconds()
+        self.process = nodes.start_beside("bench", "--json", "--seconds", self.seconds, *options, **more)
+
+    def finish(self) -> Figures:
+        result = json.loads(self.process.stdout.read() or "null")
+        if result is None:
+            raise SystemExit(f"fencelock bench failed: exit code {self.process.wait()}")
+        rate = result["operations_per_second"]
+        operations = max(1, rate * (self.seconds + 1))  # the rate excludes a second of warm-up
+        return {"operations/s": rate, "errors": result["errors"], "not granted": result["not_granted"],
+                "CPU us": (self.nodes.cpu_seconds() - self.cpu_before) * 1e6 / operations,
+                **{f"{part} ms": result["acquire"][f"{part}_us"] / 1000 for part in ("p50", "p99", "max")}}
+
+
+def summary(figures: Figures) -> str:
+    """Of a ToolLoad."""
+    return ("{operations/s:,.0f} operations/s, p50 {p50 ms:.2f} ms, p99 {p99 ms:.2f} ms, max {max ms:.1f} ms, "
+            "{errors} refused or late, {not granted} not granted").format_map(figures)

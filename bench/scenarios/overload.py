@@ -1,0 +1,113 @@
+"""More load than five nodes can process, and its effect on other clients. The load runs on the last processor."""
+import functools
+import os
+import statistics
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+import rig
+
+from . import scenario
+from .generator import ENDLESS, Figures, Load, StreamBroke, ToolLoad, summary
+from .servers import Nodes
+
+LOUD, QUIET = 32, 8  # clients
+QUIET_RATE = 4 * QUIET
+PEAK_IN_FLIGHT = 4096
+WARM_UP_S = 2  # until the cluster knows that it is overloaded
+FLOODS = {"polite-flood": "clients that wait before a retry", "flood": "clients that do not"}
+
+
+def has_recovered(nodes: Nodes) -> bool:
+    return ToolLoad(nodes, 1, "--rate", 100, "--connections", 4).finish()["errors"] == 0
+
+
+@contextmanager
+def cluster(options: Namespace) -> Iterator[tuple[Nodes, dict[str, Any]]]:
+    """The nodes, and the arguments that put a process on its processor. Commands hold locks all the time."""
+    processors = sorted(os.sched_getaffinity(0))
+    with ExitStack() as stack:
+        stack.callback(os.sched_setaffinity, 0, processors)
+        os.sched_setaffinity(0, processors[:-1] or processors)
+        nodes = stack.enter_context(Nodes())
+        holders = [nodes.hold(f"held/{i}", "--ttl", f"{options.ttl_ms}ms") for i in range(options.holders)]
+        yield nodes, {"preexec_fn": functools.partial(os.sched_setaffinity, 0, processors[-1:])}
+        ended = time.monotonic()
+        rig.wait_for(lambda: has_recovered(nodes), "the cluster to recover")
+        print(f"recovered within {time.monotonic() - ended:.1f} s, including two seconds of measurement")
+        for holder in holders:
+            holder.communicate()
+        if lost := sum(holder.returncode != 0 for holder in holders):
+            raise SystemExit(f"{lost} of {len(holders)} commands lost their locks")
+        print(f"{len(holders)} commands held locks, and none lost its lock")
+
+
+def share(part: float, whole: float) -> float:
+    """`whole` can be 0 on a busy machine."""
+    return part / whole if whole else 0
+
+
+def print_flood(title: str, loud: Figures, quiet: Figures) -> None:
+    """If requests were sent late by more than a few milliseconds, the generator was the bottleneck."""
+    rates = ", ".join(f"{what} {loud[what] / loud['seconds']:,.0f}/s" for what in ("in time", "sent", "refused"))
+    print(f"{title}: {rates}, p50 {loud['p50 ms']:.0f} ms, p99 {loud['p99 ms']:.0f} ms; "
+          f"quiet clients {min(1, share(quiet['in time'], quiet['due'])):.0%} in time, p99 {quiet['p99 ms']:.0f} ms; "
+          f"heartbeats p99 {loud['heartbeats p99 ms']:.0f} ms; sent late by {loud['late ms']:.0f} ms at most; "
+          f"cores: nodes {loud['server cores']:.2f}, generator {loud['generator cores']:.2f}")
+
+
+def goodput(options: Namespace, nodes: Nodes, apart: dict[str, Any], kind: str, pace: int) -> float | None:
+    """Grants a second that came within a second of their planned time. None: not measured."""
+    try:
+        with ExitStack() as stack:
+            loud, quiet = (Load(nodes, sessions, **apart) for sessions in (LOUD, QUIET))
+            for load in loud, quiet:
+                stack.callback(load.process.kill)
+            loud.begin(kind, ENDLESS, pace)
+            quiet.begin(kind if kind in FLOODS else "flood", ENDLESS, QUIET_RATE)
+            for seconds in 0 if options.brief else WARM_UP_S, options.seconds:
+                time.sleep(seconds)
+                figures = loud.report(), quiet.report()
+    except StreamBroke:
+        print("not measured: the cluster had no leader for too long")
+        return None
+    finally:
+        # The locks of killed sessions must not affect the next run.
+        rig.wait_for(lambda: nodes.metric(1, "fencelock_holds") <= options.holders, "the load's sessions to expire")
+    print_flood(f"{pace:,}/s, {FLOODS[kind]}" if kind in FLOODS else "peak", *figures)
+    return figures[0]["in time"] / figures[0]["seconds"]
+
+
+@scenario("scale", times=10, seconds=5, rounds=3, holders=20, ttl_ms=10000)
+def flood(options: Namespace) -> None:
+    """many times the peak rate, beside eight quiet clients; "in time" is a grant within a second"""
+    shares: dict[str, list[float]] = {kind: [] for kind in FLOODS}
+    with cluster(options) as (nodes, apart):
+        for _ in range(options.rounds):
+            peak = goodput(options, nodes, apart, "closed", PEAK_IN_FLIGHT)
+            if peak is None:
+                continue
+            for kind in FLOODS:
+                rate = goodput(options, nodes, apart, kind, max(1000, round(options.times * peak)))
+                shares[kind] += [] if rate is None else [share(rate, peak)]
+        for kind, rounds in shares.items():
+            if rounds:
+                print(f"{options.times} times the peak, {FLOODS[kind]}: {statistics.median(rounds):.0%} of the peak "
+                      f"in time, the median of {', '.join(f'{one:.0%}' for one in sorted(rounds))}")
+
+
+@scenario(None, clients=300, seconds=10, holders=20, ttl_ms=10000)
+def hot(options: Namespace) -> None:
+    """many clients that compete for one lock, beside a hundred others"""
+    with cluster(options) as (nodes, apart):
+        def others() -> str:
+            return summary(ToolLoad(nodes, options.seconds, "--rate", 400, "--connections", 100, **apart).finish())
+
+        print(f"100 clients: {others()}")
+        contenders = ToolLoad(nodes, options.seconds + 2, "--clients", options.clients, "--names", 1,
+                              "--connections", min(options.clients, 250), **apart)
+        print(f"100 clients, under contention: {others()}")
+        print(f"{options.clients} clients, one lock: {summary(contenders.finish())}")

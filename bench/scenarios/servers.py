@@ -1,0 +1,119 @@
+"""The rig's cluster and Redis, as benchmarks need them: they need no grpcio, and end if this process is killed."""
+import json
+import math
+import re
+import ssl
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import rig
+
+ENDS_WITH_US = ["setpriv", "--pdeathsig=KILL"]
+LOGIN_DESCRIPTORS = ["prlimit", "--nofile=1024:"]  # the usual limit, which the daemon must raise itself
+IDENTITIES = [f"service-{i:03}" for i in range(150)]
+METRICS_AGE_S = 0.3  # a node publishes its figures five times a second
+
+
+@contextmanager
+def certificates(is_wanted: bool, identities: Sequence[str] = ()) -> Iterator[Any]:
+    """rig.Certs for Redis and these identities, and their rules in the file `rules`; None if not wanted."""
+    with tempfile.TemporaryDirectory(prefix="fl-bench-") as directory:
+        certs = rig.Certs(directory) if is_wanted else None
+        if certs:
+            certs.make("redis", hosts=["127.0.0.1"])
+            for name in identities:
+                certs.make(name)
+            rules = "".join(f"{name} acquire,read,watch {name}/\n" for name in identities)
+            Path(directory, "rules").write_text(f"serial 1\n{rules}tester admin,read *\n")
+        yield certs
+
+
+class Nodes(rig.Bed):  # type: ignore[misc]
+    tier = "strict"
+
+    def __init__(self, nodes: int = 5, program: str = rig.DAEMON, round_trip_us: int = 0, **more: Any) -> None:
+        super().__init__(nodes, http=True, **more)
+        self.programs = dict.fromkeys(self.nodes, program)
+        self.helpers = ExitStack()  # processes that end before the nodes
+        self.relays = {i: rig.free_address() for i in self.nodes if round_trip_us}
+        if round_trip_us:
+            addresses = [address for i, relay in self.relays.items() for address in (relay, self.peer(i))]
+            self.helpers.enter_context(
+                rig.Process(*ENDS_WITH_US, f"{rig.BUILD}/bench/load/delay", round_trip_us // 2, *addresses))
+
+    def __exit__(self, *_: object) -> None:
+        self.helpers.close()
+        super().__exit__()
+
+    def cluster_options(self) -> list[str]:
+        return ["--cluster=bed", *(f"--peer={i}={self.relays.get(i, self.peer(i))}" for i in self.nodes)]
+
+    def host_command(self, _host: int, command: list[str]) -> list[str]:
+        return [*ENDS_WITH_US, *LOGIN_DESCRIPTORS, *command]
+
+    def statuses(self, i: int, ids: list[int] | None = None) -> dict[int, Any]:
+        done = self.tool("status", "--json", ids=[i], check=False)
+        nodes = json.loads(done.stdout)["nodes"] if done.returncode == 0 else []
+        return {n["node_id"]: n for n in nodes if not n.get("error") and (ids is None or n["node_id"] in ids)}
+
+    def cpu_seconds(self) -> float:
+        return math.fsum(rig.cpu_seconds(node.process.pid) for node in self.nodes.values())
+
+    def resident_kb(self, i: int) -> int:
+        return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{self.nodes[i].process.pid}/status").read_text())[0])
+
+    def metric(self, i: int, name: str) -> float:
+        context = None
+        if self.certs:
+            context = ssl.create_default_context(cafile=self.certs.ca)
+            context.load_cert_chain(self.certs.path("tester", ".crt"), self.certs.path("tester", ".key"))
+        samples = rig.metrics(self.http[i], tls=context).items()
+        return float(next(value for sample, value in samples if sample.partition("{")[0] == name))
+
+    def disk_writes(self) -> float:
+        time.sleep(METRICS_AGE_S)
+        return sum(self.metric(i, "fencelock_node_write_seconds_count") for i in self.nodes)
+
+    def start_beside(self, *arguments: object, **more: Any) -> Any:
+        """The tool, with pipes for its input and output."""
+        return self.helpers.enter_context(
+            self.start_tool(*arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **more))
+
+    def hold(self, name: str, *options: object) -> Any:
+        """A command that holds the lock until its input ends. Its exit code is 0 unless it lost the lock."""
+        holder = self.start_beside("run", name, *options, "--", "sh", "-c", "echo; cat")
+        if not holder.stdout.readline():
+            raise SystemExit(f"cannot acquire {name}")
+        return holder
+
+
+class Redis(rig.Redis):  # type: ignore[misc]
+    tier = "fast"
+
+    def __init__(self, connections: int, certs: Any = None) -> None:
+        self.certs = certs
+        tls = {"tls_port": rig.free_port(), "tls_cert_file": certs.path("redis", ".crt"),
+               "tls_key_file": certs.path("redis", ".key"), "tls_ca_cert_file": certs.ca} if certs else {}
+        super().__init__(maxclients=connections + 100, **tls)
+        self.helpers = ExitStack()
+
+    def __exit__(self, *_: object) -> None:
+        self.helpers.close()
+        super().__exit__()
+
+    def command(self) -> list[str]:
+        return [*ENDS_WITH_US, *super().command()]
+
+    def endpoints(self, _ids: object = None) -> str:
+        return str(self.client_address)
+
+    def cpu_seconds(self) -> float:
+        return float(rig.cpu_seconds(self.process.pid))
+
+    def disk_writes(self) -> float:
+        return 0  # it keeps its data in memory
