@@ -47,7 +47,7 @@ test-all:
 # The dashboard in Debian's Chromium, which is a large download (SCREENSHOTS=DIR keeps pictures).
 browser-test: build
 	$(install)
-	@scripts/browser-test
+	@tests/browser/run
 
 # The packages for other languages, in build/clients/LANGUAGE/package (CLIENTS=python: only this one; clients/README.md).
 clients:
@@ -75,7 +75,7 @@ release-check:
 # The paused holder, end to end (ARGS=--no-fence, ARGS="--store postgres").
 demo: build
 	$(install) $(findstring postgres,$(ARGS))
-	@scripts/demo $(ARGS)
+	@examples/demo $(ARGS)
 
 lint:
 	$(install)
@@ -108,12 +108,12 @@ sim:
 soak:
 	$(install)
 	$(build_alias)
-	@scripts/soak $(SECONDS)
+	@tests/soak $(SECONDS)
 
 # Bytes that harm the decoders of what comes from outside, looked for by libFuzzer (SECONDS=600, divided among them).
 fuzz:
 	$(install)
-	@scripts/fuzz $(SECONDS)
+	@tests/fuzz/run $(SECONDS)
 
 # Real nodes and clients under faults at random, and a judge of what the clients were told (SECONDS=60; as root). With
 # ARGS="--leader-kills 300" the leader is killed again and again under a thousand sessions.
@@ -126,7 +126,7 @@ torture:
 compare: build
 	$(install)
 	@meson configure $(BUILD) -Dcompare=true && ninja -C $(BUILD) compare
-	@scripts/compare $(ARGS)
+	@tests/compare/run $(ARGS)
 
 clean:
 	@rm -rf build build-*

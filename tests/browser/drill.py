@@ -1,6 +1,6 @@
 """Outages of a real cluster, as the tool, the dashboard in Chromium and Grafana's queries on a Prometheus show them.
 
-Prints how long each took to say the right thing. Run it with scripts/browser-test."""
+Prints how long each took to say the right thing. Run it with tests/browser/run."""
 import concurrent.futures
 import json
 import os

@@ -1,5 +1,5 @@
 foreach name, program : {'dashboard': 'dashboard', 'outage_drill': 'drill'}
-    test(name, files('../../scripts/browser-test'),
+    test(name, files('run'),
         args: [program],
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, diskbox],

@@ -124,7 +124,7 @@ def test_faults():
 
 
 def read_options():
-    parser = argparse.ArgumentParser(prog="scripts/compare", description=__doc__)
+    parser = argparse.ArgumentParser(prog="tests/compare/run", description=__doc__)
     parser.add_argument("--speed", nargs="*", choices=UNFENCED, help="no faults: only measure these ways, or all")
     parser.add_argument("--seconds", type=float, default=1.5, help="of each load (1.5)")
     parser.add_argument("--rounds", type=int, default=3, help="the figures are medians of this many runs (3)")

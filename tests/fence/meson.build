@@ -16,7 +16,7 @@ test('fence_helpers', python,
 
 # The paused holder, with and without the fence: the story that the README tells.
 foreach how : ['--store sqlite', '--store postgres', '--no-fence']
-    test('demo ' + how, find_program('../../scripts/demo'),
+    test('demo ' + how, find_program('../../examples/demo'),
         args: how.split(),
         depends: [fencelock_tool, fencelockd, settle],
         suite: 'fence', timeout: 120)
