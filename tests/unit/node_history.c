@@ -74,7 +74,7 @@ static enum fl_answer release_in(struct rig *rig, uint64_t session, const char *
                            (struct fl_request){.type = FL_REQ_RELEASE,
                                                .session = rig_session(session),
                                                .name = fl_str_from(name),
-                                               .token = token});
+                                               .release.token = token});
 
     rig_settle(rig);
     return rig_reply(rig, tag)->answer;
