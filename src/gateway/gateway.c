@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "gateway/descriptors.h"
 #include "gateway/internal.h"
+#include "protocol/check_cluster.h"
 
 #define TICK_MS 100
 /* Of a call that sends a whole placement table. */
@@ -199,6 +200,7 @@ static void fill_methods(struct fl_gateway *gateway)
 {
     add_method(gateway, "/fencelock.v1.LockService/OpenSession", 0, &fl_gateway__stream_handler,
                true);
+    add_method(gateway, FL_CHECK_CLUSTER_PATH, 0, &fl_gateway__check_cluster_handler, false);
     for (unsigned type = 1; type <= FL_REQ_LAST; type++) {
         bool is_watch = type == FL_REQ_WATCH;
 

@@ -3,8 +3,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/error.h"
 #include "gateway/internal.h"
 #include "identity/refusal.h"
+#include "protocol/check_cluster.h"
+
+#define NO_CLUSTER_ID "must be a cluster's ID: the 16 hexadecimal digits from GetPlacement"
 
 static struct fl_identity_answer answer_about(const struct fl_gateway *gateway, uint64_t cluster_id)
 {
@@ -17,6 +21,27 @@ static struct fl_identity_answer answer_about(const struct fl_gateway *gateway, 
     return fl_identity_answer(&source, cluster_id);
 }
 
+static void on_check_cluster(struct fl_rpc_call *call, const uint8_t *data, size_t len)
+{
+    const struct fl_gateway_method *method = fl_rpc_call_method_ctx(call);
+    uint64_t cluster_id = fl_check_cluster_read_request(data, len);
+    struct fl_outcome outcome = {.status.code = FL_RPC_OK};
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    if (cluster_id == 0)
+        fl_outcome_set_fault(&outcome, "cluster_id", NO_CLUSTER_ID);
+    else if (fl_gateway__send(call, fl_check_cluster_response(
+                                        &arena, answer_about(method->gateway, cluster_id))) ==
+             FL_E_NOMEM)
+        fl_outcome_set(&outcome, FL_REASON_OUT_OF_MEMORY);
+    fl_rpc_call_finish(call, &outcome.status);
+    fl_arena_deinit(&arena);
+}
+
+const struct fl_rpc_handler fl_gateway__check_cluster_handler = {.on_message = on_check_cluster};
+
+/* For nodes of release 0.2.0. */
 static void add_answer(const struct fl_gateway *gateway, uint64_t cluster_id,
                        struct fl_outcome *outcome)
 {
@@ -35,8 +60,7 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
     if (expected.len == 0 || (named.n != 0 && named.ids[0] == gateway->instance))
         return true;
     if (named.n == 0)
-        fl_outcome_set_fault(outcome, "fencelock-cluster",
-                             "must be a cluster's ID: the 16 hexadecimal digits from GetPlacement");
+        fl_outcome_set_fault(outcome, "fencelock-cluster", NO_CLUSTER_ID);
     else if (gateway->instance == 0)
         fl_outcome_set(outcome, FL_REASON_NODE_STARTING);
     else

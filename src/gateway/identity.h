@@ -14,6 +14,8 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                             struct fl_outcome *outcome);
 const struct fl_lineage *fl_gateway_lineage(const struct fl_gateway *gateway);
 
+/* Serves CheckCluster, also to callers without a credential. */
+extern const struct fl_rpc_handler fl_gateway__check_cluster_handler;
 /* A node has reported the ID, the predecessors or a table: updates the headers of responses. */
 void fl_gateway__announce(struct fl_gateway *gateway);
 

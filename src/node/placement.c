@@ -70,16 +70,6 @@ char **fl_call_other_homes(struct fl_arena *arena, const struct fl_placement *ta
     return names;
 }
 
-char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
-{
-    char *id = fl_arena_alloc(arena, 17);
-
-    id[0] = '\0';
-    if (instance != 0)
-        snprintf(id, 17, "%016" PRIx64, instance);
-    return id;
-}
-
 struct fl_identity_effects fl_node_step_identity(struct fl_node *node,
                                                  struct fl_identity_event *event)
 {

@@ -1,5 +1,7 @@
 #include "protocol/calls.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
@@ -628,4 +630,14 @@ bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *r
     return request->is_prefix
                ? fl_rules_allow_some(rules, request->identity, call->right, request->name)
                : fl_rules_allow(rules, request->identity, call->right, request->name);
+}
+
+char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance)
+{
+    char *id = fl_arena_alloc(arena, 17);
+
+    id[0] = '\0';
+    if (instance != 0)
+        snprintf(id, 17, "%016" PRIx64, instance);
+    return id;
 }

@@ -1,5 +1,6 @@
 protocol_sources = files(
     'calls.c',
+    'check_cluster.c',
     'expiry.c',
     'feature.c',
     'message.c',

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "identity/refusal.h"
 #include "placement/placement.h"
+#include "protocol/check_cluster.h"
 #include "rpc/channel.h"
 
 /* Leaves time for a second endpoint. */
@@ -58,15 +59,33 @@ static void on_connection(void *ctx, int code, const char *endpoint, const char 
                  message);
 }
 
+static void report_answer(struct question *question)
+{
+    (void)fl_node_step_identity(fl_driver_node(question->confirmation->driver), &question->reply);
+}
+
+/* `request` NULL: an empty message. */
+static void send_question(struct question *question, const char *path,
+                          const struct fl_rpc_call_handler *handler,
+                          const ProtobufCMessage *request)
+{
+    struct fl_rpc_client_call *call = fl_rpc_channel_call(
+        question->channel, path, FL_IDENTITY_ROUND_MS, false, handler, question);
+    size_t len = request != NULL ? protobuf_c_message_get_packed_size(request) : 0;
+    uint8_t *bytes = call != NULL ? fl_rpc_message_new(len) : NULL;
+
+    if (bytes == NULL)
+        return;
+    if (request != NULL)
+        protobuf_c_message_pack(request, bytes);
+    (void)fl_rpc_client_call_send(call, bytes, len);
+    fl_rpc_client_call_half_close(call);
+}
+
 static void ignore_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data,
                            size_t len)
 {
     (void)call, (void)ctx, (void)data, (void)len;
-}
-
-static void report_answer(struct question *question)
-{
-    (void)fl_node_step_identity(fl_driver_node(question->confirmation->driver), &question->reply);
 }
 
 static void on_refused(struct fl_rpc_client_call *call, void *ctx,
@@ -79,29 +98,38 @@ static void on_refused(struct fl_rpc_client_call *call, void *ctx,
     report_answer(question);
 }
 
-/* `request` may be NULL. */
-static void send_question(struct question *question, const char *path,
-                          const struct fl_rpc_call_handler *handler, uint8_t *request, size_t len)
+static void on_response(struct fl_rpc_client_call *call, void *ctx, const uint8_t *data, size_t len)
 {
-    struct fl_rpc_client_call *call = fl_rpc_channel_call(
-        question->channel, path, FL_IDENTITY_ROUND_MS, false, handler, question);
+    struct question *question = ctx;
 
-    if (call == NULL) {
-        fl_rpc_message_free(request);
-        return;
-    }
-    if (request != NULL)
-        (void)fl_rpc_client_call_send(call, request, len);
-    fl_rpc_client_call_half_close(call);
+    (void)call;
+    question->reply.answer = fl_check_cluster_read_response(data, len);
 }
 
-static void ask_for_refusal(struct question *question)
+/* Release 0.2.0 lacks CheckCluster, and answers as in identity/refusal.h. 0.1.0 says nothing. */
+static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
+                    bool was_sent)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = ignore_message,
                                                        .on_done = on_refused};
 
-    send_question(question, "/fencelock.v1.LockService/GetFastTier", &handler,
-                  fl_rpc_message_new(0), 0);
+    (void)call, (void)was_sent;
+    if (status->code == FL_RPC_UNIMPLEMENTED)
+        send_question(ctx, "/fencelock.v1.LockService/GetFastTier", &handler, NULL);
+    else
+        report_answer(ctx);
+}
+
+static void check_cluster(struct question *question)
+{
+    static const struct fl_rpc_call_handler handler = {
+        .on_message = on_response, .on_done = on_done, .reads_table = true};
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    send_question(question, FL_CHECK_CLUSTER_PATH, &handler,
+                  fl_check_cluster_request(&arena, own_cluster_id(question)));
+    fl_arena_deinit(&arena);
 }
 
 static void ask(struct fl_confirmation *confirmation, uint64_t round, unsigned index)
@@ -126,7 +154,7 @@ static void ask(struct fl_confirmation *confirmation, uint64_t round, unsigned i
                           .reply = {.type = FL_IDENTITY_ANSWER, .round = round, .index = index}};
     snprintf(endpoints, sizeof endpoints, "%.*s", FL_STR_ARGS(table->clusters[index].endpoints));
     if (fl_rpc_channel_new(confirmation->loop, &config, &question->channel, why) == FL_OK)
-        ask_for_refusal(question);
+        check_cluster(question);
 }
 
 static void hang_up(struct fl_confirmation *confirmation)

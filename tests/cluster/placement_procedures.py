@@ -10,7 +10,7 @@ import unittest
 
 import grpc
 
-from backup import Restored, backup, restore
+from cluster.backup import Restored, backup, restore
 from rig import BIN, PATIENCE, TOOL, Bed, Dev, Proxy, wait_for
 from rig.calls import error_of
 from rig.sessions import Session

@@ -12,6 +12,7 @@ foreach name, needs : {
     'conversion': [['releases'], 10, []],
     'kept_interface': [['releases'], 20, all_clients],
     'conversion_live': [['releases', 'long'], 120, []],
+    'released_neighbours': [['releases', 'long'], 30, []],
     'released_gateway': [['releases', 'long'], 120, []],
     'rolling_upgrade': [['releases', 'long'], 200, earlier_names],
     'upgrade_kinds': [['releases', 'long'], 120, []],

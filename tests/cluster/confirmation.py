@@ -4,6 +4,8 @@ import glob
 import time
 import unittest
 
+import grpc
+
 from rig import Bed, Certs, wait_for
 from rig.calls import Stub, error_of
 from placement_procedures import Operator, token
@@ -15,24 +17,38 @@ def refusal(stub, name):
     return error_of(lambda: stub.Acquire(name=name, lease_ms=1000))[1]
 
 
-def testimony(witness, subject, node=1):
-    """What a node says when the other cluster asks."""
-    stub = Stub(witness.endpoints([node]))
-    stub.metadata = [("fencelock-cluster", subject.lock(1).GetPlacement().cluster_id)]
-    with contextlib.closing(stub):
-        return error_of(stub.GetFastTier)[2]
+def listing(asked, about):
+    """What a node says when the other cluster asks. It must say the same to release 0.2.0."""
+    cluster_id = about.lock(1).GetPlacement().cluster_id
+    with contextlib.closing(Stub(asked.endpoints([1]))) as stub:
+        answer = stub.CheckCluster(cluster_id=cluster_id)
+        stub.metadata = [("fencelock-cluster", cluster_id)]
+        return answer.Listing.Name(answer.listing), error_of(stub.GetFastTier)[2]
 
 
-class Standing(Operator):
+class Confirmation(Operator):
     def start_three(self):
         beds = [self.start(name) for name in ("eu", "us", "ap")]
         self.create("cluster ap ap-1:3362\nprefix ap/ ap\n")
         return beds
 
+    def test_anybody_may_ask_about_a_cluster(self):
+        (self.dir / "rules").write_text("serial 1\nops all *\n")
+        eu, _ = self.start("eu"), self.start("us")
+        self.create()
+        table = eu.lock(1).GetPlacement()
+        eu.kill(1), eu.start(1, "--rules", str(self.dir / "rules"))
+        stub = eu.lock(1)
+        wait_for(lambda: error_of(stub.GetPlacement)[0] == grpc.StatusCode.UNAUTHENTICATED, "the access rules")
+        answer = stub.CheckCluster(cluster_id="0123456789abcdef")
+        self.assertEqual((answer.listing, answer.cluster_id), (answer.ABSENT, table.cluster_id))
+        self.assertRegex(table.table, rf"table {answer.table_id}\nversion {answer.table_version}\n")
+        self.assertEqual(error_of(lambda: stub.CheckCluster(cluster_id="us"))[2], "cluster_id")
+
     def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
         eu, us, ap = self.start_three()
         self.start("eu2"), self.start("us2")
-        wait_for(lambda: testimony(eu, us) == "confirmed", "the answers to eu")
+        wait_for(lambda: listing(eu, us) == ("CONFIRMED", "confirmed"), "the answers to eu")
         ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         token(us, "us/job")  # the running coordinator is enough
         ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
@@ -48,9 +64,9 @@ class Standing(Operator):
     def test_a_node_without_a_leader_confirms_nothing(self):
         eu, us = self.start("eu", nodes=3), self.start("us")
         self.create()
-        wait_for(lambda: testimony(eu, us) == "confirmed", "the answer of us")
+        wait_for(lambda: listing(eu, us) == ("CONFIRMED", "confirmed"), "the answer of us")
         eu.kill(2, 3)
-        wait_for(lambda: testimony(eu, us) is None, "the loss of the leader")
+        wait_for(lambda: listing(eu, us) == ("LISTING_UNKNOWN", None), "the loss of the leader")
         us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
         eu.start(2)
@@ -83,7 +99,7 @@ class Standing(Operator):
         wait_for(lambda: us.leader() == new, "the transfer")
         self.assertEqual(refusal(us.lock(new), "us/job"), "WRONG_HOME")
 
-    def test_an_empty_successor_at_the_old_address_is_a_witness(self):
+    def test_an_empty_successor_at_the_old_address_stops_a_replaced_cluster(self):
         eu, us, ap = self.start_three()
         self.start("us2")
         eu.kill(1), us.kill(1), eu.wipe(1), eu.start(1, "--bootstrap"), eu.leader()
@@ -91,7 +107,7 @@ class Standing(Operator):
         ap.kill(1), us.start(1)
         wait_for(lambda: REPLACED in us.log(1), "the answer of the new eu")
 
-    def test_a_stranger_with_a_newer_table_is_no_witness(self):
+    def test_a_stranger_with_a_newer_table_stops_nothing(self):
         eu, us = self.start("eu"), self.start("us")
         self.create()
         eu.kill(1), us.kill(1), eu.wipe(1), eu.start(1, "--bootstrap"), eu.leader()

@@ -1,0 +1,21 @@
+/* The messages of CheckCluster, the one call between clusters (identity/identity.h). No node gets
+ * it, so it has no row in protocol/calls.h. */
+#ifndef FL_PROTOCOL_CHECK_CLUSTER_H
+#define FL_PROTOCOL_CHECK_CLUSTER_H
+
+#include "admin.pb-c.h"
+#include "base/arena.h"
+#include "identity/identity.h"
+
+#define FL_CHECK_CLUSTER_PATH "/fencelock.v1.AdminService/CheckCluster"
+
+ProtobufCMessage *fl_check_cluster_request(struct fl_arena *arena, uint64_t cluster_id);
+/* Returns the cluster ID; 0: the message is invalid. */
+uint64_t fl_check_cluster_read_request(const uint8_t *data, size_t len);
+
+ProtobufCMessage *fl_check_cluster_response(struct fl_arena *arena,
+                                            struct fl_identity_answer answer);
+/* An invalid message, or a listing of a later release, is UNKNOWN. */
+struct fl_identity_answer fl_check_cluster_read_response(const uint8_t *data, size_t len);
+
+#endif
