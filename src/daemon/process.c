@@ -19,6 +19,7 @@
 #include "daemon/reload.h"
 #include "gateway/gateway.h"
 #include "http/site.h"
+#include "identity/cluster_id.h"
 #include "net/address.h"
 #include "net/dialer.h"
 #include "net/loop.h"
@@ -131,35 +132,19 @@ static void remote_reset(void *ctx, const char *why)
     fl_dialer_reset(remote->dialer, why);
 }
 
-/* The cluster of more than half of the configured nodes; 0: no majority. */
-static uint64_t majority_instance(const struct gateway_thread *thread)
-{
-    for (size_t i = 0; i < FL_ARRAY_LEN(thread->remotes); i++) {
-        uint64_t instance = thread->remotes[i].instance;
-        unsigned n = 0;
-
-        for (size_t k = 0; instance != 0 && k < FL_ARRAY_LEN(thread->remotes); k++)
-            n += thread->remotes[k].instance == instance;
-        if (n > thread->options->n_peers / 2)
-            return instance;
-    }
-    return 0;
-}
-
-/* Terms and leaders are only comparable within one cluster, and an address may meanwhile belong to
- * another cluster. A node without a cluster reports no leader, so it is harmless. */
 static int check_instance(struct remote *remote, uint64_t instance)
 {
     struct gateway_thread *thread = remote->thread;
     uint64_t ours = thread->driver != NULL ? fl_driver_instance(thread->driver) : 0;
+    uint64_t reported[FL_ARRAY_LEN(thread->remotes)];
 
     remote->instance = instance;
+    for (size_t i = 0; i < FL_ARRAY_LEN(reported); i++)
+        reported[i] = thread->remotes[i].instance;
     if (thread->instance == 0)
-        thread->instance = majority_instance(thread);
-    ours = ours != 0 ? ours : thread->instance;
-    if (instance == 0 || instance == ours)
-        return FL_OK;
-    return ours != 0 ? FL_E_WRONG_PEER : FL_E_BUSY;
+        thread->instance =
+            fl_cluster_id_of_majority(reported, FL_ARRAY_LEN(reported), thread->options->n_peers);
+    return fl_cluster_id_admit(ours != 0 ? ours : thread->instance, instance);
 }
 
 static void remote_introduce(void *ctx, struct fl_handshake *ours)

@@ -1,4 +1,5 @@
 identity_sources = files(
+    'cluster_id.c',
     'identity.c',
     'lineage.c',
     'old_ttl.c',

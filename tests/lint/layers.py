@@ -1,4 +1,5 @@
 """Every folder of src/ includes only what layers.ini lets it include."""
+import configparser
 import os
 import re
 import unittest
@@ -6,6 +7,7 @@ import unittest
 import tree
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+(["<])([^">]+)[">]', re.MULTILINE)
+NO_CODE = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'""", re.DOTALL)
 # What a layer reaches outside of src/ is a library's or ours by generation; all else in <> is libc's.
 LIBRARIES = {"uv.h", "raft.h", "raft", "nghttp2", "openssl", "protobuf-c", "jansson.h", "llhttp.h", "zlib.h",
              "hiredis", "fencelock", "nmmintrin.h", "immintrin.h", "sqlite3.h", "libpq-fe.h"}
@@ -36,6 +38,15 @@ def complaints(path, text, rules):
     return found
 
 
+def forbidden_names(path: str, text: str, rules: configparser.ConfigParser) -> list[str]:
+    """The identifiers of src/LAYER/... that belong to the job of another layer."""
+    layer = path.split("/")[1]
+    parts = rules.get(layer, "never_names", fallback="").split()
+    names = set(re.findall(r"\w+", NO_CODE.sub(" ", text)))
+    return [f"{path}: {layer}/ may not use {name}" for name in sorted(names)
+            if any(part in name.lower() for part in parts)]
+
+
 class Layers(unittest.TestCase):
     def test_every_include_stays_in_its_layers(self):
         rules = tree.rules()
@@ -43,6 +54,15 @@ class Layers(unittest.TestCase):
         self.assertGreater(len(paths), 50)
         found = [line for path in paths for line in complaints(path, tree.read(path), rules)]
         self.assertEqual(found, [], "\n".join(found))
+
+    def test_base_knows_no_cluster_and_the_daemon_decides_nothing(self):
+        rules = tree.rules()
+        paths = [path for path in tree.tracked(".c", ".h") if path.startswith("src/")]
+        found = [line for path in paths for line in forbidden_names(path, tree.read(path), rules)]
+        self.assertEqual(found, [], "\n".join(found))
+        self.assertTrue(forbidden_names("src/base/a.h", "#define FL_CLUSTER_ID_DIGITS 16", rules))
+        self.assertTrue(forbidden_names("src/daemon/a.c", "fl_placement_find(table, id);", rules))
+        self.assertFalse(forbidden_names("src/base/a.c", '/* a cluster */ f("FENCELOCK_CLUSTER_ID");', rules))
 
     def test_the_rules_have_no_cycle(self):
         rules = tree.rules()

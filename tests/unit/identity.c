@@ -1,6 +1,8 @@
 /* Whether a cluster may grant, as stories of one node of the cluster "us". */
 #include "identity/identity.h"
 
+#include "base/error.h"
+#include "identity/cluster_id.h"
 #include "identity/refusal.h"
 #include "test.h"
 
@@ -259,4 +261,18 @@ TEST(answers_keep_the_words_of_release_0_2_0)
         assert_int_equal(read.listing, listing);
         assert_int_equal(read.table_id, listing == FL_LISTING_ABSENT ? TABLE_ID : 0);
     }
+}
+
+TEST(a_gateway_without_a_node_uses_the_cluster_of_most_of_its_nodes)
+{
+    uint64_t reported[] = {0, ID(EU), 0, ID(US), 0};
+
+    assert_int_equal(fl_cluster_id_of_majority(reported, 5, 3), 0);
+    assert_int_equal(fl_cluster_id_admit(0, ID(EU)), FL_E_BUSY);
+    reported[4] = ID(US);
+    assert_int_equal(fl_cluster_id_of_majority(reported, 5, 4), 0);
+    assert_int_equal(fl_cluster_id_of_majority(reported, 5, 3), ID(US));
+    assert_int_equal(fl_cluster_id_admit(ID(US), ID(US)), FL_OK);
+    assert_int_equal(fl_cluster_id_admit(ID(US), 0), FL_OK);
+    assert_int_equal(fl_cluster_id_admit(ID(US), ID(EU)), FL_E_WRONG_PEER);
 }
