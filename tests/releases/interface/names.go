@@ -9,6 +9,7 @@ import (
 	"go/types"
 	"log"
 	"os"
+	"strings"
 )
 
 func typesOf(fields *ast.FieldList) (found []string) {
@@ -34,7 +35,9 @@ func typeOf(expression ast.Expr) string {
 func describe(node ast.Node) bool {
 	switch node := node.(type) {
 	case *ast.FuncDecl:
-		fmt.Println(typesOf(node.Recv), node.Name, typeOf(node.Type))
+		if node.Recv == nil || ast.IsExported(strings.TrimPrefix(typesOf(node.Recv)[0], "*")) {
+			fmt.Println(typesOf(node.Recv), node.Name, typeOf(node.Type))
+		}
 	case *ast.ValueSpec:
 		for _, name := range node.Names {
 			fmt.Println("value", name)

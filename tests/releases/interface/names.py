@@ -4,6 +4,7 @@ import importlib
 import inspect
 import os
 import pathlib
+import sys
 import textwrap
 
 PROTOCOLS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__", "__call__"}
@@ -11,6 +12,12 @@ PROTOCOLS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__
 
 def is_ours(thing):
     return getattr(thing, "__module__", "").startswith("fencelock")
+
+
+def is_public(cls):
+    """A class of a private module counts only if the package exports it."""
+    is_hidden = is_ours(cls) and "._" in cls.__module__ and not hasattr(sys.modules["fencelock"], cls.__name__)
+    return not is_hidden and not cls.__name__.startswith("_")
 
 
 def describe_function(name, function):
@@ -33,7 +40,7 @@ def attributes_set_by(method):
 
 def describe_class(name, cls):
     for base in cls.__mro__[1:-1]:
-        if not base.__name__.startswith("_"):
+        if is_public(base):
             print(f"{name} is a {base.__name__}")
     for base in filter(is_ours, cls.__mro__):
         members = {*vars(base), *vars(base).get("__annotations__", ())}

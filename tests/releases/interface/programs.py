@@ -84,10 +84,27 @@ class Tour:
         self.run(f"force-release a --token {held['token']} --reason test")
         variables["run"] = waiter.communicate(timeout=120)[0]
         self.run(f"end-session {self.run('acquire e --hold-session e')['session']}")
-        for command, text in variables.items():
-            self.facts |= {f"variable {command} {name}" for name in re.findall(r"(?m)^FENCELOCK_\w+", text)}
+        self.note_variables(variables)
         if has_history:
             self.run("history a")
+
+    def use_kinds(self):
+        """Sets, leases, values and slots, and the views that came with them."""
+        self.run("acquire lease --lease 1h --value frozen --hold-session lease")
+        self.run("acquire slots --limit 2 --also z --at-least 1h --hold-session set")
+        waiter = self.start(self.tool, "run", "k", "--limit", "2", "--also", "lease", "--wait", "5m", "--", "env")
+        wait_for(lambda: self.run("describe lease")["waiters"], "the waiting set")
+        for line in "extend lease --lease 2h", "describe k", "describe slots", "ls", "sessions", "holds", "waits":
+            self.run(line)
+        self.first_line("watch lease")
+        variables = {"acquire": (self.scratch / "lease").read_text() + (self.scratch / "set").read_text()}
+        for line in "release lease", "release set", "history lease", "describe z":
+            self.run(line)
+        self.note_variables(variables | {"run": waiter.communicate(timeout=120)[0]})
+
+    def note_variables(self, texts):
+        for command, text in texts.items():
+            self.facts |= {f"variable {command} {name}" for name in re.findall(r"(?m)^FENCELOCK_\w+", text)}
 
     def scrape(self):
         text = ask_http(self.http, "/metrics").body
@@ -103,6 +120,8 @@ class Tour:
             program=daemon, cwd=self.scratch, env=self.context["env"])).await_ready()
         commands = subprocess.check_output([self.tool, "--help"], text=True)
         self.use_locks("\n  history " in commands)
+        if "\n  extend " in commands and "--lease-max" in subprocess.check_output([daemon, "--help"], text=True):
+            self.use_kinds()
         for line in "bench --seconds 1 --rate 20", "cert one --dir certs", "credential one":
             self.run(line)
         if "\n  placement " in commands:
