@@ -333,8 +333,15 @@ static void check_believers(struct checker *j, struct checker_name *name);
 
 void checker_replaced(struct checker *j, struct truth *cluster, fl_token floor)
 {
+    const struct fl_placement *table = fl_machine_placement(cluster->machine);
+    /* Not if it was entered into a table that it never got. */
+    bool has_names =
+        cluster->line == 0 || (table != NULL && fl_placement_find(table, cluster->instance) >= 0);
+
     if (cluster->ceiling != 0)
         return;
+    if (cluster->lost_us == 0 && has_names)
+        checker_broken(j, OLD_IS_GONE, "P1, ID7: a cluster is replaced while it answers");
     timeline_tell(j->time, "the cluster %016llx is replaced; new tokens are above %llu",
                   (unsigned long long)cluster->instance, (unsigned long long)floor);
     cluster->ceiling = floor != 0 ? floor : 1;

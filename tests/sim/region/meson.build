@@ -4,8 +4,11 @@ region_sources = files(
     'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'tables.c', 'tool.c')
-region_others = files('../../../src/recovery/confirmation.c', '../../../src/recovery/survivor.c',
-    '../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
+region_recovery = []
+foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
+    region_recovery += src / 'recovery' / name + '.c'
+endforeach
+region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c', '../../crash/mem_disk.c', '../../model/history.c',
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
@@ -19,7 +22,7 @@ endforeach
 # The first archive that has a function counts, and the client also names the placement without bugs.
 region_layers = [placement_bugs_dep, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
 region_lib = static_library('fencelock-region', region_sources, region_others,
-    seeded.process(member_sources, src / 'recovery' / 'restore_state.c'),
+    seeded.process(member_sources, region_recovery),
     c_args: seeded_args,
     dependencies: region_layers)
 region_dep = declare_dependency(
@@ -33,7 +36,7 @@ fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,
     dependencies: region_dep)
 
 # Published failures of other systems, repeated here.
-museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_words.c',
+museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_operator.c', 'museum_words.c',
     dependencies: [region_dep, cmocka])
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 
@@ -47,7 +50,7 @@ foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
 endforeach
 # The table of seeded bugs: which seed finds each, or which other test.
-bug_finders = [crash_bugs, explore, museum, operator_sim]
+bug_finders = [crash_bugs, explore, museum]
 foreach name, program : unit_programs
     bug_finders += program
 endforeach
@@ -57,7 +60,7 @@ test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
     seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
-        client_loop, member_sources, src / 'recovery' / 'restore_state.c', preserve_path_from: src),
+        client_loop, member_sources, region_recovery, preserve_path_from: src),
     descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,

@@ -27,12 +27,13 @@ struct exhibit {
 };
 #define EXHIBIT(story, bug) {#story, story, FL_BUG_##bug}
 
-extern const struct exhibit museum_clients[], museum_cluster[]; /* each list ends with a NULL name
-                                                                 */
+/* Each list ends with a NULL name. */
+extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[];
 
 /* The region of the present story. */
 extern struct region *region;
 
+struct region_options story_options(unsigned nodes);
 void a_region_of(unsigned nodes);
 void ann_holds(unsigned nodes); /* L */
 void after(uint64_t ms);

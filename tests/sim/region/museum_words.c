@@ -6,9 +6,9 @@
 
 struct region *region;
 
-void a_region_of(unsigned nodes)
+struct region_options story_options(unsigned nodes)
 {
-    struct region_options options = {
+    return (struct region_options){
         .nodes = nodes,
         .gateways = 2,
         .apps = CLIENTS,
@@ -24,6 +24,11 @@ void a_region_of(unsigned nodes)
         .app = {.ttl_ms = TTL_MS, .timeout_ms = 5000, .workers = 2, .is_scripted = true},
         .delay_us = 500,
     };
+}
+
+void a_region_of(unsigned nodes)
+{
+    struct region_options options = story_options(nodes);
 
     region = world_add_region(world_new(nodes, getenv("TELL") != NULL), &options);
     region_start(region);

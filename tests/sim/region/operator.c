@@ -192,21 +192,51 @@ static void lose_cluster(struct operator_desk *desk)
         operator_replace(desk);
 }
 
-/* The cluster is only cut off, or has no leader. */
+static void restart_nodes(void *ctx, uint64_t a, const void *data, size_t len)
+{
+    (void)a, (void)data, (void)len;
+    operator_start_nodes(ctx);
+}
+
+/* `restore` takes a cluster that it cannot reach for stopped; `replace` only if it is told to. */
+static void begin_outage(struct operator_desk *desk, struct region *g)
+{
+    if (one_in(desk, 2) && (has_table(desk) || desk->options.may_be_false == OLD_IS_GONE)) {
+        region_isolate(g);
+        if (!has_table(desk))
+            world_note_false(desk->world, OLD_IS_GONE);
+    } else if (one_in(desk, 2) && g->truth->longest_ms != 0 && !has_table(desk) &&
+               desk->options.may_be_false != HOLDERS_HAVE_STOPPED) {
+        for (unsigned id = 1; id <= g->options.nodes; id++)
+            replica_crash(&g->replicas[id], false);
+        timeline_in(desk->time, 500 * MS, restart_nodes, g, 0); /* by their supervisor */
+    } else if (one_in(desk, 2)) {
+        for (unsigned id = 1; id <= g->options.nodes; id++)
+            replica_pause(&g->replicas[id], desk->time->now_us + 5 * S);
+    } else {
+        region_cut_gateways(g);
+    }
+}
+
 static void take_outage_for_loss(struct operator_desk *desk)
 {
-    struct region *g = some_region(desk, true);
+    struct region *g = some_region(desk, true), *spare = some_region(desk, false);
+    struct truth_backup backup;
 
-    if (g == NULL || !may_lose(desk, g) || !has_table(desk))
+    if (g == NULL || spare == NULL || !may_lose(desk, g))
         return;
     operator_calm(desk);
-    start_successor(desk, g->truth);
     desk->world->happened[FAULT_OUTAGE_MISTAKEN]++;
-    if (one_in(desk, 2))
-        region_isolate(g);
+    truth_back_up(g->truth, &backup);
+    if (has_table(desk))
+        (void)operator_start_successor(desk, spare, &backup);
+    begin_outage(desk, g);
+    if (has_table(desk))
+        operator_replace_line(desk, g);
     else
-        region_cut_gateways(g);
-    operator_replace_line(desk, g);
+        (void)operator_start_successor(desk, spare, &backup);
+    truth_backup_deinit(&backup);
+    operator_wait(desk, 5000);
     net_heal(g->net);
 }
 

@@ -91,6 +91,8 @@ void tool_deliver_late(struct operator_desk *desk);
 /* operator_nodes.c: the members of one cluster. */
 void operator_add_node(struct operator_desk *desk, struct region *region, unsigned id,
                        unsigned at_host, const char *role, unsigned replaces);
+/* The node starts again, with an empty disk. */
+void operator_wipe(struct replica *r);
 /* `fencelock init` on empty nodes. */
 void operator_form(struct operator_desk *desk, struct region *region);
 /* Repeats `node add` until hosts 1 to `n` vote. */

@@ -25,8 +25,12 @@ static uint32_t trust_left_ms(const struct operator_desk *desk)
     for (unsigned i = 0; i < j->n_clusters; i++) {
         const struct truth *t = j->clusters[i];
 
-        if (t->lost_us != 0 && t->lost_us + t->longest_ms * (uint64_t)MS > until_us)
-            until_us = t->lost_us + t->longest_ms * (uint64_t)MS;
+        /* Without a table, the operator takes any other cluster for lost. */
+        uint64_t lost_us =
+            t->lost_us == 0 && desk->options.placed == 1 ? desk->time->now_us : t->lost_us;
+
+        if (lost_us != 0 && lost_us + t->longest_ms * (uint64_t)MS > until_us)
+            until_us = lost_us + t->longest_ms * (uint64_t)MS;
     }
     return (uint32_t)((until_us - desk->time->now_us + MS - 1) / MS);
 }
@@ -69,7 +73,7 @@ uint64_t operator_vouch_for_tokens(struct operator_desk *desk)
 
 uint64_t operator_wall_ms(const struct operator_desk *desk)
 {
-    return world_wall_ms(desk->world) - desk->clock_behind_ms;
+    return timeline_wall_ms(desk->time) - desk->clock_behind_ms;
 }
 
 void operator_tend_clients(struct operator_desk *desk)
@@ -150,12 +154,30 @@ void operator_start_nodes(struct region *g)
     }
 }
 
-static void empty_region(struct operator_desk *desk, struct region *g)
+/* Host `spared` keeps its disk; 0: none. */
+static void empty_region(struct operator_desk *desk, struct region *g, unsigned spared)
 {
     operator_lose(desk, g);
     for (unsigned id = 1; id <= g->options.nodes; id++) {
-        replica_renew(&g->replicas[id]);
+        if (id != spared)
+            replica_renew(&g->replicas[id]);
         g->replicas[id].is_gone = true;
+    }
+}
+
+/* A forgotten node of an old cluster must do no harm, unless it is a majority by itself. */
+static void wipe_lone_voters(struct region *g)
+{
+    for (unsigned id = 2; id <= g->options.nodes; id++) {
+        struct fl_member_list list = {0};
+        unsigned voters = 0;
+
+        if (replica_is_up(&g->replicas[id]))
+            list = fl_member_list_of(g->replicas[id].engine);
+        for (unsigned i = 0; i < list.n; i++)
+            voters += list.at[i].role == FL_MEMBER_VOTER;
+        if (voters == 1)
+            operator_wipe(&g->replicas[id]);
     }
 }
 
@@ -172,6 +194,7 @@ static bool restore(struct operator_desk *desk, struct region *g, const struct t
         if (j->clusters[i] != g->truth && j->clusters[i]->instance != 0)
             checker_replaced(j, j->clusters[i], fl_machine_token(g->truth->machine));
     operator_start_nodes(g);
+    wipe_lone_voters(g);
     for (unsigned id = 2; id <= g->options.replica.voters; id++)
         operator_add_node(desk, g, id, id, "voter", 0);
     return true;
@@ -197,7 +220,10 @@ bool operator_start_successor(struct operator_desk *desk, struct region *g,
     if (desk->options.placed > 1 && !g->options.replica.terms.needs_table &&
         (backup == NULL || !backup->has_table))
         region_stop_clients(g);
-    empty_region(desk, g);
+    empty_region(desk, g,
+                 backup != NULL && desk->options.placed == 1 && timeline_one_in(g->time, 3)
+                     ? (unsigned)timeline_between(g->time, 2, g->options.nodes)
+                     : 0);
     if (backup != NULL) {
         has_started = restore(desk, g, &copy);
         truth_backup_deinit(&copy);

@@ -23,7 +23,7 @@ static const struct fl_member_info *find_member(const struct replica *r, uint64_
     return fl_member_list_find(ret_list, server);
 }
 
-static void wipe(struct replica *r)
+void operator_wipe(struct replica *r)
 {
     timeline_tell(r->process.time, "%s gets an empty disk", r->process.name);
     replica_crash(r, true);
@@ -89,7 +89,7 @@ static bool want_voters(struct operator_desk *desk, struct region *g, unsigned n
             continue;
         is_complete = false;
         if (member == NULL && r->instance != 0) /* it was removed */
-            wipe(r);
+            operator_wipe(r);
         operator_add_node(desk, g, id, id, "voter", 0);
     }
     return is_complete;
@@ -135,7 +135,7 @@ static void init_again(struct operator_desk *desk, struct region *g)
     g->world->happened[FAULT_INIT_MISPLACED]++;
     desk->has_lost_disks = true;
     for (unsigned id = 1; id <= g->options.replica.voters; id++)
-        wipe(&g->replicas[id]);
+        operator_wipe(&g->replicas[id]);
     operator_wait(desk, between(g, 0, 1) * (uint64_t)FL_FORMATION_LISTEN_MS);
     operator_form(desk, g);
     if (g->truth != cluster)
@@ -164,7 +164,7 @@ void operator_change_nodes(struct operator_desk *desk, struct region *g)
     case 0:
         g->world->happened[FAULT_DISK_LOST]++;
         desk->has_lost_disks = true;
-        wipe(&g->replicas[id]);
+        operator_wipe(&g->replicas[id]);
         break;
     case 1:
         remove_node(desk, g, id);

@@ -109,7 +109,7 @@ static struct fl_placement *some_table(struct operator_desk *desk)
 {
     const struct region *source = below(desk, 4) != 0 ? operator_newest(desk) : NULL;
     const struct fl_placement *base;
-    unsigned mistyped = desk->is_founded ? below(desk, 16) : UINT32_MAX;
+    unsigned mistyped = desk->is_founded ? below(desk, 8) : UINT32_MAX;
     struct fl_placement *wanted = NULL;
     struct fl_buf text = FL_BUF_INIT;
     char why[256];
@@ -121,8 +121,10 @@ static struct fl_placement *some_table(struct operator_desk *desk)
     for (unsigned i = 0; i < desk->options.placed; i++) {
         const struct region *g =
             base != NULL ? cluster_of(desk, base, i)->ctx : &desk->world->regions[i];
+        bool is_kept = base != NULL && i != mistyped && below(desk, 8) != 0;
 
-        fl_buf_printf(&text, "cluster c%u %s", i, g->endpoints);
+        fl_buf_printf(&text, "cluster c%u %.*s", i,
+                      FL_STR_ARGS(is_kept ? base->clusters[i].endpoints : endpoints_of(g)));
         if (i == mistyped)
             fl_buf_printf(&text, ",%s", operator_some_region(desk)->gateways[0].address);
         desk->world->happened[FAULT_WRONG_ADDRESS] += i == mistyped;

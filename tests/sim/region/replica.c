@@ -753,10 +753,12 @@ static void op_publish(void *ctx, struct fl_figures *figures)
     free(figures);
 }
 
+/* It jumps at each read (T8), unless the first token depends on it. */
 static uint64_t op_wall_ms(void *ctx)
 {
-    (void)ctx;
-    return fl_wall_ms();
+    const struct replica *r = ctx;
+
+    return r->config->needs_init ? timeline_wall_ms(r->process.time) : fl_wall_ms();
 }
 
 static uint64_t op_clock_us(void *ctx)

@@ -1,8 +1,11 @@
 /* All disks are lost, except a backup: a new cluster starts with it. Its tokens must be above all
  * earlier ones (L20), and clients must notice that their sessions ended. */
+#include <stdio.h>
+
 #include "base/error.h"
 #include "raft/formation.h"
 #include "recovery/restore_state.h"
+#include "recovery/succession.h"
 #include "world.h"
 
 static bool is_voter(const struct replica *leader, unsigned id)
@@ -40,6 +43,53 @@ static void lose_all(struct region *g)
     }
 }
 
+/* --- The command --- */
+
+struct prober {
+    struct region *region;
+    uint64_t clock_behind_ms;
+};
+
+/* Peer addresses are like "a1:2" here, since they may be of another region. */
+static void op_probe(void *ctx, struct fl_probed *nodes, unsigned n)
+{
+    const struct region *g = ((const struct prober *)ctx)->region;
+
+    for (struct fl_probed *node = nodes; node != nodes + n; node++) {
+        const struct replica *r = &g->world->regions[node->address[0] - 'a'].replicas[node->id];
+
+        if (g->net->cut[r->process.number][g->replicas[1].process.number])
+            node->sighting = (struct fl_sighting){FL_PRESENCE_UNREACHABLE};
+        else if (!r->process.is_up)
+            node->sighting = (struct fl_sighting){FL_PRESENCE_NONE};
+        else if (process_is_paused(&r->process))
+            node->sighting = (struct fl_sighting){FL_PRESENCE_HANGS};
+        else
+            node->sighting = (struct fl_sighting){FL_PRESENCE_NODE, r->instance};
+    }
+}
+
+static void op_wait(void *ctx, uint32_t ms, const char *text)
+{
+    struct region *g = ((const struct prober *)ctx)->region;
+
+    timeline_tell(g->time, "    %.100s", text);
+    region_run(g, (uint64_t)ms * MS);
+}
+
+static uint64_t op_wall_ms(void *ctx)
+{
+    const struct prober *prober = ctx;
+
+    return timeline_wall_ms(prober->region->time) - prober->clock_behind_ms;
+}
+
+static void list_members(const struct region *g, char *text)
+{
+    for (unsigned id = 1; id <= g->options.nodes; id++)
+        text += sprintf(text, "%s%u=%s%u:2", id == 1 ? "" : ",", id, g->letter, id);
+}
+
 static void write_node(struct region *g, const struct truth_backup *backup,
                        const struct fl_restore *command, const struct fl_restore_source *source)
 {
@@ -60,10 +110,12 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
     struct fl_restore_source source = {.machine = truth_backup_load(backup),
                                        .index = backup->index,
                                        .term = backup->term,
-                                       .made_at_ms = world_wall_ms(g->world) -
+                                       .made_at_ms = timeline_wall_ms(g->time) -
                                                      (g->time->now_us - backup->made_us) / MS,
                                        .instance = backup->origin->instance};
-    char why[512];
+    static const struct fl_succession_ops ops = {op_probe, op_wait, op_wall_ms};
+    struct prober prober = {g, clock_behind_ms};
+    struct fl_store_fault fault;
     int r;
 
     timeline_tell(g->time, "restore in region %s: entry %llu of the cluster %016llx", g->letter,
@@ -71,14 +123,14 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
     command->cluster = REPLICA_CLUSTER_NAME;
     command->address = "n1:1";
     fl_handshake_cluster_id(REPLICA_CLUSTER_NAME, source.cluster_id);
-    r = fl_restore_wait_ms(command, &source, why);
-    if (r >= 0) {
-        region_run(g, (uint64_t)r * MS);
-        command->now_ms = world_wall_ms(g->world) - clock_behind_ms;
-        r = fl_restore_prepare(command, &source, why);
-    }
+    list_members(backup->origin->ctx, source.members);
+    r = fl_succession_check(command, &source, &ops, &prober, &fault);
+    if (r == FL_OK)
+        r = fl_succession_outwait(command, &source, &ops, &prober, &fault);
+    if (r == FL_OK)
+        r = fl_restore_prepare(command, &source, fault.text);
     if (r < 0) {
-        timeline_tell(g->time, "the restore is refused: %s", why);
+        timeline_tell(g->time, "the restore is refused: %s", fault.text);
         fl_machine_free(source.machine);
         return false;
     }
@@ -86,12 +138,15 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
     return true;
 }
 
+/* --- The phase --- */
+
 void region_restore(struct region *g, const struct truth_backup *backup)
 {
     g->phase = "a backup is restored";
     timeline_tell(g->time, "--- all disks are lost; the backup ends at entry %llu of %llu",
                   (unsigned long long)backup->index, (unsigned long long)g->truth->committed);
     lose_all(g);
+    g->truth->lost_us = g->time->now_us;
     region_run(g, timeline_between(g->time, 0, 2 * (uint64_t)g->options.app.ttl_ms * MS));
     /* Former holders may still rely on their locks, if the operator was quick: the fence must
      * protect. */

@@ -26,13 +26,6 @@ static void check_version(struct truth *t, const struct fl_placement *table)
     j->tables[j->n_tables++ % CHECKER_TABLES_MAX] = seen;
 }
 
-static void replace(struct truth *old, fl_token floor)
-{
-    if (old->ceiling == 0 && old->lost_us == 0)
-        checker_broken(old->checker, OLD_IS_GONE, "P1: a cluster is replaced while it answers");
-    checker_replaced(old->checker, old, floor);
-}
-
 /* A cluster is replaced once a newer version than any that lists it gives its line to another. */
 static void note_lines(struct checker *j, const struct fl_placement *table)
 {
@@ -47,7 +40,7 @@ static void note_lines(struct checker *j, const struct fl_placement *table)
             t->listed_version = table->version;
         } else if (t->line != 0 &&
                    fl_placement_find_name(table, (struct fl_str){(char[]){'c', t->line}, 2}) >= 0) {
-            replace(t, table->floor);
+            checker_replaced(j, t, table->floor);
         }
     }
 }

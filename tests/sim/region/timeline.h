@@ -42,6 +42,12 @@ static inline bool timeline_has_failed(const struct timeline *t)
     return t->failure[0] != '\0';
 }
 
+/* The true time since 1970. */
+static inline uint64_t timeline_wall_ms(const struct timeline *t)
+{
+    return UINT64_C(1800000000000) + t->now_us / MS;
+}
+
 /* Random values. */
 uint64_t timeline_between(struct timeline *t, uint64_t low, uint64_t high);
 bool timeline_one_in(struct timeline *t, uint64_t n);

@@ -6,8 +6,6 @@
 #include "base/assert.h"
 #include "fake_system.h"
 
-#define STARTED_AT_MS UINT64_C(1800000000000)
-
 static void on_arrived(void *ctx, const struct process *process, const void *data, size_t len)
 {
     struct world *w = ctx;
@@ -57,11 +55,6 @@ struct region *world_add_region(struct world *w, const struct region_options *op
     w->checker.late_us = 250 * (uint64_t)MS + 12 * (3 * options->delay_us);
     region_init(g, w, options);
     return g;
-}
-
-uint64_t world_wall_ms(const struct world *w)
-{
-    return STARTED_AT_MS + w->time.now_us / MS;
 }
 
 void world_note_false(struct world *w, enum statement statement)

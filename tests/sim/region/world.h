@@ -82,7 +82,5 @@ struct world *world_new(uint64_t seed, bool is_telling);
 void world_free(struct world *world);
 struct region *world_add_region(struct world *world, const struct region_options *options);
 void world_note_false(struct world *world, enum statement statement);
-/* The true time since 1970. Only operators read it: the wall clocks of nodes jump. */
-uint64_t world_wall_ms(const struct world *world);
 
 #endif
