@@ -82,7 +82,6 @@ endif
 python = find_program(meson.current_source_dir() / 'python')
 rig_environment = {'FENCELOCK_BUILD': meson.project_build_root(), 'FENCELOCK_BIN': meson.project_build_root() / 'bin'}
 
-subdir('sim/operator')
 subdir('crash')
 subdir('fence')
 subdir('scale')

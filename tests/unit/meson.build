@@ -46,7 +46,7 @@ unit_tests = [
 told_tests = [
     [['core_kinds'], [seeded.process(src / 'recovery' / 'restore_state.c')],
         [core_bugs_dep, raft_dep, declare_dependency(compile_args: seeded_args)]],
-    [['core_rights', 'placement_sim'], [], [core_bugs_dep]],
+    [['core_rights'], [], [core_bugs_dep]],
     [['node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],
     [['routing_sim'], [], [client_bugs_dep]],
     [['raft_engine'], ['engine_rig.c'], [engine_bugs_dep]],

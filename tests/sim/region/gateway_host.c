@@ -61,11 +61,10 @@ static void give_up(void *ctx)
     link_is_lost(link);
 }
 
-/* As daemon/process.c. */
+/* As daemon/process.c: a gateway keeps to the cluster of its node. */
 static bool is_foreign(const struct gateway_host *host, const struct gateway_host_target *target)
 {
-    return host->instance != NULL && *host->instance != 0 && *target->instance != 0 &&
-           *host->instance != *target->instance;
+    return host->instance != NULL && *target->instance != 0 && *host->instance != *target->instance;
 }
 
 static void dial(void *ctx)

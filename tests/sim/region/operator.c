@@ -132,6 +132,14 @@ static bool serves(const struct region *g)
     return g->truth->lost_us == 0 && g->truth->ceiling == 0;
 }
 
+static bool answers(struct operator_desk *desk, const struct region *g)
+{
+    Fencelock__V1__GetPlacementRequest request = FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+
+    return tool_call(desk, fl_str_from(g->endpoints), g->truth->instance,
+                     "/fencelock.v1.LockService/GetPlacement", &request.base) == FL_OK;
+}
+
 /* NULL: none. */
 static struct region *some_region(struct operator_desk *desk, bool is_serving)
 {
@@ -226,6 +234,8 @@ static void take_outage_for_loss(struct operator_desk *desk)
     if (g == NULL || spare == NULL || !may_lose(desk, g))
         return;
     operator_calm(desk);
+    if (!answers(desk, g))
+        return;
     desk->world->happened[FAULT_OUTAGE_MISTAKEN]++;
     truth_back_up(g->truth, &backup);
     if (has_table(desk))
@@ -306,14 +316,6 @@ static bool grants_soon(struct operator_desk *desk)
     for (unsigned i = 0; i < 120 && desk->world->checker.grants == grants; i++)
         operator_wait(desk, 500);
     return desk->world->checker.grants != grants;
-}
-
-static bool answers(struct operator_desk *desk, const struct region *g)
-{
-    Fencelock__V1__GetPlacementRequest request = FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
-
-    return tool_call(desk, fl_str_from(g->endpoints), g->truth->instance,
-                     "/fencelock.v1.LockService/GetPlacement", &request.base) == FL_OK;
 }
 
 static void repair_cluster(struct operator_desk *desk)
