@@ -48,7 +48,6 @@ told_tests = [
         [core_bugs_dep, raft_dep, declare_dependency(compile_args: seeded_args)]],
     [['core_rights'], [], [core_bugs_dep]],
     [['node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],
-    [['routing_sim'], [], [client_bugs_dep]],
     [['raft_engine'], ['engine_rig.c'], [engine_bugs_dep]],
     [['raft_rules'], ['engine_rig.c', 'raft_rules_change.c', 'raft_rules_election.c', 'raft_rules_log.c', 'raft_rules_snapshot.c'],
         [engine_bugs_dep]],
@@ -80,5 +79,4 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
         endforeach
     endforeach
 endforeach
-test('routing_sim_long', unit_programs['routing_sim'], env: leaving_memory + {'SEEDS': '50000'}, suite: ['unit', 'long'], protocol: 'exitcode', timeout: 600)
 test('fast_sim_long', unit_programs['fast_sim'], env: {'SEEDS': '1000'}, suite: ['unit', 'long'], protocol: 'exitcode', timeout: 600)

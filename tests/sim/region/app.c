@@ -38,6 +38,18 @@ bool fl_credential_renew(struct fl_credential_source *source)
     return false;
 }
 
+/* Tokens rise only from a cluster to its restores, and to clusters that a table has entered. */
+static void check_successor(struct app_session *s)
+{
+    const struct truth *cluster = checker_cluster_of(s->app->checker, s->number);
+
+    if (s->served_by != NULL && cluster != NULL && cluster != s->served_by && cluster->line == 0 &&
+        !cluster->is_restored)
+        timeline_fail(cluster->time, "P3: %s follows an address to an unrelated cluster",
+                      s->app->process.name);
+    s->served_by = cluster;
+}
+
 static void on_belief(struct app_session *s, uint64_t until_ms)
 {
     struct app *app = s->app;
@@ -57,6 +69,7 @@ static void on_belief(struct app_session *s, uint64_t until_ms)
         s->number = (uint32_t)id.low;
         s->n_asked = 0;
         app->counts.sessions++;
+        check_successor(s);
         timeline_tell(app->process.time, "%s opens session %u", app->process.name, s->number);
     }
     if (until_ms > allowed_ms)

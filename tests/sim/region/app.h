@@ -40,10 +40,11 @@ struct app_counts {
 struct app_session {
     struct app *app;
     struct fl_cluster *cluster;
-    fl_session_emit emit; /* of the cluster */
-    uint32_t number;      /* 0: none yet */
-    uint64_t believed_ms; /* as reported to the checker */
-    uint64_t beat_ms;     /* time of its last heartbeat or opening */
+    fl_session_emit emit;          /* of the cluster */
+    uint32_t number;               /* 0: none yet */
+    const struct truth *served_by; /* which has opened that session */
+    uint64_t believed_ms;          /* as reported to the checker */
+    uint64_t beat_ms;              /* time of its last heartbeat or opening */
     unsigned n_asked;
 };
 

@@ -283,7 +283,7 @@ static void on_dial(struct fl_timer *timer, uint64_t now_ms)
 
     (void)now_ms;
     channel->dialling = DIAL_NONE;
-    if (!has_unsent_calls(channel))
+    if (!is_overdue && !has_unsent_calls(channel))
         return;
     if (is_overdue) {
         dial_next(channel, host, "no answer");
@@ -357,8 +357,14 @@ void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why)
 
 void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *why)
 {
-    if (channel->connected != NULL)
+    const struct gateway_host *host = channel->hosts[channel->at];
+
+    if (channel->dialling == DIAL_UNANSWERED) {
+        dial_next(channel, host, why);
+    } else if (channel->connected != NULL) {
         leave_endpoint(channel);
+        report_state(channel, FL_E_CLOSED, host, why);
+    }
     fail_calls(channel, is_sent, FL_RPC_UNAVAILABLE, why);
 }
 

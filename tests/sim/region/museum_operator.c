@@ -143,7 +143,9 @@ static uint64_t last_version;
 
 static void kill_at_last_version(struct tool *tool)
 {
-    tool->is_killed = table_at(A)->version == last_version;
+    const struct region *newest = operator_newest(&desk);
+
+    tool->is_killed = newest != NULL && newest->truth->table_version == last_version;
 }
 
 /* The command is killed when the coordinator has this version. */
@@ -199,6 +201,20 @@ static void a_move_asks_no_other_cluster_for_the_names_in_use(void)
                  (unsigned long long)table_at(A)->version, clusters, i % 2);
         assert_int_equal(apply(text), FL_OK);
     }
+    the_world_ends();
+}
+
+static void a_wait_leaves_a_home_that_does_not_answer(void)
+{
+    three_clusters_have("version 0\n" CLUSTERS "prefix * c1\n");
+    asks_as(ANN, 1, M, FL_EXCLUSIVE, 5000); /* so it has the table */
+    after(1000);
+    region_cut(region, &region->apps[ANN].process, &at(B)->gateways[0].process, true);
+    after(TTL_MS);
+    asks(ANN, 60000);
+    assert_int_equal(apply("version 1\n" CLUSTERS "prefix * c1\nprefix n0 c2\n"), FL_OK);
+    after(2 * TTL_MS);
+    assert_true(holds(ANN));
     the_world_ends();
 }
 
@@ -300,6 +316,7 @@ const struct exhibit museum_operator[] = {
     EXHIBIT(a_change_does_not_undo_an_open_move, NONE),
     EXHIBIT(a_table_with_names_that_stayed_can_be_changed, PLACEMENT_USED_NAMES_MOVE),
     EXHIBIT(a_move_asks_no_other_cluster_for_the_names_in_use, PLACEMENT_TRUSTS_ADDRESS),
+    EXHIBIT(a_wait_leaves_a_home_that_does_not_answer, CLIENT_WAIT_STAYS),
     EXHIBIT(a_move_that_an_interrupted_replacement_blocks_can_be_completed, NONE),
     EXHIBIT(no_cluster_is_entered_behind_the_back_of_a_new_coordinator, NONE),
     EXHIBIT(a_late_table_of_a_lost_coordinator_moves_no_name, PLACEMENT_REPLACE_WITHOUT_SEAL),

@@ -4,6 +4,9 @@
 #include "base/alloc.h"
 #include "base/error.h"
 
+/* Longer than a lease of a backup and a wait together. */
+#define PATIENCE_S 90
+
 static uint64_t between(struct operator_desk *desk, uint64_t low, uint64_t high)
 {
     return timeline_between(desk->time, low, high);
@@ -309,13 +312,55 @@ static void act(struct operator_desk *desk)
 
 /* --- The end --- */
 
-static bool grants_soon(struct operator_desk *desk)
+/* Whether it works, and must have found the clusters that serve now. */
+static bool must_follow(struct operator_desk *desk, const struct region *g, const struct app *app)
 {
-    uint64_t grants = desk->world->checker.grants;
+    if (!app->process.is_up || app->takes_leases)
+        return false;
+    for (unsigned i = 0; i < app->n_sessions && has_table(desk); i++) {
+        const struct truth *t =
+            checker_cluster(g->checker, app->sessions[i].cluster->target.instance);
 
-    for (unsigned i = 0; i < 120 && desk->world->checker.grants == grants; i++)
-        operator_wait(desk, 500);
-    return desk->world->checker.grants != grants;
+        if (t != NULL && t->lost_us == 0 && t->line != 0 && t->ceiling == 0)
+            return true;
+    }
+    return !has_table(desk) && serves(g);
+}
+
+static bool has_followed(struct operator_desk *desk, const struct app *app, uint64_t since_us)
+{
+    const struct fl_placement *table = app->service.routing.table;
+
+    return has_table(desk)
+               ? table != NULL && table->version == operator_newest(desk)->truth->table_version
+               : app->done_us > since_us;
+}
+
+/* NULL: none. */
+static const struct app *find_stray_client(struct operator_desk *desk, uint64_t since_us)
+{
+    for (const struct region *g = desk->world->regions;
+         g != desk->world->regions + desk->world->n_regions; g++)
+        for (const struct app *app = g->apps; app != g->apps + g->options.apps; app++)
+            if (must_follow(desk, g, app) && !has_followed(desk, app, since_us))
+                return app;
+    return NULL;
+}
+
+static void check_clients(struct operator_desk *desk)
+{
+    uint64_t since_us = desk->time->now_us, grants = desk->world->checker.grants;
+    const struct app *stray = NULL;
+
+    for (unsigned i = 0; i < PATIENCE_S && (stray != NULL || desk->world->checker.grants == grants);
+         i++) {
+        operator_wait(desk, 1000);
+        stray = find_stray_client(desk, since_us);
+    }
+    if (stray != NULL)
+        timeline_fail(desk->time, "V3: %s does not find its clusters", stray->process.name);
+    if (desk->world->checker.grants == grants)
+        timeline_fail(desk->time, "V3, P5: nothing is granted after the repair");
 }
 
 static void repair_cluster(struct operator_desk *desk)
@@ -352,8 +397,7 @@ static void repair(struct operator_desk *desk)
         if (serves(&w->regions[i]))
             operator_grow(desk, &w->regions[i], w->regions[i].options.nodes);
     operator_tend_clients(desk);
-    if (!grants_soon(desk))
-        timeline_fail(desk->time, "V3, P5: nothing is granted after the repair");
+    check_clients(desk);
 }
 
 static void check_end(struct operator_desk *desk)

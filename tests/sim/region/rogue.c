@@ -269,4 +269,5 @@ void rogue_end(struct rogue *s)
     s->process.life++;
     alarm_set(&s->alarm, UINT64_MAX);
     net_end_place(s->net, &s->process, false);
+    memset(s->calls, 0, sizeof s->calls);
 }

@@ -90,15 +90,15 @@ static int call(struct tool *tool, struct fl_str endpoints, uint64_t instance, c
     struct timeline *time = tool->desk->time;
     struct gateway_host *hosts[OPERATOR_ENDPOINTS_MAX];
     unsigned n = gateway_host_find(&tool->desk->world->net, endpoints, hosts, FL_ARRAY_LEN(hosts));
-    unsigned at = (unsigned)timeline_between(time, 0, n - 1), n_hopeless = 0;
+    unsigned first = (unsigned)timeline_between(time, 0, n - 1), n_hopeless = 0;
     uint64_t end_us = time->now_us + TIMEOUT_MS * (uint64_t)MS;
     int result = FL_E_UNREACHABLE;
 
     tool->instance = instance;
-    for (; n_hopeless < n && time->now_us < end_us && !timeline_has_failed(time); at++) {
-        int r = call_once(tool, hosts[at % n], path, request);
+    for (unsigned i = 0; n_hopeless < n && (i < n || time->now_us < end_us); i++) {
+        int r = call_once(tool, hosts[(first + i) % n], path, request);
 
-        if (r != FL_E_UNREACHABLE && r != FL_E_WRONG_PEER)
+        if ((r != FL_E_UNREACHABLE && r != FL_E_WRONG_PEER) || timeline_has_failed(time))
             return r;
         if (!was_refused(tool))
             result = r;

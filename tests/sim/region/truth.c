@@ -363,6 +363,7 @@ void truth_restored(struct truth *t, const struct truth_backup *backup, struct f
     fl_machine_free(t->machine);
     t->machine = machine;
     t->committed = fl_machine_index(machine);
+    t->is_restored = true;
     t->longest_ms = backup->origin->longest_ms;
     /* Not checked: the table in a node's directory may never have been committed. */
     t->table_version = backup->has_table ? fl_machine_placement(machine)->version : 0;

@@ -30,8 +30,9 @@ struct fact {
 struct truth {
     struct timeline *time;
     struct checker *checker;
-    unsigned number;         /* in checker->clusters */
-    uint64_t instance;       /* the cluster's ID; 0: it has not formed yet */
+    unsigned number;   /* in checker->clusters */
+    uint64_t instance; /* the cluster's ID; 0: it has not formed yet */
+    bool is_restored;
     uint64_t lost_us;        /* when its nodes were stopped for good; 0: they were not */
     fl_token ceiling;        /* tokens of its successor are higher; 0: it has no successor */
     uint64_t log_ms;         /* time in the last batch */
