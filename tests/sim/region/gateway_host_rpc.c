@@ -111,7 +111,8 @@ static void call_gone(struct fl_rpc_call *call, enum fl_rpc_gone why)
     if (call->conn != NULL)
         conn_close(call->conn, process_of(call));
     call->conn = NULL;
-    call->method->handler->on_gone(call, why);
+    if (call->method->handler->on_gone != NULL)
+        call->method->handler->on_gone(call, why);
     fl_list_remove(&call->in_server);
     fl_buf_deinit(&call->held);
     free(call);
