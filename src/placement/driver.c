@@ -246,7 +246,6 @@ static void write_clusters(const struct driver *d, const struct found *found, st
 static void write_first(const struct driver *d, const struct found *found, int home,
                         struct fl_buf *text)
 {
-    fl_buf_clear(text);
     fl_placement_write_head(d->task->random, 1, found->token, coordinator(d->wanted)->name, text);
     write_clusters(d, found, text);
     if (home >= 0)
@@ -270,7 +269,7 @@ static int check_first_protection(const struct driver *d, const struct found *fo
 }
 
 /* A cluster that has clients grants every name until it has the table, so names leave it by a move.
- * Only the coordinator can do without: it checks its names and raises the floor in one entry. */
+ * Also the coordinator: its clients would follow the table to a cluster that lacks the floor. */
 static int create_table(struct driver *d)
 {
     int first = (int)d->wanted->coordinator, home = -1, r;
@@ -287,12 +286,8 @@ static int create_table(struct driver *d)
         r = check_first_protection(d, &found, home >= 0 ? home : first);
     if (r < 0)
         return r;
-    write_first(d, &found, home != first ? home : -1, &text);
+    write_first(d, &found, home, &text);
     r = fl_driver__set(d, &found.clusters[first], &text);
-    if (r == FL_E_CONFLICT && home == first) {
-        write_first(d, &found, home, &text);
-        r = fl_driver__set(d, &found.clusters[first], &text);
-    }
     d->base = 1;
     fl_buf_deinit(&text);
     return r;

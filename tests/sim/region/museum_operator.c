@@ -157,6 +157,28 @@ static void apply_up_to(uint64_t version, const char *text)
     desk.before_request = NULL;
 }
 
+/* The coordinator's clients learn the first table before the other clusters have it. */
+static void tokens_rise_when_the_first_apply_is_interrupted(void)
+{
+    struct app *app;
+
+    a_world_of(3, 1);
+    region_start_clients(at(C));
+    app = &at(C)->apps[ANN];
+    app_ask(app, 0, L, FL_EXCLUSIVE, 0);
+    after(500);
+    app_give_back(app, 0);
+    after(500);
+    apply_up_to(1, "version 0\ncoordinator c2\ncluster c0 a1:1\ncluster c2 c1:1\nprefix * c0\n");
+    app_ask(app, 0, L, FL_EXCLUSIVE, 30000);
+    after(2000);
+    assert_int_equal(
+        tool_place(&desk, (struct fl_placement_task){.endpoints = FL_STR("c1:1")}, why), FL_OK);
+    after(2000);
+    assert_true(app_holds(app, 0));
+    the_world_ends();
+}
+
 static void a_change_does_not_undo_an_open_move(void)
 {
     three_clusters_have("version 0\n" TABLE);
@@ -313,6 +335,7 @@ const struct exhibit museum_operator[] = {
     EXHIBIT(a_cluster_is_removed_together_with_its_prefix, NONE),
     EXHIBIT(the_slower_of_two_operators_changes_nothing, NONE),
     EXHIBIT(idle_names_wait_for_six_requests_of_a_move, PLACEMENT_LIST_BEFORE_COPY),
+    EXHIBIT(tokens_rise_when_the_first_apply_is_interrupted, PLACEMENT_FIRST_APPLY_BLIND),
     EXHIBIT(a_change_does_not_undo_an_open_move, NONE),
     EXHIBIT(a_table_with_names_that_stayed_can_be_changed, PLACEMENT_USED_NAMES_MOVE),
     EXHIBIT(a_move_asks_no_other_cluster_for_the_names_in_use, PLACEMENT_TRUSTS_ADDRESS),
