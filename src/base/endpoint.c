@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/value.h"
@@ -25,7 +26,7 @@ static const char *skip_scheme(const char *text, enum fl_port port, bool *needs_
         return text;
     scheme = (struct fl_str){text, (size_t)(end - text)};
     if (fl_value_is(scheme, "dns") && end[3] == '/') /* as gRPC writes it */
-        return end + 4;
+        return skip_scheme(end + 4, port, needs_tls);
     if (fl_value_is(scheme, is_redis(port) ? "rediss tls" : "https grpcs tls"))
         *needs_tls = true;
     else if (!fl_value_is(scheme, is_redis(port) ? "redis tcp" : "http grpc tcp fencelock"))
@@ -52,10 +53,10 @@ static const char *read_host_and_port(const char *host, enum fl_port port, char 
     }
     if (strchr(rest + 1, ':') != NULL)
         return "has several colons: write an IPv6 address as [::1]:PORT";
-    if (*rest != ':' || strlen(rest) > 10 ||
-        !fl_str_to_number(fl_str_from(rest + 1), UINT16_MAX, &number))
+    if (*rest != ':' || !fl_str_to_number(fl_str_from(rest + 1), UINT16_MAX, &number))
         return "has an invalid port: use HOST:PORT, with a number up to 65535";
-    snprintf(out, FL_ENDPOINT_BYTES, "%s%.265s", len == 0 ? "*" : "", host);
+    snprintf(out, FL_ENDPOINT_BYTES, "%s%.*s:%u", len == 0 ? "*" : "", (int)len, host,
+             (unsigned)number);
     return NULL;
 }
 
@@ -108,6 +109,34 @@ static bool is_phrase(const char *text)
     return strpbrk(text, "0123456789.,:-_") == NULL && memchr(words.data, ' ', words.len) != NULL;
 }
 
+/* Lists that were copied from a web page have them. */
+static void replace_unicode_spaces(char *text)
+{
+    static const char *const spaces[] = {"\xc2\x85", "\u00a0", "\u1680", "\u2000", "\u2001",
+                                         "\u2002",   "\u2003", "\u2004", "\u2005", "\u2006",
+                                         "\u2007",   "\u2008", "\u2009", "\u200a", "\u2028",
+                                         "\u2029",   "\u202f", "\u205f", "\u3000"};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(spaces); i++)
+        for (char *at = text; (at = strstr(at, spaces[i])) != NULL;)
+            memset(at, ' ', strlen(spaces[i]));
+}
+
+/* Returns the list without what surrounds it. */
+static char *unwrap_list(char *text, enum fl_port port)
+{
+    if (port == FL_PORT_CLIENT) {
+        struct fl_str list;
+
+        replace_unicode_spaces(text);
+        list = fl_value_trim(fl_str_from(text));
+        text += list.data - text;
+        text[list.len] = '\0';
+    }
+    fl_value_unquote_whole(text);
+    return text;
+}
+
 int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool *needs_tls,
                       char *why)
 {
@@ -126,10 +155,10 @@ int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool
                  "the endpoints are plain words: if they are hosts, add ports or commas");
         return FL_E_INVALID;
     }
-    rest = copy = strdup(text);
+    copy = strdup(text);
     if (copy == NULL)
         return FL_E_NOMEM;
-    fl_value_unquote_whole(copy);
+    rest = unwrap_list(copy, port);
     while (r == FL_OK && (item = fl_value_next_item(&rest, is_redis(port))) != NULL)
         r = append_endpoint(&list, item, port, needs_tls, why);
     free(copy);

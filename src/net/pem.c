@@ -9,6 +9,7 @@
 
 /* About a million revoked certificates. */
 #define PEM_BYTES_MAX ((size_t)64 * 1024 * 1024)
+#define DASHES        "-----"
 #define BEGIN         "-----BEGIN "
 #define END           "-----END "
 #define NO_END        "begins a PEM block that has no END line"
@@ -26,14 +27,40 @@ static bool contains(struct fl_str line, const char *part)
     return memmem(line.data, line.len, part, strlen(part)) != NULL;
 }
 
+/* The length of the BEGIN or END marker that begins the text; 0: there is none. */
+static size_t marker_len(struct fl_str text)
+{
+    size_t len = strlen(DASHES);
+
+    if (!fl_str_has_prefix(text, FL_STR(BEGIN)) && !fl_str_has_prefix(text, FL_STR(END)))
+        return 0;
+    while (len < text.len && text.data[len] >= ' ' && text.data[len] != '-')
+        len++;
+    text = (struct fl_str){text.data + len, text.len - len};
+    return fl_str_has_prefix(text, FL_STR(DASHES)) ? len + strlen(DASHES) : 0;
+}
+
+/* Joined files and templates lose line breaks. So a marker is a line of its own, except in a
+ * comment. */
 static struct fl_str next_line(struct pem_reader *reader)
 {
-    const char *begin = reader->rest.data, *end = memchr(begin, '\n', reader->rest.len);
-    size_t len = end != NULL ? (size_t)(end - begin) + 1 : reader->rest.len;
+    struct fl_str rest = reader->rest, line = {rest.data, marker_len(rest)};
+    size_t first = 0;
 
-    reader->rest = (struct fl_str){begin + len, reader->rest.len - len};
-    reader->line++;
-    return fl_value_trim((struct fl_str){begin, len});
+    if (line.len == 0) {
+        while (first < rest.len && (rest.data[first] == ' ' || rest.data[first] == '\t'))
+            first++;
+        bool is_comment = first < rest.len && (rest.data[first] == '#' || rest.data[first] == ';');
+
+        while (line.len < rest.len && rest.data[line.len] != '\n' && rest.data[line.len] != '\r' &&
+               (is_comment ||
+                marker_len((struct fl_str){rest.data + line.len, rest.len - line.len}) == 0))
+            line.len++;
+    }
+    if (line.len == 0)
+        reader->line += rest.data[line.len++] == '\n';
+    reader->rest = (struct fl_str){rest.data + line.len, rest.len - line.len};
+    return fl_value_trim(line);
 }
 
 static int refuse_line(struct pem_reader *reader, const char *fault)
@@ -56,7 +83,7 @@ static int check_remark(struct pem_reader *reader, struct fl_str line)
         contains(line, "BEGIN CERT"))
         return refuse_line(
             reader,
-            "has a damaged or unpaired BEGIN or END: each needs its own line and five dashes");
+            "has a damaged or unpaired BEGIN or END: each needs five dashes before and after");
     /* In base64, DER begins with "MI" and PEM with "LS0t". */
     if (line.len >= 60 && !contains(line, " ") &&
         (fl_str_has_prefix(line, FL_STR("MI")) || fl_str_has_prefix(line, FL_STR("LS0t"))))
@@ -115,7 +142,7 @@ static int copy_block(struct pem_reader *reader, struct fl_str line, BIO *block)
             return refuse_line(reader, NO_END);
         line = next_line(reader);
         if (contains(line, BEGIN))
-            return refuse_line(reader, NO_END " of its own: is a line break missing?");
+            return refuse_line(reader, NO_END " of its own");
     }
 }
 
@@ -137,7 +164,7 @@ int fl_pem_read(const char *path, struct fl_pem *ret_pem, char *why)
 {
     struct fl_buf content = FL_BUF_INIT;
     int r = fl_file_read(path, PEM_BYTES_MAX, &content, why);
-    struct pem_reader reader = {.pem = ret_pem, .rest = fl_buf_str(&content)};
+    struct pem_reader reader = {.pem = ret_pem, .rest = fl_buf_str(&content), .line = 1};
 
     *ret_pem = (struct fl_pem){.certs = sk_X509_new_null(), .crls = sk_X509_CRL_new_null()};
     if (ret_pem->certs == NULL || ret_pem->crls == NULL)

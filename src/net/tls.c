@@ -727,6 +727,16 @@ static void set_up_server(struct fl_tls_stream *s)
     SSL_set_verify(s->ssl, modes[s->terms->demand], verify_certificate);
 }
 
+/* As certificates have it: "[::1]" without brackets, "a.example." without its last dot. */
+static char *plain_name(const char *name)
+{
+    size_t len = strlen(name);
+
+    if (len > 2 && name[0] == '[' && name[len - 1] == ']')
+        return strndup(name + 1, len - 2);
+    return strndup(name, len - (len > 1 && name[len - 1] == '.' && !fl_tls_name_is_uri(name)));
+}
+
 static bool stream_set_up(struct fl_tls_stream *s, const char *name)
 {
     BIO *bio;
@@ -744,7 +754,7 @@ static bool stream_set_up(struct fl_tls_stream *s, const char *name)
         set_up_server(s);
         return true;
     }
-    s->name = strdup(name);
+    s->name = plain_name(name);
     return s->name != NULL && set_up_client(s);
 }
 

@@ -34,11 +34,11 @@
 /* Large enough that one call does not block the others. */
 #define CONN_WINDOW   (4 * 1024 * 1024)
 #define STREAM_WINDOW (256 * 1024)
-#define ENDPOINTS_MAX 64
+#define OWN_HOST      "127.0.0.1" /* for "*:PORT", which is where a server listens */
 
 struct endpoints {
-    char *text; /* owned; `all` point into it */
-    const char *all[ENDPOINTS_MAX];
+    char *text;       /* owned; `all` point into it */
+    const char **all; /* owned */
     unsigned n;
 };
 
@@ -474,11 +474,17 @@ static void call_replay(struct fl_rpc_client_call *call)
     assign_call(call);
 }
 
+static void endpoints_deinit(struct endpoints *endpoints)
+{
+    free(endpoints->text);
+    free(endpoints->all);
+}
+
 static void free_channel(struct fl_rpc_channel *ch)
 {
     if (ch->callbacks != NULL)
         nghttp2_session_callbacks_del(ch->callbacks);
-    free(ch->endpoints.text);
+    endpoints_deinit(&ch->endpoints);
     free(ch);
 }
 
@@ -961,17 +967,19 @@ static const struct fl_conn_handler link_handler = {
 
 static struct link *link_new(struct fl_rpc_channel *ch, const char *endpoint)
 {
-    struct link *link = calloc(1, sizeof *link + strlen(endpoint) + 1);
+    size_t size = strlen(endpoint) + sizeof OWN_HOST;
+    struct link *link = calloc(1, sizeof *link + size);
+    bool is_own_host = strncmp(endpoint, "*:", 2) == 0;
 
     if (link == NULL)
         return NULL;
     link->channel = ch;
-    strcpy(link->endpoint, endpoint);
+    snprintf(link->endpoint, size, "%s%s", is_own_host ? OWN_HOST : "", endpoint + is_own_host);
     link->alive = FL_TIMER_INIT(on_alive_timer);
     fl_list_init(&link->calls);
     fl_list_init(&link->link);
-    link->conn =
-        fl_conn_connect(ch->loop, endpoint, ch->config.connect_timeout_ms, &link_handler, link);
+    link->conn = fl_conn_connect(ch->loop, link->endpoint, ch->config.connect_timeout_ms,
+                                 &link_handler, link);
     if (link->conn == NULL) {
         free(link);
         return NULL;
@@ -998,12 +1006,8 @@ static int parse_endpoints(struct endpoints *endpoints, char *why)
         item[strcspn(item, " ")] = '\0';
         if (item[0] == '\0')
             continue;
-        if (fl_address_parse(item, &address) < 0 || address.host[0] == '\0' || address.port == 0) {
+        if (fl_address_parse(item, &address) < 0) {
             snprintf(why, 256, "invalid endpoint \"%.100s\": use HOST:PORT", item);
-            return FL_E_INVALID;
-        }
-        if (endpoints->n == ENDPOINTS_MAX) {
-            snprintf(why, 256, "more than %d endpoints", ENDPOINTS_MAX);
             return FL_E_INVALID;
         }
         endpoints->all[endpoints->n++] = item;
@@ -1017,14 +1021,15 @@ static int parse_endpoints(struct endpoints *endpoints, char *why)
 
 int fl_rpc_channel_set_endpoints(struct fl_rpc_channel *ch, const char *endpoints, char *why)
 {
-    struct endpoints new = {.text = strdup(endpoints)};
-    int r = new.text != NULL ? parse_endpoints(&new, why) : FL_E_NOMEM;
+    struct endpoints new = {.text = strdup(endpoints),
+                            .all = calloc(strlen(endpoints) / strlen("h:1") + 1, sizeof *new.all)};
+    int r = new.text != NULL &&new.all != NULL ? parse_endpoints(&new, why) : FL_E_NOMEM;
 
     if (r < 0) {
-        free(new.text);
+        endpoints_deinit(&new);
         return r;
     }
-    free(ch->endpoints.text);
+    endpoints_deinit(&ch->endpoints);
     ch->endpoints = new;
     return FL_OK;
 }

@@ -52,6 +52,13 @@ foreach language, interpreter : interpreters
         depends: [interpreter[2], fencelock_tool, fencelockd],
         suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
 endforeach
+foreach name : ['settings', 'frozen']
+    test(name + '_c', python,
+        args: [files('conformance' / name + '.py'), c_interpreter.full_path()],
+        env: rig_environment,
+        depends: [c_interpreter, fencelock_tool, fencelockd],
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+endforeach
 test('outdated_table_c', python,
     args: [files('conformance/outdated.py'), c_interpreter.full_path()],
     env: rig_environment,

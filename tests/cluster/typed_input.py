@@ -215,13 +215,13 @@ class Certificates(Programs):
         self.call(*"openssl crl -in crl -outform der -out der".split())
         lines = crl.splitlines(True)
         for damaged in (ca.encode() + (self.dir / "der").read_bytes(), ca.encode() + crl.encode("utf-16"),
-                        ca.strip() + crl, ca + crl.replace("\n", " "), ca + crl.replace("X509 CRL", "PKCS7"),
+                        ca + crl.replace("X509 CRL", "PKCS7"),
                         ca + textwrap.indent(crl, "> "), ca + "".join(lines[1:-1]), ca + "".join(lines[:-1])):
             self.write("certs/ca.crt", damaged)
             self.assertRegex(self.check(NODE + TLS, code=64).stderr, r"certs/ca.crt: line \d+ ")
         for form in (self.call(*"openssl crl -in crl -text".split()).stdout, "\ufeff" + crl.replace("\n", "\r\n"),
-                     textwrap.indent(crl, "  ")):
-            self.write("certs/ca.crt", ca + form)
+                     textwrap.indent(crl, "  "), crl.replace("\n", " ")):
+            self.write("certs/ca.crt", ca.strip() + form)
             self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
         _, endpoint = self.start(NODE + TLS)
         self.call(TOOL, "ls", code=69, ENDPOINTS=endpoint, CA="certs/ca.crt",

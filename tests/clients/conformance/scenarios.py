@@ -123,10 +123,12 @@ def every_call_has_a_deadline(s):
 
 @scenario
 def a_call_that_runs_out_of_time_names_the_last_connection_error(s):
-    for cause, options in ("refused", {"endpoints": s.service.dead_endpoints}), ("TLS", {"ca": None, "server_name": None}):
+    faults = {"refused": {"endpoints": s.service.dead_endpoints}, "TLS": {"ca": None, "server_name": None}}
+    for cause, options in faults.items():
         client = s.client(timeout=3000, **options)
         calls = [s.acquire(client, wait=100, **kind) for kind in (
-            {}, {"fast": 1}, {"newest_only": 1}, {"lease": MINUTE}, {"lease_id": "1" * 32}, {"lease": MINUTE, "newest_only": 1})]
+            {}, {"fast": 1}, {"newest_only": 1}, {"lease": MINUTE}, {"lease_id": "1" * 32},
+            {"lease": MINUTE, "newest_only": 1})]
         calls += [client(verb, name=s.name) for verb in ("describe", "history", "watch", "observe")]
         calls += [client("names", prefix=s.name), client("watch", name=s.name, prefix=1),
                   client("release_lease", name=s.name, lease_id="1" * 32)]
@@ -139,19 +141,21 @@ def a_repeated_release_reports_only_real_losses(s):
     proxy, other = s.proxy(), s.client()
     client = s.client(endpoints=proxy.endpoint)
     lost = s.acquire(client).ok()
-    broken, whole = (kinds.acquire_set(s, client, f"exclusive:/{n}/a", f"exclusive:/{n}/b").ok() for n in ("broken", "whole"))
+    broken, whole = (kinds.acquire_set(s, client, f"exclusive:/{n}/a", f"exclusive:/{n}/b").ok()
+                     for n in ("broken", "whole"))
     more_than_remembered = [{}] * 140 + [{"fast": 1}] * 20 + [{"lease": 9 * MINUTE}]
     locks = [s.acquire(client, name=f"{s.name}/{n}", **kind) for n, kind in enumerate(more_than_remembered)]
     for lock in locks:
         lock.ok()
     proxy.delay_s = 3600  # requests arrive, and answers do not
     s.force_release(lost.token)
-    s.service.operator("force-release", f"{s.name}/broken/b", "--token", broken.token, "--by", "oncall", "--reason", "stuck")
+    s.service.operator("force-release", f"{s.name}/broken/b", "--token", broken.token,
+                       "--by", "oncall", "--reason", "stuck")
     losses, releases = [lock("release") for lock in (lost, broken)], [whole("release")]
-    s.wait_for(lambda: not any(name.startswith(("/broken", "/whole")) for name in kinds.names_in_use(s, other)), "the sets")
+    s.wait_for(lambda: not {"/broken/a", "/whole/a"} & set(kinds.names_in_use(s, other)), "the release of the sets")
     releases += [lock("release") for lock in locks]
     for fast in None, 1:
-        s.wait_for(lambda fast=fast: not other("names", prefix=s.name, fast=fast).ok().received("name"), "all releases")
+        s.wait_for(lambda fast=fast: not other("names", prefix=s.name, fast=fast).ok().received("name"), "releases")
     proxy.delay_s = 0
     proxy.disconnect()
     for release in releases:

@@ -211,16 +211,6 @@ class OtherPrograms(Case):
 class Settings(Case):
     issue, listing = revocation.Chains.issue, revocation.Chains.listing
 
-    def test_endpoints_as_people_type_them(self):
-        endpoint = self.start(NODE)[1]
-        port = endpoint.split(":")[-1]
-        for text in f"HTTP://{endpoint}/", f" '{endpoint}', \"{endpoint}\",", f"dns:///localhost:{port}":
-            self.client(text)("describe", name="job").ok()
-        self.refusal(self.client(f"https://{endpoint}", timeout=500), "TLS")
-        for text in "3362", "::1", "a:1/b", "redis://a", "a:65536", "not set", "a:secret@b", "a:1?password=secret", ",":
-            error = self.send("client", endpoints=text).fails("InvalidArgument", field="endpoints")
-            self.assertNotIn("secret", error["message"])
-
     def test_wrong_secrets_are_named_but_not_shown(self):
         for content in "", "two secrets", "secrets".encode("utf-16"):
             error = self.send("client", credential_file=self.write("file", content)).fails("InvalidArgument")

@@ -16,6 +16,13 @@ test('outdated_table_go_pure', python,
     env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: has_compiled_library ? 'clients' : ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+foreach name : ['settings', 'frozen']
+    test(name + '_go_pure', python,
+        args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],
+        env: rig_environment,
+        depends: [go_pure, fencelock_tool, fencelockd],
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+endforeach
 test('client_go_pure', find_program('env'),
     args: go_pure.full_path() / 'tests',
     env: rig_environment,

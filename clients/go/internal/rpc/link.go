@@ -165,10 +165,8 @@ func (l *Link) dial(context.Context, string, string) (net.Conn, error) {
 }
 
 func (l *Link) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	config := l.channel.settings.TLS.Reload(ctx).Clone()
-	if config.ServerName == "" {
-		config.ServerName, _, _ = net.SplitHostPort(l.endpoint)
-	}
+	host, _, _ := net.SplitHostPort(l.endpoint)
+	config := l.channel.settings.TLS.Reload(ctx).ConfigFor(host)
 	plain, err := l.dial(ctx, network, address)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -13,6 +14,12 @@ const defaultPort = ":3362"
 var schemeNeedsTLS = map[string]bool{"https": true, "grpcs": true, "tls": true, "http": false, "grpc": false, "tcp": false,
 	"fencelock": false}
 
+var (
+	grpcScheme = regexp.MustCompile(`(?i)^(dns:///)+`)
+	quoted     = regexp.MustCompile(`^("(\\.|[^"\\])*"|'[^']*')`)
+	escape     = regexp.MustCompile(`\\(.)`)
+)
+
 // ParseEndpoints turns a list of [SCHEME://]HOST[:PORT] into HOST:PORT.
 func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) {
 	if text = trim(text); strings.Contains(text, "@") { // before the split: a password may contain commas
@@ -21,8 +28,8 @@ func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) 
 	if strings.Contains(text, " ") && !strings.ContainsAny(text, "0123456789.,:-_") {
 		return nil, false, errors.New("the endpoints are plain words: if they are hosts, add ports or commas")
 	}
-	for _, item := range strings.FieldsFunc(unquote(text), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
-		address := strings.TrimPrefix(strings.TrimRight(unquote(item), "/"), "dns:///")
+	for _, item := range splitList(text) {
+		address := grpcScheme.ReplaceAllString(strings.TrimRight(trim(item), "/"), "")
 		if scheme, rest, hasScheme := strings.Cut(address, "://"); hasScheme {
 			if isSecure, isKnown := schemeNeedsTLS[strings.ToLower(scheme)]; isKnown {
 				address, needsTLS = rest, needsTLS || isSecure
@@ -40,11 +47,35 @@ func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) 
 	return endpoints, needsTLS, err
 }
 
-func unquote(text string) string {
-	if strings.IndexAny(text, `"'`) == 0 && len(text) > 1 && strings.IndexByte(text[1:], text[0]) == len(text)-2 {
-		return text[1 : len(text)-1]
+func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }
+
+// The whole list may be in quotes, and so may the beginning of each item.
+func splitList(text string) (items []string) {
+	if inside, rest := cutQuoted(text); rest == "" {
+		text = inside
 	}
-	return text
+	for text = strings.TrimLeftFunc(text, isSeparator); text != ""; text = strings.TrimLeftFunc(text, isSeparator) {
+		inside, rest := cutQuoted(text)
+		end := strings.IndexFunc(rest+",", isSeparator)
+		items, text = append(items, inside+rest[:end]), rest[end:]
+	}
+	return items
+}
+
+func cutQuoted(text string) (inside, rest string) {
+	found := quoted.FindString(text)
+	if found == "" {
+		return "", text
+	}
+	if inside = found[1 : len(found)-1]; found[0] == '"' {
+		inside = escape.ReplaceAllString(inside, "$1")
+	}
+	return inside, text[len(found):]
+}
+
+// A host may have the letters of any script, but nothing that only looks like a separator or a quote.
+func isNotOfAddress(r rune) bool {
+	return r <= ' ' || strings.ContainsRune(`["';,=#$<\`, r) || r > '~' && !unicode.In(r, unicode.L, unicode.M, unicode.N)
 }
 
 func parseAddress(address string) (endpoint, problem string) {
@@ -58,7 +89,7 @@ func parseAddress(address string) (endpoint, problem string) {
 		return "", "has an unknown scheme: use HOST:PORT"
 	case strings.ContainsAny(address, "/?"):
 		return "", "has a path: use HOST:PORT"
-	case strings.ContainsAny(address[start:], `["';=#$<\`) || strings.IndexFunc(address, isUnprintable) >= 0 || end > 255:
+	case strings.IndexFunc(address[start:], isNotOfAddress) >= 0 || end > 255:
 		return "", "is not HOST:PORT"
 	case port == "" && strings.Trim(host, "0123456789-") == "":
 		return "", "has no host: use HOST:PORT"

@@ -2,7 +2,6 @@
 package settings
 
 import (
-	"crypto/tls"
 	"fmt"
 	"math"
 	"os"
@@ -24,8 +23,8 @@ type Settings struct {
 	ClusterID  string // empty: the first cluster that answers
 	Session    wire.SessionOptions
 	Timeout    time.Duration
-	TLS        *Reloaded[*tls.Config] // nil: no TLS
-	Credential *Reloaded[string]      // empty: none
+	TLS        *Reloaded[*TLS]   // nil: no TLS
+	Credential *Reloaded[string] // empty: none
 }
 
 // Read returns an error that names the wrong option.

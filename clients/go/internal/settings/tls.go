@@ -3,17 +3,14 @@ package settings
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 )
 
-func readTLS(o backend.Options, isRequired bool) (*Reloaded[*tls.Config], error) {
+func readTLS(o backend.Options, isRequired bool) (*Reloaded[*TLS], error) {
 	ca, cert, key := orVariable(o.CA, "CA"), orVariable(o.Cert, "CERT"), orVariable(o.Key, "KEY")
 	serverName := orVariable(o.ServerName, "SERVER_NAME")
 	if !isRequired && ca+cert+o.Key+o.ServerName == "" {
@@ -22,43 +19,16 @@ func readTLS(o backend.Options, isRequired bool) (*Reloaded[*tls.Config], error)
 	if (cert == "") != (key == "") {
 		return nil, errors.New("set both a certificate and its private key")
 	}
-	return load(func() (config *tls.Config, err error) {
-		config = &tls.Config{ServerName: serverName, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}
-		var lists revocationLists
+	return load(func() (t *TLS, err error) {
+		t = &TLS{config: &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}, serverName: serverName}
 		if ca != "" && !strings.EqualFold(ca, "system") {
-			config.RootCAs, lists, err = readCA(ca)
-			config.VerifyConnection = lists.verify
+			t.config.RootCAs, t.lists, err = readCA(ca)
 		}
 		if err == nil && cert != "" {
-			err = addCertificate(config, cert, key, lists)
+			err = addCertificate(t.config, cert, key, t.lists)
 		}
-		return config, err
+		return t, err
 	})
-}
-
-var (
-	pemMarker = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
-	pemGap    = regexp.MustCompile(`\s*[\r\n]\s*`)
-)
-
-// readPEM also takes indented and joined files. It refuses a damaged block, which may be a revocation list.
-func readPEM(path string) (text []byte, lists revocationLists, err error) {
-	if text, err = readFile(path, 64<<20); err != nil {
-		return nil, nil, err
-	}
-	text = pemGap.ReplaceAll(pemMarker.ReplaceAll(text, []byte("\n$0\n")), []byte("\n"))
-	unread := len(pemMarker.FindAll(text, -1))
-	for block, rest := pem.Decode(text); block != nil && err == nil; block, rest = pem.Decode(rest) {
-		if unread -= 2; block.Type == "X509 CRL" {
-			var list *pkix.CertificateList
-			list, err = x509.ParseDERCRL(block.Bytes)
-			lists = append(lists, list)
-		}
-	}
-	if unread != 0 || err != nil {
-		return nil, nil, fmt.Errorf("%s has a damaged PEM block", path)
-	}
-	return text, lists, nil
 }
 
 func readCA(path string) (*x509.CertPool, revocationLists, error) {

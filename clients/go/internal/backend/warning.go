@@ -1,0 +1,37 @@
+package backend
+
+import (
+	"log"
+	"sync"
+
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
+)
+
+var warnings sync.Map
+
+// WarnOnce logs each text once in a process.
+func WarnOnce(text string) {
+	if _, isKnown := warnings.LoadOrStore(text, nil); !isKnown {
+		log.Print("fencelock: ", text)
+	}
+}
+
+// Kind names the locks that cannot use all options, for a warning. It is empty for a strict lock in a session.
+type Kind string
+
+// Kind is that of the request, also if a cluster without Redis grants a strict lock.
+func (r *Request) Kind() Kind {
+	if r.IsLease() {
+		return "a lease"
+	} else if r.Tier == wire.Fast {
+		return "a fast lock"
+	}
+	return ""
+}
+
+// WarnOfUnused is for an option that only a strict lock in a session has.
+func (k Kind) WarnOfUnused(option string) {
+	if k != "" {
+		WarnOnce(option + " has no effect on " + string(k))
+	}
+}

@@ -1,0 +1,114 @@
+"""One table of endpoints and TLS settings, for libfencelock and for the client in pure Go.
+
+    settings.py COMMAND...
+"""
+import os
+import sys
+import unittest
+
+from clients.conformance.surroundings import Case
+from cluster import revocation
+from cluster.typed_input import NODE
+
+# {node} is HOST:PORT of a node without TLS. Nothing listens at port 0.
+ENDPOINTS = [
+    "{node}", "HTTP://{node}/", "grpc://{node}//", "tcp://{node}", "fencelock://{node}",
+    "dns:///localhost:{port}", "DNS:///{node}", "dns:///http://{node}",
+    ":{port}", "*:{port}", "127.0.0.1:0000000000{port}", "127.0.0.1:0,{node}", "{node}," * 70,
+    " '{node}', \"{node}\",", ' "{node},{node}" ', "'{node} {node}'", "' {node} ', {node}", '"127.0.0.1":{port}',
+    '"\\127.0.0.1:{port}"', "\ufeff'{node}'", "{node},\ufeff{node}", "{node}\u00a0{node}\u3000", "{node},\u2003{node}",
+]
+WRONG_ENDPOINTS = ["3362", "::1", "a:1/b", "redis://a", "a:65536", "not set", "a:secret@b", "a:1?password=secret", ",",
+                   "\u201ca:1\u201d", "a\u200b:1", '"a:1', '"a:1,b:2" c:3']
+
+NAMES_OF_NODE = "IP:127.0.0.1,IP:::1,DNS:locks.example.com,DNS:node*.eu.example.com,URI:spiffe://example.com/locks"
+SERVER_NAMES = [None, "locks.example.com", "LOCKS.example.com", "locks.example.com.", ".example.com",
+                "node7.eu.example.com", "::1", "[::1]", "spiffe://example.com/locks"]
+WRONG_SERVER_NAMES = ["node", "example.com", ".locks.example.com", "db7.eu.example.com", "node.x.eu.example.com", "::2",
+                      "spiffe://example.com/lock", "spiffe://example.com/locks."]
+
+# Each is also how the certificate and the key are written.
+LAYOUTS = {
+    "plain": lambda pem: pem,
+    "from Windows": lambda pem: "\ufeff" + pem.replace("\n", "\r\n"),
+    "carriage returns": lambda pem: pem.replace("\n", "\r"),
+    "indented": lambda pem: "  " + pem.replace("\n", "\n  "),
+    "joined": lambda pem: pem.replace("-\n-", "--"),
+    "one line": lambda pem: pem.replace("\n", ""),
+    "one line with spaces": lambda pem: pem.replace("\n", " "),
+    "in quotes": lambda pem: f'pem = "{pem.strip()}"',
+    "after a comment": lambda pem: "".join(f"# {line}\n" for line in pem.splitlines()) + pem,
+    "older label": lambda pem: pem.replace(" CERTIFICATE-", " X509 CERTIFICATE-"),
+}
+
+
+class Settings(Case):
+    issue, listing = revocation.Chains.issue, revocation.Chains.listing
+
+    def expect_answer(self, endpoints, **options):
+        client = self.client(endpoints, **options)
+        client("describe", name="job").ok()
+        client("close").ok()
+
+    def test_endpoints(self):
+        node = self.start(NODE)[1]
+        for text in ENDPOINTS:
+            with self.subTest(text):
+                self.expect_answer(text.format(node=node, port=node.split(":")[-1]))
+        self.client("größe.invalid:1")  # it is looked up only for a call
+        self.refusal(self.client(f"https://{node}", timeout=500), "TLS")
+
+    def test_wrong_endpoints(self):
+        for text in WRONG_ENDPOINTS:
+            with self.subTest(text):
+                error = self.send("client", endpoints=text).fails("InvalidArgument", field="endpoints")
+                self.assertNotIn("secret", error["message"])
+
+    def start_with_tls(self):
+        """Returns the endpoint, and the options of a client."""
+        self.now = self.dir.stat().st_mtime
+        self.write("trusted", self.issue("root", None, is_ca=True))
+        self.issue("main", "root", is_ca=True)
+        self.issue("node", "main", names=NAMES_OF_NODE)
+        files = {"ca": self.dir / "root.crt", "cert": self.dir / "node.crt", "key": self.dir / "node.key"}
+        return self.start(NODE + revocation.TLS)[1], files
+
+    def test_server_names(self):
+        node, files = self.start_with_tls()
+        for name in SERVER_NAMES:
+            with self.subTest(name):
+                self.expect_answer(node, server_name=name, **files)
+        strangers = {name: self.client(node, server_name=name, timeout=300, **files) for name in WRONG_SERVER_NAMES}
+        for name, client in strangers.items():
+            with self.subTest(name):
+                self.refusal(client, "certificate")
+
+    def test_layouts_of_files(self):
+        node, files = self.start_with_tls()
+        texts = {option: path.read_text() for option, path in files.items()}
+        good, revoked = self.listing("main"), self.listing("main", "node")
+        for layout, rewrite in LAYOUTS.items():
+            with self.subTest(layout):
+                own = {option: self.write(option, rewrite(text)) for option, text in texts.items()}
+                self.expect_answer(node, **own | {"ca": self.write("ca", rewrite(texts["ca"] + good))})
+                self.write("ca", rewrite(texts["ca"] + revoked))
+                self.refusal(self.client(node, timeout=300, **own), "was revoked")
+
+    def test_what_a_client_trusts(self):
+        node, files = self.start_with_tls()
+
+        def with_trust(*options):
+            return self.write("ca", self.call("openssl", "x509", "-in", "root.crt", "-trustout", *options).stdout)
+
+        self.expect_answer(node, **files | {"ca": with_trust()})
+        self.expect_answer(node, **files | {"ca": with_trust("-addtrust", "serverAuth", "-setalias", "root")})
+        without_root = self.call("openssl", "x509", "-in", "main.crt").stdout
+        self.expect_answer(node, **files | {"ca": self.write("ca", without_root)})
+        other = self.issue("other", None, is_ca=True)
+        for options in ("-addreject", "serverAuth"), ("-addtrust", "emailProtection"):
+            ca = self.write("both", other + (self.dir / with_trust(*options)).read_text())
+            self.refusal(self.client(node, timeout=300, **files | {"ca": ca}), "certificate")
+
+
+if __name__ == "__main__":
+    unittest.main(argv=[sys.argv[0], "-v", "-k", os.environ.get("ONLY", "test")], warnings="ignore")
