@@ -6,7 +6,6 @@ import (
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
-	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
@@ -62,7 +61,12 @@ func Shared() LockOption {
 
 // Permits makes the lock a semaphore with this many holders. The first holder sets the number.
 func Permits(limit uint32) LockOption {
-	return func(o *lockOptions) { o.Mode, o.Limit = wire.Counted, limit }
+	return func(o *lockOptions) {
+		if o.Mode == wire.Shared {
+			backend.WarnOnce("Shared has no effect together with Permits")
+		}
+		o.Mode, o.Limit = wire.Counted, limit
+	}
 }
 
 // Fast selects the fast tier, on Redis: for work that is only wasted when two clients do it.
@@ -127,12 +131,10 @@ func (c *Client) acquire(ctx context.Context, wanted lockOptions) (*Lock, error)
 }
 
 func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Duration) (*Lock, error) {
-	lock := &Lock{name: wanted.Name, releases: &c.releases, contended: make(chan struct{}), lost: make(chan struct{})}
-	var outage *Unavailable
+	lock := &Lock{name: wanted.Name, kind: wanted.Kind(), releases: &c.releases, contended: make(chan struct{}), lost: make(chan struct{})}
 	wanted.Wait, wanted.OnLost, wanted.OnWaiter = wait, lock.lose, func() { close(lock.contended) }
 	wanted.OnError = func(err error) error {
 		err = publicError(err)
-		outage, _ = err.(*Unavailable)
 		if !wanted.hasWait && !c.wasConnected.Load() || wanted.outlasts != nil && !wanted.outlasts(err) {
 			return err
 		}
@@ -140,9 +142,7 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 		return nil
 	}
 	hold, err := c.backend.Acquire(ctx, wanted.Request)
-	if err == context.DeadlineExceeded && outage != nil && c.State() != Connected {
-		return nil, &Unavailable{Failure{Code: outage.Code, Reason: fault.OutOfTime, Message: outage.Message}}
-	} else if err != nil {
+	if err != nil {
 		return nil, publicError(err)
 	}
 	c.wasConnected.Store(true)

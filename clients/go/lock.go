@@ -16,6 +16,7 @@ import (
 // Lock is a lock that Client.Acquire granted.
 type Lock struct {
 	name       string
+	kind       backend.Kind
 	releases   *backgroundWork // of its client
 	hold       backend.Hold
 	grant      wire.AcquireResponse
@@ -128,7 +129,11 @@ func (l *Lock) Lost() <-chan struct{} { return l.lost }
 func (l *Lock) Progress() { l.held().Progress() }
 
 // Contended returns a channel that is closed when another request waits for this strict lock: a hint to finish early.
-func (l *Lock) Contended() <-chan struct{} { return l.contended }
+// For a fast lock or a lease, the first call logs that it has no effect.
+func (l *Lock) Contended() <-chan struct{} {
+	l.kind.WarnOfUnused("Contended")
+	return l.contended
+}
 
 // Release returns a *LockLost if the lock was lost before: writes since then were not protected. After Client.Close, it has
 // nothing left to do. If the cluster does not answer within Options.Timeout, the release is retried in the background.

@@ -342,8 +342,12 @@ static uint64_t trusted_until_ms(const struct fl_hold *hold)
 
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
-    *error = fl_cluster__of(hold->target)->connection_error;
-    fl_cluster__add_connect_error(fl_cluster__of(hold->target), error);
+    const struct fl_cluster *cluster = fl_cluster__of(hold->target);
+
+    *error = cluster->connection_error;
+    if (error->code == FL_OK && !hold->request.was_sent && cluster->connect_error != FL_OK)
+        error->code = FL_E_UNREACHABLE; /* the session still waits for its stream */
+    fl_cluster__add_connect_error(cluster, error);
 }
 
 const struct fl_hold_backend fl_session_backend = {.acquire = acquire,

@@ -503,8 +503,10 @@ static void connection_error(const struct fl_hold *hold, struct fl_error_info *e
     struct fl_fast_server server;
     int code;
 
-    if (wait->fast.state == FL_FAST_OVER)
+    if (wait->fast.state == FL_FAST_OVER) { /* it waits for the gateway */
+        *error = direct_of(hold)->call.last_error;
         return;
+    }
     server = fl_fast_server_of(direct_of(hold)->fast, &wait->fast);
     code = fl_fast_fault_of(server.cause).code;
     if (code != FL_OK)

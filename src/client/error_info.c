@@ -143,3 +143,14 @@ const char *fl_hold_kind_name(int kind)
 
     return (size_t)kind < FL_ARRAY_LEN(names) ? names[kind] : "";
 }
+
+struct fl_error_info fl_error_with_last(const struct fl_error_info *error,
+                                        const struct fl_error_info *last)
+{
+    struct fl_error_info both = *error;
+
+    if (last->code != FL_OK && strcmp(error->reason, "CANCELLED") == 0)
+        fl_error_set(&both, error->code, error->reason, "%s; last error: %s", error->message,
+                     last->message);
+    return both;
+}

@@ -22,5 +22,9 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                        const struct fl_holder *holder);
 /* Truncates `from` (NULL: empty) to whole UTF-8 characters. */
 void fl_error_copy_text(char *to, size_t size, const char *from);
+/* Returns `error`; for a cancelled call, with `last` after "; last error: ". The caller's own
+ * deadline may be why it cancels, so the Go package looks for these words. */
+struct fl_error_info fl_error_with_last(const struct fl_error_info *error,
+                                        const struct fl_error_info *last);
 
 #endif

@@ -125,8 +125,12 @@ static void answer(struct fl_hold *hold, enum fl_hold_state state, uint64_t now_
 static void cancel(struct fl_hold *hold, const struct fl_hold_event *event)
 {
     bool has_request = hold->state == FL_HOLD_REQUESTED;
+    struct fl_error_info error = {0};
 
-    answer(hold, has_request ? FL_HOLD_CANCELLING : FL_HOLD_ENDED, event->now_ms, event->error);
+    if (has_request)
+        hold->backend->connection_error(hold, &error);
+    error = fl_error_with_last(event->error, &error);
+    answer(hold, has_request ? FL_HOLD_CANCELLING : FL_HOLD_ENDED, event->now_ms, &error);
     if (has_request)
         hold->backend->cancel(hold);
     else

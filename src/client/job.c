@@ -134,8 +134,11 @@ void fl_query__start(struct fl_op *op, struct fl_client *client)
 
 void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
 {
+    struct fl_client_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
+    struct fl_error_info named = fl_error_with_last(error, &call->last_error);
+
     (void)client;
-    fl_call__cancel(&FL_CONTAINER_OF(op, struct fl_query, job.op)->call, error);
+    fl_call__cancel(call, &named);
 }
 
 void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error)

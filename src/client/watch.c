@@ -51,7 +51,7 @@ struct watch {
     Fencelock__V1__WatchResponse *caught_up; /* owned; waits for `table`; NULL: none */
     bool is_paused;                          /* by fl_watch_pause() */
     bool is_stopped;                         /* start no more calls */
-    struct fl_error_info error;
+    struct fl_error_info error; /* that ends it; before that, of a call that is repeated */
     struct fl_turn_hook stop_hook;
 
     /* Under the client's mutex. */
@@ -202,6 +202,7 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
     }
     is_caught_up = response->kind == FENCELOCK__V1__WATCH_RESPONSE__KIND__CAUGHT_UP;
     source->route.give_up_ms = 0;
+    watch->error.code = FL_OK;
     if (source->instance == 0)
         source->instance = source->cluster->target.instance;
     source->has_caught_up |= is_caught_up;
@@ -263,6 +264,7 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     if (watch->is_stopped)
         return;
     fl_cluster__call_ended(source->cluster, call, status, &error);
+    watch->error = error;
     if (fl_routing_is_wrong_home(&error) || strcmp(error.reason, "WATCH_INTERRUPTED") == 0) {
         restart(source);
         if (watch->is_prefix)
@@ -419,6 +421,8 @@ static void start(struct fl_op *op, struct fl_client *client)
 static void stop(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
 {
     struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
+    struct fl_error_info named = fl_error_with_last(
+        error, watch->is_reading_table ? &watch->table.last_error : &watch->error);
 
     watch->is_stopped = true;
     if (watch->is_reading_table)
@@ -428,7 +432,7 @@ static void stop(struct fl_op *op, struct fl_client *client, const struct fl_err
     watch->caught_up = NULL;
     fl_list_remove(&watch->follower.link);
     fl_turn_hook_clear(&watch->stop_hook);
-    fl_client__finish(client, op, error);
+    fl_client__finish(client, op, &named);
 }
 
 static void stop_after_error(struct fl_turn_hook *hook)

@@ -10,7 +10,7 @@ subdir('python')
 go_installed = custom_target('go-installed',
     output: 'go-installed',
     input: go_package,
-    depend_files: files('go/client_test.go', 'go/cause_test.go', 'go/interpreter.go'),
+    depend_files: files('go/client_test.go', 'go/cause_test.go', 'go/deadline_test.go', 'go/interpreter.go'),
     command: [files('go/build'), '@INPUT@', '@OUTPUT@'])
 test('client_go', find_program('env'),
     args: go_installed.full_path() / 'tests',

@@ -2,7 +2,7 @@
 go_pure = custom_target('go-pure',
     output: 'go-pure',
     depends: go_package,
-    depend_files: files('client_test.go', 'cause_test.go', 'interpreter.go'),
+    depend_files: files('client_test.go', 'cause_test.go', 'deadline_test.go', 'interpreter.go'),
     command: [files('build'), meson.project_source_root() / 'clients/go', '@OUTPUT@'])
 # Go 1.19 comes with a compiled net/http. Later releases need 40 CPU seconds for it.
 has_compiled_library = run_command('env', 'go', 'version', check: false).stdout().contains('go1.19')

@@ -71,10 +71,10 @@ func NewInvalid(field, format string, arguments ...any) error {
 	return err
 }
 
-// Interrupted is the error of a call whose context has ended. After a deadline, it names the last failure, if there was one.
+// Interrupted is the error of a call whose context has ended. After a deadline, it names `failure`, if that is an outage.
 func Interrupted(ctx context.Context, failure error) error {
 	named := Of(failure)
-	if ctx.Err() != context.DeadlineExceeded || named.Code == None {
+	if ctx.Err() != context.DeadlineExceeded || !Has(failure, Unreachable, NoLeader, TLS) {
 		return ctx.Err()
 	}
 	if named.Reason != OutOfTime {

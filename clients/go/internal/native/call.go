@@ -8,8 +8,11 @@ import "C"
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"unsafe"
+
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
 
 // A watch stops reading from the server while this many events wait for its goroutine.
@@ -79,10 +82,20 @@ func (k *call) run(ctx context.Context, start startFunc) (unsafe.Pointer, error)
 	if err := k.start(start); err != nil {
 		return nil, err
 	}
-	if err := k.wait(ctx); k.err != nil {
+	if err := k.wait(ctx); k.err != nil && err == ctx.Err() {
+		return nil, fault.Interrupted(ctx, lastError(k.err))
+	} else if k.err != nil {
 		return nil, err
 	}
 	return k.result, nil
+}
+
+// lastError takes the connection error from that of a cancelled call. The call may also have failed before the cancel.
+func lastError(result error) error {
+	if _, last, hasLast := strings.Cut(result.Error(), "; last error: "); hasLast {
+		return fault.New(fault.Unreachable, "", "%s", last)
+	}
+	return result
 }
 
 func (k *call) wait(ctx context.Context) error {

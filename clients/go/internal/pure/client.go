@@ -81,10 +81,8 @@ func (c *client) run(outer context.Context, call func(context.Context) error) er
 	switch {
 	case ctx.Err() == nil || err != ctx.Err() && fault.Has(err, fault.None):
 		return err
-	case fault.Of(err).Reason == fault.OutOfTime:
-		return err
 	case outer.Err() != nil:
-		return outer.Err()
+		return fault.Interrupted(outer, err)
 	}
 	return fault.ErrClosed
 }

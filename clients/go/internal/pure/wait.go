@@ -34,6 +34,7 @@ func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.
 	if request.Wait != backend.Forever {
 		w.waitEnd = clock.Now() + request.Wait
 	}
+	c.warnOfUnusedOptions(&request)
 	switch err := c.run(ctx, w.acquire); {
 	case fault.IsTooNew(&request.AcquireRequest, err):
 		return nil, fault.ErrTooNew
@@ -41,6 +42,20 @@ func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.
 		return nil, err
 	}
 	return w.hold, nil
+}
+
+func (c *client) warnOfUnusedOptions(r *backend.Request) {
+	if c.Session.LockDelay != 0 {
+		r.Kind().WarnOfUnused("LockDelay")
+	}
+	if !r.IsLease() || r.Lease != 0 {
+		return
+	}
+	for option, isSet := range map[string]bool{"Value": r.Value != "", "MinHold": r.MinHold != 0, "NewestOnly": r.NewestOnly} {
+		if isSet {
+			backend.WarnOnce(option + " has no effect with LeaseID but no Lease: the call only finds a lease")
+		}
+	}
 }
 
 func (w *wait) acquire(ctx context.Context) error {
@@ -104,7 +119,7 @@ func (w *wait) awaitNextRequest(ctx context.Context, k *cluster, err error) erro
 	}
 	w.enter(state.Paused)
 	if !clock.Sleep(ctx, waitBackoff.Pause(0), nil) {
-		return ctx.Err()
+		return err
 	}
 	w.locked(w.beginRequest)
 	return nil

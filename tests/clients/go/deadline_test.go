@@ -1,0 +1,215 @@
+// The deadline of a context, wrong settings, and options without an effect.
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	fencelock "github.com/fencelock/fencelock/clients/go"
+)
+
+func noWork(context.Context, *fencelock.Lock) error { return nil }
+
+// The node has no TLS.
+func withWrongSettings(t *testing.T, timeout time.Duration) *fencelock.Client {
+	return connect(t, fencelock.Options{Endpoints: "https://" + node.Endpoints, Timeout: timeout})
+}
+
+func TestEachCallThatMeetsItsDeadlineNamesTheConnectionError(t *testing.T) {
+	client, name, id := withWrongSettings(t, time.Hour), t.Name(), fencelock.NewLeaseID()
+	acquiring := func(options ...fencelock.LockOption) func(context.Context) error {
+		return func(ctx context.Context) error { return client.WithLock(ctx, name, noWork, options...) }
+	}
+	ignore := func(fencelock.Event) error { return nil }
+	for what, call := range map[string]func(context.Context) error{
+		"lock":     acquiring(),
+		"fast":     acquiring(fencelock.Fast()),
+		"lease":    acquiring(fencelock.Lease(time.Hour), fencelock.LeaseID(id)),
+		"find":     acquiring(fencelock.LeaseID(id)),
+		"newest":   acquiring(fencelock.NewestOnly()),
+		"lead":     func(ctx context.Context) error { return client.Lead(ctx, name, noWork) },
+		"release":  func(ctx context.Context) error { return client.ReleaseLease(ctx, name, id) },
+		"describe": func(ctx context.Context) error { return errorOf(client.DescribeContext(ctx, name)) },
+		"names":    func(ctx context.Context) error { return errorOf(client.NamesContext(ctx, name)) },
+		"history":  func(ctx context.Context) error { return errorOf(client.History(ctx, name, fencelock.HistoryOptions{})) },
+		"watch":    func(ctx context.Context) error { return client.Watch(ctx, name, ignore) },
+		"prefix":   func(ctx context.Context) error { return client.WatchPrefix(ctx, name, ignore) },
+	} {
+		call := call
+		t.Run(what, func(t *testing.T) {
+			waitFor(t, "the cause in the error", func() bool { // a loaded machine may not know it yet
+				ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+				defer cancel()
+				err := call(ctx)
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Fatal(err)
+				}
+				return errors.As(err, new(*fencelock.Unavailable)) && strings.Contains(err.Error(), "TLS")
+			})
+		})
+	}
+}
+
+// endsOnRequest has its deadline when the test says so.
+type endsOnRequest struct{ context.Context }
+
+func (c endsOnRequest) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func TestAHealthyWatchEndsWithTheErrorOfItsContext(t *testing.T) {
+	ctx, end := context.WithCancel(context.Background())
+	defer end()
+	err := connect(t, fencelock.Options{}).Watch(endsOnRequest{ctx}, t.Name(), func(fencelock.Event) error { end(); return nil })
+	if err != context.DeadlineExceeded {
+		t.Fatal(err)
+	}
+}
+
+func TestLeadReturnsWrongSettings(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	err := withWrongSettings(t, 100*time.Millisecond).Lead(ctx, t.Name(), noWork)
+	if !errors.As(err, new(*fencelock.PermissionDenied)) || !strings.Contains(err.Error(), "TLS") {
+		t.Fatal(err)
+	}
+}
+
+// gate forwards connections to the node, and holds their requests back while it is locked.
+type gate struct {
+	sync.RWMutex
+	endpoint string
+}
+
+func newGate(t *testing.T) *gate {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	g := &gate{endpoint: listener.Addr().String()}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go g.forward(client)
+		}
+	}()
+	return g
+}
+
+func (g *gate) forward(client net.Conn) {
+	defer client.Close()
+	server, err := net.Dial("tcp", node.Endpoints)
+	if err != nil {
+		return
+	}
+	go func() {
+		defer server.Close()
+		_, _ = io.Copy(gated{g, server}, client)
+	}()
+	_, _ = io.Copy(client, server)
+}
+
+type gated struct {
+	*gate
+	server net.Conn
+}
+
+func (g gated) Write(data []byte) (int, error) {
+	g.RLock()
+	defer g.RUnlock()
+	return g.server.Write(data)
+}
+
+// hasDeadlineIn gives the release no time, and the acquire all that it needs.
+type hasDeadlineIn struct {
+	context.Context
+	left *time.Duration
+}
+
+func (c hasDeadlineIn) Deadline() (time.Time, bool) { return time.Now().Add(*c.left), true }
+
+func TestWithLockReturnsByItsDeadlineAndCloseCompletesTheRelease(t *testing.T) {
+	for _, isLease := range []bool{false, true} {
+		g, left := newGate(t), time.Hour
+		client := connect(t, fencelock.Options{Endpoints: g.endpoint, TTL: time.Hour, Timeout: time.Hour})
+		options := choose(isLease, []fencelock.LockOption{fencelock.Lease(time.Hour)}, nil)
+		var held *fencelock.Lock
+		returned := make(chan error, 1)
+		go func() {
+			returned <- client.WithLock(hasDeadlineIn{context.Background(), &left}, t.Name(),
+				func(_ context.Context, lock *fencelock.Lock) error {
+					g.Lock()
+					held, left = lock, 0
+					return nil
+				}, options...)
+		}()
+		waitFor(t, "the return of WithLock", func() bool { return len(returned) > 0 })
+		if err := <-returned; isLease != errors.Is(err, context.DeadlineExceeded) || !isLease && err != nil {
+			t.Error(isLease, err)
+		}
+		if held.Remaining() != 0 {
+			t.Error("the lock still counts")
+		}
+		g.Unlock()
+		client.Close()
+		_ = acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Wait(0)).Release()
+	}
+}
+
+func TestWithLockWaitsForTheReleaseAfterACancel(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+	defer cancel()
+	err := connect(t, fencelock.Options{}).WithLock(ctx, t.Name(), func(context.Context, *fencelock.Lock) error {
+		cancel()
+		return nil
+	}, fencelock.Lease(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// In a process of its own: each warning comes once, and the native library prints some of them.
+func TestAnOptionWithoutAnEffectWarnsOnce(t *testing.T) {
+	if os.Getenv("IN_CHILD") != "" {
+		useOptionsWithoutEffect(t)
+		return
+	}
+	child := exec.Command(os.Args[0], "-test.run="+t.Name())
+	child.Env = append(os.Environ(), "IN_CHILD=1")
+	output, err := child.CombinedOutput()
+	before, after, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(string(output), "_", "")), "marker")
+	if err != nil || strings.Contains(before, "no effect") {
+		t.Fatal(err, string(output))
+	}
+	for _, option := range []string{"contended", "lockdelay", "value", "minhold", "newestonly", "shared"} {
+		if strings.Count(after, ": "+option) != 1 {
+			t.Error(option, "in:", after)
+		}
+	}
+}
+
+func useOptionsWithoutEffect(t *testing.T) {
+	client, delayed := connect(t, fencelock.Options{}), connect(t, fencelock.Options{LockDelay: time.Second})
+	acquire(t, delayed, "strict").Contended()
+	acquire(t, client, "fast", fencelock.Fast())
+	lease := acquire(t, client, "lease", fencelock.Lease(time.Hour), fencelock.Value("v"))
+	log.Print("marker")
+	for i := 0; i < 2; i++ {
+		lease.Contended()
+		acquire(t, client, "counted", fencelock.Shared(), fencelock.Permits(2))
+		acquire(t, delayed, "lease", fencelock.LeaseID(lease.LeaseID()), fencelock.Value("v"), fencelock.MinHold(time.Second),
+			fencelock.NewestOnly())
+	}
+}
