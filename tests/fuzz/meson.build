@@ -6,7 +6,7 @@ fuzz_support = static_library('fuzz-support', 'fuzz.c', 'states.c',
     dependencies: [core_dep])
 fuzz_service = files('messages.c', 'service.c', 'wires.c', '../unit/solo_node.c')
 fuzz_harnesses = {
-    'backup': [[raft_dep], []],
+    'backup': [[recovery_dep], []],
     'calls': [[http_dep], fuzz_service],
     'certificate': [[net_dep, core_dep], []],
     'client_channel': [[rpc_dep], files('wires.c')],
