@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "tables.h"
 
 /* Longer than a lease of a backup and a wait together. */
 #define PATIENCE_S 90
@@ -329,11 +330,14 @@ static bool must_follow(struct operator_desk *desk, const struct region *g, cons
 
 static bool has_followed(struct operator_desk *desk, const struct app *app, uint64_t since_us)
 {
-    const struct fl_placement *table = app->service.routing.table;
+    for (unsigned name = 0; name < APP_NAMES && has_table(desk); name++) {
+        const struct fl_target *home = fl_routing_home(&app->service.routing, wish_name(name));
+        const struct truth *cluster = checker_cluster(app->checker, home->instance);
 
-    return has_table(desk)
-               ? table != NULL && table->version == operator_newest(desk)->truth->table_version
-               : app->done_us > since_us;
+        if (cluster == NULL || !tables_may_grant(cluster, name))
+            return false;
+    }
+    return app->done_us > since_us;
 }
 
 /* NULL: none. */
@@ -416,6 +420,7 @@ void operator_play(struct operator_desk *desk)
     struct world *w = desk->world;
 
     desk->before_request = interfere;
+    desk->is_founded = !has_table(desk);
     operator_wait(desk, between(desk, 500, 3000));
     if (!has_table(desk))
         operator_grow(desk, &w->regions[0], (unsigned)between(desk, 3, 5));

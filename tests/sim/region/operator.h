@@ -47,7 +47,7 @@ struct operator_desk {
     struct fl_loop loop;
     unsigned coordinator;
     const struct truth *first_used; /* it has clients before it has a table */
-    bool is_founded;                /* all clusters have had the table */
+    bool is_founded;                /* all clusters have had the table, or need none */
     bool is_calm;                   /* no fault happens */
     bool has_lost_disks;            /* since the cluster began */
     uint64_t clock_behind_ms;
@@ -115,7 +115,7 @@ void operator_start_old_clusters(struct operator_desk *desk);
 struct fl_old_ttl operator_vouch_for_holders(struct operator_desk *desk, uint32_t on_record_ms);
 uint64_t operator_vouch_for_tokens(struct operator_desk *desk);
 uint64_t operator_wall_ms(const struct operator_desk *desk);
-/* A cluster without a table grants every name, so its clients must wait. */
+/* Starts the clients of new clusters. Before the first table, only one cluster may have any. */
 void operator_tend_clients(struct operator_desk *desk);
 
 /* operator_table.c: the placement table. */

@@ -80,17 +80,10 @@ void operator_tend_clients(struct operator_desk *desk)
 {
     for (unsigned i = 0; i < desk->world->n_regions; i++) {
         struct region *g = &desk->world->regions[i];
-        bool is_safe = desk->options.placed == 1 || g->truth == desk->first_used ||
-                       g->options.replica.terms.needs_table ||
-                       fl_machine_placement(g->truth->machine) != NULL;
 
-        if (g->has_clients || g->truth->lost_us != 0)
-            continue;
-        if (!is_safe && desk->is_founded && dares(desk, BACKUP_KNOWS_ALL))
-            world_note_false(desk->world, BACKUP_KNOWS_ALL);
-        else if (!is_safe)
-            continue;
-        region_start_clients(g);
+        if (!g->has_clients && g->truth->lost_us == 0 &&
+            (desk->is_founded || g->truth == desk->first_used || g->truth->table_version != 0))
+            region_start_clients(g);
     }
 }
 
@@ -209,6 +202,17 @@ static void form(struct operator_desk *desk, struct region *g)
         timeline_fail(g->time, "`init` forms no cluster");
 }
 
+/* Clients follow a table to a new cluster before that has the table itself. */
+static void require_table(struct operator_desk *desk, struct region *g)
+{
+    struct fl_identity_terms *terms = &g->options.replica.terms;
+
+    if (!terms->needs_table && dares(desk, BACKUP_KNOWS_ALL))
+        world_note_false(desk->world, BACKUP_KNOWS_ALL);
+    else
+        terms->needs_table = true;
+}
+
 bool operator_start_successor(struct operator_desk *desk, struct region *g,
                               const struct truth_backup *backup)
 {
@@ -217,9 +221,8 @@ bool operator_start_successor(struct operator_desk *desk, struct region *g,
 
     if (backup != NULL)
         truth_backup_copy(backup, &copy); /* a new backup may take its place */
-    if (desk->options.placed > 1 && !g->options.replica.terms.needs_table &&
-        (backup == NULL || !backup->has_table))
-        region_stop_clients(g);
+    if (desk->options.placed > 1 && desk->is_founded && (backup == NULL || !backup->has_table))
+        require_table(desk, g);
     empty_region(desk, g,
                  backup != NULL && desk->options.placed == 1 && timeline_one_in(g->time, 3)
                      ? (unsigned)timeline_between(g->time, 2, g->options.nodes)

@@ -140,6 +140,10 @@ void operator_create_table(struct operator_desk *desk)
 {
     struct fl_placement *first;
 
+    /* The driver finds the cluster that has clients by its grants. */
+    while (desk->world->checker.grants == 0 && desk->time->now_us < 100 * S &&
+           !timeline_has_failed(desk->time))
+        operator_wait(desk, 500);
     desk->coordinator = below(desk, desk->options.placed);
     first = some_table(desk);
     if (below(desk, 2) == 0) {
