@@ -33,3 +33,6 @@ test('go_pure', find_program('pure'),
     env: rig_environment,
     depends: [go_package, netbox, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
+test('go_states', find_program('env'),
+    args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', './internal/state'],
+    suite: 'clients', protocol: 'exitcode', timeout: 120)
