@@ -14,7 +14,8 @@ class Site:
         self.bed = Bed(nodes=1, http=True)
         test.addCleanup(self.bed.__exit__)
         self.bed.programs[1] = program
-        self.grpc, self.http, self.root = self.bed.endpoints(), self.bed.http[1], self.bed.dir
+        self.grpc, self.peer, self.http = self.bed.endpoints(), self.bed.peer(1), self.bed.http[1]
+        self.root = self.bed.dir
         self.dir = os.path.join(self.bed.nodes[1].dir, "data")
 
     def tool(self, *words, **more):
