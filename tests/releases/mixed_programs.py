@@ -16,16 +16,27 @@ from rig import Dev
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
-# These expect a fault: the garbage collector released a lock while its work continued.
-CORRECTED = {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"}
+# Their tests of Python that expect a behaviour which was corrected since (CHANGELOG.md).
+CORRECTED = {
+    # The garbage collector released a lock while its work continued.
+    "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
+    # `with` and acquire() returned the shared object, which guessed the hold from the thread and the stack.
+    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token", "test_a_function_under_acquire_cannot_enter",
+                 "test_a_refused_thread_neither_enters_nor_releases",
+                 "test_with_takes_over_silently_only_where_the_lock_was_acquired"},
+}
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
-           "tests/clients/go-installed", "tests/clients/java-tests", *interface.packages.TARGETS]
+           "tests/clients/go-installed", *interface.packages.TARGETS]
+
+
+def build_with_users(commit):
+    java_tests = "tests/clients/java-tests" if commit == "4a3fb76" else "tests/clients/java/java-tests"
+    return pathlib.Path(released.build(commit, *TARGETS, java_tests)).resolve()
 
 
 class Mixed(unittest.TestCase):
     def releases(self):
-        return [(commit, pathlib.Path(released.build(commit, *TARGETS)).resolve())
-                for commit in released.commits(since=released.BINARY_SINCE)]
+        return [(commit, build_with_users(commit)) for commit in released.commits(since=released.BINARY_SINCE)]
 
     def scratch(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -38,8 +49,10 @@ class Mixed(unittest.TestCase):
             listed = listed.replace(str(old), str(new))
         tests = {test["name"]: test for test in json.loads(listed)}
         python = tests["client_python"]["cmd"]
-        cases = set(re.findall(r"def (test_\w+)", (build / python[-1]).read_text()))
-        python += [f"-k*.{case}" for case in cases - (CORRECTED if replaced else set())]
+        if replaced:
+            sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
+            cases = set(re.findall(r"def (test_\w+)", sources)) - CORRECTED.get(build.parent.name, set())
+            python += [f"-k*.{case}" for case in cases]
         for name in USERS:
             with self.subTest(name):
                 subprocess.run(tests[name]["cmd"], cwd=build, env={**os.environ, **tests[name]["env"], **environment},
