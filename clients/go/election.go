@@ -68,7 +68,8 @@ func (c *Client) isTemporary(err error) bool {
 const electedPatience = 500 * time.Millisecond
 
 // ElectionOptions are optional. The listeners run in order. If OnElected still runs half a second after a loss, it may be
-// the work or be about to start it. So OnDeposed then runs beside it, and again after it has returned.
+// the work or be about to start it. So OnDeposed then runs beside it, and again after it has returned, unless the
+// election is from NewElectionWithOnLoss.
 type ElectionOptions struct {
 	OnElected func(token uint64)
 	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
@@ -82,6 +83,7 @@ type Election struct {
 	client  *Client
 	wanted  lockOptions
 	options ElectionOptions
+	onLoss  func(LostCause)
 	stop    func()
 	closing sync.Once
 	term    atomic.Pointer[term] // nil: not the leader. Who removes a term ends it.
@@ -93,6 +95,14 @@ type term struct {
 	ended chan struct{}
 }
 
+func (t *term) tell(listeners []func(LostCause)) {
+	for _, listener := range listeners {
+		if listener != nil {
+			listener(t.cause.Loss().Cause)
+		}
+	}
+}
+
 func (t *term) end() error {
 	defer close(t.ended)
 	return publicError(t.hold.StartRelease()())
@@ -100,6 +110,12 @@ func (t *term) end() error {
 
 // NewElection makes this process a candidate, until the election or the client is closed.
 func (c *Client) NewElection(name string, options ElectionOptions) (*Election, error) {
+	return c.NewElectionWithOnLoss(name, options, nil)
+}
+
+// NewElectionWithOnLoss is NewElection with a second listener of losses, as in the other languages. OnDeposed then runs once
+// for each loss, after OnElected. onLoss also runs beside a slow OnElected, to stop its work: it must be safe to repeat.
+func (c *Client) NewElectionWithOnLoss(name string, options ElectionOptions, onLoss func(cause LostCause)) (*Election, error) {
 	wanted, err := newLockOptions(Set(name),
 		[]LockOption{Wait(Forever), MaxHold(options.MaxHold), Value(options.Value), OnError(options.OnError)})
 	if err == nil && c.State() == Closed {
@@ -108,8 +124,11 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	if err != nil {
 		return nil, publicError(err)
 	}
+	if onLoss == nil {
+		onLoss, options.OnDeposed = options.OnDeposed, nil
+	}
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Election{client: c, wanted: wanted, options: options, stop: stop}
+	e := &Election{client: c, wanted: wanted, options: options, onLoss: onLoss, stop: stop}
 	go e.campaign(ctx)
 	return e, nil
 }
@@ -134,38 +153,39 @@ func (e *Election) lead(ctx context.Context, t *term) {
 		_ = e.Resign()
 		return
 	}
-	returned, early := make(chan struct{}), make(chan bool, 1)
-	go func() { early <- e.awaitLoss(t, returned) }()
+	returned, remaining := make(chan struct{}), make(chan []func(LostCause), 1)
+	go func() { remaining <- e.awaitLoss(t, returned) }()
 	if e.options.OnElected != nil {
 		e.options.OnElected(t.Token())
 	}
 	close(returned)
 	<-t.ended
-	if <-early && e.options.OnDeposed != nil {
-		e.options.OnDeposed(t.cause.Loss().Cause)
-	}
+	t.tell(<-remaining)
 }
 
-// awaitLoss returns whether it reported a loss before OnElected had returned.
-func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (early bool) {
+// awaitLoss reports a loss. It returns the listeners that must still run after OnElected has returned.
+func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (later []func(LostCause)) {
 	select {
 	case <-t.lost:
 	case <-t.ended:
 	}
 	if !e.term.CompareAndSwap(t, nil) {
-		return false // resigned
+		return nil // resigned
 	}
+	now := []func(LostCause){e.options.OnDeposed, e.onLoss}
 	select {
 	case <-returned:
 	case <-time.After(electedPatience):
 		log.Printf("fencelock: lost %s while OnElected still runs: it must stop, and start no work", t.name)
-		early = true
+		if t.cause.Loss().Cause == LostClientClosed { // it cannot wait for OnElected
+			later = now[1:]
+		} else {
+			now, later = now[1:], now
+		}
 	}
-	if e.options.OnDeposed != nil {
-		e.options.OnDeposed(t.cause.Loss().Cause)
-	}
+	t.tell(now)
 	_ = t.end()
-	return early
+	return later
 }
 
 func (e *Election) lock() *Lock {

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 L = TypeVar("L", bound="Lock")
 
 
-class Lock:
+class Lock(_native.Finalized):  # a base class of release 0.2.0
     """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
     Threads and tasks can share it: they wait for each other as other clients do.
 

@@ -3,6 +3,7 @@
     scenarios.py COMMAND...
 """
 import os
+import re
 import signal
 import time
 
@@ -207,6 +208,22 @@ def refusals_say_why(s):
     s.wait_for(lambda: any("app/stranger" in line and "other.test" in line for line in s.interpreter.log), "the log")
     s.acquire(stranger).fails("PermissionDenied", "other.test")
     s.acquire(s.client(endpoints=s.service.dead_endpoints, timeout=300)).fails("Unavailable")
+
+
+@scenario
+def an_option_without_effect_warns_once(s):
+    s.use_own_interpreter()
+    client = s.client(lock_delay=1000)
+    for _ in range(2):
+        s.acquire(client, lease=MINUTE).ok()("release").ok()
+    lease_id = s.acquire(client, lease=MINUTE).ok().result["lease_id"]
+    s.acquire(client, lease_id=lease_id, value="new").ok()
+
+    def warnings(option):
+        return [line for line in s.interpreter.log if re.search(f"(?i){option}.* no effect", line)]
+
+    s.wait_for(lambda: warnings("value"), "the log")
+    assert len(warnings("lock_?delay")) == 1, s.interpreter.log
 
 
 @scenario
@@ -451,6 +468,33 @@ def leaders_follow_each_other_and_are_observed(s):
     observer("cancel").ok()
     observer.fails("Cancelled")
     assert a.received("deposed") == []
+
+
+@scenario
+def on_loss_stops_a_slow_on_elected_and_on_deposed_runs_once(s):
+    election = s.client()("elect", name=s.name, slow=1)
+    if election.answer().get("type") == "Unsupported":
+        return
+    awaits = election.ok().result.number("awaits")
+    expected = ["deposed", "loss", "returned"] if awaits else ["loss", "returned", "deposed", "loss"]
+    s.force_release(election.next("elected").number("token"))
+    expected.append("returned")  # of the next term, whose work is already stopped
+    found = [election.next("listener")["name"] for _ in expected]
+    assert found == expected, found
+
+
+@scenario
+def a_closing_client_does_not_wait_for_a_slow_on_elected(s):
+    client = s.client()
+    election = client("elect", name=s.name, slow=1)
+    if election.answer().get("type") == "Unsupported":
+        return
+    election.ok().next("elected")
+    client("close").ok()
+    found = [election.next("listener")["name"] for _ in range(3)]
+    assert found == ["deposed", "loss", "returned"], found
+    s.acquire(s.client()).ok()
+    assert "deposed" not in [line["name"] for line in election.received("listener")]
 
 
 @scenario

@@ -252,13 +252,22 @@ func (c *command) observe(client *fencelock.Client) (fields, error) {
 }
 
 func (c *command) elect(client *fencelock.Client) (_ fields, err error) {
-	c.object, err = client.NewElection(c.text["name"], fencelock.ElectionOptions{
+	options := fencelock.ElectionOptions{
 		MaxHold:   c.time("max_hold"),
 		Value:     c.text["value"],
 		OnElected: func(token uint64) { c.say("elected", fields{"token": token}) },
 		OnDeposed: func(cause fencelock.LostCause) { c.say("deposed", fields{"cause": cause}) },
 		OnError:   choose(c.flag("listen"), func(err error) { c.say("failed", errorFields(err)) }, nil),
-	})
+	}
+	var onLoss func(fencelock.LostCause)
+	if c.flag("slow") {
+		work, stop := context.WithCancel(context.Background())
+		tell := func(name string) { c.say("listener", fields{"name": name}) }
+		options.OnElected = func(token uint64) { c.say("elected", fields{"token": token}); <-work.Done(); tell("returned") }
+		options.OnDeposed = func(fencelock.LostCause) { tell("deposed") }
+		onLoss = func(fencelock.LostCause) { tell("loss"); stop() }
+	}
+	c.object, err = client.NewElectionWithOnLoss(c.text["name"], options, onLoss)
 	return nil, err
 }
 

@@ -13,6 +13,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
@@ -173,6 +174,17 @@ public class Interpreter extends Thread {
     void elect(String name) {
         var options = new ElectionOptions().onElected(token -> say("elected", "token", token))
             .onLoss(loss -> say("deposed", "cause", loss.cause()));
+        if (flag("slow")) {
+            var work = new CompletableFuture<Void>();
+            options.onElected(token -> {
+                say("elected", "token", token);
+                work.join();
+                say("listener", "name", "returned");
+            }).onDeposed(cause -> say("listener", "name", "deposed")).onLoss(loss -> {
+                say("listener", "name", "loss");
+                work.complete(null);
+            });
+        }
         if (flag("listen"))
             options.onError(error -> sayError("failed", error));
         time("max_hold").ifPresent(options::maxHold);

@@ -18,6 +18,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
+import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import org.junit.AfterClass;
 import org.junit.Rule;
@@ -54,6 +55,17 @@ public class LanguageTest {
         var bytes = new ByteArrayOutputStream();
         new ObjectOutputStream(bytes).writeObject(value);
         return (T) new ObjectInputStream(new ByteArrayInputStream(bytes.toByteArray())).readObject();
+    }
+
+    @Test
+    public void sharedWithPermitsWarnsOnce() {
+        var warnings = new LinkedBlockingQueue<String>();
+        Logger log = Logger.getLogger("dev.fencelock");
+        log.setFilter(record -> warnings.add(record.getMessage()));
+        for (int i = 0; i < 2; i++)
+            new LockOptions().shared().permits(2);
+        log.setFilter(null);
+        assertEquals(1, warnings.stream().filter(message -> message.contains("shared() has no effect")).count());
     }
 
     @Test

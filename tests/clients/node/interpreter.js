@@ -8,7 +8,7 @@ const { TestNode } = require("fencelock/testing");
 const NUMBERS = [
   "ttl", "lock_delay", "timeout", "wait", "permits", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
 ];
-const FLAGS = ["shared", "fast", "cancelled", "listen", "newest_only"];
+const FLAGS = ["shared", "fast", "cancelled", "listen", "slow", "newest_only"];
 const TYPES = {
   AbortError: "Cancelled", FencelockError: "Error", TypeError: "InvalidArgument", RangeError: "InvalidArgument",
 };
@@ -33,6 +33,23 @@ function say(id, word, fields = {}) {
   const format = ([key, value]) =>
     `${key.replace(/[A-Z]/g, "_$&").toLowerCase()}=${typeof value === "boolean" ? Number(value) : value ?? ""}`;
   console.log([id, word, ...Object.entries(fields).map(format)].join("\t"));
+}
+
+function slowListeners(id) {
+  let stop;
+  const work = new Promise((resolve) => { stop = resolve; }), tell = (name) => say(id, "listener", { name });
+  return {
+    async onElected(token) {
+      say(id, "elected", { token });
+      await work;
+      tell("returned");
+    },
+    onDeposed: () => tell("deposed"),
+    onLoss() {
+      tell("loss");
+      stop();
+    },
+  };
 }
 
 function fieldsOf(error) {
@@ -98,11 +115,12 @@ const verbs = {
   watch: (client, { name, prefix }, id) =>
     sayEach(id, "event", client.watch(name, { prefix: prefix === "1", signal: signalOf(id) })),
   observe: (client, { name }, id) => sayEach(id, "leader", client.observe(name, { signal: signalOf(id) })),
-  elect(client, { name, listen, ...options }, id) {
+  elect(client, { name, listen, slow, ...options }, id) {
     objects.set(id, client.election(name, {
       ...options, onElected: (token) => say(id, "elected", { token }), onLoss: ({ cause }) => say(id, "deposed", { cause }),
-      onError: listen && ((error) => say(id, "failed", fieldsOf(error))),
+      onError: listen && ((error) => say(id, "failed", fieldsOf(error))), ...(slow && slowListeners(id)),
     }));
+    return { awaits: true };
   },
   leads: (election, { need }) => ({ leads: election.isLeader(need), token: election.token }),
   resign: (election) => election.resign(),

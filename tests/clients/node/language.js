@@ -91,10 +91,11 @@ test("a lease can be released during its extension", async () => {
   assert.deepEqual((await client.describe("extended")).holders, []);
 });
 
-test("an unknown option warns once", async () => {
+test("an unknown option, or one without effect, warns once", async () => {
   const warnings = [];
   process.on("warning", ({ message }) => warnings.push(message));
-  for (let i = 0; i < 2; i++) await client.withLock("unknown", { timeout: 5 }, () => nextTurn());
+  for (let i = 0; i < 2; i++) await client.withLock("unknown", { timeout: 5, shared: true, permits: 2 }, () => nextTurn());
+  assert.equal(warnings.filter((message) => /"shared" has no effect/.test(message)).length, 1);
   assert.equal(warnings.filter((message) => /unknown option "timeout".*wait/.test(message)).length, 1);
 });
 

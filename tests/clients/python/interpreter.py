@@ -13,7 +13,7 @@ import fencelock
 
 IS_ASYNC = sys.argv[1] == "asyncio"
 TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for", "lease"}
-NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen", "newest_only"}
+NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen", "slow", "newest_only"}
 ERRORS = (fencelock.LockTimeout, fencelock.LockLost, fencelock.InvalidArgument, fencelock.Unavailable,
           fencelock.PermissionDenied, fencelock.Superseded)
 objects, cancels = {}, {}
@@ -162,11 +162,32 @@ class Command:
     def observe(self, name=""):
         return self.follow("leader", self.of.observe(name))
 
-    def elect(self, name="", listen=False, **options):
+    def elect(self, name="", listen=False, slow=False, **options):
+        options.update(on_elected=lambda token: self.say("elected", token=token),
+                       on_deposed=lambda cause: self.say("deposed", cause=cause.name))
+        if slow:
+            options.update(self.slow_listeners())
         if listen:
             options["on_error"] = lambda error: self.say("failed", **fields_of(error))
-        objects[self.id] = self.of.election(name, **options, on_elected=lambda token: self.say("elected", token=token),
-                                            on_deposed=lambda cause: self.say("deposed", cause=cause.name))
+        objects[self.id] = self.of.election(name, **options)
+        return {"awaits": IS_ASYNC}
+
+    def slow_listeners(self):
+        stopped = asyncio.Event() if IS_ASYNC else threading.Event()
+
+        async def on_elected(token):  # without asyncio, the package runs it to its end on the listeners' thread
+            self.say("elected", token=token)
+            await result(stopped.wait())
+            self.say("listener", name="returned")
+
+        async def on_deposed(_):
+            self.say("listener", name="deposed")
+
+        async def on_loss(_):
+            self.say("listener", name="loss")
+            stopped.set()
+
+        return {"on_elected": on_elected, "on_deposed": on_deposed, "on_loss": on_loss}
 
     def leads(self, **options):
         return {"leads": self.of.is_leader(**options), "token": self.of.token}
