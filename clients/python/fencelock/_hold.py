@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import contextlib
 import sys
-import time
 from ctypes import byref
 from typing import Any, List, Optional, Tuple
 
@@ -11,14 +10,12 @@ from . import _native
 from ._arguments import native_members, text
 from ._call import Call
 from ._connection import Connection
-from ._errors import ClientClosed, LockLost, LockTimeout, error_from
+from ._errors import LockLost, LockTimeout, error_from
 from ._listeners import Listener, Listeners, log
 from ._native import lib
 from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
-from ._waiting import Flag, Steps, may_block
-
-_POLL_SECONDS = 0.02
+from ._waiting import Steps, may_block
 
 
 class Hold(Call):
@@ -39,22 +36,16 @@ class Hold(Call):
         self.is_lease = False
         self._outlasts_abandon = False
 
-    def wait_in(self, queue: List[Hold], options: _native.AcquireOptions) -> Steps[None]:
-        """The cluster gives all requests with one lease ID the same lease. So those of one lock object wait here."""
-        deadline = time.monotonic() + options.wait_ms / 1000
-        queue.append(self)
-        while (first := queue[0]) is not self:
-            if first._is_abandoned or first.done.is_set and not first.remaining:
-                with contextlib.suppress(ValueError):
-                    queue.remove(first)
-            elif self.connection.closer_id:
-                raise ClientClosed("the client is closed")
-            elif options.wait_ms == 0:
+    def claim_lease_id(self, requests: List[Hold]) -> None:
+        """The cluster gives all requests with one ID the same lease, so a lock object admits only its first one. The
+        others need not wait: that ID is used up with the release."""
+        requests.append(self)
+        while (first := requests[0]) is not self:
+            if not first._is_abandoned and (not first.done.is_set or first.remaining):
+                requests.remove(self)
                 raise LockTimeout(f"{self.name}: another thread or task uses this lease, through the same lock object")
-            else:
-                yield Flag(_POLL_SECONDS)
-                if options.wait_ms != _native.WAIT_FOREVER:
-                    options.wait_ms = max(round((deadline - time.monotonic()) * 1000), 0)
+            with contextlib.suppress(ValueError):
+                requests.remove(first)
 
     def acquire(self, members: Tuple[Member, ...], options: _native.AcquireOptions) -> Steps[None]:
         """`members` is empty for a single name."""

@@ -40,7 +40,7 @@ class Lock(_native.Finalized):  # a base class of release 0.2.0
         self._on_lost, self._on_waiter = on_lost, on_waiter
         self._members: Tuple[Member, ...] = ()  # of Client.lock_all()
         self._users = Users()
-        self._lease_queue: List[Hold] = []
+        self._lease_requests: List[Hold] = []
         self._user: Optional[User] = None  # of a hold, until it is acquired again
 
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
@@ -235,7 +235,7 @@ class Lock(_native.Finalized):  # a base class of release 0.2.0
         hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
         hold.is_released_at_exit = not (options.lease_ms or options.lease_id or getattr(user.thread, "daemon", False))
         if options.lease_id:
-            yield from hold.wait_in(self._lease_queue, options)
+            hold.claim_lease_id(self._lease_requests)
         yield from hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
         if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`

@@ -25,10 +25,10 @@ _WAKE_SECONDS = 1
 
 
 class Flag:
-    """Is set once, by any thread. With `timeout`, a wait also ends after so many seconds."""
+    """Is set once, by any thread."""
 
-    def __init__(self, timeout: Optional[float] = None):
-        self.is_set, self._timeout = False, timeout
+    def __init__(self) -> None:
+        self.is_set = False
         self.wakers: List[Job] = []
 
     def set(self) -> None:
@@ -48,9 +48,7 @@ class Flag:
         try:
             while not self.is_set:
                 with contextlib.suppress(queue.Empty):
-                    woken.get(timeout=self._timeout or _WAKE_SECONDS)
-                if self._timeout:
-                    return
+                    woken.get(timeout=_WAKE_SECONDS)
         finally:
             self.wakers.remove(wake)
 
@@ -61,8 +59,6 @@ class Flag:
         try:
             if self.is_set:
                 wake()
-            elif self._timeout:
-                asyncio.get_running_loop().call_later(self._timeout, woken.set)
             await woken.wait()
         finally:
             self.wakers.remove(wake)

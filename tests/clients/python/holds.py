@@ -170,18 +170,15 @@ class Threads(Strict):
         for options in {"lease_id": found}, {"lease": 600, "lease_id": fencelock.new_lease_id()}:
             lock = self.client.lock(self.name, **options)
             with lock:
-                for wait in 0, 0.05:
-                    self.assertIsInstance(other(lock.acquire, wait).exception(), fencelock.LockTimeout)
-                second = other(lock.acquire, PATIENCE)
-            self.assertIsInstance(second.exception(), fencelock.LockLost)
+                for _ in range(2):
+                    self.assertIsInstance(other(lock.acquire).exception(), fencelock.LockTimeout)
+            self.assertIsInstance(other(lock.acquire).exception(), fencelock.LockLost)
 
-    def test_closing_the_client_ends_the_wait_for_a_lease_id(self):
-        lock = self.client.lock(self.name, lease=600, lease_id=fencelock.new_lease_id(), wait=None)
-        lock.acquire()
-        second = self.thread()(lock.acquire)
-        wait_for(lambda: len(lock._lease_queue) == 2, "the wait")
-        self.client.close()
-        self.assertIsInstance(second.exception(PATIENCE), fencelock.ClientClosed)
+    def test_a_lease_id_is_free_again_after_a_refusal(self):
+        lock = self.client.lock(self.name, lease=600, lease_id=fencelock.new_lease_id())
+        with self.client.lock(self.name):
+            self.assertRaises(fencelock.LockTimeout, lock.acquire)
+        self.assertEqual([self.thread()(lock.acquire).result().token], self.tokens())
 
     def test_an_option_without_effect_warns(self):
         with self.assertWarnsRegex(RuntimeWarning, "`shared` has no effect"):
@@ -232,4 +229,4 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
     async def test_only_one_task_works_under_a_lease_id(self):
         work = self.aio.locked(self.name, lease=600, lease_id=fencelock.new_lease_id(), wait=PATIENCE)(asyncio.sleep)
         results = await asyncio.gather(work(0.1, "done"), work(0, "done"), return_exceptions=True)
-        self.assertEqual([type(result) for result in results], [str, fencelock.LockLost])
+        self.assertEqual([type(result) for result in results], [str, fencelock.LockTimeout])
