@@ -95,7 +95,9 @@ class Session {
   #delay(delayClose) {
     if (!this.#client) return;
     this.#cancelEnd();
-    this.#cancelEnd = atThreadEnd(functions.client_abandon, this.#client);
+    const client = this.#client; // the dispatch comes first: it ends the cancelled calls, whose memory would stay
+    const cancels = [functions.client_abandon, functions.client_dispatch].map((end) => atThreadEnd(end, client));
+    this.#cancelEnd = () => cancels.forEach((cancel) => cancel());
     for (const freeAtThreadEnd of this.elections.values()) freeAtThreadEnd();
     delayClose();
   }

@@ -1,4 +1,4 @@
-// Ends busy worker threads in each way. Prints what the process has before and after them.
+// Ends busy worker threads in each way. Prints what the process has at the start and after each.
 "use strict";
 const fs = require("node:fs");
 const { Worker, isMainThread, parentPort, workerData } = require("node:worker_threads");
@@ -15,20 +15,25 @@ const ENDS = {
   exits: () => process.exit(),
   throws() { throw new Error("expected"); },
   terminated: awaitTermination,
-  terminatedInClose: (client) => Promise.all([client.close(), awaitTermination()]),
+  async terminatedInClose(client, calls) {
+    client.close();
+    await calls;
+    await awaitTermination();
+  },
 };
 
-/** It holds, leads, watches, waits and has unread answers. Its locks and its close would outlast the test. */
+/** Its locks, its waits and its unread answers each take about 500 kB. Its close would outlast the test. */
 async function job(end) {
   const client = new Client({ ttl: 3600000, timeout: 3600000 });
-  await client.acquire("job/held");
+  const value = "v".repeat(1000), names = Array.from({ length: 250 }, (_, i) => `job/held/${i}`);
+  await Promise.all(names.map((name) => client.acquire(name, { value })));
   await client.acquire("job/lease", { lease: 3600000, shared: true });
   await new Promise((resolve) => client.election("job/leader", { onElected: resolve }));
-  await client.watch("job/held").next();
-  client.acquire("job/held", { wait: Infinity }).catch(() => {});
+  await client.watch(names[0]).next();
   await client.withLock("job", () => {
-    for (const query of [client.describe("job"), client.history("job"), client.names("job").next()]) query.catch(() => {});
-    return ENDS[end](client);
+    const waits = names.map((name) => client.acquire(name, { wait: Infinity, value }));
+    const queries = [client.describe("job"), client.history("job"), client.names().next(), client.names().next()];
+    return ENDS[end](client, Promise.allSettled([...waits, ...queries]));
   });
   await client.close();
 }
@@ -42,15 +47,19 @@ function run(end) {
 }
 
 function resources() {
+  const mallinfo = koffi.load(null).func("mallinfo2", koffi.struct({ sizes: koffi.array("size_t", 10) }), []);
   const count = (directory) => fs.readdirSync(`/proc/self/${directory}`).length;
-  return { callbacks: koffi.stats().callbacks, threads: count("task"), descriptors: count("fd") };
+  const bytes = Number(mallinfo().sizes[7]); // uordblks
+  return { callbacks: koffi.stats().callbacks, threads: count("task"), descriptors: count("fd"), bytes };
 }
 
 async function main() {
   await run("returns");
-  const before = resources();
-  for (const end of Object.keys(ENDS)) await run(end);
-  console.log(JSON.stringify([before, resources()]));
+  console.log(JSON.stringify(resources()));
+  for (const end of Object.keys(ENDS)) {
+    await run(end);
+    console.log(JSON.stringify(resources()));
+  }
 }
 
 if (isMainThread) main();
