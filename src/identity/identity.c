@@ -31,7 +31,7 @@ struct fl_identity_answer fl_identity_answer(const struct fl_identity_source *so
                                         .table_id = source->table.table_id,
                                         .version = source->table.version};
 
-    if (index_of(&source->table, source->cluster_id) < 0)
+    if (source->table.n == 0)
         return answer;
     if (index_of(&source->table, asking_id) < 0)
         answer.listing = FL_LISTING_ABSENT;
@@ -100,22 +100,6 @@ static bool confirms(const struct fl_identity_round *round)
 
 /* --- States --- */
 
-/* For a cluster that its table lists. */
-static enum fl_identity_state next_state(const struct fl_identity *identity,
-                                         const struct fl_identity_event *tick)
-{
-    if (identity->absent_from > tick->table.version) /* ID2 */
-        return FL_IDENTITY_REPLACED;
-    if (identity->round.open != 0 || identity->round.table.version != tick->table.version ||
-        !tick->has_caught_up) /* ID1 */
-        return identity->state;
-    if (confirms(&identity->round))
-        return FL_IDENTITY_CONFIRMED;
-    if (is_granting(identity))
-        return identity->state;
-    return identity->terms.needs_confirmation ? FL_IDENTITY_UNCONFIRMED : FL_IDENTITY_ASSUMED;
-}
-
 static enum fl_identity_notice enter(struct fl_identity *identity, enum fl_identity_state state)
 {
     static const enum fl_identity_notice notices[] = {[FL_IDENTITY_UNCONFIRMED] = FL_NOTICE_WAITS,
@@ -129,19 +113,33 @@ static enum fl_identity_notice enter(struct fl_identity *identity, enum fl_ident
     return notices[state];
 }
 
-/* A cluster that runs without a table has no successor. So its first table pauses no grant. */
-static bool is_alone(const struct fl_identity *identity, const struct fl_identity_event *tick)
+/* After a complete round. */
+static enum fl_identity_state next_state(const struct fl_identity *identity)
 {
-    return identity->state == FL_IDENTITY_STARTING && tick->table.n == 0 && tick->has_caught_up &&
-           !identity->terms.needs_table && !identity->terms.needs_confirmation;
+    if (confirms(&identity->round))
+        return FL_IDENTITY_CONFIRMED;
+    if (is_granting(identity))
+        return identity->state;
+    return identity->terms.needs_confirmation ? FL_IDENTITY_UNCONFIRMED : FL_IDENTITY_ASSUMED;
 }
 
-/* ID5 */
-static enum fl_identity_listing own_listing(const struct fl_identity *identity, bool has_caught_up)
+/* The node has caught up, so its table is the newest of its cluster. */
+static void conclude(struct fl_identity *identity, const struct fl_cluster_list *table,
+                     bool is_listed, struct fl_identity_effects *effects)
 {
-    if (!has_caught_up || identity->state == FL_IDENTITY_REPLACED)
-        return FL_LISTING_UNKNOWN;
-    return identity->state == FL_IDENTITY_CONFIRMED ? FL_LISTING_CONFIRMED : FL_LISTING_LISTED;
+    const struct fl_identity_round *round = &identity->round;
+
+    /* A cluster that runs without a table has no successor. So its first table pauses no grant. */
+    if (table->n == 0 && identity->state == FL_IDENTITY_STARTING &&
+        !identity->terms.needs_confirmation)
+        (void)enter(identity, FL_IDENTITY_ASSUMED);
+    if (!is_listed)
+        return;
+    if (round->open == 0 && round->table.version == table->version) /* ID1 */
+        effects->notice = enter(identity, next_state(identity));
+    if (identity->state != FL_IDENTITY_REPLACED) /* ID5 */
+        effects->listing =
+            identity->state == FL_IDENTITY_CONFIRMED ? FL_LISTING_CONFIRMED : FL_LISTING_LISTED;
 }
 
 static void on_tick(struct fl_identity *identity, const struct fl_identity_event *tick,
@@ -152,15 +150,14 @@ static void on_tick(struct fl_identity *identity, const struct fl_identity_event
 
     if (tick->now_ms >= round->began_ms + FL_IDENTITY_ROUND_MS)
         round->open = 0;
-    if (is_alone(identity, tick))
-        (void)enter(identity, FL_IDENTITY_ASSUMED);
-    if (self >= 0)
-        effects->notice = enter(identity, next_state(identity, tick));
+    if (self >= 0 && identity->absent_from > tick->table.version) /* ID2 */
+        effects->notice = enter(identity, FL_IDENTITY_REPLACED);
+    else if (tick->has_caught_up) /* ID1, ID5 */
+        conclude(identity, &tick->table, self >= 0, effects);
     if (self >= 0 && round->open == 0 && is_round_due(identity, tick)) {
         begin_round(round, tick, (unsigned)self);
         effects->ask = round->asked;
     }
-    effects->listing = own_listing(identity, tick->has_caught_up);
 }
 
 struct fl_identity_effects fl_identity_step(struct fl_identity *identity,

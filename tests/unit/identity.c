@@ -220,9 +220,18 @@ TEST(a_cluster_that_needs_a_table_grants_nothing_without_one)
 
     assert_int_equal(permit_after_round(&node), FL_PERMIT_NEEDS_TABLE);
     node.tick.table = three;
-    assert_int_equal(permit(&node), FL_PERMIT_STARTING);
-    run(&node, FL_IDENTITY_TICK_MS);
-    assert_int_equal(permit_after_round(&node), FL_PERMIT_GRANT);
+    assert_int_equal(permit(&node), FL_PERMIT_GRANT);
+}
+
+TEST(a_cluster_that_its_table_does_not_list_asks_and_confirms_nobody)
+{
+    struct fl_cluster_list table = three;
+    struct node node;
+
+    table.ids[US] = 999; /* that of its predecessor */
+    node = start_with(table, (struct fl_identity_terms){0});
+    assert_int_equal(node.effects.ask, 0);
+    assert_int_equal(node.effects.listing, FL_LISTING_UNKNOWN);
 }
 
 TEST(the_largest_table_is_asked_completely)
@@ -235,7 +244,7 @@ TEST(the_largest_table_is_asked_completely)
                      UINT32_MAX - (1 << US));
 }
 
-TEST(a_cluster_says_listed_only_with_a_leader_and_a_table_that_lists_both)
+TEST(a_cluster_says_listed_only_with_a_leader_and_absent_only_with_a_table)
 {
     struct fl_identity_source eu = {ID(EU), three, true, FL_LISTING_CONFIRMED};
 
@@ -243,7 +252,7 @@ TEST(a_cluster_says_listed_only_with_a_leader_and_a_table_that_lists_both)
     eu.has_leader = false;
     assert_int_equal(fl_identity_answer(&eu, ID(US)).listing, FL_LISTING_UNKNOWN);
     assert_int_equal(fl_identity_answer(&eu, 999).listing, FL_LISTING_ABSENT);
-    eu.cluster_id = 998; /* restored, and not entered yet */
+    eu.table = (struct fl_cluster_list){0};
     assert_int_equal(fl_identity_answer(&eu, 999).listing, FL_LISTING_UNKNOWN);
 }
 
