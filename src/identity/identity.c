@@ -137,9 +137,8 @@ static void conclude(struct fl_identity *identity, const struct fl_cluster_list 
         return;
     if (round->open == 0 && round->table.version == table->version) /* ID1 */
         effects->notice = enter(identity, next_state(identity));
-    if (identity->state != FL_IDENTITY_REPLACED) /* ID5 */
-        effects->listing =
-            identity->state == FL_IDENTITY_CONFIRMED ? FL_LISTING_CONFIRMED : FL_LISTING_LISTED;
+    effects->listing =
+        identity->state == FL_IDENTITY_CONFIRMED ? FL_LISTING_CONFIRMED : FL_LISTING_LISTED;
 }
 
 static void on_tick(struct fl_identity *identity, const struct fl_identity_event *tick,

@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "identity/cluster_id.h"
 #include "identity/refusal.h"
-#include "test.h"
+#include "seeded.h"
 
 enum { EU, US, AP }; /* EU is the coordinator */
 #define TABLE_ID UINT64_C(0x5f0c1b2a99d04e17)
@@ -285,3 +285,13 @@ TEST(a_gateway_without_a_node_uses_the_cluster_of_most_of_its_nodes)
     assert_int_equal(fl_cluster_id_admit(ID(US), 0), FL_OK);
     assert_int_equal(fl_cluster_id_admit(ID(US), ID(EU)), FL_E_WRONG_PEER);
 }
+
+SEEDED_BUGS(FL_BUG_IDENTITY_STARTING_GRANTS, FL_BUG_IDENTITY_DOES_NOT_AWAIT_ANSWERS,
+            FL_BUG_IDENTITY_TRUSTS_OLD_ROUND, FL_BUG_IDENTITY_TRUSTS_SNAPSHOT,
+            FL_BUG_IDENTITY_IGNORES_ABSENCE, FL_BUG_IDENTITY_OLDER_TABLE_STOPS,
+            FL_BUG_IDENTITY_FOREIGN_TABLE_STOPS, FL_BUG_IDENTITY_ASKS_ONCE,
+            FL_BUG_IDENTITY_LISTED_DECIDES, FL_BUG_IDENTITY_ANY_CLUSTER_DECIDES,
+            FL_BUG_IDENTITY_STRANGER_CONFIRMS, FL_BUG_IDENTITY_LISTS_WITHOUT_LEADER,
+            FL_BUG_IDENTITY_REPLACED_LISTS, FL_BUG_IDENTITY_GRANTS_UNCONFIRMED,
+            FL_BUG_IDENTITY_GRANTS_WITHOUT_TABLE, FL_BUG_IDENTITY_GATEWAY_USES_ANY_NODE,
+            FL_BUG_IDENTITY_MINORITY_CHOOSES)

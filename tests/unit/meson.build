@@ -13,7 +13,6 @@ unit_args = [
 unit_tests = [
     [['base_buf', 'base_containers', 'base_histogram', 'base_process', 'base_str', 'base_value'], [], [base_dep]],
     [['core_format', 'core_handle_set', 'core_machine', 'core_order', 'core_placement', 'core_types'], [], [core_dep]],
-    [['identity'], [], [identity_dep]],
     [['placement'], [], [placement_dep]],
     [['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
     [['node_message'], ['message_samples.c'], [protocol_dep]],
@@ -25,7 +24,6 @@ unit_tests = [
     [['raft_backup'], [], [recovery_dep]],
     [['raft_gossip', 'raft_message', 'raft_store', 'raft_store_golden'], [], [raft_dep]],
     [['raft_driver', 'raft_identity'], ['driver_rig.c'], [raft_dep, threads]],
-    [['succession'], [], [recovery_dep]],
     [['raft_transport'], [], [raft_dep, threads]],
     [['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
     [['gateway_cycles', 'gateway_outcome', 'gateway_router', 'gateway_strict', 'gateway_throttle'], [], [gateway_pure_dep]],
@@ -46,6 +44,8 @@ unit_tests = [
 told_tests = [
     [['core_kinds'], [seeded.process(src / 'recovery' / 'restore_state.c')],
         [core_bugs_dep, raft_dep, declare_dependency(compile_args: seeded_args)]],
+    [['identity'], [], [identity_bugs_dep]],
+    [['succession'], [], [identity_bugs_dep, recovery_dep]],
     [['core_rights'], [], [core_bugs_dep]],
     [['node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],
     [['raft_engine'], ['engine_rig.c'], [engine_bugs_dep]],

@@ -5,7 +5,8 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "test.h"
+#include "identity/token_line.h"
+#include "seeded.h"
 
 #define OLD_ID  UINT64_C(0x91c0a53d7e2210fa)
 #define HOUR_MS 3600000u
@@ -140,6 +141,25 @@ TEST_WITH(of_two_nodes_that_were_restored_separately_none_starts, struct site *s
     assert_int_equal(check_alone(site, FL_PRESENCE_HANGS, 0), FL_OK);
 }
 
+TEST_WITH(whatever_answers_at_an_old_address_stops_a_conversion, struct site *site)
+{
+    const char *const old[] = {site->address, NULL};
+
+    assert_int_equal(fl_succession_check_old_release(&site->restore, old, &ops, site, &site->fault),
+                     FL_OK);
+    site->now.presence = FL_PRESENCE_CLOSES;
+    assert_int_equal(fl_succession_check_old_release(&site->restore, old, &ops, site, &site->fault),
+                     FL_E_BUSY);
+}
+
+TEST(tokens_do_not_start_at_a_clock_that_was_never_set)
+{
+    uint64_t floor;
+    char why[512];
+
+    assert_int_equal(fl_token_floor(HOUR_MS, 0, 0, &floor, why, sizeof why), FL_E_INVALID);
+}
+
 TEST(a_region_that_is_cut_off_is_not_replaced_without_the_word_of_the_operator)
 {
     const struct fl_sighting silence = {FL_PRESENCE_UNREACHABLE, 0};
@@ -174,3 +194,10 @@ TEST(the_wait_is_the_longest_time_that_an_old_holder_may_trust_its_lock)
         assert_int_equal(fl_old_ttl_wait_ms(cases[i].vouched, cases[i].known, text, sizeof text),
                          cases[i].wait_ms);
 }
+
+SEEDED_BUGS(FL_BUG_IDENTITY_CONVERTS_BESIDE_OLD, FL_BUG_IDENTITY_UNSET_CLOCK,
+            FL_BUG_IDENTITY_IGNORES_OLD_NODE, FL_BUG_IDENTITY_WORD_OVERRULES_ANSWER,
+            FL_BUG_IDENTITY_TWO_RESTORES_START, FL_BUG_IDENTITY_SILENCE_MEANS_LOST,
+            FL_BUG_IDENTITY_HANG_MEANS_LOST, FL_BUG_IDENTITY_IGNORES_OTHER_CLUSTER,
+            FL_BUG_IDENTITY_NO_DEFAULT_WAIT, FL_BUG_IDENTITY_IGNORES_OPEN_SESSIONS,
+            FL_BUG_IDENTITY_IGNORES_LEASE_MAX, FL_BUG_IDENTITY_IGNORES_RECORD)

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "identity/cluster_id.h"
 
 /* Time between connection attempts, and timeout of each. */
 #define DIAL_AGAIN_MS   100
@@ -64,7 +65,7 @@ static void give_up(void *ctx)
 /* As daemon/process.c: a gateway keeps to the cluster of its node. */
 static bool is_foreign(const struct gateway_host *host, const struct gateway_host_target *target)
 {
-    return host->instance != NULL && *target->instance != 0 && *host->instance != *target->instance;
+    return host->instance != NULL && fl_cluster_id_admit(*host->instance, *target->instance) < 0;
 }
 
 static void dial(void *ctx)

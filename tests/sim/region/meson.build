@@ -3,7 +3,7 @@ region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
     'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
-    'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'tables.c', 'tool.c')
+    'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
     region_recovery += src / 'recovery' / name + '.c'
@@ -45,6 +45,7 @@ test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '16', '--quiet'], su
 test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
+test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '17', '--quiet'], suite: 'sim', timeout: 600)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)

@@ -103,6 +103,8 @@ void operator_change_nodes(struct operator_desk *desk, struct region *region);
 void operator_back_up(struct operator_desk *desk, struct region *region);
 /* Stops the nodes of the region for good, but keeps their disks. */
 void operator_lose(struct operator_desk *desk, struct region *region);
+/* The same, but they get empty disks, except for the host `spared` (0: none). */
+void operator_empty_region(struct operator_desk *desk, struct region *region, unsigned spared);
 /* Starts a cluster in place of whatever the region had: from the backup, or empty if that is NULL.
  * False: `restore` has refused. */
 bool operator_start_successor(struct operator_desk *desk, struct region *region,

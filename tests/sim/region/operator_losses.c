@@ -147,8 +147,7 @@ void operator_start_nodes(struct region *g)
     }
 }
 
-/* Host `spared` keeps its disk; 0: none. */
-static void empty_region(struct operator_desk *desk, struct region *g, unsigned spared)
+void operator_empty_region(struct operator_desk *desk, struct region *g, unsigned spared)
 {
     operator_lose(desk, g);
     for (unsigned id = 1; id <= g->options.nodes; id++) {
@@ -223,10 +222,10 @@ bool operator_start_successor(struct operator_desk *desk, struct region *g,
         truth_backup_copy(backup, &copy); /* a new backup may take its place */
     if (desk->options.placed > 1 && desk->is_founded && (backup == NULL || !backup->has_table))
         require_table(desk, g);
-    empty_region(desk, g,
-                 backup != NULL && desk->options.placed == 1 && timeline_one_in(g->time, 3)
-                     ? (unsigned)timeline_between(g->time, 2, g->options.nodes)
-                     : 0);
+    operator_empty_region(desk, g,
+                          backup != NULL && desk->options.placed == 1 && timeline_one_in(g->time, 3)
+                              ? (unsigned)timeline_between(g->time, 2, g->options.nodes)
+                              : 0);
     if (backup != NULL) {
         has_started = restore(desk, g, &copy);
         truth_backup_deinit(&copy);

@@ -107,6 +107,8 @@ void region_check_losses(struct region *region); /* losses.c */
  * False: it has refused. */
 bool region_restore_node(struct region *region, const struct truth_backup *backup,
                          struct fl_restore *command, uint64_t clock_behind_ms);
+/* The check of a restored node before it serves, with this further --peer. */
+bool region_may_start_alone(struct region *region, const struct fl_member_peer *peer);
 /* All disks are lost, and a new cluster starts with the backup. */
 void region_restore(struct region *region, const struct truth_backup *backup);
 void region_check_restore(struct region *region, const struct truth_backup *backup);

@@ -84,6 +84,8 @@ static uint64_t op_wall_ms(void *ctx)
     return timeline_wall_ms(prober->region->time) - prober->clock_behind_ms;
 }
 
+static const struct fl_succession_ops ops = {op_probe, op_wait, op_wall_ms};
+
 static void list_members(const struct region *g, char *text)
 {
     for (unsigned id = 1; id <= g->options.nodes; id++)
@@ -113,7 +115,6 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
                                        .made_at_ms = timeline_wall_ms(g->time) -
                                                      (g->time->now_us - backup->made_us) / MS,
                                        .instance = backup->origin->instance};
-    static const struct fl_succession_ops ops = {op_probe, op_wait, op_wall_ms};
     struct prober prober = {g, clock_behind_ms};
     struct fl_store_fault fault;
     int r;
@@ -136,6 +137,14 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
     }
     write_node(g, backup, command, &source);
     return true;
+}
+
+bool region_may_start_alone(struct region *g, const struct fl_member_peer *peer)
+{
+    struct fl_store_fault fault;
+
+    return fl_succession_check_alone(peer, 1, 0, g->truth->instance, &ops, &(struct prober){g},
+                                     &fault) == FL_OK;
 }
 
 /* --- The phase --- */

@@ -7,7 +7,9 @@
 
 #include "base/alloc.h"
 #include "fake_system.h"
-#include "operator.h"
+#include "successions.h"
+
+#define SUCCESSION_EVERY 12
 
 static const char *const fault_names[] = {
 #define X(name, what) what,
@@ -17,10 +19,12 @@ static const char *const fault_names[] = {
 
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
-const char *const plot_names[PLOTS] = {"faults", "operator", "placement"};
+const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession"};
 
 enum plot seed_plot(uint64_t seed)
 {
+    if (seed % SUCCESSION_EVERY == SUCCESSION_EVERY - 1)
+        return PLOT_SUCCESSION;
     return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
 }
 
@@ -36,10 +40,15 @@ bool seed_draws_kinds(uint64_t seed)
     return options.app.term_one_in != 0;
 }
 
-static void play(struct world *world, enum plot plot, struct operator_desk *desk)
+static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
 {
+    enum plot plot = seed_plot(seed);
     struct operator_options options;
 
+    if (plot == PLOT_SUCCESSION) {
+        successions_play(desk, world, seed / SUCCESSION_EVERY);
+        return;
+    }
     if (plot == PLOT_FAULTS) {
         region_draw(&options.region, &world->time);
         region_play(world_add_region(world, &options.region));
@@ -56,7 +65,7 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
     struct world *world = world_new(seed, is_telling);
     struct operator_desk desk = {0};
 
-    play(world, seed_plot(seed), &desk);
+    play(world, seed, &desk);
     ret_result->hash = world->time.hash;
     ret_result->virtual_us = world->time.now_us;
     ret_result->holds = !timeline_has_failed(&world->time);

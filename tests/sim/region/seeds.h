@@ -6,9 +6,10 @@
 
 /* What happens in the world of a seed. */
 enum plot {
-    PLOT_FAULTS,    /* one cluster, through all phases of region_play() */
-    PLOT_OPERATOR,  /* one cluster and its successors, and an operator who errs */
-    PLOT_PLACEMENT, /* the same with several clusters and a placement table */
+    PLOT_FAULTS,     /* one cluster, through all phases of region_play() */
+    PLOT_OPERATOR,   /* one cluster and its successors, and an operator who errs */
+    PLOT_PLACEMENT,  /* the same with several clusters and a placement table */
+    PLOT_SUCCESSION, /* one story of successions.h */
     PLOTS,
 };
 extern const char *const plot_names[PLOTS];

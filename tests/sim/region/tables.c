@@ -74,7 +74,7 @@ void tables_check(struct truth *t)
     const struct fl_placement *table = fl_machine_placement(t->machine);
     char why[128];
 
-    if (table == NULL || table->version == t->table_version)
+    if (table == NULL || table->version == t->table_version || t->is_of_another_service)
         return;
     timeline_tell(t->time, "the cluster %016llx has version %llu of the table", (ull)t->instance,
                   (ull)table->version);

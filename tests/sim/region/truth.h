@@ -33,13 +33,14 @@ struct truth {
     unsigned number;   /* in checker->clusters */
     uint64_t instance; /* the cluster's ID; 0: it has not formed yet */
     bool is_restored;
-    uint64_t lost_us;        /* when its nodes were stopped for good; 0: they were not */
-    fl_token ceiling;        /* tokens of its successor are higher; 0: it has no successor */
-    uint64_t log_ms;         /* time in the last batch */
-    uint32_t longest_ms;     /* of the TTLs and leases that it was asked for */
-    uint64_t table_version;  /* of its own table; 0: none */
-    uint64_t listed_version; /* the newest that lists it, at any cluster */
-    char line;               /* there it is "c0" for '0'; 0: no table has listed it */
+    uint64_t lost_us;           /* when its nodes were stopped for good; 0: they were not */
+    fl_token ceiling;           /* tokens of its successor are higher; 0: it has no successor */
+    uint64_t log_ms;            /* time in the last batch */
+    uint32_t longest_ms;        /* of the TTLs and leases that it was asked for */
+    uint64_t table_version;     /* of its own table; 0: none */
+    uint64_t listed_version;    /* the newest that lists it, at any cluster */
+    char line;                  /* there it is "c0" for '0'; 0: no table has listed it */
+    bool is_of_another_service; /* so its table is not checked */
     struct linear linear;
     uint32_t work, holder_scan_max; /* limits of the machine's work per entry; 0: defaults */
     struct fl_machine *machine;

@@ -1,0 +1,525 @@
+#include "successions.h"
+
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/error.h"
+#include "identity/token_line.h"
+#include "protocol/check_cluster.h"
+#include "recovery/restore_state.h"
+
+/* Regions. With a table, A has the coordinator, and region i grants the name "ni". */
+enum { A, B, C, D, E };
+
+#define TTL_MS 12000 /* above what a command waits at least */
+/* For a node to start and ask twice, or to be asked. */
+#define ROUNDS_MS 5000
+
+static struct region *at(struct operator_desk *desk, unsigned region)
+{
+    return &desk->world->regions[region];
+}
+
+static struct fl_str endpoints_of(struct operator_desk *desk, unsigned region)
+{
+    return fl_str_from(at(desk, region)->endpoints);
+}
+
+static void require(struct operator_desk *desk, bool holds, const char *failure)
+{
+    if (!holds)
+        timeline_fail(desk->time, "%s", failure);
+}
+
+static void cut_regions(struct operator_desk *desk, unsigned one, unsigned other)
+{
+    const struct region *g = at(desk, one), *h = at(desk, other);
+
+    for (unsigned a = g->first_process; a < g->first_process + g->n_processes; a++)
+        for (unsigned b = h->first_process; b < h->first_process + h->n_processes; b++)
+            g->net->cut[a][b] = g->net->cut[b][a] = true;
+}
+
+static void pause_region(struct operator_desk *desk, unsigned region, uint64_t ms)
+{
+    struct region *g = at(desk, region);
+
+    region_disturb(g, ms * MS + REGION_SETTLE_US);
+    for (unsigned i = 0; i < g->options.nodes; i++) {
+        replica_pause(&g->replicas[i + 1], g->time->now_us + ms * MS);
+        g->gateways[i].process.paused_until_us = g->time->now_us + ms * MS;
+    }
+}
+
+/* --- With a placement table --- */
+
+static int apply(struct operator_desk *desk, const struct fl_buf *text)
+{
+    char why[FL_PLACEMENT_WHY_BYTES];
+    struct fl_placement *table;
+    int r;
+
+    FL_REQUIRE(fl_placement_parse(fl_buf_str(text), &table, why) == FL_OK);
+    r = tool_place(
+        desk,
+        (struct fl_placement_task){.endpoints = table->clusters[0].endpoints, .wanted = table},
+        why);
+    free(table);
+    return r;
+}
+
+/* `more` follows the endpoints of the coordinator. */
+static void create_table_with(struct operator_desk *desk, const char *more)
+{
+    struct fl_buf text = FL_BUF_INIT;
+
+    fl_buf_printf(&text, "version 0\ncoordinator c0\n");
+    for (unsigned i = 0; i < desk->options.placed; i++)
+        fl_buf_printf(&text, "cluster c%u %s%s\nprefix n%u c%u\n", i, at(desk, i)->endpoints,
+                      i == A ? more : "", i, i);
+    fl_buf_printf(&text, "prefix * c0\n");
+    require(desk, apply(desk, &text) == FL_OK, "P5: the first table is refused");
+    fl_buf_deinit(&text);
+    operator_tend_clients(desk);
+}
+
+/* Afterwards all clusters are confirmed. */
+static void create_table(struct operator_desk *desk)
+{
+    create_table_with(desk, "");
+    operator_wait(desk, FL_IDENTITY_EVERY_MS + ROUNDS_MS);
+}
+
+static void start_empty(struct operator_desk *desk, unsigned region)
+{
+    (void)operator_start_successor(desk, at(desk, region), NULL);
+}
+
+/* The clusters of the regions from `first` on take the places of the `n` from `lost` on. */
+static int try_replace(struct operator_desk *desk, unsigned lost, unsigned n, unsigned first)
+{
+    static const char *const lines[] = {"c0", "c1", "c2"};
+    struct fl_placed_cluster named[OPERATOR_PLACED_MAX];
+    struct fl_placement_task task = {.endpoints = endpoints_of(desk, lost == A ? C : A),
+                                     .replacements = named,
+                                     .n_replacements = n,
+                                     .old_ttl = operator_vouch_for_holders(desk, 0)};
+    char why[FL_PLACEMENT_WHY_BYTES];
+
+    for (unsigned i = 0; i < n; i++)
+        named[i] = (struct fl_placed_cluster){.name = fl_str_from(lines[lost + i]),
+                                              .endpoints = endpoints_of(desk, first + i)};
+    return tool_place(desk, task, why);
+}
+
+static void replace(struct operator_desk *desk, unsigned lost, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++)
+        operator_lose(desk, at(desk, lost + i));
+    for (unsigned i = 0; i < n; i++) {
+        at(desk, D + i)->options.replica.terms.needs_table = true;
+        start_empty(desk, D + i);
+    }
+    require(desk, try_replace(desk, lost, n, D) == FL_OK, "P5: a replacement is refused");
+}
+
+static void restart(struct operator_desk *desk, unsigned region, bool needs_confirmation)
+{
+    desk->world->happened[FAULT_OLD_RETURNS]++;
+    at(desk, region)->options.replica.terms.needs_confirmation = needs_confirmation;
+    operator_start_nodes(at(desk, region));
+}
+
+/* Whether the cluster of the region answers for the name of `line` within `ms`. A node applies the
+ * same rule to Describe as to Acquire. */
+static bool serves(struct operator_desk *desk, unsigned region, unsigned line, uint64_t ms)
+{
+    Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
+    uint64_t end_us = desk->time->now_us + ms * MS;
+
+    request.name = (char *)(uintptr_t)wish_name(line);
+    while (tool_call(desk, endpoints_of(desk, region), at(desk, region)->truth->instance,
+                     "/fencelock.v1.LockService/Describe", &request.base) != FL_OK) {
+        if (desk->time->now_us >= end_us || timeline_has_failed(desk->time))
+            return false;
+        operator_wait(desk, 50);
+    }
+    return true;
+}
+
+static void require_stopped(struct operator_desk *desk, unsigned region, const char *rule)
+{
+    if (serves(desk, region, region, ROUNDS_MS))
+        timeline_fail(desk->time, "%s: a replaced cluster serves its old names", rule);
+}
+
+static void the_answers_come_after_the_election(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace(desk, B, 1);
+    restart(desk, B, false);
+    while (region_leader(at(desk, B)) == NULL && !timeline_has_failed(desk->time))
+        operator_wait(desk, 1);
+    pause_region(desk, A, 500);
+    pause_region(desk, C, 500);
+    require_stopped(desk, B, "ID1, ID2");
+}
+
+static void a_replaced_cluster_returns_while_cut_off(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace(desk, B, 1);
+    cut_regions(desk, B, A);
+    cut_regions(desk, B, C);
+    restart(desk, B, true);
+    require_stopped(desk, B, "ID6");
+}
+
+static void a_replaced_cluster_grants_until_the_cut_heals(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace(desk, B, 1);
+    cut_regions(desk, B, A);
+    cut_regions(desk, B, C);
+    world_note_false(desk->world, OLD_IS_GONE);
+    restart(desk, B, false);
+    require(desk, serves(desk, B, B, ROUNDS_MS), "V3: a region that is cut off serves nothing");
+    net_heal(&desk->world->net);
+    operator_wait(desk, FL_IDENTITY_EVERY_MS + ROUNDS_MS);
+    require_stopped(desk, B, "ID2");
+}
+
+static enum fl_identity_listing listing(struct operator_desk *desk, unsigned asked, unsigned about)
+{
+    const struct fl_buf *response = &desk->tools[0].response;
+    struct fl_arena arena;
+    int r;
+
+    fl_arena_init(&arena);
+    r = tool_call(desk, endpoints_of(desk, asked), 0, FL_CHECK_CLUSTER_PATH,
+                  fl_check_cluster_request(&arena, at(desk, about)->truth->instance));
+    fl_arena_deinit(&arena);
+    require(desk, r == FL_OK, "V3: CheckCluster gets no answer");
+    return fl_check_cluster_read_response(response->data, response->len).listing;
+}
+
+static void two_replaced_clusters_return_together(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace(desk, A, 2);
+    cut_regions(desk, A, C);
+    cut_regions(desk, B, C);
+    restart(desk, A, true);
+    restart(desk, B, true);
+    require_stopped(desk, A, "ID3");
+    require_stopped(desk, B, "ID3");
+    net_heal(&desk->world->net);
+    operator_wait(desk, ROUNDS_MS);
+    require(desk, listing(desk, A, B) == FL_LISTING_UNKNOWN,
+            "ID5: a replaced cluster calls its table current");
+}
+
+/* C keeps running, and learns nothing of the replacement. */
+static void replace_without_c(struct operator_desk *desk)
+{
+    struct region *g = at(desk, C);
+
+    for (unsigned i = 0; i < g->options.gateways; i++)
+        region_cut(g, &desk->process, &g->gateways[i].process, true);
+    replace(desk, B, 1);
+    cut_regions(desk, B, A);
+    restart(desk, B, true);
+}
+
+static void a_cluster_has_missed_the_replacement(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace_without_c(desk);
+    require_stopped(desk, B, "ID3");
+    require(desk, serves(desk, D, B, ROUNDS_MS), "ID2: an older table stops a successor");
+}
+
+/* `apply` cannot notice the mistake, because that node is down. */
+static void an_endpoint_of_the_coordinator_is_mistyped(struct operator_desk *desk)
+{
+    struct replica *stranger = &at(desk, C)->replicas[3];
+
+    replica_crash(stranger, false);
+    create_table_with(desk, ",c3:1");
+    replica_start(stranger);
+    operator_wait(desk, FL_IDENTITY_EVERY_MS + ROUNDS_MS);
+    replace_without_c(desk);
+    operator_lose(desk, at(desk, A));
+    require_stopped(desk, B, "ID4");
+}
+
+static void a_node_of_the_coordinator_is_cut_off(struct operator_desk *desk)
+{
+    struct region *g = at(desk, A);
+    struct process *const lonely[] = {&g->replicas[3].process, &g->gateways[2].process};
+
+    create_table(desk);
+    region_disturb(g, 10 * REGION_SETTLE_US);
+    for (unsigned i = 0; i < 2; i++) {
+        for (unsigned k = 0; k < FL_ARRAY_LEN(lonely); k++) {
+            region_cut(g, lonely[k], &g->replicas[i + 1].process, true);
+            region_cut(g, lonely[k], &g->gateways[i].process, true);
+        }
+    }
+    operator_wait(desk, ROUNDS_MS);
+    replace(desk, B, 1);
+    for (unsigned id = 1; id <= 2; id++)
+        replica_crash(&g->replicas[id], false);
+    cut_regions(desk, B, C);
+    restart(desk, B, true);
+    require_stopped(desk, B, "ID5");
+}
+
+static void another_service_takes_the_address_of_a_lost_cluster(struct operator_desk *desk)
+{
+    const struct truth *ours = at(desk, A)->truth;
+
+    create_table(desk);
+    for (unsigned i = A; i <= C; i++)
+        region_stop_clients(at(desk, i));
+    start_empty(desk, C);
+    at(desk, C)->truth->is_of_another_service = true;
+    for (uint64_t version = 0; version <= ours->table_version;) {
+        const struct fl_placement *theirs;
+        struct fl_buf text = FL_BUF_INIT;
+
+        fl_buf_printf(
+            &text, "version %llu\ncoordinator x\ncluster x %s\nprefix * x\nprefix %llu x\n",
+            (unsigned long long)version, at(desk, C)->endpoints, (unsigned long long)version);
+        require(desk, apply(desk, &text) == FL_OK, "P5: the table of another service is refused");
+        fl_buf_deinit(&text);
+        theirs = fl_machine_placement(at(desk, C)->truth->machine);
+        version = timeline_has_failed(desk->time) ? UINT64_MAX : theirs->version;
+    }
+    operator_wait(desk, FL_IDENTITY_EVERY_MS + ROUNDS_MS);
+    require(desk, serves(desk, B, B, ROUNDS_MS), "ID2: another service stops a cluster");
+}
+
+static void an_empty_successor_waits_for_its_table_and_for_proof(struct operator_desk *desk)
+{
+    create_table(desk);
+    at(desk, D)->options.replica.terms = (struct fl_identity_terms){true, true};
+    start_empty(desk, D);
+    require(desk, !serves(desk, D, B, 0), "ID6: a cluster serves without a table");
+    operator_lose(desk, at(desk, B));
+    cut_regions(desk, D, A);
+    require(desk, try_replace(desk, B, 1, D) == FL_OK, "P5: a replacement is refused");
+    require(desk, !serves(desk, D, B, ROUNDS_MS), "ID6: a cluster serves without confirmation");
+    net_heal(&desk->world->net);
+    require(desk, serves(desk, D, B, 2 * ROUNDS_MS), "V3: a confirmed cluster serves nothing");
+}
+
+static void a_cluster_that_runs_is_named_as_lost(struct operator_desk *desk)
+{
+    create_table(desk);
+    start_empty(desk, D);
+    require(desk, try_replace(desk, B, 1, D) < 0, "ID7: a cluster is replaced while it answers");
+    region_isolate(at(desk, B));
+    require(desk, try_replace(desk, B, 1, D) < 0, "ID8: a region that is cut off is replaced");
+}
+
+/* --- Without a table --- */
+
+static const struct truth_backup *back_up(struct operator_desk *desk, unsigned region)
+{
+    operator_back_up(desk, at(desk, region));
+    return &desk->backups[desk->n_backups - 1];
+}
+
+/* Of region A, from before its first client. */
+static const struct truth_backup *first_backup(const struct operator_desk *desk)
+{
+    return &desk->backups[0];
+}
+
+static bool write_node(struct operator_desk *desk, unsigned region,
+                       const struct truth_backup *backup, struct fl_restore command)
+{
+    operator_empty_region(desk, at(desk, region), 0);
+    return region_restore_node(at(desk, region), backup, &command, desk->clock_behind_ms);
+}
+
+/* `old` is the cluster that has run last. */
+static void restore(struct operator_desk *desk, unsigned region, const struct truth_backup *backup,
+                    struct truth *old, struct fl_restore command)
+{
+    struct region *g = at(desk, region);
+
+    require(desk, write_node(desk, region, backup, command),
+            "a restore is refused without a reason");
+    if (timeline_has_failed(desk->time))
+        return;
+    checker_replaced(g->checker, old, fl_machine_token(g->truth->machine));
+    operator_start_nodes(g);
+    operator_tend_clients(desk);
+}
+
+static void start_nodes_later(void *ctx, uint64_t a, const void *data, size_t len)
+{
+    (void)a, (void)data, (void)len;
+    operator_start_nodes(ctx);
+}
+
+static void a_backup_is_restored_beside_its_cluster(struct operator_desk *desk)
+{
+    const struct truth_backup *backup = first_backup(desk);
+
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){.is_old_stopped = true}),
+            "ID7: a backup is restored while its cluster answers");
+    pause_region(desk, A, 2 * TTL_MS);
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+            "ID8: a backup is restored while its cluster hangs");
+    operator_wait(desk, 2 * TTL_MS);
+    replica_crash(&at(desk, A)->replicas[1], false);
+    timeline_in(desk->time, S, start_nodes_later, at(desk, A), 0);
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+            "ID7: a backup is restored although its cluster has started again");
+}
+
+static void a_backup_is_restored_twice(struct operator_desk *desk)
+{
+    const struct truth_backup *backup = first_backup(desk);
+    struct fl_restore command = {.old_ttl = {.is_given = true, .ms = TTL_MS}};
+
+    restore(desk, A, backup, backup->origin, command);
+    operator_wait(desk, ROUNDS_MS);
+    require(desk, !write_node(desk, B, backup, command),
+            "ID8: a backup is restored beside an earlier successor");
+    command.is_old_stopped = true;
+    require(desk, write_node(desk, B, backup, command), "a restore is refused without a reason");
+    require(desk, !region_may_start_alone(at(desk, B), &(struct fl_member_peer){1, "a1:2"}),
+            "ID7: two nodes that were restored separately both start");
+}
+
+static void lose_and_restore(struct operator_desk *desk, const struct truth_backup *backup,
+                             struct fl_restore command, uint64_t trusted_ms)
+{
+    uint64_t lost_us;
+
+    operator_wait(desk, ROUNDS_MS);
+    operator_lose(desk, at(desk, A));
+    lost_us = desk->time->now_us;
+    restore(desk, B, backup, backup->origin, command);
+    require(desk, desk->time->now_us >= lost_us + trusted_ms * MS,
+            "T1: a successor starts while old holders may trust their locks");
+    operator_wait(desk, ROUNDS_MS);
+}
+
+static void the_backup_is_older_than_all_sessions(struct operator_desk *desk)
+{
+    region_stop_clients(at(desk, A));
+    at(desk, A)->options.app.ttl_ms = 9000;
+    region_start_clients(at(desk, A));
+    lose_and_restore(desk, first_backup(desk), (struct fl_restore){0}, 9000);
+}
+
+static void the_backup_has_only_the_record_of_a_long_ttl(struct operator_desk *desk)
+{
+    const struct truth_backup *backup;
+
+    operator_wait(desk, ROUNDS_MS);
+    region_stop_clients(at(desk, A));
+    operator_wait(desk, 2 * TTL_MS);
+    backup = back_up(desk, A);
+    region_start_clients(at(desk, A));
+    lose_and_restore(desk, backup, (struct fl_restore){0}, TTL_MS);
+}
+
+static void a_lease_hides_the_ttl_of_the_sessions(struct operator_desk *desk)
+{
+    const struct fl_old_ttl too_short = {.is_given = true, .have_leases_ended = true, .ms = 1};
+
+    operator_wait(desk, ROUNDS_MS);
+    app_crash(&at(desk, A)->lessees[0], false);
+    operator_wait(desk, 2 * APP_LEASE_MS_MAX);
+    lose_and_restore(desk, back_up(desk, A), (struct fl_restore){.old_ttl = too_short}, TTL_MS);
+}
+
+static void the_backup_is_older_than_all_leases(struct operator_desk *desk)
+{
+    lose_and_restore(desk, first_backup(desk),
+                     (struct fl_restore){.lease_max_ms = APP_LEASE_MS_MAX}, APP_LEASE_MS_MAX);
+}
+
+static void the_clock_of_the_operator_is_behind(struct operator_desk *desk)
+{
+    const struct truth_backup *backup = first_backup(desk);
+    struct fl_restore command = {.old_ttl = {.is_given = true, .ms = TTL_MS}};
+    struct truth *second;
+
+    restore(desk, A, backup, backup->origin, command);
+    operator_wait(desk, ROUNDS_MS);
+    second = at(desk, A)->truth;
+    backup = back_up(desk, A);
+    operator_wait(desk, 4 * ROUNDS_MS);
+    operator_lose(desk, at(desk, A));
+    desk->clock_behind_ms = 300000;
+    require(desk, !write_node(desk, B, backup, command), "L20: tokens restart below known ones");
+    command.token_floor = FL_TOKEN_MAX - 1;
+    require(desk, !write_node(desk, B, backup, command), "L20: a successor has no tokens left");
+    command.token_floor = fl_token_line(timeline_wall_ms(desk->time));
+    restore(desk, B, backup, second, command);
+    operator_wait(desk, ROUNDS_MS);
+}
+
+/* --- The table of stories --- */
+
+static const struct story {
+    void (*play)(struct operator_desk *desk);
+    const char *title;
+    unsigned placed, spares, voters, lessees;
+} stories[] = {
+#define STORY(play, ...) {play, #play, __VA_ARGS__}
+    STORY(a_backup_is_restored_beside_its_cluster, 1, 1, 1),
+    STORY(a_backup_is_restored_twice, 1, 1, 1),
+    STORY(the_backup_is_older_than_all_sessions, 1, 1, 1),
+    STORY(the_backup_has_only_the_record_of_a_long_ttl, 1, 1, 1),
+    STORY(a_lease_hides_the_ttl_of_the_sessions, 1, 1, 1, 1),
+    STORY(the_backup_is_older_than_all_leases, 1, 1, 1, 1),
+    STORY(the_clock_of_the_operator_is_behind, 1, 1, 1),
+    STORY(a_cluster_that_runs_is_named_as_lost, 3, 1, 1),
+    STORY(an_empty_successor_waits_for_its_table_and_for_proof, 3, 1, 1),
+    STORY(a_replaced_cluster_returns_while_cut_off, 3, 1, 1),
+    STORY(a_replaced_cluster_grants_until_the_cut_heals, 3, 1, 1),
+    STORY(two_replaced_clusters_return_together, 3, 2, 1),
+    STORY(a_cluster_has_missed_the_replacement, 3, 1, 1),
+    STORY(another_service_takes_the_address_of_a_lost_cluster, 3, 0, 1),
+    STORY(the_answers_come_after_the_election, 3, 1, 3),
+    STORY(an_endpoint_of_the_coordinator_is_mistyped, 3, 1, 3),
+    STORY(a_node_of_the_coordinator_is_cut_off, 3, 1, 3),
+#undef STORY
+};
+
+void successions_play(struct operator_desk *desk, struct world *world, uint64_t number)
+{
+    const struct story *story = &stories[number % FL_ARRAY_LEN(stories)];
+    struct operator_options options;
+    struct region_options *o = &options.region;
+
+    timeline_tell(&world->time, "--- %s", story->title);
+    operator_draw(&options, false, &world->time);
+    options.placed = story->placed;
+    options.spares = story->spares;
+    options.may_be_false = 0;
+    o->nodes = o->gateways = o->replica.voters = story->voters;
+    o->replica.snapshot_every = 100000; /* so a node starts without its table */
+    o->apps = o->app.workers = 1;
+    o->lessees = story->lessees;
+    o->app.ttl_ms = TTL_MS;
+    o->app.wait_ms_max = 1000;
+    o->has_rogue = false;
+    operator_init(desk, world, &options);
+    region_stop_clients(desk->first_used->ctx);
+    operator_wait(desk, ROUNDS_MS);
+    (void)back_up(desk, A);
+    if (story->placed == 1)
+        operator_tend_clients(desk);
+    story->play(desk);
+    checker_end(&world->checker);
+}
