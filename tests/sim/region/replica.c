@@ -281,11 +281,11 @@ static void do_greeting(struct replica *r, const void *data, size_t len)
         if (verdict != FL_PEER_LOST_DATA)
             peer->guest = verdict == FL_PEER_WELCOME ? theirs->from : 0;
         greet(r, theirs->from, verdict, greeting, r->peers[from].process.life);
-    } else if (verdict == FL_PEER_WELCOME && theirs->verdict != FL_PEER_WELCOME) {
-        fl_member_refused(r->member, theirs->from, theirs->verdict);
     } else if (verdict == FL_PEER_WELCOME) {
         peer->server = theirs->from;
-        peer->is_greeted = true;
+        peer->is_greeted = theirs->verdict == FL_PEER_WELCOME;
+        if (!peer->is_greeted)
+            fl_member_refused(r->member, theirs->from, theirs->verdict);
     }
 }
 

@@ -111,7 +111,12 @@ static int call(struct tool *tool, struct fl_str endpoints, uint64_t instance, c
 int tool_call(struct operator_desk *desk, struct fl_str endpoints, uint64_t instance,
               const char *path, const ProtobufCMessage *request)
 {
-    return call(&desk->tools[desk->depth % OPERATOR_TOOLS], endpoints, instance, path, request);
+    struct tool *tool = &desk->tools[desk->depth % OPERATOR_TOOLS];
+    int r = call(tool, endpoints, instance, path, request);
+
+    if (r < 0)
+        timeline_tell(desk->time, "    %s", tool->why);
+    return r;
 }
 
 static void *unpack(const struct tool *tool, const ProtobufCMessageDescriptor *type)
