@@ -195,7 +195,7 @@ def run_without_snapshot(commit, programs, directory):
         bed.programs = {1: f"{programs}/fencelockd"}
         stored.use_stored_addresses(bed, commit)
         bed.start(1, "--bootstrap", "--rules", f"{bed.dir}/rules")
-        wait_for(lambda: stored.error_of(bed.lock(1).ListSessions)[0].name == "OK", "a leader with rules")
+        wait_for(lambda: error_of(bed.lock(1).ListSessions)[0].name == "OK", "a leader with rules")
         stories = [tell_story(commit, bed.endpoints(), prefix) for prefix in ("snapshot/", "tail/")]
         facts = facts_of(commit, bed.lock(1), stories[0].names | stories[1].names)
         stored.kill_together(bed)
