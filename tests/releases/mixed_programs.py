@@ -22,7 +22,6 @@ CORRECTED = {
     "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
     # `with` and acquire() returned the shared object, which guessed the hold from the thread and the stack.
     "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token", "test_a_function_under_acquire_cannot_enter",
-                 "test_a_refused_thread_neither_enters_nor_releases",
                  "test_with_takes_over_silently_only_where_the_lock_was_acquired"},
 }
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 L = TypeVar("L", bound="Lock")
 
 
-class Lock(_native.Finalized):  # a base class of release 0.2.0
+class Lock:
     """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
     Threads and tasks can share it: they wait for each other as other clients do.
 
@@ -202,7 +202,6 @@ class Lock(_native.Finalized):  # a base class of release 0.2.0
     def _hold_of(self: L, user: User) -> L:
         if user is self._user:
             return self
-        self._user = None  # a hold that is acquired again has become a lock object like any other
         hold = copy.copy(self)
         hold._user = user
         return hold
@@ -230,6 +229,8 @@ class Lock(_native.Finalized):  # a base class of release 0.2.0
     def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
         """After any exception, the caller must dismiss the user."""
         self._refuse_reentry(user, blocks)
+        if self._user is not self._users.of(user.owner):
+            self._user = None  # a hold that gets another request is a lock object: a refused caller must not release it
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
         hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)

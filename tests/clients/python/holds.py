@@ -104,7 +104,6 @@ class Threads(Strict):
         lock, other = self.client.lock(self.name), self.thread()
         earlier = lock.acquire()
         self.assertIsInstance(earlier, fencelock.Lock)
-        self.assertIsInstance(other(earlier.__enter__).exception(), fencelock.LockTimeout)
         earlier.release()
         with lock as hold:
             self.assertFalse(earlier.is_valid())

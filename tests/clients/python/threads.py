@@ -28,8 +28,7 @@ class SharedObject(Case):
         self.assertGreater(second.result(PATIENCE), first)
 
     def test_a_refused_thread_neither_enters_nor_releases(self):
-        lock, other = self.client.lock(self.name), self.thread()
-        lock.acquire()
+        lock, other = self.client.lock(self.name).acquire(), self.thread()
         self.assertIsInstance(other(lock.__enter__).exception(), fencelock.LockTimeout)
         self.assertIsInstance(other(lock.release).exception(), RuntimeError)
         self.assertFalse(other(lock.is_valid).result())
