@@ -175,6 +175,14 @@
     X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \
     X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \
+    X(HOLD_WAIT_STARTS_AGAIN, "each request gets the whole wait (H2)")                             \
+    X(HOLD_WAIT_ENDS_WITH_SESSION, "a wait fails when its session expires (H2)")                   \
+    X(HOLD_QUEUES_TWICE, "a newest-only wait joins a second queue (H3)")                           \
+    X(HOLD_CANCELS_NOTHING, "a cancelled request stays in its queue (H4)")                         \
+    X(HOLD_MISSES_DEADLINE, "a lease runs out without a notification (H5)")                        \
+    X(HOLD_RELEASES_UNANNOUNCED, "a lock without progress is released silently (H5)")              \
+    X(HOLD_RELEASE_HIDES_LOSS, "the release of a lost lock succeeds (H6)")                         \
+    X(HOLD_LEASE_FROM_RECEIPT, "a lease counts from the answer, not from the call (T1)")           \
     X(FAST_BELIEF_FROM_RECEIPT, "belief counts from the answer, not from the send (C35)")          \
     X(FAST_SCRIPT_IS_ALWAYS_KNOWN, "a server without our scripts fails the call (C33)")            \
     X(FAST_LOSES_WAKE_UP, "a release while a try is out wakes nobody (C42)")                       \
