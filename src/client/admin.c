@@ -9,21 +9,11 @@
 
 #include <fencelock/inspect.h>
 
-#define PATH        "/fencelock.v1.AdminService/"
 #define NODE_FIELDS fencelock__v1__status_response__node__descriptor.n_fields
 
 static char *text_or_empty(const char *text)
 {
     return (char *)(text != NULL ? text : "");
-}
-
-static Fencelock__V1__GetFastTierResponse *get_fast_tier(struct fl_client *client, int *ret_code,
-                                                         struct fl_error_info *error)
-{
-    Fencelock__V1__GetFastTierRequest request = FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
-
-    return fl_call__unary(client, "/fencelock.v1.LockService/GetFastTier", true, &request.base,
-                          &fencelock__v1__get_fast_tier_response__descriptor, ret_code, error);
 }
 
 int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error)
@@ -34,7 +24,7 @@ int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_in
     if (ret == NULL)
         return fl_error_set_null(error, "ret");
     *ret = false;
-    response = get_fast_tier(client, &r, error);
+    response = fl_query__ask(client, &fl_call_get_fast_tier.base, &r, error);
     if (response == NULL)
         return r;
     *ret = response->n_redis != 0 || response->layout != NULL;
@@ -54,8 +44,7 @@ int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret
     *ret = false;
     if (feature == NULL)
         return fl_error_set_invalid(error, "feature", "is missing");
-    response = fl_call__unary(client, "/fencelock.v1.LockService/GetFeatures", true, &request.base,
-                              &fencelock__v1__get_features_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (r == FL_E_UNSUPPORTED) {
         if (error != NULL)
             *error = (struct fl_error_info){0};
@@ -209,8 +198,7 @@ int fl_cluster_status(struct fl_client *client, bool all_nodes, struct fl_cluste
         return fl_error_set_null(error, "ret");
     *ret = NULL;
     request.all_nodes = all_nodes;
-    response = fl_call__unary(client, PATH "Status", true, &request.base,
-                              &fencelock__v1__status_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     *ret = status_from(response);
@@ -260,8 +248,7 @@ int fl_search_sessions(struct fl_client *client, const char *search, const char 
     request.search = text_or_empty(search);
     request.page_size = page_size;
     request.page_token = text_or_empty(page);
-    response = fl_call__unary(client, PATH "ListSessions", true, &request.base,
-                              &fencelock__v1__list_sessions_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     box = calloc(1, sizeof *box + response->n_sessions * sizeof box->items[0]);
@@ -372,11 +359,7 @@ static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t ma
     if (q == NULL)
         return NULL;
     q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_client_call){.path = "/fencelock.v1.LockService/History",
-                                            .request = &q->request.base,
-                                            .type = &fencelock__v1__history_response__descriptor,
-                                            .is_repeatable = true,
-                                            .done = on_history};
+    q->query.call = (struct fl_client_call){.request = &q->request.base, .done = on_history};
     fencelock__v1__history_request__init(&q->request);
     q->request.name = strcpy(q->name, text_or_empty(name));
     q->request.ago_ms = ago_ms;
@@ -419,13 +402,19 @@ void fl_history_free(struct fl_history *history)
 
 /* ---- Calls with empty responses ---- */
 
-static int order(struct fl_client *client, const char *path, bool is_repeatable,
-                 const ProtobufCMessage *request, struct fl_error_info *error)
+static int run_order(struct fl_client *client, struct fl_client_call call,
+                     struct fl_error_info *error)
 {
     int r;
 
-    (void)fl_call__unary(client, path, is_repeatable, request, NULL, &r, error);
+    fl_unpacked_free(fl_query__run(client, call, &r, error));
     return r;
+}
+
+static int order(struct fl_client *client, const ProtobufCMessage *request,
+                 struct fl_error_info *error)
+{
+    return run_order(client, (struct fl_client_call){.request = request}, error);
 }
 
 static bool is_unanswered(int code)
@@ -433,65 +422,43 @@ static bool is_unanswered(int code)
     return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
 }
 
-struct listing {
-    struct fl_query query;
-    struct fl_home_list *homes;
+struct cluster_list {
+    struct fl_op op;
+    struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
+    size_t n;
 };
 
-static void end_listing(struct fl_client_call *call, void *response,
-                        const struct fl_error_info *error)
+static void fill_cluster_list(struct fl_op *op, struct fl_client *client)
 {
-    struct listing *listing = FL_CONTAINER_OF(call, struct listing, query.call);
-    struct fl_error_info unusable;
+    struct cluster_list *list = FL_CONTAINER_OF(op, struct cluster_list, op);
 
-    if (error == NULL &&
-        fl_home__list_after(call->cluster, response, "", listing->homes, &unusable) < 0)
-        error = &unusable;
-    fl_client__finish(fl_client__of(call->service), &listing->query.job.op, error);
-}
-
-static void start_listing(struct fl_op *op, struct fl_client *client)
-{
-    struct fl_client_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
-
-    if (!client->service.routing.has_read)
-        fl_home__read(client->service.configured, call);
-    else
-        end_listing(call, NULL, NULL);
-}
-
-/* First reads a table, if the client has none yet. */
-static int list_clusters(struct fl_client *client, struct fl_home_list *ret,
-                         struct fl_error_info *error)
-{
-    struct listing listing = {.query.job.op = {.start = start_listing, .error = error},
-                              .query.call = {.service = &client->service,
-                                             .cluster = client->service.configured,
-                                             .done = end_listing},
-                              .homes = ret};
-
-    return fl_client__run(client, &listing.query.job.op);
+    list->n = fl_routing_homes(&client->service.routing, "", list->homes);
+    fl_client__finish(client, op, NULL);
 }
 
 /* Any cluster can have the session. */
-static int order_session(struct fl_client *client, const char *path, bool is_repeatable,
+static int order_session(struct fl_client *client, bool is_sent_once,
                          const ProtobufCMessage *request, struct fl_error_info *error)
 {
+    const struct fl_client_call read = {.request = &fl_call_get_placement.base,
+                                        .reads_table = true};
+    struct fl_client_call call = {.request = request, .is_sent_once = is_sent_once};
+    struct cluster_list list = {.op.start = fill_cluster_list};
     struct fl_error_info answer, no_answer = {0};
-    struct fl_home_list clusters = {0};
-    struct fl_client_call call = {.path = path, .request = request, .is_repeatable = is_repeatable};
-    int r = order(client, path, is_repeatable, request, &answer);
+    int r = run_order(client, call, &answer);
 
-    /* A client that has not read a table yet can do so only at the cluster that does not answer. */
-    if (r == FL_E_SESSION_GONE || (is_unanswered(r) && client->service.routing.has_read))
-        (void)list_clusters(client, &clusters, &no_answer);
-    for (size_t i = 0; i < clusters.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
-        if (clusters.clusters[i] == client->service.configured)
+    /* A client that has not read a table yet can do so only at the cluster that has answered. */
+    if (r == FL_E_SESSION_GONE && !client->service.routing.has_read)
+        (void)run_order(client, read, &no_answer);
+    if ((r == FL_E_SESSION_GONE || is_unanswered(r)) && client->service.routing.has_read)
+        (void)fl_client__run(client, &list.op);
+    for (size_t i = 0; i < list.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
+        call.cluster = fl_cluster__of(list.homes[i]);
+        if (call.cluster == client->service.configured)
             continue;
         if (is_unanswered(r))
             no_answer = answer;
-        call.cluster = clusters.clusters[i];
-        (void)fl_query__run(client, call, &r, &answer);
+        r = run_order(client, call, &answer);
     }
     if (r == FL_E_SESSION_GONE && no_answer.code != 0)
         answer = no_answer;
@@ -508,7 +475,7 @@ int fl_end_session(struct fl_client *client, const char *session_id, const char 
     request.session_id = text_or_empty(session_id);
     request.by = text_or_empty(by);
     request.reason = text_or_empty(reason);
-    return order_session(client, PATH "EndSession", false, &request.base, error);
+    return order_session(client, true, &request.base, error);
 }
 
 int fl_force_release(struct fl_client *client, const char *name, uint64_t token, const char *by,
@@ -533,8 +500,8 @@ int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t t
     request.token = token;
     request.by = text_or_empty(by);
     request.reason = text_or_empty(reason);
-    response = fl_call__unary(client, PATH "ForceRelease", false, &request.base,
-                              &fencelock__v1__force_release_response__descriptor, &r, error);
+    response = fl_query__run(
+        client, (struct fl_client_call){.request = &request.base, .is_sent_once = true}, &r, error);
     *ret_was_lease = response != NULL && response->was_lease;
     fl_unpacked_free(response);
     return r;
@@ -548,7 +515,7 @@ int fl_release_by_token(struct fl_client *client, const char *session_id, const 
     request.session_id = text_or_empty(session_id);
     request.name = text_or_empty(name);
     request.token = token;
-    return order_session(client, "/fencelock.v1.LockService/Release", true, &request.base, error);
+    return order_session(client, false, &request.base, error);
 }
 
 int fl_close_session(struct fl_client *client, const char *session_id, struct fl_error_info *error)
@@ -556,8 +523,7 @@ int fl_close_session(struct fl_client *client, const char *session_id, struct fl
     Fencelock__V1__CloseSessionRequest request = FENCELOCK__V1__CLOSE_SESSION_REQUEST__INIT;
 
     request.session_id = text_or_empty(session_id);
-    return order_session(client, "/fencelock.v1.LockService/CloseSession", true, &request.base,
-                         error);
+    return order_session(client, false, &request.base, error);
 }
 
 int fl_transfer_leader(struct fl_client *client, uint64_t node_id, struct fl_error_info *error)
@@ -565,7 +531,8 @@ int fl_transfer_leader(struct fl_client *client, uint64_t node_id, struct fl_err
     Fencelock__V1__TransferLeaderRequest request = FENCELOCK__V1__TRANSFER_LEADER_REQUEST__INIT;
 
     request.node_id = node_id;
-    return order(client, PATH "TransferLeader", false, &request.base, error);
+    return run_order(
+        client, (struct fl_client_call){.request = &request.base, .is_sent_once = true}, error);
 }
 
 int fl_add_node(struct fl_client *client, uint64_t node_id, const char *address,
@@ -583,7 +550,7 @@ int fl_want_node(struct fl_client *client, uint64_t node_id, const char *address
     request.address = text_or_empty(address);
     request.role = text_or_empty(role);
     request.replaces = replaces;
-    return order(client, PATH "AddNode", true, &request.base, error);
+    return order(client, &request.base, error);
 }
 
 int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error)
@@ -591,7 +558,7 @@ int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl_error_
     Fencelock__V1__PromoteNodeRequest request = FENCELOCK__V1__PROMOTE_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
-    return order(client, PATH "PromoteNode", true, &request.base, error);
+    return order(client, &request.base, error);
 }
 
 int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error)
@@ -599,7 +566,7 @@ int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_i
     Fencelock__V1__RemoveNodeRequest request = FENCELOCK__V1__REMOVE_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
-    return order(client, PATH "RemoveNode", true, &request.base, error);
+    return order(client, &request.base, error);
 }
 
 /* ---- Placement ---- */
@@ -621,8 +588,7 @@ int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
     if (ret == NULL)
         return fl_error_set_null(error, "ret");
     *ret = NULL;
-    response = fl_call__unary(client, "/fencelock.v1.LockService/GetPlacement", true, &request.base,
-                              &fencelock__v1__get_placement_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     box = calloc(1, sizeof *box);
@@ -663,7 +629,7 @@ int fl_placement_set(struct fl_client *client, const char *table, struct fl_erro
     Fencelock__V1__SetPlacementRequest request = FENCELOCK__V1__SET_PLACEMENT_REQUEST__INIT;
 
     request.table = text_or_empty(table);
-    return order(client, PATH "SetPlacement", true, &request.base, error);
+    return order(client, &request.base, error);
 }
 
 int fl_placement_seal(struct fl_client *client, uint64_t version_min, struct fl_error_info *error)
@@ -671,7 +637,7 @@ int fl_placement_seal(struct fl_client *client, uint64_t version_min, struct fl_
     Fencelock__V1__SetPlacementRequest request = FENCELOCK__V1__SET_PLACEMENT_REQUEST__INIT;
 
     request.version_min = version_min;
-    return order(client, PATH "SetPlacement", true, &request.base, error);
+    return order(client, &request.base, error);
 }
 
 struct placed_names_box {
@@ -694,8 +660,7 @@ int fl_list_placed_names(struct fl_client *client, const char *const *prefixes, 
     request.prefixes = (char **)(uintptr_t)prefixes;
     request.n_prefixes = n_prefixes;
     request.page_token = text_or_empty(page);
-    response = fl_call__unary(client, PATH "ListPlacedNames", true, &request.base,
-                              &fencelock__v1__list_placed_names_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     box = calloc(1, sizeof *box);
@@ -738,7 +703,7 @@ int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
 
     if (ret_cluster_id == NULL)
         return fl_error_set_null(error, "ret_cluster_id");
-    response = get_fast_tier(client, &r, error);
+    response = fl_query__ask(client, &fl_call_get_fast_tier.base, &r, error);
     if (response == NULL)
         return r;
     *ret_cluster_id = strtoull(response->cluster_id, NULL, 16);
@@ -766,8 +731,7 @@ static int begin_backup(struct fl_client *client, Fencelock__V1__ReadBackupReque
     Fencelock__V1__BeginBackupResponse *response;
     int r;
 
-    response = fl_call__unary(client, PATH "BeginBackup", true, &request.base,
-                              &fencelock__v1__begin_backup_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     ret_next->backup_id = response->backup_id;
@@ -786,8 +750,7 @@ static int read_backup(struct fl_client *client, Fencelock__V1__ReadBackupReques
     Fencelock__V1__ReadBackupResponse *response;
     int r;
 
-    response = fl_call__unary(client, PATH "ReadBackup", true, &next->base,
-                              &fencelock__v1__read_backup_response__descriptor, &r, error);
+    response = fl_query__ask(client, &next->base, &r, error);
     if (response == NULL)
         return r;
     if (response->data.len > 0) {

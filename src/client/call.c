@@ -1,13 +1,20 @@
 #include "client/call.h"
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "admin.pb-c.h"
 #include "base/alloc.h"
+#include "base/assert.h"
 #include "client/clock.h"
 #include "rpc/server.h" /* message blocks */
+
+const Fencelock__V1__GetPlacementRequest fl_call_get_placement =
+    FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+const Fencelock__V1__GetFastTierRequest fl_call_get_fast_tier =
+    FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
 
 static void end(struct fl_client_call *unary, const struct fl_error_info *error)
 {
@@ -26,10 +33,8 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
     int code;
 
     (void)call;
-    unary->has_response = true;
     fl_unpacked_free(unary->response);
-    if (unary->type != NULL)
-        unary->response = fl_unpack(unary->type, data, len, &code, &unary->response_error);
+    unary->response = fl_unpack(unary->type, data, len, &code, &unary->response_error);
 }
 
 /* A node that is empty or cut off answers Status without an error. */
@@ -46,6 +51,19 @@ static bool is_status_without_leader(const struct fl_client_call *unary)
     return true;
 }
 
+/* NULL: success. */
+static const struct fl_error_info *learn_table(const struct fl_client_call *unary,
+                                               struct fl_error_info *error)
+{
+    const Fencelock__V1__GetPlacementResponse *answer = unary->response;
+    int r = FL_OK;
+
+    if (unary->reads_table && unary->request == &fl_call_get_placement.base)
+        r = fl_cluster__learn(unary->cluster, answer->cluster_id, answer->table);
+    fl_error_set(error, r, NULL, "cannot use the placement table: %s", fl_error_text(r));
+    return r < 0 ? error : NULL;
+}
+
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
@@ -58,17 +76,17 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
     fl_cluster__call_ended(unary->cluster, call, status, &error);
     if (unary->response_error.code != 0)
         error = unary->response_error;
-    else if (error.code == 0 && !unary->has_response)
+    else if (error.code == 0 && unary->response == NULL)
         fl_error_set(&error, FL_E_PROTOCOL, NULL,
                      "the server sent an empty response: is this address a Fencelock node?");
     if (error.code == 0) {
         if (is_status_without_leader(unary))
             fl_rpc_client_call_leave_endpoint(call);
-        end(unary, NULL);
+        end(unary, learn_table(unary, &error));
         return;
     }
     /* The last attempt may have had little time: the one before tells more. */
-    if (status->code == FL_RPC_DEADLINE_EXCEEDED && unary->is_repeatable &&
+    if (status->code == FL_RPC_DEADLINE_EXCEEDED && !unary->is_sent_once &&
         (unary->last_error.code == FL_E_UNREACHABLE || unary->last_error.code == FL_E_NO_LEADER ||
          fl_routing_is_wrong_home(&unary->last_error)))
         error = unary->last_error;
@@ -113,7 +131,8 @@ static int attempt(struct fl_client_call *unary)
 
     if (unary->prepare != NULL)
         unary->prepare(unary);
-    unary->has_response = false;
+    fl_unpacked_free(unary->response);
+    unary->response = NULL;
     unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, unary->request,
                                 unary->reads_table ? &table_handler : &handler, unary);
     return unary->rpc != NULL ? FL_OK : FL_E_NOMEM;
@@ -148,11 +167,24 @@ static const char *text_in(const ProtobufCMessage *request, const char *name)
     return field != NULL ? *(const char *const *)((const char *)request + field->offset) : NULL;
 }
 
+/* Sets `path` and `type`. False: the service has no method for this request. */
+static bool find_method(struct fl_client_call *call, const ProtobufCServiceDescriptor *service)
+{
+    for (unsigned i = 0; i < service->n_methods; i++) {
+        if (service->methods[i].input != call->request->descriptor)
+            continue;
+        snprintf(call->path, sizeof call->path, "/%s/%s", service->name, service->methods[i].name);
+        call->type = service->methods[i].output;
+        return true;
+    }
+    return false;
+}
+
 static enum fl_route_kind kind_of(const struct fl_client_call *call)
 {
     if (call->reads_table && call->timeout_ms == 0)
         return FL_ROUTE_TABLE;
-    return call->is_repeatable ? FL_ROUTE_CALL : FL_ROUTE_CALL_ONCE;
+    return call->is_sent_once ? FL_ROUTE_CALL_ONCE : FL_ROUTE_CALL;
 }
 
 void fl_call__start(struct fl_service *service, struct fl_client_call *call)
@@ -166,9 +198,11 @@ int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
     uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : service->timeout_ms;
     int r;
 
+    if (!find_method(call, &fencelock__v1__lock_service__descriptor) &&
+        !find_method(call, &fencelock__v1__admin_service__descriptor))
+        FL_UNREACHABLE();
     call->service = service;
-    call->last_error.code = FL_OK;
-    call->last_error.reason[0] = '\0';
+    call->last_error = call->response_error = (struct fl_error_info){0};
     call->route = (struct fl_client_route){.kind = kind_of(call),
                                            .name = text_in(call->request, "name"),
                                            .prefix = text_in(call->request, "prefix"),

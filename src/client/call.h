@@ -7,12 +7,10 @@
 struct fl_client_call {
     /* The owner sets these, and the rest to zero. */
     struct fl_cluster *cluster; /* NULL: the home of the request's name, else the configured one */
-    const char *path;
-    const ProtobufCMessage *request;        /* borrowed until `done` */
-    const ProtobufCMessageDescriptor *type; /* of the response; NULL: it is not needed */
-    bool is_repeatable;
+    const ProtobufCMessage *request; /* borrowed until `done`; its type selects the method */
+    bool is_sent_once;               /* repeated only if no server can have received it */
     bool has_one_attempt;
-    bool reads_table;    /* any cluster may answer */
+    bool reads_table;    /* any cluster may answer, and the routing learns its table */
     uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
     /* Runs before each attempt, and may change the request and `route.name`. May be NULL. */
     void (*prepare)(struct fl_client_call *call);
@@ -20,17 +18,17 @@ struct fl_client_call {
     void (*done)(struct fl_client_call *call, void *response, const struct fl_error_info *error);
 
     struct fl_service *service;
-    struct fl_list link;            /* in fl_service.calls */
-    struct fl_rpc_client_call *rpc; /* NULL: between two attempts */
+    struct fl_list link; /* in fl_service.calls */
+    char path[64];
+    const ProtobufCMessageDescriptor *type; /* of the response */
+    struct fl_rpc_client_call *rpc;         /* NULL: between two attempts */
     struct fl_client_route route;
-    bool has_response;
     void *response;
     struct fl_error_info response_error;
     struct fl_error_info last_error; /* of the attempt before this one */
 };
 
-/* Retries for at most timeout_ms while no server can answer; a call that is not repeatable only if
- * it was never sent. */
+/* Retries for at most timeout_ms while no server can answer. */
 void fl_call__start(struct fl_service *service, struct fl_client_call *call);
 /* The same, but never calls `done` before it returns. FL_E_NOMEM, FL_E_CLOSED: `done` does not
  * follow. */
@@ -39,6 +37,10 @@ int fl_call__try_start(struct fl_service *service, struct fl_client_call *call);
 void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error);
 /* Cancels all calls of the service, and refuses later ones. */
 void fl_call__stop_all(struct fl_service *service);
+
+/* For `request`. */
+extern const Fencelock__V1__GetPlacementRequest fl_call_get_placement;
+extern const Fencelock__V1__GetFastTierRequest fl_call_get_fast_tier;
 
 /* Starts a call without retries, and sends its only request. NULL: out of memory. */
 struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char *path,

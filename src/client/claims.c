@@ -7,8 +7,6 @@
 
 #include <fencelock/inspect.h>
 
-#define PATH "/fencelock.v1.AdminService/"
-
 /* The strings point into the response. */
 struct claims_box {
     struct fl_claim_listing listing;
@@ -91,8 +89,7 @@ int fl_list_holds(struct fl_client *client, const char *session_id, const char *
     if (page != NULL)
         request.page_token = (char *)page;
     request.page_size = page_size;
-    response = fl_call__unary(client, PATH "ListHolds", true, &request.base,
-                              &fencelock__v1__list_holds_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     *ret = holds_from(response);
@@ -162,8 +159,7 @@ int fl_list_waits(struct fl_client *client, uint32_t max, struct fl_claim_listin
         return fl_error_set_null(error, "ret");
     *ret = NULL;
     request.max = max;
-    response = fl_call__unary(client, PATH "ListWaits", true, &request.base,
-                              &fencelock__v1__list_waits_response__descriptor, &r, error);
+    response = fl_query__ask(client, &request.base, &r, error);
     if (response == NULL)
         return r;
     *ret = waits_from(response);

@@ -369,6 +369,12 @@ struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char
     return fl_cluster__of(fl_routing_home(&service->routing, name));
 }
 
+int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *table)
+{
+    return fl_routing_learn(&cluster->service->routing, &cluster->target, strtoull(id, NULL, 16),
+                            table);
+}
+
 int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints)
 {
     const char *kept = cluster == cluster->service->configured ? cluster->endpoints : "";

@@ -6,11 +6,10 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "client/call.h"
 #include "client/clock.h"
 #include "client/direct_check.h"
-#include "client/home.h"
 
-#define FAST_TIER_PATH "/fencelock.v1.LockService/GetFastTier"
 /* An acquire waits for a new answer if the last one is older. */
 #define RENEW_MS 60000
 /* While locks are in use. Limits how long they stay on servers that the gateways have left. */
@@ -355,7 +354,7 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
 
 static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
 {
-    int r = fl_home__learn(cluster, answer->cluster_id, answer->placement);
+    int r = fl_cluster__learn(cluster, answer->cluster_id, answer->placement);
 
     if (r == FL_OK)
         r = answer->n_redis > 0 || answer->layout != NULL ? use_servers(cluster, answer)
@@ -413,18 +412,12 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
 /* False: out of memory. */
 static bool ask_gateway(struct fl_cluster *cluster)
 {
-    static const Fencelock__V1__GetFastTierRequest request =
-        FENCELOCK__V1__GET_FAST_TIER_REQUEST__INIT;
-
     if (fl_list_is_linked(&cluster->direct->call.link))
         return true;
     /* The other half of the timeout is for the lock. Configured servers work without a gateway. */
     cluster->direct->call =
         (struct fl_client_call){.cluster = cluster,
-                                .path = FAST_TIER_PATH,
-                                .request = &request.base,
-                                .type = &fencelock__v1__get_fast_tier_response__descriptor,
-                                .is_repeatable = true,
+                                .request = &fl_call_get_fast_tier.base,
                                 .has_one_attempt = cluster->service->redis.config.servers != NULL,
                                 .timeout_ms = cluster->service->timeout_ms / 2,
                                 .done = on_fast_tier};

@@ -146,22 +146,12 @@ void fl_query__finish(struct fl_client_call *call, void *result, const struct fl
     struct fl_job *job = &FL_CONTAINER_OF(call, struct fl_query, call)->job;
     struct fl_error_info no_memory;
 
-    if (result == NULL && error == NULL && call->type != NULL) {
+    if (result == NULL && error == NULL) {
         fl_error_set_nomem(&no_memory);
         error = &no_memory;
     }
     job->result = result;
     fl_client__finish(fl_client__of(call->service), &job->op, error);
-}
-
-void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeatable,
-                     const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                     int *ret_code, struct fl_error_info *error)
-{
-    struct fl_client_call call = {
-        .path = path, .request = request, .type = type, .is_repeatable = is_repeatable};
-
-    return fl_query__run(client, call, ret_code, error);
 }
 
 void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
@@ -174,4 +164,10 @@ void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *r
     if (*ret_code == FL_OK)
         *ret_code = fl_client__run(client, &query.job.op);
     return query.job.result;
+}
+
+void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,
+                    struct fl_error_info *error)
+{
+    return fl_query__run(client, (struct fl_client_call){.request = request}, ret_code, error);
 }

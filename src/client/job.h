@@ -43,13 +43,12 @@ void fl_query__cancel(struct fl_op *op, struct fl_client *client,
 /* Ends the query of this call. Neither the expected result nor an error: out of memory. */
 void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error);
 
-/* Makes a call of call.h, and waits. Returns the response, for fl_unpacked_free(). NULL: it failed
- * (*ret_code, `error`), or `type` is NULL, for an empty response. */
-void *fl_call__unary(struct fl_client *client, const char *path, bool is_repeatable,
-                     const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                     int *ret_code, struct fl_error_info *error);
-/* The same for any call. Sets its `done`. */
+/* Makes a call of call.h, and waits. Returns the response, for fl_unpacked_free(); NULL: it failed.
+ */
 void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
+                    struct fl_error_info *error);
+/* The same for a call that is safe to repeat. */
+void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,
                     struct fl_error_info *error);
 
 #endif

@@ -12,8 +12,6 @@
 #include "client/call.h"
 #include "client/clock.h"
 
-#define PATH "/fencelock.v1.LockService/"
-
 /* The margin for clock rates grows with the wait: an hour in the queue would use up a lease of a
  * minute. If the call took more than this part of the lease, a second call asks what is left. */
 #define SLOW_CALL_PART 10
@@ -81,12 +79,8 @@ static void send_extension(struct fl_lease_call *c, uint32_t lease_ms, call_done
     c->extend.lease_id = c->id;
     c->extend.name = c->name;
     c->extend.lease_ms = lease_ms;
-    start_call(c, (struct fl_client_call){.path = PATH "ExtendLease",
-                                          .request = &c->extend.base,
-                                          .type = &fencelock__v1__extend_lease_response__descriptor,
-                                          .is_repeatable = true,
-                                          .prepare = note_attempt,
-                                          .done = done});
+    start_call(c, (struct fl_client_call){
+                      .request = &c->extend.base, .prepare = note_attempt, .done = done});
 }
 
 /* `cluster` NULL: the home of the name. */
@@ -96,11 +90,8 @@ static void send_release(struct fl_lease_call *c, struct fl_cluster *cluster, ca
     c->release.lease_id = c->id;
     c->release.name = c->name;
     c->release.token = c->hold->request.token;
-    start_call(c, (struct fl_client_call){.cluster = cluster,
-                                          .path = PATH "ReleaseLease",
-                                          .request = &c->release.base,
-                                          .is_repeatable = true,
-                                          .done = done});
+    start_call(
+        c, (struct fl_client_call){.cluster = cluster, .request = &c->release.base, .done = done});
 }
 
 static void free_call(struct fl_client_call *call, void *response,
@@ -247,10 +238,8 @@ static void send_acquire(struct fl_lease_call *c)
     /* A wait leaves the queue with its call, so a second call would queue again. */
     start_call(c, (struct fl_client_call){
                       .cluster = cluster,
-                      .path = PATH "Acquire",
                       .request = &c->acquire.message.base,
-                      .type = &fencelock__v1__acquire_response__descriptor,
-                      .is_repeatable = !fl_hold_queues_once(c->hold),
+                      .is_sent_once = fl_hold_queues_once(c->hold),
                       .timeout_ms = timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
                       .prepare = prepare_acquire,
                       .done = on_answered});

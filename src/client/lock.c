@@ -660,6 +660,14 @@ struct release_by_id {
     char texts[];
 };
 
+static void on_lease_released(struct fl_client_call *call, void *response,
+                              const struct fl_error_info *error)
+{
+    fl_unpacked_free(response);
+    fl_client__finish(fl_client__of(call->service),
+                      &FL_CONTAINER_OF(call, struct fl_query, call)->job.op, error);
+}
+
 static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)
 {
     size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
@@ -672,10 +680,8 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id, 
     release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
     release->request.token = token;
     release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    release->query.call = (struct fl_client_call){.path = "/fencelock.v1.LockService/ReleaseLease",
-                                                  .request = &release->request.base,
-                                                  .is_repeatable = true,
-                                                  .done = fl_query__finish};
+    release->query.call =
+        (struct fl_client_call){.request = &release->request.base, .done = on_lease_released};
     return &release->query.job;
 }
 

@@ -8,8 +8,6 @@
 #include "client/job.h"
 #include "lock.pb-c.h"
 
-#define PATH "/fencelock.v1.LockService/"
-
 /* The first page is smaller, and enough for most locks. */
 #define LATER_PAGE_SIZE 1000
 /* Only strict locks that replace fast ones have waiters. */
@@ -127,11 +125,7 @@ static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, boo
     if (q == NULL)
         return NULL;
     q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_client_call){.path = PATH "Describe",
-                                            .request = &q->request.base,
-                                            .type = &fencelock__v1__describe_response__descriptor,
-                                            .is_repeatable = true,
-                                            .done = on_described};
+    q->query.call = (struct fl_client_call){.request = &q->request.base, .done = on_described};
     fencelock__v1__describe_request__init(&q->request);
     q->request.name = strcpy(q->name, text);
     q->request.tier = tier_of_query(tier);
@@ -197,8 +191,9 @@ void fl_description_free(struct fl_description *description)
 /* The text of a page is "ID.DONE.DONE/TOKEN": the cluster to list next, those that were listed, and
  * the token of the page there. The homes of the prefix can change between two pages. */
 struct page {
-    const char *token;
-    struct fl_cluster *cluster; /* NULL: no cluster is left */
+    const struct fl_routing *routing;
+    const char *prefix, *token;
+    struct fl_target *cluster; /* NULL: no cluster is left */
     uint64_t done[FL_PLACEMENT_CLUSTERS_MAX];
     size_t n_done;
 };
@@ -212,51 +207,53 @@ static bool is_done(const struct page *page, uint64_t instance)
     return false;
 }
 
-static void choose_next_cluster(const struct fl_home_list *homes, struct page *page)
+/* The home with this ID, else the first one that was not listed. False: no home has this ID. */
+static bool choose_cluster(struct page *page, uint64_t id)
 {
+    struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
+    size_t n = fl_routing_homes(page->routing, page->prefix, homes);
+
     page->token = "";
     page->cluster = NULL;
-    for (size_t i = 0; i < homes->n && page->cluster == NULL; i++)
-        if (!is_done(page, homes->clusters[i]->target.instance))
-            page->cluster = homes->clusters[i];
+    for (size_t i = 0; i < n; i++)
+        if (homes[i]->instance == id ||
+            (page->cluster == NULL && !is_done(page, homes[i]->instance)))
+            page->cluster = homes[i];
+    return page->cluster != NULL && page->cluster->instance == id;
 }
 
-static int read_page(const struct fl_routing *routing, const struct fl_home_list *homes,
-                     const char *text, struct page *ret_page, struct fl_error_info *error)
+static int read_page(struct page *page, const char *text, struct fl_error_info *error)
 {
+    const struct fl_placement *table = page->routing->table;
     char *end;
     uint64_t id = strtoull(text, &end, 16);
+    bool is_home;
 
-    ret_page->n_done = 0;
-    while (*end == '.' && ret_page->n_done < FL_PLACEMENT_CLUSTERS_MAX - 1)
-        ret_page->done[ret_page->n_done++] = strtoull(end + 1, &end, 16);
-    choose_next_cluster(homes, ret_page);
-    if (text[0] == '\0')
+    page->n_done = 0;
+    while (*end == '.' && page->n_done < FL_PLACEMENT_CLUSTERS_MAX - 1)
+        page->done[page->n_done++] = strtoull(end + 1, &end, 16);
+    is_home = choose_cluster(page, id);
+    if (*end == '/' && is_home)
+        page->token = end + 1;
+    /* The prefix may have left a cluster of the table. */
+    if (text[0] == '\0' ||
+        (*end == '/' && (is_home || (table != NULL && fl_placement_find(table, id) >= 0))))
         return FL_OK;
-    for (size_t i = 0; i < homes->n && *end == '/'; i++) {
-        if (homes->clusters[i]->target.instance != id)
-            continue;
-        ret_page->cluster = homes->clusters[i];
-        ret_page->token = end + 1;
-        return FL_OK;
-    }
-    if (*end == '/' && routing->table != NULL && fl_placement_find(routing->table, id) >= 0)
-        return FL_OK; /* the prefix has left that cluster */
     return fl_error_set_invalid(error, "page", "is no longer valid: start with the first page");
 }
 
 /* `token` is that of the next page in the cluster of `page`. NULL: out of memory. */
-static char *write_next_page(const struct fl_home_list *homes, struct page page, const char *token)
+static char *write_next_page(struct page page, const char *token)
 {
     char *text = calloc(1, (page.n_done + 2) * PAGE_ID_SIZE + strlen(token) + 1), *end = text;
 
     if (page.cluster != NULL && token[0] == '\0') {
-        page.done[page.n_done++] = page.cluster->target.instance;
-        choose_next_cluster(homes, &page);
+        page.done[page.n_done++] = page.cluster->instance;
+        (void)choose_cluster(&page, UINT64_MAX);
     }
     if (text == NULL || page.cluster == NULL)
         return text;
-    end += sprintf(end, "%016" PRIx64, page.cluster->target.instance);
+    end += sprintf(end, "%016" PRIx64, page.cluster->instance);
     for (size_t i = 0; i < page.n_done; i++)
         end += sprintf(end, ".%016" PRIx64, page.done[i]);
     sprintf(end, "/%s", token);
@@ -301,10 +298,10 @@ static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *it
 
 /* Takes ownership of the response. NULL: out of memory. */
 static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
-                                       const struct fl_home_list *homes, const struct page *page)
+                                       const struct page *page)
 {
     struct listing_box *box = calloc(1, sizeof *box + response->n_items * sizeof box->items[0]);
-    char *next_page = write_next_page(homes, *page, response->next_page_token);
+    char *next_page = write_next_page(*page, response->next_page_token);
 
     if (box == NULL || next_page == NULL) {
         fl_unpacked_free(response);
@@ -340,7 +337,6 @@ static void on_listed(struct fl_client_call *call, void *response,
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
     const struct fl_routing *routing = &call->service->routing;
-    struct fl_home_list homes;
 
     if (error != NULL && fl_routing_is_wrong_home(error) &&
         !fl_routing_is_home(routing, &call->cluster->target, q->request.prefix)) {
@@ -351,15 +347,13 @@ static void on_listed(struct fl_client_call *call, void *response,
         fl_unpacked_free(response);
         q->has_read_news = true;
         call->done = request_page;
-        fl_home__read(call->cluster, call);
+        fl_home__read(call->service, call->cluster, call);
     } else {
-        (void)fl_home__list_after(call->cluster, NULL, q->request.prefix, &homes, NULL);
-        fl_query__finish(call, listing_from(response, &homes, &q->page), NULL);
+        fl_query__finish(call, listing_from(response, &q->page), NULL);
     }
 }
 
-static void finish_empty(struct fl_client_call *call, const struct fl_home_list *homes,
-                         const struct page *page)
+static void finish_empty(struct fl_client_call *call, const struct page *page)
 {
     struct fl_error_info error;
     int r;
@@ -367,7 +361,7 @@ static void finish_empty(struct fl_client_call *call, const struct fl_home_list 
         fl_unpack(&fencelock__v1__list_response__descriptor, (const uint8_t *)"", 0, &r, &error);
 
     if (response != NULL)
-        fl_query__finish(call, listing_from(response, homes, page), NULL);
+        fl_query__finish(call, listing_from(response, page), NULL);
     else
         fl_query__finish(call, NULL, &error);
 }
@@ -378,25 +372,19 @@ static void request_page(struct fl_client_call *call, void *table,
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
     struct fl_service *service = call->service;
     struct fl_error_info invalid;
-    struct fl_home_list homes;
 
-    if (error != NULL ||
-        fl_home__list_after(service->configured, table, q->request.prefix, &homes, &invalid) < 0 ||
-        read_page(&service->routing, &homes, q->page_text, &q->page, &invalid) < 0) {
+    fl_unpacked_free(table);
+    if (error != NULL || read_page(&q->page, q->page_text, &invalid) < 0) {
         fl_query__finish(call, NULL, error != NULL ? error : &invalid);
         return;
     }
     if (q->page.cluster == NULL) {
-        finish_empty(call, &homes, &q->page);
+        finish_empty(call, &q->page);
         return;
     }
     q->request.page_token = (char *)q->page.token;
-    *call = (struct fl_client_call){.cluster = q->page.cluster,
-                                    .path = PATH "List",
-                                    .request = &q->request.base,
-                                    .type = &fencelock__v1__list_response__descriptor,
-                                    .is_repeatable = true,
-                                    .done = on_listed};
+    *call = (struct fl_client_call){
+        .cluster = fl_cluster__of(q->page.cluster), .request = &q->request.base, .done = on_listed};
     fl_call__start(service, call);
 }
 
@@ -405,8 +393,9 @@ static void start_list(struct fl_op *op, struct fl_client *client)
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
 
     q->query.call = (struct fl_client_call){.service = &client->service, .done = request_page};
+    q->page = (struct page){.routing = &client->service.routing, .prefix = q->request.prefix};
     if (q->page_text[0] == '\0' || !client->service.routing.has_read)
-        fl_home__read(fl_home__source(&client->service), &q->query.call);
+        fl_home__read(&client->service, NULL, &q->query.call);
     else
         request_page(&q->query.call, NULL, NULL);
 }

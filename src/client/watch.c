@@ -382,13 +382,11 @@ static void reroute(struct fl_follower *follower)
 static void on_table(struct fl_client_call *call, void *response, const struct fl_error_info *error)
 {
     struct watch *watch = FL_CONTAINER_OF(call, struct watch, table);
-    struct fl_error_info unusable;
-    struct fl_home_list homes;
 
     watch->is_reading_table = false;
-    if (error != NULL ||
-        fl_home__list_after(call->cluster, response, watch->name, &homes, &unusable) < 0) {
-        end(watch, error != NULL ? error : &unusable);
+    fl_unpacked_free(response);
+    if (error != NULL) {
+        end(watch, error);
         return;
     }
     if (fl_list_is_empty(&watch->sources)) /* else reroute() follows a new table */
@@ -405,15 +403,16 @@ static void read_table(struct watch *watch, struct fl_cluster *cluster)
         return;
     watch->is_reading_table = true;
     watch->table.done = on_table;
-    fl_home__read(cluster, &watch->table);
+    fl_home__read(&watch->client->service, cluster, &watch->table);
 }
 
 static void start(struct fl_op *op, struct fl_client *client)
 {
     struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
 
+    (void)client;
     if (watch->is_prefix)
-        read_table(watch, fl_home__source(&client->service));
+        read_table(watch, NULL);
     else
         add_sources(watch);
 }
