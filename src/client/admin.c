@@ -370,12 +370,7 @@ static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t ma
 int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
                struct fl_history **ret, struct fl_error_info *error)
 {
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = fl_job__run(client, new_history(name, ago_ms, max), &r, error);
-    return r;
+    return fl_job__run(client, new_history(name, ago_ms, max), ret, error);
 }
 
 int fl_history_async(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,

@@ -14,13 +14,16 @@
 #include "base/process.h"
 #include "client/home.h"
 
-/* An operation for the loop thread. It is on the stack of a caller that waits for it, or frees
- * itself in `finished`. */
+/* A function for the callback thread. */
+struct fl_callback {
+    struct fl_list link;
+    void (*run)(struct fl_callback *callback);
+};
+
+/* An operation for the loop thread. Its end wakes the caller that waits, else runs its callback. */
 struct fl_op {
     struct fl_list link; /* in fl_client.inbox, fl_client.running or fl_lock.release_ops */
     void (*start)(struct fl_op *op, struct fl_client *client); /* on the loop thread */
-    /* On the loop thread, last: may free the operation. */
-    void (*finished)(struct fl_op *op, struct fl_client *client);
     /* On the loop thread: finishes the operation now, with this error. NULL: it ends by itself. */
     void (*cancel)(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error);
     const void *key; /* for fl_cancel() */
@@ -28,13 +31,9 @@ struct fl_op {
     struct fl_lock *lock;
     struct fl_error_info *error; /* or NULL */
     int code;
-    sem_t *done; /* wakes the waiting caller, which then needs no mutex */
-};
-
-/* A function for the callback thread. */
-struct fl_callback {
-    struct fl_list link;
-    void (*run)(struct fl_callback *callback);
+    void *result;          /* set before a successful fl_client__finish() */
+    sem_t *_Atomic waiter; /* the thread that clears it decides who gets the result */
+    struct fl_callback callback;
 };
 
 struct fl_client {
@@ -98,8 +97,10 @@ struct fl_client *fl_client__of(struct fl_service *service);
 int fl_client__post(struct fl_client *client, struct fl_op *op);
 /* The same for a caller that has locked the mutex, also while the client is closing. */
 void fl_client__post_and_unlock(struct fl_client *client, struct fl_op *op);
-/* Posts the operation, waits for its end and returns its code. */
+/* Checks the client, posts the operation, waits for its end and returns its code. */
 int fl_client__run(struct fl_client *client, struct fl_op *op);
+/* Continues after a signal handler. */
+void fl_client__wait(sem_t *semaphore);
 /* On the loop thread: starts the posted operations. */
 void fl_client__take_inbox(struct fl_wake *wake);
 /* Ends an operation. `error` NULL: success. */

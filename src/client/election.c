@@ -26,7 +26,7 @@ struct fl_election {
     int logged_code;
     struct fl_op pause_op;
     struct fl_timer pause;
-    struct fl_callback pause_callback, end_callback;
+    struct fl_callback end_callback;
     fl_done_callback resigned, closed;
     void *resigned_ctx, *closed_ctx;
     char name[]; /* followed by the value */
@@ -76,22 +76,16 @@ static void begin_pause(struct fl_op *op, struct fl_client *client)
         end_pause(op, client, NULL);
 }
 
-static void queue_pause_callback(struct fl_op *op, struct fl_client *client)
-{
-    fl_client__call_back(client,
-                         &FL_CONTAINER_OF(op, struct fl_election, pause_op)->pause_callback);
-}
-
 static void on_pause_ended(struct fl_callback *callback)
 {
-    next_round(FL_CONTAINER_OF(callback, struct fl_election, pause_callback));
+    next_round(FL_CONTAINER_OF(callback, struct fl_election, pause_op.callback));
 }
 
 static void pause_and_request(struct fl_election *e)
 {
     e->pause_op = (struct fl_op){.start = begin_pause,
                                  .cancel = end_pause,
-                                 .finished = queue_pause_callback,
+                                 .callback.run = on_pause_ended,
                                  .key = e,
                                  .has_key = true};
     if (fl_client__post(e->client, &e->pause_op) < 0)
@@ -313,7 +307,6 @@ int fl_election_new(struct fl_client *client, const char *name,
     e->options = *options;
     e->options.value = strcpy(e->name + strlen(name) + 1, value);
     e->pause = FL_TIMER_INIT(pause_over);
-    e->pause_callback.run = on_pause_ended;
     e->end_callback.run = run_end;
     atomic_init(&e->users, 2);
     pthread_mutex_init(&e->mutex, NULL);

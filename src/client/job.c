@@ -1,6 +1,7 @@
 #include "client/job.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/alloc.h"
@@ -8,70 +9,20 @@
 #define EAGER_WAIT_NS 10000000
 #define SECOND_NS     1000000000
 
-void *fl_job__run(struct fl_client *client, struct fl_job *job, int *ret_code,
-                  struct fl_error_info *error)
-{
-    void *result = NULL;
-
-    *ret_code = job != NULL ? fl_client__check(client, error) : fl_error_set_nomem(error);
-    if (job != NULL && *ret_code == FL_OK) {
-        job->op.error = error;
-        *ret_code = fl_client__run(client, &job->op);
-        result = job->result;
-    }
-    free(job);
-    return result;
-}
-
-static void run_done(struct fl_callback *callback)
-{
-    struct fl_job *job = FL_CONTAINER_OF(callback, struct fl_job, callback);
-
-    job->done(job->ctx, job->op.code, job->result, &job->error);
-    free(job);
-}
-
-static void queue_done(struct fl_op *op, struct fl_client *client)
-{
-    struct fl_job *job = FL_CONTAINER_OF(op, struct fl_job, op);
-
-    if (atomic_exchange(&job->is_awaited, false))
-        sem_post(op->done);
-    else
-        fl_client__call_back(client, &job->callback);
-}
-
-static int post_job(struct fl_client *client, struct fl_job *job, struct fl_error_info *error)
-{
-    int r = fl_client__check(client, error);
-
-    if (r < 0)
-        return r;
-    if (job->done == NULL)
-        return fl_error_set_null(error, "done");
-    if (fl_client__need_callbacks(client) < 0)
-        return fl_error_set_nomem(error);
-    return fl_client__post(client, &job->op) < 0 ? fl_error_set_closed(error) : FL_OK;
-}
-
-int fl_job__start(struct fl_client *client, struct fl_job *job, fl_done_callback done, void *ctx,
-                  struct fl_error_info *error)
+int fl_job__run(struct fl_client *client, struct fl_job *job, void *ret,
+                struct fl_error_info *error)
 {
     int r;
 
+    if (ret != NULL)
+        memset(ret, 0, sizeof(void *));
     if (job == NULL)
         return fl_error_set_nomem(error);
-    if (!job->op.has_key)
-        job->op.key = ctx;
-    job->op.has_key = true;
-    job->op.error = &job->error;
-    job->op.finished = queue_done;
-    job->callback.run = run_done;
-    job->done = done;
-    job->ctx = ctx;
-    r = post_job(client, job, error);
-    if (r < 0)
-        free(job);
+    job->op.error = error;
+    r = ret != NULL ? fl_client__run(client, &job->op) : fl_error_set_null(error, "ret");
+    if (r == FL_OK)
+        memcpy(ret, (void *)&job->op.result, sizeof(void *));
+    free(job);
     return r;
 }
 
@@ -85,34 +36,59 @@ static bool await_briefly(struct fl_job *job, sem_t *ended)
     until.tv_nsec = (until.tv_nsec + EAGER_WAIT_NS) % SECOND_NS;
     if (sem_timedwait(ended, &until) == 0)
         return true;
-    if (atomic_exchange(&job->is_awaited, false))
+    if (atomic_exchange(&job->op.waiter, NULL) != NULL)
         return false;
-    while (sem_wait(ended) != 0)
-        continue; /* the loop thread is about to post it */
+    fl_client__wait(ended); /* the loop thread is about to post it */
     return true;
 }
 
-int fl_job__start_eagerly(struct fl_client *client, struct fl_job *job, fl_done_callback done,
-                          void *ctx, struct fl_error_info *error)
+int fl_job__post(struct fl_client *client, struct fl_job *job, bool is_eager,
+                 struct fl_error_info *error)
 {
     FL_NOT_CANCELLED;
     sem_t ended;
-    int r;
+    int r = fl_client__check(client, error);
 
-    if (job == NULL)
-        return fl_error_set_nomem(error);
     sem_init(&ended, 0, 0);
-    job->op.done = &ended;
-    atomic_init(&job->is_awaited, true);
-    r = fl_job__start(client, job, done, ctx, error);
-    if (r == FL_OK && await_briefly(job, &ended)) {
+    job->op.waiter = is_eager ? &ended : NULL;
+    job->op.error = &job->error;
+    if (!job->op.has_key)
+        job->op.key = job->ctx;
+    job->op.has_key = true;
+    if (r == FL_OK && fl_client__need_callbacks(client) < 0)
+        r = fl_error_set_nomem(error);
+    if (r == FL_OK && fl_client__post(client, &job->op) < 0)
+        r = fl_error_set_closed(error);
+    if (r == FL_OK && is_eager && await_briefly(job, &ended)) {
         r = job->op.code < 0 ? job->op.code : FL_AT_ONCE;
         if (error != NULL)
             *error = job->error;
-        free(job);
     }
+    if (r != FL_OK)
+        free(job);
     sem_destroy(&ended);
     return r;
+}
+
+static void run_done(struct fl_callback *callback)
+{
+    struct fl_job *job = FL_CONTAINER_OF(callback, struct fl_job, op.callback);
+
+    job->done(job->ctx, job->op.code, job->op.result, &job->error);
+    free(job);
+}
+
+int fl_job__start(struct fl_client *client, struct fl_job *job, fl_done_callback done, void *ctx,
+                  struct fl_error_info *error)
+{
+    if (job == NULL || done == NULL) {
+        free(job);
+        return done == NULL ? fl_error_set_null(error, "done") : fl_error_set_nomem(error);
+    }
+    job->op.callback.run = run_done;
+    job->done = done;
+    job->ctx = ctx;
+    return fl_job__post(client, job, false, error);
 }
 
 struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx)
@@ -121,8 +97,8 @@ struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx)
 
     if (job == NULL)
         return NULL;
-    *job = (struct fl_job){.callback.run = run_done, .done = done, .ctx = ctx};
-    return &job->callback;
+    *job = (struct fl_job){.op.callback.run = run_done, .done = done, .ctx = ctx};
+    return &job->op.callback;
 }
 
 /* ---- Queries ---- */
@@ -150,7 +126,7 @@ void fl_query__finish(struct fl_client_call *call, void *result, const struct fl
         fl_error_set_nomem(&no_memory);
         error = &no_memory;
     }
-    job->result = result;
+    job->op.result = result;
     fl_client__finish(fl_client__of(call->service), &job->op, error);
 }
 
@@ -160,10 +136,8 @@ void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *r
     struct fl_query query = {.job.op = {.start = fl_query__start, .error = error}, .call = call};
 
     query.call.done = fl_query__finish;
-    *ret_code = fl_client__check(client, error);
-    if (*ret_code == FL_OK)
-        *ret_code = fl_client__run(client, &query.job.op);
-    return query.job.result;
+    *ret_code = fl_client__run(client, &query.job.op);
+    return query.job.op.result;
 }
 
 void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,

@@ -7,26 +7,24 @@
 
 struct fl_job {
     struct fl_op op; /* the creator sets `start`, and `cancel` */
-    void *result;    /* set before a successful fl_client__finish() */
-    struct fl_callback callback;
     struct fl_error_info error;
     fl_done_callback done;
     void *ctx;
-    atomic_bool is_awaited; /* the thread that clears it decides who gets the result */
 };
 
 /* These functions take ownership of `job`, also on failure. `job` NULL: FL_E_NOMEM. */
 
-/* Waits for the job, and returns its result. */
-void *fl_job__run(struct fl_client *client, struct fl_job *job, int *ret_code,
-                  struct fl_error_info *error);
+/* Waits for the job. `ret` is the address of a pointer for its result, as the application gave it.
+ */
+int fl_job__run(struct fl_client *client, struct fl_job *job, void *ret,
+                struct fl_error_info *error);
 /* Starts the job. fl_cancel() finds it by `ctx`, unless the creator has set op.has_key. */
 int fl_job__start(struct fl_client *client, struct fl_job *job, fl_done_callback done, void *ctx,
                   struct fl_error_info *error);
-/* The same, but waits a moment. If the job ends meanwhile, returns FL_AT_ONCE or its error, and
- * `done` does not run. */
-int fl_job__start_eagerly(struct fl_client *client, struct fl_job *job, fl_done_callback done,
-                          void *ctx, struct fl_error_info *error);
+/* The same for a job with its own op.callback, which frees it. `is_eager`: waits a moment. If the
+ * job ends meanwhile, returns FL_AT_ONCE or its error, and the callback does not run. */
+int fl_job__post(struct fl_client *client, struct fl_job *job, bool is_eager,
+                 struct fl_error_info *error);
 /* A callback that only calls `done` with success. NULL: out of memory. */
 struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx);
 

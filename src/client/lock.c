@@ -333,59 +333,6 @@ static void keep_holder_value(struct fl_error_info *error)
     error->holder.value = value;
 }
 
-int fl_acquire(struct fl_client *client, const char *name, const struct fl_acquire_options *options,
-               struct fl_lock **ret_lock, struct fl_error_info *error)
-{
-    return fl_acquire_all(client, &(struct fl_set_member){.name = name}, 1, options, ret_lock,
-                          error);
-}
-
-int fl_acquire_all(struct fl_client *client, const struct fl_set_member *members, size_t n_members,
-                   const struct fl_acquire_options *options, struct fl_lock **ret_lock,
-                   struct fl_error_info *error)
-{
-    struct fl_op op = {.start = start_acquire, .cancel = cancel_acquire, .error = error};
-    int r;
-
-    if (ret_lock == NULL)
-        return fl_error_set_null(error, "ret_lock");
-    *ret_lock = NULL;
-    r = prepare(client, members, n_members, options, &op.lock, error);
-    if (r < 0)
-        return r;
-    r = fl_client__run(client, &op);
-    if (r < 0) {
-        keep_holder_value(error);
-        unref(op.lock);
-        return r;
-    }
-    r = deliver_grant(op.lock, error);
-    if (r == 0)
-        *ret_lock = op.lock;
-    return r;
-}
-
-/* That the lock was lost matters more to the caller than that its client is closed. */
-static int prefer_loss(const struct fl_lock *lock, int code, struct fl_error_info *error)
-{
-    return code == FL_E_CLOSED && lock->hold.lost_cause != 0 ? fl_hold_end_error(&lock->hold, error)
-                                                             : code;
-}
-
-int fl_release(struct fl_lock *lock, struct fl_error_info *error)
-{
-    struct fl_op op = {.start = start_release, .lock = lock, .error = error};
-    int r;
-
-    if (lock == NULL)
-        return fl_error_set_invalid(error, "lock", "is NULL: check the result of fl_acquire()");
-    r = fl_client__check(lock->client, error);
-    if (r < 0)
-        return r;
-    atomic_store(&lock->has_owner, false);
-    return prefer_loss(lock, fl_client__run(lock->client, &op), error);
-}
-
 void fl_lock_free(struct fl_lock *lock)
 {
     if (lock == NULL || !fl_client__is_usable(lock->client))
@@ -449,36 +396,93 @@ const char *fl_lock_name(const struct fl_lock *lock)
     return lock != NULL ? lock->name : "";
 }
 
-/* ---- Asynchronous calls ---- */
+/* ---- Acquire and release: blocking, with a callback, or eagerly with both ---- */
 
 struct async {
     struct fl_job job;
     fl_acquired_callback acquired;
     fl_released_callback released;
-    void *ctx;
 };
 
-static void run_acquired(void *ctx, int code, void *result, const struct fl_error_info *error)
+static void run_async(struct fl_callback *callback)
 {
-    struct async *async = ctx;
-    struct fl_lock *lock = async->job.op.lock;
+    struct async *async = FL_CONTAINER_OF(callback, struct async, job.op.callback);
+    struct fl_job *job = &async->job;
+    struct fl_lock *lock = job->op.lock;
+    int code = job->op.code;
 
-    (void)result, (void)error;
-    if (code < 0) {
-        async->acquired(async->ctx, code, NULL, &async->job.error);
+    if (async->released != NULL) {
+        async->released(job->ctx, lock, code, &job->error);
+    } else if (code < 0) {
+        async->acquired(job->ctx, code, NULL, &job->error);
         unref(lock); /* last: it has the holder's value */
-        return;
+    } else {
+        code = deliver_grant(lock, &job->error);
+        async->acquired(job->ctx, code, code == 0 ? lock : NULL, &job->error);
     }
-    code = deliver_grant(lock, &async->job.error);
-    async->acquired(async->ctx, code, code == 0 ? lock : NULL, &async->job.error);
+    free(async);
 }
 
-static void run_released(void *ctx, int code, void *result, const struct fl_error_info *error)
+/* NULL: out of memory. */
+static struct fl_job *new_async(const struct fl_op *op, struct async callbacks, void *ctx)
 {
-    const struct async *async = ctx;
+    struct async *async =
+        fl_client__need_callbacks(op->lock->client) == FL_OK ? malloc(sizeof *async) : NULL;
 
-    (void)result;
-    async->released(async->ctx, async->job.op.lock, code, error);
+    if (async == NULL)
+        return NULL;
+    *async = callbacks;
+    async->job.op = *op;
+    async->job.op.callback.run = run_async;
+    async->job.ctx = ctx;
+    return &async->job;
+}
+
+static int acquire(struct fl_client *client, const struct fl_set_member *members, size_t n_members,
+                   const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                   fl_acquired_callback done, void *ctx, struct fl_error_info *error)
+{
+    struct fl_op op = {.start = start_acquire, .cancel = cancel_acquire, .error = error};
+    struct fl_job *job;
+    int r, delivered;
+
+    if (ret_lock != NULL)
+        *ret_lock = NULL;
+    r = prepare(client, members, n_members, options, &op.lock, error);
+    if (r < 0)
+        return r;
+    job = done != NULL ? new_async(&op, (struct async){.acquired = done}, ctx) : NULL;
+    if (job != NULL)
+        r = fl_job__post(client, job, ret_lock != NULL, error);
+    else
+        r = done == NULL ? fl_client__run(client, &op) : fl_error_set_nomem(error);
+    if (r < 0) {
+        keep_holder_value(error);
+        unref(op.lock);
+    }
+    if (r < 0 || (done != NULL && r != FL_AT_ONCE))
+        return r;
+    delivered = deliver_grant(op.lock, error);
+    if (delivered < 0)
+        return delivered;
+    *ret_lock = op.lock;
+    return r;
+}
+
+int fl_acquire(struct fl_client *client, const char *name, const struct fl_acquire_options *options,
+               struct fl_lock **ret_lock, struct fl_error_info *error)
+{
+    return fl_acquire_all(client, &(struct fl_set_member){.name = name}, 1, options, ret_lock,
+                          error);
+}
+
+int fl_acquire_all(struct fl_client *client, const struct fl_set_member *members, size_t n_members,
+                   const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                   struct fl_error_info *error)
+{
+    if (ret_lock == NULL)
+        return fl_error_set_null(error, "ret_lock");
+    return acquire(client, members, n_members, options, ret_lock, NULL, NULL, error);
 }
 
 int fl_acquire_async(struct fl_client *client, const char *name,
@@ -489,108 +493,62 @@ int fl_acquire_async(struct fl_client *client, const char *name,
                                 ctx, error);
 }
 
-/* NULL: out of memory. */
-static struct fl_job *new_acquire_job(struct fl_lock *lock, fl_acquired_callback done, void *ctx)
-{
-    struct fl_op op = {.start = start_acquire,
-                       .cancel = cancel_acquire,
-                       .key = ctx,
-                       .has_key = true,
-                       .lock = lock};
-    struct async *async = malloc(sizeof *async);
-
-    if (async != NULL)
-        *async = (struct async){.job.op = op, .acquired = done, .ctx = ctx};
-    return (struct fl_job *)async;
-}
-
 int fl_acquire_all_async(struct fl_client *client, const struct fl_set_member *members,
                          size_t n_members, const struct fl_acquire_options *options,
                          fl_acquired_callback done, void *ctx, struct fl_error_info *error)
 {
-    struct fl_lock *lock = NULL;
-    struct fl_job *job;
-    int r = done != NULL ? prepare(client, members, n_members, options, &lock, error)
-                         : fl_error_set_null(error, "done");
-
-    if (r < 0)
-        return r;
-    job = new_acquire_job(lock, done, ctx);
-    r = fl_job__start(client, job, run_acquired, job, error);
-    if (r < 0)
-        unref(lock);
-    return r;
+    if (done == NULL)
+        return fl_error_set_null(error, "done");
+    return acquire(client, members, n_members, options, NULL, done, ctx, error);
 }
 
 int fl_acquire_eagerly(struct fl_client *client, const char *name,
                        const struct fl_acquire_options *options, struct fl_lock **ret_lock,
                        fl_acquired_callback done, void *ctx, struct fl_error_info *error)
 {
-    struct fl_lock *lock = NULL;
+    if (ret_lock == NULL || done == NULL)
+        return fl_error_set_null(error, done == NULL ? "done" : "ret_lock");
+    return acquire(client, &(struct fl_set_member){.name = name}, 1, options, ret_lock, done, ctx,
+                   error);
+}
+
+static int release(struct fl_lock *lock, bool is_eager, fl_released_callback done, void *ctx,
+                   struct fl_error_info *error)
+{
+    struct fl_op op = {.start = start_release, .lock = lock, .error = error};
     struct fl_job *job;
     int r;
 
-    if (ret_lock == NULL || done == NULL)
-        return fl_error_set_null(error, done == NULL ? "done" : "ret_lock");
-    *ret_lock = NULL;
-    r = prepare(client, &(struct fl_set_member){.name = name}, 1, options, &lock, error);
+    if (lock == NULL)
+        return fl_error_set_invalid(error, "lock", "is NULL: check the result of fl_acquire()");
+    r = fl_client__check(lock->client, error);
     if (r < 0)
         return r;
-    job = new_acquire_job(lock, done, ctx);
-    r = fl_job__start_eagerly(client, job, run_acquired, job, error);
-    if (r < 0) {
-        keep_holder_value(error);
-        unref(lock);
-    }
-    if (r != FL_AT_ONCE)
-        return r;
-    r = deliver_grant(lock, error);
-    if (r < 0)
-        return r;
-    *ret_lock = lock;
-    return FL_AT_ONCE;
+    job = done != NULL ? new_async(&op, (struct async){.released = done}, ctx) : NULL;
+    if (done != NULL && job == NULL)
+        return fl_error_set_nomem(error);
+    atomic_store(&lock->has_owner, false);
+    r = job != NULL ? fl_job__post(lock->client, job, is_eager, error)
+                    : fl_client__run(lock->client, &op);
+    /* That the lock was lost matters more to the caller than that its client is closed. */
+    return r == FL_E_CLOSED && lock->hold.lost_cause != 0 ? fl_hold_end_error(&lock->hold, error)
+                                                          : r;
 }
 
-/* Ends the application's ownership. NULL: out of memory. */
-static struct fl_job *new_release_job(struct fl_lock *lock, fl_released_callback done, void *ctx)
+int fl_release(struct fl_lock *lock, struct fl_error_info *error)
 {
-    struct async *async =
-        fl_client__need_callbacks(lock->client) == FL_OK ? malloc(sizeof *async) : NULL;
-
-    if (async == NULL)
-        return NULL;
-    *async = (struct async){
-        .job.op = {.start = start_release, .lock = lock}, .released = done, .ctx = ctx};
-    atomic_store(&lock->has_owner, false);
-    return &async->job;
+    return release(lock, false, NULL, NULL, error);
 }
 
 int fl_release_async(struct fl_lock *lock, fl_released_callback done, void *ctx)
 {
-    struct fl_job *job;
-
-    if (lock == NULL || done == NULL)
-        return FL_E_INVALID;
-    if (!fl_client__is_usable(lock->client))
-        return FL_E_FORKED;
-    job = new_release_job(lock, done, ctx);
-    return prefer_loss(lock, fl_job__start(lock->client, job, run_released, job, NULL), NULL);
+    return done != NULL ? release(lock, false, done, ctx, NULL) : FL_E_INVALID;
 }
 
 int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ctx,
                        struct fl_error_info *error)
 {
-    struct fl_job *job;
-    int r;
-
-    if (lock == NULL || done == NULL)
-        return fl_error_set_null(error, done == NULL ? "done" : "lock");
-    r = fl_client__check(lock->client, error);
-    if (r < 0)
-        return r;
-    job = new_release_job(lock, done, ctx);
-    return prefer_loss(lock, fl_job__start_eagerly(lock->client, job, run_released, job, error),
-                       error);
+    return done != NULL ? release(lock, true, done, ctx, error) : fl_error_set_null(error, "done");
 }
 
 /* ---- Leases ---- */
@@ -640,10 +598,9 @@ static struct fl_job *new_extension(struct fl_lock *lock, uint32_t lease_ms)
 int fl_extend(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error)
 {
     int r = check_extension(lock, lease_ms, error);
+    void *none;
 
-    if (r == FL_OK)
-        (void)fl_job__run(lock->client, new_extension(lock, lease_ms), &r, error);
-    return r;
+    return r < 0 ? r : fl_job__run(lock->client, new_extension(lock, lease_ms), &none, error);
 }
 
 int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done, void *ctx,
@@ -688,12 +645,11 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id, 
 int fl_release_lease_by_token(struct fl_client *client, const char *name, const char *lease_id,
                               uint64_t token, struct fl_error_info *error)
 {
-    int r;
+    void *none;
 
     if (name == NULL || lease_id == NULL)
         return fl_error_set_null(error, name == NULL ? "name" : "lease_id");
-    (void)fl_job__run(client, new_release_by_id(name, lease_id, token), &r, error);
-    return r;
+    return fl_job__run(client, new_release_by_id(name, lease_id, token), &none, error);
 }
 
 int fl_release_lease(struct fl_client *client, const char *name, const char *lease_id,

@@ -137,23 +137,13 @@ static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, boo
 int fl_describe(struct fl_client *client, const char *name, bool stale_ok, uint32_t waiters_max,
                 struct fl_description **ret, struct fl_error_info *error)
 {
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = fl_job__run(client, new_describe(name, FL_STRICT, stale_ok, waiters_max), &r, error);
-    return r;
+    return fl_job__run(client, new_describe(name, FL_STRICT, stale_ok, waiters_max), ret, error);
 }
 
 int fl_describe_fast(struct fl_client *client, const char *name, struct fl_description **ret,
                      struct fl_error_info *error)
 {
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = fl_job__run(client, new_describe(name, FL_FAST, false, FAST_WAITERS_MAX), &r, error);
-    return r;
+    return fl_job__run(client, new_describe(name, FL_FAST, false, FAST_WAITERS_MAX), ret, error);
 }
 
 int fl_describe_async(struct fl_client *client, const char *name, enum fl_lock_tier tier,
@@ -419,28 +409,16 @@ static struct fl_job *new_list(enum fl_lock_tier tier, const char *prefix, const
     return &q->query.job;
 }
 
-static int list(struct fl_client *client, enum fl_lock_tier tier, const char *prefix,
-                const char *page, uint32_t page_size, struct fl_listing **ret,
-                struct fl_error_info *error)
-{
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = fl_job__run(client, new_list(tier, prefix, page, page_size), &r, error);
-    return r;
-}
-
 int fl_list_names(struct fl_client *client, const char *prefix, const char *page,
                   uint32_t page_size, struct fl_listing **ret, struct fl_error_info *error)
 {
-    return list(client, FL_STRICT, prefix, page, page_size, ret, error);
+    return fl_job__run(client, new_list(FL_STRICT, prefix, page, page_size), ret, error);
 }
 
 int fl_list_fast_names(struct fl_client *client, const char *prefix, const char *page,
                        uint32_t page_size, struct fl_listing **ret, struct fl_error_info *error)
 {
-    return list(client, FL_FAST, prefix, page, page_size, ret, error);
+    return fl_job__run(client, new_list(FL_FAST, prefix, page, page_size), ret, error);
 }
 
 int fl_list_names_async(struct fl_client *client, const char *prefix, enum fl_lock_tier tier,

@@ -20,7 +20,6 @@ client_loop = files('call.c', 'cluster.c', 'home.c', 'lease.c', 'wire.c')
 client_sources = client_pure + client_loop + files(
     'admin.c',
     'callbacks.c',
-    'cancel.c',
     'claims.c',
     'client.c',
     'clock.c',
@@ -36,6 +35,7 @@ client_sources = client_pure + client_loop + files(
     'lock.c',
     'look.c',
     'observer.c',
+    'op.c',
     'open.c',
     'request.c',
     'settings.c',

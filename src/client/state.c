@@ -89,14 +89,9 @@ void fl_client__state_changed(struct fl_client *client)
 
 /* ---- Statistics ---- */
 
-struct stats_op {
-    struct fl_op op;
-    struct fl_fast_stats *stats;
-};
-
 static void read_stats(struct fl_op *op, struct fl_client *client)
 {
-    struct fl_fast_stats *stats = FL_CONTAINER_OF(op, struct stats_op, op)->stats;
+    struct fl_fast_stats *stats = op->result;
 
     FL_LIST_EACH(link, &client->service.clusters)
     {
@@ -118,11 +113,8 @@ static void read_stats(struct fl_op *op, struct fl_client *client)
 
 void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats *ret_stats)
 {
-    struct stats_op asked = {.op = {.start = read_stats}, .stats = ret_stats};
-
     if (ret_stats == NULL)
         return;
     *ret_stats = (struct fl_fast_stats){0};
-    if (fl_client__is_usable(client))
-        fl_client__run(client, &asked.op);
+    (void)fl_client__run(client, &(struct fl_op){.start = read_stats, .result = ret_stats});
 }

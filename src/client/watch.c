@@ -57,8 +57,8 @@ struct watch {
     /* Under the client's mutex. */
     struct fl_list items;
     size_t n_items;
-    bool is_backlogged, is_over;
-    pthread_cond_t *changed;
+    bool is_backlogged;
+    sem_t changed; /* counts `items`, and then the end */
 
     char name[];
 };
@@ -116,7 +116,7 @@ static bool append(struct source *source, Fencelock__V1__WatchResponse *response
         each_call(watch, fl_rpc_client_call_pause);
     if (watch->on_event == NULL) {
         fl_list_append(&watch->items, &item->callback.link);
-        pthread_cond_signal(watch->changed);
+        sem_post(&watch->changed);
     }
     pthread_mutex_unlock(&watch->client->mutex);
     if (watch->on_event != NULL)
@@ -479,8 +479,7 @@ static void update_flow(struct fl_client *client, const void *key, const bool *i
 
 void fl_watch_pause(struct fl_client *client, const void *ctx, bool is_paused)
 {
-    if (fl_client__is_usable(client))
-        update_flow(client, ctx, &is_paused);
+    update_flow(client, ctx, &is_paused);
 }
 
 /* Removes the item from the backlog. The event is valid until free_item(). */
@@ -578,24 +577,13 @@ int fl_watch_async(struct fl_client *client, const char *name, bool is_prefix,
 
 /* ---- Watches on the caller's thread ---- */
 
-static void wake_caller(struct fl_op *op, struct fl_client *client)
-{
-    struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
-
-    pthread_mutex_lock(&client->mutex);
-    watch->is_over = true;
-    pthread_cond_signal(watch->changed);
-    pthread_mutex_unlock(&client->mutex);
-}
-
 /* NULL: the watch has ended. */
 static struct item *next_item(struct watch *watch)
 {
     struct fl_list *link;
 
+    fl_client__wait(&watch->changed);
     pthread_mutex_lock(&watch->client->mutex);
-    while (fl_list_is_empty(&watch->items) && !watch->is_over)
-        pthread_cond_wait(watch->changed, &watch->client->mutex);
     link = fl_list_first(&watch->items);
     if (link != NULL)
         fl_list_remove(link);
@@ -630,24 +618,23 @@ static int run_watch(struct fl_client *client, const char *name, bool is_prefix,
                      struct fl_error_info *error)
 {
     FL_NOT_CANCELLED;
-    pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
     struct watch *watch;
     int r =
         on_event != NULL ? fl_client__check(client, error) : fl_error_set_null(error, "on_event");
 
     if (r < 0)
         return r;
-    watch = new_watch(client, name, is_prefix, reports_restarts, &changed);
+    watch = new_watch(client, name, is_prefix, reports_restarts, &watch);
     if (watch == NULL)
         return fl_error_set_nomem(error);
-    watch->changed = &changed;
-    watch->job.op.finished = wake_caller;
+    sem_init(&watch->changed, 0, 0);
+    watch->job.op.waiter = &watch->changed;
     watch->job.op.error = &watch->job.error;
     r = fl_client__post(client, &watch->job.op) == FL_OK
             ? deliver_events(watch, on_event, ctx, error)
             : fl_error_set_closed(error);
+    sem_destroy(&watch->changed);
     free(watch);
-    pthread_cond_destroy(&changed);
     return r;
 }
 
