@@ -10,6 +10,8 @@
 #include <fencelock/inspect.h>
 
 #define NODE_FIELDS fencelock__v1__status_response__node__descriptor.n_fields
+#define RESPONSE_OF(call, result)                                                                  \
+    ((const Fencelock__V1__##call##Response *)fl_result__response(result))
 
 static char *text_or_empty(const char *text)
 {
@@ -58,12 +60,8 @@ int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret
 
 /* ---- Status ---- */
 
-/* The strings point into the response. */
 struct status_box {
     struct fl_cluster_status status;
-    Fencelock__V1__StatusResponse *response;
-    struct fl_member_status *members; /* of all nodes */
-    struct fl_status_field *fields;
     struct fl_verdict verdict;
     struct fl_node_status nodes[];
 };
@@ -121,14 +119,14 @@ static struct fl_node_status node_from(const Fencelock__V1__StatusResponse__Node
 }
 
 /* False: out of memory. */
-static bool copy_verdict(struct status_box *box)
+static bool copy_verdict(struct status_box *box, const Fencelock__V1__StatusResponse *response)
 {
-    const Fencelock__V1__Verdict *from = box->response->verdict;
+    const Fencelock__V1__Verdict *from = response->verdict;
     struct fl_problem *problems;
 
     if (from == NULL)
         return true;
-    problems = calloc(from->n_problems + 1, sizeof *problems);
+    problems = fl_result__new(box, from->n_problems * sizeof *problems, NULL);
     if (problems == NULL)
         return false;
     for (size_t i = 0; i < from->n_problems; i++)
@@ -136,7 +134,7 @@ static bool copy_verdict(struct status_box *box)
                                           from->problems[i]->text, from->problems[i]->next_step};
     box->verdict = (struct fl_verdict){.level = from->level,
                                        .summary = from->summary,
-                                       .cluster = box->response->cluster,
+                                       .cluster = response->cluster,
                                        .leader_id = from->leader_id,
                                        .voters = from->voters,
                                        .voters_up = from->voters_up,
@@ -149,114 +147,72 @@ const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *stat
 {
     const struct status_box *box = (const struct status_box *)status;
 
-    return box != NULL && box->response->verdict != NULL ? &box->verdict : NULL;
+    return box != NULL && box->verdict.problems != NULL ? &box->verdict : NULL;
 }
 
-/* Takes ownership of the response. NULL: out of memory. */
-static struct fl_cluster_status *status_from(Fencelock__V1__StatusResponse *response)
+/* False: out of memory. */
+static bool copy_node(struct status_box *box, const Fencelock__V1__StatusResponse__Node *from)
 {
-    size_t n = response->n_nodes, n_members = 0;
-    struct status_box *box = calloc(1, sizeof *box + n * sizeof box->nodes[0]);
+    struct fl_node_status *to = &box->nodes[box->status.n_nodes++];
 
-    if (box == NULL) {
-        fl_unpacked_free(response);
+    *to = node_from(from);
+    to->members = fl_result__new(box, from->n_members * sizeof *to->members, NULL);
+    to->fields = fl_result__new(box, NODE_FIELDS * sizeof *to->fields, NULL);
+    if (to->members == NULL || to->fields == NULL)
+        return false;
+    for (; to->n_members < from->n_members; to->n_members++)
+        to->members[to->n_members] = member_from(from->members[to->n_members]);
+    copy_fields(to, &from->base);
+    return true;
+}
+
+static void *status_from(void *message)
+{
+    Fencelock__V1__StatusResponse *response = message;
+    struct status_box *box =
+        fl_result__new(NULL, sizeof *box + response->n_nodes * sizeof box->nodes[0], response);
+    bool has_memory = box != NULL && copy_verdict(box, response);
+
+    for (size_t i = 0; has_memory && i < response->n_nodes; i++)
+        has_memory = copy_node(box, response->nodes[i]);
+    if (!has_memory) {
+        fl_result__free(box);
         return NULL;
     }
-    box->response = response;
-    box->status = (struct fl_cluster_status){.nodes = box->nodes, .n_nodes = n};
-    for (size_t i = 0; i < n; i++)
-        n_members += response->nodes[i]->n_members;
-    box->members = calloc(n_members + 1, sizeof *box->members);
-    box->fields = calloc(n * NODE_FIELDS + 1, sizeof *box->fields);
-    if (box->members == NULL || box->fields == NULL || !copy_verdict(box)) {
-        fl_cluster_status_free(&box->status);
-        return NULL;
-    }
-    n_members = 0;
-    for (size_t i = 0; i < n; i++) {
-        const Fencelock__V1__StatusResponse__Node *from = response->nodes[i];
-        struct fl_node_status *to = &box->nodes[i];
-
-        *to = node_from(from);
-        to->members = &box->members[n_members];
-        to->fields = &box->fields[i * NODE_FIELDS];
-        for (; to->n_members < from->n_members; to->n_members++)
-            box->members[n_members++] = member_from(from->members[to->n_members]);
-        copy_fields(to, &from->base);
-    }
-    return &box->status;
+    box->status.nodes = box->nodes;
+    return box;
 }
 
 int fl_cluster_status(struct fl_client *client, bool all_nodes, struct fl_cluster_status **ret,
                       struct fl_error_info *error)
 {
     Fencelock__V1__StatusRequest request = FENCELOCK__V1__STATUS_REQUEST__INIT;
-    Fencelock__V1__StatusResponse *response;
-    int r;
 
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = NULL;
     request.all_nodes = all_nodes;
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    *ret = status_from(response);
-    return *ret != NULL ? FL_OK : fl_error_set_nomem(error);
+    return fl_query__get(client, &request.base, status_from, ret, error);
 }
 
 void fl_cluster_status_free(struct fl_cluster_status *status)
 {
-    struct status_box *box = (struct status_box *)status;
-
-    if (box == NULL)
-        return;
-    fl_unpacked_free(box->response);
-    free(box->members);
-    free(box->fields);
-    free(box->verdict.problems);
-    free(box);
+    fl_result__free(status);
 }
 
 /* ---- Sessions ---- */
 
 struct sessions_box {
     struct fl_session_listing listing;
-    Fencelock__V1__ListSessionsResponse *response;
     struct fl_other_homes other_homes;
     struct fl_session_item items[];
 };
 
-int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_size,
-                     struct fl_session_listing **ret, struct fl_error_info *error)
+static void *sessions_from(void *message)
 {
-    return fl_search_sessions(client, NULL, page, page_size, ret, error);
-}
+    Fencelock__V1__ListSessionsResponse *response = message;
+    struct sessions_box *box =
+        fl_result__new(NULL, sizeof *box + response->n_sessions * sizeof box->items[0], response);
 
-int fl_search_sessions(struct fl_client *client, const char *search, const char *page,
-                       uint32_t page_size, struct fl_session_listing **ret,
-                       struct fl_error_info *error)
-{
-    Fencelock__V1__ListSessionsRequest request = FENCELOCK__V1__LIST_SESSIONS_REQUEST__INIT;
-    Fencelock__V1__ListSessionsResponse *response;
-    struct sessions_box *box;
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = NULL;
-    request.search = text_or_empty(search);
-    request.page_size = page_size;
-    request.page_token = text_or_empty(page);
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    box = calloc(1, sizeof *box + response->n_sessions * sizeof box->items[0]);
-    if (box == NULL) {
-        fl_unpacked_free(response);
-        return fl_error_set_nomem(error);
-    }
-    box->response = response;
+    if (box == NULL)
+        return NULL;
     for (size_t i = 0; i < response->n_sessions; i++) {
         const Fencelock__V1__ListSessionsResponse__Session *item = response->sessions[i];
 
@@ -275,8 +231,25 @@ int fl_search_sessions(struct fl_client *client, const char *search, const char 
                                                .n_items = response->n_sessions,
                                                .next_page = response->next_page_token};
     box->other_homes = (struct fl_other_homes){response->other_homes, response->n_other_homes};
-    *ret = &box->listing;
-    return FL_OK;
+    return box;
+}
+
+int fl_list_sessions(struct fl_client *client, const char *page, uint32_t page_size,
+                     struct fl_session_listing **ret, struct fl_error_info *error)
+{
+    return fl_search_sessions(client, NULL, page, page_size, ret, error);
+}
+
+int fl_search_sessions(struct fl_client *client, const char *search, const char *page,
+                       uint32_t page_size, struct fl_session_listing **ret,
+                       struct fl_error_info *error)
+{
+    Fencelock__V1__ListSessionsRequest request = FENCELOCK__V1__LIST_SESSIONS_REQUEST__INIT;
+
+    request.search = text_or_empty(search);
+    request.page_size = page_size;
+    request.page_token = text_or_empty(page);
+    return fl_query__get(client, &request.base, sessions_from, ret, error);
 }
 
 const struct fl_other_homes *
@@ -287,37 +260,29 @@ fl_session_listing_other_homes(const struct fl_session_listing *listing)
 
 bool fl_session_listing_is_only_own(const struct fl_session_listing *listing)
 {
-    return listing != NULL && ((const struct sessions_box *)listing)->response->only_own;
+    return listing != NULL && RESPONSE_OF(ListSessions, listing)->only_own;
 }
 
 void fl_session_listing_free(struct fl_session_listing *listing)
 {
-    struct sessions_box *box = (struct sessions_box *)listing;
-
-    if (box != NULL)
-        fl_unpacked_free(box->response);
-    free(box);
+    fl_result__free(listing);
 }
 
 /* ---- History ---- */
 
-/* The strings point into the response. */
 struct history_box {
     struct fl_history history;
-    Fencelock__V1__HistoryResponse *response;
     struct fl_past_hold holds[];
 };
 
-/* Takes ownership of the response. NULL: out of memory. */
-static struct fl_history *history_from(Fencelock__V1__HistoryResponse *response)
+static void *history_from(void *message)
 {
-    struct history_box *box = calloc(1, sizeof *box + response->n_holds * sizeof box->holds[0]);
+    Fencelock__V1__HistoryResponse *response = message;
+    struct history_box *box =
+        fl_result__new(NULL, sizeof *box + response->n_holds * sizeof box->holds[0], response);
 
-    if (box == NULL) {
-        fl_unpacked_free(response);
+    if (box == NULL)
         return NULL;
-    }
-    box->response = response;
     for (size_t i = 0; i < response->n_holds; i++) {
         const Fencelock__V1__HistoryResponse__Hold *hold = response->holds[i];
 
@@ -340,12 +305,6 @@ static struct fl_history *history_from(Fencelock__V1__HistoryResponse *response)
     return &box->history;
 }
 
-static void on_history(struct fl_client_call *call, void *response,
-                       const struct fl_error_info *error)
-{
-    fl_query__finish(call, error == NULL ? history_from(response) : NULL, error);
-}
-
 struct history_query {
     struct fl_query query;
     Fencelock__V1__HistoryRequest request;
@@ -358,13 +317,11 @@ static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t ma
 
     if (q == NULL)
         return NULL;
-    q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_client_call){.request = &q->request.base, .done = on_history};
     fencelock__v1__history_request__init(&q->request);
     q->request.name = strcpy(q->name, text_or_empty(name));
     q->request.ago_ms = ago_ms;
     q->request.max = max;
-    return &q->query.job;
+    return fl_query__init(&q->query, &q->request.base, history_from);
 }
 
 int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
@@ -381,18 +338,13 @@ int fl_history_async(struct fl_client *client, const char *name, uint64_t ago_ms
 
 bool fl_history_may_be_longer(const struct fl_history *history, size_t index)
 {
-    const struct history_box *box = (const struct history_box *)history;
-
-    return box != NULL && index < history->n_holds && box->response->holds[index]->may_be_longer;
+    return history != NULL && index < history->n_holds &&
+           RESPONSE_OF(History, history)->holds[index]->may_be_longer;
 }
 
 void fl_history_free(struct fl_history *history)
 {
-    struct history_box *box = (struct history_box *)history;
-
-    if (box != NULL)
-        fl_unpacked_free(box->response);
-    free(box);
+    fl_result__free(history);
 }
 
 /* ---- Calls with empty responses ---- */
@@ -566,57 +518,38 @@ int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_i
 
 /* ---- Placement ---- */
 
-/* The strings point into the response. */
-struct placement_box {
-    struct fl_placement_info info;
-    Fencelock__V1__GetPlacementResponse *response;
-};
+static void *placement_from(void *message)
+{
+    Fencelock__V1__GetPlacementResponse *response = message;
+    struct fl_placement_info *info = fl_result__new(NULL, sizeof *info, response);
+
+    if (info != NULL)
+        *info = (struct fl_placement_info){.table = response->table,
+                                           .cluster_id = response->cluster_id,
+                                           .token = response->token,
+                                           .version_min = response->version_min};
+    return info;
+}
 
 int fl_placement_get(struct fl_client *client, struct fl_placement_info **ret,
                      struct fl_error_info *error)
 {
-    Fencelock__V1__GetPlacementRequest request = FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
-    Fencelock__V1__GetPlacementResponse *response;
-    struct placement_box *box;
-    int r;
-
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = NULL;
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    box = calloc(1, sizeof *box);
-    if (box == NULL) {
-        fl_unpacked_free(response);
-        return fl_error_set_nomem(error);
-    }
-    box->response = response;
-    box->info = (struct fl_placement_info){.table = response->table,
-                                           .cluster_id = response->cluster_id,
-                                           .token = response->token,
-                                           .version_min = response->version_min};
-    *ret = &box->info;
-    return FL_OK;
+    return fl_query__get(client, &fl_call_get_placement.base, placement_from, ret, error);
 }
 
 uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
 {
-    return info != NULL ? ((const struct placement_box *)info)->response->longest_ttl_ms : 0;
+    return info != NULL ? RESPONSE_OF(GetPlacement, info)->longest_ttl_ms : 0;
 }
 
 const char *fl_placement_restored_from(const struct fl_placement_info *info)
 {
-    return info != NULL ? ((const struct placement_box *)info)->response->restored_from : "";
+    return info != NULL ? RESPONSE_OF(GetPlacement, info)->restored_from : "";
 }
 
 void fl_placement_info_free(struct fl_placement_info *info)
 {
-    struct placement_box *box = (struct placement_box *)info;
-
-    if (box != NULL)
-        fl_unpacked_free(box->response);
-    free(box);
+    fl_result__free(info);
 }
 
 int fl_placement_set(struct fl_client *client, const char *table, struct fl_error_info *error)
@@ -635,58 +568,42 @@ int fl_placement_seal(struct fl_client *client, uint64_t version_min, struct fl_
     return order(client, &request.base, error);
 }
 
-struct placed_names_box {
-    struct fl_placed_names names;
-    Fencelock__V1__ListPlacedNamesResponse *response;
-};
-
-int fl_list_placed_names(struct fl_client *client, const char *const *prefixes, size_t n_prefixes,
-                         const char *page, struct fl_placed_names **ret,
-                         struct fl_error_info *error)
+static void *placed_names_from(void *message)
 {
-    Fencelock__V1__ListPlacedNamesRequest request = FENCELOCK__V1__LIST_PLACED_NAMES_REQUEST__INIT;
-    Fencelock__V1__ListPlacedNamesResponse *response;
-    struct placed_names_box *box;
-    int r;
+    Fencelock__V1__ListPlacedNamesResponse *response = message;
+    struct fl_placed_names *names = fl_result__new(NULL, sizeof *names, response);
 
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = NULL;
-    request.prefixes = (char **)(uintptr_t)prefixes;
-    request.n_prefixes = n_prefixes;
-    request.page_token = text_or_empty(page);
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    box = calloc(1, sizeof *box);
-    if (box == NULL) {
-        fl_unpacked_free(response);
-        return fl_error_set_nomem(error);
-    }
-    box->response = response;
-    box->names = (struct fl_placed_names){.used = response->used,
+    if (names != NULL)
+        *names = (struct fl_placed_names){.used = response->used,
                                           .idle = response->idle,
                                           .n_used = response->n_used,
                                           .n_idle = response->n_idle,
                                           .version = response->version,
                                           .token = response->token,
                                           .next_page = response->next_page_token};
-    *ret = &box->names;
-    return FL_OK;
+    return names;
+}
+
+int fl_list_placed_names(struct fl_client *client, const char *const *prefixes, size_t n_prefixes,
+                         const char *page, struct fl_placed_names **ret,
+                         struct fl_error_info *error)
+{
+    Fencelock__V1__ListPlacedNamesRequest request = FENCELOCK__V1__LIST_PLACED_NAMES_REQUEST__INIT;
+
+    request.prefixes = (char **)(uintptr_t)prefixes;
+    request.n_prefixes = n_prefixes;
+    request.page_token = text_or_empty(page);
+    return fl_query__get(client, &request.base, placed_names_from, ret, error);
 }
 
 void fl_placed_names_free(struct fl_placed_names *names)
 {
-    struct placed_names_box *box = (struct placed_names_box *)names;
-
-    if (box != NULL)
-        fl_unpacked_free(box->response);
-    free(box);
+    fl_result__free(names);
 }
 
 const char *fl_placed_names_rules(const struct fl_placed_names *names)
 {
-    return names != NULL ? ((const struct placed_names_box *)names)->response->rules_digest : "";
+    return names != NULL ? RESPONSE_OF(ListPlacedNames, names)->rules_digest : "";
 }
 
 int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,

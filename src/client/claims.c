@@ -1,5 +1,4 @@
 /* Lists of holds and waits, for operators. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "admin.pb-c.h"
@@ -7,37 +6,24 @@
 
 #include <fencelock/inspect.h>
 
-/* The strings point into the response. */
-struct claims_box {
-    struct fl_claim_listing listing;
-    void *response;
-    struct fl_claim_item items[];
-};
-
 /* An empty listing with room for the items and steps. Takes the response. NULL: out of memory. */
 static struct fl_claim_listing *listing_new(void *response, size_t n_items, size_t n_steps)
 {
-    struct claims_box *box = calloc(1, sizeof *box + n_items * sizeof box->items[0] +
-                                           n_steps * sizeof *box->listing.steps);
+    struct fl_claim_listing *listing = fl_result__new(
+        NULL, sizeof *listing + n_items * sizeof *listing->items + n_steps * sizeof *listing->steps,
+        response);
 
-    if (box == NULL) {
-        fl_unpacked_free(response);
+    if (listing == NULL)
         return NULL;
-    }
-    box->response = response;
-    box->listing.items = box->items;
-    box->listing.steps = (struct fl_deadlock_step *)(box->items + n_items);
-    box->listing.next_page = "";
-    return &box->listing;
+    listing->items = (struct fl_claim_item *)(listing + 1);
+    listing->steps = (struct fl_deadlock_step *)(listing->items + n_items);
+    listing->next_page = "";
+    return listing;
 }
 
 void fl_claim_listing_free(struct fl_claim_listing *listing)
 {
-    struct claims_box *box = (struct claims_box *)listing;
-
-    if (box != NULL)
-        fl_unpacked_free(box->response);
-    free(box);
+    fl_result__free(listing);
 }
 
 static const char *state_of(uint64_t token, bool is_reserved)
@@ -47,8 +33,9 @@ static const char *state_of(uint64_t token, bool is_reserved)
     return token != 0 ? "holds" : "waits";
 }
 
-static struct fl_claim_listing *holds_from(Fencelock__V1__ListHoldsResponse *response)
+static void *holds_from(void *message)
 {
+    Fencelock__V1__ListHoldsResponse *response = message;
     struct fl_claim_listing *listing = listing_new(response, response->n_items, 0);
 
     if (listing == NULL)
@@ -76,8 +63,6 @@ int fl_list_holds(struct fl_client *client, const char *session_id, const char *
                   uint32_t page_size, struct fl_claim_listing **ret, struct fl_error_info *error)
 {
     Fencelock__V1__ListHoldsRequest request = FENCELOCK__V1__LIST_HOLDS_REQUEST__INIT;
-    Fencelock__V1__ListHoldsResponse *response;
-    int r;
 
     if (ret == NULL)
         return fl_error_set_null(error, "ret");
@@ -89,11 +74,7 @@ int fl_list_holds(struct fl_client *client, const char *session_id, const char *
     if (page != NULL)
         request.page_token = (char *)page;
     request.page_size = page_size;
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    *ret = holds_from(response);
-    return *ret != NULL ? FL_OK : fl_error_set_nomem(error);
+    return fl_query__get(client, &request.base, holds_from, ret, error);
 }
 
 /* ListWaits hides an ID by zeros in its second half. No call accepts the result. */
@@ -121,8 +102,9 @@ static void add_name(struct fl_claim_listing *listing,
     }
 }
 
-static struct fl_claim_listing *waits_from(Fencelock__V1__ListWaitsResponse *response)
+static void *waits_from(void *message)
 {
+    Fencelock__V1__ListWaitsResponse *response = message;
     struct fl_claim_listing *listing;
     size_t n_items = 0, n_steps = 0;
 
@@ -152,16 +134,7 @@ int fl_list_waits(struct fl_client *client, uint32_t max, struct fl_claim_listin
                   struct fl_error_info *error)
 {
     Fencelock__V1__ListWaitsRequest request = FENCELOCK__V1__LIST_WAITS_REQUEST__INIT;
-    Fencelock__V1__ListWaitsResponse *response;
-    int r;
 
-    if (ret == NULL)
-        return fl_error_set_null(error, "ret");
-    *ret = NULL;
     request.max = max;
-    response = fl_query__ask(client, &request.base, &r, error);
-    if (response == NULL)
-        return r;
-    *ret = waits_from(response);
-    return *ret != NULL ? FL_OK : fl_error_set_nomem(error);
+    return fl_query__get(client, &request.base, waits_from, ret, error);
 }

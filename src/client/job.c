@@ -103,12 +103,13 @@ struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx)
 
 /* ---- Queries ---- */
 
-void fl_query__start(struct fl_op *op, struct fl_client *client)
+static void start_query(struct fl_op *op, struct fl_client *client)
 {
     fl_call__start(&client->service, &FL_CONTAINER_OF(op, struct fl_query, job.op)->call);
 }
 
-void fl_query__cancel(struct fl_op *op, struct fl_client *client, const struct fl_error_info *error)
+static void cancel_query(struct fl_op *op, struct fl_client *client,
+                         const struct fl_error_info *error)
 {
     struct fl_client_call *call = &FL_CONTAINER_OF(op, struct fl_query, job.op)->call;
     struct fl_error_info named = fl_error_with_last(error, &call->last_error);
@@ -130,10 +131,27 @@ void fl_query__finish(struct fl_client_call *call, void *result, const struct fl
     fl_client__finish(fl_client__of(call->service), &job->op, error);
 }
 
+static void on_response(struct fl_client_call *call, void *response,
+                        const struct fl_error_info *error)
+{
+    struct fl_query *query = FL_CONTAINER_OF(call, struct fl_query, call);
+
+    fl_query__finish(call, error == NULL ? query->convert(response) : NULL, error);
+}
+
+struct fl_job *fl_query__init(struct fl_query *query, const ProtobufCMessage *request,
+                              void *(*convert)(void *response))
+{
+    *query = (struct fl_query){.job.op = {.start = start_query, .cancel = cancel_query},
+                               .call = {.request = request, .done = on_response},
+                               .convert = convert};
+    return &query->job;
+}
+
 void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
                     struct fl_error_info *error)
 {
-    struct fl_query query = {.job.op = {.start = fl_query__start, .error = error}, .call = call};
+    struct fl_query query = {.job.op = {.start = start_query, .error = error}, .call = call};
 
     query.call.done = fl_query__finish;
     *ret_code = fl_client__run(client, &query.job.op);
@@ -144,4 +162,59 @@ void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, i
                     struct fl_error_info *error)
 {
     return fl_query__run(client, (struct fl_client_call){.request = request}, ret_code, error);
+}
+
+int fl_query__get(struct fl_client *client, const ProtobufCMessage *request,
+                  void *(*convert)(void *response), void *ret, struct fl_error_info *error)
+{
+    struct fl_query *query = malloc(sizeof *query);
+
+    return fl_job__run(client, query != NULL ? fl_query__init(query, request, convert) : NULL, ret,
+                       error);
+}
+
+/* ---- Results ---- */
+
+struct result {
+    struct result *next; /* of the same owner */
+    void *response;
+    max_align_t data[];
+};
+
+static struct result *result_of(const void *data)
+{
+    return FL_CONTAINER_OF(data, struct result, data);
+}
+
+void *fl_result__new(void *owner, size_t size, void *response)
+{
+    struct result *result = calloc(1, sizeof *result + size);
+
+    if (result == NULL) {
+        fl_unpacked_free(response);
+        return NULL;
+    }
+    result->response = response;
+    if (owner != NULL) {
+        result->next = result_of(owner)->next;
+        result_of(owner)->next = result;
+    }
+    return result->data;
+}
+
+const void *fl_result__response(const void *result)
+{
+    return result_of(result)->response;
+}
+
+void fl_result__free(void *data)
+{
+    struct result *next;
+
+    for (struct result *result = data != NULL ? result_of(data) : NULL; result != NULL;
+         result = next) {
+        next = result->next;
+        fl_unpacked_free(result->response);
+        free(result);
+    }
 }

@@ -32,12 +32,13 @@ struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx);
 struct fl_query {
     struct fl_job job;
     struct fl_client_call call;
+    void *(*convert)(void *response);
 };
 
-/* For job.op. */
-void fl_query__start(struct fl_op *op, struct fl_client *client);
-void fl_query__cancel(struct fl_op *op, struct fl_client *client,
-                      const struct fl_error_info *error);
+/* Returns the job. The query ends with the converted response, unless the caller replaces
+ * call.done. */
+struct fl_job *fl_query__init(struct fl_query *query, const ProtobufCMessage *request,
+                              void *(*convert)(void *response));
 /* Ends the query of this call. Neither the expected result nor an error: out of memory. */
 void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error);
 
@@ -48,5 +49,16 @@ void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *r
 /* The same for a call that is safe to repeat. */
 void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,
                     struct fl_error_info *error);
+
+/* The same for a function of the API. `convert` takes the response, and returns the result for
+ * `ret` of fl_job__run(); NULL: out of memory. */
+int fl_query__get(struct fl_client *client, const ProtobufCMessage *request,
+                  void *(*convert)(void *response), void *ret, struct fl_error_info *error);
+
+/* Zeroed memory for the application, whose strings point into `response`. Takes the response, which
+ * may be NULL. `owner`: another result, which frees this one too, or NULL. NULL: out of memory. */
+void *fl_result__new(void *owner, size_t size, void *response);
+const void *fl_result__response(const void *result);
+void fl_result__free(void *result);
 
 #endif

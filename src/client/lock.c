@@ -636,9 +636,8 @@ static struct fl_job *new_release_by_id(const char *name, const char *lease_id, 
     release->request.name = memcpy(release->texts, name, name_size);
     release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
     release->request.token = token;
-    release->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    release->query.call =
-        (struct fl_client_call){.request = &release->request.base, .done = on_lease_released};
+    fl_query__init(&release->query, &release->request.base, NULL);
+    release->query.call.done = on_lease_released;
     return &release->query.job;
 }
 

@@ -25,26 +25,12 @@ struct description_box {
     struct fl_description description;
     struct fl_holder *blockers;
     size_t n_blockers;
-    void **pages;
-    size_t n_pages;
 };
 
-/* Takes ownership of the page. False: out of memory. */
-static bool keep_page(struct description_box *box, Fencelock__V1__DescribeResponse *page)
+/* Of the first page. False: out of memory. */
+static bool add_blockers(struct description_box *box, const Fencelock__V1__DescribeResponse *page)
 {
-    void **pages = box != NULL
-                       ? (void **)realloc((void *)box->pages, (box->n_pages + 1) * sizeof *pages)
-                       : NULL;
-
-    if (pages == NULL) {
-        fl_unpacked_free(page);
-        return false;
-    }
-    box->pages = pages;
-    pages[box->n_pages++] = page;
-    if (box->n_pages > 1 || page->n_blocks == 0)
-        return true;
-    box->blockers = calloc(page->n_blocks, sizeof *box->blockers);
+    box->blockers = fl_result__new(box, page->n_blocks * sizeof *box->blockers, NULL);
     for (; box->blockers != NULL && box->n_blockers < page->n_blocks; box->n_blockers++)
         fl_wire_block(&box->blockers[box->n_blockers], page->blocks[box->n_blockers]);
     return box->blockers != NULL;
@@ -88,6 +74,15 @@ struct describe_query {
     char name[];
 };
 
+/* Takes ownership of the page. False: out of memory. */
+static bool keep_page(struct describe_query *q, Fencelock__V1__DescribeResponse *page)
+{
+    if (q->box != NULL)
+        return fl_result__new(q->box, 0, page) != NULL;
+    q->box = fl_result__new(NULL, sizeof *q->box, page);
+    return q->box != NULL && add_blockers(q->box, page);
+}
+
 /* Reads pages until it has all holders, and `waiters_max` waiters. */
 static void on_described(struct fl_client_call *call, void *response,
                          const struct fl_error_info *error)
@@ -95,9 +90,7 @@ static void on_described(struct fl_client_call *call, void *response,
     struct describe_query *q = FL_CONTAINER_OF(call, struct describe_query, query.call);
     Fencelock__V1__DescribeResponse *page = response;
 
-    if (q->box == NULL)
-        q->box = calloc(1, sizeof *q->box);
-    if (error != NULL || !keep_page(q->box, page) ||
+    if (error != NULL || !keep_page(q, page) ||
         !add_page(&q->box->description, page, q->waiters_max)) {
         fl_description_free((struct fl_description *)q->box);
         q->box = NULL;
@@ -124,8 +117,8 @@ static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, boo
 
     if (q == NULL)
         return NULL;
-    q->query.job.op = (struct fl_op){.start = fl_query__start, .cancel = fl_query__cancel};
-    q->query.call = (struct fl_client_call){.request = &q->request.base, .done = on_described};
+    fl_query__init(&q->query, &q->request.base, NULL);
+    q->query.call.done = on_described;
     fencelock__v1__describe_request__init(&q->request);
     q->request.name = strcpy(q->name, text);
     q->request.tier = tier_of_query(tier);
@@ -163,17 +156,11 @@ const struct fl_holder *fl_description_blocker(const struct fl_description *desc
 
 void fl_description_free(struct fl_description *description)
 {
-    struct description_box *box = (struct description_box *)description;
-
     if (description == NULL)
         return;
-    for (size_t i = 0; i < box->n_pages; i++)
-        fl_unpacked_free(box->pages[i]);
-    free((void *)box->pages);
-    free(box->blockers);
     free(description->holders);
     free(description->waiters);
-    free(description);
+    fl_result__free(description);
 }
 
 /* ---- Names: one cluster after another ---- */
@@ -232,31 +219,20 @@ static int read_page(struct page *page, const char *text, struct fl_error_info *
     return fl_error_set_invalid(error, "page", "is no longer valid: start with the first page");
 }
 
-/* `token` is that of the next page in the cluster of `page`. NULL: out of memory. */
-static char *write_next_page(struct page page, const char *token)
+/* `token` is that of the next page in the cluster of `page`. */
+static void write_next_page(char *end, struct page page, const char *token)
 {
-    char *text = calloc(1, (page.n_done + 2) * PAGE_ID_SIZE + strlen(token) + 1), *end = text;
-
     if (page.cluster != NULL && token[0] == '\0') {
         page.done[page.n_done++] = page.cluster->instance;
         (void)choose_cluster(&page, UINT64_MAX);
     }
-    if (text == NULL || page.cluster == NULL)
-        return text;
+    if (page.cluster == NULL)
+        return;
     end += sprintf(end, "%016" PRIx64, page.cluster->instance);
     for (size_t i = 0; i < page.n_done; i++)
         end += sprintf(end, ".%016" PRIx64, page.done[i]);
     sprintf(end, "/%s", token);
-    return text;
 }
-
-/* The strings point into the response. */
-struct listing_box {
-    struct fl_listing listing;
-    Fencelock__V1__ListResponse *response;
-    char *next_page;
-    struct fl_list_item items[];
-};
 
 static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *item)
 {
@@ -290,24 +266,21 @@ static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *it
 static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
                                        const struct page *page)
 {
-    struct listing_box *box = calloc(1, sizeof *box + response->n_items * sizeof box->items[0]);
-    char *next_page = write_next_page(*page, response->next_page_token);
+    size_t items_size = response->n_items * sizeof(struct fl_list_item);
+    size_t page_size = (page->n_done + 2) * PAGE_ID_SIZE + strlen(response->next_page_token) + 1;
+    struct fl_listing *listing =
+        fl_result__new(NULL, sizeof *listing + items_size + page_size, response);
+    char *next_page;
 
-    if (box == NULL || next_page == NULL) {
-        fl_unpacked_free(response);
-        free(box);
-        free(next_page);
+    if (listing == NULL)
         return NULL;
-    }
-    box->response = response;
-    box->next_page = next_page;
-    for (size_t i = 0; i < response->n_items; i++)
-        box->items[i] = item_from(response->items[i]);
-    box->listing = (struct fl_listing){.items = box->items,
-                                       .n_items = response->n_items,
-                                       .next_page = next_page,
-                                       .log_index = response->log_index};
-    return &box->listing;
+    listing->items = (struct fl_list_item *)(listing + 1);
+    for (; listing->n_items < response->n_items; listing->n_items++)
+        listing->items[listing->n_items] = item_from(response->items[listing->n_items]);
+    listing->next_page = next_page = (char *)listing->items + items_size;
+    write_next_page(next_page, *page, response->next_page_token);
+    listing->log_index = response->log_index;
+    return listing;
 }
 
 struct list_query {
@@ -343,17 +316,15 @@ static void on_listed(struct fl_client_call *call, void *response,
     }
 }
 
-static void finish_empty(struct fl_client_call *call, const struct page *page)
+/* NULL: out of memory. */
+static struct fl_listing *empty_listing(void)
 {
-    struct fl_error_info error;
-    int r;
-    void *response =
-        fl_unpack(&fencelock__v1__list_response__descriptor, (const uint8_t *)"", 0, &r, &error);
+    struct fl_listing *listing = fl_result__new(NULL, sizeof *listing, NULL);
 
-    if (response != NULL)
-        fl_query__finish(call, listing_from(response, page), NULL);
-    else
-        fl_query__finish(call, NULL, &error);
+    if (listing != NULL)
+        *listing =
+            (struct fl_listing){.items = (struct fl_list_item *)(listing + 1), .next_page = ""};
+    return listing;
 }
 
 static void request_page(struct fl_client_call *call, void *table,
@@ -369,7 +340,7 @@ static void request_page(struct fl_client_call *call, void *table,
         return;
     }
     if (q->page.cluster == NULL) {
-        finish_empty(call, &q->page);
+        fl_query__finish(call, empty_listing(), NULL);
         return;
     }
     q->request.page_token = (char *)q->page.token;
@@ -400,7 +371,7 @@ static struct fl_job *new_list(enum fl_lock_tier tier, const char *prefix, const
     q = calloc(1, sizeof *q + strlen(prefix) + strlen(page) + 2);
     if (q == NULL)
         return NULL;
-    q->query.job.op = (struct fl_op){.start = start_list, .cancel = fl_query__cancel};
+    fl_query__init(&q->query, NULL, NULL)->op.start = start_list;
     fencelock__v1__list_request__init(&q->request);
     q->request.prefix = strcpy(q->texts, prefix);
     q->request.page_size = page_size;
@@ -430,11 +401,5 @@ int fl_list_names_async(struct fl_client *client, const char *prefix, enum fl_lo
 
 void fl_listing_free(struct fl_listing *listing)
 {
-    struct listing_box *box = (struct listing_box *)listing;
-
-    if (box == NULL)
-        return;
-    fl_unpacked_free(box->response);
-    free(box->next_page);
-    free(box);
+    fl_result__free(listing);
 }
