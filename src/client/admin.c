@@ -13,9 +13,9 @@
 #define RESPONSE_OF(call, result)                                                                  \
     ((const Fencelock__V1__##call##Response *)fl_result__response(result))
 
-static char *text_or_empty(const char *text)
+static void *as_it_is(void *response)
 {
-    return (char *)(text != NULL ? text : "");
+    return response;
 }
 
 int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error)
@@ -26,7 +26,7 @@ int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_in
     if (ret == NULL)
         return fl_error_set_null(error, "ret");
     *ret = false;
-    response = fl_query__ask(client, &fl_call_get_fast_tier.base, &r, error);
+    r = fl_query__get(client, &fl_call_get_fast_tier.base, as_it_is, &response, error);
     if (response == NULL)
         return r;
     *ret = response->n_redis != 0 || response->layout != NULL;
@@ -46,7 +46,7 @@ int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret
     *ret = false;
     if (feature == NULL)
         return fl_error_set_invalid(error, "feature", "is missing");
-    response = fl_query__ask(client, &request.base, &r, error);
+    r = fl_query__get(client, &request.base, as_it_is, &response, error);
     if (r == FL_E_UNSUPPORTED) {
         if (error != NULL)
             *error = (struct fl_error_info){0};
@@ -246,9 +246,9 @@ int fl_search_sessions(struct fl_client *client, const char *search, const char 
 {
     Fencelock__V1__ListSessionsRequest request = FENCELOCK__V1__LIST_SESSIONS_REQUEST__INIT;
 
-    request.search = text_or_empty(search);
+    request.search = (char *)search;
     request.page_size = page_size;
-    request.page_token = text_or_empty(page);
+    request.page_token = (char *)page;
     return fl_query__get(client, &request.base, sessions_from, ret, error);
 }
 
@@ -305,23 +305,15 @@ static void *history_from(void *message)
     return &box->history;
 }
 
-struct history_query {
-    struct fl_query query;
-    Fencelock__V1__HistoryRequest request;
-    char name[];
-};
-
 static struct fl_job *new_history(const char *name, uint64_t ago_ms, uint32_t max)
 {
-    struct history_query *q = calloc(1, sizeof *q + strlen(text_or_empty(name)) + 1);
+    Fencelock__V1__HistoryRequest request = FENCELOCK__V1__HISTORY_REQUEST__INIT;
 
-    if (q == NULL)
-        return NULL;
-    fencelock__v1__history_request__init(&q->request);
-    q->request.name = strcpy(q->name, text_or_empty(name));
-    q->request.ago_ms = ago_ms;
-    q->request.max = max;
-    return fl_query__init(&q->query, &q->request.base, history_from);
+    request.name = (char *)name;
+    request.ago_ms = ago_ms;
+    request.max = max;
+    return fl_query__new(sizeof(struct fl_query), (struct fl_client_call){.request = &request.base},
+                         history_from);
 }
 
 int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
@@ -348,21 +340,6 @@ void fl_history_free(struct fl_history *history)
 }
 
 /* ---- Calls with empty responses ---- */
-
-static int run_order(struct fl_client *client, struct fl_client_call call,
-                     struct fl_error_info *error)
-{
-    int r;
-
-    fl_unpacked_free(fl_query__run(client, call, &r, error));
-    return r;
-}
-
-static int order(struct fl_client *client, const ProtobufCMessage *request,
-                 struct fl_error_info *error)
-{
-    return run_order(client, (struct fl_client_call){.request = request}, error);
-}
 
 static bool is_unanswered(int code)
 {
@@ -392,11 +369,11 @@ static int order_session(struct fl_client *client, bool is_sent_once,
     struct fl_client_call call = {.request = request, .is_sent_once = is_sent_once};
     struct cluster_list list = {.op.start = fill_cluster_list};
     struct fl_error_info answer, no_answer = {0};
-    int r = run_order(client, call, &answer);
+    int r = fl_query__run(client, call, NULL, NULL, &answer);
 
     /* A client that has not read a table yet can do so only at the cluster that has answered. */
     if (r == FL_E_SESSION_GONE && !client->service.routing.has_read)
-        (void)run_order(client, read, &no_answer);
+        (void)fl_query__run(client, read, NULL, NULL, &no_answer);
     if ((r == FL_E_SESSION_GONE || is_unanswered(r)) && client->service.routing.has_read)
         (void)fl_client__run(client, &list.op);
     for (size_t i = 0; i < list.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
@@ -405,7 +382,7 @@ static int order_session(struct fl_client *client, bool is_sent_once,
             continue;
         if (is_unanswered(r))
             no_answer = answer;
-        r = run_order(client, call, &answer);
+        r = fl_query__run(client, call, NULL, NULL, &answer);
     }
     if (r == FL_E_SESSION_GONE && no_answer.code != 0)
         answer = no_answer;
@@ -419,9 +396,9 @@ int fl_end_session(struct fl_client *client, const char *session_id, const char 
 {
     Fencelock__V1__EndSessionRequest request = FENCELOCK__V1__END_SESSION_REQUEST__INIT;
 
-    request.session_id = text_or_empty(session_id);
-    request.by = text_or_empty(by);
-    request.reason = text_or_empty(reason);
+    request.session_id = (char *)session_id;
+    request.by = (char *)by;
+    request.reason = (char *)reason;
     return order_session(client, true, &request.base, error);
 }
 
@@ -443,12 +420,13 @@ int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t t
 
     if (ret_was_lease == NULL)
         return fl_error_set_null(error, "ret_was_lease");
-    request.name = text_or_empty(name);
+    request.name = (char *)name;
     request.token = token;
-    request.by = text_or_empty(by);
-    request.reason = text_or_empty(reason);
-    response = fl_query__run(
-        client, (struct fl_client_call){.request = &request.base, .is_sent_once = true}, &r, error);
+    request.by = (char *)by;
+    request.reason = (char *)reason;
+    r = fl_query__run(client,
+                      (struct fl_client_call){.request = &request.base, .is_sent_once = true},
+                      as_it_is, &response, error);
     *ret_was_lease = response != NULL && response->was_lease;
     fl_unpacked_free(response);
     return r;
@@ -459,8 +437,8 @@ int fl_release_by_token(struct fl_client *client, const char *session_id, const 
 {
     Fencelock__V1__ReleaseRequest request = FENCELOCK__V1__RELEASE_REQUEST__INIT;
 
-    request.session_id = text_or_empty(session_id);
-    request.name = text_or_empty(name);
+    request.session_id = (char *)session_id;
+    request.name = (char *)name;
     request.token = token;
     return order_session(client, false, &request.base, error);
 }
@@ -469,7 +447,7 @@ int fl_close_session(struct fl_client *client, const char *session_id, struct fl
 {
     Fencelock__V1__CloseSessionRequest request = FENCELOCK__V1__CLOSE_SESSION_REQUEST__INIT;
 
-    request.session_id = text_or_empty(session_id);
+    request.session_id = (char *)session_id;
     return order_session(client, false, &request.base, error);
 }
 
@@ -478,8 +456,9 @@ int fl_transfer_leader(struct fl_client *client, uint64_t node_id, struct fl_err
     Fencelock__V1__TransferLeaderRequest request = FENCELOCK__V1__TRANSFER_LEADER_REQUEST__INIT;
 
     request.node_id = node_id;
-    return run_order(
-        client, (struct fl_client_call){.request = &request.base, .is_sent_once = true}, error);
+    return fl_query__run(client,
+                         (struct fl_client_call){.request = &request.base, .is_sent_once = true},
+                         NULL, NULL, error);
 }
 
 int fl_add_node(struct fl_client *client, uint64_t node_id, const char *address,
@@ -494,10 +473,10 @@ int fl_want_node(struct fl_client *client, uint64_t node_id, const char *address
     Fencelock__V1__AddNodeRequest request = FENCELOCK__V1__ADD_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
-    request.address = text_or_empty(address);
-    request.role = text_or_empty(role);
+    request.address = (char *)address;
+    request.role = (char *)role;
     request.replaces = replaces;
-    return order(client, &request.base, error);
+    return fl_query__get(client, &request.base, NULL, NULL, error);
 }
 
 int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error)
@@ -505,7 +484,7 @@ int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl_error_
     Fencelock__V1__PromoteNodeRequest request = FENCELOCK__V1__PROMOTE_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
-    return order(client, &request.base, error);
+    return fl_query__get(client, &request.base, NULL, NULL, error);
 }
 
 int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error)
@@ -513,7 +492,7 @@ int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_i
     Fencelock__V1__RemoveNodeRequest request = FENCELOCK__V1__REMOVE_NODE_REQUEST__INIT;
 
     request.node_id = node_id;
-    return order(client, &request.base, error);
+    return fl_query__get(client, &request.base, NULL, NULL, error);
 }
 
 /* ---- Placement ---- */
@@ -556,8 +535,8 @@ int fl_placement_set(struct fl_client *client, const char *table, struct fl_erro
 {
     Fencelock__V1__SetPlacementRequest request = FENCELOCK__V1__SET_PLACEMENT_REQUEST__INIT;
 
-    request.table = text_or_empty(table);
-    return order(client, &request.base, error);
+    request.table = (char *)table;
+    return fl_query__get(client, &request.base, NULL, NULL, error);
 }
 
 int fl_placement_seal(struct fl_client *client, uint64_t version_min, struct fl_error_info *error)
@@ -565,7 +544,7 @@ int fl_placement_seal(struct fl_client *client, uint64_t version_min, struct fl_
     Fencelock__V1__SetPlacementRequest request = FENCELOCK__V1__SET_PLACEMENT_REQUEST__INIT;
 
     request.version_min = version_min;
-    return order(client, &request.base, error);
+    return fl_query__get(client, &request.base, NULL, NULL, error);
 }
 
 static void *placed_names_from(void *message)
@@ -592,7 +571,7 @@ int fl_list_placed_names(struct fl_client *client, const char *const *prefixes, 
 
     request.prefixes = (char **)(uintptr_t)prefixes;
     request.n_prefixes = n_prefixes;
-    request.page_token = text_or_empty(page);
+    request.page_token = (char *)page;
     return fl_query__get(client, &request.base, placed_names_from, ret, error);
 }
 
@@ -615,7 +594,7 @@ int fl_placement_greet(struct fl_client *client, uint64_t *ret_cluster_id,
 
     if (ret_cluster_id == NULL)
         return fl_error_set_null(error, "ret_cluster_id");
-    response = fl_query__ask(client, &fl_call_get_fast_tier.base, &r, error);
+    r = fl_query__get(client, &fl_call_get_fast_tier.base, as_it_is, &response, error);
     if (response == NULL)
         return r;
     *ret_cluster_id = strtoull(response->cluster_id, NULL, 16);
@@ -643,7 +622,7 @@ static int begin_backup(struct fl_client *client, Fencelock__V1__ReadBackupReque
     Fencelock__V1__BeginBackupResponse *response;
     int r;
 
-    response = fl_query__ask(client, &request.base, &r, error);
+    r = fl_query__get(client, &request.base, as_it_is, &response, error);
     if (response == NULL)
         return r;
     ret_next->backup_id = response->backup_id;
@@ -662,7 +641,7 @@ static int read_backup(struct fl_client *client, Fencelock__V1__ReadBackupReques
     Fencelock__V1__ReadBackupResponse *response;
     int r;
 
-    response = fl_query__ask(client, &next->base, &r, error);
+    r = fl_query__get(client, &next->base, as_it_is, &response, error);
     if (response == NULL)
         return r;
     if (response->data.len > 0) {

@@ -56,12 +56,14 @@ static const struct fl_error_info *learn_table(const struct fl_client_call *unar
                                                struct fl_error_info *error)
 {
     const Fencelock__V1__GetPlacementResponse *answer = unary->response;
-    int r = FL_OK;
+    int r = unary->reads_table && unary->type == &fencelock__v1__get_placement_response__descriptor
+                ? fl_cluster__learn(unary->cluster, answer->cluster_id, answer->table)
+                : FL_OK;
 
-    if (unary->reads_table && unary->request == &fl_call_get_placement.base)
-        r = fl_cluster__learn(unary->cluster, answer->cluster_id, answer->table);
+    if (r == FL_OK)
+        return NULL;
     fl_error_set(error, r, NULL, "cannot use the placement table: %s", fl_error_text(r));
-    return r < 0 ? error : NULL;
+    return error;
 }
 
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,

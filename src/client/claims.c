@@ -69,10 +69,8 @@ int fl_list_holds(struct fl_client *client, const char *session_id, const char *
     *ret = NULL;
     if (session_id != NULL && session_id[0] == '\0')
         return fl_error_set_invalid(error, "session_id", "the session ID is empty");
-    if (session_id != NULL)
-        request.session_id = (char *)session_id;
-    if (page != NULL)
-        request.page_token = (char *)page;
+    request.session_id = (char *)session_id;
+    request.page_token = (char *)page;
     request.page_size = page_size;
     return fl_query__get(client, &request.base, holds_from, ret, error);
 }

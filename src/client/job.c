@@ -136,41 +136,64 @@ static void on_response(struct fl_client_call *call, void *response,
 {
     struct fl_query *query = FL_CONTAINER_OF(call, struct fl_query, call);
 
-    fl_query__finish(call, error == NULL ? query->convert(response) : NULL, error);
+    if (error == NULL && query->convert != NULL) {
+        fl_query__finish(call, query->convert(response), NULL);
+        return;
+    }
+    fl_unpacked_free(response);
+    fl_client__finish(fl_client__of(call->service), &query->job.op, error);
 }
 
-struct fl_job *fl_query__init(struct fl_query *query, const ProtobufCMessage *request,
-                              void *(*convert)(void *response))
+/* Copies the strings of the message to `to`, unless it is NULL. Returns their size. */
+static size_t copy_strings(const ProtobufCMessage *message, char *to)
 {
-    *query = (struct fl_query){.job.op = {.start = start_query, .cancel = cancel_query},
-                               .call = {.request = request, .done = on_response},
-                               .convert = convert};
+    size_t size = 0;
+
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        char **text = (char **)((char *)message + field->offset);
+        size_t len;
+
+        if (field->type != PROTOBUF_C_TYPE_STRING || field->label == PROTOBUF_C_LABEL_REPEATED)
+            continue;
+        len = fl_str_from(*text).len;
+        if (to != NULL)
+            *text = strcpy(to + size, len != 0 ? *text : "");
+        size += len + 1;
+    }
+    return size;
+}
+
+struct fl_job *fl_query__new(size_t size, struct fl_client_call call, fl_query_convert *convert)
+{
+    size_t request_size = call.request->descriptor->sizeof_message;
+    struct fl_query *query = calloc(1, size + request_size + copy_strings(call.request, NULL));
+
+    if (query == NULL)
+        return NULL;
+    call.request = query->request = memcpy((char *)query + size, call.request, request_size);
+    copy_strings(call.request, (char *)query + size + request_size);
+    if (call.done == NULL)
+        call.done = on_response;
+    query->job.op = (struct fl_op){.start = start_query, .cancel = cancel_query};
+    query->call = call;
+    query->convert = convert;
     return &query->job;
 }
 
-void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
-                    struct fl_error_info *error)
+int fl_query__run(struct fl_client *client, struct fl_client_call call, fl_query_convert *convert,
+                  void *ret, struct fl_error_info *error)
 {
-    struct fl_query query = {.job.op = {.start = start_query, .error = error}, .call = call};
+    void *none;
 
-    query.call.done = fl_query__finish;
-    *ret_code = fl_client__run(client, &query.job.op);
-    return query.job.op.result;
-}
-
-void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,
-                    struct fl_error_info *error)
-{
-    return fl_query__run(client, (struct fl_client_call){.request = request}, ret_code, error);
+    return fl_job__run(client, fl_query__new(sizeof(struct fl_query), call, convert),
+                       convert != NULL ? ret : (void *)&none, error);
 }
 
 int fl_query__get(struct fl_client *client, const ProtobufCMessage *request,
-                  void *(*convert)(void *response), void *ret, struct fl_error_info *error)
+                  fl_query_convert *convert, void *ret, struct fl_error_info *error)
 {
-    struct fl_query *query = malloc(sizeof *query);
-
-    return fl_job__run(client, query != NULL ? fl_query__init(query, request, convert) : NULL, ret,
-                       error);
+    return fl_query__run(client, (struct fl_client_call){.request = request}, convert, ret, error);
 }
 
 /* ---- Results ---- */

@@ -28,32 +28,29 @@ int fl_job__post(struct fl_client *client, struct fl_job *job, bool is_eager,
 /* A callback that only calls `done` with success. NULL: out of memory. */
 struct fl_callback *fl_job__new_success(fl_done_callback done, void *ctx);
 
+/* Takes a response, and returns the result of its query. NULL: out of memory. */
+typedef void *fl_query_convert(void *response);
+
 /* A job that consists of calls, one at a time. */
 struct fl_query {
     struct fl_job job;
     struct fl_client_call call;
-    void *(*convert)(void *response);
+    void *request; /* a copy, with its strings; NULL has become "". Repeated fields are borrowed */
+    fl_query_convert *convert;
 };
 
-/* Returns the job. The query ends with the converted response, unless the caller replaces
- * call.done. */
-struct fl_job *fl_query__init(struct fl_query *query, const ProtobufCMessage *request,
-                              void *(*convert)(void *response));
-/* Ends the query of this call. Neither the expected result nor an error: out of memory. */
-void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error);
-
-/* Makes a call of call.h, and waits. Returns the response, for fl_unpacked_free(); NULL: it failed.
+/* `size`: of a structure that begins with the query; the rest is zero. Without call.done, the query
+ * ends with the converted response, or without a result if `convert` is NULL. NULL: out of memory.
  */
-void *fl_query__run(struct fl_client *client, struct fl_client_call call, int *ret_code,
-                    struct fl_error_info *error);
+struct fl_job *fl_query__new(size_t size, struct fl_client_call call, fl_query_convert *convert);
+/* For call.done. Neither a result nor an error: out of memory. */
+void fl_query__finish(struct fl_client_call *call, void *result, const struct fl_error_info *error);
+/* Waits for a new query. `ret` as for fl_job__run(), unless `convert` is NULL. */
+int fl_query__run(struct fl_client *client, struct fl_client_call call, fl_query_convert *convert,
+                  void *ret, struct fl_error_info *error);
 /* The same for a call that is safe to repeat. */
-void *fl_query__ask(struct fl_client *client, const ProtobufCMessage *request, int *ret_code,
-                    struct fl_error_info *error);
-
-/* The same for a function of the API. `convert` takes the response, and returns the result for
- * `ret` of fl_job__run(); NULL: out of memory. */
 int fl_query__get(struct fl_client *client, const ProtobufCMessage *request,
-                  void *(*convert)(void *response), void *ret, struct fl_error_info *error);
+                  fl_query_convert *convert, void *ret, struct fl_error_info *error);
 
 /* Zeroed memory for the application, whose strings point into `response`. Takes the response, which
  * may be NULL. `owner`: another result, which frees this one too, or NULL. NULL: out of memory. */

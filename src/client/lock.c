@@ -611,34 +611,15 @@ int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback do
     return r < 0 ? r : fl_job__start(lock->client, new_extension(lock, lease_ms), done, ctx, error);
 }
 
-struct release_by_id {
-    struct fl_query query;
-    Fencelock__V1__ReleaseLeaseRequest request;
-    char texts[];
-};
-
-static void on_lease_released(struct fl_client_call *call, void *response,
-                              const struct fl_error_info *error)
-{
-    fl_unpacked_free(response);
-    fl_client__finish(fl_client__of(call->service),
-                      &FL_CONTAINER_OF(call, struct fl_query, call)->job.op, error);
-}
-
 static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)
 {
-    size_t name_size = strlen(name) + 1, id_size = strlen(lease_id) + 1;
-    struct release_by_id *release = calloc(1, sizeof *release + name_size + id_size);
+    Fencelock__V1__ReleaseLeaseRequest request = FENCELOCK__V1__RELEASE_LEASE_REQUEST__INIT;
 
-    if (release == NULL)
-        return NULL;
-    fencelock__v1__release_lease_request__init(&release->request);
-    release->request.name = memcpy(release->texts, name, name_size);
-    release->request.lease_id = memcpy(release->texts + name_size, lease_id, id_size);
-    release->request.token = token;
-    fl_query__init(&release->query, &release->request.base, NULL);
-    release->query.call.done = on_lease_released;
-    return &release->query.job;
+    request.name = (char *)name;
+    request.lease_id = (char *)lease_id;
+    request.token = token;
+    return fl_query__new(sizeof(struct fl_query), (struct fl_client_call){.request = &request.base},
+                         NULL);
 }
 
 int fl_release_lease_by_token(struct fl_client *client, const char *name, const char *lease_id,

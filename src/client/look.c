@@ -68,10 +68,8 @@ static bool add_page(struct fl_description *d, const Fencelock__V1__DescribeResp
 
 struct describe_query {
     struct fl_query query;
-    Fencelock__V1__DescribeRequest request;
     uint32_t waiters_max;
     struct description_box *box;
-    char name[];
 };
 
 /* Takes ownership of the page. False: out of memory. */
@@ -88,6 +86,7 @@ static void on_described(struct fl_client_call *call, void *response,
                          const struct fl_error_info *error)
 {
     struct describe_query *q = FL_CONTAINER_OF(call, struct describe_query, query.call);
+    Fencelock__V1__DescribeRequest *request = q->query.request;
     Fencelock__V1__DescribeResponse *page = response;
 
     if (error != NULL || !keep_page(q, page) ||
@@ -96,8 +95,8 @@ static void on_described(struct fl_client_call *call, void *response,
         q->box = NULL;
     } else if (page->next_page_token[0] != '\0' &&
                (page->n_waiters == 0 || q->box->description.n_waiters < q->waiters_max)) {
-        q->request.page_token = page->next_page_token;
-        q->request.page_size = LATER_PAGE_SIZE;
+        request->page_token = page->next_page_token;
+        request->page_size = LATER_PAGE_SIZE;
         fl_call__start(call->service, call);
         return;
     }
@@ -112,19 +111,17 @@ static Fencelock__V1__Tier tier_of_query(enum fl_lock_tier tier)
 static struct fl_job *new_describe(const char *name, enum fl_lock_tier tier, bool stale_ok,
                                    uint32_t waiters_max)
 {
-    const char *text = name != NULL ? name : "";
-    struct describe_query *q = calloc(1, sizeof *q + strlen(text) + 1);
+    Fencelock__V1__DescribeRequest request = FENCELOCK__V1__DESCRIBE_REQUEST__INIT;
+    const struct fl_client_call call = {.request = &request.base, .done = on_described};
+    struct fl_job *job;
 
-    if (q == NULL)
-        return NULL;
-    fl_query__init(&q->query, &q->request.base, NULL);
-    q->query.call.done = on_described;
-    fencelock__v1__describe_request__init(&q->request);
-    q->request.name = strcpy(q->name, text);
-    q->request.tier = tier_of_query(tier);
-    q->request.stale_ok = stale_ok;
-    q->waiters_max = waiters_max;
-    return &q->query.job;
+    request.name = (char *)name;
+    request.tier = tier_of_query(tier);
+    request.stale_ok = stale_ok;
+    job = fl_query__new(sizeof(struct describe_query), call, NULL);
+    if (job != NULL)
+        ((struct describe_query *)job)->waiters_max = waiters_max;
+    return job;
 }
 
 int fl_describe(struct fl_client *client, const char *name, bool stale_ok, uint32_t waiters_max,
@@ -285,11 +282,9 @@ static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
 
 struct list_query {
     struct fl_query query;
-    Fencelock__V1__ListRequest request;
     struct page page;
     const char *page_text;
     bool has_read_news;
-    char texts[];
 };
 
 static void request_page(struct fl_client_call *call, void *table,
@@ -302,7 +297,7 @@ static void on_listed(struct fl_client_call *call, void *response,
     const struct fl_routing *routing = &call->service->routing;
 
     if (error != NULL && fl_routing_is_wrong_home(error) &&
-        !fl_routing_is_home(routing, &call->cluster->target, q->request.prefix)) {
+        !fl_routing_is_home(routing, &call->cluster->target, q->page.prefix)) {
         request_page(call, NULL, NULL); /* the prefix has moved */
     } else if (error != NULL) {
         fl_query__finish(call, NULL, error);
@@ -331,6 +326,7 @@ static void request_page(struct fl_client_call *call, void *table,
                          const struct fl_error_info *error)
 {
     struct list_query *q = FL_CONTAINER_OF(call, struct list_query, query.call);
+    Fencelock__V1__ListRequest *request = q->query.request;
     struct fl_service *service = call->service;
     struct fl_error_info invalid;
 
@@ -343,18 +339,20 @@ static void request_page(struct fl_client_call *call, void *table,
         fl_query__finish(call, empty_listing(), NULL);
         return;
     }
-    q->request.page_token = (char *)q->page.token;
+    request->page_token = (char *)q->page.token;
     *call = (struct fl_client_call){
-        .cluster = fl_cluster__of(q->page.cluster), .request = &q->request.base, .done = on_listed};
+        .cluster = fl_cluster__of(q->page.cluster), .request = &request->base, .done = on_listed};
     fl_call__start(service, call);
 }
 
 static void start_list(struct fl_op *op, struct fl_client *client)
 {
     struct list_query *q = FL_CONTAINER_OF(op, struct list_query, query.job.op);
+    const Fencelock__V1__ListRequest *request = q->query.request;
 
-    q->query.call = (struct fl_client_call){.service = &client->service, .done = request_page};
-    q->page = (struct page){.routing = &client->service.routing, .prefix = q->request.prefix};
+    q->query.call.service = &client->service;
+    q->page_text = request->page_token;
+    q->page = (struct page){.routing = &client->service.routing, .prefix = request->prefix};
     if (q->page_text[0] == '\0' || !client->service.routing.has_read)
         fl_home__read(&client->service, NULL, &q->query.call);
     else
@@ -364,20 +362,18 @@ static void start_list(struct fl_op *op, struct fl_client *client)
 static struct fl_job *new_list(enum fl_lock_tier tier, const char *prefix, const char *page,
                                uint32_t page_size)
 {
-    struct list_query *q;
+    Fencelock__V1__ListRequest request = FENCELOCK__V1__LIST_REQUEST__INIT;
+    const struct fl_client_call call = {.request = &request.base, .done = request_page};
+    struct fl_job *job;
 
-    prefix = prefix != NULL ? prefix : "";
-    page = page != NULL ? page : "";
-    q = calloc(1, sizeof *q + strlen(prefix) + strlen(page) + 2);
-    if (q == NULL)
-        return NULL;
-    fl_query__init(&q->query, NULL, NULL)->op.start = start_list;
-    fencelock__v1__list_request__init(&q->request);
-    q->request.prefix = strcpy(q->texts, prefix);
-    q->request.page_size = page_size;
-    q->request.tier = tier_of_query(tier);
-    q->page_text = strcpy(q->texts + strlen(prefix) + 1, page);
-    return &q->query.job;
+    request.prefix = (char *)prefix;
+    request.page_token = (char *)page;
+    request.page_size = page_size;
+    request.tier = tier_of_query(tier);
+    job = fl_query__new(sizeof(struct list_query), call, NULL);
+    if (job != NULL)
+        job->op.start = start_list;
+    return job;
 }
 
 int fl_list_names(struct fl_client *client, const char *prefix, const char *page,
