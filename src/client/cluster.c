@@ -290,17 +290,25 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
 
 /* ---- The session as a back end ---- */
 
-void fl_backend__report(struct fl_hold *hold, enum fl_hold_event_type type,
-                        const struct fl_error_info *error)
+void fl_hold__report(struct fl_hold *hold, enum fl_hold_event_type type,
+                     const struct fl_error_info *error)
 {
     fl_hold_step(
         hold, &(struct fl_hold_event){.type = type, .now_ms = fl_client_now_ms(), .error = error});
 }
 
-void fl_backend__refuse(struct fl_hold *hold, const struct fl_error_info *error)
+void fl_hold__report_loss(struct fl_hold *hold, enum fl_hold_event_type type,
+                          enum fl_lost_cause cause, const char *reason)
 {
-    fl_backend__report(hold, FL_HOLD_EV_REFUSED, error);
-    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+    fl_hold_step(hold,
+                 &(struct fl_hold_event){
+                     .type = type, .now_ms = fl_client_now_ms(), .cause = cause, .reason = reason});
+}
+
+void fl_hold__refuse(struct fl_hold *hold, const struct fl_error_info *error)
+{
+    fl_hold__report(hold, FL_HOLD_EV_REFUSED, error);
+    fl_hold__report(hold, FL_HOLD_EV_DONE, NULL);
 }
 
 static void step_request(struct fl_hold *hold, enum fl_session_event_type type)
@@ -324,7 +332,7 @@ static void withdraw(struct fl_hold *hold)
     if (!fl_session_withdraw(&hold->request))
         return;
     step_request(hold, FL_SESSION_EV_TICK); /* the session may need no stream now */
-    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+    fl_hold__report(hold, FL_HOLD_EV_DONE, NULL);
 }
 
 static void release(struct fl_hold *hold)
@@ -373,23 +381,6 @@ int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *ta
 {
     return fl_routing_learn(&cluster->service->routing, &cluster->target, strtoull(id, NULL, 16),
                             table);
-}
-
-int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints)
-{
-    const char *kept = cluster == cluster->service->configured ? cluster->endpoints : "";
-    size_t size = strlen(kept) + strlen(endpoints) + 2;
-    char *all = malloc(size), why[256];
-    int r;
-
-    if (all == NULL)
-        return FL_E_NOMEM;
-    snprintf(all, size, "%s%s%s", kept, kept[0] != '\0' ? "," : "", endpoints);
-    r = fl_rpc_channel_set_endpoints(cluster->channel, all, why);
-    if (r == FL_OK)
-        r = fl_rpc_channel_set_endpoints(cluster->calls, all, why);
-    free(all);
-    return r;
 }
 
 void fl_cluster__reconnect(struct fl_cluster *cluster)

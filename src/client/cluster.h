@@ -71,11 +71,13 @@ struct fl_cluster {
 
 /* Locks of the session. They need no `backend_data`. */
 extern const struct fl_hold_backend fl_session_backend;
-/* For all back ends: passes an event with the present time to the hold. */
-void fl_backend__report(struct fl_hold *hold, enum fl_hold_event_type type,
-                        const struct fl_error_info *error);
+/* For owners and back ends: passes an event with the present time to the hold. */
+void fl_hold__report(struct fl_hold *hold, enum fl_hold_event_type type,
+                     const struct fl_error_info *error);
+void fl_hold__report_loss(struct fl_hold *hold, enum fl_hold_event_type type,
+                          enum fl_lost_cause cause, const char *reason);
 /* Reports the refusal, and that the request is done. */
-void fl_backend__refuse(struct fl_hold *hold, const struct fl_error_info *error);
+void fl_hold__refuse(struct fl_hold *hold, const struct fl_error_info *error);
 
 /* Adds a cluster to the service. It connects when it is used. FL_E_INVALID, FL_E_NOMEM. */
 int fl_cluster__new(struct fl_service *service, const char *endpoints,
@@ -86,9 +88,6 @@ struct fl_cluster *fl_cluster__of(struct fl_target *target);
 struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name);
 /* The cluster sent its ID and its table. See fl_routing_learn(). */
 int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *table);
-/* For the next connections. The configured cluster also keeps its first ones. FL_E_INVALID,
- * FL_E_NOMEM. */
-int fl_cluster__set_endpoints(struct fl_cluster *cluster, const char *endpoints);
 /* Closes the connections, when none of their callbacks runs. */
 void fl_cluster__reconnect(struct fl_cluster *cluster);
 /* For the on_done of every call and stream: fills `error`, and leaves an endpoint that is to blame.

@@ -89,11 +89,11 @@ static void on_acquired(struct fl_fast_hold *fast, const struct fl_fast_why *fro
     fl_list_remove(&wait_of(fast)->link);
     if (from->code == 0) {
         hold->request.token = fast->token;
-        fl_backend__report(hold, FL_HOLD_EV_GRANTED, NULL);
+        fl_hold__report(hold, FL_HOLD_EV_GRANTED, NULL);
         return;
     }
     set_error(fast->name, from, &error);
-    fl_backend__report(hold, FL_HOLD_EV_REFUSED, &error);
+    fl_hold__report(hold, FL_HOLD_EV_REFUSED, &error);
 }
 
 static void on_released(struct fl_fast_hold *fast, const struct fl_fast_why *from)
@@ -102,9 +102,9 @@ static void on_released(struct fl_fast_hold *fast, const struct fl_fast_why *fro
 
     if (from->code != 0)
         set_error(fast->name, from, &error);
-    fl_backend__report(wait_of(fast)->hold,
-                       from->code == FL_E_UNREACHABLE ? FL_HOLD_EV_UNRELEASED : FL_HOLD_EV_RELEASED,
-                       &error);
+    fl_hold__report(wait_of(fast)->hold,
+                    from->code == FL_E_UNREACHABLE ? FL_HOLD_EV_UNRELEASED : FL_HOLD_EV_RELEASED,
+                    &error);
 }
 
 static void on_lost(struct fl_fast_hold *fast, enum fl_fast_loss loss)
@@ -113,13 +113,9 @@ static void on_lost(struct fl_fast_hold *fast, enum fl_fast_loss loss)
                                                 [FL_FAST_LOST_GONE] = FL_LOST_SESSION_UNKNOWN,
                                                 [FL_FAST_LOST_TAKEN] = FL_LOST_SECOND_HOLDER,
                                                 [FL_FAST_LOST_STRICT_ONLY] = FL_LOST_STRICT_ONLY};
-    const struct fl_hold_event event = {
-        .type = FL_HOLD_EV_LOST,
-        .now_ms = fl_client_now_ms(),
-        .cause = causes[loss],
-        .reason = loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(fast->cause).remedy : ""};
 
-    fl_hold_step(wait_of(fast)->hold, &event);
+    fl_hold__report_loss(wait_of(fast)->hold, FL_HOLD_EV_LOST, causes[loss],
+                         loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(fast->cause).remedy : NULL);
 }
 
 /* A holder that watches its lease stops before on_lost, and would never learn why. */
@@ -134,7 +130,7 @@ static void on_renewal_refused(struct fl_fast_hold *fast, const char *why)
 
 static void on_done(struct fl_fast_hold *fast)
 {
-    fl_backend__report(wait_of(fast)->hold, FL_HOLD_EV_DONE, NULL);
+    fl_hold__report(wait_of(fast)->hold, FL_HOLD_EV_DONE, NULL);
 }
 
 /* ---- Acquiring ---- */
@@ -192,7 +188,7 @@ static void acquire_at_redis(struct fl_cluster *cluster, struct fl_direct_hold *
                      wait->fast.name);
     else
         fl_error_set_nomem(&error);
-    fl_backend__refuse(wait->hold, &error);
+    fl_hold__refuse(wait->hold, &error);
 }
 
 static void start(struct fl_cluster *cluster, struct fl_direct_hold *wait)
@@ -205,7 +201,7 @@ static void start(struct fl_cluster *cluster, struct fl_direct_hold *wait)
                      "%s: FENCELOCK_REDIS would lock other keys than the gateways: use their %s in "
                      "its URL, or unset it",
                      wait->hold->request.name, unequal_setting);
-        fl_backend__refuse(wait->hold, &error);
+        fl_hold__refuse(wait->hold, &error);
     } else if (cluster->direct->uses_redis) {
         acquire_at_redis(cluster, wait);
     } else { /* the session also reports why the gateway does not answer */
@@ -466,7 +462,7 @@ static void acquire(struct fl_hold *hold)
         cluster->direct = new_direct(cluster);
     if (cluster->direct == NULL) {
         fl_error_set_nomem(&error);
-        fl_backend__refuse(hold, &error);
+        fl_hold__refuse(hold, &error);
     } else if (fl_client_now_ms() >= cluster->direct->renew_at_ms && ask_gateway(cluster)) {
         fl_list_append(&cluster->direct->waits, &wait->link);
     } else {
@@ -480,7 +476,7 @@ static void release(struct fl_hold *hold)
     struct fl_direct_hold *wait = hold->backend_data;
 
     if (hold->state == FL_HOLD_LOST && wait->fast.state != FL_FAST_HELD)
-        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, NULL);
+        fl_hold__report(hold, FL_HOLD_EV_UNRELEASED, NULL);
     else
         fl_fast_release(direct_of(hold)->fast, &wait->fast);
 }

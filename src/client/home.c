@@ -1,6 +1,8 @@
 #include "client/home.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "client/clock.h"
@@ -16,10 +18,24 @@ static int add_target(void *ctx, const char *endpoints, struct fl_target **ret_t
     return r;
 }
 
+/* For the next connections. */
 static int set_endpoints(void *ctx, struct fl_target *target, const char *endpoints)
 {
-    (void)ctx;
-    return fl_cluster__set_endpoints(fl_cluster__of(target), endpoints);
+    const struct fl_service *service = ctx;
+    struct fl_cluster *cluster = fl_cluster__of(target);
+    const char *kept = cluster == service->configured ? cluster->endpoints : "";
+    size_t size = strlen(kept) + strlen(endpoints) + 2;
+    char *all = malloc(size), why[256];
+    int r;
+
+    if (all == NULL)
+        return FL_E_NOMEM;
+    snprintf(all, size, "%s%s%s", kept, kept[0] != '\0' ? "," : "", endpoints);
+    r = fl_rpc_channel_set_endpoints(cluster->channel, all, why);
+    if (r == FL_OK)
+        r = fl_rpc_channel_set_endpoints(cluster->calls, all, why);
+    free(all);
+    return r;
 }
 
 static void reconnect(void *ctx, struct fl_target *target)

@@ -110,13 +110,6 @@ static void trust_for(const struct fl_lease_call *c, uint32_t ms)
         lease_of(c->hold)->until_ms = until_ms;
 }
 
-static void report_ended(struct fl_hold *hold)
-{
-    fl_hold_step(hold, &(struct fl_hold_event){.type = FL_HOLD_EV_LOST,
-                                               .now_ms = fl_client_now_ms(),
-                                               .cause = FL_LOST_LEASE_ENDED});
-}
-
 /* ---- Acquire ---- */
 
 /* Ends a lease that may have been granted, if nobody else knows its ID. */
@@ -141,9 +134,9 @@ static void end_acquire(struct fl_lease_call *c, void *response, const struct fl
     if (error != NULL && may_be_granted(c, error->code))
         abandon(c->hold);
     if (error != NULL)
-        fl_backend__refuse(c->hold, error);
+        fl_hold__refuse(c->hold, error);
     else
-        fl_backend__report(c->hold, FL_HOLD_EV_GRANTED, NULL);
+        fl_hold__report(c->hold, FL_HOLD_EV_GRANTED, NULL);
     free_call(&c->call, response, NULL);
 }
 
@@ -255,7 +248,7 @@ static void acquire(struct fl_hold *hold)
     else
         fl_error_set(&error, FL_E_INTERNAL, NULL, "no lease ID: getrandom() has failed");
     if (lease->call == NULL)
-        fl_backend__refuse(hold, &error);
+        fl_hold__refuse(hold, &error);
     else if (hold->request.terms.lease_ms == 0)
         send_extension(lease->call, 0, on_found);
     else
@@ -274,7 +267,7 @@ static void cancel(struct fl_hold *hold)
         fl_call__cancel(&c->call, NULL);
         abandon(hold);
     }
-    fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+    fl_hold__report(hold, FL_HOLD_EV_DONE, NULL);
 }
 
 static void withdraw(struct fl_hold *hold)
@@ -303,12 +296,12 @@ static void on_released(struct fl_client_call *call, void *response,
 
     lease_of(hold)->call = NULL;
     if (error != NULL && error->code != FL_E_LOST) {
-        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, error);
+        fl_hold__report(hold, FL_HOLD_EV_UNRELEASED, error);
     } else {
         if (error != NULL)
-            report_ended(hold);
-        fl_backend__report(hold, FL_HOLD_EV_RELEASED, &success);
-        fl_backend__report(hold, FL_HOLD_EV_DONE, NULL);
+            fl_hold__report_loss(hold, FL_HOLD_EV_LOST, FL_LOST_LEASE_ENDED, NULL);
+        fl_hold__report(hold, FL_HOLD_EV_RELEASED, &success);
+        fl_hold__report(hold, FL_HOLD_EV_DONE, NULL);
     }
     free_call(call, response, NULL);
 }
@@ -324,13 +317,13 @@ static void release(struct fl_hold *hold)
     if (lease->call != NULL)
         send_release(lease->call, NULL, on_released);
     else
-        fl_backend__report(hold, FL_HOLD_EV_UNRELEASED, &error);
+        fl_hold__report(hold, FL_HOLD_EV_UNRELEASED, &error);
 }
 
 /* A lock that was invalid for a moment stays lost. True: `error` is set. */
 static bool has_ended(struct fl_hold *hold, struct fl_error_info *error)
 {
-    fl_backend__report(hold, FL_HOLD_EV_TICK, NULL);
+    fl_hold__report(hold, FL_HOLD_EV_TICK, NULL);
     if (hold->state == FL_HOLD_HELD)
         return false;
     fl_error_set(error, FL_E_LOST, "LOST", "%s: %s", hold->request.name,
@@ -349,7 +342,7 @@ static void on_extended(struct fl_client_call *call, void *response,
     struct fl_error_info lost;
 
     if (is_gone && c->hold->state == FL_HOLD_HELD) /* else the owner may have ended it */
-        report_ended(c->hold);
+        fl_hold__report_loss(c->hold, FL_HOLD_EV_LOST, FL_LOST_LEASE_ENDED, NULL);
     if (has_ended(c->hold, &lost))
         error = &lost;
     if (error == NULL)

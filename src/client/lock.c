@@ -178,19 +178,13 @@ static void on_done(struct fl_hold *hold)
 
 /* ---- Events for the hold, on the loop thread. Each may free the lock. ---- */
 
-static void step(struct fl_lock *lock, struct fl_hold_event event)
-{
-    event.now_ms = fl_client_now_ms();
-    fl_hold_step(&lock->hold, &event);
-}
-
 static void on_timer(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_lock *lock = FL_CONTAINER_OF(timer, struct fl_lock, timer);
 
     (void)now_ms;
     set_timer(&lock->hold, UINT64_MAX);
-    step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_TICK});
+    fl_hold__report(&lock->hold, FL_HOLD_EV_TICK, NULL);
 }
 
 static void start_acquire(struct fl_op *op, struct fl_client *client)
@@ -206,27 +200,27 @@ static void start_acquire(struct fl_op *op, struct fl_client *client)
     lock->acquire_op = op;
     fl_list_append(&client->locks, &lock->link);
     atomic_fetch_add(&lock->refs, 1);
-    step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_START});
+    fl_hold__report(&lock->hold, FL_HOLD_EV_START, NULL);
 }
 
 static void cancel_acquire(struct fl_op *op, struct fl_client *client,
                            const struct fl_error_info *error)
 {
     (void)client;
-    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_CANCEL, .error = error});
+    fl_hold__report(&op->lock->hold, FL_HOLD_EV_CANCEL, error);
 }
 
 static void start_release(struct fl_op *op, struct fl_client *client)
 {
     (void)client;
     fl_list_append(&op->lock->release_ops, &op->link);
-    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_RELEASE});
+    fl_hold__report(&op->lock->hold, FL_HOLD_EV_RELEASE, NULL);
 }
 
 static void start_free(struct fl_op *op, struct fl_client *client)
 {
     (void)client;
-    step(op->lock, (struct fl_hold_event){.type = FL_HOLD_EV_FORGET});
+    fl_hold__report(&op->lock->hold, FL_HOLD_EV_FORGET, NULL);
     unref(op->lock);
 }
 
@@ -243,8 +237,8 @@ bool fl_lock__end_holds(struct fl_client *client, const pthread_t *releaser)
         if (ends && is_own)
             atomic_store(&lock->has_owner, false);
         has_callback |= ends && !is_own && lock->on_lost != NULL;
-        step(lock, (struct fl_hold_event){.type = FL_HOLD_EV_CLOSE,
-                                          .cause = is_own ? 0 : FL_LOST_CLIENT_CLOSED});
+        fl_hold__report_loss(&lock->hold, FL_HOLD_EV_CLOSE, is_own ? 0 : FL_LOST_CLIENT_CLOSED,
+                             NULL);
     }
     return has_callback;
 }

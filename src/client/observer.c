@@ -68,7 +68,7 @@ int fl_election_observe(struct fl_client *client, const char *name,
 
     if (on_leader == NULL)
         return fl_error_set_null(error, "on_leader");
-    return fl_watch__run(client, name, on_event, &observer, error);
+    return fl_watch__run(client, name, false, true, on_event, &observer, error);
 }
 
 int fl_observe_leader(struct fl_client *client, const char *name,
@@ -79,7 +79,7 @@ int fl_observe_leader(struct fl_client *client, const char *name,
 
     if (on_leader == NULL)
         return fl_error_set_null(error, "on_leader");
-    return fl_watch__run(client, name, on_event, &observer, error);
+    return fl_watch__run(client, name, false, true, on_event, &observer, error);
 }
 
 static void on_async_event(void *ctx, const struct fl_watch_event *event)

@@ -612,10 +612,9 @@ static int deliver_events(struct watch *watch,
     return continues ? watch->job.op.code : FL_OK;
 }
 
-static int run_watch(struct fl_client *client, const char *name, bool is_prefix,
-                     bool reports_restarts,
-                     bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
-                     struct fl_error_info *error)
+int fl_watch__run(struct fl_client *client, const char *name, bool is_prefix, bool reports_restarts,
+                  bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
+                  struct fl_error_info *error)
 {
     FL_NOT_CANCELLED;
     struct watch *watch;
@@ -638,16 +637,9 @@ static int run_watch(struct fl_client *client, const char *name, bool is_prefix,
     return r;
 }
 
-int fl_watch__run(struct fl_client *client, const char *name,
-                  bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
-                  struct fl_error_info *error)
-{
-    return run_watch(client, name, false, true, on_event, ctx, error);
-}
-
 int fl_watch(struct fl_client *client, const char *name, bool is_prefix,
              bool (*on_event)(void *ctx, const struct fl_watch_event *event), void *ctx,
              struct fl_error_info *error)
 {
-    return run_watch(client, name, is_prefix, false, on_event, ctx, error);
+    return fl_watch__run(client, name, is_prefix, false, on_event, ctx, error);
 }
