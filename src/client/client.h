@@ -49,7 +49,7 @@ struct fl_client {
     pthread_mutex_t mutex;
     pthread_rwlock_t waking; /* shared by callers while they wake the loop: it must not be freed */
     struct fl_list inbox;
-    atomic_bool is_stopped; /* the inbox accepts no more operations */
+    bool is_stopped; /* the inbox accepts no more operations */
     struct fl_list callbacks;
     pthread_cond_t callbacks_changed;
     pthread_t callback_thread;
@@ -69,7 +69,10 @@ struct fl_client {
 
     _Atomic uint64_t on_elected_since_ms; /* 0: no on_elected runs */
 
-    /* state.c */
+    /* state.c: the loop thread writes these under the mutex. */
+    enum fl_client_state state;
+    struct fl_error_info state_error;
+    char session_id[FL_CLIENT_SESSION_ID_SIZE];
     struct fl_callback state_callback;
     atomic_bool is_state_queued;
     enum fl_client_state reported_state;
@@ -120,7 +123,7 @@ void fl_client__set_flag(struct fl_client *client, bool *flag);
 /* Runs the queued callbacks, then ends the thread or closes the descriptor. */
 void fl_client__stop_callbacks(struct fl_client *client);
 
-/* fl_client_state() may have a new result. */
+/* On the loop thread: publishes the state, and reports it if it has changed. */
 void fl_client__state_changed(struct fl_client *client);
 
 /* The last step of the loop thread. */

@@ -108,12 +108,6 @@ static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
     atomic_store(&cluster->lease_until_ms, until_ms);
     if (until_ms == 0)
         atomic_fetch_add(&cluster->lease_session, 1);
-    if (strcmp(cluster->session_id, cluster->session.id) == 0)
-        return;
-    pthread_mutex_lock(&cluster->service->mutex);
-    memcpy(cluster->session_id, cluster->session.id, sizeof cluster->session_id);
-    pthread_mutex_unlock(&cluster->service->mutex);
-    cluster->service->on_change(cluster->service);
 }
 
 static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_effect *effect)
@@ -138,6 +132,7 @@ static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_e
     if (effect->type == FL_SESSION_FX_GRANTED) {
         hold->session_number = atomic_load(&cluster->lease_session);
         cluster->service->latest = cluster;
+        cluster->service->on_change(cluster->service); /* before the caller can ask for the ID */
     } else if (effect->type == FL_SESSION_FX_REFUSED) {
         refusal = *effect->error;
         fl_cluster__add_connect_error(cluster, &refusal);
@@ -189,32 +184,6 @@ static void step_down(struct fl_cluster *cluster, const struct fl_error_info *er
                                                                   .error = error});
 }
 
-static void arm(struct fl_cluster *cluster)
-{
-    uint64_t next_ms = fl_session_next_ms(&cluster->session);
-
-    if (next_ms == UINT64_MAX)
-        fl_timer_clear(cluster->service->loop, &cluster->tick);
-    else
-        fl_timer_set(cluster->service->loop, &cluster->tick, next_ms);
-}
-
-static void update_connection_error(struct fl_cluster *cluster)
-{
-    static const struct fl_error_info none;
-    const struct fl_error_info *error = fl_session_connection_error(&cluster->session);
-
-    if (error == NULL)
-        error = &none;
-    if (cluster->connection_error.code == error->code &&
-        strcmp(cluster->connection_error.message, error->message) == 0)
-        return;
-    pthread_mutex_lock(&cluster->service->mutex);
-    cluster->connection_error = *error;
-    pthread_mutex_unlock(&cluster->service->mutex);
-    cluster->service->on_change(cluster->service);
-}
-
 /* Called after each step: handles a broken stream, and sets the timer for the next tick. */
 static void settle(struct fl_cluster *cluster)
 {
@@ -227,10 +196,8 @@ static void settle(struct fl_cluster *cluster)
         drop(cluster, &cluster->stream, 0);
         step_down(cluster, &error);
     }
-    update_connection_error(cluster);
-    arm(cluster);
-    if (fl_session_is_closed(&cluster->session))
-        cluster->service->on_change(cluster->service);
+    fl_timer_set(cluster->service->loop, &cluster->tick, fl_session_next_ms(&cluster->session));
+    cluster->service->on_change(cluster->service);
 }
 
 static void step(struct fl_cluster *cluster, struct fl_session_event *event)
@@ -351,9 +318,11 @@ static uint64_t trusted_until_ms(const struct fl_hold *hold)
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
     const struct fl_cluster *cluster = fl_cluster__of(hold->target);
+    const struct fl_error_info *of_stream = fl_session_connection_error(&cluster->session);
 
-    *error = cluster->connection_error;
-    if (error->code == FL_OK && !hold->request.was_sent && cluster->connect_error != FL_OK)
+    if (of_stream != NULL)
+        *error = *of_stream;
+    else if (!hold->request.was_sent && cluster->connect_error != FL_OK)
         error->code = FL_E_UNREACHABLE; /* the session still waits for its stream */
     fl_cluster__add_connect_error(cluster, error);
 }
@@ -517,9 +486,7 @@ int fl_cluster__new(struct fl_service *service, const char *endpoints,
         free(cluster);
         return r;
     }
-    pthread_mutex_lock(&service->mutex);
     fl_list_append(&service->clusters, &cluster->link);
-    pthread_mutex_unlock(&service->mutex);
     *ret_cluster = cluster;
     return FL_OK;
 }

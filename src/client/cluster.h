@@ -5,7 +5,6 @@
 #ifndef FL_CLIENT_CLUSTER_H
 #define FL_CLIENT_CLUSTER_H
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "client/credential.h"
@@ -24,13 +23,12 @@ struct fl_service {
     char *server_name;  /* NULL: the endpoint's host */
     struct fl_credential_source credential;
     struct fl_direct_options redis;
-    /* A cluster has another session or connection error, or has closed. */
+    /* A session, its connection or `latest` may have changed, or a cluster has closed. */
     void (*on_change)(struct fl_service *service);
 
-    pthread_mutex_t mutex;   /* for other threads: over `clusters`, and their fields that say so */
-    struct fl_list clusters; /* of fl_cluster.link */
-    struct fl_cluster *configured;     /* at the application's endpoints */
-    struct fl_cluster *_Atomic latest; /* granted the latest lock of a session */
+    struct fl_list clusters;       /* of fl_cluster.link */
+    struct fl_cluster *configured; /* at the application's endpoints */
+    struct fl_cluster *latest;     /* granted the latest lock of a session */
     struct fl_random random;
     struct fl_routing routing;
     struct fl_timer routing_timer;
@@ -49,10 +47,6 @@ struct fl_cluster {
     atomic_uint lease_session;
 
     struct fl_target target;
-
-    /* Under the service's mutex. */
-    char session_id[FL_CLIENT_SESSION_ID_SIZE];
-    struct fl_error_info connection_error; /* of the session stream; code 0: none */
 
     struct fl_rpc_channel *channel; /* only the session stream, so that nothing delays heartbeats */
     struct fl_rpc_channel *calls;   /* other calls; connects with the first call */

@@ -100,7 +100,6 @@ static void on_timer(struct fl_timer *timer, uint64_t now_ms)
 
 void fl_home__init(struct fl_service *service)
 {
-    pthread_mutex_init(&service->mutex, NULL);
     fl_list_init(&service->clusters);
     fl_list_init(&service->calls);
     service->routing_timer = FL_TIMER_INIT(on_timer);
@@ -139,7 +138,6 @@ void fl_home__deinit(struct fl_service *service)
     FL_LIST_EACH(link, &service->clusters)
     free(FL_CONTAINER_OF(link, struct fl_cluster, link));
     fl_routing_deinit(&service->routing);
-    pthread_mutex_destroy(&service->mutex);
 }
 
 void fl_home__read(struct fl_service *service, struct fl_cluster *cluster,

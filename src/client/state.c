@@ -5,40 +5,20 @@
 #include "client/client.h"
 #include "client/direct.h"
 
-/* Under the service's mutex. */
-static enum fl_client_state state_of_clusters(const struct fl_client *client,
-                                              struct fl_error_info *error)
-{
-    enum fl_client_state state = FL_CLIENT_IDLE;
-
-    FL_LIST_EACH(link, &client->service.clusters)
-    {
-        const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);
-
-        if (cluster->connection_error.code != 0) {
-            if (error != NULL)
-                *error = cluster->connection_error;
-            return FL_CLIENT_DISCONNECTED;
-        }
-        if (cluster->session_id[0] != '\0')
-            state = FL_CLIENT_CONNECTED;
-    }
-    return state;
-}
-
 enum fl_client_state fl_client_state(struct fl_client *client, struct fl_error_info *error)
 {
-    enum fl_client_state state = FL_CLIENT_CLOSED;
+    enum fl_client_state state;
     int r = fl_client__check(client, error);
 
     if (r < 0)
         return r == FL_E_FORKED ? FL_CLIENT_FORKED : FL_CLIENT_CLOSED;
-    pthread_mutex_lock(&client->service.mutex);
-    if (client->is_stopped)
+    pthread_mutex_lock(&client->mutex);
+    state = client->is_stopped ? FL_CLIENT_CLOSED : client->state;
+    if (error != NULL)
+        *error = client->state_error;
+    pthread_mutex_unlock(&client->mutex);
+    if (state == FL_CLIENT_CLOSED)
         fl_error_set_closed(error);
-    else
-        state = state_of_clusters(client, error);
-    pthread_mutex_unlock(&client->service.mutex);
     return state;
 }
 
@@ -59,9 +39,9 @@ const char *fl_client_session_id(struct fl_client *client, char *out)
     out[0] = '\0';
     if (fl_client__check(client, NULL) < 0)
         return out;
-    pthread_mutex_lock(&client->service.mutex);
-    memcpy(out, client->service.latest->session_id, FL_CLIENT_SESSION_ID_SIZE);
-    pthread_mutex_unlock(&client->service.mutex);
+    pthread_mutex_lock(&client->mutex);
+    memcpy(out, client->session_id, FL_CLIENT_SESSION_ID_SIZE);
+    pthread_mutex_unlock(&client->mutex);
     return out;
 }
 
@@ -79,8 +59,41 @@ static void report_state(struct fl_callback *callback)
     client->on_state(client->on_lost_ctx, state, &error);
 }
 
+/* Sets *ret_error only for FL_CLIENT_DISCONNECTED. */
+static enum fl_client_state state_of(const struct fl_service *service,
+                                     const struct fl_error_info **ret_error)
+{
+    enum fl_client_state state = FL_CLIENT_IDLE;
+
+    FL_LIST_EACH(link, &service->clusters)
+    {
+        const struct fl_session *session = &FL_CONTAINER_OF(link, struct fl_cluster, link)->session;
+
+        if (fl_session_connection_error(session) != NULL) {
+            *ret_error = fl_session_connection_error(session);
+            return FL_CLIENT_DISCONNECTED;
+        }
+        if (session->state == FL_SESSION_LIVE)
+            state = FL_CLIENT_CONNECTED;
+    }
+    return state;
+}
+
 void fl_client__state_changed(struct fl_client *client)
 {
+    static const struct fl_error_info none;
+    const struct fl_error_info *error = &none;
+    const char *id = client->service.latest->session.id;
+    enum fl_client_state state =
+        client->service.is_stopping ? FL_CLIENT_CLOSED : state_of(&client->service, &error);
+
+    if (state == client->state && error == &none && strcmp(id, client->session_id) == 0)
+        return;
+    pthread_mutex_lock(&client->mutex);
+    client->state = state;
+    client->state_error = *error;
+    strcpy(client->session_id, id);
+    pthread_mutex_unlock(&client->mutex);
     if (client->on_state == NULL || atomic_exchange(&client->is_state_queued, true))
         return;
     client->state_callback.run = report_state;
