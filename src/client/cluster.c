@@ -108,6 +108,7 @@ static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
     atomic_store(&cluster->lease_until_ms, until_ms);
     if (until_ms == 0)
         atomic_fetch_add(&cluster->lease_session, 1);
+    cluster->service->on_change(cluster->service); /* before any caller learns of it */
 }
 
 static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_effect *effect)

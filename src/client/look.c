@@ -259,14 +259,15 @@ static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *it
     return to;
 }
 
-/* Takes ownership of the response. NULL: out of memory. */
-static struct fl_listing *listing_from(Fencelock__V1__ListResponse *response,
-                                       const struct page *page)
+/* Takes ownership of `message`; NULL: no cluster is left. Returns NULL without memory. */
+static struct fl_listing *listing_from(void *message, const struct page *page)
 {
+    static const Fencelock__V1__ListResponse empty = FENCELOCK__V1__LIST_RESPONSE__INIT;
+    const Fencelock__V1__ListResponse *response = message != NULL ? message : &empty;
     size_t items_size = response->n_items * sizeof(struct fl_list_item);
     size_t page_size = (page->n_done + 2) * PAGE_ID_SIZE + strlen(response->next_page_token) + 1;
     struct fl_listing *listing =
-        fl_result__new(NULL, sizeof *listing + items_size + page_size, response);
+        fl_result__new(NULL, sizeof *listing + items_size + page_size, message);
     char *next_page;
 
     if (listing == NULL)
@@ -311,17 +312,6 @@ static void on_listed(struct fl_client_call *call, void *response,
     }
 }
 
-/* NULL: out of memory. */
-static struct fl_listing *empty_listing(void)
-{
-    struct fl_listing *listing = fl_result__new(NULL, sizeof *listing, NULL);
-
-    if (listing != NULL)
-        *listing =
-            (struct fl_listing){.items = (struct fl_list_item *)(listing + 1), .next_page = ""};
-    return listing;
-}
-
 static void request_page(struct fl_client_call *call, void *table,
                          const struct fl_error_info *error)
 {
@@ -336,7 +326,7 @@ static void request_page(struct fl_client_call *call, void *table,
         return;
     }
     if (q->page.cluster == NULL) {
-        fl_query__finish(call, empty_listing(), NULL);
+        fl_query__finish(call, listing_from(NULL, &q->page), NULL);
         return;
     }
     request->page_token = (char *)q->page.token;

@@ -86,15 +86,14 @@ void fl_client__take_inbox(struct fl_wake *wake)
 /* ---- Cancelling ---- */
 
 struct selection {
-    struct fl_op op;
-    bool only_acquires, by_key;
-    const void *key;
+    struct fl_op op; /* with `has_key`: only operations with that key */
+    bool only_acquires;
 };
 
 static bool is_selected(const struct selection *selection, const struct fl_op *op)
 {
     return (!selection->only_acquires || op->lock != NULL) &&
-           (!selection->by_key || (op->has_key && op->key == selection->key));
+           (!selection->op.has_key || (op->has_key && op->key == selection->op.key));
 }
 
 static void cancel_selected(struct fl_client *client, const struct selection *selection,
@@ -142,12 +141,13 @@ static void run_cancel(struct fl_client *client, struct selection selection)
 
 void fl_acquire_cancel(struct fl_client *client, const void *ctx)
 {
-    run_cancel(client, (struct selection){.only_acquires = true, .by_key = true, .key = ctx});
+    run_cancel(client,
+               (struct selection){.only_acquires = true, .op = {.key = ctx, .has_key = true}});
 }
 
 void fl_cancel(struct fl_client *client, const void *ctx)
 {
-    run_cancel(client, (struct selection){.by_key = true, .key = ctx});
+    run_cancel(client, (struct selection){.op = {.key = ctx, .has_key = true}});
 }
 
 void fl_client_cancel_waits(struct fl_client *client)

@@ -228,12 +228,6 @@ static void cancel(struct fl_session *s, struct fl_client_request *request)
     abandon_request(s, request);
 }
 
-static void cancel_all(struct fl_session *s)
-{
-    FL_LIST_EACH(link, &s->unanswered)
-    cancel(s, request_of(link));
-}
-
 /* --- Requests: what the server answers --- */
 
 void fl_request_refusal(const struct fl_client_request *request,
@@ -968,10 +962,7 @@ static void deliver(struct fl_session *s, const struct fl_session_event *event)
         release(s, event->request, event->now_ms);
         break;
     case FL_SESSION_EV_CANCEL:
-        if (event->request != NULL)
-            cancel(s, event->request);
-        else
-            cancel_all(s);
+        cancel(s, event->request);
         break;
     case FL_SESSION_EV_CLOSE:
         close_session(s, event);
@@ -1014,7 +1005,7 @@ static void deliver(struct fl_session *s, const struct fl_session_event *event)
 static bool is_of_session(const struct fl_session_event *event)
 {
     return event->type >= FL_SESSION_EV_OPENED || event->type == FL_SESSION_EV_RELEASE ||
-           (event->type == FL_SESSION_EV_CANCEL && event->request != NULL);
+           event->type == FL_SESSION_EV_CANCEL;
 }
 
 void fl_session_step(struct fl_session *s, const struct fl_session_event *event)

@@ -74,7 +74,7 @@ enum fl_session_event_type {
     FL_SESSION_EV_TICK,
     FL_SESSION_EV_ACQUIRE, /* request */
     FL_SESSION_EV_RELEASE, /* request: HELD, or RELEASING to extend the timeout */
-    FL_SESSION_EV_CANCEL,  /* request; NULL: all that wait */
+    FL_SESSION_EV_CANCEL,  /* request */
     FL_SESSION_EV_CLOSE,   /* the last event from the owner */
     /* From the stream. */
     FL_SESSION_EV_OPENED,   /* session_id, ttl_ms, known, page, next_page; also after each change of

@@ -441,27 +441,22 @@ static void stop_after_error(struct fl_turn_hook *hook)
     stop(&watch->job.op, watch->client, &watch->error);
 }
 
-/* Changes the flow control of the watches with a key. */
-struct flow_op {
-    struct fl_op op;
-    const void *key;
-    const bool *is_paused; /* NULL: only the backlog has changed */
-};
-
+/* Changes the flow control of the watches with the key of `op`. Its `result` points to the new
+ * `is_paused`; NULL: only the backlog has changed. */
 static void start_flow(struct fl_op *op, struct fl_client *client)
 {
-    const struct flow_op *flow = FL_CONTAINER_OF(op, struct flow_op, op);
+    const bool *is_paused = op->result;
 
     FL_LIST_EACH(link, &client->running)
     {
         struct fl_op *running = FL_CONTAINER_OF(link, struct fl_op, link);
         struct watch *watch;
 
-        if (running->cancel != stop || running->key != flow->key)
+        if (running->cancel != stop || running->key != op->key)
             continue;
         watch = FL_CONTAINER_OF(running, struct watch, job.op);
-        if (flow->is_paused != NULL)
-            watch->is_paused = *flow->is_paused;
+        if (is_paused != NULL)
+            watch->is_paused = *is_paused;
         if (!watch->is_paused) /* with a backlog, the next event pauses the calls again */
             each_call(watch, fl_rpc_client_call_resume);
     }
@@ -470,11 +465,9 @@ static void start_flow(struct fl_op *op, struct fl_client *client)
 
 /* ---- The application's threads ---- */
 
-static void update_flow(struct fl_client *client, const void *key, const bool *is_paused)
+static void update_flow(struct fl_client *client, const void *key, bool *is_paused)
 {
-    struct flow_op flow = {.op.start = start_flow, .key = key, .is_paused = is_paused};
-
-    fl_client__run(client, &flow.op);
+    fl_client__run(client, &(struct fl_op){.start = start_flow, .key = key, .result = is_paused});
 }
 
 void fl_watch_pause(struct fl_client *client, const void *ctx, bool is_paused)

@@ -330,19 +330,6 @@ int fl_wire_answer(struct fl_wire_answer *to, const Fencelock__V1__AcquireRespon
     return event->is_granted && event->token == 0 ? FL_E_PROTOCOL : FL_OK; /* a token is never 0 */
 }
 
-static int deliver_acquired(struct fl_session *session, uint64_t now_ms,
-                            const Fencelock__V1__OpenSessionResponse__Acquired *acquired)
-{
-    struct fl_wire_answer answer;
-    int r = fl_wire_answer(&answer, acquired->response);
-
-    answer.event.now_ms = now_ms;
-    answer.event.request_id = acquired->request_id;
-    if (r == FL_OK)
-        fl_session_step(session, &answer.event);
-    return r;
-}
-
 const char *fl_wire_cause_text(Fencelock__V1__Cause cause)
 {
     static const char *const texts[] = {
@@ -375,12 +362,10 @@ static enum fl_lost_cause cause_of(Fencelock__V1__Cause cause)
     }
 }
 
-static void deliver_lost(struct fl_session *session, uint64_t now_ms,
-                         const Fencelock__V1__OpenSessionResponse__Lost *lost)
+static struct fl_session_event loss_of(const Fencelock__V1__OpenSessionResponse__Lost *lost)
 {
     bool is_session = lost->name[0] == '\0';
     struct fl_session_event event = {.type = is_session ? FL_SESSION_EV_ENDED : FL_SESSION_EV_LOST,
-                                     .now_ms = now_ms,
                                      .request_id = lost->request_id,
                                      .token = either(lost->token, lost->fast_token),
                                      .cause = cause_of(lost->cause),
@@ -389,30 +374,26 @@ static void deliver_lost(struct fl_session *session, uint64_t now_ms,
 
     if (is_session && event.cause == FL_LOST_SESSION_UNKNOWN)
         event.cause = FL_LOST_EXPIRED;
-    fl_session_step(session, &event);
+    return event;
 }
 
-static void deliver_error(struct fl_session *session, uint64_t now_ms,
-                          const Fencelock__V1__OpenSessionResponse__Error *answer)
+static void read_error(const Fencelock__V1__OpenSessionResponse__Error *answer,
+                       struct fl_error_info *error)
 {
     struct fl_rpc_status status = {.code = fl_rpc_code_from_number((long)answer->code),
                                    .message = answer->message,
                                    .reason = answer->reason,
                                    .field = answer->field,
                                    .retry_after_ms = answer->retry_after_ms};
-    struct fl_error_info error;
-    struct fl_session_event event = {.type = FL_SESSION_EV_ERROR,
-                                     .now_ms = now_ms,
-                                     .request_id = answer->request_id,
-                                     .error = &error};
 
-    fl_wire_error(&status, &error);
-    fl_session_step(session, &event);
+    fl_wire_error(&status, error);
 }
 
 static int deliver(struct fl_session *session, uint64_t now_ms, const response_t *response)
 {
-    struct fl_session_event event = {.now_ms = now_ms};
+    struct fl_session_event event = {0};
+    struct fl_wire_answer answer;
+    struct fl_error_info error;
 
     switch (response->message_case) {
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_OPENED:
@@ -420,29 +401,35 @@ static int deliver(struct fl_session *session, uint64_t now_ms, const response_t
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_KEEP_ALIVE_ACK:
         event.type = FL_SESSION_EV_ACK;
         event.seq = response->keep_alive_ack->seq;
-        fl_session_step(session, &event);
         break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_ACQUIRED:
-        return deliver_acquired(session, now_ms, response->acquired);
+        if (fl_wire_answer(&answer, response->acquired->response) < 0)
+            return FL_E_PROTOCOL;
+        event = answer.event;
+        event.request_id = response->acquired->request_id;
+        break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_RELEASED:
         event.type = FL_SESSION_EV_RELEASED;
         event.request_id = response->released->request_id;
-        fl_session_step(session, &event);
         break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_CONTENDED:
         event.type = FL_SESSION_EV_CONTENDED;
         event.token = response->contended->token;
-        fl_session_step(session, &event);
         break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_LOST:
-        deliver_lost(session, now_ms, response->lost);
+        event = loss_of(response->lost);
         break;
     case FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_ERROR:
-        deliver_error(session, now_ms, response->error);
+        read_error(response->error, &error);
+        event.type = FL_SESSION_EV_ERROR;
+        event.request_id = response->error->request_id;
+        event.error = &error;
         break;
     default:
-        break;
+        return FL_OK;
     }
+    event.now_ms = now_ms;
+    fl_session_step(session, &event);
     return FL_OK;
 }
 
