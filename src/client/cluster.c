@@ -103,14 +103,6 @@ static void send_message(struct fl_cluster *cluster, const struct fl_session_eff
         fl_rpc_client_call_half_close(cluster->stream);
 }
 
-static void set_belief(struct fl_cluster *cluster, uint64_t until_ms)
-{
-    atomic_store(&cluster->lease_until_ms, until_ms);
-    if (until_ms == 0)
-        atomic_fetch_add(&cluster->lease_session, 1);
-    cluster->service->on_change(cluster->service); /* before any caller learns of it */
-}
-
 static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_effect *effect)
 {
     static const enum fl_hold_event_type types[] = {
@@ -131,7 +123,6 @@ static void report_to_hold(struct fl_cluster *cluster, const struct fl_session_e
     struct fl_error_info refusal;
 
     if (effect->type == FL_SESSION_FX_GRANTED) {
-        hold->session_number = atomic_load(&cluster->lease_session);
         cluster->service->latest = cluster;
         cluster->service->on_change(cluster->service); /* before the caller can ask for the ID */
     } else if (effect->type == FL_SESSION_FX_REFUSED) {
@@ -171,7 +162,8 @@ static void handle_effect(void *ctx, const struct fl_session_effect *effect)
         send_message(cluster, effect);
         break;
     case FL_SESSION_FX_BELIEF:
-        set_belief(cluster, effect->until_ms);
+        atomic_store(&cluster->lease_until_ms, effect->until_ms);
+        cluster->service->on_change(cluster->service); /* before any caller learns of it */
         break;
     default:
         report_to_hold(cluster, effect);
@@ -310,10 +302,7 @@ static void release(struct fl_hold *hold)
 
 static uint64_t trusted_until_ms(const struct fl_hold *hold)
 {
-    const struct fl_cluster *cluster = fl_cluster__of(hold->target);
-    uint64_t until_ms = atomic_load(&cluster->lease_until_ms);
-
-    return atomic_load(&cluster->lease_session) == hold->session_number ? until_ms : 0;
+    return atomic_load(&fl_cluster__of(hold->target)->lease_until_ms);
 }
 
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
@@ -353,10 +342,11 @@ int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *ta
                             table);
 }
 
-void fl_cluster__reconnect(struct fl_cluster *cluster)
+void fl_cluster__reconnect(void *service, struct fl_target *target)
 {
-    cluster->closing = CLOSE_CURRENT | CLOSE_LEFT;
-    defer(cluster);
+    (void)service;
+    fl_cluster__of(target)->closing = CLOSE_CURRENT | CLOSE_LEFT;
+    defer(fl_cluster__of(target));
 }
 
 void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_call *call,
@@ -474,8 +464,6 @@ int fl_cluster__new(struct fl_service *service, const char *endpoints,
         return fl_error_set_nomem(error);
     cluster->service = service;
     strcpy(cluster->endpoints, endpoints);
-    atomic_init(&cluster->lease_until_ms, 0);
-    atomic_init(&cluster->lease_session, 1);
     cluster->tick = FL_TIMER_INIT(on_tick);
     cluster->deferred_timer = FL_TIMER_INIT(do_deferred);
     cluster->stop_timer = FL_TIMER_INIT(on_stop_timeout);

@@ -40,12 +40,7 @@ struct fl_cluster {
     struct fl_list link; /* in fl_service.clusters */
     struct fl_service *service;
 
-    /* The lease, for fl_lock_valid() on any thread. `lease_until_ms` is valid only for locks of
-     * `lease_session`. When a session ends, `lease_until_ms` becomes 0 before `lease_session`
-     * changes, so that no reader applies the lease of the next session to an old lock. */
-    _Atomic uint64_t lease_until_ms;
-    atomic_uint lease_session;
-
+    _Atomic uint64_t lease_until_ms; /* of the session, for any thread; 0: there is none */
     struct fl_target target;
 
     struct fl_rpc_channel *channel; /* only the session stream, so that nothing delays heartbeats */
@@ -82,8 +77,8 @@ struct fl_cluster *fl_cluster__of(struct fl_target *target);
 struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name);
 /* The cluster sent its ID and its table. See fl_routing_learn(). */
 int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *table);
-/* Closes the connections, when none of their callbacks runs. */
-void fl_cluster__reconnect(struct fl_cluster *cluster);
+/* For the routing: closes the connections, when none of their callbacks runs. */
+void fl_cluster__reconnect(void *service, struct fl_target *target);
 /* For the on_done of every call and stream: fills `error`, and leaves an endpoint that is to blame.
  */
 void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_call *call,

@@ -367,11 +367,11 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event)
 
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
 {
+    /* In this order: a lock is lost before the lease of the next session begins. */
+    uint64_t until_ms = hold->backend->trusted_until_ms(hold);
     enum fl_hold_state state = hold->state;
 
-    return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED
-               ? hold->backend->trusted_until_ms(hold)
-               : 0;
+    return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED ? until_ms : 0;
 }
 
 /* ---- Members ---- */

@@ -105,7 +105,6 @@ struct fl_hold {
 
     const struct fl_hold_backend *backend; /* of the last request */
     struct fl_target *target;
-    unsigned session_number;          /* for the session's back end */
     struct fl_set_member only_member; /* of `request`, unless it is a set */
     uint64_t wait_until_ms;           /* UINT64_MAX: no limit */
     uint64_t retry_at_ms;
@@ -125,7 +124,7 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to);
 /* A wait with newest_only: in a second queue, it would supersede requests that are newer. */
 bool fl_hold_queues_once(const struct fl_hold *hold);
-/* 0: the lock is not held. Any thread. */
+/* After the grant; 0: the lock is no longer held. Any thread. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
 /* The result of a release after the end. Returns the code. Any thread, if the lock is lost. */
 int fl_hold_end_error(const struct fl_hold *hold, struct fl_error_info *error);

@@ -38,12 +38,6 @@ static int set_endpoints(void *ctx, struct fl_target *target, const char *endpoi
     return r;
 }
 
-static void reconnect(void *ctx, struct fl_target *target)
-{
-    (void)ctx;
-    fl_cluster__reconnect(fl_cluster__of(target));
-}
-
 static void on_table(struct fl_client_call *call, void *response, const struct fl_error_info *error)
 {
     const Fencelock__V1__GetFastTierResponse *copy = response;
@@ -112,7 +106,7 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
                                                       .set_endpoints = set_endpoints,
                                                       .read_table = read_table,
                                                       .set_timer = set_timer,
-                                                      .reconnect = reconnect};
+                                                      .reconnect = fl_cluster__reconnect};
     int r;
 
     fl_random_init(&service->random, seed);
