@@ -293,10 +293,8 @@ int fl_election_new(struct fl_client *client, const char *name,
         return r;
     if (options == NULL)
         options = &defaults;
-    for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
-        if (options->reserved[i] != 0)
-            return fl_error_set_invalid(error, "reserved",
-                                        "must be zero: initialize the options with {0}");
+    if (fl_error_check_reserved(error, options->reserved, sizeof options->reserved) < 0)
+        return FL_E_INVALID;
     value = options->value != NULL ? options->value : "";
     e = calloc(1, sizeof *e + strlen(name) + strlen(value) + 2);
     if (e == NULL)

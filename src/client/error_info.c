@@ -38,6 +38,15 @@ int fl_error_set_field(struct fl_error_info *error, const char *field)
     return FL_E_INVALID;
 }
 
+int fl_error_check_reserved(struct fl_error_info *error, const void *reserved, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (((const char *)reserved)[i] != 0)
+            return fl_error_set_invalid(error, "reserved",
+                                        "must be zero: initialize the options with {0}");
+    return FL_OK;
+}
+
 int fl_error_set_nomem(struct fl_error_info *error)
 {
     return fl_error_set(error, FL_E_NOMEM, "OUT_OF_MEMORY", "out of memory");

@@ -13,6 +13,8 @@ int fl_error_set(struct fl_error_info *error, int code, const char *reason, cons
 int fl_error_set_invalid(struct fl_error_info *error, const char *field, const char *message);
 /* Adds the field to an error that has a message. Returns FL_E_INVALID. */
 int fl_error_set_field(struct fl_error_info *error, const char *field);
+/* FL_E_INVALID unless all bytes of a field `reserved` are zero. */
+int fl_error_check_reserved(struct fl_error_info *error, const void *reserved, size_t size);
 int fl_error_set_nomem(struct fl_error_info *error);
 /* FL_E_INVALID for an argument that is NULL. */
 int fl_error_set_null(struct fl_error_info *error, const char *field);

@@ -112,11 +112,7 @@ static int check_options(const struct fl_client_options *options, struct fl_erro
         return fl_error_set_invalid(error, "ttl_ms", "must be between 1,000 and 3,600,000");
     if (options->lock_delay_ms > DELAY_MS_MAX)
         return fl_error_set_invalid(error, "lock_delay_ms", "must be at most 600,000");
-    for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
-        if (options->reserved[i] != 0)
-            return fl_error_set_invalid(error, "reserved",
-                                        "must be zero: initialize the options with {0}");
-    return FL_OK;
+    return fl_error_check_reserved(error, options->reserved, sizeof options->reserved);
 }
 
 static struct fl_client *allocate(const struct fl_client_options *options)

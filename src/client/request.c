@@ -50,28 +50,17 @@ static bool has_no_mode(const struct fl_set_member *members, size_t n,
     return options->mode == 0;
 }
 
-static bool uses_reserved(const struct fl_set_member *members, size_t n,
-                          const struct fl_acquire_options *options)
-{
-    uint64_t bits = 0;
-
-    for (size_t i = 0; i < FL_ARRAY_LEN(options->reserved); i++)
-        bits |= options->reserved[i];
-    for (size_t i = 0; i < n; i++)
-        for (size_t j = 0; j < FL_ARRAY_LEN(members->reserved); j++)
-            bits |= members[i].reserved[j];
-    return bits != 0;
-}
-
 /* Only what the servers never see: fl_terms_fault() has the other rules. */
 static int check_arguments(const struct fl_set_member *members, size_t n,
                            const struct fl_acquire_options *options, struct fl_error_info *error)
 {
     if (members == NULL || n == 0 || n > FL_TERMS_PARTS_MAX)
         return fl_error_set_invalid(error, "names", "must list 1 to 64 locks");
-    if (uses_reserved(members, n, options))
-        return fl_error_set_invalid(error, "reserved",
-                                    "must be zero: initialize the options with {0}");
+    if (fl_error_check_reserved(error, options->reserved, sizeof options->reserved) < 0)
+        return FL_E_INVALID;
+    for (size_t i = 0; i < n; i++)
+        if (fl_error_check_reserved(error, members[i].reserved, sizeof members[i].reserved) < 0)
+            return FL_E_INVALID;
     if (options->tier != FL_STRICT && options->tier != FL_FAST)
         return fl_error_set_invalid(error, "tier", "must be strict or fast");
     if (options->newest_only && options->wait_ms == FL_WAIT_FOREVER)
