@@ -155,7 +155,7 @@ int main(int argc, char **argv)
     } else if (old_directories != NULL) {
         code = convert(options, old_directories);
     } else if (options->init) {
-        code = fl_init_cluster(&prober);
+        code = fl_init_cluster(prober, options->min_token);
     } else if (options->check_backup != NULL) {
         code = fl_recovery_check_backup(describe_node(options, options->check_backup));
     } else if (options->restore != NULL) {

@@ -424,7 +424,7 @@ static const struct row rows[] = {
     {"restore", set_path, AT(restore), 0, 0, PATH, "FILE", NULL, A_PATH,
      "start a new cluster from a backup: create its first node's data directory, and exit"},
     {"min-token", set_number, AT(min_token), 0, INT64_MAX, 0, "T", NULL, "a number",
-     "with --restore: start new tokens above T, the highest one in use"},
+     "for a new or restored cluster: start tokens above T, the highest one in use"},
     {"old-cluster-stopped", set_flag, AT(old_cluster_stopped), 0, 0, FLAG | VOUCHES, NULL, "no",
      "yes or no",
      "with --restore: you vouch that what answers at an old address grants none of these locks"},

@@ -555,6 +555,7 @@ static int start_member(struct process *p, char *why)
                 .snapshot_bytes = o->snapshot_bytes,
                 .store = {.reserve_bytes = o->disk_reserve, .segment_bytes = o->disk_reserve / 4},
                 .bootstrap = o->bootstrap,
+                .min_token = o->min_token,
                 .instance = o->cluster_id,
                 .lone_listen_ms = o->bootstrap_wait_ms,
                 .version = FL_VERSION,

@@ -58,7 +58,8 @@ static void put_sample(struct fl_buf *out, const char *name, const char *const *
 {
     fl_buf_printf(out, "%s", name);
     put_labels(out, labels, NULL);
-    fl_buf_printf(out, " %.15g\n", value);
+    /* A token has up to 16 digits. */
+    fl_buf_printf(out, value >= 1e15 && value < 1e16 ? " %.0f\n" : " %.15g\n", value);
 }
 
 static void put_metric(struct fl_buf *out, const char *name, const char *type, const char *help,

@@ -17,6 +17,15 @@ uint64_t fl_token_line(uint64_t wall_ms)
     return ms < UINT64_MAX / TOKENS_PER_MS ? ms * TOKENS_PER_MS : UINT64_MAX;
 }
 
+uint64_t fl_token_first_floor(struct fl_first_tokens options, uint64_t wall_ms)
+{
+    uint64_t floor = options.is_for_tests ? 0 : fl_token_line(wall_ms);
+
+    if (floor < options.min_token)
+        floor = options.min_token;
+    return floor < FL_TOKEN_FLOOR_MAX ? floor : FL_TOKEN_FLOOR_MAX;
+}
+
 int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_t *ret_floor,
                    char *why, size_t why_size)
 {

@@ -1,10 +1,11 @@
 /* Where tokens continue when a cluster is lost, and nobody knows its last token. The token line is
  * 1,000 times the milliseconds since 2020. It rises faster than any cluster grants, so a counter
- * that starts at or below the line stays below it. Restores, conversions and replacements all start
- * at the line: each is above all earlier ones, in any order. */
+ * that starts at or below the line stays below it. New clusters, restores, conversions and
+ * replacements all start at the line: each is above all earlier ones, in any order. */
 #ifndef FL_IDENTITY_TOKEN_LINE_H
 #define FL_IDENTITY_TOKEN_LINE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,6 +14,15 @@
 
 /* `wall_ms`: since 1970. */
 uint64_t fl_token_line(uint64_t wall_ms);
+
+/* The options of the node that writes the first entry of a new cluster. */
+struct fl_first_tokens {
+    bool is_for_tests; /* `bootstrap`: it keeps small tokens */
+    uint64_t min_token;
+};
+
+/* The first token of that cluster is above the result. */
+uint64_t fl_token_first_floor(struct fl_first_tokens options, uint64_t wall_ms);
 
 /* New tokens must be above *ret_floor. `known` is the highest token or floor that the caller found.
  * `min_token` is the operator's word that no higher token was granted; 0: none.

@@ -55,6 +55,7 @@ fl_node__handler *const fl_node__handlers[FL_REQ_LAST + 1] = {
     [FL_REQ_AWAIT_SESSION_END] = fl_node__live_await_end,
     [FL_REQ_GET_SESSION] = fl_node__get_session,
     [FL_REQ_PING] = fl_node__pong,
+    [FL_REQ_MIN_TOKEN] = fl_node__min_token,
     [FL_REQ_HELLO] = fl_node__hello,
     [FL_REQ_SET_RULES] = fl_node__set_rules,
     [FL_REQ_SET_LARGE_RULES] = fl_node__set_rules,

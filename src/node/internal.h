@@ -352,6 +352,12 @@ void fl_node__answer_extended(struct fl_node *node, struct pending *p, struct fl
 void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                             bool was_lease);
 
+/* --- The first entry of a cluster (first_entry.c) --- */
+
+/* Whether that entry is missing. A leader is not ready until then. */
+bool fl_node__lacks_first_entry(const struct fl_node *node);
+void fl_node__first_entry_flush(struct fl_node *node);
+
 /* --- Requests (requests.c, reads.c, liveness.c, watch.c) --- */
 
 /* The handler of a call (calls.h). The request's message is already checked. */
@@ -402,6 +408,7 @@ FL_SERVE(watch_more);
 FL_SERVE(status);
 FL_SERVE(pong);
 FL_SERVE(hello);
+FL_SERVE(min_token);
 FL_SERVE(release_lease);
 
 /* Handles a new request, or one that was confirmed. Returns as fl_node_request(). */
@@ -451,6 +458,8 @@ struct fl_node {
                                           * refusal */
     struct fl_identity identity;         /* whether this cluster may grant */
     uint16_t level;                      /* the newest that all members support */
+    fl_token min_token;                  /* the highest that `fencelock init` has asked for */
+    uint64_t applied_term;               /* of the entry at applied_index */
     uint64_t applied_index;              /* of any entry, including those without commands */
     uint64_t log_base_ms, clock_base_ms; /* log time = log_base_ms + time since clock_base_ms */
 

@@ -199,7 +199,9 @@ int fl_node_applied(struct fl_node *node, uint64_t now_ms, uint64_t index, uint6
     if (node->applying != NULL)
         fl_node__batch_done(node);
     node->applying = NULL;
-    if (node->is_leader && !node->is_ready && term == node->term) {
+    node->applied_term = term;
+    if (node->is_leader && !node->is_ready && term == node->term &&
+        !fl_node__lacks_first_entry(node)) {
         node->is_ready = true;
         fl_node__liveness_begin(node);
         fl_node__lost_calls_begin(node);
@@ -276,6 +278,8 @@ void fl_node_flush(struct fl_node *node, uint64_t now_ms)
         fl_node__quotas_flush(node);
         if (node->is_ready)
             fl_node__batch_propose(node, has_due_work(node));
+        else
+            fl_node__first_entry_flush(node);
         fl_node__rounds_flush(node);
     }
     serve_slice(node);

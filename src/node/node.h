@@ -73,6 +73,8 @@ struct fl_node_ops {
      * members, the version. Strings and arrays may be allocated in the arena. */
     void (*fill_status)(void *ctx, struct fl_arena *arena,
                         Fencelock__V1__StatusResponse__Node *status);
+    /* May be NULL: 0. The tokens of a cluster that has no entries yet begin above this. */
+    fl_token (*token_floor)(void *ctx);
     /* May be NULL. Gets every effect of the machine, in log order; for recorders and tests. */
     void (*observe)(void *ctx, const struct fl_effect *effect);
 };

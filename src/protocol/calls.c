@@ -560,6 +560,7 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     [FL_REQ_AWAIT_SESSION_END] = {.way = READS, 0, UNLIMITED, FL_CALL_KEEPS},
     [FL_REQ_GET_SESSION] = {.way = READS, 0, UNLIMITED},
     [FL_REQ_PING] = {.way = ANYWHERE, 0, UNLIMITED},
+    [FL_REQ_MIN_TOKEN] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_HELLO] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_SET_RULES] = {.way = WRITES, 0, UNLIMITED},
     [FL_REQ_SET_LARGE_RULES] = {.way = WRITES, 0, UNLIMITED},

@@ -140,6 +140,11 @@ static void code_hello(struct fl_codec *c, struct fl_request *q)
     fl_codec_varint(c, &q->hello.format_level);
 }
 
+static void code_min_token(struct fl_codec *c, struct fl_request *q)
+{
+    fl_codec_varint(c, &q->min_token.floor);
+}
+
 /* All other types contain their protobuf message. */
 static void (*const request_codes[FL_REQ_LAST + 1])(struct fl_codec *c, struct fl_request *q) = {
     [FL_REQ_OPEN_SESSION] = code_open,
@@ -157,6 +162,7 @@ static void (*const request_codes[FL_REQ_LAST + 1])(struct fl_codec *c, struct f
     [FL_REQ_SET_LARGE_RULES] = code_rules,
     [FL_REQ_GET_SESSION] = code_session,
     [FL_REQ_HELLO] = code_hello,
+    [FL_REQ_MIN_TOKEN] = code_min_token,
 };
 
 bool fl_request_has_body(enum fl_request_type type)

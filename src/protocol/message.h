@@ -67,8 +67,11 @@ enum fl_request_type {
     FL_REQ_RELEASE_LEASE = 37,
     FL_REQ_HELLO = 38, /* first on a link, and not answered. Without it, replies and pushes lack
                           what level 2 adds */
+    /* From `fencelock init`. Any node answers: with the token counter and the index of its state,
+     * which is 0 before the cluster's first entry. */
+    FL_REQ_MIN_TOKEN = 39,
 };
-#define FL_REQ_LAST FL_REQ_HELLO
+#define FL_REQ_LAST FL_REQ_MIN_TOKEN
 
 /* A node sends a watch this many events, then waits. Each WATCH_MORE acknowledges half as many, and
  * allows as many more. */
@@ -138,6 +141,9 @@ struct fl_request {
         struct {
             uint64_t format_level;
         } hello;
+        struct {
+            fl_token floor; /* if this node writes the cluster's first entry: tokens are above it */
+        } min_token;
         struct {
             struct fl_str packed;
             const ProtobufCMessage *message; /* unpacked and checked by fl_call_open() */
@@ -260,7 +266,7 @@ struct fl_reply {
         } info;
         struct fl_leader_report leader;
         struct {
-            fl_token token;     /* the current one, for FL_ANS_STALE_TOKEN */
+            fl_token token;     /* the current one, for FL_ANS_STALE_TOKEN and MIN_TOKEN */
             struct fl_str body; /* the packed response, if fl_request_has_body() */
         } result;
         struct fl_reply_home home;

@@ -252,7 +252,15 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     }
 }
 
+static fl_token node_token_floor(void *ctx)
+{
+    const struct fl_member *m = ctx;
+
+    return fl_token_first_floor(m->first_tokens, m->ops->wall_ms(m->ctx));
+}
+
 static const struct fl_node_ops node_ops = {
+    .token_floor = node_token_floor,
     .fill_status = node_fill_status,
     .observe = node_observe,
     .propose = node_propose,
@@ -593,6 +601,7 @@ int fl_member_new(const struct fl_member_config *user_config, const struct fl_me
     m->log_bytes = config.snapshot_bytes;
     m->disk = config.store.disk;
     m->level = 1;
+    m->first_tokens = (struct fl_first_tokens){config.bootstrap, config.min_token};
     r = fl_store_open(&config.store, &m->recovered, &m->store, &fault);
     if (r < 0) {
         snprintf(why, WHY_BYTES, "%.400s (%s)",

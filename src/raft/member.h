@@ -54,7 +54,7 @@ struct fl_member_ops {
 
     /* New figures; taken, free with free(). */
     void (*publish)(void *ctx, struct fl_figures *figures);
-    /* Clocks for display and metrics only: no decision depends on them. */
+    /* Clocks for display and metrics, and for the first token of a new cluster. */
     uint64_t (*wall_ms)(void *ctx);
     uint64_t (*clock_us)(void *ctx);
     /* Whether memory is too short for the state to grow. */
@@ -75,7 +75,8 @@ struct fl_member_config {
     /* True: form a new cluster if the directories of all peers are empty (raft/formation.h). False:
      * do so on request only; a node with an empty directory also waits until a cluster adds it. */
     bool bootstrap;
-    uint64_t instance; /* its cluster exists and has this ID, so it forms none; 0: not known */
+    uint64_t min_token; /* the tokens of a new cluster are above it (identity/token_line.h) */
+    uint64_t instance;  /* its cluster exists and has this ID, so it forms none; 0: not known */
     /* With `bootstrap` and no other peer to ask: how long to listen for members first. */
     unsigned lone_listen_ms;
     unsigned election_timeout_ms; /* 0: 500 */

@@ -3,6 +3,7 @@
 #define FL_RAFT_MEMBER_STATE_H
 
 #include "base/log.h"
+#include "identity/token_line.h"
 #include "raft/backups.h"
 #include "raft/formation.h"
 #include "raft/gossip.h"
@@ -51,8 +52,9 @@ struct fl_member {
     } peers[2 * FL_MEMBERS_MAX];
     unsigned n_peers;
     bool was_member, was_refused;
-    bool has_rival;                /* another cluster claimed this node, and we logged it */
-    uint64_t instance;             /* our cluster's ID; 0: none yet */
+    bool has_rival;    /* another cluster claimed this node, and we logged it */
+    uint64_t instance; /* our cluster's ID; 0: none yet */
+    struct fl_first_tokens first_tokens;
     struct fl_formation formation; /* until the node has a cluster */
     uint64_t listens_until_ms;     /* see FL_FORMATION_LISTEN_MS */
     struct fl_membership membership;

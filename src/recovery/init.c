@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "identity/token_line.h"
+
 #define INIT_EVERY_MS 500
 
 static int refuse_claimed(const struct fl_probed *node)
@@ -20,43 +22,90 @@ static int refuse_claimed(const struct fl_probed *node)
     return EXIT_FAILURE;
 }
 
-static bool has_leader(const struct fl_probed *nodes, unsigned n)
+/* A node that has a leader. With --min-token, it must also know where tokens begin. */
+static const struct fl_probed *find_served(const struct fl_probed *nodes, unsigned n,
+                                           uint64_t min_token)
 {
     for (unsigned i = 0; i < n; i++)
-        if (nodes[i].has_leader)
-            return true;
-    return false;
+        if (nodes[i].has_leader && (min_token == 0 || nodes[i].tokens.state == FL_TOKENS_BEGUN ||
+                                    nodes[i].tokens.state == FL_TOKENS_UNSUPPORTED))
+            return &nodes[i];
+    return NULL;
 }
 
-int fl_init_cluster(const struct fl_prober *prober)
+static int refuse_older_release(const struct fl_probed *node)
 {
-    struct fl_probed nodes[FL_MEMBERS_MAX];
+    fprintf(stderr,
+            "fencelock init: node %" PRIu64 " at %s runs an older release, which ignores "
+            "--min-token: upgrade all nodes first; nothing was changed\n",
+            node->id, node->address);
+    return EXIT_FAILURE;
+}
+
+static int report_leader(const struct fl_prober *prober, const struct fl_probed *node)
+{
+    if (node->tokens.state == FL_TOKENS_BEGUN && node->tokens.last < prober->min_token) {
+        fprintf(stderr,
+                "fencelock init: cluster \"%s\" exists already, and its tokens are at %" PRIu64
+                ", below --min-token; nothing was changed. To raise them, take a backup, stop all "
+                "nodes, and run `fencelock restore` with --min-token %" PRIu64 "\n",
+                prober->cluster, node->tokens.last, prober->min_token);
+        return EXIT_FAILURE;
+    }
+    if (node->tokens.state == FL_TOKENS_UNSUPPORTED)
+        fputs("Warning: the cluster exists already, so --min-token has no effect.\n", stderr);
+    printf("cluster \"%s\" has a leader\n", prober->cluster);
+    return EXIT_SUCCESS;
+}
+
+/* Greets the nodes until they have a leader. They form a cluster only after a round in which each
+ * was ready for it, and took --min-token. */
+static int await_leader(const struct fl_prober *prober, struct fl_probed *nodes, unsigned n)
+{
     char printed[FL_MEMBERS_MAX][FL_PROBE_WHY_BYTES] = {{0}};
     enum fl_probe_purpose purpose = FL_PROBE_FOR_LEADER;
-    unsigned n = prober->n_peers;
 
-    for (unsigned i = 0; i < n; i++) {
-        nodes[i].id = prober->peers[i].id;
-        snprintf(nodes[i].address, sizeof nodes[i].address, "%s", prober->peers[i].address);
-    }
     for (;;) {
+        const struct fl_probed *served;
+
         fl_probe(prober, purpose, nodes, n);
-        if (has_leader(nodes, n))
-            break;
+        served = find_served(nodes, n, prober->min_token);
+        if (served != NULL)
+            return report_leader(prober, served);
         purpose = FL_PROBE_AND_FORM;
         for (unsigned i = 0; i < n; i++) {
             const struct fl_probed *node = &nodes[i];
 
             if (node->is_claimed)
                 return refuse_claimed(node);
+            if (node->tokens.state == FL_TOKENS_UNSUPPORTED && node->sighting.cluster_id == 0)
+                return refuse_older_release(node);
             if (node->why[0] != '\0' && strcmp(node->why, printed[i]) != 0)
                 fprintf(stderr, "fencelock init: waiting: %s\n", node->why);
             memcpy(printed[i], node->why, sizeof printed[i]);
-            if (!node->may_form)
+            if (!node->may_form ||
+                (prober->min_token != 0 && node->tokens.state == FL_TOKENS_UNKNOWN))
                 purpose = FL_PROBE_FOR_LEADER;
         }
         usleep(INIT_EVERY_MS * 1000);
     }
-    printf("cluster \"%s\" has a leader\n", prober->cluster);
-    return EXIT_SUCCESS;
+}
+
+int fl_init_cluster(struct fl_prober prober, uint64_t min_token)
+{
+    struct fl_probed nodes[FL_MEMBERS_MAX];
+
+    if (min_token > FL_TOKEN_FLOOR_MAX) {
+        fprintf(stderr,
+                "fencelock init: --min-token is above the maximum, %" PRIu64
+                ", and would leave too few tokens; nothing was changed\n",
+                FL_TOKEN_FLOOR_MAX);
+        return EXIT_FAILURE;
+    }
+    prober.min_token = min_token;
+    for (unsigned i = 0; i < prober.n_peers; i++) {
+        nodes[i].id = prober.peers[i].id;
+        snprintf(nodes[i].address, sizeof nodes[i].address, "%s", prober.peers[i].address);
+    }
+    return await_leader(&prober, nodes, prober.n_peers);
 }

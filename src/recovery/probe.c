@@ -80,23 +80,60 @@ static int on_greeting(struct probe_peer *peer, const uint8_t *data, size_t len)
     return verdict == FL_PEER_WELCOME ? FL_OK : FL_E_WRONG_PEER;
 }
 
+static int send_min_token(struct fl_framed *c, uint64_t floor)
+{
+    struct fl_buf frame = FL_BUF_INIT;
+    int r;
+
+    fl_buf_put_u8(&frame, FL_LINK_REQUEST);
+    fl_request_encode(&frame,
+                      &(struct fl_request){.type = FL_REQ_MIN_TOKEN, .min_token.floor = floor});
+    r = fl_framed_send(c, frame.data, frame.len);
+    fl_buf_deinit(&frame);
+    return r;
+}
+
+static struct fl_probed_tokens read_tokens(const struct fl_reply *reply)
+{
+    if (reply->request_type != FL_REQ_MIN_TOKEN || reply->status != FL_REPLY_ANSWER)
+        return (struct fl_probed_tokens){FL_TOKENS_UNSUPPORTED, 0};
+    return (struct fl_probed_tokens){reply->index != 0 ? FL_TOKENS_BEGUN : FL_TOKENS_NOT_BEGUN,
+                                     reply->result.token};
+}
+
+/* The node has said all that was asked. */
+static int end_peer(struct probe_peer *peer)
+{
+    if (peer->node->has_leader && peer->probe->purpose != FL_PROBE_ALL)
+        close_all(peer->probe);
+    return FL_E_CLOSED;
+}
+
 /* A node's first message to a gateway names the leader. */
 static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t len)
 {
     struct probe_peer *peer = ctx;
+    uint64_t min_token = peer->probe->prober->min_token;
+    struct fl_reply reply;
     struct fl_push push;
 
-    (void)c;
-    if (peer->node->sighting.presence != FL_PRESENCE_NODE)
-        return on_greeting(peer, data, len);
+    if (peer->node->sighting.presence != FL_PRESENCE_NODE) {
+        int r = on_greeting(peer, data, len);
+
+        return r < 0 || min_token == 0 ? r : send_min_token(c, min_token);
+    }
+    if (len != 0 && data[0] == FL_LINK_REPLY &&
+        fl_reply_decode(data + 1, len - 1, &reply) == FL_OK) {
+        peer->node->tokens = read_tokens(&reply);
+        fl_reply_deinit(&reply);
+        return end_peer(peer);
+    }
     if (len == 0 || data[0] != FL_LINK_PUSH || fl_push_decode(data + 1, len - 1, &push) < 0)
         return FL_E_PROTOCOL;
     if (push.type != FL_PUSH_LEADER)
         return FL_OK;
     peer->node->has_leader = push.leader.id != 0;
-    if (peer->node->has_leader && peer->probe->purpose != FL_PROBE_ALL)
-        close_all(peer->probe);
-    return FL_E_CLOSED;
+    return min_token == 0 ? end_peer(peer) : FL_OK;
 }
 
 /* Of an address that sent no greeting. */

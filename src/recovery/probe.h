@@ -18,6 +18,7 @@ struct fl_prober {
     const struct fl_peer_tls *tls;      /* NULL: without TLS */
     const struct fl_member_peer *peers; /* the --peer options */
     unsigned n_peers;
+    uint64_t min_token; /* for `init`: sent to each node; 0: none */
 };
 
 struct fl_probed {
@@ -29,6 +30,15 @@ struct fl_probed {
     bool has_leader;
     bool is_claimed; /* see raft/formation.h */
     bool may_form;   /* it is the expected node: a member, or empty and with our --peer options */
+    struct fl_probed_tokens { /* its answer to `min_token` */
+        enum {
+            FL_TOKENS_UNKNOWN,
+            FL_TOKENS_UNSUPPORTED,
+            FL_TOKENS_NOT_BEGUN,
+            FL_TOKENS_BEGUN
+        } state;
+        uint64_t last; /* if BEGUN: later tokens are above it */
+    } tokens;
     char why[FL_PROBE_WHY_BYTES]; /* what is wrong; or empty */
 };
 

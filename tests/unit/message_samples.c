@@ -49,6 +49,9 @@ struct fl_request sample_request(enum fl_request_type type)
     case FL_REQ_HELLO:
         q.hello.format_level = 1234567;
         break;
+    case FL_REQ_MIN_TOKEN:
+        q.min_token.floor = FL_TOKEN_MAX;
+        break;
     default:
         q.body.packed = FL_STR("(a message)");
     }
