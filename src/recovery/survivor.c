@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "raft/member_list.h"
 #include "raft/stored_state.h"
+#include "store/disk_view.h"
 #include "store/store_files.h"
 
 /* The store prepares space for new entries, and none are written. */
@@ -90,20 +91,49 @@ static int load_snapshot(struct fl_store *store, const struct fl_snapshot *snaps
                                 why);
 }
 
+static int open_store(struct fl_disk *disk, const char *directory,
+                      struct fl_store_config *ret_config, struct fl_store_recovered *ret_found,
+                      struct fl_store **ret_store, struct fl_store_fault *fault)
+{
+    int r;
+
+    *ret_config = (struct fl_store_config){.directory = directory,
+                                           .disk = disk,
+                                           .synchronous = true,
+                                           .segment_bytes = UNUSED_BYTES,
+                                           .reserve_bytes = UNUSED_BYTES};
+    r = read_identity(ret_config, fault);
+    return r < 0 ? r : fl_store_open(ret_config, ret_found, ret_store, fault);
+}
+
+int fl_survivor_check_never_joined(const char *directory)
+{
+    struct fl_store_config config;
+    struct fl_store_recovered found;
+    struct fl_store_fault ignored;
+    struct fl_store *store;
+    struct fl_disk view;
+    int r;
+
+    fl_disk_view_init(&view);
+    r = open_store(&view, directory, &config, &found, &store, &ignored);
+    if (r < 0)
+        return r;
+    if (fl_store_instance(store) != 0 || found.snapshot != NULL || found.n != 0)
+        r = FL_E_EXISTS;
+    fl_store_recovered_deinit(&found);
+    fl_store_close(store);
+    return r;
+}
+
 int fl_survivor_read(struct fl_disk *disk, const char *directory, const uint64_t hash_key[2],
                      struct fl_restore_source *source, struct fl_store_fault *fault)
 {
-    struct fl_store_config config = {.directory = directory,
-                                     .disk = disk,
-                                     .synchronous = true,
-                                     .segment_bytes = UNUSED_BYTES,
-                                     .reserve_bytes = UNUSED_BYTES};
+    struct fl_store_config config;
     struct fl_store_recovered found;
     struct fl_store *store;
-    int r = read_identity(&config, fault);
+    int r = open_store(disk, directory, &config, &found, &store, fault);
 
-    if (r == FL_OK)
-        r = fl_store_open(&config, &found, &store, fault);
     if (r == FL_E_BUSY)
         return fl_store__refuse(fault, r, "%s is in use: stop its node first", directory);
     if (r < 0)

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/error.h"
+#include "recovery/survivor.h"
 #include "store/store_log.h"
 #include "store/store_snapshot.h"
 
@@ -42,9 +43,24 @@ static int check_no_data(const struct fl_store_files *files, struct fl_store_fau
     if (has_data)
         return fl_store__refuse(fault, FL_E_EXISTS,
                                 "%s already contains the data of a node: keep it, and give a new "
-                                "directory with --dir; nothing was changed",
+                                "directory with --dir, or move it away with `mv -T` first; "
+                                "nothing was changed",
                                 files->directory);
     return FL_OK;
+}
+
+/* A supervisor starts nodes on empty volumes, where they wait. Nothing that they wrote counts. */
+static int check_unused(const struct fl_store_files *files, struct fl_store_fault *fault)
+{
+    int r = check_no_data(files, fault);
+
+    if (r != FL_E_EXISTS)
+        return r;
+    r = fl_survivor_check_never_joined(files->directory);
+    if (r == FL_E_BUSY)
+        return fl_store__refuse(fault, r, "%s is in use: stop its node first; nothing was changed",
+                                files->directory);
+    return r < 0 ? FL_E_EXISTS : FL_OK;
 }
 
 static int lock_marker(struct fl_target *target, struct fl_store_fault *fault)
@@ -99,7 +115,7 @@ int fl_target_init(struct fl_target *target, const char *directory, const char *
     r = fl_store__files_init(&target->files, directory, fault);
     if (r == FL_OK && fl_target_is_unfinished(directory, marker))
         r = lock_marker(target, fault);
-    return r < 0 || target->id != 0 ? r : check_no_data(&target->files, fault);
+    return r < 0 || target->id != 0 ? r : check_unused(&target->files, fault);
 }
 
 void fl_target_deinit(struct fl_target *target)
@@ -115,15 +131,16 @@ int fl_target_begin(struct fl_target *target, struct fl_store_fault *fault)
 
     if (r < 0 && r != FL_E_EXISTS)
         return fl_store__refuse_io(files, fault, r, "mkdir", "");
-    if (target->id != 0)
-        (void)files->disk->list(files->disk, files->directory, remove_node_data, files);
-    r = check_no_data(files, fault);
+    r = target->id != 0 ? FL_OK : check_unused(files, fault);
     if (r == FL_OK && target->file < 0)
         r = lock_marker(target, fault);
     if (r < 0)
         return r;
     r = write_marker(target);
-    return r < 0 ? fl_store__refuse_io(files, fault, r, "writing", target->marker) : FL_OK;
+    if (r < 0)
+        return fl_store__refuse_io(files, fault, r, "writing", target->marker);
+    (void)files->disk->list(files->disk, files->directory, remove_node_data, files);
+    return check_no_data(files, fault);
 }
 
 int fl_target_finish(const struct fl_target *target, struct fl_store_fault *fault)

@@ -18,11 +18,12 @@ struct fl_target {
 
 bool fl_target_is_unfinished(const char *directory, const char *marker);
 
-/* Changes nothing. Refuses a directory with a node's data. Deinit it also after a failure. */
+/* Changes nothing. Refuses the directory of a node that has belonged to a cluster. Deinit it also
+ * after a failure. */
 int fl_target_init(struct fl_target *target, const char *directory, const char *marker,
                    struct fl_store_fault *fault);
 void fl_target_deinit(struct fl_target *target);
-/* Makes the marker durable, and removes what an interrupted command wrote. */
+/* Makes the marker durable, and removes what an interrupted command or a waiting node wrote. */
 int fl_target_begin(struct fl_target *target, struct fl_store_fault *fault);
 int fl_target_finish(const struct fl_target *target, struct fl_store_fault *fault);
 
