@@ -99,7 +99,8 @@ static int print_done(const struct writing *w, const char *path)
                                  (json_int_t)w->done, "index", (json_int_t)w->info.index, "token",
                                  (json_int_t)w->info.token));
     else
-        printf("Wrote %s: log index %" PRIu64 ", %.1f MiB\n", path, w->info.index,
+        printf("Wrote %s: log index %" PRIu64 ", %.1f MiB\n",
+               strcmp(path, "-") == 0 ? "the backup" : path, w->info.index,
                (double)w->done / (1 << 20));
     return 0;
 }
@@ -111,6 +112,35 @@ static int report_write_error(const struct writing *w, const char *path)
     snprintf(error.message, sizeof error.message, "cannot write %.200s: %s", path,
              strerror(w->error));
     return cli_request_error(w->common, &error);
+}
+
+static int receive_backup(struct writing *w, struct fl_error_info *error)
+{
+    int r = fl_backup(w->common->client, write_chunk, w, &w->info, error);
+
+    if (w->has_line)
+        fputs("\r\033[K", stderr);
+    return r;
+}
+
+/* All other output goes to standard error. */
+static int write_to_output(struct writing *w)
+{
+    struct fl_error_info error;
+    int r;
+
+    if (isatty(STDOUT_FILENO))
+        return cli_error("a backup is binary: redirect the output to a file or a program. With "
+                         "`kubectl exec` or `docker run`, do not give -t");
+    w->file = dup(STDOUT_FILENO);
+    if (w->file < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+        return cli_error("cannot use the standard output: %s", strerror(errno));
+    r = receive_backup(w, &error);
+    if (r == 0 && fsync(w->file) != 0 && errno != EINVAL) /* EINVAL: a pipe */
+        w->error = errno;
+    if (w->error != 0)
+        return report_write_error(w, "to the standard output");
+    return r == 0 ? print_done(w, "-") : cli_request_error(w->common, &error);
 }
 
 static int run_backup(struct writing *w, const char *path, const char *temporary_path)
@@ -128,12 +158,10 @@ static int run_backup(struct writing *w, const char *path, const char *temporary
         w->error = errno;
         return report_write_error(w, temporary_path);
     }
-    r = fl_backup(w->common->client, write_chunk, w, &w->info, &error);
+    r = receive_backup(w, &error);
     if (r == 0)
         sync_and_rename(w, temporary_path, path);
     close(w->file);
-    if (w->has_line)
-        fputs("\r\033[K", stderr);
     if (r == 0 && w->error == 0)
         return print_done(w, path);
     unlink(temporary_path);
@@ -152,6 +180,8 @@ static int backup(struct cli_common *common, int argc, char **argv)
     code = cli_check_one_cluster(common);
     if (code != 0)
         return code;
+    if (strcmp(argv[optind], "-") == 0 || strcmp(argv[optind], "/dev/stdout") == 0)
+        return write_to_output(&w);
     temporary_path = fl_xcalloc(1, strlen(argv[optind]) + 6);
     sprintf(temporary_path, "%s.part", argv[optind]);
     code = run_backup(&w, argv[optind], temporary_path);
@@ -165,7 +195,8 @@ const struct cli_command cli_backup = {
     .help = "Usage: fencelock backup FILE [OPTIONS]\n"
             "\n"
             "Writes the current state of the cluster to FILE. The cluster keeps running. FILE\n"
-            "appears only when it is complete.\n"
+            "appears only when it is complete. With - as FILE, the backup goes to the standard\n"
+            "output: it is complete if the exit code is 0.\n"
             "\n"
             "Check a backup with \"fencelockd --check-backup FILE\". Restore it with \"fencelock\n"
             "restore\".\n"

@@ -10,6 +10,7 @@
 #include "identity/token_line.h"
 #include "placement/placement.h"
 #include "recovery/convert.h"
+#include "recovery/piped.h"
 #include "recovery/succession.h"
 #include "store/backup.h"
 #include "store/store_files.h"
@@ -76,7 +77,8 @@ int fl_recovery_check_backup(struct fl_restore restore)
 
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
     restore.n_peers = 0;           /* the old cluster may run */
-    if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
+    if (fl_piped_take(&restore.backup, &fault) < 0 ||
+        fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
         return fail(fault.text);
     r = fl_restore_floor(&restore, source.machine, source.made_at_ms, &floor, fault.text);
@@ -111,7 +113,8 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober)
     int r;
 
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
-    if (fl_convert_adapt_restore(&restore, &fault) < 0 ||
+    if (fl_piped_take(&restore.backup, &fault) < 0 ||
+        fl_convert_adapt_restore(&restore, &fault) < 0 ||
         fl_restore_read(&restore, &source, fault.text) < 0)
         return fail(fault.text);
     r = fl_succession_check(&restore, &source, &fl_probe_ops, prober, &fault);

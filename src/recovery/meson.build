@@ -8,6 +8,7 @@ recovery_sources = files(
     'old_files.c',
     'old_log.c',
     'old_state.c',
+    'piped.c',
     'probe.c',
     'restore.c',
     'restore_state.c',
