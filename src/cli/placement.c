@@ -10,6 +10,7 @@
 #include "base/endpoint.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/same_command.h"
 #include "base/str.h"
 #include "base/value.h"
 #include "cli/cli.h"
@@ -19,13 +20,20 @@
 /* How long `sync` waits for the release of contended names, unless --wait is given. */
 #define SYNC_WAIT_MS 2000
 
+/* What follows `fencelock placement`. */
+static char *const *arguments;
+
 static int report(const struct cli_common *common, int code, const char *message)
 {
     struct fl_error_info error = {.code = code};
+    struct fl_buf full = FL_BUF_INIT;
 
     if (code == FL_E_STALE || code == FL_E_CONFLICT) /* their advice is about locks */
         error.code = FL_E_INVALID;
-    snprintf(error.message, sizeof error.message, "%.*s", (int)sizeof error.message - 1, message);
+    fl_same_command_put(&full, message, "fencelock placement", arguments);
+    snprintf(error.message, sizeof error.message, "%.*s", (int)sizeof error.message - 1,
+             full.len <= sizeof error.message ? (const char *)full.data : message);
+    fl_buf_deinit(&full);
     return cli_request_error(common, &error);
 }
 
@@ -415,6 +423,7 @@ static int placement(struct cli_common *common, int argc, char **argv)
     const struct verb *verb = NULL;
     int n;
 
+    arguments = argv + 1;
     if (!cli_parse(common, argc, argv, options))
         return common->exit_code;
     for (size_t i = 0; i < FL_ARRAY_LEN(verbs) && optind < argc; i++)

@@ -159,7 +159,7 @@ int main(int argc, char **argv)
     } else if (options->check_backup != NULL) {
         code = fl_recovery_check_backup(describe_node(options, options->check_backup));
     } else if (options->restore != NULL) {
-        code = fl_recovery_restore(describe_node(options, options->restore), &prober);
+        code = fl_recovery_restore(describe_node(options, options->restore), &prober, argv);
     } else {
         code = serve(settings, &sources);
     }

@@ -28,11 +28,20 @@ struct kind {
 
 static const struct kind
     not_formed = {"NOT_FORMED",
-                  "Only if there never was a cluster, run `fencelock init`. To join one, run "
-                  "`fencelock node add` there. If its data is lost, restore a backup."},
+                  "If there never was a cluster, run `fencelock init`. To join one, run `fencelock "
+                  "node add` there. If its data is lost, run `fencelock restore` with a backup; "
+                  "without one, stop all holders of locks, then run `fencelock init`."},
+    majority_lost = {"NO_LEADER",
+                     "Check that the right disks are mounted. If the data is gone, stop all nodes, "
+                     "and run `fencelock restore` with a backup, or with the directory of a node "
+                     "that kept its data. Without either, stop all holders of locks, then run "
+                     "`fencelock init` on empty nodes."},
+    node_empty = {"NODE_CUT_OFF", "Check that the right disk is mounted. If the data is gone, run "
+                                  "`fencelock node replace` once there is a leader."},
     no_leader =
         {"NO_LEADER",
-         "Start the nodes that are down. If they run, check the network between their peer ports."},
+         "Start the nodes that are down. If they run, check the network between their peer ports. "
+         "If most of them are gone for good, run `fencelock restore`."},
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
@@ -159,15 +168,43 @@ static const Node *find_newest(const Status *status)
     return newest;
 }
 
-static void review_member(struct review *r, const Member *member)
+/* NULL: it has not answered. */
+static const Node *find_answer(const struct review *r, const Member *member)
+{
+    for (size_t i = 0; i < r->status->n_nodes; i++)
+        if (r->status->nodes[i]->node_id == member->node_id && has_answered(r->status->nodes[i]))
+            return r->status->nodes[i];
+    return NULL;
+}
+
+/* Whether a voter of `witness` runs with an empty directory. While a cluster forms, the others have
+ * only its first entry. */
+static bool has_lost_data(const struct review *r, const Node *witness, const Member *member)
+{
+    const Node *node = find_answer(r, member);
+
+    return node != NULL && node->n_members == 0 && witness->last_index > 1 &&
+           strcmp(member->role, "voter") == 0;
+}
+
+static unsigned count_lost_voters(const struct review *r, const Node *witness)
+{
+    unsigned n = 0;
+
+    for (size_t i = 0; i < witness->n_members; i++)
+        n += has_lost_data(r, witness, witness->members[i]);
+    return n;
+}
+
+static void review_member(struct review *r, const Member *member, bool is_empty)
 {
     const char *who = text_of(r, "node %" PRIu64 " (%s)", member->node_id, member->address);
-    bool answers = false, follows = r->leader != NULL && member->reachable;
+    bool answers = find_answer(r, member) != NULL, follows = r->leader != NULL && member->reachable;
 
-    for (size_t i = 0; i < r->status->n_nodes; i++)
-        if (r->status->nodes[i]->node_id == member->node_id)
-            answers = has_answered(r->status->nodes[i]);
-    if (!answers && !follows) /* only a leader can replace it */
+    if (is_empty)
+        add_problem(r, WARNING, &node_empty,
+                    text_of(r, "%s lost its data: its directory is empty", who));
+    else if (!answers && !follows) /* only a leader can replace it */
         add_problem(r, WARNING, r->leader != NULL ? &node_down : &node_needed,
                     text_of(r, "%s does not answer", who));
     else if (!answers)
@@ -181,6 +218,7 @@ static void review_voters(struct review *r)
 {
     const Node *witness = r->leader != NULL ? r->leader : find_newest(r->status);
     struct fl_quorum quorum = witness != NULL ? fl_quorum_of(witness) : (struct fl_quorum){0};
+    unsigned lost = witness != NULL ? count_lost_voters(r, witness) : 0;
     Fencelock__V1__Verdict *verdict = r->verdict;
 
     verdict->voters = quorum.voters;
@@ -196,6 +234,13 @@ static void review_voters(struct review *r)
                                    quorum.spare == 0 ? ": the next failure stops locks" : "");
     } else if (quorum.voters == 0) {
         add_problem(r, CRITICAL, &not_formed, "the nodes that answer belong to no cluster");
+    } else if (quorum.voters - lost <= quorum.voters / 2) {
+        add_problem(r, CRITICAL, &majority_lost,
+                    text_of(r,
+                            "the majority is lost: %u of %u voters run with an empty directory, "
+                            "so no leader can be elected",
+                            lost, quorum.voters));
+        return;
     } else {
         add_problem(r, CRITICAL, &no_leader,
                     text_of(r,
@@ -204,7 +249,7 @@ static void review_voters(struct review *r)
                             witness->node_id, quorum.up, quorum.voters, quorum.voters / 2 + 1));
     }
     for (size_t i = 0; i < witness->n_members; i++)
-        review_member(r, witness->members[i]);
+        review_member(r, witness->members[i], has_lost_data(r, witness, witness->members[i]));
 }
 
 /* --- Each process --- */

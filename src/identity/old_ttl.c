@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/same_command.h"
 
 /* The default TTL of clients: they may have come after the backup. */
 #define WAIT_MS_MIN 10000u
@@ -34,13 +35,16 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
     uint32_t ms = longest_trust_ms(vouched, known);
 
     if (ms > WAIT_MS_MAX) {
-        snprintf(
-            text, text_size,
-            "holders of leases may trust them for %.1f hours after the old cluster stopped. Stop "
-            "them or wait, then give both --leases-ended and --old-ttl TIME, the longest TTL of "
-            "the other clients (at most 1h), which a lease hides in the record; nothing was "
-            "changed",
-            ms / 3600e3);
+        uint32_t ttl_ms = max_of(WAIT_MS_MIN, known.session_ms);
+
+        if (vouched.ms <= WAIT_MS_MAX)
+            ttl_ms = max_of(ttl_ms, vouched.ms);
+        snprintf(text, text_size,
+                 "holders of leases may trust them for %.1f hours after the old cluster stopped; "
+                 "nothing was changed. Stop these holders, or wait that long. Then run this, with "
+                 "the longest TTL that other clients used (at most 1h): " FL_SAME_COMMAND
+                 " --leases-ended --old-ttl %us",
+                 ms / 3600e3, (ttl_ms + 999) / 1000);
         return FL_E_INVALID;
     }
     snprintf(text, text_size, "Waiting %g s, until the locks of the old cluster have expired.%s",
@@ -48,7 +52,6 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
              vouched.is_given && ms == vouched.ms
                  ? ""
                  : " This is the longest TTL on record, which may lack some. Interrupt if clients "
-                   "had a longer TTL (give --old-ttl TIME) or leases (stop their holders first). "
-                   "If all have expired, give --old-ttl 0.");
+                   "had a longer TTL (give --old-ttl TIME) or leases (stop their holders first).");
     return (int)ms;
 }

@@ -3,10 +3,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/same_command.h"
 #include "identity/token_line.h"
 #include "placement/placement.h"
 #include "recovery/convert.h"
@@ -106,7 +108,19 @@ static void warn_of_old_members(struct fl_prober *prober, const struct fl_restor
                 nodes[i].address);
 }
 
-int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober)
+static int fail_with_command(const char *why, char *const *argv)
+{
+    bool is_from_tool = argv[1] != NULL && strcmp(argv[1], "--restore") == 0;
+    struct fl_buf text = FL_BUF_INIT;
+
+    fl_same_command_put(&text, why, is_from_tool ? "fencelock restore" : "fencelockd",
+                        argv + 1 + is_from_tool);
+    (void)fail((const char *)text.data);
+    fl_buf_deinit(&text);
+    return EXIT_FAILURE;
+}
+
+int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, char *const *argv)
 {
     struct fl_restore_source source;
     struct fl_store_fault fault;
@@ -151,7 +165,7 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober)
               "`redis_is_separate`.\n",
               stderr);
     fl_machine_free(source.machine);
-    return r < 0 ? fail(fault.text) : EXIT_SUCCESS;
+    return r < 0 ? fail_with_command(fault.text, argv) : EXIT_SUCCESS;
 }
 
 int fl_recovery_convert(struct fl_restore node, const char *const *sources)

@@ -7,7 +7,8 @@
 #include "recovery/restore_state.h"
 
 int fl_recovery_check_backup(struct fl_restore restore);
-int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober);
+/* `argv` is that of main(), for advice. */
+int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, char *const *argv);
 /* `sources` ends with NULL. */
 int fl_recovery_convert(struct fl_restore node, const char *const *sources);
 

@@ -16,8 +16,9 @@ static int refuse_claimed(const struct fl_probed *node)
             "fencelock init: node %" PRIu64 " at %s lost its data, and members of its cluster have "
             "greeted it, or it has a cluster_id: a second cluster "
             "would grant the same locks. Run `fencelock node replace %" PRIu64
-            "` at that cluster, or `fencelock restore` if its majority is lost. If you have "
-            "deleted that cluster since, restart this node first\n",
+            "` at that cluster, or `fencelock restore` if its majority is lost. If nothing is "
+            "left to restore: stop all its nodes and all holders of its locks, remove cluster_id, "
+            "start the nodes with empty directories, and repeat `fencelock init`\n",
             node->id, node->address, node->id);
     return EXIT_FAILURE;
 }

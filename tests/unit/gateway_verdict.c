@@ -114,3 +114,31 @@ TEST_WITH(a_short_lived_certificate_is_a_warning_only_near_its_end, struct rig *
         expect_verdict(rig, "warning; 5 of 5 voters; CERTIFICATE_EXPIRES");
     }
 }
+
+static void empty_node(struct rig *rig, unsigned id)
+{
+    rig->nodes[id - 1]->n_members = 0;
+    rig->members[id - 1]->reachable = false;
+}
+
+static const char *first_problem(struct rig *rig)
+{
+    Fencelock__V1__StatusResponse status = {.nodes = rig->nodes, .n_nodes = NODES};
+
+    return fl_verdict_of(&rig->arena, &status, &rig->facts)->problems[0]->text;
+}
+
+TEST_WITH(a_majority_is_lost_only_if_too_many_voters_run_empty, struct rig *rig)
+{
+    rig->nodes[0]->last_index = 9;
+    empty_node(rig, 5);
+    assert_non_null(strstr(first_problem(rig), "node 5 () lost its data"));
+    empty_node(rig, 4);
+    stop_node(rig, 3);
+    assert_non_null(strstr(first_problem(rig), "no leader can be reached"));
+    rig->nodes[2]->error = "";
+    empty_node(rig, 3);
+    assert_non_null(strstr(first_problem(rig), "the majority is lost: 3 of 5 voters"));
+    rig->nodes[0]->last_index = 1; /* the cluster is forming */
+    assert_non_null(strstr(first_problem(rig), "no leader can be reached"));
+}

@@ -1,0 +1,121 @@
+"""One way back from each disaster, as docs/recovery.md lists them, and the tool names it."""
+import os
+import shlex
+import subprocess
+import time
+import unittest
+
+from rig import DAEMON, TOOL, Bed, metrics, run, throw_away_node, tool, wait_for
+
+YEAR_2020_S = 1577836800
+
+
+def token_line():
+    return int((time.time() - YEAR_2020_S) * 1000) * 1000
+
+
+def token(bed):
+    return int(bed.tool("run", "invoice", "--", "sh", "-c", "echo $FENCELOCK_TOKEN").stdout)
+
+
+class Disasters(unittest.TestCase):
+    def waiting_nodes(self, n):
+        bed = Bed(nodes=n, http=True)
+        self.addCleanup(bed.__exit__)
+        for i in bed.nodes:
+            bed.start(i)
+        return bed
+
+    def restore_words(self, bed, source):
+        return ["restore", source, "--node-id", "1", "--dir", f"{bed.nodes[1].dir}/data", *bed.cluster_options()]
+
+    def test_without_a_backup_a_new_cluster_continues_above_the_lost_one(self):
+        before = token_line()
+        bed = self.waiting_nodes(3)
+        tool("init", *bed.cluster_options())
+        first = token(bed)
+        self.assertTrue(before < first <= token_line() + 1, first)
+
+        bed.kill(2, 3)
+        for i in 2, 3:
+            bed.wipe(i)
+            bed.start(i)
+        verdict = wait_for(lambda: "majority is lost" in (text := bed.tool(
+            "status", "--endpoints", bed.endpoints([1]), check=False).stdout) and " ".join(text.split()), "the loss in `status`")
+        self.assertRegex(verdict, "2 of 3 voters.*fencelock restore.*stop all holders.*fencelock init")
+        self.assertIn("stop all its nodes and all holders", tool("init", *bed.cluster_options(), code=1).stderr)
+
+        bed.kill(1, 2, 3)
+        for i in bed.nodes:
+            bed.wipe(i)
+            bed.start(i)
+        tool("init", *bed.cluster_options())
+        self.assertGreater(token(bed), first + 1)
+
+    def test_min_token_raises_a_new_cluster_and_is_never_ignored(self):
+        highest = 8_000_000_000_000_123
+        bed = self.waiting_nodes(3)
+        self.assertIn("maximum", tool("init", *bed.cluster_options(), "--min-token", 2**53, code=1).stderr)
+        tool("init", *bed.cluster_options(), "--min-token", highest)
+        self.assertEqual(token(bed), highest + 1)
+        wait_for(lambda: metrics(bed.http[1])["fencelock_token"] == highest + 1, "the exact token in the metric")
+        tool("init", *bed.cluster_options(), "--min-token", highest)
+        self.assertIn("exists already", tool("init", *bed.cluster_options(), "--min-token", highest + 9, code=1).stderr)
+        self.assertEqual(token(bed), highest + 2)
+
+    def test_a_test_node_has_long_tokens_and_bootstrap_keeps_small_ones(self):
+        before = token_line()
+        with throw_away_node() as endpoints:
+            done = tool("run", "x", "--endpoints", endpoints, "--", "sh", "-c", "echo $FENCELOCK_TOKEN")
+        self.assertGreater(int(done.stdout), before)
+        bed = self.enterContext(Bed(nodes=1))
+        bed.tool("ls")
+        bed.kill(1)
+        bed.start(1)
+        self.assertEqual(token(bed), 1)
+
+    def test_a_backup_goes_through_a_pipe_into_the_directory_of_a_waiting_node(self):
+        with Bed(nodes=1) as old:
+            lost = token(old)
+            taken = subprocess.run([TOOL, "backup", "-", "--json", "--endpoints", old.endpoints()],
+                                   capture_output=True, check=True)
+            old.kill(1)
+            self.assertIn("already contains", tool(*self.restore_words(old, f"{old.nodes[1].dir}/data"), code=1).stderr)
+        self.assertIn(f'"bytes": {len(taken.stdout)}'.replace(" ", ""), taken.stderr.decode().replace(" ", ""))
+
+        def pipe(data, *command):
+            done = subprocess.run(command, input=data, capture_output=True)
+            return done.returncode, (done.stdout + done.stderr).decode()
+
+        self.assertIn("is valid", pipe(taken.stdout, DAEMON, "--check-backup", "-")[1])
+        bed = self.waiting_nodes(1)
+        restore = [TOOL, *self.restore_words(bed, "-"), "--old-ttl", "0"]
+        self.assertIn("stop its node first", pipe(taken.stdout, *restore)[1])
+        bed.terminate(1)
+        self.assertIn("incomplete", pipe(taken.stdout[:-9], *restore)[1])
+        self.assertEqual(pipe(taken.stdout, *restore)[0], 0)
+        self.assertIn("already contains", pipe(taken.stdout, *restore)[1])
+        bed.start(1)
+        self.assertGreater(token(bed), lost)
+
+    def test_the_refusal_because_of_leases_prints_a_command_that_works(self):
+        bed = self.enterContext(Bed(nodes=1))
+        backup = os.path.join(bed.dir, "it's $HOME.flb")
+        bed.tool("acquire", "freeze", "--lease", "2d", "--hold-session", f"{bed.dir}/freeze.lock")
+        bed.tool("backup", backup)
+        bed.kill(1)
+        bed.wipe(1)
+        refusal = tool(*self.restore_words(bed, backup), "--old-ttl", "12s", code=1).stderr
+        command = refusal[refusal.index("fencelock restore"):].strip()
+        self.assertEqual(shlex.split(command)[-3:], ["--leases-ended", "--old-ttl", "12s"])
+        done = run("sh", "-c", command.replace("fencelock", shlex.quote(TOOL), 1))
+        self.assertIn("Waiting 12 s", done.stdout)
+
+        secret = tool(*self.restore_words(bed, backup)[:4], "--dir", f"{bed.dir}/other", *bed.cluster_options(),
+                      "--redis", "redis://:hunter2@127.0.0.1:1", code=1).stderr
+        self.assertIn("fencelock ... --leases-ended", secret)
+        self.assertNotIn("hunter2", secret)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
