@@ -155,13 +155,13 @@ static struct region *some_region(struct operator_desk *desk, bool is_serving)
     return NULL;
 }
 
-/* Mostly one of the line of that cluster. With a table, also none. */
+/* Mostly one of the line of that cluster; sometimes none. */
 static const struct truth_backup *some_backup(struct operator_desk *desk, const struct truth *old)
 {
     unsigned n = desk->n_backups < OPERATOR_BACKUPS_MAX ? desk->n_backups : OPERATOR_BACKUPS_MAX;
     const struct truth_backup *backup = NULL;
 
-    if (has_table(desk) && one_in(desk, 4))
+    if (one_in(desk, 4))
         return NULL;
     for (unsigned i = 0; i < n && (backup == NULL || backup->origin->line != old->line); i++)
         backup = &desk->backups[between(desk, 0, n - 1)];

@@ -49,6 +49,7 @@ struct operator_desk {
     const struct truth *first_used; /* it has clients before it has a table */
     bool is_founded;                /* all clusters have had the table, or need none */
     bool is_calm;                   /* no fault happens */
+    bool has_begun_anew;            /* without a table or a backup: clients follow no more */
     bool has_lost_disks;            /* since the cluster began */
     uint64_t clock_behind_ms;
     struct truth_backup backups[OPERATOR_BACKUPS_MAX];

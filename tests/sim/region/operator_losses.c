@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "identity/token_line.h"
 #include "operator.h"
 #include "recovery/survivor.h"
 
@@ -173,18 +174,26 @@ static void wipe_lone_voters(struct region *g)
     }
 }
 
+/* Without a table, a new cluster succeeds all others. `successor` NULL: it has not formed yet. */
+static void note_succession(struct operator_desk *desk, const struct truth *successor,
+                            fl_token floor)
+{
+    struct checker *j = &desk->world->checker;
+
+    for (unsigned i = 0; i < j->n_clusters && desk->options.placed == 1; i++)
+        if (j->clusters[i] != successor && j->clusters[i]->instance != 0)
+            checker_replaced(j, j->clusters[i], floor);
+}
+
 static bool restore(struct operator_desk *desk, struct region *g, const struct truth_backup *backup)
 {
     struct fl_restore command = {.token_floor = operator_vouch_for_tokens(desk)};
-    struct checker *j = g->checker;
 
     if (desk->options.placed == 1)
         command.old_ttl = operator_vouch_for_holders(desk, backup->longest_ms);
     if (!region_restore_node(g, backup, &command, desk->clock_behind_ms))
         return false;
-    for (unsigned i = 0; i < j->n_clusters && desk->options.placed == 1; i++)
-        if (j->clusters[i] != g->truth && j->clusters[i]->instance != 0)
-            checker_replaced(j, j->clusters[i], fl_machine_token(g->truth->machine));
+    note_succession(desk, g->truth, fl_machine_token(g->truth->machine));
     operator_start_nodes(g);
     wipe_lone_voters(g);
     for (unsigned id = 2; id <= g->options.replica.voters; id++)
@@ -192,9 +201,17 @@ static bool restore(struct operator_desk *desk, struct region *g, const struct t
     return true;
 }
 
+/* No command waits for the old holders here: without a table, the operator must. */
 static void form(struct operator_desk *desk, struct region *g)
 {
+    uint32_t left_ms = desk->options.placed == 1 ? trust_left_ms(desk) : 0;
+
     operator_calm(desk);
+    if (left_ms != 0 && dares(desk, HOLDERS_HAVE_STOPPED))
+        world_note_false(desk->world, HOLDERS_HAVE_STOPPED);
+    else
+        operator_wait(desk, left_ms);
+    note_succession(desk, NULL, fl_token_line(timeline_wall_ms(desk->time)));
     operator_start_nodes(g);
     operator_form(desk, g);
     if (g->replicas[1].truth == NULL)
@@ -230,8 +247,11 @@ bool operator_start_successor(struct operator_desk *desk, struct region *g,
         has_started = restore(desk, g, &copy);
         truth_backup_deinit(&copy);
     } else {
+        desk->has_begun_anew = desk->options.placed == 1 && desk->is_founded;
         form(desk, g);
     }
+    for (unsigned i = 0; i < desk->world->n_regions && desk->has_begun_anew && has_started; i++)
+        region_stop_clients(&desk->world->regions[i]);
     desk->has_lost_disks &= !has_started;
     operator_tend_clients(desk);
     return has_started;
