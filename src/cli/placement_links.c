@@ -276,6 +276,7 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
     ret_copy->instance = strtoull(info->cluster_id, NULL, 16);
     ret_copy->restored_from = strtoull(fl_placement_restored_from(info), NULL, 16);
     ret_copy->token = info->token;
+    ret_copy->grants = fl_placement_grants(info);
     ret_copy->version_min = info->version_min;
     ret_copy->longest_ttl_ms = fl_placement_longest_ttl_ms(info);
     fl_placement_info_free(info);

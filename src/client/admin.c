@@ -521,6 +521,15 @@ uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
     return info != NULL ? RESPONSE_OF(GetPlacement, info)->longest_ttl_ms : 0;
 }
 
+uint64_t fl_placement_grants(const struct fl_placement_info *info)
+{
+    const struct placement_box *box = (const struct placement_box *)info;
+
+    if (box == NULL)
+        return 0;
+    return box->response->has_grants_case != 0 ? box->response->grants : info->token;
+}
+
 const char *fl_placement_restored_from(const struct fl_placement_info *info)
 {
     return info != NULL ? RESPONSE_OF(GetPlacement, info)->restored_from : "";

@@ -173,6 +173,7 @@ FL_SERVE(get_placement)
 {
     Fencelock__V1__GetPlacementResponse response = FENCELOCK__V1__GET_PLACEMENT_RESPONSE__INIT;
     const struct fl_predecessors *predecessors = fl_machine_predecessors(node->machine);
+    struct fl_machine_stats stats;
     struct fl_arena arena;
 
     fl_arena_init(&arena);
@@ -182,6 +183,9 @@ FL_SERVE(get_placement)
     response.restored_from =
         fl_call_cluster_id(&arena, predecessors->n != 0 ? predecessors->ids[0] : 0);
     response.token = fl_machine_token(node->machine);
+    fl_machine_stats(node->machine, &stats);
+    response.has_grants_case = FENCELOCK__V1__GET_PLACEMENT_RESPONSE__HAS_GRANTS_GRANTS;
+    response.grants = stats.grants;
     response.longest_ttl_ms = fl_machine_longest_ttl_ms(node->machine);
     response.version_min = fl_machine_placement_min(node->machine);
     fl_node__respond(node, link, request, fl_wire_packed(&arena, &response.base));

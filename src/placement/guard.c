@@ -48,7 +48,7 @@ int fl_driver__find_first_home(const struct driver *d, const struct found *found
     for (int i = 0; i < (int)d->wanted->n_clusters; i++) {
         int usage;
 
-        if (found->tokens[i] == 0)
+        if (found->grants[i] == 0)
             continue;
         usage = read_usage(d, &found->clusters[i], d->wanted);
         if (usage < 0)
@@ -58,7 +58,7 @@ int fl_driver__find_first_home(const struct driver *d, const struct found *found
             in_use = i;
         if (usage == USES_OTHER_NAMES)
             misplaced = i;
-        if (found->tokens[i] == found->token)
+        if (found->grants[i] == found->most_grants)
             busiest = i;
     }
     *ret_home = -1;
@@ -113,7 +113,7 @@ static int check_state(const struct driver *d, struct fl_placed_cluster cluster,
             FL_STR_ARGS(cluster.endpoints), FL_STR_ARGS(d->table->clusters[known].name));
     if (cluster.instance != 0 && cluster.instance != state->instance)
         return fl_driver__result(d, &cluster, FL_E_WRONG_PEER, "");
-    if (d->table == NULL || state->table != NULL || state->token == 0)
+    if (d->table == NULL || state->table != NULL || state->grants == 0)
         return FL_OK;
     cluster.instance = state->instance;
     usage = read_usage(d, &cluster, d->table);
@@ -151,7 +151,7 @@ int fl_driver__identify(const struct driver *d, const struct fl_placed_cluster *
 
 int fl_driver__find_clusters(const struct driver *d, struct found *found)
 {
-    found->token = 0;
+    found->token = found->most_grants = 0;
     for (unsigned i = 0; i < d->wanted->n_clusters; i++) {
         struct fl_placed_cluster cluster = d->wanted->clusters[i];
         int known = d->table != NULL ? fl_placement_find_name(d->table, cluster.name) : -1, r;
@@ -170,7 +170,9 @@ int fl_driver__find_clusters(const struct driver *d, struct found *found)
                     FL_STR_ARGS(found->clusters[k].name), FL_STR_ARGS(cluster.name));
         cluster.instance = state.instance;
         found->clusters[i] = cluster;
-        found->tokens[i] = state.token;
+        found->grants[i] = state.grants;
+        if (state.grants > found->most_grants)
+            found->most_grants = state.grants;
         if (state.token > found->token)
             found->token = state.token;
     }
@@ -254,7 +256,7 @@ static int compare_protection(const struct protection_check *c, const struct fl_
 {
     struct fl_reader r = fl_reader_from(before->strict.data, before->strict.len);
     /* New clusters may begin with different rules, but not one of them without any. */
-    bool are_new = c->d->table == NULL && c->found->token == 0;
+    bool are_new = c->d->table == NULL && c->found->most_grants == 0;
 
     if (strcmp(before->rules, "none") != 0) {
         if (before->rules[0] == '\0' || after->rules[0] == '\0')

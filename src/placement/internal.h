@@ -23,7 +23,7 @@ struct driver {
 struct cluster_state {
     struct fl_placement *table; /* owned; NULL: none */
     uint64_t version;           /* of the table; 0: none */
-    uint64_t instance, restored_from, token, version_min;
+    uint64_t instance, restored_from, token, grants, version_min;
     uint32_t longest_ttl_ms;
 };
 
@@ -59,7 +59,8 @@ int fl_driver__copy(const struct driver *d, uint32_t mask);
 /* Where the clusters of the wanted table really are. */
 struct found {
     struct fl_placed_cluster clusters[FL_PLACEMENT_CLUSTERS_MAX];
-    uint64_t tokens[FL_PLACEMENT_CLUSTERS_MAX], token; /* `token`: the highest */
+    uint64_t grants[FL_PLACEMENT_CLUSTERS_MAX];
+    uint64_t most_grants, token; /* the highest of all clusters */
 };
 
 /* Reads the cluster at endpoints that an operator typed, and checks that it may have this name. */

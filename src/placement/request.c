@@ -66,6 +66,7 @@ int fl_driver__get(const struct driver *d, const struct fl_placed_cluster *clust
     *ret_state = (struct cluster_state){.instance = copy.instance,
                                         .restored_from = copy.restored_from,
                                         .token = copy.token,
+                                        .grants = copy.grants,
                                         .version_min = copy.version_min,
                                         .longest_ttl_ms = copy.longest_ttl_ms};
     if (r == FL_OK && copy.table.len != 0) {

@@ -210,6 +210,7 @@ static int op_get(void *ctx, const struct fl_placed_cluster *cluster,
     ret_copy->restored_from = strtoull(response->restored_from, NULL, 16);
     ret_copy->token = response->token;
     ret_copy->version_min = response->version_min;
+    ret_copy->grants = response->grants;
     ret_copy->longest_ttl_ms = response->longest_ttl_ms;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return FL_OK;
