@@ -74,6 +74,7 @@ def decades(values):
 def plot(contenders):
     """An SVG: the median latency of an acquire against pairs per second, one line per contender, one point per load."""
     lines = [[contender.median(load)[:2] for load in contender.loads] for contender in contenders]
+    lines = [[point for point in line if min(point) > 0] for line in lines]  # a short load may complete nothing
     x_range, y_range = (decades([point[axis] for line in lines for point in line]) for axis in (0, 1))
 
     def x(value):
