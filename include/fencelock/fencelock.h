@@ -38,7 +38,8 @@
  * created: they fail with FL_E_INVALID, or return false, 0 or an empty string.
  *
  * Options: initialize option structures with {0} or with designated initializers. Zero selects the
- * default. `reserved` fields must be zero.
+ * default. `reserved` fields must be zero. An option that has no effect on a kind of lock is an
+ * error, or writes one warning to standard error.
  *
  * The library in your process:
  * - Threads: any thread can call any function. Two requests for the same name are independent, also
@@ -323,7 +324,7 @@ struct fl_acquire_options {
     uint32_t min_hold_ms; /* nobody else can acquire the name for this time after the grant, even
                            * if the lock is released or lost; at most 30 days; FL_STRICT only */
     /* Another request waits for this lock. A hint to finish early: it runs at most once, only for
-     * strict locks, and can be missed during a reconnect. */
+     * strict locks that are no leases, and can be missed during a reconnect. */
     void (*on_waiter)(void *ctx, struct fl_lock *lock);
     /* The wait continues although the cluster cannot answer. Runs after about timeout_ms, and again
      * when the error code changes. NULL: FL_WAIT_FOREVER writes the error to standard error. */

@@ -3,6 +3,7 @@
 #include "test.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -248,6 +249,60 @@ TEST(an_argument_that_is_null_is_named)
     assert_int_equal(fl_idempotency_key(NULL, "a", key, sizeof key), FL_E_INVALID);
     assert_string_equal(fl_lost_cause_name((enum fl_lost_cause)99), "");
     fl_client_free(client);
+}
+
+static void ignore_waiter(void *ctx, struct fl_lock *held)
+{
+    (void)ctx, (void)held;
+}
+
+/* The client is closed: the request warns, whatever a server would answer. */
+static void expect_warnings(uint32_t lock_delay_ms, struct fl_acquire_options options,
+                            const char *expected)
+{
+    const struct fl_client_options delayed = {.lock_delay_ms = lock_delay_ms};
+    int saved = dup(STDERR_FILENO), codes[2];
+    FILE *log = tmpfile();
+    char text[512] = "";
+
+    fake_reset();
+    assert_int_equal(fl_client_new("127.0.0.1:1", &delayed, &client, NULL), 0);
+    fl_client_close(client);
+    dup2(fileno(log), STDERR_FILENO);
+    for (int i = 0; i < 2; i++)
+        codes[i] = fl_acquire(client, "L", &options, &lock, NULL);
+    dup2(saved, STDERR_FILENO);
+    assert_true(pread(fileno(log), text, sizeof text - 1, 0) >= 0);
+    close(saved);
+    fclose(log);
+    fl_client_free(client);
+    assert_true(codes[0] == FL_E_CLOSED && codes[1] == FL_E_CLOSED);
+    assert_string_equal(text, expected);
+}
+
+TEST(an_option_without_effect_warns_once)
+{
+    struct fl_acquire_options all = {.on_waiter = ignore_waiter,
+                                     .value = "v",
+                                     .min_hold_ms = 1,
+                                     .newest_only = true,
+                                     .wait_ms = 1};
+
+    expect_warnings(1, all, "");
+    expect_warnings(0, (struct fl_acquire_options){.tier = FL_FAST, .max_hold_ms = 1}, "");
+    expect_warnings(1, (struct fl_acquire_options){.tier = FL_FAST, .on_waiter = ignore_waiter},
+                    "libfencelock: on_waiter has no effect on a fast lock\n"
+                    "libfencelock: lock_delay_ms has no effect on a fast lock\n");
+    all.lease_ms = 1000;
+    expect_warnings(1, all,
+                    "libfencelock: on_waiter has no effect on a lease\n"
+                    "libfencelock: lock_delay_ms has no effect on a lease\n");
+    all.lease_ms = 0;
+    all.lease_id = "0123456789abcdef0123456789abcdef";
+    expect_warnings(1, all,
+                    "libfencelock: value has no effect on an existing lease\n"
+                    "libfencelock: min_hold_ms has no effect on an existing lease\n"
+                    "libfencelock: newest_only has no effect on an existing lease\n");
 }
 
 /* ---- Eager calls ---- */
