@@ -29,7 +29,9 @@ bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to)
 
 static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
 {
-    switch (hold->state) {
+    enum fl_hold_state state = hold->state;
+
+    switch (state) {
     case FL_HOLD_REQUESTED:
         return hold->request.wait_ms != 0 ? now_ms + hold->routing->timeout_ms : UINT64_MAX;
     case FL_HOLD_PAUSED:

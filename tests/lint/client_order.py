@@ -1,5 +1,5 @@
-"""Each file of src/client/ uses only files that layers.ini lists before it: by the symbols of its object, and below the API
-also by the headers that it includes."""
+"""Each file of src/client/ uses only files that layers.ini lists before it: by the symbols of its object, and below the
+API also by the headers that it includes."""
 import os
 import re
 import unittest
@@ -13,8 +13,8 @@ INCLUDE = re.compile(r'^#include "client/(\w+)\.h"', re.MULTILINE)
 
 def called_files():
     """Pairs of a file and another one that defines a symbol for it."""
-    objects = {purity.source_of(name).removesuffix(".c"): symbols for name, symbols in purity.objects(ARCHIVE).items()}
-    return {(user, used) for user, (_, wants) in objects.items() for used, (defines, _) in objects.items() if wants & defines}
+    objects = [(purity.source_of(name)[:-2], *symbols) for name, symbols in purity.objects(ARCHIVE).items()]
+    return {(user, used) for user, _, wants in objects for used, defines, _ in objects if wants & defines}
 
 
 def included_files(sources):
@@ -30,7 +30,8 @@ class ClientOrder(unittest.TestCase):
         rules = tree.rules()["client"]
         self.below_api = rules["below_api"].split()
         self.order = self.below_api + rules["api"].split()
-        self.sources = [(os.path.basename(path)[:-2], path) for path in tree.tracked(".c", ".h") if path.startswith("src/client/")]
+        self.sources = [(os.path.basename(path)[:-2], path) for path in tree.tracked(".c", ".h")
+                        if path.startswith("src/client/")]
 
     def test_each_file_has_its_place(self):
         self.assertEqual(sorted(self.order), sorted({name for name, _ in self.sources}))
