@@ -74,6 +74,7 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 			err = fmt.Errorf("%w; the lease on %s was not released: %v", err, l.name, failure)
 		}
 	}()
+	var cancel func(error)
 	guarded, cancel := withCancelCause(ctx)
 	defer cancel(nil)
 	l.hold.DelayClose()

@@ -35,4 +35,5 @@ test('go_pure', find_program('pure'),
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
 test('go_states', find_program('env'),
     args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', './internal/state'],
+    depends: go_package,
     suite: 'clients', protocol: 'exitcode', timeout: 120)
