@@ -523,11 +523,11 @@ uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
 
 uint64_t fl_placement_grants(const struct fl_placement_info *info)
 {
-    const struct placement_box *box = (const struct placement_box *)info;
-
-    if (box == NULL)
+    if (info == NULL)
         return 0;
-    return box->response->has_grants_case != 0 ? box->response->grants : info->token;
+    return RESPONSE_OF(GetPlacement, info)->has_grants_case != 0
+               ? RESPONSE_OF(GetPlacement, info)->grants
+               : info->token;
 }
 
 const char *fl_placement_restored_from(const struct fl_placement_info *info)
