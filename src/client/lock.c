@@ -212,9 +212,13 @@ static void cancel_acquire(struct fl_op *op, struct fl_client *client,
 
 static void start_release(struct fl_op *op, struct fl_client *client)
 {
+    struct fl_lock *lock = op->lock;
+
     (void)client;
-    fl_list_append(&op->lock->release_ops, &op->link);
-    fl_hold__report(&op->lock->hold, FL_HOLD_EV_RELEASE, NULL);
+    atomic_fetch_add(&lock->refs, 1); /* the hold may be done, and its caller frees it at once */
+    fl_list_append(&lock->release_ops, &op->link);
+    fl_hold__report(&lock->hold, FL_HOLD_EV_RELEASE, NULL);
+    unref(lock);
 }
 
 static void start_free(struct fl_op *op, struct fl_client *client)
