@@ -72,7 +72,7 @@ class Confirmation(Operator):
         eu.start(2)
         token(us, "us/job")
 
-    def test_a_replaced_coordinator_confirms_nothing(self):
+    def test_a_replaced_coordinator_that_has_the_new_table_stops_another_replaced_cluster(self):
         eu, us = self.start("eu"), self.start("us")
         self.create()
         us2, _ = self.start("us2"), self.start("eu2")
@@ -83,7 +83,7 @@ class Confirmation(Operator):
         eu.start(1), eu.leader()
         self.assertIn("grants nothing from now on", self.shell("fencelock placement sync").stdout)
         us.start(1, "--confirm-placement"), us.leader()
-        self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
+        self.assertEqual(refusal(us.lock(1), "us/job"), "WRONG_HOME")
 
     def test_a_node_that_joins_a_replaced_cluster_asks_before_it_grants(self):
         _, us, _ = self.start("eu"), self.start("us"), self.start("us2")
