@@ -212,7 +212,7 @@ int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
                                            .send = attempt_at};
     fl_list_init(&call->route.link);
     if (call->cluster == NULL)
-        call->cluster = fl_cluster__home(service, call->route.name);
+        call->cluster = fl_cluster__of(fl_routing_home(&service->routing, call->route.name));
     fl_list_init(&call->link);
     r = service->is_stopping ? FL_E_CLOSED : attempt(call);
     if (r == FL_OK)

@@ -18,7 +18,7 @@ struct fl_client_call {
     void (*done)(struct fl_client_call *call, void *response, const struct fl_error_info *error);
 
     struct fl_service *service;
-    struct fl_list link; /* in fl_service.calls */
+    struct fl_list link; /* in fl_service.calls, from the start until `done` */
     char path[64];
     const ProtobufCMessageDescriptor *type; /* of the response */
     struct fl_rpc_client_call *rpc;         /* NULL: between two attempts */

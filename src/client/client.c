@@ -45,7 +45,7 @@ void fl_client__unref(struct fl_client *client)
     fl_direct_options__deinit(&service->redis);
     fl_tls_free(service->tls);
     free(service->server_name);
-    free(client->name);
+    free((char *)service->wire.name);
     free(client);
 }
 

@@ -41,7 +41,6 @@ struct fl_client {
     unsigned generation; /* of the process that owns it */
 
     /* Fixed by fl_client_new(). */
-    char *name;
     fl_lost_callback on_lost;
     void (*on_state)(void *ctx, enum fl_client_state state, const struct fl_error_info *error);
     void *on_lost_ctx; /* also for on_state */

@@ -331,11 +331,6 @@ struct fl_cluster *fl_cluster__of(struct fl_target *target)
     return FL_CONTAINER_OF(target, struct fl_cluster, target);
 }
 
-struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name)
-{
-    return fl_cluster__of(fl_routing_home(&service->routing, name));
-}
-
 int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *table)
 {
     return fl_routing_learn(&cluster->service->routing, &cluster->target, strtoull(id, NULL, 16),

@@ -73,8 +73,6 @@ int fl_cluster__new(struct fl_service *service, const char *endpoints,
                     struct fl_cluster **ret_cluster, struct fl_error_info *error);
 
 struct fl_cluster *fl_cluster__of(struct fl_target *target);
-/* `name` NULL: the configured cluster. */
-struct fl_cluster *fl_cluster__home(const struct fl_service *service, const char *name);
 /* The cluster sent its ID and its table. See fl_routing_learn(). */
 int fl_cluster__learn(struct fl_cluster *cluster, const char *id, const char *table);
 /* For the routing: closes the connections, when none of their callbacks runs. */

@@ -370,7 +370,8 @@ static void continue_waits(struct fl_cluster *cluster)
     fl_list_move_all(&taken, &direct->waits);
     while (!fl_list_is_empty(&taken)) {
         struct fl_direct_hold *wait = FL_CONTAINER_OF(taken.next, struct fl_direct_hold, link);
-        bool is_home = fl_cluster__home(cluster->service, wait->hold->request.name) == cluster;
+        bool is_home =
+            fl_routing_home(wait->hold->routing, wait->hold->route.name) == &cluster->target;
 
         fl_list_move(&direct->waits, &wait->link);
         if (is_home && wait->fast.state == FL_FAST_OVER) {

@@ -572,41 +572,37 @@ static void start_extension(struct fl_op *op, struct fl_client *client)
                      on_extended, op);
 }
 
-static int check_extension(const struct fl_lock *lock, uint32_t lease_ms,
-                           struct fl_error_info *error)
+/* Waits, unless there is `done`. */
+static int extend(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done, void *ctx,
+                  struct fl_error_info *error)
 {
     const char *why = lease_ms != 0 ? fl_lease_fault(lease_ms) : NULL;
+    struct extension *extension;
+    void *none;
 
     if (lock == NULL || !lock->hold.backend->has_deadline)
         return fl_error_set_invalid(error, "lock", "is not a lease: heartbeats extend it");
-    return why != NULL ? fl_error_set_invalid(error, "lease_ms", why) : FL_OK;
-}
-
-static struct fl_job *new_extension(struct fl_lock *lock, uint32_t lease_ms)
-{
-    struct extension *extension = malloc(sizeof *extension);
-
+    if (why != NULL)
+        return fl_error_set_invalid(error, "lease_ms", why);
+    extension = malloc(sizeof *extension);
     if (extension == NULL)
-        return NULL;
+        return fl_error_set_nomem(error);
     *extension = (struct extension){.job.op = {.start = start_extension, .lock = lock},
                                     .lease_ms = lease_ms};
-    return &extension->job;
+    return done != NULL ? fl_job__start(lock->client, &extension->job, done, ctx, error)
+                        : fl_job__run(lock->client, &extension->job, &none, error);
 }
 
 int fl_extend(struct fl_lock *lock, uint32_t lease_ms, struct fl_error_info *error)
 {
-    int r = check_extension(lock, lease_ms, error);
-    void *none;
-
-    return r < 0 ? r : fl_job__run(lock->client, new_extension(lock, lease_ms), &none, error);
+    return extend(lock, lease_ms, NULL, NULL, error);
 }
 
 int fl_extend_async(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done, void *ctx,
                     struct fl_error_info *error)
 {
-    int r = check_extension(lock, lease_ms, error);
-
-    return r < 0 ? r : fl_job__start(lock->client, new_extension(lock, lease_ms), done, ctx, error);
+    return done != NULL ? extend(lock, lease_ms, done, ctx, error)
+                        : fl_error_set_null(error, "done");
 }
 
 static struct fl_job *new_release_by_id(const char *name, const char *lease_id, uint64_t token)

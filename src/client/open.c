@@ -130,9 +130,8 @@ static struct fl_client *allocate(const struct fl_client_options *options)
     client->on_lost = options->on_lost;
     client->on_state = options->on_state;
     client->on_lost_ctx = options->ctx;
-    client->name = own_name(options->name);
     client->service.wire =
-        (struct fl_wire_options){.name = client->name,
+        (struct fl_wire_options){.name = own_name(options->name),
                                  .ttl_ms = options->ttl_ms != 0 ? options->ttl_ms : TTL_MS_DEFAULT,
                                  .lock_delay_ms = options->lock_delay_ms};
     atomic_init(&client->refs, 1);
@@ -144,7 +143,7 @@ static struct fl_client *allocate(const struct fl_client_options *options)
     pthread_mutex_init(&client->mutex, NULL);
     pthread_rwlock_init(&client->waking, NULL);
     pthread_cond_init(&client->callbacks_changed, NULL);
-    if (client->name != NULL)
+    if (client->service.wire.name != NULL)
         return client;
     fl_client__unref(client);
     return NULL;

@@ -45,7 +45,6 @@ struct watch {
     /* Only for the loop thread. */
     struct fl_list sources;      /* owned */
     struct fl_client_call table; /* for the homes of a prefix */
-    bool is_reading_table;
     struct fl_follower follower;
     struct fl_cluster *next_table;           /* read after `table`; NULL: none */
     Fencelock__V1__WatchResponse *caught_up; /* owned; waits for `table`; NULL: none */
@@ -157,7 +156,7 @@ static void report_caught_up(struct watch *watch)
 {
     Fencelock__V1__WatchResponse *response = watch->caught_up;
 
-    if (response == NULL || watch->is_reading_table)
+    if (response == NULL || fl_list_is_linked(&watch->table.link))
         return;
     watch->caught_up = NULL;
     if (!have_all_caught_up(watch)) {
@@ -355,7 +354,7 @@ static bool is_outdated(const struct source *source)
         return true; /* each cluster has its own indexes */
     return watch->is_prefix
                ? !fl_routing_is_home(&watch->client->service.routing, target, watch->name)
-               : fl_cluster__home(&watch->client->service, watch->name) != source->cluster;
+               : fl_routing_home(&watch->client->service.routing, watch->name) != target;
 }
 
 static void reroute(struct fl_follower *follower)
@@ -383,7 +382,6 @@ static void on_table(struct fl_client_call *call, void *response, const struct f
 {
     struct watch *watch = FL_CONTAINER_OF(call, struct watch, table);
 
-    watch->is_reading_table = false;
     fl_unpacked_free(response);
     if (error != NULL) {
         end(watch, error);
@@ -398,10 +396,9 @@ static void on_table(struct fl_client_call *call, void *response, const struct f
 
 static void read_table(struct watch *watch, struct fl_cluster *cluster)
 {
-    watch->next_table = watch->is_reading_table ? cluster : NULL;
-    if (watch->is_reading_table)
+    watch->next_table = fl_list_is_linked(&watch->table.link) ? cluster : NULL;
+    if (fl_list_is_linked(&watch->table.link))
         return;
-    watch->is_reading_table = true;
     watch->table.done = on_table;
     fl_home__read(&watch->client->service, cluster, &watch->table);
 }
@@ -421,10 +418,10 @@ static void stop(struct fl_op *op, struct fl_client *client, const struct fl_err
 {
     struct watch *watch = FL_CONTAINER_OF(op, struct watch, job.op);
     struct fl_error_info named = fl_error_with_last(
-        error, watch->is_reading_table ? &watch->table.last_error : &watch->error);
+        error, fl_list_is_linked(&watch->table.link) ? &watch->table.last_error : &watch->error);
 
     watch->is_stopped = true;
-    if (watch->is_reading_table)
+    if (fl_list_is_linked(&watch->table.link))
         fl_call__cancel(&watch->table, error);
     drop_sources(watch);
     fl_unpacked_free(watch->caught_up);
