@@ -56,6 +56,10 @@ foreach name, program : unit_programs
     bug_finders += program
 endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
+# Those of operators that no story has, and that the first seeds find.
+foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS']
+    test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
+endforeach
 
 # The same seed gives the same history: twice, and in a build without optimization.
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)

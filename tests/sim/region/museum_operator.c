@@ -188,6 +188,18 @@ static void a_change_does_not_undo_an_open_move(void)
     the_world_ends();
 }
 
+/* The new home has learnt of the end of the move, and the old one has not. */
+static void an_old_home_does_not_call_a_moved_name_free(void)
+{
+    three_clusters_have("version 0\n" CLUSTERS "prefix * c1\n");
+    apply_up_to(3, "version 1\n" TABLE);
+    asks(ANN, 0);
+    after(500);
+    assert_true(holds(ANN));
+    look_start(&at(B)->apps[BOB].look, at(B)->endpoints, L);
+    the_world_ends();
+}
+
 /* `fencelock placement show` has `name` lines then. */
 static void a_table_with_names_that_stayed_can_be_changed(void)
 {
@@ -254,6 +266,15 @@ static void a_move_that_an_interrupted_replacement_blocks_can_be_completed(void)
     assert_non_null(strstr(why, "`fencelock placement replace c0 a1:1` was interrupted"));
     operator_repair_table(&desk); /* as the message says */
     assert_false(fl_placement_is_moving(table_at(A)));
+    the_world_ends();
+}
+
+static void a_cluster_without_a_leader_is_not_lost(void)
+{
+    three_clusters_have("version 0\n" TABLE);
+    operator_start_successor(&desk, at(D), NULL);
+    region_cut_gateways(at(B));
+    assert_int_equal(replace("c1", D, A), FL_E_EXISTS);
     the_world_ends();
 }
 
@@ -337,10 +358,12 @@ const struct exhibit museum_operator[] = {
     EXHIBIT(idle_names_wait_for_six_requests_of_a_move, PLACEMENT_LIST_BEFORE_COPY),
     EXHIBIT(tokens_rise_when_the_first_apply_is_interrupted, PLACEMENT_FIRST_APPLY_BLIND),
     EXHIBIT(a_change_does_not_undo_an_open_move, NONE),
+    EXHIBIT(an_old_home_does_not_call_a_moved_name_free, PLACEMENT_READS_WHILE_MOVING),
     EXHIBIT(a_table_with_names_that_stayed_can_be_changed, PLACEMENT_USED_NAMES_MOVE),
     EXHIBIT(a_move_asks_no_other_cluster_for_the_names_in_use, PLACEMENT_TRUSTS_ADDRESS),
     EXHIBIT(a_wait_leaves_a_home_that_does_not_answer, CLIENT_WAIT_STAYS),
     EXHIBIT(a_move_that_an_interrupted_replacement_blocks_can_be_completed, NONE),
+    EXHIBIT(a_cluster_without_a_leader_is_not_lost, PLACEMENT_ERROR_MEANS_LOST),
     EXHIBIT(no_cluster_is_entered_behind_the_back_of_a_new_coordinator, NONE),
     EXHIBIT(a_late_table_of_a_lost_coordinator_moves_no_name, PLACEMENT_REPLACE_WITHOUT_SEAL),
     EXHIBIT(a_replaced_node_can_be_added_again, NONE),

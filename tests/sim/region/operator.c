@@ -401,6 +401,8 @@ static void repair(struct operator_desk *desk)
         if (serves(&w->regions[i]))
             operator_grow(desk, &w->regions[i], w->regions[i].options.nodes);
     operator_tend_clients(desk);
+    if (has_table(desk))
+        operator_check_homes(desk);
     check_clients(desk);
 }
 

@@ -303,6 +303,10 @@ void operator_repair_table(struct operator_desk *desk)
     task.may_protection_differ = true;
     must(desk, task);
     must(desk, (struct fl_placement_task){.endpoints = task.endpoints});
+}
+
+void operator_check_homes(struct operator_desk *desk)
+{
     operator_wait(desk, REGION_SETTLE_US / MS); /* nodes that wait for a confirmation ask again */
     for (unsigned name = 0; name < CHECKER_NAMES_MAX; name++)
         check_home(desk, name);
