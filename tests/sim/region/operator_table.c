@@ -303,6 +303,10 @@ void operator_repair_table(struct operator_desk *desk)
     task.may_protection_differ = true;
     must(desk, task);
     must(desk, (struct fl_placement_task){.endpoints = task.endpoints});
+    /* No command updates the table of a spare successor, and its clients would keep reading it. */
+    for (unsigned i = 0; i < desk->world->n_regions; i++)
+        if (desk->world->regions[i].truth->line == 0 && desk->is_founded)
+            operator_lose(desk, &desk->world->regions[i]);
 }
 
 void operator_check_homes(struct operator_desk *desk)
