@@ -41,19 +41,20 @@ console.log(require("fencelock/load.js").library);
 VALIDATE = """
 import json, pathlib, sys
 from cyclonedx.schema import SchemaVersion
-from cyclonedx.spdx import is_expression
 from cyclonedx.validation.json import JsonStrictValidator
+from license_expression import get_spdx_licensing
+spdx = get_spdx_licensing()
 for name in sys.argv[1:]:
     text = pathlib.Path(name).read_text()
     assert not (error := JsonStrictValidator(SchemaVersion.V1_6).validate_str(text)), (name, error)
     for component in json.loads(text)["components"]:
-        assert is_expression(component["licenses"][0]["expression"]), component
+        spdx.parse(component["licenses"][0]["expression"], validate=True, strict=True)
 """
 # Text that only this library puts into a stripped file.
 TRACES = {
-    "openssl": b"OpenSSL 3.",
+    "openssl": b"TLS_AES_128_GCM_SHA256",
     "libuv1": b"UV_THREADPOOL_SIZE",
-    "nghttp2": b"Flooding was detected",
+    "nghttp2": b"DATA: stream_id == 0",
     "hiredis": b"as reply type byte",
     "protobuf-c": b"protobuf-c.c",
     "jansson": b"string or '}' expected",
@@ -120,7 +121,7 @@ class Contents(Download):
             files = [file.read_bytes() for file in self.unpacked(name).rglob("*") if file.is_file()]
             native = b"".join(file for file in files if file.startswith((b"\x7fELF", b"\xcf\xfa\xed\xfe")))
             self.assertEqual(versions.keys() & TRACES, {key for key, text in TRACES.items() if text in native}, name)
-            self.assertTrue(f"OpenSSL {versions['openssl'].partition('-')[0]} ".encode() in native, name)
+            self.assertTrue(f"{versions['openssl'].partition('-')[0]}\0".encode() in native, name)
             self.assertEqual(bill["metadata"]["component"]["hashes"][0]["content"],
                              output("sha256sum", DIST / name).split()[0])
 
