@@ -20,9 +20,8 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 CORRECTED = {
     # The garbage collector released a lock while its work continued.
     "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
-    # `with` and acquire() returned the shared object, which guessed the hold from the thread and the stack.
-    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token", "test_a_function_under_acquire_cannot_enter",
-                 "test_with_takes_over_silently_only_where_the_lock_was_acquired"},
+    # It asserts that `with` returns the lock object itself, where it now returns a hold.
+    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token"},
 }
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]

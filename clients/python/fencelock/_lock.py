@@ -3,8 +3,10 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import inspect
 import sys
 import warnings
+from types import FrameType
 from typing import TYPE_CHECKING, List, Optional, Tuple, TypeVar
 
 from . import _native
@@ -16,6 +18,7 @@ from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
+from ._origin import Origin, reentry
 from ._users import Errand, User, Users, caller, thread
 from ._values import MODES, LostCause, Member, decode, members_of, slot_from
 from ._waiting import Steps, run, run_async
@@ -46,7 +49,7 @@ class Lock:
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
         """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
         hold, which lasts until release(), also if nothing refers to it."""
-        user = User(self._users)
+        user = self._used_by(User(self._users, Origin(sys._getframe().f_back or sys._getframe())))
         try:
             return run(self._acquire(user, wait, blocks=True))
         except BaseException:
@@ -63,7 +66,7 @@ class Lock:
         run(self._own_hold().extend(milliseconds(lease, "lease")))
 
     def __enter__(self: L) -> L:
-        user = self._entering()
+        user = self._entering(sys._getframe(1))
         try:
             return run(self._enter(user, blocks=True))
         except BaseException:
@@ -80,7 +83,7 @@ class Lock:
             raise
 
     async def __aenter__(self: L) -> L:
-        user = self._entering()
+        user = self._entering(sys._getframe(1))
         try:
             user.interruption = Interruption(self.name, sys._getframe(1))
             await asyncio.sleep(0)  # a task that is already cancelled sends no request
@@ -101,7 +104,7 @@ class Lock:
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
         refuse_template(self.name, function)
-        return decorate(function, self._for_call)
+        return decorate(function, lambda *_, **__: self)
 
     @property
     def token(self) -> int:
@@ -206,15 +209,11 @@ class Lock:
         hold._user = user
         return hold
 
-    def _for_call(self, *_: object, **__: object) -> Lock:
-        """A decorated function never takes over the hold of its caller."""
-        if (user := self._users.acquired_by_caller()) and not user.is_forked:
-            raise self._reentry()
-        return self
-
-    def _reentry(self) -> RuntimeError:
-        return RuntimeError(f"{self.name} is already acquired by this object, in this thread or task: a lock is not "
-                            "reentrant")
+    def _used_by(self, user: User) -> User:
+        """A hold that gets another request is a lock object from then on: a refused caller must not release it."""
+        if self._user not in (user, self._users.of(user.owner)):
+            self._user = None
+        return user
 
     def _refuse_reentry(self, user: User, blocks: bool) -> None:
         """A wait that blocks an event loop for one of its own tasks would never end either."""
@@ -224,13 +223,11 @@ class Lock:
             if is_same and other.hold is not None and other.is_forked:
                 raise other.hold.lost()
             if is_same and (other.hold is not None or user.is_inside):
-                raise self._reentry()
+                raise reentry(self.name)
 
     def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
         """After any exception, the caller must dismiss the user."""
         self._refuse_reentry(user, blocks)
-        if self._user is not self._users.of(user.owner):
-            self._user = None  # a hold that gets another request is a lock object: a refused caller must not release it
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
         hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
@@ -250,9 +247,8 @@ class Lock:
         user = self._current()
         if user is None or (hold := user.hold) is None:
             raise RuntimeError(f"{self.name} is not acquired")
-        if user.is_inside and user.thread is not thread() and user is not self._user:
-            raise RuntimeError(f"cannot release {self.name}: another thread began its `with` block; release the hold "
-                               "that `with` has returned")
+        if user.is_inside and user.thread is not thread() and not user.is_in_generator and user is not self._user:
+            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
         try:
             user.hold = None
             if not user.is_inside:
@@ -271,12 +267,11 @@ class Lock:
             hold.abandon()
             raise
 
-    def _entering(self) -> User:
-        user = self._users.acquired_by_caller() or User(self._users)
-        if user.hold is not None and user is not self._user and not user.is_forked:  # that has an error of its own
-            warnings.warn(f"`with` takes over the lock on {self.name} that this thread or task acquired, and releases "
-                          "it at its end: if that is intended, enter the hold that acquire() returns",
-                          RuntimeWarning, stacklevel=3)
+    def _entering(self, frame: FrameType) -> User:
+        user = self._used_by(self._users.acquired_by_caller() or User(self._users))
+        if user.origin is not None and not user.is_forked:  # that has an error of its own
+            user.origin.check_takeover(self, frame, is_same_task=user.owner is caller())
+        user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
         pair(self, user)
         user.owner, user.is_inside = caller(), True
         return user

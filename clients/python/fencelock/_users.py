@@ -19,6 +19,7 @@ from . import _native
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import log
+from ._origin import Origin
 from ._schedulers import green_thread
 from ._values import LostCause
 from ._waiting import running_loop
@@ -65,10 +66,12 @@ class Turn:
 class User:
     """The caller, from its request until it has released the lock and left `with`."""
 
-    def __init__(self, users: Users):
+    def __init__(self, users: Users, origin: Optional[Origin] = None):
         self.owner, self.thread = caller(), thread()
+        self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
         self.is_inside = False  # of `with`
+        self.is_in_generator = False  # another thread can continue that block
         self.is_paired = False  # that block's __exit__() knows this user
         self.is_statement = False  # a real `with`, not an ExitStack
         self.interruption: Optional[Interruption] = None
@@ -109,6 +112,8 @@ class Users(_native.Finalized):
             self._has_had_several = True
 
     def remove(self, user: User) -> None:
+        if user not in self.all and isinstance(user.owner, Errand):  # refused: its `finally` may be the pool's next call
+            self._left_at[user.thread] = next(_native.numbers)
         for users in self.all, self.unpaired:
             with contextlib.suppress(ValueError):
                 users.remove(user)
@@ -126,9 +131,11 @@ class Users(_native.Finalized):
         own = self.of(me)
         if own is not None:
             return own
-        left_at = self._left_at.get(me, 0)
+        turn, left_at = self._inherited_by(me), self._left_at.get(me, 0)
+        if turn is None and isinstance(me, Errand):
+            left_at = max(left_at, self._left_at.get(me.thread, 0))
         others = [user for user in self.all.copy() if (hold := user.hold) is None or hold.number > left_at]
-        if turn := self._inherited_by(me):
+        if turn is not None:
             return next((user for user in others if not turn.has_failed and
                          (user.turn is turn or user.owner is turn.owner())), None)
         return self._help(me, min(others, key=lambda user: user.is_forked)) if others else None

@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
 
 from . import _client, _lock
 from ._arguments import Seconds, milliseconds
 from ._decorator import F
+from ._origin import Origin
 from ._signatures import names_and_options_of, parameters_of
 from ._users import User
 from ._values import Description, History, Member, NameInfo
@@ -84,7 +86,7 @@ class Lock(_lock.Lock):
     @_mark_as_coroutine_function
     def acquire(self, wait: Optional[Seconds] = None) -> Coroutine[Any, Any, Lock]:  # type: ignore[override]
         # The lock is for the task that calls: wait_for() and gather() run the coroutine in another one.
-        return self._acquire_for(User(self._users), wait)
+        return self._acquire_for(self._used_by(User(self._users, Origin(sys._getframe(1)))), wait)
 
     async def release(self) -> None:  # type: ignore[override]
         await run_async(self._release())

@@ -100,6 +100,34 @@ class Threads(Strict):
             self.assertEqual(self.tokens(), [])
             self.assertRaisesRegex(RuntimeError, "not acquired", hold.release)
 
+    def test_with_below_acquire_is_refused_and_beside_it_takes_over(self):
+        lock = self.client.lock(self.name)
+
+        def helper():
+            with lock:
+                pass
+
+        hold = lock.acquire()
+        self.assertRaisesRegex(RuntimeError, "not reentrant", helper)
+        with lock:
+            self.assertEqual(self.tokens(), [hold.token])
+        self.assertEqual(self.tokens(), [])
+
+    def test_the_lock_object_can_release_the_block_of_a_resting_generator(self):
+        lock = self.client.lock(self.name)
+        request = by_statement(lock)
+        self.thread()(next, request).result()
+        lock.release()
+        self.assertEqual((self.tokens(), list(request)), ([], []))
+
+    def test_a_refused_thread_releases_nothing_in_its_next_context(self):
+        lock, other = self.client.lock(self.name), self.thread()
+        hold = lock.acquire()
+        self.assertIsInstance(other(contextvars.Context().run, lock.acquire).exception(), fencelock.LockTimeout)
+        self.assertIsInstance(other(contextvars.Context().run, lock.release).exception(), RuntimeError)
+        self.assertEqual(self.tokens(), [other(lambda: hold.token).result()])
+        hold.release()
+
     def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
         lock, other = self.client.lock(self.name), self.thread()
         earlier = lock.acquire()
@@ -208,6 +236,20 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
                 self.assertEqual((theirs.slot, mine.slot, lock.slot), (0, 1, 1))
                 self.assertEqual([hold async for hold in request], [])
                 self.assertEqual(self.tokens(), [mine.token])
+
+    async def test_a_task_that_was_cancelled_before_its_request_releases_nothing(self):
+        async def rival():
+            asyncio.current_task().cancel()
+            try:
+                await lock.acquire()
+            finally:
+                await lock.release()
+
+        before = contextvars.copy_context()
+        lock = await self.aio.lock(self.name).acquire()
+        with self.assertRaisesRegex(RuntimeError, "not acquired"):
+            await before.run(asyncio.create_task, rival())
+        self.assertEqual(self.tokens(), [lock.token])
 
     async def test_holds_from_a_pool_are_released_in_it(self):
         lock = self.client.lock(self.name, permits=8)

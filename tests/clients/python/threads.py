@@ -78,14 +78,18 @@ class SharedObject(Case):
             self.assertEqual(self.tokens(), [lock.token])
         self.assertEqual(self.tokens(), [])
 
-    def test_a_decorated_function_under_acquire_cannot_enter(self):
-        lock = self.client.lock(self.name)
-        hold = lock.acquire()
-        for again in lock(print), hold(print):
+    def test_a_function_under_acquire_cannot_enter(self):
+        lock = self.client.lock(self.name).acquire()
+
+        def helper():
+            with lock:
+                pass
+
+        for again in helper, lock(print), lambda: contextlib.ExitStack().enter_context(lock):
             self.assertRaisesRegex(RuntimeError, "not reentrant", again)
         self.assertEqual(self.tokens(), [lock.token])
 
-    def test_with_takes_over_silently_only_the_hold_itself(self):
+    def test_with_takes_over_silently_only_where_the_lock_was_acquired(self):
         lock, pool = self.client.lock(self.name), self.thread()
 
         def finish(held):
@@ -98,6 +102,7 @@ class SharedObject(Case):
                 pass
             with contextlib.ExitStack() as stack:
                 stack.enter_context(lock.acquire())
+        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
             finish(lock.acquire())
         with self.assertWarnsRegex(RuntimeWarning, "takes over"):
             pool(lock.acquire).result()
