@@ -145,6 +145,8 @@
     X(NODE_SHEDS_THE_QUIET, "under overload, clients with few requests are refused, too")          \
     X(NODE_LOG_TIME_OF_OWN_CLOCK, "log time is the leader's clock (L14)")                          \
     X(NODE_WORKS_WITHOUT_CAUSE, "an entry is written though nothing is due (C74)")                 \
+    X(NODE_RELEASE_BEFORE_COMMIT, "a release is answered before it is committed (L13)")            \
+    X(NODE_LEASE_END_BEFORE_COMMIT, "so is the release of a lease (L13)")                          \
     X(NODE_JUDGES_NOBODY, "the leader does not check the access rules (A1)")                       \
     X(NODE_ANYBODYS_SESSION, "a session is used by another identity (A3)")                         \
     X(GATEWAY_FAST_OUTLIVES_SESSION, "a lock in Redis is kept for a session that is gone (K1)")    \

@@ -80,6 +80,14 @@ static void on_belief(struct app_session *s, uint64_t until_ms)
     s->believed_ms = until_ms;
 }
 
+static void note_release(struct app_session *s, const struct fl_session_effect *effect)
+{
+    struct app_release *release = &s->releases[effect->request_id % APP_RELEASES_MAX];
+
+    if (release->request_id != effect->request_id || release->token != effect->token)
+        *release = (struct app_release){effect->request_id, now_us(s->app), effect->token};
+}
+
 static void on_session_effect(void *ctx, const struct fl_session_effect *effect)
 {
     struct app_session *s = ctx;
@@ -90,6 +98,8 @@ static void on_session_effect(void *ctx, const struct fl_session_effect *effect)
         app->back_us = now_us(app);
     if (effect->type == FL_SESSION_FX_SEND_HEARTBEAT || effect->type == FL_SESSION_FX_SEND_OPEN)
         s->beat_ms = now_ms;
+    if (effect->type == FL_SESSION_FX_SEND_RELEASE)
+        note_release(s, effect);
     if (effect->type == FL_SESSION_FX_BELIEF)
         on_belief(s, effect->until_ms);
     if (effect->type == FL_SESSION_FX_GRANTED && s->cluster->session.believe_until_ms <= now_ms)
@@ -129,6 +139,16 @@ void __wrap_fl_session_step(struct fl_session *session, const struct fl_session_
         on_belief(s, session->believe_until_ms);
 }
 
+static void note_released(struct app_session *s,
+                          const Fencelock__V1__OpenSessionResponse__Released *released)
+{
+    const struct app_release *release = &s->releases[released->request_id % APP_RELEASES_MAX];
+
+    if (release->request_id == released->request_id)
+        checker_released(s->app->checker, s->number, release->token, released->response->log_index,
+                         release->asked_us);
+}
+
 /* Reports an answer of the log, with its index. */
 static void note_answer(struct app_session *s, const Fencelock__V1__OpenSessionResponse *response)
 {
@@ -140,6 +160,8 @@ static void note_answer(struct app_session *s, const Fencelock__V1__OpenSessionR
         id = response->acquired->request_id;
         index = response->acquired->response->log_index;
     }
+    if (response->message_case == FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_RELEASED)
+        note_released(s, response->released);
     timeline_mix(app->process.time, (uint64_t)response->message_case << 32 ^ index ^ id);
     for (unsigned i = 0; i < n_workers(app) && index != 0 && cluster != NULL; i++) {
         struct app_worker *worker = &app->workers[i];

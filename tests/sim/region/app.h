@@ -13,8 +13,9 @@
 #include "truth.h"
 #include "wish.h"
 
-#define APP_WORKERS_MAX 6
-#define APP_NAMES       WISH_NAMES_MAX
+#define APP_WORKERS_MAX  6
+#define APP_RELEASES_MAX 16
+#define APP_NAMES        WISH_NAMES_MAX
 /* Long enough to outlast restarts of all nodes. */
 #define APP_LEASE_MS_MAX 40000u
 
@@ -46,6 +47,10 @@ struct app_session {
     uint64_t believed_ms;          /* as reported to the checker */
     uint64_t beat_ms;              /* time of its last heartbeat or opening */
     unsigned n_asked;
+    struct app_release { /* by request ID; the first that was sent for it */
+        uint64_t request_id, asked_us;
+        fl_token token;
+    } releases[APP_RELEASES_MAX];
 };
 
 struct app_worker {

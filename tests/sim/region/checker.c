@@ -403,6 +403,21 @@ void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum
                       (unsigned long long)(waited / MS), (unsigned long long)r->wait_ms);
 }
 
+void checker_released(struct checker *j, uint32_t session, fl_token token, uint64_t index,
+                      uint64_t asked_us)
+{
+    struct truth *cluster = checker_cluster_of(j, session);
+
+    if (cluster == NULL)
+        return;
+    for (const struct checker_name *name = j->names; name != j->names + CHECKER_NAMES_MAX; name++)
+        for (size_t i = 0; i < name->n_holders; i++)
+            if (name->holders[i].session == session && name->holders[i].token == token)
+                timeline_fail(j->time, "L13, R4: a release is answered before its commit");
+    if (index != 0)
+        linear_add(&cluster->linear, index, false, asked_us, j->time->now_us);
+}
+
 void checker_beat(struct checker *j, uint32_t number)
 {
     struct checker_session *session = session_of(j, number);

@@ -129,6 +129,9 @@ void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_t
                      uint64_t index);
 /* The client got HELD, TIMED_OUT, CANCELLED or SUPERSEDED. */
 void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum fl_answer answer);
+/* The client was told that its release took effect, at this index (0: it was not told). */
+void checker_released(struct checker *j, uint32_t session, fl_token token, uint64_t index,
+                      uint64_t asked_us);
 /* A heartbeat arrived at the leader. */
 void checker_beat(struct checker *j, uint32_t session);
 /* A client relies on its session until then. */

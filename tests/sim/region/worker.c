@@ -124,6 +124,10 @@ void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event
         require(worker, worker->state == WORKER_ASKS, "H4: a grant after a refusal is kept");
     if (event->type == FL_HOLD_EV_RELEASED)
         worker->app->done_us = now_us(worker);
+    if (event->type == FL_HOLD_EV_RELEASED && event->error->code == 0 &&
+        worker->app->takes_leases &&
+        hold->state == FL_HOLD_RELEASING) /* app.c checks those of sessions, with their index */
+        checker_released(worker->app->checker, worker->number, hold->request.token, 0, 0);
     __real_fl_hold_step(hold, event);
 }
 
