@@ -85,6 +85,7 @@ struct fl_rpc_call {
     uint64_t id;
     const struct fl_rpc_method *method;
     void *data;
+    const char *identity;
     struct conn *conn;                      /* NULL: broken */
     char cluster[FL_CLUSTER_ID_DIGITS + 1]; /* that the caller expects; empty: any */
     bool is_finished, is_paused, wants_receipt, wants_headers;
@@ -167,6 +168,7 @@ static void hear_newcomer(void *ctx, struct conn *conn, const void *data, size_t
     call->server = server;
     call->id = ++server->last_id;
     call->conn = conn;
+    call->identity = conn_peer(conn, &host->process)->identity;
     for (size_t i = 0; i < server->n_methods; i++)
         if (strcmp(server->methods[i].path, path) == 0)
             call->method = &server->methods[i];
@@ -245,8 +247,7 @@ void *fl_rpc_call_data(const struct fl_rpc_call *call)
 
 const char *fl_rpc_call_identity(const struct fl_rpc_call *call)
 {
-    (void)call;
-    return NULL;
+    return call->identity;
 }
 
 void fl_rpc_call_trust(struct fl_rpc_call *call)

@@ -2,7 +2,7 @@
 region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
     'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
-    'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
+    'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']

@@ -283,6 +283,11 @@ static unsigned end_of(const struct conn *conn, const struct process *process)
     return conn->ends[0].process == process ? 0 : 1;
 }
 
+const struct process *conn_peer(const struct conn *conn, const struct process *at)
+{
+    return conn->ends[conn->ends[0].process == at].process;
+}
+
 void conn_set_hearer(struct conn *conn, const struct process *at, conn_fn fn, void *ctx)
 {
     struct end *end = &conn->ends[end_of(conn, at)];

@@ -48,6 +48,8 @@ struct conn *conn_new(struct net *net, struct process *near, conn_fn near_fn, vo
                       struct process *far, conn_fn far_fn, void *far_ctx);
 /* Processes were woken early: delivers the data in their sockets now. */
 void net_wake(struct net *net);
+/* The process at the other end. */
+const struct process *conn_peer(const struct conn *conn, const struct process *at);
 /* Sets the function that receives the data at that end. */
 void conn_set_hearer(struct conn *conn, const struct process *at, conn_fn fn, void *ctx);
 void conn_send(struct conn *conn, const struct process *from, const void *data, size_t len);

@@ -58,6 +58,7 @@ void operator_draw(struct operator_options *options, bool has_table, struct time
     o->has_gateways_in_nodes = o->replica.needs_init = true;
     o->replica.auto_replace_ms = timeline_one_in(t, 2) ? 2000 : 0;
     o->fault_every_us = timeline_between(t, 2, 12) * S;
+    o->has_rules = false;
     o->has_changes = o->has_rot = o->has_full_disks = o->has_force = o->clocks_are_off = false;
 }
 

@@ -9,8 +9,9 @@
 struct process {
     struct timeline *time;
     struct net *net;
-    unsigned number; /* index in the network's table */
-    char name[16];   /* "node 3" */
+    unsigned number;      /* index in the network's table */
+    char name[16];        /* "node 3" */
+    const char *identity; /* that its certificate proves; NULL: it has none */
     bool is_up;
     uint64_t life;
     uint64_t rate_ppm, offset_ms; /* its clock */

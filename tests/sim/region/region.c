@@ -86,6 +86,7 @@ void region_draw(struct region_options *o, struct timeline *t)
         o->app.term_one_in = (unsigned)between(t, 2, 6);
         o->lessees = (unsigned)between(t, 1, REGION_LESSEES_MAX);
     }
+    o->has_rules = timeline_one_in(t, 3);
 }
 
 /* --- Building --- */
@@ -96,6 +97,7 @@ static void settle_down(struct region *g, struct process *process, const char *k
 
     net_add(g->net, process);
     snprintf(process->name, sizeof process->name, "%s %s%u", kind, g->letter, i);
+    process->identity = g->options.has_rules ? RIGHTS_TEAM : NULL;
     process->rate_ppm = between(g->time, 1000000 - rho, 1000000 + rho);
     process->offset_ms = between(g->time, 1, 100000000);
 }
@@ -220,7 +222,7 @@ void region_note_arrival(struct region *g, const struct process *process, const 
         bytes[0] != FL_LINK_REQUEST)
         return;
     if (fl_request_decode(bytes + 1, len - 1, &request) == FL_OK &&
-        request.type == FL_REQ_KEEP_ALIVE)
+        request.type == FL_REQ_KEEP_ALIVE && !rights_is_stranger(g->truth->machine, &request))
         checker_beat(g->checker, (uint32_t)request.session.low);
 }
 
@@ -271,6 +273,11 @@ void region_init(struct region *g, struct world *w, const struct region_options 
     }
     settle_down(g, &g->rogue.process, "stranger", 1);
     rogue_init(&g->rogue, g->net, &g->truth, g->gateways, g->options.gateways);
+    if (g->options.has_rules) {
+        settle_down(g, &g->guest.process, "guest", 1);
+        rogue_init(&g->guest, g->net, &g->truth, g->gateways, g->options.gateways);
+        g->guest.process.identity = RIGHTS_GUEST;
+    }
     settle_down(g, &g->caller.process, "caller", 1);
     caller_init(&g->caller, &g->gateways[g->options.gateways - 1]);
     g->n_processes = g->net->n_processes - g->first_process;
@@ -296,6 +303,8 @@ void region_start_clients(struct region *g)
     for (unsigned i = 0; i < g->options.lessees; i++)
         app_start(&g->lessees[i]);
     rogue_start(&g->rogue, g->options.has_rogue);
+    if (g->options.has_rules)
+        rogue_start(&g->guest, true);
 }
 
 void region_stop_clients(struct region *g)
@@ -306,6 +315,8 @@ void region_stop_clients(struct region *g)
     for (unsigned i = 0; i < g->options.lessees; i++)
         app_crash(&g->lessees[i], false);
     rogue_end(&g->rogue);
+    if (g->options.has_rules)
+        rogue_end(&g->guest);
 }
 
 void region_deinit(struct region *g)
@@ -318,6 +329,7 @@ void region_deinit(struct region *g)
         gateway_host_deinit(&g->gateways[i]);
     for (unsigned i = 1; i <= g->options.nodes; i++)
         replica_deinit(&g->replicas[i]);
+    rights_deinit(&g->guest.rights);
 }
 
 void region_disturb(struct region *g, uint64_t for_us)

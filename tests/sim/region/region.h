@@ -23,6 +23,7 @@ struct region_options {
     uint64_t delay_us;
     bool has_gateways_in_nodes; /* gateway i starts and ends with node i */
     bool has_rogue;
+    bool has_rules; /* and a guest (rights.h) */
     bool has_restore;
     bool clocks_are_off; /* clocks are outside the bound: only the fence protects */
     bool has_cuts, has_crashes, has_pauses, has_power_cuts, has_loss, has_changes, has_slow_disks,
@@ -43,7 +44,7 @@ struct region {
     char endpoints[REGION_GATEWAYS_MAX * GATEWAY_HOST_ADDRESS_SIZE];
     struct app apps[REGION_APPS_MAX];
     struct app lessees[REGION_LESSEES_MAX]; /* those that take leases */
-    struct rogue rogue;
+    struct rogue rogue, guest;
     struct caller caller;
     unsigned first_process, n_processes;
     bool has_clients; /* they run, or are started again after a crash */

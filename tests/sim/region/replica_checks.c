@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "replica.h"
+#include "rights.h"
 
 typedef unsigned long long ull;
 
@@ -324,6 +325,8 @@ void replica__note_request(struct replica *r, uint64_t link, const void *data, s
     r->beats[request.tag % REPLICA_BEATS] = (struct replica_beat){
         link, request.tag, r->process.time->now_us, request.session.low, r->last_round + 1};
     if (!r->leads || r->truth->ceiling != 0) /* a replaced cluster refuses its holders */
+        return;
+    if (rights_is_stranger(r->truth->machine, &request))
         return;
     heard = heard_of(r, request.session.low);
     heard->term = r->term;

@@ -40,6 +40,8 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
     if (data != NULL && bytes[0] == RPC_MESSAGE) {
         if (call->kind == CALL_WRONG)
             timeline_fail(call->rogue->process.time, "C29, C30: an invalid request was accepted");
+        if (call->kind == CALL_FORBIDDEN && call->cluster == *call->rogue->truth)
+            timeline_fail(call->rogue->process.time, "A1, A3: a forbidden request was accepted");
         if (call->kind == CALL_CREATE)
             on_created(call->rogue, bytes + 1, len - 1);
         return;
@@ -47,7 +49,7 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
     if (data != NULL) {
         gateway_host_read_status(bytes + 1, len - 1, &status);
         timeline_mix(call->rogue->process.time, status.code);
-        if (status.code == FL_RPC_NOT_FOUND)
+        if (status.code == FL_RPC_NOT_FOUND && call->kind != CALL_FORBIDDEN)
             call->rogue->session[0] = '\0';
         conn_close(conn, &call->rogue->process);
     }
@@ -61,7 +63,7 @@ static void send_call(struct rogue *s, enum rogue_asks kind, const char *path, c
 
     if (call->conn != NULL) /* it does not wait for the answer */
         conn_close(call->conn, &s->process);
-    *call = (struct rogue_call){.rogue = s};
+    *call = (struct rogue_call){.rogue = s, .cluster = *s->truth};
     call->kind = kind;
     call->conn = gateway_host_call(&s->gateways[between(s, 0, s->n_gateways - 1)], &s->process,
                                    hear, call, path);
@@ -178,8 +180,76 @@ static void close_session(struct rogue *s)
     s->session[0] = '\0';
 }
 
+/* --- The guest --- */
+
+static bool is_guest(const struct rogue *s)
+{
+    return s->process.identity != NULL && strcmp(s->process.identity, RIGHTS_GUEST) == 0;
+}
+
+static void acquire_set(struct rogue *s)
+{
+    Fencelock__V1__AcquireRequest request = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+    Fencelock__V1__AcquireRequest__Part first = FENCELOCK__V1__ACQUIRE_REQUEST__PART__INIT,
+                                        second = first;
+
+    first.name = (char *)(uintptr_t)names[between(s, 0, 1)];
+    second.name = (char *)(uintptr_t)names[between(s, 2, 3)];
+    request.session_id = s->session;
+    request.locks = (Fencelock__V1__AcquireRequest__Part *[]){&first, &second};
+    request.n_locks = 2;
+    request.has_wait_ms_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_WAIT_MS_WAIT_MS;
+    request.wait_ms = (uint32_t)between(s, 0, 4000);
+    request.has_request_id_case = FENCELOCK__V1__ACQUIRE_REQUEST__HAS_REQUEST_ID_REQUEST_ID;
+    request.request_id = between(s, 1, REQUEST_IDS);
+    make_call(s, CALL_ACQUIRE, "/fencelock.v1.LockService/Acquire", &request.base);
+}
+
+static void misuse_hold(void *ctx, const struct fl_request_info *hold)
+{
+    struct rogue *s = ctx;
+    Fencelock__V1__ForceReleaseRequest force = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
+    Fencelock__V1__ExtendLeaseRequest extend = FENCELOCK__V1__EXTEND_LEASE_REQUEST__INIT;
+    Fencelock__V1__KeepAliveRequest keep = FENCELOCK__V1__KEEP_ALIVE_REQUEST__INIT;
+    struct fl_str owner = fl_machine_session_owner((*s->truth)->machine, hold->session);
+    char id[FL_SESSION_ID_TEXT_SIZE];
+
+    if (!fl_str_equal(owner, FL_STR(RIGHTS_TEAM)))
+        return;
+    keep.session_id = extend.lease_id = (char *)(uintptr_t)fl_session_id_format(hold->session, id);
+    force.name = (char *)(uintptr_t)names[(hold->name.data[1] - '0') % 4];
+    force.token = hold->token;
+    force.reason = "mine";
+    if (timeline_one_in(s->process.time, 3))
+        make_call(s, CALL_FORBIDDEN, "/fencelock.v1.AdminService/ForceRelease", &force.base);
+    else if (hold->lease_until_ms != 0)
+        make_call(s, CALL_FORBIDDEN, "/fencelock.v1.LockService/ExtendLease", &extend.base);
+    else
+        make_call(s, CALL_FORBIDDEN, "/fencelock.v1.LockService/KeepAlive", &keep.base);
+}
+
+/* False: it does what any rogue does. */
+static bool act_as_guest(struct rogue *s)
+{
+    const struct fl_machine *machine = (*s->truth)->machine;
+    uint64_t choice = fl_machine_rules(machine) != NULL ? between(s, 0, 7) : 0;
+
+    if (choice == 0)
+        rights_change(&s->rights, &s->gateways[between(s, 0, s->n_gateways - 1)]);
+    else if (choice == 1)
+        fl_machine_page_claims(machine, fl_str_from(names[between(s, 0, 3)]), FL_HOLDERS, 1, NULL,
+                               misuse_hold, s);
+    else if (choice == 2 && s->session[0] != '\0')
+        acquire_set(s);
+    return choice <= 2;
+}
+
+/* --- Life --- */
+
 static void act(struct rogue *s)
 {
+    if (is_guest(s) && act_as_guest(s))
+        return;
     if (s->session[0] == '\0') {
         create(s);
         return;

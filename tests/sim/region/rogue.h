@@ -1,9 +1,13 @@
 /* A badly behaved client without the SDK: it uses unary calls, reuses request IDs for other
- * requests, guesses tokens, and abandons calls. It must not affect other clients. */
+ * requests, guesses tokens, and abandons calls. It must not affect other clients.
+ *
+ * As the guest of rights.h, it also tries the sessions and leases of others, and an operator's
+ * command. Each must be refused (A1, A3). */
 #ifndef FL_TESTS_SIM_ROGUE_H
 #define FL_TESTS_SIM_ROGUE_H
 
 #include "gateway_host.h"
+#include "rights.h"
 #include "truth.h"
 
 #define ROGUE_CALLS 4
@@ -21,9 +25,18 @@ struct rogue {
     struct rogue_call {
         struct rogue *rogue;
         struct conn *conn; /* NULL: free */
-        enum rogue_asks { CALL_CREATE, CALL_BEAT, CALL_ACQUIRE, CALL_WRONG, CALL_OTHER } kind;
+        enum rogue_asks {
+            CALL_CREATE,
+            CALL_BEAT,
+            CALL_ACQUIRE,
+            CALL_WRONG,
+            CALL_FORBIDDEN,
+            CALL_OTHER
+        } kind;
+        const struct truth *cluster; /* when it was sent */
     } calls[ROGUE_CALLS];
     uint64_t n_calls;
+    struct rights rights; /* of the guest */
 };
 
 void rogue_init(struct rogue *s, struct net *net, struct truth *const *truth,

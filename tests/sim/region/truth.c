@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "core/internal.h"
 #include "recovery/restore_state.h"
+#include "rights.h"
 #include "tables.h"
 
 typedef unsigned long long ull;
@@ -128,11 +129,13 @@ static void compare(struct truth *t, uint64_t index)
 
 static void note_commands(struct truth *t, const struct fl_batch *batch)
 {
-    for (const struct fl_command *c = batch->commands; c != batch->commands + batch->n; c++) {
+    for (struct fl_command *c = batch->commands; c != batch->commands + batch->n; c++) {
         uint32_t ms = c->type == FL_CMD_OPEN_SESSION ? c->ttl_ms : c->terms.lease_ms;
 
         if (ms > t->longest_ms && c->type != FL_CMD_SET_LEASE_MAX)
             t->longest_ms = ms;
+        if (c->type == FL_CMD_SET_RULES)
+            c->rules = rights_keep(c->rules);
         if (c->type == FL_CMD_SET_PLACEMENT) {
             model_free(t->model);
             t->model = NULL;

@@ -1,0 +1,69 @@
+#include "rights.h"
+
+#include "base/assert.h"
+#include "base/error.h"
+#include "fake_system.h"
+#include "wish.h"
+
+#define GUEST_NAMES 4
+#define CHOICES     (1U << GUEST_NAMES)
+
+/* `names`: one bit for each name that the guest may acquire. */
+static struct fl_rules *rules_new(uint64_t serial, unsigned names)
+{
+    struct fl_buf bytes = FL_BUF_INIT;
+    struct fl_rules *rules;
+
+    fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR(""), FL_STR(""), FL_RIGHTS_ALL});
+    fl_access_rule_put(&bytes,
+                       &(struct fl_access_rule){FL_STR(RIGHTS_TEAM), FL_STR(""), FL_RIGHTS_ALL});
+    for (unsigned name = 0; name < GUEST_NAMES; name++)
+        if ((names >> name & 1) != 0)
+            fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR(RIGHTS_GUEST),
+                                                                fl_str_from(wish_name(name)),
+                                                                FL_RIGHT_ACQUIRE});
+    FL_REQUIRE(fl_rules_new(serial, fl_buf_str(&bytes), &rules) == FL_OK);
+    fl_buf_deinit(&bytes);
+    return rules;
+}
+
+void rights_change(struct rights *rights, struct gateway_host *host)
+{
+    struct timeline *time = host->process.time;
+    unsigned names = (unsigned)timeline_between(time, 0, CHOICES - 1);
+
+    if (rights->n == RIGHTS_VERSIONS_MAX || host->gateway == NULL ||
+        process_is_paused(&host->process))
+        return;
+    timeline_tell(time, "%s reads rules that give the guest the names %x", host->process.name,
+                  names);
+    rights->versions[rights->n] = rules_new(rights->n + 1, names);
+    fake_system_enter(&host->process);
+    fl_gateway_offer_rules(host->gateway, rights->versions[rights->n++]);
+}
+
+void rights_deinit(struct rights *rights)
+{
+    while (rights->n > 0)
+        fl_rules_free(rights->versions[--rights->n]);
+}
+
+bool rights_is_stranger(const struct fl_machine *machine, const struct fl_request *request)
+{
+    struct fl_str owner = fl_machine_session_owner(machine, request->session);
+
+    return owner.len != 0 && !fl_str_equal(owner, request->identity);
+}
+
+struct fl_str rights_keep(struct fl_str bytes)
+{
+    static struct fl_rules *kept[CHOICES];
+
+    for (unsigned names = 0; names < CHOICES; names++) {
+        if (kept[names] == NULL)
+            kept[names] = rules_new(1, names);
+        if (fl_str_equal(fl_rules_bytes(kept[names]), bytes))
+            return fl_rules_bytes(kept[names]);
+    }
+    FL_UNREACHABLE();
+}
