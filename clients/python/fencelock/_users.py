@@ -112,7 +112,7 @@ class Users(_native.Finalized):
             self._has_had_several = True
 
     def remove(self, user: User) -> None:
-        if user not in self.all and isinstance(user.owner, Errand):  # refused: its `finally` may be the pool's next call
+        if user not in self.all and isinstance(user.owner, Errand):  # refused: the pool's next call may be its release
             self._left_at[user.thread] = next(_native.numbers)
         for users in self.all, self.unpaired:
             with contextlib.suppress(ValueError):

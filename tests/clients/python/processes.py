@@ -98,6 +98,14 @@ class Processes(Case):
         self.assertEqual(self.output("client.lock(name).acquire()", first), "1")
         self.assertEqual(self.tokens(), [])
 
+    def test_a_program_that_clears_its_exit_functions_still_gets_callbacks(self):
+        self.assertEqual(self.output("""
+            import atexit
+            with client.lock(name):
+                atexit._clear()
+                print(len(client.describe(name).holders))
+            """), "1")
+
     def test_destructors_release_and_close_during_the_exit(self):
         self.output("""
             def rows():
