@@ -1,11 +1,14 @@
 """A MariaDB server for one test, in a temporary directory, with a Unix socket there and a port on loopback."""
 import os
 import shutil
+import site
 import subprocess
 import tempfile
 
-from fence import sql_fence
-from rig import Server, free_port
+site.addsitedir(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))  # for programs that know only this folder
+
+from fence import sql_fence  # noqa: E402
+from rig import Server, free_port  # noqa: E402
 
 SERVER = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin:/usr/libexec")
 
