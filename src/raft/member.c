@@ -314,6 +314,8 @@ static void handle_role_change(struct fl_member *m, const struct event *event)
     fl_meter_role(m->meter, event->is_leader);
     fl_node_role(m->node, m->now_ms, event->term, event->is_leader,
                  fl_server_node(event->leader_id));
+    if (event->is_leader)
+        fl_member__choose_level(m);
 }
 
 static void apply(struct fl_member *m, const struct event *event)

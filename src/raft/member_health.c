@@ -80,6 +80,21 @@ static void transfer_from_bad_disk(struct fl_member *m, uint64_t to, const char 
                 (ull)fl_server_node(to));
 }
 
+static void use_level(struct fl_member *m, uint16_t level)
+{
+    if (level > m->level)
+        fl_info("member", "all members support format level %u: using it from now on", level);
+    m->level = level;
+    fl_node_set_level(m->node, m->level);
+}
+
+void fl_member__choose_level(struct fl_member *m)
+{
+    struct fl_member_list members = fl_member_list_of(m->engine);
+
+    use_level(m, fl_gossip_look(&m->gossip, m->now_ms, m->now_ms, members.at, members.n).level);
+}
+
 static void apply_gossip(struct fl_member *m, const struct fl_member_info *members, unsigned n)
 {
     struct fl_gossip_view view =
@@ -99,10 +114,7 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
                                                                    : FL_REPLY_ANSWER;
     fl_node_set_refusal(m->node, m->refusal);
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
-    if (view.level > m->level)
-        fl_info("member", "all members support format level %u: using it from now on", view.level);
-    m->level = view.level;
-    fl_node_set_level(m->node, m->level);
+    use_level(m, view.level);
     if (!m->is_refusing && (is_full || disk_hangs(m)))
         transfer_from_bad_disk(m, view.successor, is_full ? "is full" : "hangs");
 }

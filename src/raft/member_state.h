@@ -120,6 +120,8 @@ void fl_member__confirm_arrived(struct fl_member *m);
 /* member_health.c */
 bool fl_member__update_own_status(struct fl_member *m);
 void fl_member__check_health(struct fl_member *m, bool is_news);
+/* For a new leader, which may write the first entry of its cluster in the same step. */
+void fl_member__choose_level(struct fl_member *m);
 void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
 void fl_member__load_disk_states(struct fl_member *m);
 /* For the status. */
