@@ -28,7 +28,9 @@ class Frozen(Case):
         for _ in range(REQUESTS_BEFORE_GOAWAY):
             client("describe", name="job").ok()
         used.is_cut = True
-        events_until(watch, token=acquire(self.client(site.grpc), "job").token)
+        holder = self.client(site.grpc)
+        events_until(watch, token=acquire(holder, "job").token)
+        holder("close").ok()  # while its node runs
 
 
 if __name__ == "__main__":
