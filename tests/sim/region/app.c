@@ -126,7 +126,7 @@ void __wrap_fl_session_step(struct fl_session *session, const struct fl_session_
     struct app *app = s->app;
     const char *broken;
 
-    if (event->type == FL_SESSION_EV_DOWN)
+    if (event->type == FL_SESSION_EV_DOWN && !session->is_closing)
         app->lost_us = now_us(app);
     __real_fl_session_step(session, event);
     s->n_asked += event->type == FL_SESSION_EV_ACQUIRE;
