@@ -131,7 +131,7 @@ func (c *Client) acquire(ctx context.Context, wanted lockOptions) (*Lock, error)
 }
 
 func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Duration) (*Lock, error) {
-	lock := &Lock{name: wanted.Name, kind: wanted.Kind(), releases: &c.releases, contended: make(chan struct{}), lost: make(chan struct{})}
+	lock := &Lock{name: wanted.Name, releases: &c.releases, contended: make(chan struct{}), lost: make(chan struct{})}
 	wanted.Wait, wanted.OnLost, wanted.OnWaiter = wait, lock.lose, func() { close(lock.contended) }
 	wanted.OnError = func(err error) error {
 		err = publicError(err)
@@ -147,6 +147,7 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	}
 	c.wasConnected.Store(true)
 	lock.adopt(hold, wanted.Locks[0])
+	lock.kind = wanted.KindOf(lock.grant.Token)
 	// Granted while the wait was cancelled. A release would not undo a minimum hold, so then the grant counts.
 	if err := ctx.Err(); err != nil && wanted.LeaseID == "" && wanted.MinHold == 0 {
 		_ = lock.ReleaseContext(ctx)

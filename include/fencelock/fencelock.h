@@ -348,6 +348,8 @@ struct fl_acquire_options {
      * joins a queue twice: it lasts at most a day, and fails if its session ends or its name moves.
      */
     bool newest_only;
+    bool is_waiter_optional; /* no warning if on_waiter cannot run: for wrappers that always set it
+                              */
     uint64_t reserved[2];
 };
 

@@ -269,12 +269,14 @@ static void init_lock(struct fl_lock *lock, struct fl_client *client,
     lock->on_lost = options->on_lost != NULL ? options->on_lost : client->on_lost;
     lock->on_lost_ctx = options->on_lost != NULL ? options->ctx : client->on_lost_ctx;
     lock->on_waiter = options->on_waiter;
+    lock->warns_of_waiter = options->on_waiter != NULL && !options->is_waiter_optional;
     lock->on_wait_error = options->on_wait_error;
     lock->ctx = options->ctx;
     lock->requester = pthread_self();
     atomic_init(&lock->refs, 1);
     fl_list_init(&lock->release_ops);
     fl_client__ref(client);
+    fl_request__warn(lock);
 }
 
 /* Checks the arguments and creates the lock. */
@@ -293,7 +295,7 @@ static int prepare(struct fl_client *client, const struct fl_set_member *members
          options->on_wait_error != NULL) &&
         fl_client__need_callbacks(client) < 0)
         return fl_error_set_nomem(error);
-    *ret_lock = fl_request__new_lock(client, members, n_members, options, &r, error);
+    *ret_lock = fl_request__new_lock(members, n_members, options, &r, error);
     if (*ret_lock != NULL)
         init_lock(*ret_lock, client, options);
     return r;
@@ -305,6 +307,7 @@ static int deliver_grant(struct fl_lock *lock, struct fl_error_info *error)
 {
     int r;
 
+    fl_request__warn(lock);
     atomic_store(&lock->has_owner, true); /* first: a later loss is reported, or seen here */
     if (fl_lock_valid(lock, 0)) {
         note_waiter_condition(lock, IS_DELIVERED);

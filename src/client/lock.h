@@ -21,7 +21,8 @@ struct fl_lock {
     void *on_lost_ctx;
     void (*on_waiter)(void *ctx, struct fl_lock *lock);
     void (*on_wait_error)(void *ctx, const struct fl_error_info *error);
-    void *ctx; /* of the options */
+    bool warns_of_waiter; /* if on_waiter cannot run */
+    void *ctx;            /* of the options */
     atomic_uint waiter_conditions;
     pthread_t requester;
     atomic_bool delays_close;
@@ -41,10 +42,11 @@ struct fl_lock {
 
 /* Checks and copies the arguments of an acquire (request.c). Sets only `name`, the request and its
  * back end. NULL: *ret_code is FL_E_INVALID or FL_E_NOMEM. */
-struct fl_lock *fl_request__new_lock(const struct fl_client *client,
-                                     const struct fl_set_member *members, size_t n_members,
+struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t n_members,
                                      const struct fl_acquire_options *options, int *ret_code,
                                      struct fl_error_info *error);
+/* Once for each option without effect. A fast lock is known only after its grant. */
+void fl_request__warn(const struct fl_lock *lock);
 
 /* The client is closing: its held locks are lost. Those that the thread `releaser` requested, if
  * not NULL, count as released. True: a lost callback may be queued. */

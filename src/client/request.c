@@ -92,23 +92,26 @@ static int check_terms(struct fl_part first, const struct fl_terms *terms,
 }
 
 /* Release 0.2.0 accepted these combinations, so they are no errors. */
-static void warn_of_idle_options(const struct fl_acquire_options *options, uint32_t lock_delay_ms)
+void fl_request__warn(const struct fl_lock *lock)
 {
     FL_NOT_CANCELLED;
     static atomic_uint warned; /* one bit for each row */
-    bool is_fast = options->tier == FL_FAST;
-    bool only_finds = is_lease(options) && options->lease_ms == 0;
+    const struct fl_terms *terms = &lock->hold.request.terms;
+    bool has_delay = lock->client->service.wire.lock_delay_ms != 0;
+    bool is_fast = lock->hold.request.tier == FL_FAST;
+    bool has_deadline = lock->hold.first_backend->has_deadline;
+    bool only_finds = has_deadline && terms->lease_ms == 0;
     const struct {
         bool applies;
         const char *option, *lock;
     } rows[] = {
-        {is_fast && options->on_waiter != NULL, "on_waiter", "a fast lock"},
-        {is_fast && lock_delay_ms != 0, "lock_delay_ms", "a fast lock"},
-        {is_lease(options) && options->on_waiter != NULL, "on_waiter", "a lease"},
-        {is_lease(options) && lock_delay_ms != 0, "lock_delay_ms", "a lease"},
-        {only_finds && fl_str_from(options->value).len != 0, "value", "an existing lease"},
-        {only_finds && options->min_hold_ms != 0, "min_hold_ms", "an existing lease"},
-        {only_finds && options->newest_only, "newest_only", "an existing lease"},
+        {is_fast && lock->warns_of_waiter, "on_waiter", "a fast lock"},
+        {is_fast && has_delay, "lock_delay_ms", "a fast lock"},
+        {has_deadline && lock->warns_of_waiter, "on_waiter", "a lease"},
+        {has_deadline && has_delay, "lock_delay_ms", "a lease"},
+        {only_finds && terms->value.len != 0, "value", "an existing lease"},
+        {only_finds && terms->min_hold_ms != 0, "min_hold_ms", "an existing lease"},
+        {only_finds && terms->newest_only, "newest_only", "an existing lease"},
     };
 
     for (unsigned i = 0; i < FL_ARRAY_LEN(rows); i++)
@@ -161,8 +164,7 @@ static struct fl_lock *allocate_lock(struct fl_part first, const struct fl_terms
     return NULL;
 }
 
-struct fl_lock *fl_request__new_lock(const struct fl_client *client,
-                                     const struct fl_set_member *members, size_t n_members,
+struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t n_members,
                                      const struct fl_acquire_options *options, int *ret_code,
                                      struct fl_error_info *error)
 {
@@ -185,7 +187,6 @@ struct fl_lock *fl_request__new_lock(const struct fl_client *client,
     terms.also = (struct fl_str){(const char *)also.data, also.len};
     *ret_code = check_terms(first, &terms, options, error);
     if (*ret_code == FL_OK) {
-        warn_of_idle_options(options, client->service.wire.lock_delay_ms);
         lock = allocate_lock(first, &terms, options, has_no_mode(members, n_members, options));
         *ret_code = lock != NULL ? FL_OK : fl_error_set_nomem(error);
     }

@@ -289,10 +289,13 @@ TEST(an_option_without_effect_warns_once)
                                      .wait_ms = 1};
 
     expect_warnings(1, all, "");
-    expect_warnings(0, (struct fl_acquire_options){.tier = FL_FAST, .max_hold_ms = 1}, "");
+    /* A cluster without Redis would grant a strict lock. */
     expect_warnings(1, (struct fl_acquire_options){.tier = FL_FAST, .on_waiter = ignore_waiter},
-                    "libfencelock: on_waiter has no effect on a fast lock\n"
-                    "libfencelock: lock_delay_ms has no effect on a fast lock\n");
+                    "");
+    expect_warnings(0,
+                    (struct fl_acquire_options){
+                        .lease_ms = 1000, .on_waiter = ignore_waiter, .is_waiter_optional = true},
+                    "");
     all.lease_ms = 1000;
     expect_warnings(1, all,
                     "libfencelock: on_waiter has no effect on a lease\n"

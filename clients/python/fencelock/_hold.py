@@ -52,8 +52,7 @@ class Hold(Call):
         self.is_lease = bool(options.lease_ms or options.lease_id)
         self._outlasts_abandon = bool(options.lease_id)  # another process may be working under that lease
         options.ctx, options.on_lost, options.on_wait_error = self.number, _native.on_lost, _native.on_wait_error
-        if self._waiter_listener is not None or not (options.tier or self.is_lease):  # the library warns of those
-            options.on_waiter = _native.on_waiter
+        options.on_waiter, options.is_waiter_optional = _native.on_waiter, self._waiter_listener is None
         if members:
             self.start(lib.fl_acquire_all_async, native_members(members), len(members), byref(options))
         elif may_block():

@@ -161,9 +161,10 @@ class Lock:
     @property
     def has_waiter(self) -> bool:
         """Whether another request has waited for this lock: a hint to finish early."""
-        if self._options.tier or self._options.lease_ms or self._options.lease_id:
-            warnings.warn("has_waiter has no effect on a fast lock or a lease", RuntimeWarning, stacklevel=2)
         hold = self._hold()
+        is_fast = hold is not None and lib.fl_lock_token(hold.result) == 0  # without Redis, a fast lock is strict
+        if is_fast or self._options.lease_ms or self._options.lease_id:
+            warnings.warn("has_waiter has no effect on a fast lock or a lease", RuntimeWarning, stacklevel=2)
         return hold is not None and hold.has_waiter
 
     def is_valid(self, need: Seconds = 0) -> bool:

@@ -42,7 +42,8 @@ class AcquireOptions(Structure):
     _fields_ = [("mode", c_int), ("limit", c_uint32), ("wait_ms", c_uint32), ("max_hold_ms", c_uint32),
                 ("on_lost", c_void_p), ("ctx", c_void_p), ("tier", c_int), ("min_hold_ms", c_uint32),
                 ("on_waiter", c_void_p), ("on_wait_error", c_void_p), ("value", c_char_p), ("lease_id", c_char_p),
-                ("lease_ms", c_uint32), ("newest_only", c_bool), ("reserved", c_uint64 * 2)]
+                ("lease_ms", c_uint32), ("newest_only", c_bool), ("is_waiter_optional", c_bool),
+                ("reserved", c_uint64 * 2)]
 
 
 class SetMember(Structure):

@@ -224,6 +224,8 @@ def an_option_without_effect_warns_once(s):
 
     s.wait_for(lambda: warnings("value"), "the log")
     assert len(warnings("lock_?delay")) == 1, s.interpreter.log
+    s.acquire(client, name=f"{s.name}/fast", fast=1).ok()
+    s.wait_for(lambda: "a fast lock" in warnings("lock_?delay")[-1], "the log")
 
 
 @scenario

@@ -213,6 +213,11 @@ class Threads(Strict):
         with self.assertWarnsRegex(RuntimeWarning, "has_waiter has no effect"):
             self.assertFalse(self.client.lock(self.name, lease=600).has_waiter)
 
+    def test_a_fast_lock_without_redis_notices_a_waiter(self):
+        with self.client.lock(self.name, fast=True) as hold:
+            self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.2).acquire)
+            wait_for(lambda: hold.has_waiter, "the notice")
+
 
 class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):

@@ -3,8 +3,6 @@ package backend
 import (
 	"log"
 	"sync"
-
-	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 var warnings sync.Map
@@ -19,11 +17,11 @@ func WarnOnce(text string) {
 // Kind names the locks that cannot use all options, for a warning. It is empty for a strict lock in a session.
 type Kind string
 
-// Kind is that of the request, also if a cluster without Redis grants a strict lock.
-func (r *Request) Kind() Kind {
+// KindOf takes the fencing token of the grant: a cluster without Redis grants a strict lock instead of a fast one.
+func (r *Request) KindOf(token uint64) Kind {
 	if r.IsLease() {
 		return "a lease"
-	} else if r.Tier == wire.Fast {
+	} else if token == 0 {
 		return "a fast lock"
 	}
 	return ""

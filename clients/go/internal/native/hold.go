@@ -42,10 +42,8 @@ func (c *client) Acquire(ctx context.Context, r backend.Request) (backend.Hold, 
 		options := C.struct_fl_acquire_options{tier: tierOf(r.Tier), wait_ms: milliseconds(r.Wait),
 			max_hold_ms: milliseconds(r.MaxHold), min_hold_ms: milliseconds(r.MinHold), value: m.option(r.Value),
 			lease_ms: milliseconds(r.Lease), lease_id: m.option(r.LeaseID), newest_only: C.bool(r.NewestOnly),
-			on_lost: callback(C.fencelockLost), on_wait_error: callback(C.fencelockWaitError), ctx: key}
-		if r.Kind() == "" { // else the library warns of an option that the application has not set
-			options.on_waiter = callback(C.fencelockWaiter)
-		}
+			on_lost: callback(C.fencelockLost), on_wait_error: callback(C.fencelockWaitError), ctx: key,
+			on_waiter: callback(C.fencelockWaiter), is_waiter_optional: true}
 		return C.fl_acquire_all_async(c.handle, &members[0], C.size_t(len(members)), &options, callback(C.fencelockAcquired), key,
 			info)
 	}); err != nil {

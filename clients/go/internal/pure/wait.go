@@ -34,19 +34,19 @@ func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.
 	if request.Wait != backend.Forever {
 		w.waitEnd = clock.Now() + request.Wait
 	}
-	c.warnOfUnusedOptions(&request)
 	switch err := c.run(ctx, w.acquire); {
 	case fault.IsTooNew(&request.AcquireRequest, err):
 		return nil, fault.ErrTooNew
 	case err != nil:
 		return nil, err
 	}
+	c.warnOfUnusedOptions(&request, w.grant.Token)
 	return w.hold, nil
 }
 
-func (c *client) warnOfUnusedOptions(r *backend.Request) {
+func (c *client) warnOfUnusedOptions(r *backend.Request, token uint64) {
 	if c.Session.LockDelay != 0 {
-		r.Kind().WarnOfUnused("LockDelay")
+		r.KindOf(token).WarnOfUnused("LockDelay")
 	}
 	if !r.IsLease() || r.Lease != 0 {
 		return
