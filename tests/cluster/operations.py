@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md as they are written, and the mistakes that lie next to them.
+"""The commands of docs/operations.md and recovery.md as they are written, and the mistakes that lie next to them.
 
 Each machine 10.0.0.N of the page is a directory and two loopback ports."""
 import json
@@ -17,8 +17,8 @@ from rig import BIN, PATIENCE, Certs, free_ports, wait_for
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
-def commands(heading):
-    page = (ROOT / "docs/operations.md").read_text().replace("\\\n", "")
+def commands(heading, name="operations.md"):
+    page = (ROOT / "docs" / name).read_text().replace("\\\n", "")
     section = re.search(rf"^#+ {heading}\n(.*?)^#", page, re.M | re.S)[1]
     return re.findall(r"^ {4,}(\S.*)", section, re.M)
 
@@ -27,9 +27,10 @@ START, INIT = commands("Start a cluster")
 START_NEW, ADD = commands("Add a node")
 REPLACE, REMOVE = commands("Replace or remove a node")
 RENEW, = commands("A node that lost its data")
-BACK_UP, CHECK_BACKUP, RESTORE, START_RESTORED = commands("Back up and restore")
+BACK_UP, CHECK_BACKUP, _ = commands("Back up and restore")  # disasters.py has the pipe
+RESTORE, START_RESTORED, _ = commands("From a backup", "recovery.md")
 START_ALONE = START_RESTORED.replace("...", "--listen 10.0.0.1:3362 --peer-listen 10.0.0.1:3363")
-KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("Without a backup")
+KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("From a surviving node", "recovery.md")
 CONVERT, = commands("Convert a cluster of a5448a7")
 
 
