@@ -53,10 +53,14 @@ static const char *read_host_and_port(const char *host, enum fl_port port, char 
     }
     if (strchr(rest + 1, ':') != NULL)
         return "has several colons: write an IPv6 address as [::1]:PORT";
-    if (*rest != ':' || !fl_str_to_number(fl_str_from(rest + 1), UINT16_MAX, &number))
+    if (*rest != ':' || (is_redis(port) && strlen(rest) > 10) ||
+        !fl_str_to_number(fl_str_from(rest + 1), UINT16_MAX, &number))
         return "has an invalid port: use HOST:PORT, with a number up to 65535";
-    snprintf(out, FL_ENDPOINT_BYTES, "%s%.*s:%u", len == 0 ? "*" : "", (int)len, host,
-             (unsigned)number);
+    if (is_redis(port)) /* as typed: the text decides which Redis has a name */
+        snprintf(out, FL_ENDPOINT_BYTES, "%s%.265s", len == 0 ? "*" : "", host);
+    else
+        snprintf(out, FL_ENDPOINT_BYTES, "%s%.*s:%u", len == 0 ? "*" : "", (int)len, host,
+                 (unsigned)number);
     return NULL;
 }
 
