@@ -372,7 +372,7 @@ TEST_WITH(the_gateway_authorizes_fast_locks, struct rights *r)
     call = acquire_fast(rig, "payout/1");
     rig_wait(rig, has_request, rig);
     rig_reply(rig, rig_last(rig, FL_REQ_GET_SESSION),
-              (struct fl_reply){.info.ttl_ms = 10000, .refusal.text = FL_STR("reports")});
+              (struct fl_reply){.info.ttl_ms = 10000, .info.owner = FL_STR("reports")});
     rig_wait(rig, is_finished, call);
     assert_ended(call, FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
 }
