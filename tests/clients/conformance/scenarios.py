@@ -148,15 +148,21 @@ def a_repeated_release_reports_only_real_losses(s):
     locks = [s.acquire(client, name=f"{s.name}/{n}", **kind) for n, kind in enumerate(more_than_remembered)]
     for lock in locks:
         lock.ok()
+    connections = proxy.connections
+
+    def await_arrival(has_arrived, what):
+        """A client gives a silent connection up in the end. What it has not sent by then goes out later."""
+        s.wait_for(lambda: has_arrived() or proxy.connections > connections, what)
+
     proxy.delay_s = 3600  # requests arrive, and answers do not
     s.force_release(lost.token)
     s.service.operator("force-release", f"{s.name}/broken/b", "--token", broken.token,
                        "--by", "oncall", "--reason", "stuck")
     losses, releases = [lock("release") for lock in (lost, broken)], [whole("release")]
-    s.wait_for(lambda: not {"/broken/a", "/whole/a"} & set(kinds.names_in_use(s, other)), "the release of the sets")
+    await_arrival(lambda: not {"/broken/a", "/whole/a"} & set(kinds.names_in_use(s, other)), "the release of the sets")
     releases += [lock("release") for lock in locks]
     for fast in None, 1:
-        s.wait_for(lambda fast=fast: not other("names", prefix=s.name, fast=fast).ok().received("name"), "releases")
+        await_arrival(lambda fast=fast: not other("names", prefix=s.name, fast=fast).ok().received("name"), "releases")
     proxy.delay_s = 0
     proxy.disconnect()
     for release in releases:
