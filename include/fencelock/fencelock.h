@@ -411,7 +411,7 @@ FL_API FL_MUST_CHECK int fl_lease_new_id(char out[FL_LEASE_ID_SIZE]);
 /* Returns true if the lease lasts for at least another `need_ms`. Does no I/O and takes no mutex,
  * so call it before each step. Always false once the lock is lost or released. */
 FL_API bool fl_lock_valid(const struct fl_lock *lock, uint32_t need_ms);
-/* The rest of the lease if no further heartbeat is acknowledged; 0: lost, released or expired. */
+/* The time left without further heartbeats or progress reports; 0: lost, released or expired. */
 FL_API uint64_t fl_lock_remaining_ms(const struct fl_lock *lock);
 /* The fencing token. It is higher than the token of every earlier grant of this name. 0 on the fast
  * tier: stores refuse a token of 0. */

@@ -14,7 +14,7 @@ enum fl_hold_state {
     FL_HOLD_ROUTING,    /* waits for the home of its name */
     FL_HOLD_REQUESTED,  /* a back end has the request: unsent, sent or queued */
     FL_HOLD_PAUSED,     /* between two requests */
-    FL_HOLD_CANCELLING, /* refused: the back end ends the request, and returns a late grant */
+    FL_HOLD_CANCELLING, /* refused: the back end ends the request, and releases a late grant */
     FL_HOLD_HELD,
     FL_HOLD_RELEASING, /* also after a release without an answer */
     FL_HOLD_LOST,      /* the servers may still have a part of it */
@@ -26,7 +26,7 @@ enum fl_hold_event_type {
     /* From the owner. */
     FL_HOLD_EV_START,
     FL_HOLD_EV_TICK,
-    FL_HOLD_EV_CANCEL, /* error; before `granted` or `refused` */
+    FL_HOLD_EV_CANCEL, /* error; before `answered` */
     FL_HOLD_EV_RELEASE,
     FL_HOLD_EV_FORGET, /* the application has freed the lock */
     FL_HOLD_EV_CLOSE,  /* cause, 0: the lock counts as released. The back ends close afterwards */
@@ -56,7 +56,7 @@ struct fl_hold;
 struct fl_hold_backend {
     /* Sends `request` to `target`. */
     void (*acquire)(struct fl_hold *hold);
-    /* Nobody waits for an answer any more: ends the request, and returns a late grant. */
+    /* Nobody waits for an answer any more: ends the request, and releases a late grant. */
     void (*cancel)(struct fl_hold *hold);
     /* The name has another home: ends the request without an answer, if that is safe. */
     void (*withdraw)(struct fl_hold *hold);
@@ -124,6 +124,8 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to);
 /* A wait with newest_only: in a second queue, it would supersede requests that are newer. */
 bool fl_hold_queues_once(const struct fl_hold *hold);
+/* When the lock ends without further progress; UINT64_MAX: never. Any thread. */
+uint64_t fl_hold_progress_due_ms(const struct fl_hold *hold);
 /* After the grant; 0: the lock is no longer held. Any thread. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
 /* The result of a release after the end. Returns the code. Any thread, if the lock is lost. */

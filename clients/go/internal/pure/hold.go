@@ -17,7 +17,7 @@ type backEnd interface {
 	// acquire sends one request, and waits for its answer. It follows no name to another home. After a grant, it has
 	// called hold.take.
 	acquire(context.Context, *route) (answeredBy *cluster, err error)
-	// cancel ends a request that the hold has not taken, and returns a late grant. Then it calls hold.end.
+	// cancel ends a request that the hold has not taken, and releases a late grant. Then it calls hold.end.
 	cancel()
 	// release calls hold.end when the cluster has answered. The function waits for that, for at most the timeout.
 	release() (wait func() error)
@@ -38,6 +38,7 @@ type hold struct {
 	result      error       // of the release, in the state Ended
 	delaysClose bool
 	progress    *time.Timer // nil: no MaxHold
+	progressDue clock.Time
 }
 
 // ---- For the back ends, with the mutex ----
@@ -48,6 +49,7 @@ func (h *hold) take(grant wire.AcquireResponse) {
 		h.holds[h] = true
 	}
 	if h.wanted.MaxHold > 0 {
+		h.progressDue = clock.Now() + h.wanted.MaxHold
 		h.progress = time.AfterFunc(h.wanted.MaxHold, func() { h.locked(h.endWithoutProgress) })
 	}
 }
@@ -82,14 +84,18 @@ func (h *hold) endWithoutProgress() {
 	}
 }
 
-// left notices the end of the lease before a timer does.
+// left notices the end of the lease, or of MaxHold, before a timer does.
 func (h *hold) left() time.Duration {
 	if h.state != state.Held {
 		return 0
 	}
-	left := h.backEnd.trustedUntil() - clock.Now()
+	until, end := h.backEnd.trustedUntil(), h.backEnd.expire
+	if h.progress != nil && h.progressDue < until {
+		until, end = h.progressDue, h.endWithoutProgress
+	}
+	left := until - clock.Now()
 	if left <= 0 {
-		h.backEnd.expire()
+		end()
 	}
 	return clock.Max(left, 0)
 }
@@ -113,7 +119,8 @@ func (h *hold) LostCause() (cause fault.Cause) {
 
 func (h *hold) Progress() {
 	h.locked(func() {
-		if h.progress != nil && h.state != state.Ended {
+		if h.progress != nil && h.left() > 0 {
+			h.progressDue = clock.Now() + h.wanted.MaxHold
 			h.progress.Reset(h.wanted.MaxHold)
 		}
 	})
