@@ -4,11 +4,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import dataclasses
 import functools
 import inspect
 import re
 import string
-from typing import TYPE_CHECKING, Any, Callable, Iterator, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Callable, Iterator, Tuple, TypeVar, cast
 
 from ._arguments import wrong_type
 from ._errors import InvalidArgument, InvalidType
@@ -77,7 +78,21 @@ class _NameFormatter(string.Formatter):
         if not isinstance(value, str) and re.search(r" at 0x[0-9a-f]+>", format(converted)):
             raise InvalidArgument(f"name would contain the address of a {type(value).__name__}, which differs in each "
                                   "process: use an attribute, as in {invoice.id}", field="name")
+        if any(repr(found) in format(converted) for found in _sets_in(value)):
+            raise InvalidArgument("name would contain a set, whose order differs in each process: pass sorted(...), "
+                                  "or lock each item with lock_all()", field="name")
         return converted
+
+
+def _sets_in(value: object, outer: Tuple[int, ...] = ()) -> Iterator[object]:
+    if isinstance(value, (set, frozenset)):
+        yield value
+    elif id(value) not in outer:
+        parts = [*value.items()] if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else ()
+        if dataclasses.is_dataclass(value):
+            parts = [getattr(value, field.name, None) for field in dataclasses.fields(value) if field.repr]
+        for part in parts:
+            yield from _sets_in(part, (*outer, id(value)))
 
 
 @contextlib.contextmanager

@@ -1,5 +1,6 @@
 """What only Python has, with threads: shared lock objects, the decorator, arguments and errors."""
 import contextlib
+import dataclasses
 import copy
 import gc
 import math
@@ -259,6 +260,14 @@ class Decorator(Case):
             for value in object(), [object()]:
                 self.assertRaisesRegex(fencelock.InvalidArgument, "address", self.client.locked(template)(pay), value)
         self.assertEqual(self.client.locked("{invoice}")(pay)("<a at 0x1>"), "<a at 0x1>")
+
+    def test_a_set_in_a_name_is_refused(self):
+        name_for = self.client.locked("a/{ids}")(lambda ids: fencelock.current_lock().name)
+        batch, ids = dataclasses.make_dataclass("Batch", ["ids"]), {"x", "y"}
+        for value in ids, frozenset(ids), [(1, ids)], {"k": ids}, {frozenset(ids): 1}, batch(ids):
+            self.assertRaisesRegex(fencelock.InvalidArgument, "contain a set", name_for, value)
+        batch.__str__ = lambda self: "+".join(sorted(self.ids))
+        self.assertEqual([name_for(batch(ids)), name_for((1,)), name_for("{1}")], ["a/x+y", "a/(1,)", "a/{1}"])
 
     def test_work_that_would_run_after_the_release_is_refused(self):
         def rows():
