@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from ._client import Client
 
 L = TypeVar("L", bound="Lock")
+_KEEP_THE_HOLD = "Write `hold = lock.acquire()` before `try`, and `hold.release()` in its `finally`"
 
 
 class Lock:
@@ -148,7 +149,7 @@ class Lock:
 
     @property
     def remaining(self) -> float:
-        """The rest of the lease if no further heartbeat is acknowledged."""
+        """The rest of the lease if no further heartbeat is acknowledged, at most the rest of max_hold."""
         hold = self._hold()
         return hold.remaining if hold else 0.0
 
@@ -245,11 +246,18 @@ class Lock:
         return self._hold_of(user)
 
     def _release(self) -> Steps[None]:
-        user = self._current()
+        for left in self._users.unreleased.copy():
+            if left is self._user or self._user is None and left.owner is caller() and not self._users.of(left.owner):
+                return (yield from self._release_after_block(left, self._users.unreleased.pop(left)))
+        user = self._user or self._users.current()
         if user is None or (hold := user.hold) is None:
-            raise RuntimeError(f"{self.name} is not acquired")
+            advice = f" by this caller. {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
+            raise RuntimeError(f"{self.name} is not acquired{advice}")
         if user.is_inside and user.thread is not thread() and not user.is_in_generator and user is not self._user:
             raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
+        if self._user is None and self._users.may_be_of_rival(user):
+            warnings.warn(f"the lock object of {self.name} has had several holders or requests, so this release() may "
+                          f"end the hold of another. {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=4)
         try:
             user.hold = None
             if not user.is_inside:
@@ -266,6 +274,14 @@ class Lock:
             raise
         except BaseException:
             hold.abandon()
+            raise
+
+    def _release_after_block(self, user: User, hold: Hold) -> Steps[None]:
+        try:
+            yield from hold.release()
+        except Error as error:
+            if not isinstance(error, LockLost):  # release() can try again, and `with` makes a new request
+                self._users.unreleased[user] = hold
             raise
 
     def _entering(self, frame: FrameType) -> User:
@@ -305,7 +321,7 @@ class Lock:
         self._users.remove(user)
         try:
             if user.hold is not None:
-                yield from user.hold.release()
+                yield from self._release_after_block(user, user.hold)
         except LockLost:
             user.turn.has_failed = True
             if not has_failed:

@@ -5,6 +5,7 @@ Both call acquire() and then __enter__() on its result, so only the stack tells 
 from __future__ import annotations
 
 import inspect
+import itertools
 import warnings
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Iterator, Optional, Tuple
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from ._lock import Lock
 
 _WRAPPERS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
+_POOL = "concurrent/futures/thread.py"
 
 
 class Origin:
@@ -37,6 +39,11 @@ class Origin:
             "at its end: if that is intended, call release() instead",
             RuntimeWarning, entering.f_code.co_filename, entering.f_lineno,
             registry=entering.f_globals.setdefault("__warningregistry__", {}))
+
+    def is_of_ended_job(self, frame: FrameType) -> bool:
+        """Whether a pool ran acquire() in an earlier job than `frame`. Its thread may serve another caller now."""
+        job = list(itertools.takewhile(lambda call: not call[1].co_filename.endswith(_POOL), self._calls))
+        return job != self._calls and not any(_call_of(running) in job for running in _stack(frame))
 
 
 def reentry(name: str) -> RuntimeError:

@@ -13,7 +13,7 @@ import threading
 import warnings
 import weakref
 from contextvars import ContextVar
-from typing import Callable, List, Optional, Tuple
+from typing import Callable, Dict, List, Optional, Tuple
 
 from . import _native
 from ._hold import Hold
@@ -90,6 +90,9 @@ class Users(_native.Finalized):
         self.all: List[User] = []  # in the order of their grants
         self.unpaired: List[User] = []  # they came by a call of __enter__()
         self.open_blocks: List[None] = []  # one item for each such call that has had no call of __exit__()
+        self.unreleased: Dict[User, Hold] = {}  # leases whose release at the end of `with` had no answer
+        self.has_had_rivals = False  # requests at the same time or of several callers, also refused ones
+        self._first: Optional[Turn] = None
         self._latest: Optional[Turn] = None
         self._has_had_several = False
         self._left_at: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
@@ -97,6 +100,9 @@ class Users(_native.Finalized):
         self._finalize = functools.partial(list, map(_report_dropped, self.all))
 
     def begin_turn(self, owner: object) -> Turn:
+        self._first = self._first or Turn(self, owner)
+        if self.all or self._first.owner() is not owner:
+            self.has_had_rivals = True
         turns = _turns.get()
         for turn in turns:
             if turn.is_of(self, owner) and not turn.has_failed:
@@ -144,6 +150,14 @@ class Users(_native.Finalized):
     def must_guess(self) -> bool:
         """Whether current() may answer the caller with the hold of another request."""
         return self._has_had_several and self.of(me := caller()) is None and self._inherited_by(me) is None
+
+    def may_be_of_rival(self, user: User) -> bool:
+        """Whether the caller's release() may belong to another request than that of `user`."""
+        if not self.has_had_rivals:
+            return False
+        if user.owner is not (me := caller()):
+            return self._inherited_by(me) is None
+        return not user.is_inside and user.origin is not None and user.origin.is_of_ended_job(sys._getframe())
 
     def _inherited_by(self, me: object) -> Optional[Turn]:
         return next((turn for turn in _turns.get() if turn.users() is self and turn.owner() is not me), None)

@@ -128,6 +128,32 @@ class Threads(Strict):
         self.assertEqual(self.tokens(), [other(lambda: hold.token).result()])
         hold.release()
 
+    def test_a_release_from_a_pool_warns_after_a_refused_request(self):
+        def in_new_context(pool):
+            return lambda call: pool(contextvars.Context().run, call)
+
+        one, two, three = self.thread(), self.thread(), self.thread()
+        for holder, rival, releaser in map(in_new_context, (one, two, one)), (one, two, three), (one, one, one):
+            lock = self.client.lock(self.name)
+            hold = holder(lock.acquire).result()
+            self.assertIsInstance(rival(lock.acquire).exception(), (fencelock.LockTimeout, RuntimeError))
+            self.assertRaisesRegex(RuntimeWarning, r"hold\.release\(\)", releaser(lock.release).result)
+            self.assertEqual(self.tokens(), [hold.token])
+            releaser(hold.release).result()
+
+    def test_the_holder_releases_without_a_warning_after_a_refused_request(self):
+        lock, rival = self.client.lock(self.name), self.thread()
+
+        def job():
+            lock.acquire()
+            self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
+            self.assertRaisesRegex(RuntimeError, r"not acquired.*hold\.release\(\)", rival(lock.release).result)
+            lock.release()
+
+        job()
+        self.thread()(job).result()
+        self.assertEqual(self.tokens(), [])
+
     def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
         lock, other = self.client.lock(self.name), self.thread()
         earlier = lock.acquire()
