@@ -75,6 +75,7 @@ func NewClient(options Options) (*Client, error) {
 
 // Close reports the held locks as lost, which cancels their work, and then releases them. It ends all waits, watches and
 // elections, and waits for the work of WithLock and Lead, then for the cluster, each for at most Options.Timeout.
+// A lease stays held, and its work is not cancelled.
 func (c *Client) Close() {
 	if c.exists() {
 		c.releases.wait()
