@@ -27,6 +27,10 @@ struct kind {
 };
 
 static const struct kind
+    no_node = {"NO_LEADER",
+               "Start the nodes that are down, and check the network to their peer ports. If the "
+               "cluster is new or was restored, restart this gateway. If most nodes are gone for "
+               "good, run `fencelock restore`."},
     not_formed = {"NOT_FORMED",
                   "If there never was a cluster, run `fencelock init`. To join one, run `fencelock "
                   "node add` there. If its data is lost, run `fencelock restore` with a backup; "
@@ -45,6 +49,9 @@ static const struct kind
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
+    rival = {"TWO_CLUSTERS",
+             "Stop all nodes of the older cluster, and empty their directories. It has the lower "
+             "`token` in `fencelock status --json`: ask each node alone with --endpoints."},
     node_needed = {"NODE_DOWN", "Start or restart the node."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     disk_full = {"DISK_FULL",
@@ -214,18 +221,37 @@ static void review_member(struct review *r, const Member *member, bool is_empty)
                     text_of(r, "%s runs without the leader: it is cut off, or lost its data", who));
 }
 
+/* Returns whether there is one. */
+static bool review_rival(struct review *r)
+{
+    for (size_t i = 0; i < r->status->n_nodes; i++) {
+        const Node *node = r->status->nodes[i];
+
+        if (node->rival[0] == '\0')
+            continue;
+        add_problem(r, CRITICAL, &rival,
+                    text_of(r,
+                            "two clusters may grant the same locks: node %" PRIu64
+                            " has met a node of cluster %s, which has the same name",
+                            node->node_id, node->rival));
+        return true;
+    }
+    return false;
+}
+
 static void review_voters(struct review *r)
 {
     const Node *witness = r->leader != NULL ? r->leader : find_newest(r->status);
     struct fl_quorum quorum = witness != NULL ? fl_quorum_of(witness) : (struct fl_quorum){0};
     unsigned lost = witness != NULL ? count_lost_voters(r, witness) : 0;
     Fencelock__V1__Verdict *verdict = r->verdict;
+    bool has_rival = review_rival(r);
 
     verdict->voters = quorum.voters;
     verdict->voters_up = quorum.up;
     verdict->summary = (char *)"no leader: no locks are granted";
     if (witness == NULL) {
-        add_problem(r, CRITICAL, &no_leader, "this gateway reaches no node");
+        add_problem(r, CRITICAL, &no_node, "this gateway reaches no node");
         return;
     }
     if (r->leader != NULL) {
@@ -248,7 +274,8 @@ static void review_voters(struct review *r)
                             " sees %u of %u voters, and an election needs %u",
                             witness->node_id, quorum.up, quorum.voters, quorum.voters / 2 + 1));
     }
-    for (size_t i = 0; i < witness->n_members; i++)
+    /* A member that seems down may be the newer cluster: replacing it would destroy that one. */
+    for (size_t i = 0; i < witness->n_members && !has_rival; i++)
         review_member(r, witness->members[i], has_lost_data(r, witness, witness->members[i]));
 }
 

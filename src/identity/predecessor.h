@@ -5,7 +5,11 @@
  * command.
  *
  * ID7  No successor begins while a node answers as its predecessor, whatever the operator says.
- * ID8  An address that may hide such a node needs the operator's word that it does not. */
+ * ID8  A process that may be such a node needs the operator's word that it is not. So does an
+ *      address without an answer, but only for a replacement: a restore expects it.
+ *
+ * `init` has no predecessor to probe. An empty node refuses it once an old member has greeted it
+ * (raft/formation.h). A second cluster that runs after all is reported by raft/member_peers.c. */
 #ifndef FL_IDENTITY_PREDECESSOR_H
 #define FL_IDENTITY_PREDECESSOR_H
 

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "identity/lineage.h"
 #include "protocol/wire.h"
 #include "raft/member_state.h"
 #include "raft/message.h"
@@ -239,6 +240,12 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     status->version = m->version;
     status->expiries = fl_expiries_read(m->expiries, arena, &status->n_expiries);
     fl_member__report_health(m, status);
+    if (fl_member__rival(m) != 0) {
+        char id[FL_CLUSTER_ID_DIGITS + 1];
+
+        snprintf(id, sizeof id, "%016llx", (ull)m->rival);
+        status->rival = fl_arena_text(arena, fl_str_from(id));
+    }
     n = n < FL_MEMBERS_MAX ? n : (unsigned)FL_MEMBERS_MAX;
     status->n_members = n;
     status->members = fl_arena_alloc(arena, n * sizeof *status->members);

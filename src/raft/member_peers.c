@@ -10,6 +10,9 @@
 #include "base/log.h"
 #include "raft/message.h"
 
+/* Several times the longest pause between two attempts to connect. */
+#define RIVAL_KEPT_MS 10000
+
 /* If a node loses its directory twice within this time, an operator must find the cause. */
 #define AUTO_REPLACE_EVERY_MS 3600000
 
@@ -317,16 +320,25 @@ static void note_start(struct fl_member *m, const struct fl_handshake *theirs)
     m->status_due_ms = m->now_ms; /* so that save_disk_states() runs at once */
 }
 
-/* Only the operator knows which of the two clusters is the right one. */
-static void report_rival(struct fl_member *m, const struct fl_handshake *theirs)
+uint64_t fl_member__rival(const struct fl_member *m)
 {
-    if (m->has_rival || !theirs->is_member || theirs->instance == m->instance)
+    return m->now_ms < m->rival_met_ms + RIVAL_KEPT_MS ? m->rival : 0;
+}
+
+/* Another cluster with our name expects a member at our address, or runs where we expect one. Only
+ * the operator knows which of the two is the right one. */
+static void note_rival(struct fl_member *m, const struct fl_handshake *theirs, bool we_dialled)
+{
+    if (m->instance == 0 || theirs->instance == 0 || theirs->instance == m->instance ||
+        !(theirs->is_member || we_dialled))
         return;
-    m->has_rival = true;
-    fl_error("member",
-             "node %llu of cluster %016llx expects a member at this address, but this node belongs "
-             "to cluster %016llx. Both may grant the same locks: stop one of them",
-             (ull)fl_server_node(theirs->from), (ull)theirs->instance, (ull)m->instance);
+    if (fl_member__rival(m) == 0)
+        fl_error("member",
+                 "node %llu of cluster %016llx runs, but this node belongs to cluster %016llx. "
+                 "Both may grant the same locks: stop one of them",
+                 (ull)fl_server_node(theirs->from), (ull)theirs->instance, (ull)m->instance);
+    m->rival = theirs->instance;
+    m->rival_met_ms = m->now_ms;
 }
 
 /* Stores nothing about nodes of other clusters. */
@@ -336,11 +348,10 @@ uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_han
     uint64_t ours = m->instance != 0 ? m->instance : fl_formation_claimant(&m->formation, now_ms);
 
     m->now_ms = now_ms;
+    note_rival(m, theirs, dialled != NULL);
     if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
         if (m->instance == 0)
             fl_formation_claim(&m->formation, now_ms, theirs);
-        else
-            report_rival(m, theirs);
         if (m->formation.is_asked && m->formation.claim != 0)
             dial_listed(m); /* the others must stop forming, too */
         return FL_PEER_LOST_DATA;

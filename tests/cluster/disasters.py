@@ -98,6 +98,29 @@ class Disasters(unittest.TestCase):
         bed.start(1)
         self.assertGreater(token(bed), lost)
 
+    def test_old_nodes_that_return_beside_a_restored_one_are_critical_on_both_sides(self):
+        bed = self.enterContext(Bed(nodes=3))
+        backup = f"{bed.dir}/backup.flb"
+        bed.tool("backup", backup)
+        bed.kill(1, 2, 3)
+        bed.wipe(1)
+        tool(*self.restore_words(bed, backup), "--old-ttl", "0")
+        bed.start(1)
+        token(bed)
+        for i in 2, 3:
+            bed.start(i)
+
+        def check(node):
+            return bed.tool("status", "--check", "--endpoints", bed.endpoints([node]), check=False)
+
+        for node in 1, 2:
+            wait_for(lambda node=node: "two clusters may grant" in check(node).stdout, "the second cluster in `status`")
+            done = check(node)
+            self.assertEqual(done.returncode, 2)
+            self.assertNotIn("node replace", done.stdout)
+        bed.kill(2, 3)
+        wait_for(lambda: check(1).returncode < 2, "the end of the alarm")
+
     def test_the_refusal_because_of_leases_prints_a_command_that_works(self):
         bed = self.enterContext(Bed(nodes=1))
         backup = os.path.join(bed.dir, "it's $HOME.flb")

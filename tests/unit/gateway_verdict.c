@@ -86,6 +86,13 @@ TEST_WITH(standbys_and_nodes_without_the_leader_add_no_vote, struct rig *rig)
     expect_verdict(rig, "warning; 3 of 4 voters: the next failure stops locks; NODE_CUT_OFF");
 }
 
+TEST_WITH(a_second_cluster_is_critical_and_no_node_to_replace, struct rig *rig)
+{
+    stop_node(rig, 5);
+    rig->nodes[1]->rival = "00000000000000e1";
+    expect_verdict(rig, "critical; 4 of 5 voters; TWO_CLUSTERS");
+}
+
 TEST_WITH(the_worst_problem_is_first_and_sets_the_level, struct rig *rig)
 {
     rig->facts.has_rules = false;
