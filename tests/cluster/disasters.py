@@ -41,7 +41,8 @@ class Disasters(unittest.TestCase):
             bed.wipe(i)
             bed.start(i)
         verdict = wait_for(lambda: "majority is lost" in (text := bed.tool(
-            "status", "--endpoints", bed.endpoints([1]), check=False).stdout) and " ".join(text.split()), "the loss in `status`")
+            "status", "--endpoints", bed.endpoints([1]), check=False).stdout) and " ".join(text.split()),
+            "the loss in `status`")
         self.assertRegex(verdict, "2 of 3 voters.*fencelock restore.*stop all holders.*fencelock init")
         self.assertIn("stop all its nodes and all holders", tool("init", *bed.cluster_options(), code=1).stderr)
 
