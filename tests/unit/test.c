@@ -1,6 +1,8 @@
 #include "test.h"
 
+#include <fnmatch.h>
 #include <signal.h>
+#include <stdio.h>
 
 #define TESTS_MAX 64
 
@@ -15,8 +17,23 @@ void fl_test_add(const char *name, CMUnitTestFunction run)
     tests[n_tests++] = (struct CMUnitTest){.name = name, .test_func = run};
 }
 
+/* cmocka passes when its filter leaves no test. Exits, because some callers expect failures. */
+static void require_story(void)
+{
+    const char *story = getenv("STORY");
+
+    if (story == NULL)
+        return;
+    for (size_t i = 0; i < n_tests; i++)
+        if (fnmatch(story, tests[i].name, 0) == 0)
+            return;
+    fprintf(stderr, "STORY=%s matches no test of this program\n", story);
+    exit(EXIT_FAILURE);
+}
+
 int fl_test_run(const char *group)
 {
+    require_story();
     signal(SIGPIPE, SIG_IGN); /* like the daemon; the library blocks it in its threads */
     for (size_t i = 0; i < n_tests; i++) {
         tests[i].setup_func = fl_test_begin;
