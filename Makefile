@@ -83,7 +83,7 @@ lint:
 
 format:
 	$(install)
-	@git ls-files '*.c' '*.h' | xargs clang-format-19 -i
+	@git ls-files -z --cached --others --exclude-standard '*.c' '*.h' | xargs -0 clang-format-19 -i
 
 # Figures of this machine: latency, saturation, the region's load (ARGS="region --seconds 2", ARGS=--help).
 bench:
