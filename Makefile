@@ -7,7 +7,7 @@ DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 
 # Each target installs and builds only what it needs. scripts/install-deps lists its packages, and an alias_target() in a
 # meson.build its programs: both under the name of the target. scripts/try-targets tries each on a new Debian.
-install = @scripts/install-deps $@
+install = @scripts/check-build $(BUILD) && scripts/install-deps $@
 define build_alias
 @[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
 @grep -q '^build $@:' $(BUILD)/build.ninja || meson configure $(BUILD) -Dtests=true
@@ -23,7 +23,7 @@ $(BUILD)/build.ninja:
 	@meson setup $(BUILD) -Dtests=false
 
 deps:
-	@scripts/install-deps
+	@scripts/check-build $(BUILD) && scripts/install-deps
 
 # A five-node cluster on this machine, with its data under run/ (DIR=...). ^C stops it.
 run: build
