@@ -1,6 +1,7 @@
 """Starts nodes, gateways, Redis and proxies for the tests: see README.md.
 
-These names need only the standard library. `calls`, `sessions` and `streams` also need grpcio and protoc."""
+Importing these names needs only the standard library. `calls`, `sessions` and `streams` also need grpcio and protoc,
+and so does starting a `Bed` on loopback."""
 # flake8: noqa: F401
 from .balancers import Haproxy, Nginx
 from .bed import Bed
