@@ -105,7 +105,7 @@ func (l *Lock) Token() uint64 { return l.grant.Token }
 // FastToken returns the token of a lock on the fast tier. Strict tokens count separately.
 func (l *Lock) FastToken() uint64 { return l.grant.FastToken }
 
-// Remaining returns the rest of the lease if no further heartbeat is acknowledged, at most the rest of MaxHold.
+// Remaining returns the rest of the lease if no further heartbeat is acknowledged.
 func (l *Lock) Remaining() time.Duration { return l.held().Remaining() }
 
 // Check returns a *LockLost unless the lease lasts for longer than need. It sends nothing: call it before each step.

@@ -317,7 +317,8 @@ struct fl_acquire_options {
     uint32_t wait_ms;         /* 0: do not wait; at most one day, or FL_WAIT_FOREVER */
     uint32_t max_hold_ms;     /* 0: no limit. Otherwise the lock is released and lost when neither
                                * fl_lock_progress() nor fl_release() is called for this time.
-                               * Heartbeats show that the process is alive, not that it works. */
+                               * Heartbeats show that the process is alive, not that it works.
+                               * fl_lock_valid() counts on progress: keep each step shorter. */
     fl_lost_callback on_lost; /* for this lock, instead of the client's callback */
     void *ctx;                /* for on_lost, on_waiter and on_wait_error */
     enum fl_lock_tier tier;   /* default: FL_STRICT */
@@ -411,7 +412,7 @@ FL_API FL_MUST_CHECK int fl_lease_new_id(char out[FL_LEASE_ID_SIZE]);
 /* Returns true if the lease lasts for at least another `need_ms`. Does no I/O and takes no mutex,
  * so call it before each step. Always false once the lock is lost or released. */
 FL_API bool fl_lock_valid(const struct fl_lock *lock, uint32_t need_ms);
-/* The time left without further heartbeats or progress reports; 0: lost, released or expired. */
+/* The rest of the lease if no further heartbeat is acknowledged; 0: lost, released or expired. */
 FL_API uint64_t fl_lock_remaining_ms(const struct fl_lock *lock);
 /* The fencing token. It is higher than the token of every earlier grant of this name. 0 on the fast
  * tier: stores refuse a token of 0. */

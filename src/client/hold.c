@@ -27,11 +27,6 @@ bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to)
     return (transitions[from] >> to & 1) != 0;
 }
 
-uint64_t fl_hold_progress_due_ms(const struct fl_hold *hold)
-{
-    return hold->max_hold_ms != 0 ? hold->progress_ms + hold->max_hold_ms : UINT64_MAX;
-}
-
 static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
 {
     enum fl_hold_state state = hold->state;
@@ -42,8 +37,9 @@ static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
     case FL_HOLD_PAUSED:
         return hold->retry_at_ms;
     case FL_HOLD_HELD:
-        return hold->backend->has_deadline ? hold->backend->trusted_until_ms(hold)
-                                           : fl_hold_progress_due_ms(hold);
+        if (hold->backend->has_deadline)
+            return hold->backend->trusted_until_ms(hold);
+        return hold->max_hold_ms != 0 ? hold->progress_ms + hold->max_hold_ms : UINT64_MAX;
     default:
         return UINT64_MAX;
     }
@@ -375,12 +371,9 @@ uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
 {
     /* In this order: a lock is lost before the lease of the next session begins. */
     uint64_t until_ms = hold->backend->trusted_until_ms(hold);
-    uint64_t due_ms = fl_hold_progress_due_ms(hold);
     enum fl_hold_state state = hold->state;
 
-    if (state != FL_HOLD_HELD && state != FL_HOLD_DETACHED)
-        return 0;
-    return until_ms < due_ms ? until_ms : due_ms;
+    return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED ? until_ms : 0;
 }
 
 /* ---- Members ---- */

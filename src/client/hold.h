@@ -124,8 +124,6 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to);
 /* A wait with newest_only: in a second queue, it would supersede requests that are newer. */
 bool fl_hold_queues_once(const struct fl_hold *hold);
-/* When the lock ends without further progress; UINT64_MAX: never. Any thread. */
-uint64_t fl_hold_progress_due_ms(const struct fl_hold *hold);
 /* After the grant; 0: the lock is no longer held. Any thread. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
 /* The result of a release after the end. Returns the code. Any thread, if the lock is lost. */

@@ -383,14 +383,12 @@ enum fl_lost_cause fl_lock_lost_cause(const struct fl_lock *lock)
     has_expired = !fl_lock_valid(lock, 0) && atomic_load(&lock->has_owner);
     if (lock->hold.lost_cause != 0 || !has_expired)
         return lock->hold.lost_cause;
-    if (fl_hold_progress_due_ms(&lock->hold) < lock->hold.backend->trusted_until_ms(&lock->hold))
-        return FL_LOST_NO_PROGRESS;
     return lock->hold.backend->has_deadline ? FL_LOST_LEASE_ENDED : FL_LOST_LEASE;
 }
 
 void fl_lock_progress(struct fl_lock *lock)
 {
-    if (fl_lock_valid(lock, 0)) /* a lock that was invalid stays so */
+    if (lock != NULL)
         atomic_store(&lock->hold.progress_ms, fl_client_now_ms());
 }
 

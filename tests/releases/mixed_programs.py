@@ -21,8 +21,7 @@ CORRECTED = {
     # The garbage collector released a lock while its work continued.
     "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
     # It asserts that `with` returns the lock object itself, where it now returns a hold.
-    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token",
-                 "test_usual_forms"},  # it trusts a lock for longer than the rest of its max_hold
+    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token"},
 }
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]

@@ -112,16 +112,6 @@ def progress_keeps_a_lock_and_a_leadership(s):
 
 
 @scenario
-def a_lock_is_trusted_for_at_most_its_maximum_hold(s):
-    client = s.client(ttl=20 * MINUTE)
-    lock = s.acquire(client, max_hold=10 * MINUTE).ok()
-    lock("check", need=MINUTE).ok(remaining=range(MINUTE, 10 * MINUTE + 1))
-    lock("check", need=10 * MINUTE).fails("LockLost")
-    lock("release").ok()
-    s.acquire(client, max_hold=60 * MINUTE).ok()("check", need=0).ok(remaining=range(10 * MINUTE, 20 * MINUTE))
-
-
-@scenario
 def every_call_has_a_deadline(s):
     proxy = s.proxy()
     proxy.is_cut = True

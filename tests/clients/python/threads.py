@@ -286,7 +286,7 @@ class Values(Case):
     def test_usual_forms(self):
         minute = timedelta(minutes=1)
         with fencelock.Client([self.node.endpoints] * 2, ttl=10 * minute, timeout="60") as client:
-            with client.lock(self.name, wait=minute, max_hold=2 * minute) as lock:
+            with client.lock(self.name, wait=minute, max_hold=minute) as lock:
                 self.assertEqual((lock.is_valid(minute), lock.is_valid(10 * minute)), (True, False))
 
     def test_wrong_arguments_are_named(self):

@@ -38,7 +38,6 @@ type hold struct {
 	result      error       // of the release, in the state Ended
 	delaysClose bool
 	progress    *time.Timer // nil: no MaxHold
-	progressDue clock.Time
 }
 
 // ---- For the back ends, with the mutex ----
@@ -49,7 +48,6 @@ func (h *hold) take(grant wire.AcquireResponse) {
 		h.holds[h] = true
 	}
 	if h.wanted.MaxHold > 0 {
-		h.progressDue = clock.Now() + h.wanted.MaxHold
 		h.progress = time.AfterFunc(h.wanted.MaxHold, func() { h.locked(h.endWithoutProgress) })
 	}
 }
@@ -84,18 +82,14 @@ func (h *hold) endWithoutProgress() {
 	}
 }
 
-// left notices the end of the lease, or of MaxHold, before a timer does.
+// left notices the end of the lease before a timer does.
 func (h *hold) left() time.Duration {
 	if h.state != state.Held {
 		return 0
 	}
-	until, end := h.backEnd.trustedUntil(), h.backEnd.expire
-	if h.progress != nil && h.progressDue < until {
-		until, end = h.progressDue, h.endWithoutProgress
-	}
-	left := until - clock.Now()
+	left := h.backEnd.trustedUntil() - clock.Now()
 	if left <= 0 {
-		end()
+		h.backEnd.expire()
 	}
 	return clock.Max(left, 0)
 }
@@ -119,8 +113,7 @@ func (h *hold) LostCause() (cause fault.Cause) {
 
 func (h *hold) Progress() {
 	h.locked(func() {
-		if h.progress != nil && h.left() > 0 {
-			h.progressDue = clock.Now() + h.wanted.MaxHold
+		if h.progress != nil && h.state != state.Ended {
 			h.progress.Reset(h.wanted.MaxHold)
 		}
 	})
