@@ -149,7 +149,7 @@ class Lock:
 
     @property
     def remaining(self) -> float:
-        """The rest of the lease if no further heartbeat is acknowledged, at most the rest of max_hold."""
+        """The rest of the lease if no further heartbeat is acknowledged."""
         hold = self._hold()
         return hold.remaining if hold else 0.0
 
