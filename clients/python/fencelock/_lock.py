@@ -6,6 +6,7 @@ import copy
 import inspect
 import sys
 import warnings
+import weakref
 from types import FrameType
 from typing import TYPE_CHECKING, List, Optional, Tuple, TypeVar
 
@@ -185,6 +186,8 @@ class Lock:
 
     def _current(self) -> Optional[User]:
         user = self._user or self._users.current()
+        if self._user is not None and not self._user.is_inside and self._user.owner is not caller():
+            self._user.is_passed_on = True
         if user is not None and self._must_guess:
             warnings.warn(f"the lock object of {self.name} has had several holders, and this may be the hold of "
                           "another: use the hold that `with` or acquire() returns", RuntimeWarning, stacklevel=4)
@@ -208,7 +211,7 @@ class Lock:
         if user is self._user:
             return self
         hold = copy.copy(self)
-        hold._user = user
+        hold._user, user.returned = user, weakref.ref(hold)
         return hold
 
     def _used_by(self, user: User) -> User:
@@ -287,7 +290,10 @@ class Lock:
     def _entering(self, frame: FrameType) -> User:
         user = self._used_by(self._users.acquired_by_caller() or User(self._users))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
-            user.origin.check_takeover(self, frame, is_same_task=user.owner is caller())
+            is_kept_elsewhere = user.returned() is not None and user is not self._user
+            if is_kept_elsewhere and user.is_passed_on:
+                raise reentry(self.name)
+            user.origin.check_takeover(self, frame, user.owner is caller(), is_kept_elsewhere)
         user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
         pair(self, user)
         user.owner, user.is_inside = caller(), True

@@ -23,20 +23,22 @@ class Origin:
     def __init__(self, acquiring: FrameType):
         self._calls, self._position = list(map(_call_of, _stack(acquiring))), acquiring.f_lasti
 
-    def check_takeover(self, lock: Lock, entering: FrameType, is_same_task: bool) -> None:
-        """These calls may end the hold with `with`. In any other function, that can be meant or a mistake."""
+    def check_takeover(self, lock: Lock, entering: FrameType, is_same_task: bool, is_kept_elsewhere: bool) -> None:
+        """These calls may end the hold with `with`. In any other function, that can be meant or a mistake. So it can if
+        the program has kept the hold, and enters the lock object: work may have got that hold."""
         while entering.f_code.co_name in _WRAPPERS and entering.f_back and _call_of(entering) not in self._calls:
             entering = entering.f_back
-        if _call_of(entering) in self._calls:
+        is_beside = _call_of(entering) in self._calls
+        if is_beside and not is_kept_elsewhere:
             return
         # At the same position, it is another call that got the same address, such as the next job of a pool.
         is_nested = any(_call_of(frame) == self._calls[0] and frame.f_lasti != self._position
                         for frame in _stack(entering))
-        if is_nested and is_same_task and not _is_argument(lock, entering):
+        if is_nested and is_same_task and not is_beside and not _is_argument(lock, entering):
             raise reentry(lock.name)
         warnings.warn_explicit(
             f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and releases it "
-            "at its end: if that is intended, call release() instead",
+            "at its end: if that is intended, call release() on the hold instead",
             RuntimeWarning, entering.f_code.co_filename, entering.f_lineno,
             registry=entering.f_globals.setdefault("__warningregistry__", {}))
 

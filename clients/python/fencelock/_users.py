@@ -70,6 +70,8 @@ class User:
         self.owner, self.thread = caller(), thread()
         self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
+        self.returned: Callable[[], object] = lambda: None  # the hold as the program sees it, while it refers to it
+        self.is_passed_on = False  # another thread or task has used that
         self.is_inside = False  # of `with`
         self.is_in_generator = False  # another thread can continue that block
         self.is_paired = False  # that block's __exit__() knows this user

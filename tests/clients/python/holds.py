@@ -107,10 +107,23 @@ class Threads(Strict):
             with lock:
                 pass
 
-        hold = lock.acquire()
+        token = lock.acquire().token
         self.assertRaisesRegex(RuntimeError, "not reentrant", helper)
         with lock:
-            self.assertEqual(self.tokens(), [hold.token])
+            self.assertEqual(self.tokens(), [token])
+        self.assertEqual(self.tokens(), [])
+
+    def test_with_on_the_lock_object_ends_no_hold_that_another_thread_uses(self):
+        lock = self.client.lock(self.name)
+        hold = lock.acquire()
+        with self.assertRaisesRegex(RuntimeWarning, "takes over"), lock:
+            self.fail("a silent takeover of a hold that work may have got")
+        token = self.thread()(lambda: hold.token).result()
+        with self.assertRaisesRegex(RuntimeError, "already acquired"), lock:
+            self.fail("two workers under one hold")
+        self.assertEqual(self.tokens(), [token])
+        with hold:
+            pass
         self.assertEqual(self.tokens(), [])
 
     def test_the_lock_object_can_release_the_block_of_a_resting_generator(self):
