@@ -656,6 +656,13 @@ static uint8_t on_meet(void *ctx, const struct fl_handshake *theirs, const char 
     return fl_member_meet(d->member, fl_loop_now_ms(d->loop), theirs, dialled);
 }
 
+static void on_stranger(void *ctx, const struct fl_handshake *theirs, bool we_dialled)
+{
+    struct fl_driver *d = ctx;
+
+    fl_member_note_rival(d->member, fl_loop_now_ms(d->loop), theirs, we_dialled);
+}
+
 static bool on_knows_members(void *ctx)
 {
     const struct fl_driver *d = ctx;
@@ -687,6 +694,7 @@ static void on_lost(void *ctx, uint64_t id)
 
 static const struct fl_transport_ops transport_ops = {
     .meet = on_meet,
+    .meet_stranger = on_stranger,
     .introduce = on_introduce,
     .knows_members = on_knows_members,
     .refused = on_refused,

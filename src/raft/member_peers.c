@@ -327,8 +327,10 @@ uint64_t fl_member__rival(const struct fl_member *m)
 
 /* Another cluster with our name expects a member at our address, or runs where we expect one. Only
  * the operator knows which of the two is the right one. */
-static void note_rival(struct fl_member *m, const struct fl_handshake *theirs, bool we_dialled)
+void fl_member_note_rival(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs,
+                          bool we_dialled)
 {
+    m->now_ms = now_ms;
     if (m->instance == 0 || theirs->instance == 0 || theirs->instance == m->instance ||
         !(theirs->is_member || we_dialled))
         return;
@@ -348,7 +350,7 @@ uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_han
     uint64_t ours = m->instance != 0 ? m->instance : fl_formation_claimant(&m->formation, now_ms);
 
     m->now_ms = now_ms;
-    note_rival(m, theirs, dialled != NULL);
+    fl_member_note_rival(m, now_ms, theirs, dialled != NULL);
     if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
         if (m->instance == 0)
             fl_formation_claim(&m->formation, now_ms, theirs);

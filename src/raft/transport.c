@@ -160,6 +160,8 @@ static int peer_meet(void *ctx, const struct fl_handshake *theirs, const char **
         uint8_t met = t->ops->meet(t->ctx, theirs, peer->address);
 
         verdict = met != FL_PEER_WELCOME ? met : verdict;
+    } else if (verdict == FL_PEER_WRONG_NODE && t->ops->meet_stranger != NULL) {
+        t->ops->meet_stranger(t->ctx, theirs, true);
     }
     if (verdict != FL_PEER_WELCOME) {
         note_refusal(t, peer->address, theirs, verdict, NULL);
@@ -460,6 +462,10 @@ static int greet_inbound(struct inbound *inbound, const uint8_t *data, size_t le
     else if (verdict == FL_PEER_LOST_DATA && theirs.role == FL_SPEAKS_RAFT &&
              certificate_fault(t, fl_framed_conn(c), &theirs) == NULL)
         (void)t->ops->meet(t->ctx, &theirs, NULL); /* proof that this node has a cluster */
+    else if (verdict == FL_PEER_WRONG_NODE && theirs.role == FL_SPEAKS_RAFT &&
+             t->ops->meet_stranger != NULL &&
+             certificate_fault(t, fl_framed_conn(c), &theirs) == NULL)
+        t->ops->meet_stranger(t->ctx, &theirs, false);
     introduce(t, theirs.role, theirs.from, &ours);
     ours.verdict = verdict;
     fl_dialer_greet(c, &ours);

@@ -34,6 +34,8 @@ struct fl_transport_ops {
     bool (*knows_members)(void *ctx);
     /* A connection with another role: the callee must set its own handler. */
     void (*accepted)(void *ctx, const struct fl_handshake *theirs, struct fl_framed *c);
+    /* Optional. As `meet`, for a node whose ID does not fit, and which is refused. */
+    void (*meet_stranger)(void *ctx, const struct fl_handshake *theirs, bool we_dialled);
 };
 
 struct fl_transport_config {

@@ -5,7 +5,7 @@ import subprocess
 import time
 import unittest
 
-from rig import DAEMON, TOOL, Bed, metrics, run, throw_away_node, tool, wait_for
+from rig import DAEMON, TOOL, Bed, Daemon, metrics, run, throw_away_node, tool, wait_for
 
 YEAR_2020_S = 1577836800
 
@@ -100,13 +100,20 @@ class Disasters(unittest.TestCase):
         self.assertGreater(token(bed), lost)
 
     def test_old_nodes_that_return_beside_a_restored_one_are_critical_on_both_sides(self):
+        self.return_beside_restored(node_id="1")
+
+    def test_that_holds_also_if_the_restored_node_has_another_id(self):
+        self.return_beside_restored(node_id="4")
+
+    def return_beside_restored(self, node_id):
         bed = self.enterContext(Bed(nodes=3))
         backup = f"{bed.dir}/backup.flb"
         bed.tool("backup", backup)
         bed.kill(1, 2, 3)
-        bed.wipe(1)
-        tool(*self.restore_words(bed, backup), "--old-ttl", "0")
-        bed.start(1)
+        own = ["--node-id", node_id, "--dir", f"{bed.dir}/restored", "--cluster", "bed",
+               "--peer", f"{node_id}={bed.peer(1)}"]
+        tool("restore", backup, *own, "--old-ttl", "0")
+        self.enterContext(Daemon(*own, "--listen", bed.endpoints([1]), "--peer-listen", bed.peer(1)).await_ready())
         token(bed)
         for i in 2, 3:
             bed.start(i)

@@ -163,7 +163,7 @@ static void talk(const struct node *node, const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct fl_transport_ops ops = {on_message, meet,          introduce, refused,
-                                                lost,       knows_members, accepted};
+                                                lost,       knows_members, accepted,  NULL};
     const struct fl_transport_config config = {.listen = "here:1", .server = 1};
     struct mem_disk *disk = mem_disk_new();
     const struct fl_store_config store = {.directory = MEM_DIRECTORY,
