@@ -19,8 +19,10 @@ class RunTests(unittest.TestCase):
         directory = tempfile.TemporaryDirectory(prefix="fencelock-run-tests-")
         self.addCleanup(directory.cleanup)
         self.tree = pathlib.Path(directory.name)
-        (self.tree / "scripts").mkdir()
-        shutil.copy(sys.argv[1], self.tree / "scripts")
+        top = pathlib.Path(sys.argv[1]).parent.parent
+        for path in "scripts/run-tests", "scripts/check-build", "tests/rig/user_settings.py":
+            (self.tree / path).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(top / path, self.tree / path)
         (self.tree / "meson.build").write_text(PROJECT)
         (self.tree / "meson_options.txt").write_text("option('tests', type: 'boolean')")
         self.run_in_tree("meson", "setup", "build", "-Dtests=false")  # as `make run` does
