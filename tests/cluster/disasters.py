@@ -44,6 +44,8 @@ class Disasters(unittest.TestCase):
             "status", "--endpoints", bed.endpoints([1]), check=False).stdout) and " ".join(text.split()),
             "the loss in `status`")
         self.assertRegex(verdict, "2 of 3 voters.*fencelock restore.*stop all holders.*fencelock init")
+        wait_for(lambda: bed.json("status", "--local", ids=[1])["nodes"][0]["leader_id"] == 0,
+                 "the survivor to give up its leader")  # until then, `init` reports that leader
         self.assertIn("stop all its nodes and all holders", tool("init", *bed.cluster_options(), code=1).stderr)
 
         bed.kill(1, 2, 3)
