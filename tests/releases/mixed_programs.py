@@ -51,9 +51,11 @@ class Mixed(unittest.TestCase):
             sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
             cases = set(re.findall(r"def (test_\w+)", sources)) - CORRECTED.get(build.parent.name, set())
             python += [f"-k*.{case}" for case in cases]
+        # A released tree has no git history, from which its tests could read the releases before it.
+        inherited = {**os.environ, "FENCELOCK_RELEASES": released.CACHE}
         for name in USERS:
             with self.subTest(name):
-                subprocess.run(tests[name]["cmd"], cwd=build, env={**os.environ, **tests[name]["env"], **environment},
+                subprocess.run(tests[name]["cmd"], cwd=build, env={**inherited, **tests[name]["env"], **environment},
                                check=True)
 
     def test_the_records_are_those_of_the_real_releases(self):
