@@ -310,21 +310,21 @@ static void renew_table(struct fl_routing *routing, struct fl_target *target, ui
         (void)read_table(routing, target);
 }
 
-/* The next cluster of the table becomes the source. */
-static void next_source(struct fl_routing *routing)
+/* Each cluster of the table in turn, and the configured one, which a restored table lacks. */
+static struct fl_target *next_source(const struct fl_routing *routing)
 {
-    unsigned next;
+    const struct fl_placement *table = routing->table;
+    unsigned next = (unsigned)(fl_placement_find(table, routing->source->instance) + 1);
 
-    if (routing->table == NULL)
-        return;
-    next = (unsigned)(fl_placement_find(routing->table, routing->source->instance) + 1);
-    routing->source = routing->placed[next % routing->table->n_clusters];
+    if (next == table->n_clusters && fl_placement_find(table, routing->configured->instance) < 0)
+        return routing->configured;
+    return routing->placed[next % table->n_clusters];
 }
 
 void fl_routing_unreachable(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
 {
-    if (routing->source == target)
-        next_source(routing);
+    if (routing->source == target && routing->table != NULL)
+        routing->source = next_source(routing);
     renew_table(routing, target, now_ms);
 }
 

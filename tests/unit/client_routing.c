@@ -194,6 +194,16 @@ TEST_WITH(an_unreachable_cluster_renews_the_table_ever_more_rarely, struct fl_ro
     }
 }
 
+TEST_WITH(a_configured_cluster_that_its_table_lacks_stays_a_source, struct fl_routing *routing)
+{
+    answer_read("table 0000000000000001\ncoordinator us\ncluster us us:1 id=00000000000000aa\n"
+                "prefix * us\nversion 1\n");
+    fl_routing_unreachable(routing, &rig.targets[0], rig.now_ms);
+    assert_ptr_equal(routing->source, &rig.targets[1]);
+    fl_routing_unreachable(routing, &rig.targets[1], rig.now_ms);
+    assert_ptr_equal(routing->source, &rig.targets[0]);
+}
+
 static bool accepts(uint64_t id, uint64_t predecessor)
 {
     const struct fl_lineage lineage = {.n = predecessor != 0 ? 2 : 1, .ids = {id, predecessor}};

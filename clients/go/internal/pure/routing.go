@@ -141,7 +141,11 @@ func (k *cluster) become(successor string) {
 // A cluster that does not serve may have new endpoints or a successor, or have lost its names.
 func (k *cluster) noteFailure() {
 	if k.source == k && k.table != nil {
-		k.source = k.placed[(k.table.WithID(k.id)+1)%len(k.placed)]
+		next := k.table.WithID(k.id) + 1
+		k.source = k.placed[next%len(k.placed)]
+		if next == len(k.placed) && k.table.WithID(k.configured.id) < 0 {
+			k.source = k.configured // a restored table lacks it
+		}
 	}
 	k.renewTable()
 }
