@@ -314,6 +314,13 @@ static void act(struct operator_desk *desk)
 
 /* --- The end --- */
 
+/* A client cannot tell which of two restores of one cluster is the later. A gateway that was not
+ * restarted can lead it to the earlier one. It never goes back, and asks to be restarted. */
+static bool has_left(const struct region *g, const struct app *app)
+{
+    return fl_lineage_has(&app->service.routing.configured->past, g->truth->instance);
+}
+
 /* Whether it works, and must have found the clusters that serve now. */
 static bool must_follow(struct operator_desk *desk, const struct region *g, const struct app *app)
 {
@@ -326,7 +333,7 @@ static bool must_follow(struct operator_desk *desk, const struct region *g, cons
         if (t != NULL && t->lost_us == 0 && t->line != 0 && t->ceiling == 0)
             return true;
     }
-    return !has_table(desk) && serves(g);
+    return !has_table(desk) && serves(g) && !has_left(g, app);
 }
 
 static bool has_followed(struct operator_desk *desk, const struct app *app, uint64_t since_us)
