@@ -40,7 +40,7 @@ struct fl_cluster {
     struct fl_list link; /* in fl_service.clusters */
     struct fl_service *service;
 
-    _Atomic uint64_t lease_until_ms; /* of the session, for any thread; 0: there is none */
+    _Atomic uint64_t lease_until_ms; /* of the session, for any thread; 0: no session */
     struct fl_target target;
 
     struct fl_rpc_channel *channel; /* only the session stream, so that nothing delays heartbeats */

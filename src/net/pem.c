@@ -27,7 +27,7 @@ static bool contains(struct fl_str line, const char *part)
     return memmem(line.data, line.len, part, strlen(part)) != NULL;
 }
 
-/* The length of the BEGIN or END marker that begins the text; 0: there is none. */
+/* The length of the BEGIN or END marker that begins the text; 0: no marker. */
 static size_t marker_len(struct fl_str text)
 {
     size_t len = strlen(DASHES);
