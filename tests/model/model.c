@@ -1285,7 +1285,6 @@ static void do_due(struct model *m)
 /* Earlier holds get slots in the order of their tokens. */
 static void begin_level_2(struct model *m)
 {
-    m->level = 2;
     EACH_OF(c, m, claims)
     EACH_OF(other, m, claims)
     c->slot += c->limit != 0 && !c->waits && !other->waits && other->order <= c->order &&
@@ -1339,6 +1338,8 @@ void model_apply(struct model *m, uint64_t index, uint64_t term, const struct fl
         m->now_ms = batch->now_ms;
     if (batch->level >= 2 && m->level < 2)
         begin_level_2(m);
+    if (batch->level > m->level)
+        m->level = batch->level;
     do_due(m);
     reap(m);
     if (m->has_deferred)

@@ -104,7 +104,7 @@ void pair_apply(struct pair *p, uint64_t index, uint64_t term, const struct fl_b
 
 void pair_step(struct pair *p, uint64_t index, const struct step *step)
 {
-    struct fl_batch batch = {step->is_level_1 ? 1 : fl_format_level, step->now_ms,
+    struct fl_batch batch = {step->level != 0 ? step->level : fl_format_level, step->now_ms,
                              (struct fl_command *)step->commands, step->n};
     struct fl_buf bytes = FL_BUF_INIT;
 

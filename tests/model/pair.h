@@ -12,7 +12,7 @@
 /* One log entry. */
 struct step {
     uint64_t now_ms, term;
-    bool is_level_1;
+    uint16_t level;    /* of the entry; 0: the newest */
     bool reload, look; /* before it: save and load; after it: compare the queries */
     size_t n;
     struct fl_command commands[STEP_COMMANDS_MAX];

@@ -180,9 +180,9 @@ static struct fl_command some_kind(struct fl_random *random, fl_token last, cons
 {
     struct fl_command c = some_command(random, last, step);
 
-    if (!step->is_level_1 && c.type == FL_CMD_ACQUIRE)
+    if (step->level >= 2 && c.type == FL_CMD_ACQUIRE)
         add_terms(random, &c);
-    if (!step->is_level_1 && fl_random_chance(random, 1, 5))
+    if (step->level >= 2 && fl_random_chance(random, 1, 5))
         make_lease(random, step, &c);
     return c;
 }
@@ -191,7 +191,9 @@ static void some_step(struct fl_random *random, const struct step *before, fl_to
                       struct step *step)
 {
     *step = (struct step){.now_ms = before->now_ms, .term = before->term};
-    step->is_level_1 = before->is_level_1 && !fl_random_chance(random, 1, 150);
+    step->level = before->level;
+    if (step->level < fl_format_level && fl_random_chance(random, 1, 100))
+        step->level += (uint16_t)(1 + fl_random_below(random, fl_format_level - step->level));
     if (fl_random_chance(random, 1, 100))
         step->now_ms += fl_random_chance(random, 1, 4) ? FL_LEASE_REMEMBERED_MS : 900;
     if (fl_random_chance(random, 1, 2))
@@ -219,7 +221,7 @@ static void some_step(struct fl_random *random, const struct step *before, fl_to
 static bool explore(uint64_t seed, struct run *run, uint64_t *ret_commands)
 {
     struct fl_random random;
-    struct step before = {.term = 1, .is_level_1 = true};
+    struct step before = {.term = 1, .level = 1};
     struct pair p;
     bool is_good;
 
