@@ -255,7 +255,22 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
     return exit_code;
 }
 
-/* ---- Release and extend ---- */
+/* ---- Find, release and extend ---- */
+
+struct fl_lock *cli_find_lease(struct cli_common *common, const char *path,
+                               const struct keeper_record *record)
+{
+    struct fl_error_info error;
+    struct fl_lock *lock;
+    int r =
+        find_lease(common->client, record->name, record->lease_id, record->token, &lock, &error);
+
+    if (r < 0)
+        common->exit_code = cli_request_error(common, &error);
+    if (r == FL_E_LOST && !common->json)
+        (void)check_cluster(common, path, record);
+    return lock;
+}
 
 int cli_release_lease(struct cli_common *common, const char *path, int file,
                       const struct keeper_record *record)

@@ -1,5 +1,5 @@
-/* Leases in the tool: `acquire --lease`, `extend`, and their part of `release`. All functions
- * report their errors, and return an exit code. */
+/* Leases in the tool: `acquire --lease`, `extend`, and their part of `run` and `release`. All
+ * functions report their errors, and return an exit code. */
 #ifndef FL_CLI_LEASE_H
 #define FL_CLI_LEASE_H
 
@@ -14,6 +14,10 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
 /* Needs common->client with the option `dispatch`. */
 int cli_acquire_lease(struct cli_common *common, struct lock_request *request, const char *path,
                       int file);
+/* Asks the cluster for the lease of a file. Returns the lock, or NULL with the exit code in
+ * common->exit_code. */
+struct fl_lock *cli_find_lease(struct cli_common *common, const char *path,
+                               const struct keeper_record *record);
 int cli_release_lease(struct cli_common *common, const char *path, int file,
                       const struct keeper_record *record);
 

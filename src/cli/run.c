@@ -18,9 +18,7 @@
 #include "cli/supervisor.h"
 
 #define TTL_MS_DEFAULT 10000u
-#define TTL_MS_MIN     1000u
 #define TTL_MS_MAX     3600000u
-#define GRACE_MS_MAX   2000u /* the default is ttl / 5, at most this */
 
 struct main_process {
     const struct run_options *options;
@@ -234,8 +232,14 @@ static int find_dashes(int argc, char **argv)
  * run [OPTIONS] -- NAME -- COMMAND. */
 static bool parse_arguments(struct run_options *run, int end, int argc, char **argv)
 {
-    if (run->common->exit_code == -1 && optind == end && end + 2 < argc &&
-        strcmp(argv[end + 2], "--") == 0) {
+    if (run->under != NULL) {
+        if (run->common->exit_code == -1 && optind < end)
+            cli_usage_error(run->common,
+                            "unexpected argument: %s: the file of --under has the name",
+                            argv[optind]);
+        run->command = &argv[end < argc ? end + 1 : argc];
+    } else if (run->common->exit_code == -1 && optind == end && end + 2 < argc &&
+               strcmp(argv[end + 2], "--") == 0) {
         run->name = argv[end + 1];
         run->command = &argv[end + 3];
     } else if (!cli_check_arguments(run->common, end, argv, 1, "NAME")) {
@@ -244,7 +248,7 @@ static bool parse_arguments(struct run_options *run, int end, int argc, char **a
         run->name = argv[optind];
         run->command = &argv[end < argc ? end + 1 : argc];
     }
-    if (run->command[0] == NULL)
+    if (run->common->exit_code == -1 && run->command[0] == NULL)
         cli_usage_error(run->common, "missing COMMAND after --");
     return run->common->exit_code == -1;
 }
@@ -255,12 +259,38 @@ static int check_times(struct run_options *run)
 
     if (ttl_ms < TTL_MS_MIN || ttl_ms > TTL_MS_MAX)
         return cli_usage_error(run->common, "--ttl must be between 1s and 1h");
-    if (run->grace_ms == UINT32_MAX)
-        run->grace_ms = ttl_ms / 5 < GRACE_MS_MAX ? ttl_ms / 5 : GRACE_MS_MAX;
     /* Between heartbeats, the rest of a healthy lease drops to 0.6 ttl. SIGTERM is sent 0.1 ttl
      * plus the grace before the lease ends. The difference is the margin for late heartbeats. */
-    if (run->grace_ms > ttl_ms / 3)
+    if (run->grace_ms != GRACE_MS_UNSET && run->grace_ms > ttl_ms / 3)
         return cli_usage_error(run->common, "--grace must be at most a third of --ttl");
+    return -1;
+}
+
+/* Takes the names of the request from the file of --under. */
+static int read_lease(struct run_options *run)
+{
+    static const struct fl_acquire_options none;
+    static struct keeper_names set;
+    int file;
+
+    if (memcmp(&run->request.options, &none, sizeof none) != 0 || run->request.n_also != 0 ||
+        run->client.ttl_ms != TTL_MS_DEFAULT)
+        return cli_usage_error(run->common, "--under acquires nothing: remove the options of a "
+                                            "lock, such as --wait, --limit, --also or --ttl");
+    file = keeper_open(run->under, &run->lease);
+    if (file < 0)
+        return run->common->exit_code = CLI_EXIT_USAGE;
+    keeper_read_names(file, &run->lease, &set);
+    close(file);
+    if (run->lease.lease_id[0] == '\0')
+        return cli_usage_error(run->common,
+                               "%s stores no lease: --under needs a file of \"fencelock acquire "
+                               "--lease\"",
+                               run->under);
+    run->name = set.names[0];
+    run->request.n_also = set.n - 1;
+    for (size_t i = 1; i < set.n; i++)
+        run->request.members[i].name = set.names[i];
     return -1;
 }
 
@@ -286,9 +316,10 @@ static int run(struct cli_common *common, int argc, char **argv)
                               .not_granted_exit = CLI_EXIT_NOT_GRANTED,
                               .lost_exit = CLI_EXIT_LOST,
                               .unreachable_exit = CLI_EXIT_UNREACHABLE,
-                              .grace_ms = UINT32_MAX,
+                              .grace_ms = GRACE_MS_UNSET,
                               .client = {.name = client_name, .ttl_ms = TTL_MS_DEFAULT}};
     const struct cli_option options[] = {
+        {"under", cli_path, (void *)&run.under},
         {"grace", cli_time, &run.grace_ms},
         {"leftovers", parse_leftovers, &run.leftovers},
         {"quiet", cli_flag, &run.is_quiet},
@@ -306,7 +337,7 @@ static int run(struct cli_common *common, int argc, char **argv)
         return CLI_EXIT_FAILED;
     end = find_dashes(argc, argv);
     if (!cli_parse(common, end, argv, options) || !parse_arguments(&run, end, argc, argv) ||
-        check_times(&run) != -1)
+        (run.under != NULL ? read_lease(&run) : check_times(&run)) != -1)
         return common->exit_code;
     run.request.members[0].name = run.name;
     return run_main_process(&run);
@@ -318,10 +349,15 @@ const struct cli_command cli_run = {
     .help =
         "Usage: fencelock run NAME [OPTIONS] -- COMMAND [ARGUMENT...]\n"
         "       fencelock run [OPTIONS] -- NAME -- COMMAND [ARGUMENT...]\n"
+        "       fencelock run --under FILE [OPTIONS] -- COMMAND [ARGUMENT...]\n"
         "\n"
         "Acquires the lock NAME, runs COMMAND, and releases the lock when COMMAND and all\n"
         "processes that it started have exited. Exits as COMMAND does: with the same exit\n"
         "code or signal. Use the second form if NAME begins with a dash.\n"
+        "\n"
+        "With --under, COMMAND runs under the lease of \"fencelock acquire --lease\", which\n"
+        "stays held. COMMAND is stopped before the lease ends, and a few seconds after a\n"
+        "release. Two commands under one lease do not exclude each other.\n"
         "\n"
         "COMMAND has these environment variables:\n"
         "  FENCELOCK_TOKEN       fencing token: send it with every write to protected data\n"
@@ -329,7 +365,7 @@ const struct cli_command cli_run = {
         "  FENCELOCK_NAME        name of the lock\n"
         "  FENCELOCK_SLOT        with --limit N: which permit, from 0 to N - 1\n"
         "  FENCELOCK_SLOTS       the slots of --limit and each --also-limit, with spaces\n"
-        "  FENCELOCK_SESSION     session ID\n"
+        "  FENCELOCK_SESSION     session ID; not with --under\n"
         "  FENCELOCK_LEASE_MS    milliseconds left on the lease when COMMAND started\n"
         "\n"
         "Signals are forwarded to COMMAND. COMMAND and its processes get SIGTERM, and\n"
@@ -337,7 +373,9 @@ const struct cli_command cli_run = {
         "most of --ttl, or if this tool is killed. A suspended COMMAND (^Z) keeps the\n"
         "lock.\n"
         "\n"
-        "Options:\n" CLI_LOCK_HELP "  --grace TIME               time from SIGTERM to SIGKILL "
+        "Options:\n" CLI_LOCK_HELP
+        "  --under FILE               use the lease in FILE, instead of the options above\n"
+        "  --grace TIME               time from SIGTERM to SIGKILL "
         "(default --ttl / 5, at most 2s)\n"
         "  --leftovers ACTION         if COMMAND exits before processes that it started:\n"
         "                             wait: hold the lock until they exit (default);\n"
@@ -359,6 +397,7 @@ const struct cli_command cli_run = {
         "  fencelock run gpu --limit 4 -- sh -c 'CUDA_VISIBLE_DEVICES=$FENCELOCK_SLOT ./train'\n"
         "  fencelock run account/7 --also account/9 --wait 5s -- ./transfer\n"
         "  fencelock run deploy/prod --wait 1h --newest-only -- ./deploy\n"
+        "  fencelock run --under freeze.lock -- ./hotfix\n"
         "  fencelock run payout/INV-55102 -- sh -c 'psql -v token=$FENCELOCK_TOKEN -f pay.sql'\n"
         "In a systemd unit:\n"
         "  [Service]\n"

@@ -17,12 +17,14 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "cli/descendants.h"
+#include "cli/lease.h"
 
 /* Report child processes that still run this long after the command exited. */
 #define REPORT_AFTER_MS 2000
 /* Report processes that still run this long after SIGKILL; if the lock is lost, give up. */
 #define KILL_PATIENCE_MS 1000
 #define KILL_TURN_MS     20
+#define GRACE_MS_MAX     2000u /* the default is ttl / 5, at most this */
 
 #define SUDO_ADVICE ". Use \"sudo fencelock run\" instead of sudo in the command"
 
@@ -39,7 +41,7 @@ struct supervisor {
     int main_process; /* socket; -1: the main process was killed */
     int children;     /* signalfd: a child ended */
     int start;        /* pipe for struct command_start */
-    uint32_t tick_ms;
+    uint32_t ttl_ms, grace_ms, tick_ms;
     timer_t continue_timer, kill_timer;
     struct descendants descendants;
     bool is_subreaper; /* false under some emulators and sandboxes */
@@ -49,6 +51,8 @@ struct supervisor {
     struct fl_lock *lock;
     bool is_lost;
     char lost_text[700];
+    uint64_t check_at_ms; /* of a lease; UINT64_MAX: no lease, or a check is unanswered */
+    int check_code;       /* of the last check */
 
     int cancel_signal; /* signal, before the command was started */
     bool may_start;    /* the main process answered RUN_GO */
@@ -158,7 +162,10 @@ static noreturn void become_command(const struct run_options *options, pid_t sup
     if (getppid() != supervisor || read(start, &message, sizeof message) != sizeof message)
         _exit(CLI_EXIT_SIGNAL + SIGKILL);
     setenv("FENCELOCK_NAME", options->name, 1);
-    setenv("FENCELOCK_SESSION", message.session, 1);
+    if (options->under == NULL)
+        setenv("FENCELOCK_SESSION", message.session, 1);
+    else
+        unsetenv("FENCELOCK_SESSION");
     set_number("FENCELOCK_TOKEN", message.token);
     set_number("FENCELOCK_FAST_TOKEN", message.fast_token);
     set_number("FENCELOCK_LEASE_MS", message.lease_ms);
@@ -218,8 +225,10 @@ static noreturn void exit_with(const struct supervisor *s, int status)
 /* Only if no process of the command runs: closing the session releases the lock. */
 static noreturn void close_session_and_exit(struct supervisor *s, int status)
 {
-    fl_lock_free(s->lock);
-    fl_client_free(s->client);
+    if (s->options->under == NULL) { /* a lease has no session, and a check may use its lock */
+        fl_lock_free(s->lock);
+        fl_client_free(s->client);
+    }
     exit_with(s, status);
 }
 
@@ -230,37 +239,53 @@ static void arm_timer(timer_t timer, uint64_t at_ms)
     timer_settime(timer, TIMER_ABSTIME, &when, NULL);
 }
 
+/* A lease stays held: the last check only decides the exit code. */
 static noreturn void release_and_exit(struct supervisor *s)
 {
     int status = s->stop_status != -1 ? s->stop_status : s->descendants.status;
     struct fl_error_info error;
-    int r;
+    int r = FL_OK;
 
     arm_timer(s->kill_timer, 0);
-    r = fl_release(s->lock, &error);
+    if (s->options->under == NULL)
+        r = fl_release(s->lock, &error);
+    else if (s->stop_status == -1)
+        r = fl_extend(s->lock, 0, &error);
     if (r == FL_E_LOST || r == FL_E_STALE || r == FL_E_SESSION_GONE) {
         if (s->stop_status == -1)
             cli_error("the lock %s was lost before the command exited", s->options->name);
         status = EXIT_STATUS(s->options->lost_exit);
+    } else if (r < 0 && s->options->under != NULL) {
+        cli_error("cannot check that the lease on %s was held until the command exited: %s",
+                  s->options->name, error.message);
     } else if (r < 0) {
         cli_error("cannot release %s: %s; the lock expires within %u ms", s->options->name,
-                  error.message, (unsigned)s->options->client.ttl_ms);
+                  error.message, (unsigned)s->ttl_ms);
     }
     close_session_and_exit(s, status);
 }
 
 /* ---- Signals to the command's processes ---- */
 
+static void set_margins(struct supervisor *s, uint32_t ttl_ms)
+{
+    s->ttl_ms = ttl_ms;
+    s->tick_ms = ttl_ms / 6;
+    s->grace_ms = s->options->grace_ms;
+    if (s->grace_ms == GRACE_MS_UNSET)
+        s->grace_ms = ttl_ms / 5 < GRACE_MS_MAX ? ttl_ms / 5 : GRACE_MS_MAX;
+}
+
 /* The latest time for SIGKILL, a tenth of the ttl before the lease ends. */
 static uint64_t kill_deadline_ms(const struct supervisor *s)
 {
-    return s->lease_until_ms - s->options->client.ttl_ms / 10;
+    return s->lease_until_ms - s->ttl_ms / 10;
 }
 
 /* The latest time for SIGTERM. */
 static uint64_t stop_deadline_ms(const struct supervisor *s)
 {
-    return kill_deadline_ms(s) - s->options->grace_ms;
+    return kill_deadline_ms(s) - s->grace_ms;
 }
 
 /* The time limit keeps a tree of thousands of processes from delaying SIGKILL. */
@@ -281,6 +306,32 @@ static void on_lock_lost(void *ctx, struct fl_lock *lock, enum fl_lost_cause cau
     s->is_lost = true;
     snprintf(s->lost_text, sizeof s->lost_text, "%s%s%s%s%s", fl_lost_cause_text(cause),
              by[0] != '\0' ? ", by " : "", by, reason[0] != '\0' ? ": " : "", reason);
+}
+
+/* The lock reports a loss, and learns of an extension. Without an answer, its deadline stays. */
+static void on_lease_checked(void *ctx, int code, void *result, const struct fl_error_info *error)
+{
+    struct supervisor *s = ctx;
+    char left[32];
+
+    (void)result;
+    if (code < 0 && code != FL_E_LOST && s->check_code == FL_OK)
+        cli_error("cannot check the lease on %s: %s. The command continues for at most %s",
+                  s->options->name, error->message,
+                  cli_format_duration(fl_lock_remaining_ms(s->lock), left));
+    s->check_code = code;
+    s->check_at_ms = fl_boot_ms() + s->tick_ms;
+}
+
+static void check_lease_if_due(struct supervisor *s)
+{
+    struct fl_error_info error;
+
+    if (fl_boot_ms() < s->check_at_ms)
+        return;
+    s->check_at_ms = UINT64_MAX;
+    if (fl_extend_async(s->lock, 0, on_lease_checked, s, &error) < 0)
+        on_lease_checked(s, error.code, NULL, &error);
 }
 
 /* Whether the default action of the signal ends a process. */
@@ -330,7 +381,8 @@ static void handle_events(struct supervisor *s, uint64_t until_ms)
     struct pollfd polled[] = {{.fd = s->children, .events = POLLIN},
                               {.fd = s->main_process, .events = POLLIN},
                               {.fd = fl_client_fd(s->client), .events = POLLIN}};
-    uint64_t now_ms = fl_boot_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+    uint64_t at_ms = until_ms < s->check_at_ms ? until_ms : s->check_at_ms;
+    uint64_t now_ms = fl_boot_ms(), left_ms = at_ms > now_ms ? at_ms - now_ms : 0;
     struct signalfd_siginfo info;
     int n;
 
@@ -343,6 +395,7 @@ static void handle_events(struct supervisor *s, uint64_t until_ms)
     if (n > 0 && polled[1].revents != 0)
         handle_main_process(s);
     fl_client_dispatch(s->client);
+    check_lease_if_due(s);
     s->have_all_ended = descendants_have_ended(&s->descendants);
 }
 
@@ -391,6 +444,40 @@ static void acquire(struct supervisor *s)
         exit_not_granted(s, &error);
 }
 
+static void find_lease(struct supervisor *s)
+{
+    const struct run_options *options = s->options;
+    uint64_t left_ms;
+
+    s->lock = cli_find_lease(options->common, options->under, &options->lease);
+    if (s->lock == NULL) {
+        int exit_code = options->common->exit_code;
+
+        if (exit_code == CLI_EXIT_LOST)
+            exit_code = options->lost_exit;
+        else if (exit_code == CLI_EXIT_UNREACHABLE)
+            exit_code = options->unreachable_exit;
+        exit_with(s, EXIT_STATUS(exit_code));
+    }
+    left_ms = fl_lock_remaining_ms(s->lock);
+    if (left_ms < s->ttl_ms) /* or the margins would use up a short lease */
+        set_margins(s, left_ms > TTL_MS_MIN ? (uint32_t)left_ms : TTL_MS_MIN);
+    s->check_at_ms = fl_boot_ms() + s->tick_ms;
+}
+
+static void exit_if_lease_is_too_short(const struct supervisor *s)
+{
+    uint64_t left_ms = fl_lock_remaining_ms(s->lock);
+    char left[32];
+
+    if (left_ms > (uint64_t)s->ttl_ms / 10 + s->grace_ms)
+        return;
+    cli_error("the lease on %s ends in %s, too soon to stop the command within --grace: it did "
+              "not run. Extend the lease",
+              s->options->name, cli_format_duration(left_ms, left));
+    exit_with(s, EXIT_STATUS(s->options->lost_exit));
+}
+
 /* Waits for RUN_GO. A suspended main process (^Z) does not answer; the lock is held meanwhile. */
 static void await_go(struct supervisor *s)
 {
@@ -416,12 +503,12 @@ static void follow_lease(struct supervisor *s)
     if (until_ms != 0)
         s->lease_until_ms = until_ms;
     if (s->kill_at_ms == 0 && s->main_process >= 0)
-        arm_timer(s->kill_timer, s->lease_until_ms - s->options->client.ttl_ms / 20);
+        arm_timer(s->kill_timer, s->lease_until_ms - s->ttl_ms / 20);
 }
 
 static void stop(struct supervisor *s, int status)
 {
-    uint64_t at_ms = fl_boot_ms() + s->options->grace_ms;
+    uint64_t at_ms = fl_boot_ms() + s->grace_ms;
 
     s->kill_at_ms = at_ms < kill_deadline_ms(s) ? at_ms : kill_deadline_ms(s);
     s->stop_status = status;
@@ -439,6 +526,8 @@ static void stop_if_lost(struct supervisor *s)
         cli_error("lost the lock %s (%s): stopping the command", name, s->lost_text);
     } else if (fl_boot_ms() < stop_deadline_ms(s)) {
         return;
+    } else if (s->options->under != NULL) {
+        cli_error("the lease on %s is about to end: stopping the command", name);
     } else {
         fl_client_connection_error(s->client, &error);
         cli_error("cannot renew the lease on %s%s%s: stopping the command", name,
@@ -579,10 +668,11 @@ noreturn void supervisor_run(const struct run_options *options, int main_process
 {
     struct supervisor s = {.options = options,
                            .main_process = main_process,
-                           .tick_ms = options->client.ttl_ms / 6,
+                           .check_at_ms = UINT64_MAX,
                            .stop_status = -1};
     struct fl_client_options client_options = options->client;
 
+    set_margins(&s, options->client.ttl_ms);
     if (!set_up(&s)) {
         cli_error("cannot start: %s", strerror(errno));
         exit_with(&s, EXIT_STATUS(CLI_EXIT_FAILED));
@@ -593,13 +683,18 @@ noreturn void supervisor_run(const struct run_options *options, int main_process
     if (!cli_connect(options->common, &client_options))
         exit_with(&s, EXIT_STATUS(options->common->exit_code));
     s.client = options->common->client;
-    acquire(&s);
+    if (options->under != NULL)
+        find_lease(&s);
+    else
+        acquire(&s);
     if (!s.is_subreaper)
         cli_error("warning: this system refuses PR_SET_CHILD_SUBREAPER, so a process that outlives "
                   "its parent is neither awaited nor stopped, and may run without the lock %s. Run "
                   "fencelock outside the emulator or sandbox",
                   options->name);
     await_go(&s);
+    if (options->under != NULL)
+        exit_if_lease_is_too_short(&s);
     follow_lease(&s);
     start_command(&s);
     supervise(&s);

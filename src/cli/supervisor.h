@@ -10,6 +10,9 @@
  * is killed, the supervisor stops the command and its children. If the supervisor is killed, the
  * main process kills them.
  *
+ * Under a lease (--under), the supervisor acquires and releases nothing. Instead of sending
+ * heartbeats, it asks the cluster whether the lease is still held, and for how long.
+ *
  * ^C, ^Z, fg, bg and pipes work without terminal code, since the command is in the caller's process
  * group. The command is forked before the client library opens descriptors, so it inherits none. */
 #ifndef FL_CLI_SUPERVISOR_H
@@ -20,7 +23,7 @@
 #include <stdint.h>
 #include <stdnoreturn.h>
 
-#include "cli/lock_request.h"
+#include "cli/keeper.h"
 
 /* What to do with child processes that still run when the command exits. */
 enum leftovers {
@@ -29,13 +32,18 @@ enum leftovers {
     LEFTOVERS_LEAVE, /* release the lock and let them run */
 };
 
+#define TTL_MS_MIN     1000u
+#define GRACE_MS_UNSET UINT32_MAX
+
 struct run_options {
     struct cli_common *common;
     const char *name;
     char **command; /* ends in NULL */
     struct lock_request request;
     struct fl_client_options client;
-    uint32_t grace_ms;
+    uint32_t grace_ms; /* GRACE_MS_UNSET: the default for the TTL */
+    const char *under; /* the file of `lease`; NULL: the lock is acquired */
+    struct keeper_record lease;
     enum leftovers leftovers;
     bool is_quiet; /* print nothing when the lock is not granted */
     int not_granted_exit, lost_exit, unreachable_exit;
