@@ -1,4 +1,6 @@
 """Strangers flood the ports of a leader in every way that TCP and HTTP/2 know; a thousand sessions live on."""
+import concurrent.futures
+import contextlib
 import errno
 import os
 import resource
@@ -193,6 +195,28 @@ class Floods(unittest.TestCase):
         finally:
             over.set()
             prober.join(PATIENCE)
+
+    def flood_until(self, data, is_over):
+        """Repeats the data without a pause. Connects again if the leader closes the connection or stops reading."""
+        address = "127.0.0.1", self.bed.grpc_ports[self.leader]
+        while not is_over():
+            with contextlib.suppress(ConnectionError, TimeoutError), socket.create_connection(address, 1) as s:
+                s.sendall(PREFACE + SETTINGS_OF_CLIENT)
+                while not is_over():
+                    s.sendall(data)
+
+    def test_healthz_answers_during_a_flood_that_ends_only_then(self):
+        for name, data in FLOODS:
+            with self.subTest(name), concurrent.futures.ThreadPoolExecutor() as pool:
+                answers = pool.submit(lambda: [self.time_healthz() for _ in range(5)])
+                self.flood_until(data, answers.done)
+                answers.result()
+
+    def test_healthz_answers_before_half_sent_requests_time_out(self):
+        *_, last = self.hold(self.http_ports[self.leader], b"GET /healthz HTTP/1.1\r\n", 1500)
+        self.time_healthz()
+        last.sendall(b"Host: localhost\r\n\r\n")
+        self.assertEqual(last.recv(12, socket.MSG_WAITALL), b"HTTP/1.1 200")
 
     def frames_until(self, s, seconds):
         """The types of what comes; None at the end: the connection is closed."""
