@@ -113,7 +113,7 @@ soak:
 # Bytes that harm the decoders of what comes from outside, looked for by libFuzzer (SECONDS=600, divided among them).
 fuzz:
 	$(install)
-	@tests/fuzz/run $(SECONDS)
+	@tests/rig/user_settings.py tests/fuzz/run $(SECONDS)
 
 # Real nodes and clients under faults at random, and a judge of what the clients were told (SECONDS=60; as root). With
 # ARGS="--leader-kills 300" the leader is killed again and again under a thousand sessions.

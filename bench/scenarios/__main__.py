@@ -94,9 +94,6 @@ def prepare_process() -> None:
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     tempfile.tempdir = os.environ.get("TMPDIR", "/var/tmp")  # on a disk, as real data; /tmp may be in memory
-    # The user's settings, such as FENCELOCK_REDIS, must not lead the load to real servers.
-    for name in [name for name in os.environ if name.startswith("FENCELOCK_")]:
-        del os.environ[name]
 
 
 def main() -> None:

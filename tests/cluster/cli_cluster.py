@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import unittest
 
-from rig import PATIENCE, TOOL, Bed, Dev, Process, Proxy, shown_on_terminal, tool, wait_for
+from rig import PATIENCE, TOOL, Bed, Dev, Process, Proxy, environment, shown_on_terminal, tool, wait_for
 
 
 class ClusterTest(unittest.TestCase):
@@ -200,8 +200,7 @@ class ClusterTest(unittest.TestCase):
         with tempfile.TemporaryDirectory() as directory:
             os.mkdir(os.path.join(directory, "fencelock"))
             path = os.path.join(directory, "fencelock", "client.conf")
-            env = {name: value for name, value in os.environ.items() if name != "FENCELOCK_ENDPOINTS"}
-            env["XDG_CONFIG_HOME"] = directory
+            env = environment(CLIENT_CONFIG="") | {"XDG_CONFIG_HOME": directory}
 
             def ask(text, **more):
                 with open(path, "w") as file:

@@ -8,6 +8,7 @@ import tempfile
 
 from .paths import TOOL
 from .ports import is_listening
+from .user_settings import without_settings
 from .waiting import PATIENCE, wait_for
 
 TICK = os.sysconf("SC_CLK_TCK")
@@ -20,8 +21,7 @@ signal.signal(signal.SIGQUIT, signal.SIG_DFL)
 
 def environment(**variables):
     """Ours without any setting of Fencelock, and then with these: environment(ENDPOINTS="...")."""
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("FENCELOCK_")}
-    return inherited | {f"FENCELOCK_{name}": str(value) for name, value in variables.items()}
+    return without_settings(os.environ) | {f"FENCELOCK_{name}": str(value) for name, value in variables.items()}
 
 
 def run(*command, code=0, timeout=2 * PATIENCE, **more):

@@ -1,5 +1,9 @@
-"""Keeps the settings of the developer's shell away from the tests, which would fail or reach real servers."""
+#!/usr/bin/python3
+"""Keeps the developer's settings away from the tests, which would fail or reach real servers.
+
+Importing the rig does this. A test in another language starts with `tests/rig/user_settings.py COMMAND...`."""
 import os
+import sys
 
 # Variables with the prefix of the product that only the tests and the build read.
 OF_THE_TESTS = {f"FENCELOCK_{name}" for name in (
@@ -9,10 +13,20 @@ OF_THE_TESTS = {f"FENCELOCK_{name}" for name in (
 REMOVED = "TEST_SETTINGS_REMOVED"
 
 
+def without_settings(variables):
+    """Also without the client.conf of the user and of the machine: the tool reads only the file that is named."""
+    others = {name: value for name, value in variables.items() if not name.startswith("FENCELOCK_")}
+    return others | {"FENCELOCK_CLIENT_CONFIG": os.devnull}
+
+
 def remove_user_settings():
     """Only in the outermost process: its children keep the settings that a test gives them."""
     if REMOVED not in os.environ:
-        os.environ[REMOVED] = "1"
-        for name in os.environ.keys() - OF_THE_TESTS:
-            if name.startswith("FENCELOCK_"):
-                del os.environ[name]
+        kept = without_settings(os.environ) | {name: os.environ[name] for name in os.environ.keys() & OF_THE_TESTS}
+        os.environ.clear()
+        os.environ.update(kept | {REMOVED: "1"})
+
+
+if __name__ == "__main__":
+    remove_user_settings()
+    os.execvp(sys.argv[1], sys.argv[1:])

@@ -3,6 +3,8 @@
 #include <fnmatch.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 #define TESTS_MAX 64
 
@@ -15,6 +17,23 @@ void fl_test_add(const char *name, CMUnitTestFunction run)
     if (n_tests == TESTS_MAX)
         abort();
     tests[n_tests++] = (struct CMUnitTest){.name = name, .test_func = run};
+}
+
+/* As tests/rig/user_settings.py does, for a program that is run by hand. */
+__attribute__((constructor)) static void remove_user_settings(void)
+{
+    char name[256];
+
+    for (char **variable = environ; *variable != NULL;) {
+        snprintf(name, sizeof name, "%.*s", (int)strcspn(*variable, "="), *variable);
+        if (strncmp(name, "FENCELOCK_", strlen("FENCELOCK_")) == 0 && getenv(name) != NULL) {
+            unsetenv(name);
+            variable = environ;
+        } else {
+            variable++;
+        }
+    }
+    setenv("FENCELOCK_CLIENT_CONFIG", "/dev/null", 1);
 }
 
 /* cmocka passes when its filter leaves no test. Exits, because some callers expect failures. */

@@ -12,9 +12,10 @@ import unittest
 import jsonschema
 import yaml
 
+from rig import DAEMON, TOOL
+
 PACKAGING, TYPES = map(pathlib.Path, sys.argv[1:3])
 CHART = PACKAGING / "fencelock"
-BIN = pathlib.Path(os.environ["FENCELOCK_BIN"])
 VALUES = {
     "defaults": {},
     "three nodes": {"nodes": 3, "image": "registry.example:5000/fencelock", "imagePullSecrets": [{"name": "registry"}],
@@ -121,7 +122,7 @@ class Chart(unittest.TestCase):
 
     def test_fencelockd_accepts_all_options(self):
         """With the files of the Secrets."""
-        subprocess.run([BIN / "fencelock", "cert", "tls", "--host", "fencelock", "--dir", self.directory], check=True,
+        subprocess.run([TOOL, "cert", "tls", "--host", "fencelock", "--dir", self.directory], check=True,
                        stdout=subprocess.DEVNULL)
         (self.directory / "rules").write_text("serial 1\nfencelock all *\n")
         (self.directory / "credentials").write_text("")
@@ -148,9 +149,9 @@ class Chart(unittest.TestCase):
         environment = {variable["name"]: variable.get("value", "1") for variable in container["env"]}
         environment["FENCELOCK_DIR"] = "/var/lib/fencelock"  # the image sets it
         options = [option.replace("/etc/fencelock", str(self.directory)) for option in container["args"]]
-        done = subprocess.run([BIN / "fencelockd", "--check-config", *options], env=environment, capture_output=True, text=True)
+        done = subprocess.run([DAEMON, "--check-config", *options], env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
-        known = subprocess.run([BIN / "fencelockd", "--help"], capture_output=True, text=True).stdout
+        known = subprocess.run([DAEMON, "--help"], capture_output=True, text=True).stdout
         for name in environment:
             if name.startswith("FENCELOCK_") and name[10:] not in ("ENDPOINTS", "CA", "CERT", "KEY"):  # those of the tool
                 self.assertIn(f"--{name[10:].lower().replace('_', '-')} ", known)
