@@ -4,8 +4,10 @@ test('installed', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd, fencelock_lib, fencelock_static_lib, manual_pages],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 20)
-test('run_tests', python,
-    args: [files('run_tests.py'), meson.project_source_root() / 'scripts/run-tests'],
+test('contributor', python,
+    args: [files('contributor.py')],
+    env: rig_environment,
+    depends: [fencelock_tool, unit_programs['client_contract']],
     suite: 'install', protocol: 'exitcode', timeout: 120, priority: 5)
 test('monitoring', python,
     args: [files('monitoring.py')],

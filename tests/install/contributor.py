@@ -1,0 +1,143 @@
+"""The commands of a contributor, most of them on a small project: they do not succeed or fail for a wrong reason."""
+import os
+import pathlib
+import shutil
+import sys
+import tempfile
+import unittest
+
+from rig import BUILD, ROOT, TOOL, output, run
+from rig.user_settings import REMOVED
+
+PROJECT = """project('small')
+if get_option('tests')
+    test('passes', find_program('true'), suite: 'unit')
+    test('fails', find_program('false'), suite: 'unit')
+    test('has_no_settings', find_program('sh'), args: ['-c', 'test -z "$FENCELOCK_CA"'])
+endif
+"""
+UNIT_TEST = f"{BUILD}/tests/unit/test_client_contract"
+
+
+def shell_of_a_user(**variables):
+    return {name: value for name, value in os.environ.items()
+            if name not in (REMOVED, "FENCELOCK_CLIENT_CONFIG", "MAKEFLAGS")} | variables
+
+
+class SmallProject(unittest.TestCase):
+    copied = ()
+
+    def setUp(self):
+        self.tree = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "my project")
+        for path in self.copied:
+            shutil.copy(f"{ROOT}/{path}", self.write(path, ""))
+
+    def write(self, path, text):
+        (self.tree / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.tree / path).write_text(text)
+        return self.tree / path
+
+    def call(self, *command, code=0, **variables):
+        return run(*command, cwd=self.tree, env=shell_of_a_user(**variables), code=code)
+
+
+class RunTests(SmallProject):
+    copied = "scripts/run-tests", "scripts/check-build", "tests/rig/user_settings.py", "Makefile"
+
+    def setUp(self):
+        super().setUp()
+        self.write("meson.build", PROJECT)
+        self.write("meson_options.txt", "option('tests', type: 'boolean')")
+        self.call("meson", "setup", "build", "-Dtests=false")  # as `make run` does
+
+    def verdict(self, name, **more):
+        return self.call("scripts/run-tests", name, **more).stdout.splitlines()[-1]
+
+    def test_finds_the_tests_of_a_tree_that_was_built_without_them(self):
+        self.assertEqual(self.verdict("passes"), "1 passed, 0 failed")
+
+    def test_reports_a_failure(self):
+        self.assertEqual(self.verdict("unit", code=1), "1 passed, 1 failed")
+
+    def test_removes_the_settings_of_the_user(self):
+        self.assertEqual(self.verdict("has_no_settings", FENCELOCK_CA="mine"), "1 passed, 0 failed")
+
+    def test_a_moved_build_directory_is_refused(self):
+        self.tree = self.tree.rename(self.tree.with_name("moved"))
+        for command, code in (("scripts/run-tests", "passes"), 1), (("make",), 2), (("make", "sim"), 2):
+            self.assertIn("copied or moved", self.call(*command, code=code).stderr)
+
+
+class Format(SmallProject):
+    copied = "Makefile", "scripts/check-build"
+
+    def test_a_file_that_git_does_not_track_yet_is_formatted(self):
+        self.write("scripts/install-deps", "#!/bin/sh\n").chmod(0o755)
+        new = self.write("new.c", "int   a;\n")
+        self.call("git", "init")
+        self.call("make", "format")
+        self.assertEqual(new.read_text(), "int a;\n")
+
+
+class Lint(SmallProject):
+    copied = "scripts/lint-new",
+
+    def test_a_clone_without_the_history_is_named(self):
+        self.call("git", "init")
+        self.assertIn("git fetch --unshallow", self.call("scripts/lint-new", code=1, FENCELOCK_BUILD="build").stderr)
+
+
+class SeededBugs(SmallProject):
+    copied = "tests/seeded/edit", "tests/seeded/seed", "src/raft/rules.h"
+
+    def setUp(self):
+        super().setUp()
+        self.write("tests/seeded/bugs.h", 'X(NO_CHECK, "nothing is checked")\n')
+        self.write("src/a.c", "check();\n")
+        self.call("tests/seeded/edit", "src/a.c", EDITOR="sed -i s/^/if(!FL_BUG(NO_CHECK))/")
+        self.patch = self.tree / "tests/seeded/patches/a.c.patch"
+
+    def test_a_switch_is_dropped_only_with_its_name(self):
+        before = self.patch.read_text()
+        self.write("src/a.c", "verify();\n")
+        refused = self.call("tests/seeded/edit", "src/a.c", code=1, EDITOR="true", TMPDIR=str(self.tree.parent))
+        self.assertIn("would lose these switches: NO_CHECK", refused.stderr)
+        self.assertEqual(self.patch.read_text(), before)
+        self.write("tests/seeded/bugs.h", "")
+        self.call("tests/seeded/edit", "src/a.c", EDITOR="true")
+        self.assertFalse(self.patch.exists())
+
+    def test_a_copy_is_written_once_although_its_path_has_a_space(self):
+        self.write("build.ninja", f"rule seed\n  command = '{self.tree}/tests/seeded/seed' ./$in $out $out.d\n"
+                                  "  depfile = $out.d\nbuild copy.c: seed src/a.c\n")
+        self.call("ninja")
+        self.assertIn("FL_BUG(NO_CHECK)", (self.tree / "copy.c").read_text())
+        self.assertIn("no work to do", self.call("ninja").stdout)
+
+
+class ByHand(unittest.TestCase):
+    def test_a_mistyped_story_fails(self):
+        self.assertIn("matches no test", run(UNIT_TEST, env=shell_of_a_user(STORY="mistyped"), code=1).stderr)
+
+    def test_a_unit_test_sees_no_settings_of_the_user(self):
+        env = shell_of_a_user(STORY="the_session_closes_*", FENCELOCK_CA="/missing", FENCELOCK_REDIS="not a server")
+        self.assertIn("[  PASSED  ] 1 test", run(UNIT_TEST, env=env).stderr)
+
+    def test_the_tool_of_a_test_sees_no_settings_of_the_user(self):
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        os.mkdir(f"{home}/fencelock")
+        pathlib.Path(home, "fencelock/client.conf").write_text("mine = yes\n")
+        status = [TOOL, "status", "--endpoints", "127.0.0.1:1", "--timeout", "1ms"]
+        by_rig = [sys.executable, "-c", "import os, rig, sys; os.execve(sys.argv[1], sys.argv[1:], rig.environment())"]
+        for mine, refusal in ({"XDG_CONFIG_HOME": home}, '"mine"'), ({"FENCELOCK_CA": "/missing"}, "/missing"):
+            env = shell_of_a_user(**mine)
+            self.assertIn(refusal, run(*status, env=env, code=None).stderr)
+            for starter in by_rig, [f"{ROOT}/tests/rig/user_settings.py"]:
+                run(*starter, *status, env=env, code=os.EX_UNAVAILABLE)
+
+    def test_the_rig_is_imported_without_any_package(self):
+        self.assertEqual(output(sys.executable, "-S", "-c", "import rig; print(rig.ROOT)"), f"{ROOT}\n")
+
+
+if __name__ == "__main__":
+    unittest.main()
