@@ -47,7 +47,7 @@ void fl_fast__send(void *ctx, unsigned shard, struct fl_fast_hold *hold,
 {
     struct fl_fast *fast = ctx;
     /* In a Redis Cluster, the keys of a script must have one slot. */
-    bool is_alone = fast->shards.is_cluster || is_text || hold->by_token ||
+    bool is_alone = fast->shards.is_cluster || is_text ||
                     (command != FL_FAST_ACQUIRE && command != FL_FAST_RELEASE);
 
     (void)shard;

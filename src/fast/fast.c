@@ -223,13 +223,6 @@ int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold)
     return settled(fast, fl_tier_release_by_token(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
 }
 
-void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx)
-{
-    fast->on_release = on_release;
-    fast->on_release_ctx = ctx;
-    fast->tier.follows_releases = true;
-}
-
 void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     fl_tier_forget(&fast->tier, hold, fl_loop_now_ms(fast->loop));

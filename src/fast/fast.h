@@ -52,11 +52,6 @@ void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* Releases a grant that another process of the same owner got. Set `name`, `owner` and `token`.
  * Calls on_released later, unless it returns FL_E_NOMEM or FL_E_CLOSED. */
 int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold);
-/* For gateways: reports each fl_fast_release_by_token() of any process, as far as messages arrive.
- * A lock that was released in this way never counts as a fault. Call it before any request. */
-typedef void (*fl_fast_release_callback)(void *ctx, struct fl_str owner, struct fl_str name,
-                                         uint64_t token);
-void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx);
 /* Gets the holder of hold->name. Calls on_acquired with FL_E_HELD and the holder, or with
  * FL_E_NOT_FOUND; then on_done. FL_E_NOMEM, FL_E_CLOSED: no callbacks. */
 int fl_fast_look(struct fl_fast *fast, struct fl_fast_hold *hold);

@@ -49,8 +49,6 @@ struct fl_fast {
     struct fl_fast_hold *unwritten[2 * FL_FAST_BATCH_MAX]; /* until the end of the turn */
     unsigned n_unwritten;
     struct fl_turn_hook write;
-    fl_fast_release_callback on_release;
-    void *on_release_ctx;
     bool is_freeing;
     uint64_t free_by_ms;
     void (*on_freed)(void *ctx);

@@ -43,7 +43,6 @@ static void on_other_mode(struct fl_fast *fast, struct fl_endpoint *endpoint)
 static void on_up(struct fl_endpoint *endpoint)
 {
     struct fl_fast *fast = endpoint->ctx;
-    char channel[FL_FAST_KEY_SIZE];
 
     if (endpoint->use == FL_ENDPOINT_LOCKS && endpoint->is_cluster != fast->shards.is_cluster) {
         on_other_mode(fast, endpoint);
@@ -55,27 +54,9 @@ static void on_up(struct fl_endpoint *endpoint)
         on_down(endpoint, FL_FAST_CAUSE_OTHER_SERVERS, "");
         return;
     }
-    if (endpoint->use == FL_ENDPOINT_EVENTS && fast->on_release != NULL)
-        fl_redis_send_words(endpoint->redis, "SUBSCRIBE",
-                            fl_fast_key(keys_of(fast), 0, FL_FAST_KEY_RELEASED, "", channel), NULL);
     fl_tier_up(&fast->tier, shard_of(fast, endpoint), conn_of(endpoint),
                fl_loop_now_ms(fast->loop));
     fl_fast__settle(fast);
-}
-
-/* "OWNER TOKEN NAME" */
-static void report_release(const struct fl_fast *fast, const char *message)
-{
-    const char *owner_end = strchr(message, ' ');
-    const char *token_end = owner_end != NULL ? strchr(owner_end + 1, ' ') : NULL;
-    uint64_t token;
-
-    if (token_end != NULL && fast->on_release != NULL &&
-        fl_str_to_number((struct fl_str){owner_end + 1, (size_t)(token_end - owner_end - 1)},
-                         UINT64_MAX, &token))
-        fast->on_release(fast->on_release_ctx,
-                         (struct fl_str){message, (size_t)(owner_end - message)},
-                         fl_str_from(token_end + 1), token);
 }
 
 /* [KIND, CHANNEL, ...]. A lock may be free after a message, and after our subscription. A server
@@ -85,9 +66,7 @@ static void on_event(struct fl_endpoint *endpoint, const redisReply *reply)
     struct fl_fast *fast = endpoint->ctx;
     struct fl_str channel = fl_redis_text(reply, 1);
 
-    if (fl_str_equal(fl_fast_key_name(keys_of(fast), "", channel), FL_STR(FL_FAST_KEY_RELEASED)))
-        report_release(fast, fl_redis_text(reply, 2).data);
-    else if (!fl_str_equal(fl_redis_text(reply, 0), FL_STR("unsubscribe")))
+    if (!fl_str_equal(fl_redis_text(reply, 0), FL_STR("unsubscribe")))
         fl_tier_lock_released(&fast->tier,
                               fl_fast_key_name(keys_of(fast), FL_FAST_KEY_FREE, channel),
                               fl_loop_now_ms(fast->loop));

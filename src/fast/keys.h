@@ -13,8 +13,6 @@
 #define FL_FAST_KEY_FREE   "free:"  /* + name: the channel for its releases */
 #define FL_FAST_KEY_TOKEN  "token"  /* the last token of the bucket */
 #define FL_FAST_KEY_STRICT "strict" /* the strict prefixes, with their expiry times */
-/* + ":TOKEN:NAME": a recent release by token. Alone, in bucket 0: the channel for all of these. */
-#define FL_FAST_KEY_RELEASED "released"
 
 struct fl_fast_keys {
     const char *prefix; /* NULL: none */

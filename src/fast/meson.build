@@ -13,8 +13,7 @@ fast_pure = files(
     'tier_strict.c',
 )
 fast_scripts = custom_target('fast-scripts',
-    input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/look.lua', 'lua/guard.lua',
-        'lua/recall.lua'],
+    input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/look.lua', 'lua/guard.lua'],
     output: 'scripts_data.c',
     command: [files('embed'), '@INPUT@'],
     capture: true)

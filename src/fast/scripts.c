@@ -39,14 +39,6 @@ static void add_key(struct args *args, unsigned bucket, const char *kind, const 
     add(args, fl_fast_key(args->keys, bucket, kind, name, args->room));
 }
 
-static void add_released_key(struct args *args, const struct fl_fast_hold *hold)
-{
-    char kind[sizeof FL_FAST_KEY_RELEASED "::" + NUMBER_SIZE];
-
-    snprintf(kind, sizeof kind, FL_FAST_KEY_RELEASED ":%" PRIu64 ":", hold->token);
-    add_key(args, hold->bucket, kind, hold->name);
-}
-
 static void add_owner(struct args *args, const struct fl_fast_hold *hold)
 {
     add(args, hold->owner);
@@ -88,22 +80,15 @@ static void add_releases(struct args *args, const struct fl_fast_batch *batch)
 {
     const struct fl_fast_hold *first = batch->holds[0];
 
-    add_number(args, batch->n + first->by_token);
+    add_number(args, batch->n);
     for (unsigned i = 0; i < batch->n; i++)
         add_key(args, first->bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
-    if (first->by_token)
-        add_released_key(args, first);
     add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
         add_number(args, batch->holds[i]->token);
         add_key(args, first->bucket, FL_FAST_KEY_FREE, batch->holds[i]->name);
     }
-    if (!first->by_token)
-        return;
-    add_number(args, first->ttl_ms);
-    add_key(args, 0, FL_FAST_KEY_RELEASED, "");
-    add(args, first->name);
 }
 
 static void add_look(struct args *args, const struct fl_fast_hold *hold)
@@ -117,13 +102,6 @@ static void add_guard(struct args *args, const struct fl_fast_hold *hold)
     add(args, "1");
     add_key(args, hold->bucket, FL_FAST_KEY_STRICT, "");
     add(args, hold->name);
-}
-
-static void add_recall(struct args *args, const struct fl_fast_hold *hold)
-{
-    add(args, "1");
-    add_released_key(args, hold);
-    add(args, hold->owner);
 }
 
 static void send_scan(struct fl_redis *redis, struct fl_fast_keys keys,
@@ -154,11 +132,8 @@ static void add_arguments(struct args *args, const struct fl_fast_batch *batch)
     case FL_FAST_LOOK:
         add_look(args, hold);
         break;
-    case FL_FAST_GUARD:
-        add_guard(args, hold);
-        break;
     default:
-        add_recall(args, hold);
+        add_guard(args, hold);
     }
 }
 

@@ -50,7 +50,6 @@ enum fl_fast_loss {
     FL_FAST_LOST_GONE,        /* the server has lost the key */
     FL_FAST_LOST_TAKEN,       /* another client has the lock: there were two holders */
     FL_FAST_LOST_STRICT_ONLY, /* the name is now reserved for the strict tier */
-    FL_FAST_LOST_RELEASED,    /* another process of the owner has released it */
 };
 
 /* A page of locks. Borrowed for the callback. */
@@ -100,9 +99,8 @@ enum fl_fast_command {
     FL_FAST_RENEW,
     FL_FAST_RELEASE,
     FL_FAST_LOOK,
-    FL_FAST_GUARD,  /* hold->name: "invoice/,payout/" */
-    FL_FAST_RECALL, /* whether a lock was released by its token */
-    FL_FAST_SCAN,   /* not a script; hold->name: a prefix */
+    FL_FAST_GUARD, /* hold->name: "invoice/,payout/" */
+    FL_FAST_SCAN,  /* not a script; hold->name: a prefix */
 };
 #define FL_FAST_SCRIPTS  FL_FAST_SCAN
 #define FL_FAST_COMMANDS (FL_FAST_SCAN + 1)
@@ -138,18 +136,17 @@ struct fl_fast_hold {
     enum fl_fast_state state;
     enum fl_fast_command last_command;
     enum fl_fast_place place;
-    bool is_look;           /* fl_fast_look() or fl_fast_scan() */
-    bool is_scan;           /* fl_fast_scan() */
-    bool by_token;          /* release by owner and token: `request` is unknown */
-    bool is_last;           /* the wait has ended: this is the last attempt */
-    bool is_unsure;         /* a response was lost: the state of the key is unknown */
-    bool needs_text;        /* the server does not know the script */
-    bool is_woken;          /* the lock may have been released since the last attempt */
-    bool is_quiet;          /* do not report the result of the release */
-    bool is_asking;         /* ASKING precedes the command, and its response is due */
-    enum fl_fast_loss loss; /* suspected, until FL_FAST_RECALL is answered; 0: none */
-    unsigned batch_len;     /* the holds that share the response to its command */
-    unsigned redirects;     /* in a row */
+    bool is_look;       /* fl_fast_look() or fl_fast_scan() */
+    bool is_scan;       /* fl_fast_scan() */
+    bool by_token;      /* release by owner and token: `request` is unknown */
+    bool is_last;       /* the wait has ended: this is the last attempt */
+    bool is_unsure;     /* a response was lost: the state of the key is unknown */
+    bool needs_text;    /* the server does not know the script */
+    bool is_woken;      /* the lock may have been released since the last attempt */
+    bool is_quiet;      /* do not report the result of the release */
+    bool is_asking;     /* ASKING precedes the command, and its response is due */
+    unsigned batch_len; /* the holds that share the response to its command */
+    unsigned redirects; /* in a row */
     unsigned bucket, shard;
     uint64_t sent_ms;
     uint64_t retry_ms; /* when idle: time of the next attempt; UINT64_MAX: none */
@@ -248,11 +245,10 @@ struct fl_tier {
     const struct fl_tier_io *io;
     void *ctx;
     bool is_closing;
-    bool uses_tls;          /* for messages */
-    bool follows_releases;  /* other processes may release our locks: fl_fast_follow_releases() */
-    bool needs_slots;       /* the owners of the buckets may be outdated */
-    bool needs_reroute;     /* an owner has changed */
-    uint64_t next_slots_ms; /* the earliest time to request the slots again */
+    bool uses_tls;                /* for messages */
+    bool needs_slots;             /* the owners of the buckets may be outdated */
+    bool needs_reroute;           /* an owner has changed */
+    uint64_t next_slots_ms;       /* the earliest time to request the slots again */
     struct fl_fast_hold *guards;  /* owned; one for each bucket; NULL: not a gateway */
     struct fl_tier_shard *states; /* owned; one for each of `shards` */
     struct fl_heap due;

@@ -21,13 +21,10 @@ static bool is_waiting(const struct fl_tier *tier, const struct fl_fast_hold *ho
     return hold->state == FL_FAST_WAITING;
 }
 
-static bool is_wanted(const struct fl_tier *tier, const struct fl_tier_shard *shard,
-                      enum fl_fast_conn conn)
+static bool is_wanted(const struct fl_tier_shard *shard, enum fl_fast_conn conn)
 {
     if (conn == FL_FAST_CONN_EVENTS)
-        return !fl_list_is_empty(&shard->queues) ||
-               (tier->follows_releases &&
-                shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP);
+        return !fl_list_is_empty(&shard->queues);
     return !fl_list_is_empty(&shard->unsent) || !fl_list_is_empty(&shard->idle);
 }
 
@@ -117,7 +114,7 @@ static void connect_if_due(struct fl_tier *tier, unsigned shard, enum fl_fast_co
 {
     struct fl_tier_conn *conn = &tier->states[shard].conns[which];
 
-    if (conn->state != FL_TIER_CONN_DOWN || !is_wanted(tier, &tier->states[shard], which) ||
+    if (conn->state != FL_TIER_CONN_DOWN || !is_wanted(&tier->states[shard], which) ||
         now_ms < conn->connect_at_ms)
         return;
     conn->state = FL_TIER_CONN_CONNECTING;
@@ -148,7 +145,7 @@ uint64_t fl_tier__next_conn_ms(const struct fl_tier *tier)
         next = min_u64(next, response_due_ms(shard));
         for (int conn = 0; conn < FL_FAST_CONNS; conn++)
             if (shard->conns[conn].state == FL_TIER_CONN_DOWN &&
-                is_wanted(tier, shard, (enum fl_fast_conn)conn))
+                is_wanted(shard, (enum fl_fast_conn)conn))
                 next = min_u64(next, shard->conns[conn].connect_at_ms);
     }
     return next;

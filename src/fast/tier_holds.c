@@ -53,8 +53,6 @@ void fl_tier__plan(struct fl_tier *tier, struct fl_fast_hold *hold)
 
 static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
 {
-    if (hold->loss != 0)
-        return FL_FAST_RECALL;
     switch (hold->state) {
     case FL_FAST_WAITING:
         return hold->is_scan ? FL_FAST_SCAN : hold->is_look ? FL_FAST_LOOK : FL_FAST_ACQUIRE;
@@ -142,7 +140,6 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->bucket = bucket;
     hold->shard = owner_of(tier, hold);
     hold->redirects = 0;
-    hold->loss = 0;
     hold->cause = FL_FAST_CAUSE_NONE;
     hold->place = FL_FAST_IDLE;
     hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =

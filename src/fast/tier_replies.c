@@ -71,39 +71,22 @@ static void end_release(struct fl_tier *tier, struct fl_fast_hold *hold,
 }
 
 /* The key is gone or has another owner (X2). */
-static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
+                        const struct fl_fast_reply *reply, uint64_t now_ms)
 {
     static const struct fl_fast_why lost = {.code = FL_E_LOST,
                                             .text = "the lock had already been lost"};
-    bool is_fault = hold->loss != FL_FAST_LOST_RELEASED;
+    bool is_taken = reply->type == FL_FAST_REPLY_OTHERS;
 
-    if (is_fault && now_ms < hold->until_ms)
-        ++*(hold->loss == FL_FAST_LOST_TAKEN ? &tier->counts.overlaps : &tier->counts.vanished);
+    if (now_ms < hold->until_ms)
+        ++*(is_taken ? &tier->counts.overlaps : &tier->counts.vanished);
     if (hold->state == FL_FAST_RELEASING) {
-        end_release(tier, hold, is_fault ? &lost : &success);
+        end_release(tier, hold, &lost);
         return;
     }
     fl_tier__detach(tier, hold);
-    hold->handler->on_lost(hold, hold->loss);
+    hold->handler->on_lost(hold, is_taken ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE);
     hold->handler->on_done(hold);
-}
-
-static void suspect_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
-                         const struct fl_fast_reply *reply, uint64_t now_ms)
-{
-    hold->loss = reply->type == FL_FAST_REPLY_OTHERS ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE;
-    if (tier->follows_releases)
-        fl_tier__schedule_command(tier, hold, now_ms);
-    else
-        report_loss(tier, hold, now_ms);
-}
-
-static void recalled(struct fl_tier *tier, struct fl_fast_hold *hold,
-                     const struct fl_fast_reply *reply, uint64_t now_ms)
-{
-    if (reply->type == FL_FAST_REPLY_OURS)
-        hold->loss = FL_FAST_LOST_RELEASED;
-    report_loss(tier, hold, now_ms);
 }
 
 static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
@@ -114,7 +97,7 @@ static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
         fl_tier__schedule_command(tier, hold, hold->sent_ms + usable_ttl_ms(hold) / 3);
         return;
     }
-    suspect_loss(tier, hold, reply, now_ms);
+    report_loss(tier, hold, reply, now_ms);
 }
 
 static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
@@ -137,7 +120,7 @@ static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
     if (reply->type == FL_FAST_REPLY_OURS || hold->is_unsure)
         end_release(tier, hold, &success);
     else
-        suspect_loss(tier, hold, reply, now_ms);
+        report_loss(tier, hold, reply, now_ms);
 }
 
 static bool has_time_for_errors(const struct fl_fast_hold *hold, uint64_t now_ms)
@@ -166,8 +149,6 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
         fl_tier__schedule_command(tier, hold, now_ms);
     } else if (hold->state == FL_FAST_GUARDING) {
         fl_tier__schedule_command(tier, hold, now_ms + GUARD_RETRY_MS);
-    } else if (hold->loss != 0) {
-        report_loss(tier, hold, now_ms); /* the holder must not wait for the explanation */
     } else if ((fault.action == FL_FAST_TRY_LATER && has_time_for_errors(hold, now_ms)) ||
                hold->state != FL_FAST_WAITING) {
         /* Renewals and releases are retried until the lease has expired. */
@@ -220,7 +201,6 @@ static const unsigned replies[FL_FAST_COMMANDS] = {
     [FL_FAST_RELEASE] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
     [FL_FAST_LOOK] = BIT(GONE) | BIT(OTHERS),
     [FL_FAST_GUARD] = BIT(OURS),
-    [FL_FAST_RECALL] = BIT(GONE) | BIT(OURS),
     [FL_FAST_SCAN] = BIT(PAGE),
 };
 
@@ -239,8 +219,6 @@ static void succeeded(struct fl_tier *tier, struct fl_fast_hold *hold,
     hold->cause = FL_FAST_CAUSE_NONE;
     if (hold->state == FL_FAST_GUARDING)
         fl_tier__guard_stored(tier, hold, now_ms);
-    else if (hold->last_command == FL_FAST_RECALL)
-        recalled(tier, hold, reply, now_ms);
     else if (hold->state == FL_FAST_RELEASING)
         released(tier, hold, reply, now_ms);
     else if (fl_tier__is_strict(tier, hold) && !hold->is_look) {

@@ -123,7 +123,6 @@ struct claim *fl_claim__new(struct fl_fast_link *link, const struct fl_request *
 
 void fl_fast_link__acquire(struct fl_fast_link *link, const struct fl_request *request);
 void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *request);
-void fl_fast_link__on_release(void *ctx, struct fl_str owner, struct fl_str name, uint64_t token);
 /* As in the strict tier: ending a call does not cancel a request that another call repeated, and a
  * grant stays unless its call was abandoned. */
 void fl_fast_link__cancel(struct fl_fast_link *link, const struct fl_request *request);

@@ -94,7 +94,6 @@ int fl_fast_link_new(struct fl_gateway *gateway, const struct fl_fast_config *co
         return r;
     }
     link->gateway = gateway;
-    fl_fast_follow_releases(link->fast, fl_fast_link__on_release, link);
     link->turn = FL_TURN_HOOK_INIT(on_turn);
     fl_gateway__new_hash_key(key);
     link->usage_key = (struct fl_hash_key){key[0], key[1]};

@@ -15,8 +15,7 @@
  *       gateway stops.
  *   K5  The leader does not see these requests, so the gateway authorizes them: by the cluster's
  *       access rules (calls.c), and by the session's owner that the leader reported.
- *   K6  Quotas count only the locks at this gateway. A release through another gateway is
- *       reported to this one by Redis.
+ *   K6  Quotas count only the locks at this gateway.
  *   K7  The clean-up of a failed attempt does not delete the key of its retry. Each attempt of a
  *       stream has a number of its own in Redis. Unary calls of one request share a key, and so a
  *       grant: only a release, or the end or move of the session, deletes it. Else it expires. */

@@ -68,7 +68,6 @@ static void on_lost(struct fl_fast_hold *hold, enum fl_fast_loss loss)
         [FL_FAST_LOST_GONE] = "Redis no longer has the lock",
         [FL_FAST_LOST_TAKEN] = "another client has the lock: for a while there were two holders",
         [FL_FAST_LOST_STRICT_ONLY] = "the name is on the strict tier only",
-        [FL_FAST_LOST_RELEASED] = "the session has released the lock through another gateway",
     };
     const char *cause = loss == FL_FAST_LOST_LEASE ? fl_fast_fault_of(hold->cause).remedy : "";
 
@@ -155,20 +154,6 @@ void fl_fast_link__release(struct fl_fast_link *link, const struct fl_request *r
     } else {
         submit(link, request, false);
     }
-}
-
-void fl_fast_link__on_release(void *ctx, struct fl_str owner, struct fl_str name, uint64_t token)
-{
-    struct fl_request request = {.name = name};
-    struct claim *claim;
-
-    if (token == 0 || fl_session_id_parse(owner, &request.session) < 0)
-        return;
-    claim = fl_claim__find(ctx, &request, 0, token);
-    if (claim == NULL || claim->hold.state != FL_FAST_HELD)
-        return;
-    on_lost(&claim->hold, FL_FAST_LOST_RELEASED);
-    fl_claim__drop(claim);
 }
 
 /* The latest, if a client has used one ID for several names. */

@@ -199,22 +199,6 @@ class Settings(Case):
         self.assertIn(f'fencelock_fast_server_fault{{server="{redis.address}",cause="eviction"}} 1', self.metrics())
         wait_for(lambda: "1 with cause eviction" in bed.log(1), "the log line")
 
-    def test_a_release_through_another_gateway_is_no_fault(self):
-        redis = self.redis()
-        bed = self.bed(redis.address, "--client-holds", "1", nodes=2)
-        first, second = bed.lock(1), bed.lock(2)
-        session = first.create_session(ttl_ms=LONG_MS)
-        wait_for(lambda: redis("PUBSUB", "NUMSUB", "fencelock:released")[1] == 2, "the subscriptions")
-        for name in "ab":  # b needs the quota of a
-            token = first.Acquire(session_id=session, name=name, tier=FAST).fast_token
-            second.Release(session_id=session, name=name, fast_token=token)
-            self.assertFalse(first.Describe(name=name, tier=FAST).held)
-            redis("ACL", "SETUSER", "default", "-publish")  # the next message is lost
-        self.actor(redis.address).acquire("b")
-        first.Release(session_id=session, name="b", fast_token=token)
-        self.assertLessEqual({"fencelock_fast_overlaps_total 0", "fencelock_fast_vanished_total 0"},
-                             set(self.metrics()))
-
     def check_unannounced_failover(self, rights, silence):
         """The old primary goes on granting locks, so only the Sentinel can tell."""
         old, new = self.redis(), self.redis()

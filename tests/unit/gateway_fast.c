@@ -37,11 +37,6 @@ const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
     return &counts;
 }
 
-void fl_fast_follow_releases(struct fl_fast *fast, fl_fast_release_callback on_release, void *ctx)
-{
-    (void)fast, (void)on_release, (void)ctx;
-}
-
 const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast)
 {
     (void)fast;

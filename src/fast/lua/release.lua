@@ -1,6 +1,5 @@
 -- KEYS: locks. ARGV: the command that wakes waiting clients; for each lock: owner, request, token,
--- channel. A release by token comes alone, and adds KEYS: its note. ARGV: ttl, channel for gateways, name.
-local is_by_token = ARGV[3] == '-'
+-- channel.
 
 local function release(key, owner, request, token, channel)
     local value = redis.pcall('GET', key)
@@ -16,16 +15,11 @@ local function release(key, owner, request, token, channel)
     end
     -- The user may have no right to channels. Waiters also poll.
     redis.pcall(ARGV[1], channel, '')
-    if is_by_token then
-        -- For the gateway that got the grant.
-        redis.pcall('SET', KEYS[2], owner, 'PX', ARGV[6])
-        redis.pcall('PUBLISH', ARGV[7], owner .. ' ' .. token .. ' ' .. ARGV[8])
-    end
     return 0
 end
 
 local answers = {}
-for i = 1, is_by_token and 1 or #KEYS do
+for i = 1, #KEYS do
     answers[i] = release(KEYS[i], unpack(ARGV, 4 * i - 2, 4 * i + 1))
 end
 return #answers == 1 and answers[1] or answers
