@@ -1,5 +1,6 @@
-/* Joins the acquires of one turn of the loop into one script for each server, and the releases into
- * another. A script costs Redis more than the lock in it. No request waits for others. */
+/* Joins the acquires of one turn of the loop into one script for each bucket, and likewise the
+ * renewals and the releases. A script costs Redis more than the lock in it. No request waits for
+ * others. */
 #include "base/alloc.h"
 #include "fast/internal.h"
 
@@ -12,7 +13,8 @@ static void write_batch(struct fl_fast *fast, const struct fl_fast_batch *batch,
     fl_fast_scripts_send(endpoint->redis, keys_of(fast), batch, is_text);
 }
 
-/* Takes unwritten holds with this command and one shard. False: there are none. */
+/* Takes unwritten holds with this command and one bucket: in a Redis Cluster, the keys of a script
+ * must have one slot. False: there are none. */
 static bool take_batch(struct fl_fast *fast, enum fl_fast_command command,
                        struct fl_fast_batch *batch)
 {
@@ -23,7 +25,8 @@ static bool take_batch(struct fl_fast *fast, enum fl_fast_command command,
         struct fl_fast_hold *hold = fast->unwritten[i];
 
         if (hold->last_command == command && batch->n < FL_FAST_BATCH_MAX &&
-            (batch->n == 0 || hold->shard == batch->holds[0]->shard))
+            (batch->n == 0 ||
+             (hold->bucket == batch->holds[0]->bucket && hold->shard == batch->holds[0]->shard)))
             batch->holds[batch->n++] = hold;
         else
             fast->unwritten[n_left++] = hold;
@@ -38,7 +41,8 @@ void fl_fast__write(struct fl_turn_hook *hook)
     struct fl_fast *fast = FL_CONTAINER_OF(hook, struct fl_fast, write);
     struct fl_fast_batch batch;
 
-    while (take_batch(fast, FL_FAST_RELEASE, &batch) || take_batch(fast, FL_FAST_ACQUIRE, &batch))
+    while (take_batch(fast, FL_FAST_RELEASE, &batch) || take_batch(fast, FL_FAST_ACQUIRE, &batch) ||
+           take_batch(fast, FL_FAST_RENEW, &batch))
         write_batch(fast, &batch, false);
 }
 
@@ -46,9 +50,9 @@ void fl_fast__send(void *ctx, unsigned shard, struct fl_fast_hold *hold,
                    enum fl_fast_command command, bool is_text)
 {
     struct fl_fast *fast = ctx;
-    /* In a Redis Cluster, the keys of a script must have one slot. */
-    bool is_alone = fast->shards.is_cluster || is_text ||
-                    (command != FL_FAST_ACQUIRE && command != FL_FAST_RELEASE);
+    bool is_alone =
+        is_text || hold->is_asking ||
+        (command != FL_FAST_ACQUIRE && command != FL_FAST_RENEW && command != FL_FAST_RELEASE);
 
     (void)shard;
     if (is_alone) {
@@ -74,14 +78,21 @@ void fl_fast__drop_unwritten(struct fl_fast *fast, unsigned shard)
     fast->n_unwritten = n_left;
 }
 
+/* One forbidden key fails a whole script, and so does one key that has left a moving slot. */
+static bool concerns_all(const char *error)
+{
+    enum fl_fast_cause cause = fl_fast_cause_of_reply(error);
+
+    return fl_fast_fault_of(cause).action != FL_FAST_REFUSE && cause != FL_FAST_CAUSE_SLOT_MOVING;
+}
+
 static void read_part(const redisReply *response, unsigned nth, struct fl_fast_reply *ret_reply)
 {
-    if (response->type == REDIS_REPLY_ERROR &&
-        fl_fast_fault_of(fl_fast_cause_of_reply(response->str)).action != FL_FAST_REFUSE)
+    if (response->type == REDIS_REPLY_ERROR && concerns_all(response->str))
         fl_fast_scripts_read(response, ret_reply);
     else if (fl_redis_element(response, nth) != NULL)
         fl_fast_scripts_read(fl_redis_element(response, nth), ret_reply);
-    else /* One forbidden key fails the script. With its text, each command is repeated alone. */
+    else /* With the script's text, each command is repeated alone. */
         *ret_reply = (struct fl_fast_reply){.type = FL_FAST_REPLY_ERROR, .error = "NOSCRIPT"};
 }
 

@@ -39,6 +39,12 @@ static void add_key(struct args *args, unsigned bucket, const char *kind, const 
     add(args, fl_fast_key(args->keys, bucket, kind, name, args->room));
 }
 
+static void add_lock_keys(struct args *args, const struct fl_fast_batch *batch)
+{
+    for (unsigned i = 0; i < batch->n; i++)
+        add_key(args, batch->holds[i]->bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
+}
+
 static void add_owner(struct args *args, const struct fl_fast_hold *hold)
 {
     add(args, hold->owner);
@@ -55,8 +61,7 @@ static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
     add_number(args, 2 + batch->n);
     add_key(args, bucket, FL_FAST_KEY_TOKEN, "");
     add_key(args, bucket, FL_FAST_KEY_STRICT, "");
-    for (unsigned i = 0; i < batch->n; i++)
-        add_key(args, bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
+    add_lock_keys(args, batch);
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
         add_number(args, batch->holds[i]->ttl_ms);
@@ -65,15 +70,36 @@ static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
     }
 }
 
-/* While a slot moves, Redis serves only commands with one key reliably. A holder needs no others.
- */
-static void add_renew(struct args *args, const struct fl_fast_hold *hold)
+/* The number of holds from `first` on that have its owner and ttl. */
+static unsigned run_len(const struct fl_fast_batch *batch, unsigned first)
 {
-    add(args, "1");
-    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
-    add_owner(args, hold);
-    add_number(args, hold->token);
-    add_number(args, hold->ttl_ms);
+    const struct fl_fast_hold *model = batch->holds[first];
+    unsigned end = first + 1;
+
+    while (end < batch->n && batch->holds[end]->ttl_ms == model->ttl_ms &&
+           strcmp(batch->holds[end]->owner, model->owner) == 0)
+        end++;
+    return end - first;
+}
+
+/* While a slot moves, Redis serves only commands with one key reliably. So renewals and releases
+ * declare no other keys than their locks. */
+static void add_renewals(struct args *args, const struct fl_fast_batch *batch)
+{
+    unsigned left_in_run = 0;
+
+    add_number(args, batch->n);
+    add_lock_keys(args, batch);
+    for (unsigned i = 0; i < batch->n; i++, left_in_run--) {
+        if (left_in_run == 0) {
+            left_in_run = run_len(batch, i);
+            add_number(args, left_in_run);
+            add(args, batch->holds[i]->owner);
+            add_number(args, batch->holds[i]->ttl_ms);
+        }
+        snprintf(args->room, NUMBER_SIZE + 2, " %" PRIu64 " ", batch->holds[i]->token);
+        add(args, args->room);
+    }
 }
 
 static void add_releases(struct args *args, const struct fl_fast_batch *batch)
@@ -81,8 +107,7 @@ static void add_releases(struct args *args, const struct fl_fast_batch *batch)
     const struct fl_fast_hold *first = batch->holds[0];
 
     add_number(args, batch->n);
-    for (unsigned i = 0; i < batch->n; i++)
-        add_key(args, first->bucket, FL_FAST_KEY_LOCK, batch->holds[i]->name);
+    add_lock_keys(args, batch);
     add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
@@ -127,7 +152,7 @@ static void add_arguments(struct args *args, const struct fl_fast_batch *batch)
         add_releases(args, batch);
         break;
     case FL_FAST_RENEW:
-        add_renew(args, hold);
+        add_renewals(args, batch);
         break;
     case FL_FAST_LOOK:
         add_look(args, hold);

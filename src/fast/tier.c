@@ -27,7 +27,7 @@ static void waiting_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint
 static void held_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     if (now_ms < hold->until_ms) {
-        fl_tier__send_command(tier, hold, now_ms);
+        fl_tier__renew(tier, hold, now_ms);
         return;
     }
     tier->counts.expired_leases++;
@@ -246,6 +246,8 @@ int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t s
         return FL_E_NOMEM;
     for (size_t i = 0; i < FL_TIER_CHAINS; i++)
         fl_list_init(&tier->chains[i]);
+    for (size_t i = 0; i < FL_FAST_BUCKETS; i++)
+        fl_list_init(&tier->renewals[i]);
     fl_random_init(&tier->random, seed);
     return FL_OK;
 }

@@ -9,6 +9,8 @@
  *        know the prefix yet. A new prefix ends matching holds and waits.
  *   X2   Only our own key is extended or deleted. Our lease ends before the key can expire: at the
  *        send time of the successful attempt + the ttl without the margin of base/lease.h.
+ *   X3   A renewal that is due takes along the locks of its bucket that are at least half due.
+ *        So they share a script, and stay together.
  *   C33  If a server does not know a script, its text is sent.
  *   C35  A grant whose lease has (almost) expired on arrival is requested again, or released.
  *   C37  A failed renewal is repeated until the lease ends. After a reconnect, all holds are
@@ -151,8 +153,9 @@ struct fl_fast_hold {
     uint64_t sent_ms;
     uint64_t retry_ms; /* when idle: time of the next attempt; UINT64_MAX: none */
     uint64_t wait_until_ms, give_up_ms;
-    struct fl_list place_link; /* in one of the shard's lists, by `place` */
-    struct fl_list queue;      /* in the waiters of waits_in */
+    struct fl_list place_link;   /* in one of the shard's lists, by `place` */
+    struct fl_list renewal_link; /* in tier->renewals */
+    struct fl_list queue;        /* in the waiters of waits_in */
     struct fl_fast_queue *waits_in;
     struct fl_heap_node due;
 };
@@ -252,6 +255,8 @@ struct fl_tier {
     struct fl_fast_hold *guards;  /* owned; one for each bucket; NULL: not a gateway */
     struct fl_tier_shard *states; /* owned; one for each of `shards` */
     struct fl_heap due;
+    /* Of fl_fast_hold.renewal_link: idle held locks, in the order of their last renewal. */
+    struct fl_list renewals[FL_FAST_BUCKETS];
     struct fl_list chains[FL_TIER_CHAINS]; /* of fl_fast_queue.chain, by name */
     struct fl_prefix_list *strict;         /* reserved for the strict tier, owned; NULL: none */
     struct fl_fast_counts counts;

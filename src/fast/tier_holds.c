@@ -4,6 +4,9 @@
 #include "base/assert.h"
 #include "fast/tier_internal.h"
 
+/* More would delay the acquires that follow them. */
+#define RENEWALS_AT_ONCE 128
+
 void fl_tier__act_on(struct fl_tier *tier, struct fl_list *list,
                      bool (*is_meant)(const struct fl_tier *tier, const struct fl_fast_hold *hold),
                      void (*act)(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms),
@@ -111,6 +114,7 @@ void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint
 
     if (hold->place == FL_FAST_IDLE) {
         hold->retry_ms = UINT64_MAX;
+        fl_list_remove(&hold->renewal_link);
         move_to(&shard->unsent, hold, FL_FAST_UNSENT);
         if (shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP) {
             fl_tier__send_now(tier, hold, now_ms);
@@ -124,6 +128,35 @@ void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, 
 {
     hold->retry_ms = at_ms;
     fl_tier__plan(tier, hold);
+}
+
+/* ---- Renewals ---- */
+
+static uint32_t renewal_interval_ms(const struct fl_fast_hold *hold)
+{
+    return usable_ttl_ms(hold) / 3;
+}
+
+void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold)
+{
+    fl_list_append(&tier->renewals[hold->bucket], &hold->renewal_link);
+    fl_tier__schedule_command(tier, hold, hold->sent_ms + renewal_interval_ms(hold));
+}
+
+void fl_tier__renew(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    struct fl_list *others = &tier->renewals[hold->bucket];
+
+    fl_tier__send_command(tier, hold, now_ms);
+    for (unsigned n = 1; n < RENEWALS_AT_ONCE && !fl_list_is_empty(others); n++) {
+        struct fl_fast_hold *other =
+            FL_CONTAINER_OF(others->next, struct fl_fast_hold, renewal_link);
+
+        if (other->state != FL_FAST_HELD || now_ms >= other->until_ms ||
+            now_ms < other->sent_ms + renewal_interval_ms(other) / 2)
+            return;
+        fl_tier__send_command(tier, other, now_ms);
+    }
 }
 
 /* ---- Starting and ending a hold ---- */
@@ -147,6 +180,7 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;
     hold->waits_in = NULL;
+    fl_list_init(&hold->renewal_link);
     fl_list_append(&state_of(tier, hold)->idle, &hold->place_link);
     return FL_OK;
 }
@@ -156,6 +190,7 @@ void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold)
     hold->state = FL_FAST_OVER;
     fl_heap_remove(&tier->due, &hold->due);
     fl_list_remove(&hold->place_link);
+    fl_list_remove(&hold->renewal_link);
 }
 
 void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold)

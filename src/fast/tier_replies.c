@@ -34,7 +34,7 @@ static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t to
     hold->token = token;
     hold->until_ms = until_ms;
     tier->counts.grants++;
-    fl_tier__schedule_command(tier, hold, hold->sent_ms + usable_ttl_ms(hold) / 3);
+    fl_tier__schedule_renewal(tier, hold);
     hold->handler->on_acquired(hold, &success);
 }
 
@@ -94,7 +94,7 @@ static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
 {
     if (reply->type == FL_FAST_REPLY_OURS) {
         hold->until_ms = lease_end_ms(hold);
-        fl_tier__schedule_command(tier, hold, hold->sent_ms + usable_ttl_ms(hold) / 3);
+        fl_tier__schedule_renewal(tier, hold);
         return;
     }
     report_loss(tier, hold, reply, now_ms);

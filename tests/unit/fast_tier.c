@@ -305,6 +305,24 @@ TEST_WITH(holds_are_renewed_every_third_of_the_ttl, struct sim *sim)
     expect(sim, "renew L#1\n");
 }
 
+TEST_WITH(a_renewal_takes_along_the_locks_that_are_half_due, struct sim *sim)
+{
+    holding(sim);
+    until(sim, 2600);
+    acquire(sim, "M", 0);
+    ours(sim, 8);
+    until(sim, 2700);
+    acquire(sim, "N", 0);
+    ours(sim, 9);
+    expect(sim, "acquire M#2\n#2 granted 8\nacquire N#3\n#3 granted 9\n");
+    until(sim, 4333);
+    expect(sim, "renew L#1\nrenew M#2\n");
+    ours(sim, 0);
+    ours(sim, 0);
+    until(sim, 2700 + 3333);
+    expect(sim, "renew N#3\nrenew L#1\nrenew M#2\n");
+}
+
 TEST_WITH(renewals_are_retried_until_the_lease_ends, struct sim *sim)
 {
     holding(sim);
