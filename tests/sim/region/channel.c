@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "fake_system.h"
 #include "gateway_host.h"
 #include "rpc/channel.h"
@@ -386,7 +387,7 @@ int fl_rpc_channel_new(struct fl_loop *loop, const struct fl_rpc_channel_config 
 
     *channel = (struct fl_rpc_channel){.loop = loop,
                                        .config = *config,
-                                       .at = (unsigned)config->random_seed,
+                                       .at = (unsigned)fl_hash_mix64(config->random_seed),
                                        .dial = FL_TIMER_INIT(on_dial)};
     fl_list_init(&channel->calls);
     *ret_channel = channel;

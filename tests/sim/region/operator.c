@@ -314,11 +314,17 @@ static void act(struct operator_desk *desk)
 
 /* --- The end --- */
 
-/* A client cannot tell which of two restores of one cluster is the later. A gateway that was not
- * restarted can lead it to the earlier one. It never goes back, and asks to be restarted. */
-static bool has_left(const struct region *g, const struct app *app)
+/* A client cannot tell which of two restores of one cluster is the later. A forgotten node or
+ * gateway can lead it to the earlier one. It never goes back, and asks to be restarted. */
+static void restart_misled_clients(struct region *g)
 {
-    return fl_lineage_has(&app->service.routing.configured->past, g->truth->instance);
+    for (struct app *app = g->apps; app != g->apps + g->options.apps; app++) {
+        if (!app->process.is_up ||
+            !fl_lineage_has(&app->service.routing.configured->past, g->truth->instance))
+            continue;
+        app_crash(app, false);
+        app_start(app);
+    }
 }
 
 /* Whether it works, and must have found the clusters that serve now. */
@@ -333,7 +339,7 @@ static bool must_follow(struct operator_desk *desk, const struct region *g, cons
         if (t != NULL && t->lost_us == 0 && t->line != 0 && t->ceiling == 0)
             return true;
     }
-    return !has_table(desk) && serves(g) && !has_left(g, app);
+    return !has_table(desk) && serves(g);
 }
 
 static bool has_followed(struct operator_desk *desk, const struct app *app, uint64_t since_us)
@@ -366,6 +372,8 @@ static void check_clients(struct operator_desk *desk)
 
     for (unsigned i = 0; i < PATIENCE_S && (stray != NULL || desk->world->checker.grants == grants);
          i++) {
+        for (unsigned k = 0; k < desk->world->n_regions && !has_table(desk); k++)
+            restart_misled_clients(&desk->world->regions[k]);
         operator_wait(desk, 1000);
         stray = find_stray_client(desk, since_us);
     }

@@ -147,6 +147,13 @@ static void check_members(struct region *g, const bool *chosen, uint64_t committ
     }
 }
 
+/* A rogue may rightly keep the only name that the clients want. */
+static void outlast_rogues(struct region *g)
+{
+    region_stop_rogues(g);
+    region_run(g, CALM_US);
+}
+
 void region_check_core(struct region *g)
 {
     bool chosen[REPLICAS_MAX + 1] = {false};
@@ -175,6 +182,8 @@ void region_check_core(struct region *g)
         timeline_fail(g->time, "V1: a majority is connected, but has no leader");
     else
         check_members(g, chosen, committed);
+    if (region_granted(g) == granted)
+        outlast_rogues(g);
     if (region_granted(g) == granted)
         timeline_fail(g->time, "V3: no locks are granted");
     if (region_lost(g) != n_lost && !g->options.clocks_are_off)

@@ -307,6 +307,13 @@ void region_start_clients(struct region *g)
         rogue_start(&g->guest, true);
 }
 
+void region_stop_rogues(struct region *g)
+{
+    rogue_end(&g->rogue);
+    if (g->options.has_rules)
+        rogue_end(&g->guest);
+}
+
 void region_stop_clients(struct region *g)
 {
     g->has_clients = false;
@@ -314,9 +321,7 @@ void region_stop_clients(struct region *g)
         app_crash(&g->apps[i], timeline_one_in(g->time, 2));
     for (unsigned i = 0; i < g->options.lessees; i++)
         app_crash(&g->lessees[i], false);
-    rogue_end(&g->rogue);
-    if (g->options.has_rules)
-        rogue_end(&g->guest);
+    region_stop_rogues(g);
 }
 
 void region_deinit(struct region *g)

@@ -58,6 +58,7 @@ void region_init(struct region *region, struct world *world, const struct region
 void region_start(struct region *region);
 void region_start_clients(struct region *region);
 void region_stop_clients(struct region *region);
+void region_stop_rogues(struct region *region);
 void region_deinit(struct region *region);
 /* Starts one more node, which waits to be added. */
 void region_grow(struct region *region);
