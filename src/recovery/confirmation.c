@@ -69,8 +69,9 @@ static void send_question(struct question *question, const char *path,
                           const struct fl_rpc_call_handler *handler,
                           const ProtobufCMessage *request)
 {
-    struct fl_rpc_client_call *call = fl_rpc_channel_call(
-        question->channel, path, FL_IDENTITY_ROUND_MS, false, handler, question);
+    /* No deadline: the end of the round hangs up. */
+    struct fl_rpc_client_call *call =
+        fl_rpc_channel_call(question->channel, path, 0, false, handler, question);
     size_t len = request != NULL ? protobuf_c_message_get_packed_size(request) : 0;
     uint8_t *bytes = call != NULL ? fl_rpc_message_new(len) : NULL;
 

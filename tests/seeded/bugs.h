@@ -95,10 +95,14 @@
     X(IDENTITY_DOES_NOT_AWAIT_ANSWERS, "a node grants while its questions are open (ID1)")         \
     X(IDENTITY_TRUSTS_OLD_ROUND, "answers about another table confirm (ID1)")                      \
     X(IDENTITY_TRUSTS_SNAPSHOT, "a node concludes before it has its log (ID1)")                    \
+    X(IDENTITY_ASKS_LATE, "a node that waits does not ask about a new table (ID1)")                \
+    X(IDENTITY_ROUND_NEVER_ENDS, "a cluster that hangs keeps others from starting (ID1)")          \
     X(IDENTITY_IGNORES_ABSENCE, "a newer table without the cluster stops nothing (ID2)")           \
     X(IDENTITY_OLDER_TABLE_STOPS, "an older table stops a successor (ID2)")                        \
     X(IDENTITY_FOREIGN_TABLE_STOPS, "another service's table stops a cluster (ID2)")               \
     X(IDENTITY_ASKS_ONCE, "a cluster that grants never asks again (ID2)")                          \
+    X(IDENTITY_SILENCE_STOPS, "a cluster that is cut off stops granting (ID2)")                    \
+    X(IDENTITY_ABSENT_WITHOUT_TABLE, "a cluster without a table calls others absent (ID2)")        \
     X(IDENTITY_LISTED_DECIDES, "clusters that were replaced together confirm (ID3)")               \
     X(IDENTITY_ANY_CLUSTER_DECIDES, "a cluster that missed the replacement confirms (ID3)")        \
     X(IDENTITY_STRANGER_CONFIRMS, "any cluster at the address confirms (ID4)")                     \
@@ -106,6 +110,7 @@
     X(IDENTITY_REPLACED_LISTS, "a replaced cluster calls its table current (ID5)")                 \
     X(IDENTITY_GRANTS_UNCONFIRMED, "confirm_placement has no effect (ID6)")                        \
     X(IDENTITY_FIRST_TABLE_UNCONFIRMED, "a successor needs no confirmation (ID6)")                 \
+    X(IDENTITY_CONFIRMED_WITHOUT_TABLE, "a round without questions confirms (ID6)")                \
     X(IDENTITY_GRANTS_WITHOUT_TABLE, "require_placement has no effect (ID6)")                      \
     X(IDENTITY_IGNORES_OLD_NODE, "a successor begins beside its predecessor (ID7)")                \
     X(IDENTITY_WORD_OVERRULES_ANSWER, "the operator vouches against an answer (ID7)")              \
@@ -113,18 +118,21 @@
     X(IDENTITY_CONVERTS_BESIDE_OLD, "a conversion ignores old nodes that run (ID7)")               \
     X(IDENTITY_SILENCE_MEANS_LOST, "a region that is cut off is replaced (ID8)")                   \
     X(IDENTITY_HANG_MEANS_LOST, "a cluster that hangs is restored (ID8)")                          \
+    X(IDENTITY_CLOSE_MEANS_LOST, "a cluster that needs TLS is restored (ID8)")                     \
     X(IDENTITY_IGNORES_OTHER_CLUSTER, "a restore overlooks an earlier one (ID8)")                  \
     X(IDENTITY_PROBES_ONCE, "old nodes may start during the wait (ID7)")                           \
     X(IDENTITY_NO_DEFAULT_WAIT, "no wait for sessions after the backup (T1)")                      \
     X(IDENTITY_IGNORES_OPEN_SESSIONS, "a lease hides the TTL of open sessions (T1)")               \
     X(IDENTITY_IGNORES_LEASE_MAX, "no wait for leases after the backup (T1)")                      \
     X(IDENTITY_IGNORES_RECORD, "no wait for the longest TTL on record (T1)")                       \
+    X(IDENTITY_WAITS_FOR_HOURS, "a restore waits for the longest lease (T1)")                      \
     X(IDENTITY_UNSET_CLOCK, "tokens start at a clock that was never set (L20)")                    \
     X(IDENTITY_FLOOR_BELOW_KNOWN, "tokens restart below known ones (L20)")                         \
     X(IDENTITY_FLOOR_TOO_HIGH, "a successor has no tokens left (L20)")                             \
     X(IDENTITY_IGNORES_MIN_TOKEN, "--min-token raises nothing (L20)")                              \
     X(IDENTITY_GATEWAY_USES_ANY_NODE, "a gateway mixes two clusters (ID9)")                        \
     X(IDENTITY_MINORITY_CHOOSES, "one node chooses the cluster of a gateway (ID9)")                \
+    X(IDENTITY_GATEWAY_CANNOT_WAIT, "a gateway without a cluster uses any node (ID9)")             \
     X(NODE_ACK_WITHOUT_CONFIRM, "a heartbeat is acknowledged unconfirmed (N1)")                    \
     X(NODE_CONFIRM_BEGUN_BEFORE_RECEIPT, "a round that runs already counts (N1)")                  \
     X(NODE_NO_GRACE, "a new leader expires at once (N2)")                                          \

@@ -62,10 +62,19 @@ static void give_up(void *ctx)
     link_is_lost(link);
 }
 
-/* As daemon/process.c: a gateway keeps to the cluster of its node. */
-static bool is_foreign(const struct gateway_host *host, const struct gateway_host_target *target)
+/* As daemon/process.c: a gateway keeps to the cluster of its node, or to the one it has chosen. */
+static bool is_foreign(struct gateway_host *host, unsigned target)
 {
-    return host->instance != NULL && fl_cluster_id_admit(*host->instance, *target->instance) < 0;
+    uint64_t theirs = *host->targets[target].instance;
+
+    if (!host->chooses_cluster)
+        return host->instance != NULL && fl_cluster_id_admit(*host->instance, theirs) < 0;
+    if (host->net->cut[host->process.number][host->targets[target].process->number])
+        return true; /* it hears nothing */
+    host->reported[target] = theirs;
+    if (host->chosen == 0)
+        host->chosen = fl_cluster_id_of_majority(host->reported, host->n_targets, host->n_targets);
+    return fl_cluster_id_admit(host->chosen, theirs) < 0;
 }
 
 static void dial(void *ctx)
@@ -74,7 +83,7 @@ static void dial(void *ctx)
     struct gateway_host *host = link->host;
     const struct gateway_host_target *target = &host->targets[link->target];
 
-    if (!target->process->is_up || is_foreign(host, target)) {
+    if (!target->process->is_up || is_foreign(host, link->target)) {
         dial_again(link);
         return;
     }

@@ -32,6 +32,8 @@ struct gateway_host {
     struct fl_list in_net;
     char address[GATEWAY_HOST_ADDRESS_SIZE];
     const uint64_t *instance; /* as in the target of its own node; NULL: it has no node */
+    bool chooses_cluster;     /* without a node. Otherwise it stands for one that is restarted */
+    uint64_t chosen, reported[RPC_NODES_MAX];
     struct fl_loop loop;
     struct fl_gateway *gateway; /* NULL: down */
     struct gateway_host_target targets[RPC_NODES_MAX];

@@ -72,9 +72,6 @@ static const struct elsewhere {
               "no disk is restored from a copy by chance"),
     ELSEWHERE(MEMBER_FORGETS_DISK_STATES, "sim/region/museum",
               "no disk is restored from a copy by chance"),
-    ELSEWHERE(IDENTITY_CONVERTS_BESIDE_OLD, "unit/test_succession", "no node is of that release"),
-    ELSEWHERE(IDENTITY_UNSET_CLOCK, "unit/test_succession", "known tokens show it first"),
-    ELSEWHERE(IDENTITY_MINORITY_CHOOSES, "unit/test_identity", "gateways have nodes then"),
     ELSEWHERE(MEMBER_REPLACES_AGAIN, "sim/region/museum", "affects fairness, not safety"),
     ELSEWHERE(MEMBER_KEEPS_WRONG_STATE, "sim/region/museum", "no bit of a memory changes here"),
     /* That test cuts the power between any two steps of the store; here this happens only by

@@ -49,6 +49,7 @@ struct region {
     unsigned first_process, n_processes;
     bool has_clients; /* they run, or are started again after a crash */
     bool has_faults;
+    bool needs_tls;  /* which a probe lacks */
     uint64_t storms; /* how often faults have begun */
     const char *phase;
 };
@@ -111,6 +112,8 @@ bool region_restore_node(struct region *region, const struct truth_backup *backu
                          struct fl_restore *command, uint64_t clock_behind_ms);
 /* The check of a restored node before it serves, with this further --peer. */
 bool region_may_start_alone(struct region *region, const struct fl_member_peer *peer);
+/* Whether `convert` would accept that the old node at this address has stopped. */
+bool region_may_convert(struct region *region, const char *old_address);
 /* All disks are lost, and a new cluster starts with the backup. */
 void region_restore(struct region *region, const struct truth_backup *backup);
 void region_check_restore(struct region *region, const struct truth_backup *backup);

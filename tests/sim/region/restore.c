@@ -1,6 +1,7 @@
 /* All disks are lost, except a backup: a new cluster starts with it. Its tokens must be above all
  * earlier ones (L20), and clients must notice that their sessions ended. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/error.h"
 #include "raft/formation.h"
@@ -56,7 +57,8 @@ static void op_probe(void *ctx, struct fl_probed *nodes, unsigned n)
     const struct region *g = ((const struct prober *)ctx)->region;
 
     for (struct fl_probed *node = nodes; node != nodes + n; node++) {
-        const struct replica *r = &g->world->regions[node->address[0] - 'a'].replicas[node->id];
+        const struct region *probed = &g->world->regions[node->address[0] - 'a'];
+        const struct replica *r = &probed->replicas[strtoul(node->address + 1, NULL, 10)];
 
         if (g->net->cut[r->process.number][g->replicas[1].process.number])
             node->sighting = (struct fl_sighting){FL_PRESENCE_UNREACHABLE};
@@ -64,6 +66,8 @@ static void op_probe(void *ctx, struct fl_probed *nodes, unsigned n)
             node->sighting = (struct fl_sighting){FL_PRESENCE_NONE};
         else if (process_is_paused(&r->process))
             node->sighting = (struct fl_sighting){FL_PRESENCE_HANGS};
+        else if (probed->needs_tls)
+            node->sighting = (struct fl_sighting){FL_PRESENCE_CLOSES};
         else
             node->sighting = (struct fl_sighting){FL_PRESENCE_NODE, r->instance};
     }
@@ -113,7 +117,8 @@ bool region_restore_node(struct region *g, const struct truth_backup *backup,
                                        .index = backup->index,
                                        .term = backup->term,
                                        .made_at_ms = timeline_wall_ms(g->time) -
-                                                     (g->time->now_us - backup->made_us) / MS,
+                                                     (g->time->now_us - backup->made_us) / MS -
+                                                     backup->clock_behind_ms,
                                        .instance = backup->origin->instance};
     struct prober prober = {g, clock_behind_ms};
     struct fl_store_fault fault;
@@ -145,6 +150,15 @@ bool region_may_start_alone(struct region *g, const struct fl_member_peer *peer)
 
     return fl_succession_check_alone(peer, 1, 0, g->truth->instance, &ops, &(struct prober){g},
                                      &fault) == FL_OK;
+}
+
+bool region_may_convert(struct region *g, const char *old_address)
+{
+    const char *const addresses[] = {old_address, NULL};
+    struct fl_store_fault fault;
+
+    return fl_succession_check_old_release(&(struct fl_restore){0}, addresses, &ops,
+                                           &(struct prober){g}, &fault) == FL_OK;
 }
 
 /* --- The phase --- */

@@ -307,12 +307,62 @@ static void an_empty_successor_waits_for_its_table_and_for_proof(struct operator
     at(desk, D)->options.replica.terms = (struct fl_identity_terms){true, true};
     start_empty(desk, D);
     require(desk, !serves(desk, D, B, 0), "ID6: a cluster serves without a table");
+    require(desk, listing(desk, D, A) == FL_LISTING_UNKNOWN,
+            "ID2: a cluster without a table calls another absent");
     operator_lose(desk, at(desk, B));
     cut_regions(desk, D, A);
     require(desk, try_replace(desk, B, 1, D) == FL_OK, "P5: a replacement is refused");
     require(desk, !serves(desk, D, B, ROUNDS_MS), "ID6: a cluster serves without confirmation");
     net_heal(&desk->world->net);
     require(desk, serves(desk, D, B, 2 * ROUNDS_MS), "V3: a confirmed cluster serves nothing");
+}
+
+static void a_confirmed_cluster_is_cut_off(struct operator_desk *desk)
+{
+    create_table(desk);
+    replica_crash(&at(desk, B)->replicas[1], false);
+    restart(desk, B, true);
+    require(desk, serves(desk, B, B, ROUNDS_MS), "V3: a confirmed cluster serves nothing");
+    cut_regions(desk, B, A);
+    cut_regions(desk, B, C);
+    operator_wait(desk, FL_IDENTITY_EVERY_MS + ROUNDS_MS);
+    require(desk, serves(desk, B, B, 0), "ID2: silence stops a cluster");
+}
+
+static void a_cluster_starts_while_the_others_hang(struct operator_desk *desk)
+{
+    create_table(desk);
+    pause_region(desk, A, 4 * ROUNDS_MS);
+    pause_region(desk, C, 4 * ROUNDS_MS);
+    replica_crash(&at(desk, B)->replicas[1], false);
+    restart(desk, B, false);
+    require(desk, serves(desk, B, B, ROUNDS_MS), "V3: a cluster waits for others that hang");
+}
+
+static void restart_with_snapshots(struct operator_desk *desk, unsigned region, uint64_t every)
+{
+    struct region *g = at(desk, region);
+
+    region_disturb(g, REGION_SETTLE_US);
+    for (unsigned id = 1; id <= g->options.nodes; id++)
+        replica_crash(&g->replicas[id], false);
+    g->options.replica.snapshot_every = every;
+    operator_start_nodes(g);
+}
+
+static void a_snapshot_has_an_older_table_than_the_log(struct operator_desk *desk)
+{
+    const uint64_t never = at(desk, B)->options.replica.snapshot_every;
+
+    create_table(desk);
+    restart_with_snapshots(desk, B, 2);
+    operator_wait(desk, ROUNDS_MS);
+    restart_with_snapshots(desk, B, never);
+    operator_wait(desk, ROUNDS_MS);
+    replace(desk, C, 1);
+    restart_with_snapshots(desk, B, never);
+    operator_wait(desk, FL_IDENTITY_ROUND_MS);
+    require(desk, serves(desk, B, B, 0), "V3: a node does not ask about its newest table");
 }
 
 static void a_cluster_that_runs_is_named_as_lost(struct operator_desk *desk)
@@ -372,6 +422,12 @@ static void a_backup_is_restored_beside_its_cluster(struct operator_desk *desk)
 
     require(desk, !write_node(desk, B, backup, (struct fl_restore){.is_old_stopped = true}),
             "ID7: a backup is restored while its cluster answers");
+    require(desk, !region_may_convert(at(desk, B), "a1:2"),
+            "ID7: a directory is converted while an old node answers");
+    at(desk, A)->needs_tls = true;
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+            "ID8: a backup is restored while its cluster needs TLS");
+    at(desk, A)->needs_tls = false;
     pause_region(desk, A, 2 * TTL_MS);
     require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
             "ID8: a backup is restored while its cluster hangs");
@@ -447,6 +503,71 @@ static void the_backup_is_older_than_all_leases(struct operator_desk *desk)
                      (struct fl_restore){.lease_max_ms = APP_LEASE_MS_MAX}, APP_LEASE_MS_MAX);
 }
 
+static void leases_may_last_for_hours(struct operator_desk *desk)
+{
+    region_stop_clients(at(desk, A));
+    operator_lose(desk, at(desk, A));
+    require(desk,
+            !write_node(desk, B, first_backup(desk), (struct fl_restore){.lease_max_ms = 7200000}),
+            "V3: a restore waits for hours instead of asking the operator");
+}
+
+/* Tokens from --bootstrap are small, so they do not show that the clock is behind. */
+static void the_clock_was_never_set(struct operator_desk *desk)
+{
+    const uint64_t five_years_ms = UINT64_C(5) * 365 * 24 * 3600 * 1000;
+    struct region *g = at(desk, A);
+
+    region_stop_clients(g);
+    operator_empty_region(desk, g, 0);
+    g->options.replica.needs_init = false;
+    operator_start_nodes(g);
+    operator_wait(desk, ROUNDS_MS);
+    (void)back_up(desk, A);
+    desk->clock_behind_ms = desk->backups[desk->n_backups - 1].clock_behind_ms = five_years_ms;
+    require(desk, !write_node(desk, A, &desk->backups[desk->n_backups - 1], (struct fl_restore){0}),
+            "L20: tokens restart at a clock that was never set");
+}
+
+static bool answers_at(struct operator_desk *desk, const struct gateway_host *host)
+{
+    Fencelock__V1__GetPlacementRequest request = FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
+
+    operator_wait(desk, ROUNDS_MS);
+    return tool_call(desk, fl_str_from(host->address), 0, "/fencelock.v1.LockService/GetPlacement",
+                     &request.base) == FL_OK;
+}
+
+/* Node 3 was forgotten in a restore, and is the first that a new gateway without a node reaches. */
+static void a_gateway_meets_a_forgotten_node_first(struct operator_desk *desk)
+{
+    struct region *g = at(desk, A);
+    struct gateway_host *host = &g->gateways[2];
+
+    region_stop_clients(g);
+    operator_empty_region(desk, g, 3);
+    require(desk, region_restore_node(g, first_backup(desk), &(struct fl_restore){0}, 0),
+            "a restore is refused without a reason");
+    for (unsigned id = 1; id <= 2; id++) {
+        g->replicas[id].is_gone = false;
+        replica_start(&g->replicas[id]);
+        region_cut(g, &host->process, &g->replicas[id].process, true);
+    }
+    operator_wait(desk, ROUNDS_MS);
+    operator_add_node(desk, g, 2, 2, "voter", 0);
+    operator_wait(desk, ROUNDS_MS);
+    g->replicas[3].gateway = NULL;
+    operator_start_nodes(g);
+    host->chooses_cluster = true;
+    gateway_host_start(host, &(struct fl_gateway_config){.address = "0.0.0.0:1"});
+    operator_wait(desk, ROUNDS_MS);
+    net_heal(g->net);
+    region_cut(g, &host->process, &g->replicas[2].process, true);
+    require(desk, !answers_at(desk, host), "ID9: one node chooses the cluster of a gateway");
+    net_heal(g->net);
+    require(desk, answers_at(desk, host), "ID9: a gateway keeps to a forgotten node");
+}
+
 static void the_clock_of_the_operator_is_behind(struct operator_desk *desk)
 {
     const struct truth_backup *backup = first_backup(desk);
@@ -483,6 +604,11 @@ static const struct story {
     STORY(a_lease_hides_the_ttl_of_the_sessions, 1, 1, 1, 1),
     STORY(the_backup_is_older_than_all_leases, 1, 1, 1, 1),
     STORY(the_clock_of_the_operator_is_behind, 1, 1, 1),
+    STORY(the_clock_was_never_set, 1, 1, 1),
+    STORY(leases_may_last_for_hours, 1, 1, 1),
+    STORY(a_gateway_meets_a_forgotten_node_first, 1, 1, 3),
+    STORY(a_confirmed_cluster_is_cut_off, 3, 0, 1),
+    STORY(a_cluster_starts_while_the_others_hang, 3, 0, 1),
     STORY(a_cluster_that_runs_is_named_as_lost, 3, 1, 1),
     STORY(an_empty_successor_waits_for_its_table_and_for_proof, 3, 1, 1),
     STORY(a_replaced_cluster_returns_while_cut_off, 3, 1, 1),
@@ -493,6 +619,7 @@ static const struct story {
     STORY(the_answers_come_after_the_election, 3, 1, 3),
     STORY(an_endpoint_of_the_coordinator_is_mistyped, 3, 1, 3),
     STORY(a_node_of_the_coordinator_is_cut_off, 3, 1, 3),
+    STORY(a_snapshot_has_an_older_table_than_the_log, 3, 1, 3),
 #undef STORY
 };
 

@@ -93,7 +93,8 @@ struct truth_backup {
     struct fl_buf state; /* as written by fl_machine_save() */
     struct model *model; /* may be NULL */
     uint64_t index, term, made_us;
-    uint32_t longest_ms; /* the TTL or lease on record */
+    uint64_t clock_behind_ms; /* of the machine that has dated it */
+    uint32_t longest_ms;      /* the TTL or lease on record */
     bool has_table;
 };
 /* Of a state that a node's directory has. */
