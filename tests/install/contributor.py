@@ -6,7 +6,7 @@ import sys
 import tempfile
 import unittest
 
-from rig import BUILD, ROOT, TOOL, output, run
+from rig import BUILD, ROOT, TOOL, free_address, output, run
 from rig.user_settings import REMOVED
 
 PROJECT = """project('small')
@@ -127,7 +127,7 @@ class ByHand(unittest.TestCase):
         home = self.enterContext(tempfile.TemporaryDirectory())
         os.mkdir(f"{home}/fencelock")
         pathlib.Path(home, "fencelock/client.conf").write_text("mine = yes\n")
-        status = [TOOL, "status", "--endpoints", "127.0.0.1:1", "--timeout", "1ms"]
+        status = [TOOL, "status", "--endpoints", free_address(), "--timeout", "1ms"]
         by_rig = [sys.executable, "-c", "import os, rig, sys; os.execve(sys.argv[1], sys.argv[1:], rig.environment())"]
         for mine, refusal in ({"XDG_CONFIG_HOME": home}, '"mine"'), ({"FENCELOCK_CA": "/missing"}, "/missing"):
             env = shell_of_a_user(**mine)
