@@ -48,13 +48,6 @@ void checker_session(struct checker *j, uint32_t number, uint32_t ttl_ms)
     session_of(j, number)->ttl_ms = ttl_ms;
 }
 
-uint32_t checker_ttl_ms(const struct checker *j, uint32_t number)
-{
-    const struct checker_session *session = j->sessions[number % CHECKER_SESSIONS_MAX];
-
-    return session != NULL ? session->ttl_ms : 0;
-}
-
 struct truth *checker_cluster_of(struct checker *j, uint32_t number)
 {
     const struct checker_session *session = session_of(j, number);

@@ -120,7 +120,6 @@ void checker_inherited(struct checker *j, uint32_t lease);
 
 /* A client opens a session. */
 void checker_session(struct checker *j, uint32_t session, uint32_t ttl_ms);
-uint32_t checker_ttl_ms(const struct checker *j, uint32_t session);
 
 /* Session IDs are numbers in `low`; names are "n0" to "n7". */
 void checker_effect(struct checker *j, struct truth *cluster, const struct fl_effect *effect);
