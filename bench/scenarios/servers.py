@@ -1,5 +1,4 @@
 """The rig's cluster and Redis, as benchmarks need them: they need no grpcio, and end if this process is killed."""
-import json
 import math
 import re
 import ssl
@@ -35,6 +34,7 @@ def certificates(is_wanted: bool, identities: Sequence[str] = ()) -> Iterator[An
 
 class Nodes(rig.Bed):  # type: ignore[misc]
     tier = "strict"
+    statuses = rig.Bed.statuses_by_tool
 
     def __init__(self, nodes: int = 5, program: str = rig.DAEMON, round_trip_us: int = 0, **more: Any) -> None:
         super().__init__(nodes, http=True, **more)
@@ -55,11 +55,6 @@ class Nodes(rig.Bed):  # type: ignore[misc]
 
     def host_command(self, _host: int, command: list[str]) -> list[str]:
         return [*ENDS_WITH_US, *LOGIN_DESCRIPTORS, *command]
-
-    def statuses(self, i: int, ids: list[int] | None = None) -> dict[int, Any]:
-        done = self.tool("status", "--json", ids=[i], check=False)
-        nodes = json.loads(done.stdout)["nodes"] if done.returncode == 0 else []
-        return {n["node_id"]: n for n in nodes if not n.get("error") and (ids is None or n["node_id"] in ids)}
 
     def cpu_seconds(self) -> float:
         return math.fsum(rig.cpu_seconds(node.process.pid) for node in self.nodes.values())

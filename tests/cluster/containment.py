@@ -11,7 +11,7 @@ import tempfile
 import unittest
 import uuid
 
-from rig import BUILD, PATIENCE, TOOL, Process, wait_for
+from rig import BUILD, PATIENCE, TOOL, Process, started_with, wait_for
 from fakelock import FakeLock
 
 HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
@@ -49,11 +49,10 @@ class Run:
         """All that the command started. The tool's own are told by their program, which a process has until it becomes the
         command."""
         found = []
-        for pid in filter(str.isdigit, os.listdir("/proc")):
+        for pid in started_with(self.mark):
             try:
-                with open(f"/proc/{pid}/environ", "rb") as file:
-                    if self.mark.encode() in file.read() and os.readlink(f"/proc/{pid}/exe") not in (TOOL, sys.executable):
-                        found.append(int(pid))
+                if os.readlink(f"/proc/{pid}/exe") not in (TOOL, sys.executable):
+                    found.append(pid)
             except OSError:
                 pass
         return found

@@ -1,10 +1,9 @@
 """Answers of any size: thousands of names to watch, hundreds of holders of one. Who reads promptly gets all of it."""
 import http.client
 import json
-import threading
 import unittest
 
-from rig import Bed
+from rig import Bed, at_once
 from rig.calls import lock_pb2
 
 NAMES = 8000
@@ -45,21 +44,14 @@ class LargeAnswers(unittest.TestCase):
             yield event["kind"], event["name"]
 
     def test_who_reads_promptly_is_told_every_name_however_many_there_are(self):
-        seen = []
-
         def read(events):
             names = []
             for kind, name in events:
                 if kind == "CAUGHT_UP":
                     break
                 names.append((kind, name))
-            seen.append(names)
-        threads = [threading.Thread(target=read, args=(events,))
-                   for events in [self.watch(), self.watch(), self.watch_by_http()]]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+            return names
+        seen = at_once(read, [self.watch(), self.watch(), self.watch_by_http()])
         expected = sorted(("PRESENT", f"many/{i}") for i in range(NAMES))
         self.assertEqual([sorted(names) == expected for names in seen], [True] * 3, [len(names) for names in seen])
 

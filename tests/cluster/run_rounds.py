@@ -15,7 +15,7 @@ import sys
 import tempfile
 import time
 
-from rig import BUILD, PATIENCE, TOOL, Bed, Proxy, wait_for
+from rig import BUILD, PATIENCE, TOOL, Bed, Proxy, started_with, wait_for
 
 HARD_TO_KILL = f"{BUILD}/tests/cluster/hard_to_kill"
 VICTIMS = ("tool", "supervisor", "shell")
@@ -52,18 +52,6 @@ def send(pid, number):
         os.kill(pid, number)
     except ProcessLookupError:
         pass
-
-
-def started_with(setting):
-    """The processes that have this in their environment."""
-    found = []
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            with open(f"/proc/{pid}/environ", "rb") as file:
-                found += [pid] if setting.encode() in file.read() else []
-        except OSError:
-            pass
-    return found
 
 
 def start(endpoints, name, ttl, command):

@@ -3,12 +3,10 @@ import os
 import shutil
 import subprocess
 import sys
-import threading
 import unittest
 
-from rig import ROOT, Redis
+from rig import FENCES, Redis, at_once
 
-FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # mutants.py breaks them
 FENCE, DATA = "fence:{inv}", "paid:{inv}"
 
 
@@ -88,11 +86,7 @@ class FenceTest(unittest.TestCase):
                           f"FCALL fencelock_write 2 {FENCE} {DATA} {token} RPUSH {token}"]
             subprocess.run(self.cli, input="\n".join(lines), text=True, capture_output=True)
 
-        threads = [threading.Thread(target=write, args=(i + 1,)) for i in range(writers)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        at_once(write, range(1, writers + 1))
         tokens = [int(token) for token in self.redis("LRANGE", DATA, 0, -1).split()]
         self.assertEqual(tokens, sorted(tokens))
         self.assertIn(writers * rounds, tokens)

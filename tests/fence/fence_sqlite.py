@@ -2,12 +2,9 @@
 import os
 import sqlite3
 import tempfile
-import threading
 import unittest
 
-from rig import ROOT
-
-FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # mutants.py breaks them
+from rig import FENCES, at_once
 
 
 class FenceTest(unittest.TestCase):
@@ -133,11 +130,7 @@ class FenceTest(unittest.TestCase):
                     db.execute("ROLLBACK")
             db.close()
 
-        threads = [threading.Thread(target=write, args=(i + 1,)) for i in range(writers)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        at_once(write, range(1, writers + 1))
         tokens = [row[0] for row in self.db.execute("SELECT token FROM seen ORDER BY n")]
         self.assertEqual(tokens, sorted(tokens))
         self.assertIn(writers * rounds, tokens)

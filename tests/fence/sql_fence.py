@@ -2,12 +2,10 @@
 import os
 import re
 import subprocess
-import threading
 import time
 
-from rig import ROOT
+from rig import FENCES, at_once
 
-FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # mutants.py breaks them
 PATIENCE_S = 120
 
 
@@ -176,11 +174,7 @@ class SqlFence:
                         (SELECT token FROM {self.table} WHERE resource = 'race'); COMMIT;""")
             session.close()
 
-        threads = [threading.Thread(target=write, args=(i + 1,)) for i in range(writers)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        at_once(write, range(1, writers + 1))
         tokens = [int(t) for t in self.server.sql("SELECT token FROM seen ORDER BY n").stdout.split()]
         self.assertEqual(tokens, sorted(tokens))
         self.assertIn(writers * rounds, tokens)

@@ -11,9 +11,9 @@ from .dev import Dev, throw_away_node
 from .disks import DiskBed, can_have_disks
 from .files import replace_file
 from .netbox import can_part_networks
-from .paths import BIN, BUILD, DAEMON, ROOT, TOOL
+from .paths import BIN, BUILD, DAEMON, FENCES, ROOT, TOOL
 from .ports import free_address, free_port, free_ports, is_listening
-from .processes import Process, Server, cpu_seconds, environment, output, run, stolen_seconds, tool
+from .processes import Process, Server, cpu_seconds, environment, output, run, started_with, stolen_seconds, tool
 from .prometheus import Prometheus
 from .proxy import Proxy
 from .redis import Dated, Redis, Sentinel
@@ -21,7 +21,7 @@ from .redis_deployments import Monitored, RedisCluster
 from .sites import Site
 from .terminals import shown_on_terminal, start_on_terminal
 from .user_settings import remove_user_settings
-from .waiting import PATIENCE, now, wait_for, within
+from .waiting import PATIENCE, at_once, now, wait_for, within
 from .web import ask_http, call_http, metrics
 
 remove_user_settings()

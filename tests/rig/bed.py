@@ -204,13 +204,16 @@ class Bed:
     def statuses(self, i, ids=None):
         """What the nodes say of themselves, asked through node i, by id."""
         if self.box:
-            done = self.tool("status", "--json", host=i, ids=[i], check=False)
-            nodes = json.loads(done.stdout)["nodes"] if done.returncode == 0 else []
-            return {n["node_id"]: n for n in nodes if not n.get("error") and (ids is None or n["node_id"] in ids)}
+            return self.statuses_by_tool(i, ids)
         nodes = self.lock(i).statuses()
         return {n.node_id: {"role": n.role, "term": n.term, "applied_index": n.applied_index,
                             "state_hash": n.state_hash, "sessions": n.sessions, "holds": n.holds, "waits": n.waits,
                             "token": n.token} for n in nodes if not n.error and (ids is None or n.node_id in ids)}
+
+    def statuses_by_tool(self, i, ids=None):
+        done = self.tool("status", "--json", host=i, ids=[i], check=False)
+        nodes = json.loads(done.stdout)["nodes"] if done.returncode == 0 else []
+        return {n["node_id"]: n for n in nodes if not n.get("error") and (ids is None or n["node_id"] in ids)}
 
     def leader(self, through=None, among=None, patience=60):
         """The id of a node that leads, as node `through` (default: any live one) learns it."""

@@ -6,3 +6,4 @@ BUILD = os.path.abspath(os.environ.get("FENCELOCK_BUILD", os.path.join(ROOT, "bu
 BIN = os.path.abspath(os.environ.get("FENCELOCK_BIN", os.path.join(BUILD, "bin")))
 TOOL = os.path.join(BIN, "fencelock")
 DAEMON = os.environ.get("FENCELOCK_DAEMON", os.path.join(BIN, "fencelockd"))
+FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # fence/mutants.py breaks them

@@ -102,6 +102,15 @@ class Server(Process):
         return self.wait_for(lambda: all(map(is_listening, ports)), f"{self.args[0]} to listen")
 
 
+def started_with(setting):
+    """The IDs of the processes that have this in their environment."""
+    found = []
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/environ", "rb") as file:
+            found += [int(pid)] if setting.encode() in file.read() else []
+    return found
+
+
 def stat_of(directory):
     """The fields of a process or thread in /proc, from its state on."""
     with open(f"{directory}/stat") as stat:

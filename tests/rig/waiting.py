@@ -1,4 +1,5 @@
 """Tests wait for events. A time limit only ends a test that hangs."""
+import concurrent.futures
 import threading
 import time
 
@@ -30,3 +31,9 @@ def within(call, what, patience=PATIENCE):
     if not result:
         raise AssertionError(f"waited {patience} s for: {what}")
     return result[0]
+
+
+def at_once(call, arguments):
+    """Calls with each argument in a thread of its own. Returns all results, or raises the first error."""
+    with concurrent.futures.ThreadPoolExecutor(len(arguments)) as pool:
+        return list(pool.map(call, arguments))

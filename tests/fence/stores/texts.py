@@ -4,8 +4,8 @@ import pathlib
 import re
 import subprocess
 
-from fence.sql_fence import FENCES, ROOT
 from releases import released
+from rig import FENCES, ROOT
 
 
 def kit(name):
