@@ -55,6 +55,13 @@ static void pause_ms(long ms)
     nanosleep(&wait, NULL);
 }
 
+static void end_progress(struct node_command *o)
+{
+    if (o->has_line)
+        fputs("\r\033[K", stderr);
+    o->has_line = false;
+}
+
 /* --- Status --- */
 
 static struct member_view view_member(const struct fl_node_status *leader, uint64_t node_id)
@@ -92,6 +99,8 @@ static bool is_temporary(int code)
 /* Waits for a leader. */
 static int read_view(struct node_command *o, struct cluster_view *view)
 {
+    uint64_t explain_at_ms = fl_boot_ms() + EXPLAIN_AFTER_MS;
+
     do {
         struct fl_cluster_status *cluster = NULL;
         int r = fl_cluster_status(o->common->client, true, &cluster, &o->error);
@@ -106,6 +115,12 @@ static int read_view(struct node_command *o, struct cluster_view *view)
         fl_cluster_status_free(cluster);
         if (r < 0 && !is_temporary(r))
             return r;
+        if (!o->common->json && fl_boot_ms() >= explain_at_ms) {
+            end_progress(o);
+            cli_error("waiting for a leader: only a majority of the voters can change the members. "
+                      "`fencelock status` names the next step");
+            explain_at_ms = UINT64_MAX;
+        }
         pause_ms(POLL_MS);
     } while (fl_boot_ms() < o->deadline_ms);
     return fail_for_node(o, FL_E_TIMEOUT, o->node_id, "was not found: the cluster has no leader");
@@ -136,13 +151,6 @@ static void show_progress(struct node_command *o, const struct cluster_view *vie
     else
         fprintf(stderr, "\r\033[Knode %" PRIu64 ": has entry %" PRIu64 " of %" PRIu64, o->node_id,
                 view->node.match_index, view->last_index);
-}
-
-static void end_progress(struct node_command *o)
-{
-    if (o->has_line)
-        fputs("\r\033[K", stderr);
-    o->has_line = false;
 }
 
 /* --- Changes --- */

@@ -143,7 +143,9 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
     if (r == FL_OK && fl_restore_is_copy(&restore, &source))
         printf("The old cluster was not named \"%s\", so this is a separate copy. It has no "
                "placement\n"
-               "table, and grants every name: keep the clients of the old cluster away from it.\n",
+               "table, and grants every name: keep the clients of the old cluster away from it.\n"
+               "To succeed that cluster instead, empty the directory, and restore with its "
+               "--cluster name.\n",
                restore.cluster);
     else if (r == FL_OK && source.members[0] == '\0')
         fputs("Warning: this backup does not list the old nodes, so only the --peer addresses\n"

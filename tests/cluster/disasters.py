@@ -1,4 +1,5 @@
 """One way back from each disaster, as docs/recovery.md lists them, and the tool names it."""
+import gzip
 import os
 import shlex
 import subprocess
@@ -46,6 +47,8 @@ class Disasters(unittest.TestCase):
         self.assertRegex(verdict, "2 of 3 voters.*fencelock restore.*stop all holders.*fencelock init")
         wait_for(lambda: bed.json("status", "--local", ids=[1])["nodes"][0]["leader_id"] == 0,
                  "the survivor to give up its leader")  # until then, `init` reports that leader
+        replace = bed.tool("node", "replace", "2", "--wait", "4s", "--endpoints", bed.endpoints([1]), check=False)
+        self.assertRegex(replace.stderr, "waiting for a leader.*fencelock status")
         self.assertIn("stop all its nodes and all holders", tool("init", *bed.cluster_options(), code=1).stderr)
 
         bed.kill(1, 2, 3)
@@ -96,6 +99,7 @@ class Disasters(unittest.TestCase):
         self.assertIn("stop its node first", pipe(taken.stdout, *restore)[1])
         bed.terminate(1)
         self.assertIn("incomplete", pipe(taken.stdout[:-9], *restore)[1])
+        self.assertIn("compressed", pipe(gzip.compress(taken.stdout, 0), *restore)[1])
         self.assertEqual(pipe(taken.stdout, *restore)[0], 0)
         self.assertIn("already contains", pipe(taken.stdout, *restore)[1])
         bed.start(1)
