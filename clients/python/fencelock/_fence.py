@@ -3,7 +3,7 @@ from __future__ import annotations
 
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, Callable, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
+from typing import Any, Callable, ContextManager, Dict, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
 
 from ._errors import Error, InvalidArgument, LockLost
 from ._lock import Lock
@@ -119,32 +119,26 @@ class Store:
         # MySQL compares bytes, which must not depend on the character set of a holder's connection.
         return sql, claim.resource.encode().hex() if self is MYSQL else claim.resource
 
-    def reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
+    @contextmanager
+    def replacing(self, errors: Dict[Tuple[str, ...], Callable[[], Error]]) -> Iterator[None]:
+        """Raises our error in place of a driver's error that has one of these codes."""
+        try:
+            yield
+        except Exception as error:
+            for codes, make in errors.items():
+                if self._reports(error, codes):
+                    raise make() from error
+            raise
+
+    def claim_errors(self, claim: Claim) -> ContextManager[None]:
+        no_kit = f"this database has no fence: load the output of `fencelock fence {self.name}`"
+        return self.replacing({self.stale: claim.lost, self.no_kit: lambda: FenceError(no_kit, reason="NO_KIT")})
+
+    def _reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
         """Django and SQLAlchemy wrap the driver's error."""
         if error is None:
             return False
-        return str(self.code_of(error)).startswith(codes) or self.reports(error.__cause__, codes)
-
-    @contextmanager
-    def claim_errors(self, claim: Claim) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:
-            if self.reports(error, self.stale):
-                raise claim.lost() from error
-            if self.reports(error, self.no_kit):
-                raise FenceError(f"this database has no fence: load the output of `fencelock fence {self.name}`",
-                                 reason="NO_KIT") from error
-            raise
-
-    @contextmanager
-    def savepoint_errors(self) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:
-            if self.reports(error, self.ended):
-                raise transaction_ended() from error
-            raise
+        return str(self.code_of(error)).startswith(codes) or self._reports(error.__cause__, codes)
 
 
 POSTGRESQL = Store(
@@ -204,7 +198,7 @@ class Fence:
             send(claim)
         execute(f"SAVEPOINT {self.savepoint}")
         yield
-        with store.savepoint_errors():
+        with store.replacing({store.ended: transaction_ended}):
             execute(f"RELEASE SAVEPOINT {self.savepoint}")
         for claim in self.final_checks:
             send(claim)

@@ -9,7 +9,7 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, AsyncIterator, Callable, Iterator
 
-from ._fence import MYSQL, POSTGRESQL, SQLITE, Claim, Fence, FenceError, in_transaction
+from ._fence import MYSQL, POSTGRESQL, SQLITE, Claim, Fence, FenceError, in_transaction, transaction_ended
 
 _PQTRANS_BUSY = (1, 2, 3)  # libpq's ACTIVE, INTRANS and INERROR
 _STATUS_READY = 1  # of psycopg 2
@@ -56,7 +56,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
             await _send_async(cursor, claim)
         await cursor.execute(f"SAVEPOINT {fence.savepoint}", prepare=False)
         yield connection
-        with POSTGRESQL.savepoint_errors():
+        with POSTGRESQL.replacing({POSTGRESQL.ended: transaction_ended}):
             await cursor.execute(f"RELEASE SAVEPOINT {fence.savepoint}", prepare=False)
         for claim in fence.final_checks:
             await _send_async(cursor, claim)

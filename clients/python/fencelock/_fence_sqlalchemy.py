@@ -126,9 +126,5 @@ def _begin_in_database(connection: Any, store: Store) -> None:
 
 def _require_no_snapshot(connection: Any) -> None:
     """After a SELECT without begin(), SQLAlchemy 1.4 knows of no transaction, but MySQL keeps its snapshot."""
-    try:
+    with MYSQL.replacing({(_ER_CANT_CHANGE_TX_CHARACTERISTICS,): in_transaction}):
         connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {connection.get_isolation_level()}")
-    except Exception as error:
-        if MYSQL.reports(error, (_ER_CANT_CHANGE_TX_CHARACTERISTICS,)):
-            raise in_transaction() from error
-        raise

@@ -8,6 +8,7 @@ from ._errors import InvalidArgument
 from ._fence import Claim, FenceError, Grant, claims_of
 
 TOKEN = "fencelock_token"
+_NEEDS_THREAD = "this fence needs a synchronous driver: call it with one in asyncio.to_thread()"
 
 
 def writer_claim(lock: Grant, resource: str) -> Claim:
@@ -55,12 +56,12 @@ def unclaimed(claim: Claim) -> FenceError:
                       reason="NOT_CLAIMED")
 
 
-def completed(result: Any) -> Any:
+def completed(result: Any, advice: str = _NEEDS_THREAD) -> Any:
     """The result of a driver's call. An asynchronous driver has none yet, and would let any token pass."""
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):
             result.close()
-        raise TypeError("this fence needs a synchronous driver: call it with one in asyncio.to_thread()")
+        raise TypeError(advice)
     return result
 
 

@@ -9,11 +9,11 @@ session.connection().connection.cursor().
 """
 from __future__ import annotations
 
-import inspect
 import warnings
 from typing import Any
 
 from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant, claims_of, members_of
+from ._records import completed
 
 __all__ = ["claim", "check"]
 
@@ -44,22 +44,11 @@ def check(cursor: Any, lock: Grant) -> None:
 def _call(cursor: Any, statement: str, lock: Grant) -> None:
     """A single name is claimed in any mode: a shared check would not protect a program that writes under it."""
     for own in claims_of(lock, None) if len(members_of(lock)) > 1 else [Claim(lock.name, lock.token)]:
-        _send(cursor, "SELECT fencelock.check_shared(%s, %s)" if own.is_shared else statement, own)
-
-
-def _send(cursor: Any, statement: str, own: Claim) -> None:
-    try:
-        result = cursor.execute(statement, (own.resource, own.token))
-        if not inspect.isawaitable(result):
+        sql = "SELECT fencelock.check_shared(%s, %s)" if own.is_shared else statement
+        with POSTGRESQL.replacing({POSTGRESQL.stale: own.lost}):
+            completed(cursor.execute(sql, (own.resource, own.token)),
+                      "an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
             _await_pipeline(cursor)
-    except Exception as error:
-        if POSTGRESQL.reports(error, POSTGRESQL.stale):
-            raise own.lost() from error
-        raise
-    if inspect.isawaitable(result):
-        if inspect.iscoroutine(result):
-            result.close()
-        raise TypeError("an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
 
 
 def _connection_of(cursor: Any) -> Any:
