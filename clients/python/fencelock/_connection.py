@@ -1,22 +1,24 @@
 """The native client of one process."""
 from __future__ import annotations
 
+import functools
 import os
 import sys
 import weakref
 from ctypes import byref
-from typing import Any, Callable, List, Optional, Set
+from types import SimpleNamespace
+from typing import Any, Callable, Dict, List, Optional, Set
 
 from . import _native
 from ._call import Call
-from ._deadlines import Deadlines
 from ._errors import Error, error_from
 from ._listeners import Listener, Listeners
 from ._native import ErrorInfo, Handle, lib
-from ._schedulers import Job
+from ._schedulers import Job, Scheduler
 from ._waiting import Flag, Steps, T
 
 _STATES = ("idle", "connected", "disconnected", "closed", "forked")
+_SLEEP_MAX = 1  # seconds; unlike a lease, a sleep does not count the time in which the machine is suspended
 connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 
@@ -28,8 +30,8 @@ class Connection:
         self.successors: List[Connection] = []  # after a fork, the first one replaces this one
         self.closer_id = 0  # of the thread or task that waits for the close
         self.awaits_listeners = True  # at the close
-        self.deadlines = Deadlines()
-        self.after_close: Set[Job] = {self.deadlines.start}
+        self.leases: Dict[int, Any] = {}  # the holds, by their numbers
+        self.after_close: Set[Job] = {functools.partial(_report_deadlines, self.leases)}
         options, info = _native.ClientOptions.from_buffer_copy(options), ErrorInfo()
         number = options.ctx = next(_native.numbers)
         options.on_state = _native.on_state if on_state is not None else None
@@ -37,7 +39,8 @@ class Connection:
             raise error_from(info)
         connections.add(self)
         if on_state is not None:
-            _native.handlers[number] = _StateHandler(on_state)
+            report = functools.partial(Listeners("the client").call, on_state)
+            _native.handlers[number] = SimpleNamespace(on_state=lambda state, _error: report(_STATES[state]))
             self.after_close.add(lambda: _native.handlers.pop(number, None))
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
@@ -91,9 +94,10 @@ class Closing(Call):
         super().finish()
 
 
-class _StateHandler:
-    def __init__(self, listener: Listener):
-        self._listener, self._listeners = listener, Listeners("the client")
-
-    def on_state(self, state: int, _error: object) -> None:
-        self._listeners.call(self._listener, _STATES[state])
+def _report_deadlines(leases: Dict[int, Any]) -> None:
+    """A lease outlasts its client, but the library calls nothing back after a close."""
+    for hold in leases.copy().values():
+        if not hold.remaining and leases.pop(hold.number, None) is hold:  # else another thread is releasing it
+            hold.on_deadline()
+    if waits := [hold.remaining for hold in leases.copy().values() if hold.lost_listener or hold.interrupt]:
+        Scheduler().spawn_later(min(_SLEEP_MAX, *waits), functools.partial(_report_deadlines, leases))

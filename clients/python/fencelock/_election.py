@@ -1,8 +1,6 @@
 """Leader election."""
 from __future__ import annotations
 
-import contextlib
-import queue
 import sys
 from ctypes import byref
 from typing import TYPE_CHECKING, Any, Callable, List, Optional, Set
@@ -102,13 +100,10 @@ class _Leadership:
             self._overtakers.append(job)
 
     def _watch(self) -> None:
-        if self._is_announcing and self._is_over and not sys.is_finalizing():
-            with contextlib.suppress(RuntimeError):  # no thread starts while the interpreter ends
-                self._scheduler.spawn(self._notice_slow_listener)
+        if self._is_announcing and self._is_over:
+            self._scheduler.spawn_later(_ELECTED_PATIENCE, self._notice_slow_listener)
 
     def _notice_slow_listener(self) -> None:
-        with contextlib.suppress(queue.Empty):
-            self._scheduler.new_queue().get(timeout=_ELECTED_PATIENCE)  # a sleep that also suits green threads
         if self._is_announcing and self._overtakers:
             for job in self._overtakers:
                 job()

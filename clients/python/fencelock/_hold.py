@@ -101,7 +101,7 @@ class Hold(Call):
     def forget(self) -> None:
         """No listener runs from now on."""
         _native.handlers.pop(self.number, None)
-        self.connection.deadlines.leases.pop(self.number, None)
+        self.connection.leases.pop(self.number, None)
 
     def _start_release(self, is_eager: bool = False) -> Call:
         call = Call(self.result)
@@ -140,7 +140,7 @@ class Hold(Call):
         elif self._is_abandoned:
             self.abandon()
         elif self.is_lease:
-            self.connection.deadlines.leases[self.number] = self
+            self.connection.leases[self.number] = self
         self.done.set()
 
     def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
@@ -162,7 +162,7 @@ class Hold(Call):
             self._losses.call(self.lost_listener, self._cause)
 
     def on_deadline(self) -> None:
-        if cause := lib.fl_lock_lost_cause(self.result):  # else it was released
+        if self._cause is None and (cause := lib.fl_lock_lost_cause(self.result)):  # else it was reported or released
             self.on_lost(0, cause, b"", b"")
 
     def on_waiter(self, _lock: int) -> None:

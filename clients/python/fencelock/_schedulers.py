@@ -41,6 +41,16 @@ class Scheduler:
         else:
             threading.Thread(target=job, name="fencelock", daemon=True).start()
 
+    def spawn_later(self, seconds: float, job: Job) -> None:
+        def sleep_and_run() -> None:
+            with contextlib.suppress(queue.Empty):
+                self.new_queue().get(timeout=seconds)  # a sleep that also suits green threads
+            job()
+
+        if not sys.is_finalizing():
+            with contextlib.suppress(RuntimeError):  # no thread starts while the interpreter ends
+                self.spawn(sleep_and_run)
+
 
 class _Green(Scheduler):
     def __init__(self, library: str, hub: Any):
