@@ -20,7 +20,8 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 CORRECTED = {
     # The garbage collector released a lock while its work continued.
     "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
-    # It asserts that `with` returns the lock object itself, where it now returns a hold.
+    # It asserts that `with` returns the lock object itself. On the second thread, that object must answer with the
+    # second token, and the first hold with the first: they cannot be one object. Today's copy keeps the other checks.
     "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token"},
 }
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",

@@ -17,16 +17,16 @@ from ._errors import ClientClosed, Error, InvalidArgument
 from ._listeners import check_listeners, end_calling_listener
 from ._lock import Lock
 from ._native import lib
-from ._signatures import names_and_options_of, parameters_of
+from ._signatures import blocking, names_and_options_of, parameters_of
 from ._users import caller, thread
 from ._values import Description, Event, History, Leader, LostCause, Member, NameInfo
-from ._waiting import Steps, run
+from ._waiting import Closable, Steps, run
 from ._watch import Watch
 
 _PAGE_SIZE = 1000
 
 
-class Client:
+class Client(Closable):
     """One session with the cluster.
 
     endpoints        "HOST:PORT,HOST:PORT", or a list; default: FENCELOCK_ENDPOINTS, else 127.0.0.1:3362
@@ -64,12 +64,6 @@ class Client:
     def close(self) -> None:
         """Ends elections, waits and watches. Reports the locks that are still held as lost, gives the `with` blocks of
         other threads and the listeners of those losses at most `timeout` to end, and releases the locks."""
-        run(self._close())
-
-    def __enter__(self) -> Client:
-        return self
-
-    def __exit__(self, *_: object) -> None:
         run(self._close())
 
     @property
@@ -143,9 +137,13 @@ class Client:
 
         return decorator
 
-    def release_lease(self, name: str, lease_id: str) -> None:
+    @blocking
+    def release_lease(self, name: str, lease_id: str) -> Steps[None]:
         """Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before."""
-        run(self._release_lease(name, lease_id))
+        call = Call(self._connect().handle)
+        call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
+        yield call.done
+        call.check()
 
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
@@ -160,9 +158,12 @@ class Client:
         return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error,
                         optional_text(value, "value"), on_loss)
 
-    def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Description:
+    @blocking
+    def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Steps[Description]:
         """All holders of a name, and at most `waiters` waiters."""
-        return run(self._describe(name, waiters, fast))
+        return self._connect().query(
+            lib.fl_describe_async, text(name, "name"), flag(fast, "fast"), count(waiters, "waiters"),
+            read=_values.description_at, free=lib.fl_description_free)
 
     def names(self, prefix: str = "", *, fast: bool = False) -> Iterator[NameInfo]:
         """All names in use that begin with `prefix`."""
@@ -171,9 +172,12 @@ class Client:
             names, page = run(self._list(prefix, page, fast))
             yield from names
 
-    def history(self, name: str, *, ago: Seconds = 0, limit: int = 100) -> History:
+    @blocking
+    def history(self, name: str, *, ago: Seconds = 0, limit: int = 100) -> Steps[History]:
         """Who held a name, and why each hold ended. `ago`: start with the holder at that time."""
-        return run(self._history(name, ago, limit))
+        return self._connect().query(
+            lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
+            read=_values.history_at, free=lib.fl_history_free)
 
     def watch(self, name: str, *, prefix: bool = False) -> Watch[Event]:
         """The present holds of a name, or of all names with this prefix, and then each change."""
@@ -204,26 +208,10 @@ class Client:
         if not sys.is_finalizing():  # else callbacks have stopped, and _exit releases the locks
             yield self._connection.start_close()
 
-    def _release_lease(self, name: str, lease_id: str) -> Steps[None]:
-        call = Call(self._connect().handle)
-        call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
-        yield call.done
-        call.check()
-
-    def _describe(self, name: str, waiters: int, fast: bool) -> Steps[Description]:
-        return self._connect().query(
-            lib.fl_describe_async, text(name, "name"), flag(fast, "fast"), count(waiters, "waiters"),
-            read=_values.description_at, free=lib.fl_description_free)
-
     def _list(self, prefix: str, page: bytes, fast: bool) -> Steps[Tuple[List[NameInfo], Optional[bytes]]]:
         return self._connect().query(
             lib.fl_list_names_async, optional_text(prefix, "prefix") or b"", flag(fast, "fast"), page, _PAGE_SIZE,
             read=_values.listing_at, free=lib.fl_listing_free)
-
-    def _history(self, name: str, ago: Seconds, limit: int) -> Steps[History]:
-        return self._connect().query(
-            lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
-            read=_values.history_at, free=lib.fl_history_free)
 
 
 def new_lease_id() -> str:

@@ -9,6 +9,8 @@ import functools
 import inspect
 import re
 import string
+import warnings
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Callable, Iterator, Tuple, TypeVar, cast
 
 from ._arguments import wrong_type
@@ -106,6 +108,8 @@ def _as_current(lock: Lock) -> Iterator[None]:
 
 def _finished(function: object, result: object) -> object:
     """Another decorator can hide what kind of function it wraps."""
+    if isinstance(result, Future) and not result.done():  # it may be work that needs no lock
+        warnings.warn(str(_runs_later(function)), RuntimeWarning, stacklevel=3)
     if inspect.iscoroutine(result):
         result.close()
     elif isinstance(result, asyncio.Future) and not result.done():

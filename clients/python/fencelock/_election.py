@@ -13,8 +13,9 @@ from ._errors import error_from, forked
 from ._listeners import Listener, Listeners, log
 from ._native import ErrorInfo, Handle, lib
 from ._schedulers import Job
+from ._signatures import awaiting, blocking
 from ._values import LostCause, lost_cause
-from ._waiting import Steps, run, run_async
+from ._waiting import AsyncClosable, Steps
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 _ELECTED_PATIENCE = 0.5  # seconds that on_elected can outlast its leadership unnoticed
 
 
-class Election:
+class Election(AsyncClosable):
     """Made by Client.election(). Ends with close(), with `with`, or with the client; not when nothing refers to it."""
 
     def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
@@ -44,31 +45,18 @@ class Election:
         """Reports progress: max_hold starts again."""
         lib.fl_election_progress(self._candidate.handle)
 
-    def resign(self) -> None:
+    @blocking
+    def resign(self) -> Steps[None]:
         """Passes the leadership to the next candidate, and joins the end of the queue."""
-        run(self._candidate.resign())
+        return self._candidate.resign()
 
-    def close(self) -> None:
+    @blocking
+    def close(self) -> Steps[None]:
         """Resigns, or stops being a candidate."""
-        run(self._candidate.close())
+        return self._candidate.close()
 
-    async def aresign(self) -> None:
-        await run_async(self._candidate.resign())
-
-    async def aclose(self) -> None:
-        await run_async(self._candidate.close())
-
-    def __enter__(self) -> Election:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    async def __aenter__(self) -> Election:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.aclose()
+    aresign = awaiting(resign)
+    aclose = awaiting(close)
 
 
 class _Leadership:

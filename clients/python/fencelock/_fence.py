@@ -83,7 +83,7 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
 
 def members_of(lock: Grant) -> Sequence[Any]:
     """Each has a name, and perhaps a mode and a slot."""
-    if isinstance(lock, Lock) and lock._must_guess:
+    if isinstance(lock, Lock) and lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
         raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may be that of "
                          "another: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
     return lock.members if isinstance(lock, Lock) else [lock]

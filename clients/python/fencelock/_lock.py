@@ -6,20 +6,18 @@ import copy
 import inspect
 import sys
 import warnings
-import weakref
 from types import FrameType
-from typing import TYPE_CHECKING, List, Optional, Tuple, TypeVar
+from typing import TYPE_CHECKING, Optional, Tuple, TypeVar
 
 from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
-from ._block import pair, paired
+from ._block import Interruption, Origin, pair, paired, reentry
 from ._decorator import F, decorate, refuse_template
 from ._errors import Error, LockLost
 from ._hold import Hold
-from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
-from ._origin import Origin, reentry
+from ._signatures import blocking
 from ._users import Errand, User, Users, caller, thread
 from ._values import MODES, LostCause, Member, decode, members_of, slot_from
 from ._waiting import Steps, run, run_async
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
     from ._client import Client
 
 L = TypeVar("L", bound="Lock")
-_KEEP_THE_HOLD = "Write `hold = lock.acquire()` before `try`, and `hold.release()` in its `finally`"
+_KEEP_THE_HOLD = "use the hold that `with` or acquire() returns"
 
 
 class Lock:
@@ -45,63 +43,60 @@ class Lock:
         self._on_lost, self._on_waiter = on_lost, on_waiter
         self._members: Tuple[Member, ...] = ()  # of Client.lock_all()
         self._users = Users()
-        self._lease_requests: List[Hold] = []
         self._user: Optional[User] = None  # of a hold, until it is acquired again
 
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
         """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
         hold, which lasts until release(), also if nothing refers to it."""
-        user = self._used_by(User(self._users, Origin(sys._getframe().f_back or sys._getframe())))
-        try:
-            return run(self._acquire(user, wait, blocks=True))
-        except BaseException:
-            self._dismiss(user)
-            raise
+        user = self._acquiring(sys._getframe())
+        return self._users.serve(user, self._acquire(user, wait, blocks=True))
 
-    def release(self) -> None:
+    @blocking
+    def release(self) -> Steps[None]:
         """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
         answer, the release is retried in the background; a lease raises Unavailable instead."""
-        run(self._release())
+        user = self._current(stacklevel=5)
+        if user is None or user.hold is None:
+            advice = f" by this caller: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
+            raise RuntimeError(f"{self.name} is not acquired{advice}")
+        if user.is_inside and user.thread is not thread() and not user.is_in_generator and user is not self._user:
+            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
+        try:
+            yield from self._users.release(user, leaves=not user.is_inside)
+        except LockLost as lost:
+            if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
+                raise  # else the holder itself has released the lock, with close()
 
-    def extend(self, lease: Seconds) -> None:
+    @blocking
+    def extend(self, lease: Seconds) -> Steps[None]:
         """Makes a lease last for at least this time from now; never shortens it. Raises LockLost if it has ended."""
-        run(self._own_hold().extend(milliseconds(lease, "lease")))
+        return self._own_hold().extend(milliseconds(lease, "lease"))
 
     def __enter__(self: L) -> L:
         user = self._entering(sys._getframe(1))
-        try:
-            return run(self._enter(user, blocks=True))
-        except BaseException:
-            self._dismiss(user)
-            raise
+        return self._users.serve(user, self._enter(user, blocks=True))
 
     @paired
     def __exit__(self, kind: object, user: Optional[User]) -> None:
-        try:
-            user = user or self._leaving()
-            run(self._exit(user, has_failed=kind is not None))
-        except BaseException:  # a signal handler can raise before the release has begun
-            self._dismiss(user)
-            raise
+        if user := user or self._leaving():
+            try:
+                run(self._exit(user, has_failed=kind is not None))
+            except BaseException:  # a signal handler can raise before the release has begun, also at a call of serve()
+                self._users.dismiss(user)
+                raise
 
     async def __aenter__(self: L) -> L:
         user = self._entering(sys._getframe(1))
-        try:
-            user.interruption = Interruption(self.name, sys._getframe(1))
-            await asyncio.sleep(0)  # a task that is already cancelled sends no request
-            return await run_async(self._enter(user, blocks=False))
-        except BaseException:
-            self._dismiss(user)
-            raise
+        user.interruption = Interruption(self.name, sys._getframe(1))
+        return await self._users.serve_async(user, self._enter(user, blocks=False))
 
     @paired
     async def __aexit__(self, kind: object, user: Optional[User]) -> None:
-        user = user or self._leaving()
-        was_interrupted = user is not None and user.interruption is not None and user.interruption.end()
-        is_our_cancel = was_interrupted and kind is asyncio.CancelledError
-        await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
-        if is_our_cancel:
-            raise LockLost(f"{self.name}: the lock was lost before its release")
+        if user := user or self._leaving():
+            is_our_cancel = user.interruption is not None and user.interruption.end() and kind is asyncio.CancelledError
+            await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
+            if is_our_cancel:
+                raise LockLost(f"{self.name}: the lock was lost before its release")
 
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
@@ -184,18 +179,15 @@ class Lock:
             raise hold.lost()
         lib.fl_lock_progress(hold.result)
 
-    def _current(self) -> Optional[User]:
-        user = self._user or self._users.current()
-        if self._user is not None and not self._user.is_inside and self._user.owner is not caller():
-            self._user.is_passed_on = True
-        if user is not None and self._must_guess:
-            warnings.warn(f"the lock object of {self.name} has had several holders, and this may be the hold of "
-                          "another: use the hold that `with` or acquire() returns", RuntimeWarning, stacklevel=4)
+    def _current(self, stacklevel: int = 4) -> Optional[User]:
+        """A hold answers for itself. The lock object warns wherever it may answer for another request."""
+        if (user := self._user) is not None:
+            if not user.is_inside and user.owner is not caller():
+                user.is_passed_on = True
+        elif (user := self._users.current()) and self._users.has_had_rivals and self._users.is_stranger():
+            warnings.warn(f"the lock object of {self.name} has had several holders or requests, and this may be the "
+                          f"hold of another: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
         return user
-
-    @property
-    def _must_guess(self) -> bool:
-        return self._user is None and self._users.must_guess
 
     def _hold(self) -> Optional[Hold]:
         user = self._current()
@@ -208,11 +200,12 @@ class Lock:
         return hold
 
     def _hold_of(self: L, user: User) -> L:
-        if user is self._user:
-            return self
-        hold = copy.copy(self)
-        hold._user, user.returned = user, weakref.ref(hold)
+        hold = self if user is self._user else copy.copy(self)
+        hold._user = user
         return hold
+
+    def _acquiring(self, acquire: FrameType) -> User:
+        return self._used_by(User(self._users, Origin(acquire.f_back or acquire)))
 
     def _used_by(self, user: User) -> User:
         """A hold that gets another request is a lock object from then on: a refused caller must not release it."""
@@ -231,14 +224,13 @@ class Lock:
                 raise reentry(self.name)
 
     def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
-        """After any exception, the caller must dismiss the user."""
         self._refuse_reentry(user, blocks)
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
         hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
         hold.is_released_at_exit = not (options.lease_ms or options.lease_id or getattr(user.thread, "daemon", False))
         if options.lease_id:
-            hold.claim_lease_id(self._lease_requests)
+            hold.claim_lease_id(self._users.lease_requests)
         yield from hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
         if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`
@@ -248,52 +240,12 @@ class Lock:
         self._users.add(user)
         return self._hold_of(user)
 
-    def _release(self) -> Steps[None]:
-        for left in self._users.unreleased.copy():
-            if left is self._user or self._user is None and left.owner is caller() and not self._users.of(left.owner):
-                return (yield from self._release_after_block(left, self._users.unreleased.pop(left)))
-        user = self._user or self._users.current()
-        if user is None or (hold := user.hold) is None:
-            advice = f" by this caller. {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
-            raise RuntimeError(f"{self.name} is not acquired{advice}")
-        if user.is_inside and user.thread is not thread() and not user.is_in_generator and user is not self._user:
-            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
-        if self._user is None and self._users.may_be_of_rival(user):
-            warnings.warn(f"the lock object of {self.name} has had several holders or requests, so this release() may "
-                          f"end the hold of another. {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=4)
-        try:
-            user.hold = None
-            if not user.is_inside:
-                self._users.remove(user)
-            yield from hold.release()
-        except LockLost as lost:
-            user.turn.has_failed = True
-            if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
-                raise  # else the holder itself has released the lock, with close()
-        except Error:  # a lease was not released: the caller can try again
-            user.hold = hold
-            if not user.is_inside:
-                self._users.all.append(user)
-            raise
-        except BaseException:
-            hold.abandon()
-            raise
-
-    def _release_after_block(self, user: User, hold: Hold) -> Steps[None]:
-        try:
-            yield from hold.release()
-        except Error as error:
-            if not isinstance(error, LockLost):  # release() can try again, and `with` makes a new request
-                self._users.unreleased[user] = hold
-            raise
-
     def _entering(self, frame: FrameType) -> User:
         user = self._used_by(self._users.acquired_by_caller() or User(self._users))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
-            is_kept_elsewhere = user.returned() is not None and user is not self._user
-            if is_kept_elsewhere and user.is_passed_on:
+            if user.is_passed_on and user is not self._user:
                 raise reentry(self.name)
-            user.origin.check_takeover(self, frame, user.owner is caller(), is_kept_elsewhere)
+            user.origin.check_takeover(self, frame, user.owner is caller(), is_hold=user is self._user)
         user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
         pair(self, user)
         user.owner, user.is_inside = caller(), True
@@ -310,43 +262,21 @@ class Lock:
     def _leaving(self) -> Optional[User]:
         """For a context manager that calls __exit__() itself, after __enter__() or acquire()."""
         own = self._user or self._users.of(caller())
-        if own is not None and (own is self._user or not own.is_inside) and own not in self._users.unpaired:
-            return own
-        if not self._users.open_blocks:
-            user = self._current()
-            return user if user is own or user is not None and not user.is_inside else None
-        ended = self._users.leave_unpaired(own)
-        for user in ended[1:]:
-            self._dismiss(user)
-        return ended[0] if ended else None
+        is_alone = own is not None and (own is self._user or not own.is_inside) and own not in self._users.unpaired
+        if self._users.open_blocks and not is_alone:
+            return self._users.leave_unpaired(own)
+        user = self._current()
+        return user if user is own or user is not None and not user.is_inside else None
 
-    def _exit(self, user: Optional[User], has_failed: bool) -> Steps[None]:
-        if user is None:
-            return
+    def _exit(self, user: User, has_failed: bool) -> Steps[None]:
         user.turn.has_failed |= has_failed
-        self._users.remove(user)
         try:
-            if user.hold is not None:
-                yield from self._release_after_block(user, user.hold)
-        except LockLost:
-            user.turn.has_failed = True
-            if not has_failed:
-                raise
+            yield from self._users.release(user, leaves=True)
         except Error as error:
             if not has_failed:
                 raise
-            log.warning("the lease on %s stays until its deadline: %s", self.name, error)
-        user.hold = None
-
-    def _dismiss(self, user: Optional[User]) -> None:
-        if user is None:
-            return
-        if user.hold is not None:
-            user.hold.abandon()
-        if user.interruption is not None:
-            user.interruption.end()
-        self._users.remove(user)
-        user.hold = None
+            if not isinstance(error, LockLost):
+                log.warning("the lease on %s stays until its deadline: %s", self.name, error)
 
 
 def _guard_body(user: User) -> None:

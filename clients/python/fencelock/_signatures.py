@@ -1,9 +1,11 @@
-"""Shows type checkers the options of a function that passes `**options` on. Changes nothing at run time."""
+"""Derives methods from others, so that each operation and each list of options is written once."""
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Callable, Iterable, Protocol, TypeVar, Union
+import functools
+from typing import TYPE_CHECKING, Any, Callable, Coroutine, Iterable, Protocol, TypeVar, Union, cast
 
 from ._values import Member
+from ._waiting import Steps, T, run, run_async
 
 R = TypeVar("R", covariant=True)
 
@@ -16,7 +18,20 @@ if TYPE_CHECKING:
         def __call__(self, names: Iterable[Union[str, Member]], *_: P.args, **options: P.kwargs) -> R: ...
 
 
+def blocking(operation: Callable[P, Steps[T]]) -> Callable[P, T]:
+    return functools.wraps(operation)(lambda *args, **kwargs: run(operation(*args, **kwargs)))
+
+
+def awaiting(method: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
+    """The twin of a @blocking method, for asyncio."""
+    async def twin(*args: P.args, **kwargs: P.kwargs) -> T:
+        return await run_async(cast(Any, method).__wrapped__(*args, **kwargs))
+
+    return functools.wraps(method)(twin)
+
+
 def parameters_of(_: Callable[P, object]) -> Callable[[Callable[..., R]], Callable[P, R]]:
+    """Shows type checkers the options of a method that passes `**options` on."""
     return lambda method: method
 
 

@@ -13,16 +13,16 @@ import threading
 import warnings
 import weakref
 from contextvars import ContextVar
-from typing import Callable, Dict, List, Optional, Tuple
+from typing import Callable, List, Optional, Tuple
 
 from . import _native
+from ._block import Interruption, Origin
+from ._errors import Error, LockLost
 from ._hold import Hold
-from ._interruption import Interruption
 from ._listeners import log
-from ._origin import Origin
 from ._schedulers import green_thread
 from ._values import LostCause
-from ._waiting import running_loop
+from ._waiting import Steps, T, run, run_async, running_loop
 
 _errand: ContextVar[Optional[Errand]] = ContextVar("fencelock.errand", default=None)
 # Latest first. A task inherits them from the one that creates it, and keeps them after that one has left the lock.
@@ -70,8 +70,7 @@ class User:
         self.owner, self.thread = caller(), thread()
         self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
-        self.returned: Callable[[], object] = lambda: None  # the hold as the program sees it, while it refers to it
-        self.is_passed_on = False  # another thread or task has used that
+        self.is_passed_on = False  # another thread or task has used the hold
         self.is_inside = False  # of `with`
         self.is_in_generator = False  # another thread can continue that block
         self.is_paired = False  # that block's __exit__() knows this user
@@ -92,34 +91,77 @@ class Users(_native.Finalized):
         self.all: List[User] = []  # in the order of their grants
         self.unpaired: List[User] = []  # they came by a call of __enter__()
         self.open_blocks: List[None] = []  # one item for each such call that has had no call of __exit__()
-        self.unreleased: Dict[User, Hold] = {}  # leases whose release at the end of `with` had no answer
-        self.has_had_rivals = False  # requests at the same time or of several callers, also refused ones
-        self._first: Optional[Turn] = None
-        self._latest: Optional[Turn] = None
-        self._has_had_several = False
+        self.lease_requests: List[Hold] = []
+        self.has_had_rivals = self.has_had_several = False  # callers that made a request; that got a grant
+        self._first_caller: Optional[Turn] = None
+        self._first_holder: Optional[Turn] = None
         self._left_at: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
         self._helped: weakref.WeakKeyDictionary[object, Turn] = weakref.WeakKeyDictionary()
         self._finalize = functools.partial(list, map(_report_dropped, self.all))
 
     def begin_turn(self, owner: object) -> Turn:
-        self._first = self._first or Turn(self, owner)
-        if self.all or self._first.owner() is not owner:
-            self.has_had_rivals = True
         turns = _turns.get()
         for turn in turns:
             if turn.is_of(self, owner) and not turn.has_failed:
                 return turn
         turn = Turn(self, owner)
         _turns.set((turn, *turns[:_TURNS_MAX]))
+        self._first_caller = self._first_caller or turn
+        if self._first_caller.owner() is not owner:
+            self.has_had_rivals = True
         return turn
 
     def add(self, user: User) -> None:
         self.all.append(user)
-        earlier, self._latest = self._latest or user.turn, user.turn
-        if len(self.all) > 1 or earlier.owner() is not user.owner:
-            self._has_had_several = True
+        self._first_holder = self._first_holder or user.turn
+        if len(self.all) > 1 or self._first_holder.owner() is not user.owner:
+            self.has_had_rivals = self.has_had_several = True
 
-    def remove(self, user: User) -> None:
+    def serve(self, user: User, steps: Steps[T]) -> T:
+        """Whatever interrupts the steps, the user keeps no lock."""
+        try:
+            return run(steps)
+        except BaseException:
+            self.dismiss(user)
+            raise
+
+    async def serve_async(self, user: User, steps: Steps[T]) -> T:
+        try:
+            await asyncio.sleep(0)  # a task that is already cancelled sends no request
+            return await run_async(steps)
+        except BaseException:
+            self.dismiss(user)
+            raise
+
+    def release(self, user: User, leaves: bool) -> Steps[None]:
+        hold = user.hold
+        try:
+            user.hold = None
+            if leaves:
+                self._remove(user)
+            if hold is not None:
+                yield from hold.release()
+        except LockLost:
+            user.turn.has_failed = True
+            raise
+        except Error:  # a lease was not released: release() can try again
+            user.hold = hold
+            if not user.is_inside:
+                self.all.append(user)
+            raise
+        except BaseException:
+            if hold is not None:
+                hold.abandon()
+            raise
+
+    def dismiss(self, user: User) -> None:
+        if user.hold is not None:
+            user.hold.abandon()
+        if user.interruption is not None:
+            user.interruption.end()
+        self._remove(user)
+
+    def _remove(self, user: User) -> None:
         if user not in self.all and isinstance(user.owner, Errand):  # refused: the pool's next call may be its release
             self._left_at[user.thread] = next(_native.numbers)
         for users in self.all, self.unpaired:
@@ -148,18 +190,9 @@ class Users(_native.Finalized):
                          (user.turn is turn or user.owner is turn.owner())), None)
         return self._help(me, min(others, key=lambda user: user.is_forked)) if others else None
 
-    @property
-    def must_guess(self) -> bool:
-        """Whether current() may answer the caller with the hold of another request."""
-        return self._has_had_several and self.of(me := caller()) is None and self._inherited_by(me) is None
-
-    def may_be_of_rival(self, user: User) -> bool:
-        """Whether the caller's release() may belong to another request than that of `user`."""
-        if not self.has_had_rivals:
-            return False
-        if user.owner is not (me := caller()):
-            return self._inherited_by(me) is None
-        return not user.is_inside and user.origin is not None and user.origin.is_of_ended_job(sys._getframe())
+    def is_stranger(self) -> bool:
+        """Whether current() can only guess which request the caller belongs to."""
+        return self.of(me := caller()) is None and self._inherited_by(me) is None
 
     def _inherited_by(self, me: object) -> Optional[Turn]:
         return next((turn for turn in _turns.get() if turn.users() is self and turn.owner() is not me), None)
@@ -177,12 +210,15 @@ class Users(_native.Finalized):
         mine = caller(), errand()
         return next((user for user in self.all.copy() if not user.is_inside and user.owner in mine), None)
 
-    def leave_unpaired(self, own: Optional[User]) -> List[User]:
-        """The users that a call of __exit__() ends, the caller's own first. If it comes from a stranger, any open block
-        may be the one that has ended, so they all keep their holds until the last one has."""
+    def leave_unpaired(self, own: Optional[User]) -> Optional[User]:
+        """The user that a call of __exit__() ends. If it comes from a stranger, any open block may be the one that has
+        ended, so they all keep their holds until the last one has."""
         self.open_blocks.pop()
         entered = sorted(self.unpaired, key=lambda user: user is not own)
-        return [user for user in entered if user is own] if self.open_blocks else entered
+        ended = [user for user in entered if user is own] if self.open_blocks else entered
+        for user in ended[1:]:
+            self.dismiss(user)
+        return ended[0] if ended else None
 
 
 def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:

@@ -13,7 +13,7 @@ import contextlib
 import functools
 import queue
 import sys
-from typing import Generator, List, Optional, TypeVar, cast
+from typing import Any, Callable, Coroutine, Generator, List, Optional, TypeVar, cast
 
 from . import _schedulers
 from ._schedulers import Job
@@ -82,6 +82,28 @@ async def run_async(steps: Steps[T]) -> T:
         return cast(T, end.value)
     finally:
         steps.close()
+
+
+class Closable:
+    """The end of `with` closes it."""
+
+    close: Callable[..., None]
+
+    def __enter__(self: T) -> T:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncClosable(Closable):
+    aclose: Callable[..., Coroutine[Any, Any, None]]
+
+    async def __aenter__(self: T) -> T:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
 
 
 def running_loop() -> Optional[asyncio.AbstractEventLoop]:

@@ -10,13 +10,13 @@ from ._connection import Connection
 from ._errors import forked
 from ._native import lib
 from ._values import event_from, leader_from
-from ._waiting import Flag, Steps, T, run, run_async
+from ._waiting import AsyncClosable, Flag, Steps, T, run, run_async
 
 # With a slow reader, the library stops reading from the server at this many unread items.
 _BACKLOG_MAX = 1000
 
 
-class Watch(Generic[T]):
+class Watch(Generic[T], AsyncClosable):
     """Made by Client.watch() and Client.observe(), for `for` and `async for`. It resumes after a reconnect, and raises
     Unavailable after the client's timeout without a connection. It ends with close(), or when nothing refers to it."""
 
@@ -27,6 +27,9 @@ class Watch(Generic[T]):
     def close(self) -> None:
         """Does not wait. Also ends the loop of another thread or task."""
         self._stream.close()
+
+    async def aclose(self) -> None:
+        self.close()
 
     def __iter__(self) -> Watch[T]:
         return self
@@ -45,18 +48,6 @@ class Watch(Generic[T]):
         if not items:
             raise StopAsyncIteration
         return items[0]
-
-    def __enter__(self) -> Watch[T]:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    async def __aenter__(self) -> Watch[T]:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         if hasattr(self, "_stream") and not is_finalizing():

@@ -15,29 +15,27 @@ import sys
 from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
 
 from . import _client, _lock
-from ._arguments import Seconds, milliseconds
+from ._arguments import Seconds
 from ._decorator import F
-from ._origin import Origin
-from ._signatures import names_and_options_of, parameters_of
-from ._users import User
-from ._values import Description, History, Member, NameInfo
-from ._waiting import run_async
+from ._signatures import awaiting, names_and_options_of, parameters_of
+from ._values import Member, NameInfo
+from ._waiting import AsyncClosable, run_async
 
 __all__ = ["Client", "Lock"]
 
 
-class Client(_client.Client):
+class _ClientTwins(AsyncClosable):  # a class of its own: mypy infers no type for a value that overrides a method
+    describe = awaiting(_client.Client.describe)
+    history = awaiting(_client.Client.history)
+    release_lease = awaiting(_client.Client.release_lease)
+
+
+class Client(_ClientTwins, _client.Client):  # type: ignore[misc]
     """Takes the arguments of fencelock.Client."""
 
     async def aclose(self) -> None:
         """As close(), without blocking the event loop."""
         await run_async(self._close(blocks=False))
-
-    async def __aenter__(self) -> Client:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.aclose()
 
     @parameters_of(_client.Client.lock)
     def lock(self, name: str, **options: Any) -> Lock:
@@ -49,13 +47,6 @@ class Client(_client.Client):
     def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
         return cast(Lock, super().lock_all(names, **options))
 
-    async def release_lease(self, name: str, lease_id: str) -> None:  # type: ignore[override]
-        await run_async(self._release_lease(name, lease_id))
-
-    async def describe(self, name: str, *, waiters: int = 100,  # type: ignore[override]
-                       fast: bool = False) -> Description:
-        return await run_async(self._describe(name, waiters, fast))
-
     async def names(self, prefix: str = "", *, fast: bool = False) -> List[NameInfo]:  # type: ignore[override]
         names: List[NameInfo] = []
         page: Optional[bytes] = b""
@@ -63,9 +54,6 @@ class Client(_client.Client):
             more, page = await run_async(self._list(prefix, page, fast))
             names += more
         return names
-
-    async def history(self, name: str, *, ago: Seconds = 0, limit: int = 100) -> History:  # type: ignore[override]
-        return await run_async(self._history(name, ago, limit))
 
 
 def _mark_as_coroutine_function(function: F) -> F:
@@ -77,7 +65,12 @@ def _mark_as_coroutine_function(function: F) -> F:
     return function
 
 
-class Lock(_lock.Lock):
+class _LockTwins:
+    release = awaiting(_lock.Lock.release)
+    extend = awaiting(_lock.Lock.extend)
+
+
+class Lock(_LockTwins, _lock.Lock):  # type: ignore[misc]
     """Made by Client.lock()."""
 
     def __enter__(self) -> NoReturn:
@@ -86,18 +79,5 @@ class Lock(_lock.Lock):
     @_mark_as_coroutine_function
     def acquire(self, wait: Optional[Seconds] = None) -> Coroutine[Any, Any, Lock]:  # type: ignore[override]
         # The lock is for the task that calls: wait_for() and gather() run the coroutine in another one.
-        return self._acquire_for(self._used_by(User(self._users, Origin(sys._getframe(1)))), wait)
-
-    async def release(self) -> None:  # type: ignore[override]
-        await run_async(self._release())
-
-    async def extend(self, lease: Seconds) -> None:  # type: ignore[override]
-        await run_async(self._own_hold().extend(milliseconds(lease, "lease")))
-
-    async def _acquire_for(self, user: User, wait: Optional[Seconds]) -> Lock:
-        try:
-            await asyncio.sleep(0)  # a task that is already cancelled sends no request
-            return await run_async(self._acquire(user, wait, blocks=False))
-        except BaseException:
-            self._dismiss(user)
-            raise
+        user = self._acquiring(sys._getframe())
+        return self._users.serve_async(user, self._acquire(user, wait, blocks=False))

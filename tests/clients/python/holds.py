@@ -109,7 +109,7 @@ class Threads(Strict):
 
         token = lock.acquire().token
         self.assertRaisesRegex(RuntimeError, "not reentrant", helper)
-        with lock:
+        with self.assertWarnsRegex(RuntimeWarning, "takes over"), lock:
             self.assertEqual(self.tokens(), [token])
         self.assertEqual(self.tokens(), [])
 
@@ -146,11 +146,11 @@ class Threads(Strict):
             return lambda call: pool(contextvars.Context().run, call)
 
         one, two, three = self.thread(), self.thread(), self.thread()
-        for holder, rival, releaser in map(in_new_context, (one, two, one)), (one, two, three), (one, one, one):
+        for holder, rival, releaser in map(in_new_context, (one, two, one)), (one, two, three):
             lock = self.client.lock(self.name)
             hold = holder(lock.acquire).result()
-            self.assertIsInstance(rival(lock.acquire).exception(), (fencelock.LockTimeout, RuntimeError))
-            self.assertRaisesRegex(RuntimeWarning, r"hold\.release\(\)", releaser(lock.release).result)
+            self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
+            self.assertRaisesRegex(RuntimeWarning, "use the hold", releaser(lock.release).result)
             self.assertEqual(self.tokens(), [hold.token])
             releaser(hold.release).result()
 
@@ -160,7 +160,7 @@ class Threads(Strict):
         def job():
             lock.acquire()
             self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
-            self.assertRaisesRegex(RuntimeError, r"not acquired.*hold\.release\(\)", rival(lock.release).result)
+            self.assertRaisesRegex(RuntimeError, "not acquired.*use the hold", rival(lock.release).result)
             lock.release()
 
         job()

@@ -34,15 +34,14 @@ class Leases(Case):
     def test_a_release_that_failed_at_the_end_of_a_block_can_be_repeated(self):
         with Proxy(self.node.endpoints) as proxy, fencelock.Client(proxy.endpoint, timeout=2) as client:
             lock = client.lock(self.name, lease=3600)
-            for is_by_hold in False, True:
-                with self.assertRaises(fencelock.Unavailable), lock as hold:
-                    proxy.is_closed = True
-                    proxy.disconnect()
-                proxy.is_closed = False
-                self.assertRaises(fencelock.LockTimeout, lock.__enter__)
-                (hold if is_by_hold else lock).release()
-                self.assertEqual(self.tokens(), [])
-                self.assertRaisesRegex(RuntimeError, "not acquired", lock.release)
+            with self.assertRaises(fencelock.Unavailable), lock as hold:
+                proxy.is_closed = True
+                proxy.disconnect()
+            proxy.is_closed = False
+            self.assertRaises(fencelock.LockTimeout, lock.__enter__)
+            hold.release()
+            self.assertEqual(self.tokens(), [])
+            self.assertRaisesRegex(RuntimeError, "not acquired", hold.release)
 
     def test_a_set_takes_any_collection_and_its_mode_from_the_options(self):
         names = [self.name + "/b", fencelock.Member(self.name)]

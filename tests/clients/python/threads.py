@@ -8,7 +8,7 @@ import pickle
 import queue
 import threading
 import warnings
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import timedelta
 
 from case import Case
@@ -280,6 +280,16 @@ class Decorator(Case):
         for attempt in (lambda: locked(rows), locked(lambda: rows()), locked(lambda: later()),
                         locked(contextlib.contextmanager(rows))):
             self.assertRaisesRegex(TypeError, "after the release", attempt)
+
+    def test_a_future_of_a_pool_warns_unless_it_is_done(self):
+        future = Future()
+        with self.assertWarnsRegex(RuntimeWarning, "after the release") as caught:
+            self.assertIs(self.client.locked(self.name)(lambda: future)(), future)
+        self.assertEqual(caught.filename, __file__)
+        future.set_result(None)
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", RuntimeWarning)
+            self.client.locked(self.name)(lambda: future)()
 
 
 class Values(Case):
