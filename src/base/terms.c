@@ -126,8 +126,10 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
 
     if (field != NULL)
         return field;
+    if (is_fast && wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX)
+        return fault("wait_ms", "must be at most 86400000, a day, with tier FAST", ret_why);
     if (wait_ms > FL_TERMS_WAIT_MS_MAX)
-        return fault("wait_ms", "must be at most 86400000, a day", ret_why);
+        return fault("wait_ms", "must be at most 2592000000, 30 days", ret_why);
     if (is_fast && first.mode != EXCLUSIVE)
         return fault("mode", "must be EXCLUSIVE with tier FAST", ret_why);
     if (is_fast)
@@ -135,6 +137,8 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
                      "is only valid for tier STRICT", ret_why);
     if (terms->min_hold_ms > FL_TERMS_LEASE_MS_MAX)
         return fault("min_hold_ms", "must be at most 2592000000, 30 days", ret_why);
+    if (terms->resume && terms->lease_ms == 0)
+        return fault("resume", "needs lease_ms", ret_why);
     if (terms->lease_ms != 0)
         field = fault("lease_ms", fl_lease_fault(terms->lease_ms), ret_why);
     if (field == NULL)
@@ -152,18 +156,36 @@ const char *fl_terms_beyond_basic(const struct fl_terms *terms)
         return "value";
     if (terms->newest_only)
         return "newest_only";
-    return terms->min_hold_ms > FL_TERMS_BASIC_MIN_HOLD_MS_MAX ? "min_hold_ms" : NULL;
+    if (terms->min_hold_ms > FL_TERMS_BASIC_MIN_HOLD_MS_MAX)
+        return "min_hold_ms";
+    return fl_terms_beyond_level_2(terms);
+}
+
+const char *fl_terms_beyond_level_2(const struct fl_terms *terms)
+{
+    if (terms->resume)
+        return "resume";
+    return terms->wait_for_self ? "wait_for_self" : NULL;
 }
 
 /* --- Bytes --- */
 
-enum { MIN_HOLD = 1, LEASE = 2, NEWEST_ONLY = 4, VALUE = 8, ALSO = 16 };
+enum {
+    MIN_HOLD = 1,
+    LEASE = 2,
+    NEWEST_ONLY = 4,
+    VALUE = 8,
+    ALSO = 16,
+    WAIT_FOR_SELF = 64,
+    RESUME = 128
+};
 
 static uint32_t bits_of(const struct fl_terms *terms)
 {
     return (terms->min_hold_ms != 0 ? MIN_HOLD : 0u) | (terms->lease_ms != 0 ? LEASE : 0u) |
            (terms->newest_only ? NEWEST_ONLY : 0u) | (terms->value.len != 0 ? VALUE : 0u) |
-           (terms->also.len != 0 ? ALSO : 0u);
+           (terms->also.len != 0 ? ALSO : 0u) | (terms->wait_for_self ? WAIT_FOR_SELF : 0u) |
+           (terms->resume ? RESUME : 0u);
 }
 
 void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms)
@@ -176,6 +198,8 @@ void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms)
     if (bits & LEASE)
         fl_codec_varint32(codec, &terms->lease_ms);
     terms->newest_only = (bits & NEWEST_ONLY) != 0;
+    terms->wait_for_self = (bits & WAIT_FOR_SELF) != 0;
+    terms->resume = (bits & RESUME) != 0;
     if (bits & VALUE)
         fl_codec_str(codec, &terms->value, SIZE_MAX);
     if (bits & ALSO)

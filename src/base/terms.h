@@ -10,10 +10,12 @@
 #define FL_TERMS_NAME_MAX     512 /* bytes */
 #define FL_TERMS_PARTS_MAX    64
 #define FL_TERMS_LIMIT_MAX    1000000u
-#define FL_TERMS_WAIT_MS_MAX  86400000u /* one day: longer waits are a mistake */
-#define FL_TERMS_VALUE_MAX    1024      /* bytes */
+#define FL_TERMS_VALUE_MAX    1024 /* bytes */
 #define FL_TERMS_LEASE_MS_MIN 1000u
 #define FL_TERMS_LEASE_MS_MAX 2592000000u /* 30 days; also for a minimum hold */
+#define FL_TERMS_WAIT_MS_MAX  FL_TERMS_LEASE_MS_MAX
+/* The longest wait of format level 2, and of the fast tier: a day. */
+#define FL_TERMS_BASIC_WAIT_MS_MAX 86400000u
 /* The longest minimum hold of format level 1. */
 #define FL_TERMS_BASIC_MIN_HOLD_MS_MAX 600000u
 
@@ -29,6 +31,8 @@ struct fl_terms {
     uint32_t min_hold_ms; /* others are kept out for this time from the grant */
     uint32_t lease_ms;
     bool newest_only;
+    bool wait_for_self; /* a hold of the same session in another mode is no conflict */
+    bool resume;        /* of a lease: only continues a request that holds or waits */
     struct fl_str value;
     struct fl_str also; /* the further names of a set, written by fl_part_put() */
 };
@@ -50,6 +54,8 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
                            bool is_fast, const char **ret_why);
 /* The first field that format level 1 cannot express; NULL: none. */
 const char *fl_terms_beyond_basic(const struct fl_terms *terms);
+/* The same for format level 2. */
+const char *fl_terms_beyond_level_2(const struct fl_terms *terms);
 
 /* A varint with one bit for each option that is set, then these options. */
 void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms);

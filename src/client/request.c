@@ -64,7 +64,7 @@ static int check_arguments(const struct fl_set_member *members, size_t n,
     if (options->tier != FL_STRICT && options->tier != FL_FAST)
         return fl_error_set_invalid(error, "tier", "must be strict or fast");
     if (options->newest_only && options->wait_ms == FL_WAIT_FOREVER)
-        return fl_error_set_invalid(error, "wait_ms", "must be at most a day with newest_only");
+        return fl_error_set_invalid(error, "wait_ms", "must be at most 30 days with newest_only");
     if (is_lease(options) && options->max_hold_ms != 0)
         return fl_error_set_invalid(
             error, "max_hold_ms", "is not valid for a lease: take a shorter lease, and extend it");

@@ -117,6 +117,7 @@ static int pack_open(const struct fl_wire_options *options, uint8_t **ret_messag
     open.options = &session;
     request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_OPEN;
     request.open = &open;
+    request.wait_for_self = true; /* the threads of a program share its session */
     return pack(&request, ret_message, ret_len);
 }
 
@@ -228,6 +229,7 @@ int fl_wire_pack(const struct fl_session_effect *effect, const struct fl_wire_op
         resume.session_id = (char *)effect->session_id;
         request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_RESUME;
         request.resume = &resume;
+        request.wait_for_self = true;
         break;
     case FL_SESSION_FX_SEND_HEARTBEAT:
         heartbeat.seq = effect->seq;

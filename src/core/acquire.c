@@ -75,7 +75,10 @@ static void answer_repeated(struct fl_machine *m, const struct fl_command *comma
     } else if (fl_claim_is_broken(m, handle)) {
         fl_machine_answer_token(m, command, FL_ANS_ENDED, fl_claim_token(m, handle));
     } else {
-        fl_claim_add_call(m, claim, command->call_id);
+        if (command->terms.lease_ms != 0)
+            fl_lease_attach(m, handle, command->call_id);
+        else
+            fl_claim_add_call(m, claim, command->call_id);
         if (claim->is_wait)
             shorten_wait(m, claim, command->wait_ms);
         fl_machine_answer_claim(m, handle, claim->is_wait ? position_of(m, handle) : 0);
@@ -173,6 +176,19 @@ static void supersede(struct fl_machine *m, fl_handle lock, fl_handle by)
     fl_lock_grant_waiters(m, lock);
 }
 
+/* At the end of the queue, a steady flow of newer requests would keep each other from their turn.
+ * Returns the position of the new wait. */
+static uint32_t find_place(struct fl_machine *m, const struct fl_terms *terms, fl_handle wait)
+{
+    fl_handle lock = fl_claim_at(m, wait)->lock;
+    fl_handle older = terms->newest_only && m->level >= 3 ? newest_waiter(m, lock) : 0;
+
+    if (older == 0)
+        return fl_lock_queue(m, fl_lock_at(m, lock))->n_waiters - 1;
+    fl_claim_take_place(m, wait, older);
+    return position_of(m, wait);
+}
+
 static void keep_terms(struct fl_machine *m, const struct fl_terms *terms, const struct plan *plan,
                        fl_handle wait)
 {
@@ -201,7 +217,7 @@ static void enqueue(struct fl_machine *m, struct session *session, const struct 
     if (plan->n > 1)
         fl_set_reserve(m, plan, wait);
     fl_machine_emit_claim(m, FL_EFF_ENQUEUE, wait, FL_CAUSE_NONE);
-    fl_machine_answer_claim(m, wait, fl_lock_queue(m, fl_lock_at(m, lock))->n_waiters - 1);
+    fl_machine_answer_claim(m, wait, find_place(m, &command->terms, wait));
     if (command->terms.newest_only)
         supersede(m, lock, wait);
 }
@@ -287,6 +303,7 @@ void fl_machine__acquire(struct fl_machine *m, const struct fl_command *command)
     if (session == NULL)
         return;
     plan.first = 0;
+    plan.waits_for_self = command->terms.wait_for_self;
     plan.n = fl_parts_sort(first, command->terms.also, plan.parts);
     finished = fl_session_finished(session, command->request_id, command->call_id);
     claim = fl_claim_find(m, session, command->request_id);
@@ -294,6 +311,8 @@ void fl_machine__acquire(struct fl_machine *m, const struct fl_command *command)
         answer_finished(m, session, command, &plan, finished);
     else if (claim != 0)
         answer_repeated(m, command, &plan, claim);
+    else if (command->terms.resume)
+        fl_machine_answer(m, command, FL_ANS_LEASE_NOT_FOUND);
     else
         acquire_new(m, session, command, &plan);
 }

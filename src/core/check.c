@@ -1,4 +1,4 @@
-/* Checks the invariants I1 to I13 of core/machine.h, for tests. */
+/* Checks the invariants I1 to I14 of core/machine.h, for tests. */
 #include "core/internal.h"
 
 #include <stdarg.h>
@@ -233,8 +233,9 @@ static void check_sessions(struct checker *c)
             broken(c, "I7: a dead session without claims was not deleted, or a live session is "
                       "missing in the index");
         if (session->is_lease ? !fl_lease_is_valid(m, session) : session->due != NULL)
-            broken(c, "I13: a lease lacks its deadline, or has several requests");
+            broken(c, "I13, I14: a lease lacks its deadline, or has the wrong number of requests");
         c->n_due += session->due != NULL;
+        c->n_due += session->detached != NULL;
         n_holds += session->n_holds;
         n_waits += session->n_waits;
         n_live += !session->is_dead;

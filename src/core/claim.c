@@ -36,6 +36,15 @@ static void ring_append(const struct fl_machine *m, enum ring ring, fl_handle *h
     *prev_of(first, ring) = handle;
 }
 
+/* `next` 0: at the end. */
+static void ring_insert(const struct fl_machine *m, enum ring ring, fl_handle *head,
+                        fl_handle handle, fl_handle next)
+{
+    ring_append(m, ring, next != 0 ? &next : head, handle);
+    if (*head == next)
+        *head = handle;
+}
+
 static void ring_remove(const struct fl_machine *m, enum ring ring, fl_handle *head,
                         fl_handle handle)
 {
@@ -288,6 +297,52 @@ void fl_claim_requeue(struct fl_machine *m, fl_handle handle, fl_handle lock, en
     join_waiters(m, handle, due.node.key, m->next_seq++);
     claim->due->min_hold_ms = due.min_hold_ms;
     fl_claim_join_session(m, handle);
+}
+
+/* The first of the session's last waits that all arrived after `seq`; 0: none did. */
+static fl_handle first_wait_after(const struct fl_machine *m, const struct session *session,
+                                  uint64_t seq)
+{
+    fl_handle first = 0;
+
+    while (first != session->waits) {
+        fl_handle before = fl_claim_at(m, first != 0 ? first : session->waits)->session_prev;
+
+        if (fl_claim_at(m, before)->due->seq < seq)
+            break;
+        first = before;
+    }
+    return first;
+}
+
+/* A due has the order of arrival, also in the heap. So the waits exchange their dues, and keep
+ * their own times. */
+static void exchange_dues(struct fl_machine *m, struct claim *a, struct claim *b)
+{
+    struct due *of_a = a->due, *of_b = b->due, was_a = *of_a;
+
+    a->due = of_b;
+    b->due = of_a;
+    of_a->owner = of_b->owner;
+    of_a->min_hold_ms = of_b->min_hold_ms;
+    fl_heap_set(&m->due, &of_a->node, of_b->node.key);
+    of_b->owner = was_a.owner;
+    of_b->min_hold_ms = was_a.min_hold_ms;
+    fl_heap_set(&m->due, &of_b->node, was_a.node.key);
+}
+
+void fl_claim_take_place(struct fl_machine *m, fl_handle handle, fl_handle older)
+{
+    struct claim *claim = fl_claim_at(m, handle);
+    struct session *session = fl_claim_session(m, claim);
+    struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, claim->lock));
+
+    exchange_dues(m, claim, fl_claim_at(m, older));
+    ring_remove(m, IN_LOCK, &queue->waiters, handle);
+    ring_insert(m, IN_LOCK, &queue->waiters, handle, older);
+    ring_remove(m, IN_SESSION, &session->waits, handle);
+    ring_insert(m, IN_SESSION, &session->waits, handle,
+                first_wait_after(m, session, claim->due->seq));
 }
 
 static void set_follower(struct fl_machine *m, fl_handle handle, bool follows)

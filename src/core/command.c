@@ -143,7 +143,7 @@ static const char *placement_fault(const struct fl_command *c, const char **ret_
 static bool has_session(enum fl_command_type type)
 {
     return type < FL_CMD_FORCE_RELEASE || type == FL_CMD_EXTEND_LEASE ||
-           type == FL_CMD_RELEASE_LEASE;
+           type == FL_CMD_RELEASE_LEASE || type == FL_CMD_DETACH;
 }
 
 const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
@@ -183,6 +183,7 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
     case FL_CMD_EXPIRE_SESSION:
     case FL_CMD_NOTE_SILENCE:
     case FL_CMD_CANCEL:
+    case FL_CMD_DETACH:
         return NULL;
     }
     *ret_why = "is unknown";
@@ -192,6 +193,11 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
 const char *fl_command_beyond_level_1(const struct fl_command *c)
 {
     return c->type >= FL_CMD_EXTEND_LEASE ? "lease_id" : fl_terms_beyond_basic(&c->terms);
+}
+
+const char *fl_command_beyond_level_2(const struct fl_command *c)
+{
+    return c->wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX ? "wait_ms" : fl_terms_beyond_level_2(&c->terms);
 }
 
 /* --- Bytes --- */
@@ -285,6 +291,9 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
     case FL_CMD_SET_LEASE_MAX:
         fl_codec_varint32(codec, &c->terms.lease_ms);
         break;
+    case FL_CMD_DETACH:
+        fl_codec_u16(codec, &c->call_id);
+        break;
     }
 }
 
@@ -306,6 +315,13 @@ void fl_batch_add(struct fl_buf *buf, const struct fl_command *command)
     code_command(&codec, &c, type);
 }
 
+static enum fl_command_type last_type_of(uint16_t level)
+{
+    if (level >= 3)
+        return FL_CMD_LAST;
+    return level == 2 ? FL_CMD_SET_LEASE_MAX : FL_CMD_SET_PLACEMENT;
+}
+
 static int read_commands(struct fl_reader *r, struct fl_batch *batch)
 {
     struct fl_codec codec = {.from = r};
@@ -318,7 +334,7 @@ static int read_commands(struct fl_reader *r, struct fl_batch *batch)
 
         if (type < FL_CMD_OPEN_SESSION)
             return FL_E_MALFORMED;
-        if (type > (batch->level >= 2 ? FL_CMD_LAST : FL_CMD_SET_PLACEMENT))
+        if (type > last_type_of(batch->level))
             return FL_E_VERSION;
         if (batch->n == capacity) {
             capacity = fl_grow_capacity(capacity, batch->n + 1, sizeof *batch->commands);
@@ -328,7 +344,8 @@ static int read_commands(struct fl_reader *r, struct fl_batch *batch)
         memset(c, 0, sizeof *c);
         c->type = type == ACQUIRE_WITH_TERMS ? FL_CMD_ACQUIRE : (enum fl_command_type)type;
         code_command(&codec, c, type);
-        if (fl_reader_failed(r) || fl_command_fault(c, &why) != NULL || encoded_type(c) != type)
+        if (fl_reader_failed(r) || fl_command_fault(c, &why) != NULL || encoded_type(c) != type ||
+            (batch->level < 3 && fl_command_beyond_level_2(c) != NULL))
             return FL_E_MALFORMED;
         batch->n++;
     }

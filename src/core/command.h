@@ -31,8 +31,10 @@ enum fl_command_type {
     FL_CMD_EXTEND_LEASE = 14,
     FL_CMD_RELEASE_LEASE = 15,
     FL_CMD_SET_LEASE_MAX = 16,
+    /* From level 3. */
+    FL_CMD_DETACH = 17, /* a call of a lease is gone, but its client may repeat the request */
 };
-#define FL_CMD_LAST FL_CMD_SET_LEASE_MAX
+#define FL_CMD_LAST FL_CMD_DETACH
 
 /* The newest format level that this program supports. A release that changes the content of entries
  * or snapshots raises it. A leader writes a level only once all members support it
@@ -60,7 +62,7 @@ struct fl_command {
     /* Which call sent the request; 0: unknown. A client may repeat a request in another call while
      * the first one is still open. A CANCEL with a call_id ends that call only: the request ends
      * with the last of its calls. */
-    uint16_t call_id; /* ACQUIRE, CANCEL with abandon */
+    uint16_t call_id; /* ACQUIRE, CANCEL with abandon, DETACH (0: all calls) */
 
     struct fl_str client;   /* OPEN_SESSION, ACQUIRE of a lease */
     struct fl_str owner;    /* OPEN_SESSION, leases: the identity that may use it; empty: any */
@@ -99,6 +101,8 @@ const char *fl_command_fault(const struct fl_command *command, const char **ret_
 
 /* The field for which the command needs format level 2; NULL: level 1 has it. */
 const char *fl_command_beyond_level_1(const struct fl_command *command);
+/* The same for format level 3. */
+const char *fl_command_beyond_level_2(const struct fl_command *command);
 
 /* FL_E_MALFORMED, or FL_E_VERSION for a level or command type of a later release. On success the
  * batch owns the array of commands; their strings borrow from `data`. */

@@ -85,7 +85,8 @@ enum due_kind {
     DUE_WAIT,    /* a claim */
     DUE_CLOSING, /* a lock */
     DUE_BLOCK,
-    DUE_LEASE, /* the place of a session */
+    DUE_LEASE,    /* the place of a session */
+    DUE_DETACHED, /* the same */
 };
 
 /* An event at a log time. */
@@ -140,7 +141,8 @@ struct finished {
 struct client_usage {
     struct fl_usage usage;
     uint32_t n_users; /* sessions, leases and owners of blocks */
-    bool is_proven;   /* an authenticated identity; otherwise a self-declared client name */
+    uint32_t n_leases;
+    bool is_proven; /* an authenticated identity; otherwise a self-declared client name */
     uint8_t name_len;
     char name[];
 };
@@ -165,6 +167,7 @@ struct session {
     uint32_t n_holds, n_waits;
     uint32_t n_promised;               /* further names of its waiting sets */
     struct due *due;                   /* of a lease: it runs out, or is forgotten; owned */
+    struct due *detached;              /* of a lease without a call (I14); owned; may be NULL */
     struct client_usage *client_usage; /* NULL: dead */
     struct fl_list in_list;            /* live or dead */
     /* A ring of the last FL_REQUESTS_REMEMBERED; grows when needed. */
@@ -354,6 +357,8 @@ fl_handle fl_claim_wait(struct fl_machine *m, struct session *session, uint64_t 
                         fl_handle lock, enum fl_mode mode, uint64_t deadline_ms);
 /* Moves a wait to the end of another queue. */
 void fl_claim_requeue(struct fl_machine *m, fl_handle claim, fl_handle lock, enum fl_mode mode);
+/* Gives a new wait the place of an older one in the same queue, which the caller then ends. */
+void fl_claim_take_place(struct fl_machine *m, fl_handle claim, fl_handle older);
 /* Makes a new hold part of a set. */
 void fl_claim_join_set(struct fl_machine *m, fl_handle claim, fl_token token, bool follows);
 /* The next hold of the same set; 0: none. */
@@ -418,6 +423,7 @@ struct plan {
     unsigned n;
     unsigned first; /* those before it are reserved already */
     unsigned stop;  /* the first name that is busy, or the cause of a refusal; n: all are free */
+    bool waits_for_self; /* a hold of the session in another mode is no conflict */
     struct fl_part parts[FL_TERMS_PARTS_MAX];
     fl_handle locks[FL_TERMS_PARTS_MAX]; /* 0: idle */
 };
@@ -435,6 +441,10 @@ void fl_machine__acquire(struct fl_machine *m, const struct fl_command *command)
 void fl_machine__release(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__force_release(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__cancel(struct fl_machine *m, const struct fl_command *command);
+/* Ends a wait, or takes back a grant that no client has seen. The caller then calls
+ * fl_lock_grant_waiters() with the result. `command` may be NULL. */
+fl_handle fl_machine__withdraw(struct fl_machine *m, fl_handle claim,
+                               const struct fl_command *command);
 /* Ends a hold and its followers. The caller then calls fl_lock_grant_waiters() with the result.
  * `command` may be NULL. */
 fl_handle fl_machine__end_holds(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
@@ -509,10 +519,15 @@ void fl_lease_begin(struct fl_machine *m, struct session *lease);
 /* Its request has ended. A retry may still come until a while after `from_ms`. */
 void fl_lease_rest(struct fl_machine *m, struct session *lease, uint64_t from_ms);
 void fl_lease_due(struct fl_machine *m, struct session *lease);
+/* A call has sent the request of this claim again; `call_id` 0: its holder knows of the grant. */
+void fl_lease_attach(struct fl_machine *m, fl_handle claim, uint16_t call_id);
+/* Nobody has repeated the request of a detached lease. */
+void fl_lease_withdraw(struct fl_machine *m, struct session *lease);
 /* Ends its holds or its wait for good. False: it had none. */
 bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cause,
                   const struct fl_command *command);
-bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease); /* I13 */
+bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease); /* I13, I14 */
+void fl_machine__detach_call(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *command);
 

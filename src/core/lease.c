@@ -1,5 +1,8 @@
 /* Leases: sessions with one request, and a deadline in log time instead of heartbeats. When its
- * request has ended, a lease rests for a while, hidden from queries, to answer late retries. */
+ * request has ended, a lease rests for a while, hidden from queries, to answer late retries.
+ *
+ * No heartbeat shows that the client of a waiting lease lives, only its calls do. When the last one
+ * is gone, the lease is detached (I14). */
 #include "core/internal.h"
 
 /* For a lease that has never held or waited: only late copies of one call must be recognised. */
@@ -64,8 +67,18 @@ void fl_lease_begin(struct fl_machine *m, struct session *lease)
     fl_machine__note_ttl(m, lease->ttl_ms > m->lease_max_ms ? lease->ttl_ms : m->lease_max_ms);
 }
 
+static void end_detachment(struct fl_machine *m, struct session *lease)
+{
+    if (lease->detached != NULL)
+        fl_due_free(m, lease->detached);
+    lease->detached = NULL;
+}
+
 void fl_lease_rest(struct fl_machine *m, struct session *lease, uint64_t from_ms)
 {
+    end_detachment(m, lease);
+    if (from_ms > m->now_ms + FL_TERMS_BASIC_WAIT_MS_MAX) /* or long waits would fill the state */
+        from_ms = m->now_ms + FL_TERMS_BASIC_WAIT_MS_MAX;
     set_due(m, lease, from_ms + FL_LEASE_REMEMBERED_MS);
 }
 
@@ -79,6 +92,52 @@ void fl_lease_due(struct fl_machine *m, struct session *lease)
     } else if (lease->waits == 0) {
         fl_session_end(m, lease, FL_CAUSE_EXPIRED);
     }
+}
+
+static fl_handle claim_of(const struct session *lease)
+{
+    return lease->holds != 0 ? lease->holds : lease->waits;
+}
+
+/* True: no call is left. */
+static bool drop_calls(struct fl_machine *m, struct session *lease, uint16_t call_id)
+{
+    struct claim *claim = fl_claim_at(m, claim_of(lease));
+
+    if (claim->call_id == 0)
+        return false;
+    if (call_id != 0)
+        return fl_claim_drop_call(m, claim, call_id);
+    while (fl_session_take_call(lease, FL_LEASE_REQUEST_ID, 0) != 0)
+        ;
+    return true;
+}
+
+void fl_machine__detach_call(struct fl_machine *m, const struct fl_command *command)
+{
+    struct session *lease = fl_session_find(m, command->session);
+
+    if (lease != NULL && lease->is_lease && claim_of(lease) != 0 && lease->detached == NULL &&
+        drop_calls(m, lease, command->call_id))
+        lease->detached = fl_due_new(m, lease->place, DUE_DETACHED, m->now_ms + FL_REPEAT_WITHIN_MS,
+                                     m->next_seq++);
+    fl_machine_answer(m, command, FL_ANS_OK);
+}
+
+void fl_lease_attach(struct fl_machine *m, fl_handle handle, uint16_t call_id)
+{
+    struct claim *claim = fl_claim_at(m, handle);
+    struct session *lease = fl_claim_session(m, claim);
+
+    if (lease->detached != NULL)
+        claim->call_id = call_id;
+    end_detachment(m, lease);
+    fl_claim_add_call(m, claim, call_id);
+}
+
+void fl_lease_withdraw(struct fl_machine *m, struct session *lease)
+{
+    fl_lock_grant_waiters(m, fl_machine__withdraw(m, claim_of(lease), NULL));
 }
 
 bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cause,
@@ -101,10 +160,11 @@ bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cau
 
 bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease)
 {
-    for (fl_handle at = lease->holds != 0 ? lease->holds : lease->waits; at != 0;
-         at = fl_claim_next(m, at))
+    for (fl_handle at = claim_of(lease); at != 0; at = fl_claim_next(m, at))
         if (fl_claim_at(m, at)->request_id != FL_LEASE_REQUEST_ID)
             return false;
+    if (lease->detached != NULL && fl_claim_find(m, lease, FL_LEASE_REQUEST_ID) == 0)
+        return false;
     return lease->due != NULL || lease->waits != 0 || lease->is_dead;
 }
 
@@ -128,7 +188,7 @@ void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *com
         if (until_ms > lease->due->node.key)
             set_due(m, lease, until_ms);
         /* Its holder knows of the grant now, so the end of an earlier call must not withdraw it. */
-        fl_claim_add_call(m, fl_claim_at(m, lease->holds), 0);
+        fl_lease_attach(m, lease->holds, 0);
         fl_machine_answer_claim(m, lease->holds, 0);
     }
 }
@@ -136,7 +196,7 @@ void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *com
 /* A forgotten ID can be used again. Its former holder must not end the new lease. */
 static bool is_later_lease(const struct fl_machine *m, const struct session *lease, fl_token token)
 {
-    fl_handle claim = lease->holds != 0 ? lease->holds : lease->waits;
+    fl_handle claim = claim_of(lease);
 
     return token != 0 && claim != 0 && fl_claim_token(m, claim) != token;
 }
@@ -167,4 +227,36 @@ void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *co
     is_released = may_use(lease, command) && !is_later_lease(m, lease, command->token) &&
                   release(m, lease, command);
     fl_machine_answer(m, command, is_released ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
+}
+
+static bool is_for_name(const struct fl_machine *m, fl_handle claim, struct fl_str name)
+{
+    struct fl_str parts = fl_extra_parts(fl_extra(m, claim));
+
+    for (struct fl_part part; fl_part_next(&parts, &part);)
+        if (fl_str_equal(part.name, name))
+            return true;
+    return fl_claim_is_broken(m, claim) ||
+           fl_str_equal(fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, claim)->lock)), name);
+}
+
+bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id, struct fl_str name,
+                            struct fl_str *ret_other)
+{
+    const struct session *lease = fl_session_find(m, id);
+    const struct finished *finished;
+
+    *ret_other = FL_STR("");
+    if (lease == NULL || !lease->is_lease)
+        return false;
+    for (fl_handle at = claim_of(lease); at != 0; at = fl_claim_next(m, at)) {
+        if (is_for_name(m, at, name))
+            return false;
+        if (ret_other->len == 0)
+            *ret_other = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, at)->lock));
+    }
+    finished = fl_session_finished(lease, FL_LEASE_REQUEST_ID, 0);
+    return ret_other->len != 0 ||
+           (finished != NULL && finished->was_released && finished->mode != FL_MODE_NONE &&
+            finished->name_hash != fl_name_stable_hash(name));
 }

@@ -138,6 +138,9 @@ static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_c
     case FL_CMD_RELEASE_LEASE:
         fl_machine__release_lease(m, command);
         break;
+    case FL_CMD_DETACH:
+        fl_machine__detach_call(m, command);
+        break;
     case FL_CMD_SET_LEASE_MAX:
         m->lease_max_ms = command->terms.lease_ms;
         if (m->has_granted_lease)
@@ -183,6 +186,9 @@ static void do_due(struct fl_machine *m)
             break;
         case DUE_LEASE:
             fl_lease_due(m, m->sessions[due->owner]);
+            break;
+        case DUE_DETACHED:
+            fl_lease_withdraw(m, m->sessions[due->owner]);
             break;
         }
     }
@@ -351,6 +357,8 @@ void fl_machine_stats(const struct fl_machine *m, struct fl_machine_stats *ret_s
         .names = fl_handle_set_len(&m->by_name),
         .holds = m->n_holds,
         .waits = m->n_waits,
+        .lease_ids = m->n_leases,
+        .blocks = m->blocks.used,
         .grants = m->grants,
         .memory = memory,
     };

@@ -26,7 +26,9 @@
  *   I10 a waiting set has reserved exactly its names before the one that it waits for
  *   I11 counted holds, and the blocks that they leave, have distinct slots below the limit
  *   I12 a name has at most one live waiter with newest_only
- *   I13 a lease has one request, and a deadline unless it waits */
+ *   I13 a lease has one request, and a deadline unless it waits
+ *   I14 only a lease that holds or waits is detached: no call awaits its answer, and it ends unless
+ *       its request is repeated in time */
 #ifndef FL_CORE_MACHINE_H
 #define FL_CORE_MACHINE_H
 
@@ -69,7 +71,7 @@ enum fl_answer {
     FL_ANS_SUPERSEDED,       /* ACQUIRE with newest_only: a newer one waits instead */
     FL_ANS_SET_SPLIT,        /* ACQUIRE: `name` and `other_name` have different homes */
     FL_ANS_TOO_LONG,         /* a lease or a minimum hold exceeds fl_machine_lease_max_ms() */
-    FL_ANS_LEASE_NOT_FOUND,  /* never granted, run out, or lost */
+    FL_ANS_LEASE_NOT_FOUND,  /* never granted, run out, or lost; ACQUIRE: nothing to resume */
 };
 #define FL_ANS_LAST FL_ANS_LEASE_NOT_FOUND
 
@@ -227,6 +229,12 @@ struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_ses
 /* Whether that request of a live session holds or waits. */
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
                             uint64_t request_id);
+/* Whether this lease is known to be for other names than `name`. `ret_other` is then one of them,
+ * or empty if the lease has ended. A broken set does not know the names that it has lost. */
+bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id, struct fl_str name,
+                            struct fl_str *ret_other);
+/* Whether a session or a lease has this ID, also a lease that has ended. */
+bool fl_machine_knows_id(const struct fl_machine *m, struct fl_session_id id);
 /* NULL: no access rules, any client has full access. */
 const struct fl_rules *fl_machine_rules(const struct fl_machine *m);
 
@@ -266,6 +274,8 @@ struct fl_user fl_user_of(struct fl_str identity, struct fl_str client_name);
 /* The sum over all its live sessions. */
 void fl_machine_client_usage(const struct fl_machine *m, struct fl_user client,
                              struct fl_usage *ret_usage);
+/* Of its leases that hold, wait, or are remembered after their end. */
+uint32_t fl_machine_client_lease_ids(const struct fl_machine *m, struct fl_user client);
 /* Whose wait a newest-only request for this name would end. False: nobody's. */
 bool fl_machine_newest_waiter(const struct fl_machine *m, struct fl_str name,
                               struct fl_user *ret_user);
@@ -386,6 +396,8 @@ void fl_machine_list(const struct fl_machine *m, struct fl_str prefix, struct fl
 
 struct fl_machine_stats {
     uint64_t sessions, names, holds, waits;
+    uint64_t lease_ids; /* of leases that hold, wait, or are remembered after their end */
+    uint64_t blocks;
     uint64_t grants; /* since the first entry; in the snapshot */
     size_t memory;   /* bytes used by locks, names, sessions and indexes, with allocator overhead */
 };

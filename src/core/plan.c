@@ -73,8 +73,9 @@ static bool has_conflict(const struct fl_machine *m, const struct session *sessi
         const struct fl_part *part = &plan->parts[plan->stop];
         fl_handle lock = plan->locks[plan->stop];
 
-        if (lock != 0 && (is_other_kind(m, fl_lock_at(m, lock), part->limit) ||
-                          holds_in_other_mode(m, session, lock, part->mode)))
+        if (lock != 0 &&
+            (is_other_kind(m, fl_lock_at(m, lock), part->limit) ||
+             (!plan->waits_for_self && holds_in_other_mode(m, session, lock, part->mode))))
             return true;
     }
     return false;

@@ -64,6 +64,11 @@ bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
     return session != NULL && fl_claim_find(m, session, request_id) != 0;
 }
 
+bool fl_machine_knows_id(const struct fl_machine *m, struct fl_session_id id)
+{
+    return fl_session_find(m, id) != NULL;
+}
+
 static int compare_ids(const void *a, const void *b)
 {
     const struct session *x = *(struct session *const *)a, *y = *(struct session *const *)b;

@@ -64,7 +64,8 @@ static bool terms_fit(const struct fl_machine *m, const struct claim *claim, str
         return false;
     if (terms.newest_only && (!claim->is_wait || fl_lock_queue_at(m, lock->queue)->newest != 0))
         return false;
-    return terms.lease_ms == 0 && fl_terms_fault(first, 0, &terms, false, &why) == NULL;
+    return terms.lease_ms == 0 && !terms.wait_for_self &&
+           fl_terms_fault(first, 0, &terms, false, &why) == NULL;
 }
 
 int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)

@@ -151,21 +151,28 @@ void fl_machine__force_release(struct fl_machine *m, const struct fl_command *co
     fl_lock_grant_waiters(m, lock);
 }
 
-static void cancel_claim(struct fl_machine *m, const struct fl_command *command, fl_handle handle)
+fl_handle fl_machine__withdraw(struct fl_machine *m, fl_handle handle,
+                               const struct fl_command *command)
 {
     const struct claim *claim = fl_claim_at(m, handle);
     fl_handle lock = claim->lock;
 
-    if (!claim->is_wait && !command->abandon) {
+    if (!claim->is_wait)
+        return fl_machine__end_holds(m, handle, FL_CAUSE_ABANDONED, command);
+    fl_machine_emit_claim(m, FL_EFF_WAIT_END, handle, FL_CAUSE_CANCELLED);
+    fl_claim_end(m, handle, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
+    return lock;
+}
+
+static void cancel_claim(struct fl_machine *m, const struct fl_command *command, fl_handle handle)
+{
+    fl_handle lock;
+
+    if (!fl_claim_at(m, handle)->is_wait && !command->abandon) {
         fl_machine_answer_claim(m, handle, 0); /* already granted: the grant stays */
         return;
     }
-    if (claim->is_wait) {
-        fl_machine_emit_claim(m, FL_EFF_WAIT_END, handle, FL_CAUSE_CANCELLED);
-        fl_claim_end(m, handle, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
-    } else {
-        lock = fl_machine__end_holds(m, handle, FL_CAUSE_ABANDONED, command);
-    }
+    lock = fl_machine__withdraw(m, handle, command);
     fl_machine_answer(m, command, FL_ANS_CANCELLED);
     fl_lock_grant_waiters(m, lock);
 }

@@ -85,6 +85,8 @@ void fl_set_advance(struct fl_machine *m, fl_handle wait)
     struct plan plan;
 
     read_plan(m, wait, &plan);
+    /* A session that took a name while its set waited has several callers. */
+    plan.waits_for_self = m->level >= 3;
     fl_machine_spend(m, plan.n - 1);
     what = fl_plan_check(m, fl_claim_session(m, fl_claim_at(m, wait)), &plan, wait);
     if (what != FL_ANS_OK) {

@@ -37,7 +37,12 @@ enum record {
     RECORD_LONGEST_TTL = 20, /* from level 2; if no live session has it */
 };
 enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4, CLAIM_HAS_EXTRA = 8 };
-enum session_flag { SESSION_IS_DEAD = 1, SESSION_IS_LEASE = 2, SESSION_HAS_DUE = 4 };
+enum session_flag {
+    SESSION_IS_DEAD = 1,
+    SESSION_IS_LEASE = 2,
+    SESSION_HAS_DUE = 4,
+    SESSION_IS_DETACHED = 64
+};
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
 
 /* --- Saving --- */
@@ -93,7 +98,8 @@ static void save_session(struct saver *s, const struct session *session)
     fl_buf_put_u64(&s->buf, session->id.low);
     fl_buf_put_u8(&s->buf, (uint8_t)((session->is_dead ? SESSION_IS_DEAD : 0) |
                                      (session->is_lease ? SESSION_IS_LEASE : 0) |
-                                     (session->due != NULL ? SESSION_HAS_DUE : 0)));
+                                     (session->due != NULL ? SESSION_HAS_DUE : 0) |
+                                     (session->detached != NULL ? SESSION_IS_DETACHED : 0)));
     fl_buf_put_u8(&s->buf, session->cause);
     fl_buf_put_varint(&s->buf, session->ttl_ms);
     fl_buf_put_varint(&s->buf, session->lock_delay_ms);
@@ -105,6 +111,8 @@ static void save_session(struct saver *s, const struct session *session)
     save_further_calls(s, session);
     if (session->due != NULL)
         fl_due_save(&s->buf, session->due);
+    if (session->detached != NULL)
+        fl_due_save(&s->buf, session->detached);
     flush(s, PIECE_BYTES);
 }
 
@@ -487,20 +495,27 @@ static void load_further_calls(struct loader *l, struct fl_reader *r, struct ses
     }
 }
 
+static bool are_session_flags(unsigned flags, uint16_t level)
+{
+    unsigned allowed = SESSION_IS_DEAD | (level >= 2 ? SESSION_IS_LEASE : 0);
+
+    if ((flags & (SESSION_IS_DEAD | SESSION_IS_LEASE)) == SESSION_IS_LEASE)
+        allowed |= SESSION_HAS_DUE | (level >= 3 ? SESSION_IS_DETACHED : 0);
+    return (flags & ~allowed) == 0;
+}
+
 static int load_session(struct loader *l, struct fl_reader *r)
 {
     struct fl_session_id id = {fl_reader_u64(r), fl_reader_u64(r)};
     uint8_t flags = fl_reader_u8(r), cause = fl_reader_u8(r);
     bool is_dead = (flags & SESSION_IS_DEAD) != 0, is_lease = (flags & SESSION_IS_LEASE) != 0;
-    bool has_due = flags == (SESSION_IS_LEASE | SESSION_HAS_DUE);
     uint64_t ttl_ms = fl_reader_varint(r), lock_delay_ms = fl_reader_varint(r);
     uint64_t silence_ms = fl_reader_varint(r), opened_ms = fl_reader_varint(r);
     struct fl_str client = fl_reader_str(r, FL_CLIENT_MAX);
     struct fl_str owner = fl_reader_str(r, FL_IDENTITY_MAX);
     struct session *session;
 
-    if (fl_reader_failed(r) || (flags >= SESSION_HAS_DUE && !has_due) ||
-        (is_lease && l->m->level < 2) || cause > FL_CAUSE_LAST ||
+    if (fl_reader_failed(r) || !are_session_flags(flags, l->m->level) || cause > FL_CAUSE_LAST ||
         ttl_ms > (is_lease ? FL_TERMS_LEASE_MS_MAX : FL_TTL_MS_MAX) ||
         lock_delay_ms > FL_LOCK_DELAY_MS_MAX || silence_ms > UINT32_MAX || l->lock != 0 ||
         fl_session_id_is_none(id) || fl_client_name_fault(client) != NULL ||
@@ -517,8 +532,10 @@ static int load_session(struct loader *l, struct fl_reader *r)
     session->opened_ms = opened_ms;
     load_finished(l, r, session);
     load_further_calls(l, r, session);
-    if (has_due)
+    if (flags & SESSION_HAS_DUE)
         session->due = fl_due_load(l->m, r, session->place, DUE_LEASE);
+    if (flags & SESSION_IS_DETACHED)
+        session->detached = fl_due_load(l->m, r, session->place, DUE_DETACHED);
     if (is_dead)
         fl_session_mark_dead(l->m, session, (enum fl_cause)cause);
     return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;

@@ -46,6 +46,9 @@
 #define FL_LEASE_REQUEST_ID 1
 /* How long the ID of an ended lease is refused. */
 #define FL_LEASE_REMEMBERED_MS 600000u
+/* Time for a client that lost its call to repeat the request, and find its lock or its place in the
+ * queue. */
+#define FL_REPEAT_WITHIN_MS 10000u
 
 typedef uint64_t fl_token; /* 0: none */
 

@@ -68,6 +68,7 @@ void fl_usage_began(struct fl_machine *m, struct session *session)
     session->client_usage =
         fl_usage_ref(m, fl_user_of(fl_session_owner(session), fl_session_client(session)));
     session->client_usage->usage.sessions += !session->is_lease;
+    session->client_usage->n_leases += session->is_lease;
 }
 
 void fl_usage_ended(struct fl_machine *m, struct session *session)
@@ -78,6 +79,7 @@ void fl_usage_ended(struct fl_machine *m, struct session *session)
     client_usage->usage.holds -= session->n_holds + session->n_promised;
     client_usage->usage.waits -= session->n_waits;
     client_usage->usage.sessions -= !session->is_lease;
+    client_usage->n_leases -= session->is_lease;
     fl_usage_unref(m, client_usage);
 }
 
@@ -87,6 +89,13 @@ void fl_machine_client_usage(const struct fl_machine *m, struct fl_user client,
     const struct client_usage *client_usage = account_of(m, &client);
 
     *ret_usage = client_usage != NULL ? client_usage->usage : (struct fl_usage){0};
+}
+
+uint32_t fl_machine_client_lease_ids(const struct fl_machine *m, struct fl_user client)
+{
+    const struct client_usage *client_usage = account_of(m, &client);
+
+    return client_usage != NULL ? client_usage->n_leases : 0;
 }
 
 /* --- Prefixes --- */

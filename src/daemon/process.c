@@ -173,6 +173,7 @@ static int remote_meet(void *ctx, const struct fl_handshake *theirs, const char 
         r = check_instance(remote, theirs->instance);
         verdict = r == FL_E_WRONG_PEER ? FL_PEER_WRONG_CLUSTER : FL_PEER_WELCOME;
     }
+    fl_gateway_set_link_level(remote->thread->gateway, remote->link, theirs->level);
     *ret_why = fl_peer_verdict_text(verdict);
     return r;
 }

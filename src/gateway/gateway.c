@@ -164,6 +164,11 @@ void fl_gateway_retire_link(struct fl_gateway *gateway, unsigned link)
     fl_router_retire_link(gateway->router, fl_loop_now_ms(gateway->loop), link);
 }
 
+void fl_gateway_set_link_level(struct fl_gateway *gateway, unsigned link, uint16_t level)
+{
+    fl_router_set_link_level(gateway->router, link, level);
+}
+
 void fl_gateway_link_up(struct fl_gateway *gateway, unsigned link)
 {
     fl_router_greet(gateway->router, link);

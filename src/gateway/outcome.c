@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/error.h"
+#include "protocol/wire.h"
 
 /* The default retry delay. */
 #define RETRY_AFTER_MS 1000
@@ -192,6 +193,22 @@ static void explain_refusal(struct fl_outcome *outcome, const struct fl_reply *r
         outcome->status.retry_after_ms = reply->refusal.retry_ms;
 }
 
+/* The name of a set that is the cause of the refusal. */
+static void add_busy_name(struct fl_outcome *outcome, struct fl_str details)
+{
+    const Fencelock__V1__AcquireResponse *response;
+    struct fl_arena arena;
+    const char *field;
+
+    fl_arena_init(&arena);
+    response = (const void *)fl_wire_unpack(&arena, &fencelock__v1__acquire_response__descriptor,
+                                            details.data, details.len, &field);
+    if (response != NULL && response->busy_name[0] != '\0')
+        fl_outcome_set_text(outcome, outcome->reason, "%s: %s", response->busy_name,
+                            fl_arena_text(&arena, fl_str_from(outcome->status.message)));
+    fl_arena_deinit(&arena);
+}
+
 static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_reply *reply)
 {
     enum fl_reason reason = outcome->reason;
@@ -209,6 +226,11 @@ static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_
             outcome, reason,
             "the name is in use in mode %s: use the same mode, or wait until the name is free",
             fl_mode_text(reply->mode));
+    else if (reason == FL_REASON_LEASE_NOT_FOUND)
+        fl_outcome_set_text(outcome, reason,
+                            "the wait cannot be resumed: it has ended, or never began");
+    if (reason != FL_REASON_SET_SPLIT && reply->details.len != 0)
+        add_busy_name(outcome, reply->details);
 }
 
 static void explain_result(struct fl_outcome *outcome, fl_token current)

@@ -27,6 +27,7 @@
 
 struct link {
     uint64_t node_id;
+    uint16_t level; /* the highest format level that its node supports */
     bool is_local, is_up;
     uint64_t received_ms, pinged_ms; /* pinged_ms 0: no ping is unanswered */
     struct fl_list sent;             /* fl_routed_request.in_place, in order of sending */
@@ -62,6 +63,18 @@ static bool has_tag(const void *value, const void *key)
 static struct fl_routed_request *find_sent(const struct fl_router *router, uint64_t tag)
 {
     return fl_map_find(&router->by_tag, fl_hash_mix64(tag), has_tag, &tag);
+}
+
+/* Leaves out what an older node would refuse, if the request is valid without it: then that node
+ * behaves as its release did. `link` may be NULL. */
+static void adapt_to_link(struct fl_request *request, const struct link *link)
+{
+    if (link == NULL || link->level >= 3)
+        return;
+    if (request->type == FL_REQ_ACQUIRE)
+        request->acquire.terms.wait_for_self = false;
+    else if (request->type == FL_REQ_CANCEL)
+        request->cancel.detaches = false;
 }
 
 static void set_frame(struct fl_router *router, struct fl_routed_request *routed,
@@ -167,6 +180,7 @@ static void resend_to_link(struct fl_router *router, uint64_t now_ms,
     if (request.type == FL_REQ_ACQUIRE && request.acquire.wait_ms != 0)
         request.acquire.wait_ms =
             routed->wait_until_ms > now_ms ? (uint32_t)(routed->wait_until_ms - now_ms) : 0;
+    adapt_to_link(&request, &router->links[link]);
     set_frame(router, routed, &request);
     free(old);
     send_to_link(router, now_ms, routed, link);
@@ -458,7 +472,7 @@ unsigned fl_router_add_link(struct fl_router *router, uint64_t node_id, bool is_
     if (number == router->n_links)
         router->n_links++;
     link = &router->links[number];
-    *link = (struct link){.node_id = node_id, .is_local = is_local};
+    *link = (struct link){.node_id = node_id, .level = fl_format_level, .is_local = is_local};
     fl_list_init(&link->sent);
     return number;
 }
@@ -471,6 +485,11 @@ void fl_router_retire_link(struct fl_router *router, uint64_t now_ms, unsigned n
     router->links[number].node_id = 0;
     if (router->ops.strict != NULL)
         router->ops.strict(router->ctx, number, FL_STR(""));
+}
+
+void fl_router_set_link_level(struct fl_router *router, unsigned link, uint16_t level)
+{
+    router->links[link].level = level;
 }
 
 void fl_router_greet(struct fl_router *router, unsigned link)
@@ -722,6 +741,7 @@ int fl_router_send(struct fl_router *router, uint64_t now_ms, struct fl_routed_r
     routed->len = 0;
     fl_list_init(&routed->in_place);
     router->n_pending++;
+    adapt_to_link(&tagged, link);
     set_frame(router, routed, &tagged);
     if (link != NULL)
         send_to_link(router, now_ms, routed, (unsigned)(link - router->links));

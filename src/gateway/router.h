@@ -115,6 +115,8 @@ unsigned fl_router_add_link(struct fl_router *router, uint64_t node_id, bool is_
 /* The node was removed: takes the link down. Its number may be reused. */
 void fl_router_retire_link(struct fl_router *router, uint64_t now_ms, unsigned link);
 void fl_router_link_up(struct fl_router *router, uint64_t now_ms, unsigned link);
+/* The format level in the node's handshake. Default: ours. */
+void fl_router_set_link_level(struct fl_router *router, unsigned link, uint16_t level);
 /* Tells the node our format level: call it before fl_router_link_up(). */
 void fl_router_greet(struct fl_router *router, unsigned link);
 void fl_router_link_down(struct fl_router *router, uint64_t now_ms, unsigned link);

@@ -52,6 +52,7 @@ struct stream {
     uint32_t ttl_ms;
     bool is_new;               /* opened, not resumed */
     struct fl_aliases aliases; /* for notices, which do not say what tier was requested */
+    bool waits_for_self;       /* for all its acquires */
     bool is_listed;
     bool is_slow_reader; /* the client does not read its messages */
     bool is_paused;      /* we do not read from the client, for that reason or because of too many
@@ -546,8 +547,11 @@ static void on_request(struct stream *stream, enum fl_request_type type,
 {
     struct fl_request request = request_for(stream, type);
     struct fl_outcome outcome;
+    bool is_valid = fl_gateway__read(stream->gateway, message, true, &request, &outcome);
 
-    if (!fl_gateway__read(stream->gateway, message, true, &request, &outcome)) {
+    if (type == FL_REQ_ACQUIRE && request.tier == FL_TIER_STRICT)
+        request.acquire.terms.wait_for_self |= stream->waits_for_self;
+    if (!is_valid) {
         stream_refuse(stream, &request, request_id, &outcome);
     } else if (type == FL_REQ_CANCEL) {
         /* No answer: the answer to the acquire has the result. */
@@ -676,6 +680,7 @@ static void on_first_message(struct stream *stream,
         stream_fail(stream, FL_REASON_BAD_SEQUENCE);
         return;
     }
+    stream->waits_for_self = message->wait_for_self;
     stream->aliases = fl_aliases_read(stream->gateway, &stream->base.caller, part);
     if (fl_gateway__read(stream->gateway, part, false, &request, &outcome) &&
         fl_gateway__admit(stream->gateway, &stream->base.caller, &request, &outcome))

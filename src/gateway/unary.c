@@ -80,10 +80,6 @@ static void unary_fail(struct fl_unary *unary, const struct fl_rpc_status *statu
     unary->sink->fail(unary->ctx, status);
 }
 
-/* Time for a client that lost its connection to repeat a request, and find its lock or its place in
- * the queue. */
-#define REPEAT_WITHIN_MS 10000
-
 /* Cancels the call's wait, or releases its grant: the client did not see the answer. */
 static void unary_undo(struct fl_unary *unary, bool can_repeat)
 {
@@ -92,9 +88,9 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
                                  .session = unary->session};
     /* The client cannot repeat a request whose ID we chose. */
     bool is_unnamed = unary->type == FL_REQ_OPEN_SESSION || unary->is_own_request_id;
-    /* No heartbeat would end a lease that is granted meanwhile. */
-    bool is_waiting_lease = unary->is_lease && !unary->is_answered;
-    bool is_urgent = !can_repeat || is_waiting_lease || is_unnamed || unary->gateway->is_draining;
+    bool awaits_repeat = can_repeat && !is_unnamed;
+    /* The state counts the time of a lease: no heartbeat would end it if this gateway stopped. */
+    bool is_delayed = awaits_repeat && !unary->is_lease && !unary->gateway->is_draining;
 
     if (!fl_call_has((enum fl_request_type)unary->type, FL_CALL_GRANTS))
         return;
@@ -105,9 +101,10 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
         request.cancel.request_id = unary->request_id;
         request.cancel.abandon = true;
         request.cancel.call_id = unary->call_id;
+        request.cancel.detaches = awaits_repeat && unary->is_lease;
     }
     fl_router_post(unary->gateway->router, now_ms(unary), &request,
-                   is_urgent ? 0 : REPEAT_WITHIN_MS);
+                   is_delayed ? FL_REPEAT_WITHIN_MS : 0);
 }
 
 static ProtobufCMessage *unpack_reply(struct fl_arena *arena, const struct fl_unary *unary,

@@ -35,7 +35,7 @@ enum fl_unary_end {
 };
 /* The call ended. If the client did not see the answer, undoes the request (C04, C05): cancels a
  * wait, releases a grant, closes a new session. Some seconds later if the connection broke and the
- * client can repeat the request with the same request_id (C02), otherwise at once. */
+ * client can repeat the request with the same request_id or lease_id (C02), otherwise at once. */
 void fl_unary_end(struct fl_unary *unary, enum fl_unary_end why);
 
 #endif

@@ -427,6 +427,12 @@ static void put_state(struct fl_buf *out, const Fencelock__V1__StatusResponse__N
                "Held locks. A shared or counted lock counts once per holder.", (double)s->holds);
     put_metric(out, "fencelock_waits", "gauge", "Requests waiting in lock queues.",
                (double)s->waits);
+    put_metric(out, "fencelock_lease_ids", "gauge",
+               "Leases that hold or wait, and IDs that are remembered after their end.",
+               (double)s->lease_ids);
+    put_metric(out, "fencelock_blocks", "gauge",
+               "Minimum holds, lock delays, and names that waiting sets have reserved.",
+               (double)s->blocks);
     put_metric(out, "fencelock_state_bytes", "gauge", "Memory used by sessions, locks and queues.",
                (double)s->memory_bytes);
     put_metric(out, "fencelock_token", "gauge", "The last fencing token issued.", (double)s->token);
@@ -460,6 +466,8 @@ static void put_counts(struct fl_buf *out, const struct fl_figures *f)
     put_metric(out, "fencelock_sessions_opened_total", "counter", "Sessions opened.",
                (double)f->sessions_opened);
     put_causes(out, "fencelock_holds_ended_total", "Holds that ended, by cause.", f->hold_ends);
+    put_sample(out, "fencelock_holds_ended_total", LABELS("cause", "lease_ended"),
+               (double)f->leases_run_out);
     put_causes(out, "fencelock_waits_ended_total", "Waits that ended without a grant, by cause.",
                f->wait_ends);
     put_causes(out, "fencelock_sessions_ended_total", "Sessions that ended, by cause.",

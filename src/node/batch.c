@@ -156,6 +156,8 @@ static void batch_refuse(struct fl_node *node, struct batch *batch)
             fl_node__live_expiry_refused(node, command->session);
         else if (command->type == FL_CMD_NOTE_SILENCE)
             fl_node__live_note_refused(node, command->session);
+        else if (command->type == FL_CMD_DETACH)
+            fl_node__call_lost(node, command->session, FL_LEASE_REQUEST_ID, command->call_id);
     }
     batch_drop(node, batch);
 }

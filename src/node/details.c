@@ -190,6 +190,16 @@ void fl_node__answer_busy(struct fl_node *node, struct pending *p, struct fl_rep
     details_send(&d, n != 0 || p->is_set || d.response.holder != NULL ? &d.response.base : NULL);
 }
 
+void fl_node__answer_about(struct fl_node *node, struct pending *p, struct fl_reply *reply,
+                           struct fl_str name)
+{
+    struct details d;
+
+    details_begin(&d, node, p, reply);
+    d.response.busy_name = fl_arena_text(&d.arena, name);
+    details_send(&d, &d.response.base);
+}
+
 void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                             bool was_lease)
 {

@@ -114,16 +114,17 @@ static bool is_inherited(const struct fl_node *node, fl_token token)
     return token <= node->history.inherited_token;
 }
 
-/* Otherwise the client released the lock, or closed the session. */
-static bool is_loss(enum fl_cause cause)
+/* Otherwise the client released the lock, closed the session, or let its lease run out. */
+static bool is_loss(const struct fl_effect *effect)
 {
-    return cause == FL_CAUSE_EXPIRED || cause == FL_CAUSE_ENDED || cause == FL_CAUSE_FORCED;
+    return (effect->cause == FL_CAUSE_EXPIRED && !effect->is_lease) ||
+           effect->cause == FL_CAUSE_ENDED || effect->cause == FL_CAUSE_FORCED;
 }
 
 void fl_node__history_add(struct fl_node *node, const struct fl_effect *effect)
 {
     struct history *history = &node->history;
-    struct history_ring *ring = is_loss(effect->cause) ? &history->lost : &history->released;
+    struct history_ring *ring = is_loss(effect) ? &history->lost : &history->released;
     struct history_part *part = &ring->parts[ring->newer];
     struct past_hold *hold;
     uint32_t *chain;
@@ -300,7 +301,8 @@ bool fl_node__history_has_release(struct fl_node *node, const struct fl_command 
     while (c.end != NULL && c.end->token != release->token)
         next_end(&history_query, &c);
     fl_node__spend(node, history_query.scanned);
-    return c.end != NULL && c.end->session == digest_of(release->session) && !c.end->is_broken;
+    return c.end != NULL && c.end->session == digest_of(release->session) && !c.end->is_broken &&
+           c.end->cause != FL_CAUSE_EXPIRED;
 }
 
 static bool is_newer(const struct past_hold *a, const struct past_hold *b)

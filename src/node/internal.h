@@ -111,10 +111,11 @@ struct quotas {
     struct fl_quota_refusal refusal;
 };
 
-/* For requests that add sessions or locks. */
+/* For requests that add sessions, locks or the IDs of leases. */
 bool fl_node__is_over_quota(struct fl_node *node, const struct fl_request *request);
-/* Whether a copy of this request is in flight. */
-bool fl_node__is_in_flight(const struct fl_node *node, const struct fl_request *request);
+/* Whether this acquire is in flight; `request_id` 0: the opening of the session. */
+bool fl_node__is_in_flight(const struct fl_node *node, struct fl_session_id session,
+                           uint64_t request_id);
 /* The last checked request was added to this batch. */
 void fl_node__quotas_reserve(struct fl_node *node, struct batch *batch);
 /* The batch was applied, so the machine counts it, or it was dropped. */
@@ -209,8 +210,11 @@ void fl_node__liveness_expire(struct fl_node *node);
  * the session ends. */
 void fl_node__call_lost(struct fl_node *node, struct fl_session_id session, uint64_t request_id,
                         uint16_t call_id);
+/* The link of this request is down. */
+void fl_node__pending_lost(struct fl_node *node, struct pending *p);
 /* A gateway sent the request again. */
-void fl_node__call_repeated(struct fl_node *node, const struct fl_request *request);
+void fl_node__call_repeated(struct fl_node *node, struct fl_session_id session, uint64_t request_id,
+                            uint16_t call_id);
 /* A new leader: treats all waits as lost until their gateways send them again. */
 void fl_node__lost_calls_begin(struct fl_node *node);
 /* Adds due cancels to the next entry. */
@@ -349,6 +353,9 @@ void fl_node__answer_granted(struct fl_node *node, struct pending *p, struct fl_
 void fl_node__answer_busy(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                           struct fl_str name);
 void fl_node__answer_extended(struct fl_node *node, struct pending *p, struct fl_reply *reply);
+/* Refuses a set because of this name. Makes no query. */
+void fl_node__answer_about(struct fl_node *node, struct pending *p, struct fl_reply *reply,
+                           struct fl_str name);
 void fl_node__answer_forced(struct fl_node *node, struct pending *p, struct fl_reply *reply,
                             bool was_lease);
 

@@ -48,10 +48,7 @@ static void link_free(struct fl_node *node, struct link *link)
 {
     FL_LIST_EACH(at, &link->pendings)
     {
-        struct pending *p = FL_CONTAINER_OF(at, struct pending, in_link);
-
-        fl_node__call_lost(node, p->session, p->request_id, p->call_id);
-        fl_node__pending_free(node, p);
+        fl_node__pending_free(node, FL_CONTAINER_OF(at, struct pending, in_link));
     }
     FL_LIST_EACH(at, &link->streams)
     {
@@ -69,6 +66,10 @@ void fl_node_link_down(struct fl_node *node, uint64_t now_ms, uint64_t id)
     (void)now_ms;
     FL_REQUIRE(link != NULL);
     fl_map_remove(&node->links, fl_hash_mix64(id), link);
+    FL_LIST_EACH(at, &link->pendings)
+    {
+        fl_node__pending_lost(node, FL_CONTAINER_OF(at, struct pending, in_link));
+    }
     link_free(node, link);
 }
 

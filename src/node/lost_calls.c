@@ -1,14 +1,14 @@
 /* Acquires whose gateway is lost. A running gateway sends them again within seconds. If it died,
  * and the client did not repeat the request elsewhere, nobody would ever release the lock (L11): so
- * the leader cancels the call through the log. */
+ * the leader cancels the call through the log. A waiting lease is detached instead: then the state
+ * counts the time, also under the next leader. */
 #include <stdlib.h>
 
 #include "base/alloc.h"
 #include "base/hash.h"
 #include "node/internal.h"
+#include "protocol/feature.h"
 
-/* The same time as in gateways, for clients that lost their connection. */
-#define REPEAT_WITHIN_MS 10000
 /* Limits the work of one entry. */
 #define CANCELS_PER_ENTRY 512
 
@@ -60,15 +60,52 @@ void fl_node__call_lost(struct fl_node *node, struct fl_session_id session, uint
         return;
     call = fl_xcalloc(1, sizeof *call);
     call->cancel = cancel;
-    call->due_ms = node->now_ms + REPEAT_WITHIN_MS;
+    call->due_ms = node->now_ms + FL_REPEAT_WITHIN_MS;
     fl_map_insert(&node->lost_calls, hash, call);
     fl_list_append(&node->lost_in_order, &call->in_node);
 }
 
-void fl_node__call_repeated(struct fl_node *node, const struct fl_request *request)
+/* False: it is no lease, or the cluster's format level lacks this. */
+static bool detach(struct fl_node *node, struct fl_session_id session, uint16_t call_id)
 {
-    struct fl_command cancel =
-        cancel_of(request->session, request->acquire.request_id, request->acquire.call_id);
+    struct fl_command command = {.type = FL_CMD_DETACH, .session = session, .call_id = call_id};
+    struct fl_session_info info;
+
+    if (!fl_feature_is_available(FL_FEATURE_KEPT_PLACES, fl_node__level(node)) ||
+        !fl_machine_session(node->machine, session, &info) || !info.is_lease)
+        return false;
+    fl_node__batch_add(node, &command, NULL);
+    return true;
+}
+
+/* A gateway may repeat a call on a new link before we notice the end of the old one. */
+static bool waits_on_other_link(const struct fl_node *node, const struct pending *p)
+{
+    const struct pending *first = fl_node__waiters_find(node, p->session, p->request_id);
+    const struct pending *twin = first;
+
+    while (twin != NULL && (twin->link == p->link || twin->call_id != p->call_id)) {
+        twin = FL_CONTAINER_OF(twin->in_place.next, struct pending, in_place);
+        if (twin == first)
+            return false;
+    }
+    return twin != NULL;
+}
+
+void fl_node__pending_lost(struct fl_node *node, struct pending *p)
+{
+    if (p->call_id == 0 || waits_on_other_link(node, p))
+        return;
+    /* The detachment would follow a repetition that is in flight, and undo it. */
+    if (!p->is_waiter || fl_node__is_in_flight(node, p->session, p->request_id) ||
+        !detach(node, p->session, p->call_id))
+        fl_node__call_lost(node, p->session, p->request_id, p->call_id);
+}
+
+void fl_node__call_repeated(struct fl_node *node, struct fl_session_id session, uint64_t request_id,
+                            uint16_t call_id)
+{
+    struct fl_command cancel = cancel_of(session, request_id, call_id);
     struct lost_call *call =
         node->lost_calls.len == 0
             ? NULL
@@ -80,7 +117,8 @@ void fl_node__call_repeated(struct fl_node *node, const struct fl_request *reque
 
 static void add_lost_wait(void *ctx, const struct fl_request_info *info)
 {
-    fl_node__call_lost(ctx, info->session, info->request_id, info->call_id);
+    if (!detach(ctx, info->session, 0))
+        fl_node__call_lost(ctx, info->session, info->request_id, info->call_id);
 }
 
 /* A gateway may have died with the last leader: they often run in one process. */

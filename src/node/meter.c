@@ -147,7 +147,10 @@ static void count(struct fl_meter *meter, const struct fl_effect *effect)
         sums->queued++;
         break;
     case FL_EFF_HOLD_END:
-        sums->hold_ends[effect->cause]++;
+        if (effect->is_lease && effect->cause == FL_CAUSE_EXPIRED)
+            sums->leases_run_out++;
+        else
+            sums->hold_ends[effect->cause]++;
         fl_timing_record(&prefix_of(meter, effect->name)->hold, effect->for_ms * 1000);
         break;
     case FL_EFF_WAIT_END:

@@ -35,6 +35,7 @@ struct fl_figures {
                        * free memory or descriptors */
 
     uint64_t grants, queued, sessions_opened;
+    uint64_t leases_run_out; /* of holds; they are not in hold_ends */
     uint64_t hold_ends[FL_METER_CAUSES], wait_ends[FL_METER_CAUSES], session_ends[FL_METER_CAUSES];
     struct fl_timing commit; /* from the proposal of an entry until it is applied */
     struct fl_timing write;  /* time to write a group of entries durably */

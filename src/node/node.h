@@ -24,6 +24,7 @@
  *       commit). Under load, a short pause gathers more (pace.h).
  *   N8  Heartbeats wait only for their confirmation, and N4 (C06).
  *   N9  An acquire whose gateway is lost is cancelled after 10 s, unless it is repeated (L11).
+ *       For a waiting lease, the state counts this time (I14).
  *   N10 Reads and watches get a limited time slice in each turn of the loop, so consensus and
  *   heartbeats never wait for them. */
 #ifndef FL_NODE_NODE_H

@@ -98,7 +98,8 @@ enum kind {
     OF_PROVEN_CLIENT,
     OF_NAME,
     OF_PREFIX,
-    OF_REQUEST
+    OF_REQUEST,
+    OF_RELEASER
 };
 
 static uint64_t key_of(const struct fl_node *node, enum kind kind, struct fl_str text)
@@ -138,17 +139,18 @@ static uint64_t count_own(const struct quotas *quotas)
     return n;
 }
 
-static uint64_t key_of_request(const struct fl_node *node, const struct fl_request *request)
+static uint64_t key_of_request(const struct fl_node *node, struct fl_session_id session,
+                               uint64_t request_id)
 {
-    const uint64_t ids[] = {request->session.high, request->session.low,
-                            request->type == FL_REQ_ACQUIRE ? request->acquire.request_id : 0};
+    const uint64_t ids[] = {session.high, session.low, request_id};
 
     return key_of(node, OF_REQUEST, (struct fl_str){(const char *)ids, sizeof ids});
 }
 
-bool fl_node__is_in_flight(const struct fl_node *node, const struct fl_request *request)
+bool fl_node__is_in_flight(const struct fl_node *node, struct fl_session_id session,
+                           uint64_t request_id)
 {
-    return find_reservation(node, key_of_request(node, request)) != NULL;
+    return find_reservation(node, key_of_request(node, session, request_id)) != NULL;
 }
 
 static bool is_full(struct fl_node *node, enum fl_quota_kind kind, uint64_t used, uint32_t max,
@@ -157,11 +159,12 @@ static bool is_full(struct fl_node *node, enum fl_quota_kind kind, uint64_t used
     return fl_quota_is_full(kind, used, max, prefix, &node->quotas.refusal);
 }
 
-static void explain_set(struct fl_quota_refusal *refusal)
+static void explain_set(struct fl_quota_refusal *refusal, struct fl_str name)
 {
     size_t len = strlen(refusal->why);
 
-    snprintf(refusal->why + len, sizeof refusal->why - len, "; each name of this set counts, too");
+    snprintf(refusal->why + len, sizeof refusal->why - len,
+             "; each name of this set counts, too, and it was reached at %.*s", FL_STR_ARGS(name));
 }
 
 /* --- Checks --- */
@@ -268,16 +271,35 @@ static bool acquire_is_over(struct fl_node *node, const struct fl_request *reque
     do {
         if (name_is_over(node, request, part.name)) {
             if (request->acquire.terms.also.len != 0)
-                explain_set(&node->quotas.refusal);
+                explain_set(&node->quotas.refusal, part.name);
             return true;
         }
     } while (fl_part_next(&also, &part));
     return false;
 }
 
+/* The release of an unknown lease leaves its ID in the state, and no rate limits releases. */
+static bool release_is_over(struct fl_node *node, const struct fl_request *request)
+{
+    struct fl_user client = fl_user_of(request->identity, FL_STR(""));
+    uint64_t reserved;
+
+    if (!node->quotas.is_on || fl_machine_knows_id(node->machine, request->session) ||
+        fl_node__is_in_flight(node, request->session, FL_LEASE_REQUEST_ID))
+        return false;
+    reserved = count_key(node, OF_RELEASER, client.name);
+    return is_full(node, FL_QUOTA_CLIENT_HOLDS,
+                   fl_machine_client_lease_ids(node->machine, client) + reserved,
+                   node->quotas.limits.client_holds, NULL);
+}
+
 bool fl_node__is_over_quota(struct fl_node *node, const struct fl_request *request)
 {
-    node->quotas.keys[0] = key_of_request(node, request);
+    node->quotas.n_keys = 0;
+    if (request->type == FL_REQ_RELEASE_LEASE)
+        return release_is_over(node, request);
+    node->quotas.keys[0] = key_of_request(
+        node, request->session, request->type == FL_REQ_ACQUIRE ? request->acquire.request_id : 0);
     node->quotas.n_keys = 1;
     if (!node->quotas.is_on)
         return false;

@@ -34,7 +34,7 @@ enum fl_quota_kind {
 };
 
 struct fl_quota_refusal {
-    char why[256];
+    char why[256 + FL_NAME_MAX];
     uint32_t retry_ms; /* 0: retrying does not help: the client must release something first */
 };
 

@@ -487,6 +487,8 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     status.names = stats.names;
     status.holds = stats.holds;
     status.waits = stats.waits;
+    status.lease_ids = stats.lease_ids;
+    status.blocks = stats.blocks;
     status.grants = stats.grants;
     status.memory_bytes = stats.memory;
     response.nodes = nodes;

@@ -374,6 +374,8 @@ static void answer_outcome(struct fl_node *node, struct pending *p, const struct
         answer_split(node, p, effect);
     else if (answer == FL_ANS_GRANTED && (effect->is_lease || p->is_set || effect->limit != 0))
         fl_node__answer_granted(node, p, &reply);
+    else if (p->is_set && (answer == FL_ANS_MODE_CONFLICT || answer == FL_ANS_NAME_MOVING))
+        fl_node__answer_about(node, p, &reply, effect->name);
     else if (effect->type == FL_EFF_ANSWER &&
              (answer == FL_ANS_HELD || answer == FL_ANS_TIMED_OUT || effect->holder_token != 0))
         fl_node__answer_busy(node, p, &reply, effect->name);
@@ -387,6 +389,7 @@ static void answer_acquire(struct fl_node *node, struct pending *p, const struct
 
     if (live != NULL && live->stream_link == NULL)
         fl_node__live_set_stream(live, p->link);
+    fl_node__call_repeated(node, p->session, p->request_id, p->call_id); /* if a copy was lost */
     if (effect->answer == FL_ANS_QUEUED) {
         fl_node__pending_detach(node, p);
         fl_node__waiters_add(node, p);

@@ -2,6 +2,7 @@
  * session, and the identity that the gateway authenticated; gateways may refuse earlier, but the
  * node does not rely on it (A1, A3). Then it becomes a command of the next entry, a read that waits
  * for a confirmation, an order to consensus, or is refused at once. calls.c describes each call. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
@@ -237,16 +238,16 @@ static bool is_overloaded(const struct fl_node *node, const struct fl_request *r
 /* Before the log of earlier leaders is applied, any request may be a repetition. */
 bool fl_node__is_repeated(const struct fl_node *node, const struct fl_request *request)
 {
+    uint64_t request_id = request->type == FL_REQ_ACQUIRE ? request->acquire.request_id : 0;
     struct fl_session_info session;
 
     if (!fl_call_has(request->type, FL_CALL_GRANTS))
         return false;
-    if (!node->is_ready || fl_node__is_in_flight(node, request))
+    if (!node->is_ready || fl_node__is_in_flight(node, request->session, request_id))
         return true;
     return request->type == FL_REQ_OPEN_SESSION
                ? fl_machine_session(node->machine, request->session, &session)
-               : fl_machine_has_request(node->machine, request->session,
-                                        request->acquire.request_id);
+               : fl_machine_has_request(node->machine, request->session, request_id);
 }
 
 /* Answers OK without details. */
@@ -296,6 +297,12 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         field = fl_command_beyond_level_1(command);
         why = "needs format level 2: upgrade all nodes first";
     }
+    if (field == NULL && fl_node__level(node) < 3) {
+        field = fl_command_beyond_level_2(command);
+        why = command->wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX
+                  ? "must be at most 86400000, a day, until all nodes are upgraded"
+                  : "needs format level 3: upgrade all nodes first";
+    }
     if (field != NULL) {
         fl_node__refuse_invalid(node, link, request, field, why);
         return;
@@ -314,7 +321,7 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         request->type == FL_REQ_ACQUIRE &&
         fl_call_denied_name(fl_machine_rules(node->machine), request, FL_RIGHT_READ).len == 0;
     fl_node__batch_add(node, command, p);
-    if (fl_call_has(request->type, FL_CALL_GRANTS))
+    if (fl_call_has(request->type, FL_CALL_GRANTS) || request->type == FL_REQ_RELEASE_LEASE)
         fl_node__quotas_reserve(node, p->batch);
 }
 
@@ -353,7 +360,9 @@ FL_SERVE(acquire)
 
     if (q->terms.lease_ms != 0)
         command.owner = request->identity;
-    fl_node__call_repeated(node, request);
+    if (!fl_feature_is_available(FL_FEATURE_WAIT_FOR_SELF, fl_node__level(node)))
+        command.terms.wait_for_self = false; /* the libraries always ask for it */
+    fl_node__call_repeated(node, request->session, q->request_id, q->call_id);
     fl_node__submit_command(node, link, request, &command);
 }
 
@@ -375,7 +384,29 @@ FL_SERVE(cancel)
                                  .call_id = request->cancel.call_id,
                                  .abandon = request->cancel.abandon};
 
+    if (request->cancel.detaches && command.call_id != 0 &&
+        fl_feature_is_available(FL_FEATURE_KEPT_PLACES, fl_node__level(node)))
+        command = (struct fl_command){
+            .type = FL_CMD_DETACH, .session = command.session, .call_id = command.call_id};
     fl_node__submit_command(node, link, request, &command);
+}
+
+/* True: refused, because the request has the ID of one lease and the name of another. */
+static bool names_other_lock(struct fl_node *node, struct link *link,
+                             const struct fl_request *request)
+{
+    char why[2 * FL_NAME_MAX + 64];
+    struct fl_str other;
+
+    if (request->name.len == 0 ||
+        !fl_machine_lease_lacks(node->machine, request->session, request->name, &other))
+        return false;
+    if (other.len == 0)
+        other = FL_STR("another name");
+    snprintf(why, sizeof why, "belongs to a lease on %.*s, not on %.*s", FL_STR_ARGS(other),
+             FL_STR_ARGS(request->name));
+    fl_node__refuse_invalid(node, link, request, "lease_id", why);
+    return true;
 }
 
 FL_SERVE(extend_lease)
@@ -387,10 +418,12 @@ FL_SERVE(extend_lease)
                                      FL_MESSAGE(request, ExtendLeaseRequest)->lease_ms,
                                  .owner = request->identity};
 
-    fl_node__submit_command(node, link, request, &command);
+    if (!names_other_lock(node, link, request))
+        fl_node__submit_command(node, link, request, &command);
 }
 
-/* The state remembers the release of an unknown ID: only for callers that could take a lease. */
+/* The state remembers the release of an unknown ID: only for callers that could take a lease, and
+ * within their quota. */
 FL_SERVE(release_lease)
 {
     struct fl_command command = {.type = FL_CMD_RELEASE_LEASE,
@@ -400,9 +433,12 @@ FL_SERVE(release_lease)
                                  .owner = request->identity};
     struct fl_reply unknown = {
         .tag = request->tag, .request_type = request->type, .answer = FL_ANS_LEASE_NOT_FOUND};
+    bool is_over_quota = fl_node__is_over_quota(node, request);
 
+    if (names_other_lock(node, link, request))
+        return;
     if (fl_machine_has_request(node->machine, request->session, FL_LEASE_REQUEST_ID) ||
-        (node->refusal == FL_REPLY_ANSWER &&
+        (node->refusal == FL_REPLY_ANSWER && !is_over_quota &&
          fl_rules_know(fl_machine_rules(node->machine), request->identity, FL_RIGHT_ACQUIRE)))
         fl_node__submit_command(node, link, request, &command);
     else

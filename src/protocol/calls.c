@@ -148,6 +148,8 @@ static bool read_acquisition(struct fl_arguments *args,
     q->acquire.terms = (struct fl_terms){.min_hold_ms = message->min_hold_ms,
                                          .lease_ms = message->lease_ms,
                                          .newest_only = message->newest_only,
+                                         .wait_for_self = message->wait_for_self,
+                                         .resume = message->resume,
                                          .value = fl_str_from(message->value)};
     if (!read_parts(args, message, &first) || !read_tier(args, (int)message->tier))
         return false;
@@ -182,7 +184,8 @@ static bool read_new_lease(struct fl_arguments *args, const Fencelock__V1__Acqui
         return fault(args, "request_id", "is not valid for a lease: use lease_id");
     if (fl_client_name_fault(q->acquire.client) != NULL)
         return fault(args, "client", fl_client_name_fault(q->acquire.client));
-    return message->lease_id[0] == '\0' || read_lease_id(args, message->lease_id);
+    return (message->lease_id[0] == '\0' && !message->resume) ||
+           read_lease_id(args, message->lease_id);
 }
 
 static bool read_request_id(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message)

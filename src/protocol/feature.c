@@ -15,6 +15,9 @@ static const struct {
     [FL_FEATURE_SLOTS] = {"slots", 2},
     [FL_FEATURE_NEWEST_ONLY] = {"newest_only", 2},
     [FL_FEATURE_BLOCKS] = {"blocks", 2},
+    [FL_FEATURE_WAIT_FOR_SELF] = {"wait_for_self", 3},
+    [FL_FEATURE_KEPT_PLACES] = {"kept_places", 3},
+    [FL_FEATURE_LONG_WAITS] = {"long_waits", 3},
 };
 
 bool fl_feature_is_available(enum fl_feature feature, uint32_t level)

@@ -111,6 +111,11 @@ static void code_cancel(struct fl_codec *c, struct fl_request *q)
     fl_codec_varint(c, &q->cancel.request_id);
     fl_codec_bool(c, &q->cancel.abandon);
     fl_codec_u16(c, &q->cancel.call_id);
+    if (!has_tail(c, q->cancel.detaches))
+        return;
+    fl_codec_bool(c, &q->cancel.detaches);
+    if (!q->cancel.detaches)
+        c->from->failed = true;
 }
 
 static void code_watch(struct fl_codec *c, struct fl_request *q)

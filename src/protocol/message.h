@@ -127,6 +127,7 @@ struct fl_request {
             uint64_t request_id;
             uint16_t call_id;
             bool abandon;
+            bool detaches; /* from level 3: the client of this lease may repeat the request */
         } cancel;
         struct {
             uint64_t from_index; /* node/watch.c */

@@ -205,7 +205,8 @@ static void node_observe(void *ctx, const struct fl_effect *effect)
     struct fl_member *m = ctx;
 
     fl_meter_effect(m->meter, effect, m->is_ours);
-    if (m->is_ours && effect->type == FL_EFF_HOLD_END && effect->cause == FL_CAUSE_EXPIRED)
+    if (m->is_ours && effect->type == FL_EFF_HOLD_END && effect->cause == FL_CAUSE_EXPIRED &&
+        !effect->is_lease)
         tell_lost_lock(m, effect);
 }
 

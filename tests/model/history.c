@@ -30,6 +30,7 @@ struct history {
     } granted[GRANTED_MAX];
     size_t n_granted;
     uint64_t now_ms, arrivals;
+    uint16_t level;
     fl_token last_token;
     struct claim last_hold, last_wait; /* of the last grant: the next may be of the same set */
     const char *fault;
@@ -204,6 +205,15 @@ static void on_session_end(struct history *h, const struct fl_effect *e)
     forget_grants(h, e, true); /* its ID may be reused, with new requests */
 }
 
+/* L7: from level 3, the wait that has just arrived has the place of the one that it ends. So each
+ * place gets its turn after those before it, and no chain of newer requests starves. */
+static void pass_on_place(struct history *h, const struct claim *superseded)
+{
+    EACH(c, h->claims)
+    if (h->level >= 3 && c->waits && c->arrival == h->arrivals - 1)
+        c->arrival = superseded->arrival;
+}
+
 static void on_end(struct history *h, const struct fl_effect *e, bool waits)
 {
     struct claim *c = waits && e->answer != FL_ANS_OK ? find_live_wait(h, e) : find(h, e, waits);
@@ -212,6 +222,8 @@ static void on_end(struct history *h, const struct fl_effect *e, bool waits)
         broken(h, waits ? "L4: the end of an unknown wait" : "L4: the end of an unknown hold");
     else
         c->used = false;
+    if (c != NULL && e->cause == FL_CAUSE_SUPERSEDED)
+        pass_on_place(h, c);
     if (e->cause == FL_CAUSE_ABANDONED)
         forget_grants(h, e, false);
 }
@@ -278,10 +290,12 @@ void history_free(struct history *h)
     free(h);
 }
 
-void history_set_time(struct history *h, uint64_t now_ms)
+void history_begin_entry(struct history *h, const struct fl_batch *batch)
 {
-    if (now_ms > h->now_ms)
-        h->now_ms = now_ms;
+    if (batch->now_ms > h->now_ms)
+        h->now_ms = batch->now_ms;
+    if (batch->level > h->level)
+        h->level = batch->level;
 }
 
 const char *history_fault(const struct history *h)

@@ -9,8 +9,8 @@ struct history;
 
 struct history *history_new(void);
 void history_free(struct history *history);
-/* Sets the log time of the next effects. */
-void history_set_time(struct history *history, uint64_t now_ms);
+/* Sets the log time and the format level of the next effects. */
+void history_begin_entry(struct history *history, const struct fl_batch *batch);
 void history_add(struct history *history, const struct fl_effect *effect);
 /* A hold from before this history: a lease of a restored backup. */
 void history_inherit(struct history *h, const struct fl_effect *grant);

@@ -47,7 +47,8 @@ struct past {
 
 struct session {
     bool used, dead, is_lease;
-    uint64_t due_ms, due_order; /* of a lease; order 0: none */
+    uint64_t due_ms, due_order;          /* of a lease; order 0: none */
+    uint64_t repeat_by_ms, repeat_order; /* the same, while it has no call */
     struct fl_session_id id;
     struct text client, owner;
     uint32_t ttl_ms, delay_ms, silence_ms;
@@ -63,7 +64,7 @@ struct session {
 };
 
 struct claim {
-    bool used, waits, broken;
+    bool used, waits, broken, waits_for_self;
     struct session *session;
     uint64_t request, since_ms, deadline_ms;
     uint32_t min_hold_ms;
@@ -453,6 +454,15 @@ static void set_due(struct model *m, struct session *lease, uint64_t due_ms)
         lease->due_order = m->next_order++;
 }
 
+static uint64_t rests_from_ms(const struct model *m, const struct claim *c, enum fl_answer then)
+{
+    uint64_t tomorrow_ms = m->now_ms + 86400000;
+
+    if (then != FL_ANS_SUPERSEDED)
+        return m->now_ms;
+    return c->deadline_ms < tomorrow_ms ? c->deadline_ms : tomorrow_ms;
+}
+
 static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enum fl_cause cause)
 {
     bool was_told =
@@ -474,9 +484,9 @@ static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enu
         rest->call_id = c->at < rest->at ? c->call_id : rest->call_id;
         return;
     }
+    c->session->repeat_order = 0;
     if (c->session->is_lease)
-        set_due(m, c->session,
-                (then == FL_ANS_SUPERSEDED ? c->deadline_ms : m->now_ms) + FL_LEASE_REMEMBERED_MS);
+        set_due(m, c->session, rests_from_ms(m, c, then) + FL_LEASE_REMEMBERED_MS);
     remember(c->session, past);
     while (!c->session->dead && (past.call = take_further(c->session, c->request, 0)) != 0) {
         if (!was_told)
@@ -577,13 +587,13 @@ static bool admits(const struct model *m, struct fl_str name, enum fl_mode mode)
 }
 
 /* Another limit than the name has, or waiting for a lock of the same session. */
-static bool conflicts(const struct model *m, const struct session *s, const struct part *part)
+static bool conflicts(const struct model *m, const struct claim *wanted, const struct part *part)
 {
     struct use use = use_of(m, str(&part->name));
 
     EACH_OF(c, m, claims)
-    if (!c->waits && c->session == s && c->mode != part->mode &&
-        is_named(&c->name, str(&part->name)))
+    if (!wanted->waits_for_self && !c->waits && c->session == wanted->session &&
+        c->mode != part->mode && is_named(&c->name, str(&part->name)))
         return true;
     return use.holders + use.blocks + use.waiters != 0 && use.limit != part->limit;
 }
@@ -600,7 +610,7 @@ static enum fl_answer judge(const struct model *m, const struct claim *c, uint32
     if (m->token + c->wish.n > FL_TOKEN_MAX)
         return FL_ANS_TOKENS_EXHAUSTED;
     for (; *ret_at < c->wish.n; ++*ret_at)
-        if (conflicts(m, c->session, &parts[*ret_at]))
+        if (conflicts(m, c, &parts[*ret_at]))
             return FL_ANS_MODE_CONFLICT;
     for (*ret_at = c->at; *ret_at < c->wish.n; ++*ret_at) {
         const struct claim *first = next_claim(m, str(&parts[*ret_at].name), true, 0);
@@ -681,9 +691,11 @@ static void grant(struct model *m, struct claim like)
 
 static void take_turn(struct model *m, struct claim *c)
 {
+    enum fl_answer what;
     uint32_t at;
-    enum fl_answer what = judge(m, c, &at);
 
+    c->waits_for_self = m->level >= 3;
+    what = judge(m, c, &at);
     spend(m, c->wish.n - 1);
     if (what != FL_ANS_GRANTED && what != FL_ANS_HELD) {
         send_away(m, c, what, &c->wish.parts[at]);
@@ -815,7 +827,11 @@ static void acquire(struct model *m, const struct fl_command *c, const struct cl
         grant(m, *wanted);
         answer_claim(m, claim_of(m, s, c->request_id));
     } else if (what == FL_ANS_QUEUED) {
-        answer_claim(m, enqueue(m, *wanted, at));
+        struct claim *wait = enqueue(m, *wanted, at);
+
+        if (older != NULL && m->level >= 3)
+            wait->order = older->order;
+        answer_claim(m, wait);
         if (older != NULL)
             send_away(m, older, FL_ANS_SUPERSEDED, NULL);
         if (c->terms.newest_only)
@@ -834,6 +850,11 @@ static void add_call(struct claim *claim, uint16_t call)
     struct session *s = claim->session;
     bool is_known = claim->call_id == 0 || claim->call_id == call;
 
+    if (s->repeat_order != 0) {
+        s->repeat_order = 0;
+        claim->call_id = call;
+        return;
+    }
     for (size_t i = 0; i < s->n_further; i++)
         is_known |= s->further[i].request == claim->request && s->further[i].call == call;
     if (is_known)
@@ -852,6 +873,7 @@ static void apply_acquire(struct model *m, struct session *s, const struct fl_co
     struct claim *claim = claim_of(m, s, c->request_id);
     const struct past *past = past_of(s, c);
     struct claim wanted = {.waits = true,
+                           .waits_for_self = c->terms.wait_for_self,
                            .session = s,
                            .request = c->request_id,
                            .call_id = c->call_id,
@@ -869,6 +891,8 @@ static void apply_acquire(struct model *m, struct session *s, const struct fl_co
     } else if (past != NULL) {
         judge(m, &wanted, &at);
         answer_refused(m, c, past->answer, &wanted.wish.parts[at]);
+    } else if (claim == NULL && c->terms.resume) {
+        answer(m, c, FL_ANS_LEASE_NOT_FOUND, 0);
     } else if (claim == NULL) {
         acquire(m, c, &wanted);
     } else if (claim->broken) {
@@ -957,6 +981,28 @@ static bool drop_call(struct claim *claim, uint16_t call)
     return call == 0;
 }
 
+/* Returns the name that the caller hands on. */
+static struct text withdraw(struct model *m, struct claim *claim)
+{
+    if (!claim->waits)
+        return end_holds(m, claim, FL_CAUSE_ABANDONED, NULL);
+    end_wait(m, claim, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
+    return claim->name;
+}
+
+static void detach(struct model *m, struct session *s, const struct fl_command *c)
+{
+    struct claim *claim = s != NULL && s->is_lease ? claim_of(m, s, FL_LEASE_REQUEST_ID) : NULL;
+
+    if (claim != NULL && claim->call_id != 0 && s->repeat_order == 0 &&
+        drop_call(claim, c->call_id)) {
+        s->n_further = 0;
+        s->repeat_by_ms = m->now_ms + 10000;
+        s->repeat_order = m->next_order++;
+    }
+    answer(m, c, FL_ANS_OK, 0);
+}
+
 static void apply_cancel(struct model *m, struct session *s, const struct fl_command *c)
 {
     struct claim *claim = claim_of(m, s, c->request_id);
@@ -974,11 +1020,7 @@ static void apply_cancel(struct model *m, struct session *s, const struct fl_com
         answer_claim(m, claim);
         return;
     }
-    name = claim->name;
-    if (claim->waits)
-        end_wait(m, claim, FL_ANS_CANCELLED, FL_CAUSE_CANCELLED);
-    else
-        name = end_holds(m, claim, FL_CAUSE_ABANDONED, c);
+    name = withdraw(m, claim);
     answer(m, c, FL_ANS_CANCELLED, 0);
     hand_on(m, str(&name));
 }
@@ -1201,6 +1243,8 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
     } else if (c->type == FL_CMD_SET_LEASE_MAX) {
         m->lease_max_ms = c->terms.lease_ms;
         answer(m, c, FL_ANS_OK, 0);
+    } else if (c->type == FL_CMD_DETACH) {
+        detach(m, s, c);
     } else if (c->type == FL_CMD_EXTEND_LEASE) {
         extend_lease(m, s, c);
     } else if (c->type == FL_CMD_RELEASE_LEASE) {
@@ -1221,7 +1265,7 @@ struct due {
     struct claim *wait;
     struct closing *closing;
     struct block *block;
-    struct session *lease;
+    struct session *lease, *detached;
 };
 
 static void consider(struct due *first, struct due due)
@@ -1245,6 +1289,9 @@ static struct due first_due(struct model *m)
     EACH(s, m->sessions)
     if (s->due_order != 0)
         consider(&first, (struct due){s->due_ms, s->due_order, .lease = s});
+    EACH(s, m->sessions)
+    if (s->repeat_order != 0)
+        consider(&first, (struct due){s->repeat_by_ms, s->repeat_order, .detached = s});
     return first;
 }
 
@@ -1266,6 +1313,10 @@ static void do_due(struct model *m)
         m->work_left--;
         if (due.lease != NULL) {
             lease_due(m, due.lease);
+        } else if (due.detached != NULL) {
+            struct text name = withdraw(m, claim_of(m, due.detached, FL_LEASE_REQUEST_ID));
+
+            hand_on(m, str(&name));
         } else if (due.block != NULL) {
             due.block->used = false;
             hand_on(m, str(&due.block->part.name));

@@ -91,7 +91,7 @@ void pair_apply(struct pair *p, uint64_t index, uint64_t term, const struct fl_b
                 const void *data, size_t len)
 {
     p->left_hash = p->right_hash = 0;
-    history_set_time(p->history, batch->now_ms);
+    history_begin_entry(p->history, batch);
     if (fl_machine_apply(p->machine, index, term, data, len, on_left, p) < 0)
         snprintf(p->why, sizeof p->why, "the machine refuses a valid batch");
     (void)fl_machine_count_usage_prefixes(p->machine, 1);

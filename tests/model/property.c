@@ -176,6 +176,24 @@ static void make_lease(struct fl_random *random, const struct step *step, struct
     c->session = id;
 }
 
+static void add_level_3(struct fl_random *random, struct fl_command *c)
+{
+    bool is_of_lease = c->request_id == FL_LEASE_REQUEST_ID && c->session.low >= 5;
+
+    if (c->type == FL_CMD_ACQUIRE) {
+        c->terms.wait_for_self = fl_random_chance(random, 1, 2);
+        c->terms.resume = c->terms.lease_ms != 0 && fl_random_chance(random, 1, 6);
+        if (c->terms.lease_ms != 0 && fl_random_chance(random, 1, 3)) { /* outlasts a detachment */
+            c->wait_ms = fl_random_chance(random, 1, 8) ? FL_WAIT_MS_MAX : 20000;
+            c->terms.lease_ms = fl_random_chance(random, 1, 2) ? c->terms.lease_ms : 15000;
+        }
+    } else if (c->type == FL_CMD_CANCEL && is_of_lease && fl_random_chance(random, 2, 3)) {
+        *c = (struct fl_command){.type = FL_CMD_DETACH,
+                                 .session = c->session,
+                                 .call_id = (uint16_t)fl_random_below(random, 3)};
+    }
+}
+
 static struct fl_command some_kind(struct fl_random *random, fl_token last, const struct step *step)
 {
     struct fl_command c = some_command(random, last, step);
@@ -184,6 +202,8 @@ static struct fl_command some_kind(struct fl_random *random, fl_token last, cons
         add_terms(random, &c);
     if (step->level >= 2 && fl_random_chance(random, 1, 5))
         make_lease(random, step, &c);
+    if (step->level >= 3)
+        add_level_3(random, &c);
     return c;
 }
 
@@ -196,6 +216,8 @@ static void some_step(struct fl_random *random, const struct step *before, fl_to
         step->level += (uint16_t)(1 + fl_random_below(random, fl_format_level - step->level));
     if (fl_random_chance(random, 1, 100))
         step->now_ms += fl_random_chance(random, 1, 4) ? FL_LEASE_REMEMBERED_MS : 900;
+    if (fl_random_chance(random, 1, 200))
+        step->now_ms += FL_REPEAT_WITHIN_MS - 400;
     if (fl_random_chance(random, 1, 2))
         step->now_ms += fl_random_below(random, 40);
     else if (fl_random_chance(random, 1, 10) && step->now_ms > 20)

@@ -47,7 +47,8 @@ static const char *const commands[] = {"",
                                        "",
                                        "extend-lease",
                                        "release-lease",
-                                       "set-lease-max"};
+                                       "set-lease-max",
+                                       "detach"};
 
 typedef unsigned long long number;
 
@@ -119,6 +120,9 @@ void trace_command(struct fl_buf *text, const struct fl_command *c)
         fl_buf_printf(text, " min-hold %u lease %u value \"%.*s\"%s", c->terms.min_hold_ms,
                       c->terms.lease_ms, FL_STR_ARGS(c->terms.value),
                       c->terms.newest_only ? " newest-only" : "");
+    if (c->terms.wait_for_self || c->terms.resume)
+        fl_buf_printf(text, "%s%s", c->terms.wait_for_self ? " wait-for-self" : "",
+                      c->terms.resume ? " resume" : "");
     if (c->type == FL_CMD_CANCEL)
         fl_buf_printf(text, "/%llu%s", (number)c->request_id, c->abandon ? " abandon" : "");
     if (c->call_id != 0)

@@ -68,6 +68,11 @@
     X(KIND_ANY_WAIT_SUPERSEDES, "a plain waiter ends the newest one")                              \
     X(KIND_RETRY_SUPERSEDES, "a repeated old wait ends a newer one")                               \
     X(KIND_SUPERSEDED_NOT_FINAL, "a superseded request queues again")                              \
+    X(KIND_NEWEST_JOINS_END, "newer requests keep each other from their turn (L7)")                \
+    X(KIND_OWN_HOLD_CONFLICTS, "a reader and a writer of one client fail")                         \
+    X(KIND_REPEAT_STAYS_DETACHED, "a repeated lease still ends after 10 s (I14)")                  \
+    X(KIND_UNANSWERED_GRANT_STAYS, "a lease stays granted to nobody (I14)")                        \
+    X(KIND_RESUME_QUEUES, "a wait that has ended comes back as the newest")                        \
     X(KIND_QUOTA_OF_FIRST_NAME, "a set passes a quota with its first name")                        \
     X(KIND_WAITING_SET_COUNTS_ONCE, "a waiting set counts as one name")                            \
     X(KIND_LEASE_WITHOUT_QUOTA, "no quota refuses a lease")                                        \
@@ -155,6 +160,11 @@
     X(NODE_WORKS_WITHOUT_CAUSE, "an entry is written though nothing is due (C74)")                 \
     X(NODE_RELEASE_BEFORE_COMMIT, "a release is answered before it is committed (L13)")            \
     X(NODE_LEASE_END_BEFORE_COMMIT, "so is the release of a lease (L13)")                          \
+    X(NODE_FORGETS_LOST_CALLS, "a wait outlives its gateway and its leader (N9)")                  \
+    X(NODE_LOSES_REPEATED_CALL, "the end of an old link ends a repeated call (N9)")                \
+    X(NODE_LEASE_OF_ANY_NAME, "a release with one name frees another")                             \
+    X(NODE_REMEMBERS_ALL_RELEASES, "releases of unknown leases fill the state")                    \
+    X(NODE_LEASE_END_IS_LOSS, "leases push losses out of the history")                             \
     X(NODE_JUDGES_NOBODY, "the leader does not check the access rules (A1)")                       \
     X(NODE_ANYBODYS_SESSION, "a session is used by another identity (A3)")                         \
     X(GATEWAY_FAST_OUTLIVES_SESSION, "a lock in Redis is kept for a session that is gone (K1)")    \
@@ -164,6 +174,7 @@
     X(GATEWAY_FORGETS_ON_LOSS, "what a lost node had not answered fails (V10)")                    \
     X(GATEWAY_ACKS_BY_ITSELF, "a heartbeat is acknowledged without a node (T11)")                  \
     X(GATEWAY_KEEPS_ABANDONED, "a call that is gone leaves its place in the queue (C05, L11)")     \
+    X(GATEWAY_LEASE_LOSES_PLACE, "a lease leaves its queue when its call breaks (L7)")             \
     X(GATEWAY_KEEPS_SILENT_LINK, "a link that is half open is never given up (G5, C22)")           \
     X(GATEWAY_ASKS_A_FULL_LEADER, "each acquire goes to a leader that refuses them all (G9)")      \
     X(GATEWAY_STAYS_WITHOUT_LEADER, "streams stay where no leader is reached (C24)")               \

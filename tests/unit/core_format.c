@@ -250,6 +250,30 @@ static struct fl_buf kinds_entry(void)
     return buf;
 }
 
+/* An entry with what level 3 adds to waits. */
+static struct fl_buf waits_entry(void)
+{
+    struct fl_buf buf = FL_BUF_INIT;
+    struct fl_command script[] = {
+        acquire(10, "held", FL_MODE_SHARED, FL_WAIT_MS_MAX),
+        acquire(1, "held", FL_MODE_EXCLUSIVE, 60000),
+        acquire(1, "held", FL_MODE_EXCLUSIVE, 50000),
+        {.type = FL_CMD_DETACH, .call_id = 7},
+    };
+
+    script[0].terms = (struct fl_terms){.newest_only = true, .wait_for_self = true};
+    script[1].terms = (struct fl_terms){.newest_only = true, .lease_ms = 2000};
+    script[2].terms = (struct fl_terms){.newest_only = true, .lease_ms = 2000, .resume = true};
+    for (size_t i = 1; i < FL_ARRAY_LEN(script); i++) {
+        script[i].session = (struct fl_session_id){2, 1};
+        script[i].call_id = 7;
+    }
+    fl_batch_begin(&buf, 3, 1100);
+    for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
+        fl_batch_add(&buf, &script[i]);
+    return buf;
+}
+
 static struct fl_buf snapshot_after(const struct fl_buf *entry)
 {
     struct fl_machine *m = rich_machine();
@@ -259,6 +283,16 @@ static struct fl_buf snapshot_after(const struct fl_buf *entry)
     assert_int_equal(fl_machine_save(m, append, &buf), FL_OK);
     fl_machine_free(m);
     return buf;
+}
+
+static void write_waits_goldens(void)
+{
+    struct fl_buf entry = waits_entry(), state = snapshot_after(&entry);
+
+    write_golden("command-waits", &entry);
+    write_golden("machine-snapshot-waits", &state);
+    fl_buf_deinit(&entry);
+    fl_buf_deinit(&state);
 }
 
 static void write_goldens(void)
@@ -346,11 +380,11 @@ TEST(snapshots_match_the_golden_file_in_both_directions)
     fl_buf_deinit(&again);
 }
 
-TEST(level_2_matches_its_golden_files)
+/* Takes the entry. */
+static void assert_golden(struct fl_buf entry, const char *entry_name, const char *state_name)
 {
-    struct fl_buf entry = kinds_entry(), golden_entry = read_golden("command-kinds");
-    struct fl_buf state = snapshot_after(&entry),
-                  golden_state = read_golden("machine-snapshot-kinds");
+    struct fl_buf golden_entry = read_golden(entry_name);
+    struct fl_buf state = snapshot_after(&entry), golden_state = read_golden(state_name);
 
     assert_same(&entry, &golden_entry);
     assert_same(&state, &golden_state);
@@ -360,11 +394,31 @@ TEST(level_2_matches_its_golden_files)
     fl_buf_deinit(&golden_state);
 }
 
+TEST(level_2_matches_its_golden_files)
+{
+    assert_golden(kinds_entry(), "command-kinds", "machine-snapshot-kinds");
+}
+
+TEST(the_waits_of_level_3_match_their_golden_files)
+{
+    assert_golden(waits_entry(), "command-waits", "machine-snapshot-waits");
+}
+
+TEST(an_entry_of_level_2_has_no_waits_of_level_3)
+{
+    struct fl_buf entry = waits_entry();
+    struct fl_batch batch;
+
+    entry.data[0] = 2;
+    assert_int_equal(fl_batch_decode(entry.data, entry.len, &batch), FL_E_MALFORMED);
+    fl_buf_deinit(&entry);
+}
+
 /* --- Damage --- */
 
-TEST(a_flipped_bit_in_a_snapshot_of_level_2_is_refused_or_gives_a_working_state)
+static void flip_each_bit(const char *golden)
 {
-    struct fl_buf buf = read_golden("machine-snapshot-kinds"), later = FL_BUF_INIT;
+    struct fl_buf buf = read_golden(golden), later = FL_BUF_INIT;
     char why[256] = "";
 
     fl_batch_begin(&later, 2, 1000000);
@@ -383,6 +437,12 @@ TEST(a_flipped_bit_in_a_snapshot_of_level_2_is_refused_or_gives_a_working_state)
     }
     fl_buf_deinit(&buf);
     fl_buf_deinit(&later);
+}
+
+TEST(a_flipped_bit_in_a_later_snapshot_is_refused_or_gives_a_working_state)
+{
+    flip_each_bit("machine-snapshot-kinds");
+    flip_each_bit("machine-snapshot-waits");
 }
 
 static void all_commands(struct fl_buf *buf)
@@ -589,6 +649,7 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[1], "--write") == 0) {
         write_goldens();
+        write_waits_goldens();
         return 0;
     }
     return fl_test_run("core_format");

@@ -319,6 +319,87 @@ TEST_WITH(only_its_owner_uses_a_lease, struct story *s)
         assert_int_equal(RUN(s, RELEASE_LEASE, 'L', .owner = FL_STR("ci")), FL_ANS_OK);
 }
 
+#define LEASE(s, who, call, ...)                                                                   \
+    ASK(s, who, "a", .wait_ms = 600000, .terms.lease_ms = 600000, .call_id = (call), __VA_ARGS__)
+
+TEST_WITH(a_lease_without_a_call_keeps_its_place_for_ten_seconds, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'A', "a");
+    for (uint64_t who = 'L'; who <= 'N'; who++) {
+        LEASE(s, who, 1);
+        RUN(s, DETACH, who, .call_id = 1);
+    }
+    at(s, 9999);
+    assert_int_equal(LEASE(s, 'M', 2, .terms.resume = true), FL_ANS_QUEUED);
+    LEASE(s, 'L', 2);
+    assert_string_equal(state(s), "a:A<L<M<N");
+    at(s, 10000);
+    assert_int_equal(LEASE(s, 'N', 2, .terms.resume = true), FL_ANS_LEASE_NOT_FOUND);
+    assert_string_equal(state(s), "a:A<L<M");
+    RUN(s, CANCEL, 'L', .request_id = 1, .abandon = true, .call_id = 2);
+    assert_string_equal(state(s), "a:A<M");
+}
+
+TEST_WITH(a_lease_is_detached_only_when_its_last_call_is_gone, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'A', "a");
+    LEASE(s, 'L', 1);
+    LEASE(s, 'L', 2);
+    RUN(s, DETACH, 'L', .call_id = 1);
+    at(s, 20000);
+    RUN(s, DETACH, 'L', .call_id = 2);
+    assert_string_equal(state(s), "a:A<L");
+    at(s, 30000);
+    assert_string_equal(state(s), "a:A");
+}
+
+TEST_WITH(a_grant_that_nobody_fetches_is_withdrawn, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'A', "a");
+    for (uint64_t who = 'L'; who <= 'M'; who++) {
+        LEASE(s, who, 1, .terms.min_hold_ms = 60000);
+        at(s, s->now_ms + 1000);
+        RUN(s, DETACH, who, .call_id = 0);
+    }
+    RELEASE(s, 'A', "a", 1);
+    assert_string_equal(state(s), "a:L<M");
+    at(s, 11000);
+    assert_int_equal(RUN(s, EXTEND_LEASE, 'M', .terms.lease_ms = 0), FL_ANS_GRANTED);
+    at(s, 60000);
+    assert_string_equal(state(s), "a:M");
+}
+
+/* --- One session in both modes --- */
+
+#define READ(s, request, ...)                                                                      \
+    RUN(s, ACQUIRE, 'A', .request_id = (request), .name = FL_STR("a"), .mode = FL_MODE_SHARED,     \
+        .wait_ms = 500, __VA_ARGS__)
+
+TEST_WITH(a_session_waits_for_itself_only_if_it_asks_to, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'A', "a");
+    assert_int_equal(READ(s, 2), FL_ANS_MODE_CONFLICT);
+    assert_int_equal(READ(s, 3, .terms.wait_for_self = true), FL_ANS_QUEUED);
+    assert_int_equal(ASK(s, 'A', "a", .request_id = 4, .limit = 2, .terms.wait_for_self = true),
+                     FL_ANS_MODE_CONFLICT);
+    RELEASE(s, 'A', "a", 1);
+    assert_string_equal(state(s), "a:A");
+}
+
+TEST_WITH(a_set_waits_for_a_name_that_its_session_took_later, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'B', "0");
+    WAIT(s, 'A', "0a");
+    READ(s, 2);
+    RELEASE(s, 'B', "0", 1);
+    assert_string_equal(state(s), "0:(A) a:A<A");
+}
+
 /* --- Slots and blocks --- */
 
 TEST_WITH(holds_from_before_the_upgrade_get_slots_by_token, struct story *s)
@@ -387,6 +468,20 @@ TEST_WITH(only_a_new_wait_supersedes, struct story *s)
     DEPLOY(s, 'D', 1);
     assert_int_equal(DEPLOY(s, 'C', 2), FL_ANS_SUPERSEDED);
     assert_string_equal(state(s), "a:A<A<D");
+}
+
+TEST_WITH(the_newest_wait_takes_the_place_of_the_one_that_it_ends, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'A', "a");
+    DEPLOY(s, 'B', 1);
+    ASK(s, 'C', "a", .request_id = 2, .wait_ms = 900);
+    at(s, 400);
+    DEPLOY(s, 'C', 1);
+    assert_int_equal(s->answer.position, 0);
+    DEPLOY(s, 'D', 1);
+    at(s, 899); /* with its own deadline */
+    assert_string_equal(state(s), "a:A<D<C");
 }
 
 /* --- Snapshots --- */
@@ -458,4 +553,6 @@ SEEDED_BUGS(FL_BUG_KIND_SET_IN_GIVEN_ORDER, FL_BUG_KIND_SET_RESERVES_NOTHING,
             FL_BUG_KIND_ANY_WAIT_SUPERSEDES, FL_BUG_KIND_RETRY_SUPERSEDES,
             FL_BUG_KIND_SUPERSEDED_NOT_FINAL, FL_BUG_KIND_RESTORE_ENDS_LEASES,
             FL_BUG_KIND_RESTORE_GRANTS_LEASE, FL_BUG_KIND_LONGEST_LEASE_UNKNOWN,
-            FL_BUG_KIND_MOVE_SPLITS_WHOLE_SET)
+            FL_BUG_KIND_MOVE_SPLITS_WHOLE_SET, FL_BUG_KIND_NEWEST_JOINS_END,
+            FL_BUG_KIND_OWN_HOLD_CONFLICTS, FL_BUG_KIND_REPEAT_STAYS_DETACHED,
+            FL_BUG_KIND_UNANSWERED_GRANT_STAYS, FL_BUG_KIND_RESUME_QUEUES)

@@ -165,10 +165,37 @@ static struct fl_rpc_call *lease_two(struct rig *rig, const char *first, const c
     return call;
 }
 
-TEST_WITH(a_waiting_lease_is_abandoned_as_soon_as_its_call_breaks, struct rig *rig)
+/* Whether the one cancel that follows leaves time to repeat the request. */
+static bool is_detached_by(struct rig *rig, enum fl_rpc_gone why)
 {
-    call_gone(lease_two(rig, "a", "b"), FL_RPC_GONE_LOST);
-    assert_int_equal(rig_count(rig, FL_REQ_CANCEL), 1);
+    size_t before = rig_count(rig, FL_REQ_CANCEL);
+
+    call_gone(lease_two(rig, "a", "b"), why);
+    assert_int_equal(rig_count(rig, FL_REQ_CANCEL), before + 1);
+    return rig_last(rig, FL_REQ_CANCEL)->request.cancel.detaches;
+}
+
+TEST_WITH(a_lease_is_detached_if_its_call_breaks_and_ends_if_it_is_cancelled, struct rig *rig)
+{
+    assert_true(is_detached_by(rig, FL_RPC_GONE_LOST));
+    assert_false(is_detached_by(rig, FL_RPC_GONE_CANCELLED));
+}
+
+TEST_WITH(a_node_of_level_2_is_asked_for_nothing_new, struct rig *rig)
+{
+    Fencelock__V1__AcquireRequest q = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
+
+    q.session_id = (char *)SESSION_TEXT;
+    q.name = (char *)"a";
+    q.wait_for_self = true;
+    for (uint16_t level = 3; level >= 2; level--) {
+        for (unsigned link = 0; link < 3; link++)
+            fl_gateway_set_link_level(rig->gateway, link, level);
+        call_send(call_open(rig, LOCK("Acquire")), &q.base);
+        assert_int_equal(rig_last(rig, FL_REQ_ACQUIRE)->request.acquire.terms.wait_for_self,
+                         level == 3);
+    }
+    assert_false(is_detached_by(rig, FL_RPC_GONE_LOST));
 }
 
 TEST_WITH(each_name_of_a_set_counts_for_the_rate_of_its_client, struct rig *rig)
@@ -457,4 +484,5 @@ TEST_WITH(former_holders_get_the_operators_name, struct rig *rig)
 }
 
 SEEDED_BUGS(FL_BUG_GATEWAY_KEEPS_ABANDONED, FL_BUG_KIND_SET_RATED_ONCE,
-            FL_BUG_KIND_RATE_OF_FIRST_NAME, FL_BUG_KIND_LEASE_OUTWAITS_CALL)
+            FL_BUG_KIND_RATE_OF_FIRST_NAME, FL_BUG_KIND_LEASE_OUTWAITS_CALL,
+            FL_BUG_GATEWAY_LEASE_LOSES_PLACE)

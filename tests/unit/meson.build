@@ -47,7 +47,7 @@ told_tests = [
     [['identity'], [], [identity_bugs_dep]],
     [['succession'], [], [identity_bugs_dep, recovery_dep]],
     [['core_rights'], [], [core_bugs_dep]],
-    [['node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],
+    [['node_leases', 'node_quotas', 'node_rights', 'node_stories'], ['node_rig.c'], [node_bugs_dep]],
     [['raft_engine'], ['engine_rig.c'], [engine_bugs_dep]],
     [['raft_rules'], ['engine_rig.c', 'raft_rules_change.c', 'raft_rules_election.c', 'raft_rules_log.c', 'raft_rules_snapshot.c'],
         [engine_bugs_dep]],

@@ -23,6 +23,20 @@ static struct fl_figures *figures_of(const struct fl_meter *meter)
     return fl_meter_figures(meter, FL_STR(""));
 }
 
+TEST(a_lease_that_runs_out_is_no_expired_hold)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_effect end = {.type = FL_EFF_HOLD_END, .cause = FL_CAUSE_EXPIRED, .is_lease = true};
+    struct fl_figures *figures;
+
+    fl_meter_effect(meter, &end, true);
+    figures = figures_of(meter);
+    assert_int_equal(figures->leases_run_out, 1);
+    assert_int_equal(figures->hold_ends[FL_CAUSE_EXPIRED], 0);
+    free(figures);
+    fl_meter_free(meter);
+}
+
 /* Frequent names are found among a million that occur once (C78). */
 TEST(the_busiest_of_a_million_names_are_found)
 {

@@ -249,8 +249,8 @@ def only_the_newest_waiter_stays(s):
         old = new
     s.acquire(client, newest_only=1).fails("LockTimeout")
     holder("release").ok()
-    plain.ok()("release").ok()
-    assert new.token > plain.token
+    new.ok()("release").ok()
+    assert plain.token > new.token
 
 
 @scenario

@@ -151,7 +151,7 @@ static void follow(struct truth *t, uint64_t index, const struct fl_entry *entry
         timeline_fail(t->time, "entry %llu is not a batch", (ull)index);
         return;
     }
-    history_set_time(t->history, batch.now_ms);
+    history_begin_entry(t->history, &batch);
     t->n_sessions_opened = 0;
     fl_machine_apply(t->machine, index, entry->term, entry->data, entry->len, hear_machine, t);
     note_commands(t, &batch);
