@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
@@ -125,7 +126,7 @@ func (e *LockLost) Unwrap() error { return e.Work }
 // later.
 type Unavailable struct{ Failure }
 
-// Is makes an outage that lasted until the deadline of a call a context.DeadlineExceeded, for errors.Is.
+// Is makes an outage that lasted until the deadline of an acquire or release a context.DeadlineExceeded, for errors.Is.
 func (e *Unavailable) Is(target error) bool {
 	return target == context.DeadlineExceeded && e.Reason == fault.OutOfTime
 }
@@ -166,6 +167,20 @@ func errorLogger(name string) func(error) {
 			log.Printf("fencelock: still waiting for %s after an error: %v", name, err)
 		}
 	}
+}
+
+var outageLoggedAt atomic.Int64 // Unix time
+
+// callError is publicError for a call that returns the error of its context itself, since programs compare that with ==.
+// An outage that lasted until the deadline goes to the log, at most once a minute.
+func callError(err error) error {
+	if fault.Of(err).Reason != fault.OutOfTime {
+		return publicError(err)
+	}
+	if last, now := outageLoggedAt.Load(), time.Now().Unix(); now-last >= 60 && outageLoggedAt.CompareAndSwap(last, now) {
+		log.Printf("fencelock: %v", err)
+	}
+	return context.DeadlineExceeded
 }
 
 // publicError converts the error of a back end, and returns any other as it is.

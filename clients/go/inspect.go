@@ -44,7 +44,7 @@ func (c *Client) inspect(ctx context.Context, name string, tier wire.Tier) (*Ins
 	}
 	found, err := c.backend.Describe(ctx, wire.DescribeRequest{Name: name, Tier: tier})
 	if err != nil {
-		return nil, publicError(err)
+		return nil, callError(err)
 	}
 	d := &Inspection{Description: Description{
 		WaiterCount: int(found.WaiterCount), Limit: int(found.Limit), LockDelayLeft: found.LockDelayLeft}}
@@ -70,7 +70,7 @@ func (c *Client) inspectNames(ctx context.Context, prefix string, tier wire.Tier
 	for _, i := range items {
 		names = append(names, newNameDetails(i))
 	}
-	return names, publicError(err)
+	return names, callError(err)
 }
 
 func newHolder(h wire.Holder) HolderDetails {

@@ -55,7 +55,7 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 	if l.noticeEnd() {
 		return l.cause
 	}
-	return publicError(err)
+	return callError(err)
 }
 
 // ReleaseLease ends a lease by its ID and one of its names, also the rest of a lost set. *LockLost: it was lost before.
@@ -63,7 +63,7 @@ func (c *Client) ReleaseLease(ctx context.Context, name, id string) error {
 	if err := c.check(ctx); err != nil {
 		return err
 	}
-	return publicError(c.backend.ReleaseLease(ctx, wire.ReleaseLease{LeaseID: id, Name: name}))
+	return callError(c.backend.ReleaseLease(ctx, wire.ReleaseLease{LeaseID: id, Name: name}))
 }
 
 // watchDeadline continues after Client.Close, as the work under a lease may.

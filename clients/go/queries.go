@@ -134,7 +134,7 @@ func (c *Client) History(ctx context.Context, name string, options HistoryOption
 	}
 	found, err := c.backend.History(ctx, wire.HistoryRequest{Name: name, Ago: options.Ago, Max: options.Max})
 	if err != nil {
-		return nil, publicError(err)
+		return nil, callError(err)
 	}
 	history := &History{More: found.More, CompleteFor: found.CompleteFor, LossesCompleteFor: found.LossesCompleteFor}
 	for _, h := range found.Holds {

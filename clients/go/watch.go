@@ -56,7 +56,7 @@ func (c *Client) watch(ctx context.Context, name string, isPrefix bool, handle f
 	if err := c.check(ctx); err != nil {
 		return err
 	}
-	return publicError(c.backend.Watch(ctx, wire.WatchRequest{Name: name, IsPrefix: isPrefix}, func(e *wire.Event) error {
+	return callError(c.backend.Watch(ctx, wire.WatchRequest{Name: name, IsPrefix: isPrefix}, func(e *wire.Event) error {
 		return handle(Event{Kind: eventKinds[e.Kind], Name: e.Name, Client: e.Client, Token: e.Token, Mode: e.Mode.String(),
 			Cause: string(e.Cause), Value: e.Value})
 	}))

@@ -24,25 +24,18 @@ func withWrongSettings(t *testing.T, timeout time.Duration) *fencelock.Client {
 	return connect(t, fencelock.Options{Endpoints: "https://" + node.Endpoints, Timeout: timeout})
 }
 
-func TestEachCallThatMeetsItsDeadlineNamesTheConnectionError(t *testing.T) {
+func TestEachAcquireThatMeetsItsDeadlineNamesTheConnectionError(t *testing.T) {
 	client, name, id := withWrongSettings(t, time.Hour), t.Name(), fencelock.NewLeaseID()
 	acquiring := func(options ...fencelock.LockOption) func(context.Context) error {
 		return func(ctx context.Context) error { return client.WithLock(ctx, name, noWork, options...) }
 	}
-	ignore := func(fencelock.Event) error { return nil }
 	for what, call := range map[string]func(context.Context) error{
-		"lock":     acquiring(),
-		"fast":     acquiring(fencelock.Fast()),
-		"lease":    acquiring(fencelock.Lease(time.Hour), fencelock.LeaseID(id)),
-		"find":     acquiring(fencelock.LeaseID(id)),
-		"newest":   acquiring(fencelock.NewestOnly()),
-		"lead":     func(ctx context.Context) error { return client.Lead(ctx, name, noWork) },
-		"release":  func(ctx context.Context) error { return client.ReleaseLease(ctx, name, id) },
-		"describe": func(ctx context.Context) error { return errorOf(client.DescribeContext(ctx, name)) },
-		"names":    func(ctx context.Context) error { return errorOf(client.NamesContext(ctx, name)) },
-		"history":  func(ctx context.Context) error { return errorOf(client.History(ctx, name, fencelock.HistoryOptions{})) },
-		"watch":    func(ctx context.Context) error { return client.Watch(ctx, name, ignore) },
-		"prefix":   func(ctx context.Context) error { return client.WatchPrefix(ctx, name, ignore) },
+		"lock":   acquiring(),
+		"fast":   acquiring(fencelock.Fast()),
+		"lease":  acquiring(fencelock.Lease(time.Hour), fencelock.LeaseID(id)),
+		"find":   acquiring(fencelock.LeaseID(id)),
+		"newest": acquiring(fencelock.NewestOnly()),
+		"lead":   func(ctx context.Context) error { return client.Lead(ctx, name, noWork) },
 	} {
 		call := call
 		t.Run(what, func(t *testing.T) {
@@ -57,6 +50,47 @@ func TestEachCallThatMeetsItsDeadlineNamesTheConnectionError(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Programs compare with ==. In a process of its own: the log has one such line a minute.
+func TestOtherCallsReturnTheErrorOfTheirContextAndLogTheCause(t *testing.T) {
+	if os.Getenv("IN_CHILD") == "" {
+		if output := runInChild(t); strings.Count(output, "deadline exceeded") != 1 || !strings.Contains(output, "TLS") {
+			t.Fatal(output)
+		}
+		return
+	}
+	client, name, id := withWrongSettings(t, time.Hour), t.Name(), fencelock.NewLeaseID()
+	ignore := func(fencelock.Event) error { return nil }
+	waitFor(t, "the cause", func() bool { // a loaded machine may not know it at once
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		defer cancel()
+		return strings.Contains(client.WithLock(ctx, name, noWork, fencelock.LeaseID(id)).Error(), "TLS")
+	})
+	for what, call := range map[string]func(context.Context) error{
+		"release":  func(ctx context.Context) error { return client.ReleaseLease(ctx, name, id) },
+		"describe": func(ctx context.Context) error { return errorOf(client.DescribeContext(ctx, name)) },
+		"names":    func(ctx context.Context) error { return errorOf(client.NamesContext(ctx, name)) },
+		"history":  func(ctx context.Context) error { return errorOf(client.History(ctx, name, fencelock.HistoryOptions{})) },
+		"watch":    func(ctx context.Context) error { return client.Watch(ctx, name, ignore) },
+		"prefix":   func(ctx context.Context) error { return client.WatchPrefix(ctx, name, ignore) },
+	} {
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		if err := call(ctx); err != context.DeadlineExceeded {
+			t.Error(what, err)
+		}
+		cancel()
+	}
+}
+
+func runInChild(t *testing.T) string {
+	child := exec.Command(os.Args[0], "-test.run="+t.Name())
+	child.Env = append(os.Environ(), "IN_CHILD=1")
+	output, err := child.CombinedOutput()
+	if err != nil {
+		t.Fatal(err, string(output))
+	}
+	return string(output)
 }
 
 // endsOnRequest has its deadline when the test says so.
@@ -186,12 +220,10 @@ func TestAnOptionWithoutAnEffectWarnsOnce(t *testing.T) {
 		useOptionsWithoutEffect(t)
 		return
 	}
-	child := exec.Command(os.Args[0], "-test.run="+t.Name())
-	child.Env = append(os.Environ(), "IN_CHILD=1")
-	output, err := child.CombinedOutput()
-	before, after, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(string(output), "_", "")), "marker")
-	if err != nil || strings.Contains(before, "no effect") {
-		t.Fatal(err, string(output))
+	output := runInChild(t)
+	before, after, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(output, "_", "")), "marker")
+	if strings.Contains(before, "no effect") {
+		t.Fatal(output)
 	}
 	for _, option := range []string{"contended", "lockdelay", "value", "minhold", "newestonly", "shared"} {
 		if strings.Count(after, ": "+option) != 1 {
