@@ -11,8 +11,9 @@ struct fl_pem {
     EVP_PKEY *key; /* the first private key without a passphrase; NULL: none */
 };
 
-/* Accepts indentation, byte order marks, and remarks between blocks. On failure `why` (256 bytes)
- * has file, line and cause. Free the result also then. */
+/* Accepts indentation, byte order marks, and remarks between blocks; also DER, PKCS #7, and Base64
+ * without BEGIN and END. On failure `why` (256 bytes) has file, line and cause. Free the result
+ * also then. */
 int fl_pem_read(const char *path, struct fl_pem *ret_pem, char *why);
 void fl_pem_deinit(struct fl_pem *pem);
 

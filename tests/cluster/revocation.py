@@ -17,11 +17,11 @@ class Chains(Programs):
         for name in ("node", "a", "b"):
             self.issue(name, "main")
 
-    def issue(self, name, ca, is_ca=False, names="IP:127.0.0.1"):
+    def issue(self, name, ca, is_ca=False, names="IP:127.0.0.1", key="ed25519"):
         """Writes and returns the whole chain."""
         self.write(f"{name}.cnf", f"[req]\n[ca]\ndefault_ca = d\n[d]\ndatabase = index\ndefault_md = default\n"
                    f"certificate = {name}.crt\nprivate_key = {name}.key\n[delta]\ndeltaCRL = critical,DER:02:01:01\n")
-        command = (f"openssl req -x509 -newkey ed25519 -nodes -keyout {name}.key -subj /CN={name} -config {name}.cnf "
+        command = (f"openssl req -x509 -newkey {key} -nodes -keyout {name}.key -subj /CN={name} -config {name}.cnf "
                    f"-addext basicConstraints=CA:{str(is_ca).upper()} -addext subjectAltName={names} "
                    "-addext subjectKeyIdentifier=hash")
         if ca:

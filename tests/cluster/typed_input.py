@@ -214,13 +214,13 @@ class Certificates(Programs):
         ca, crl = self.revoke()
         self.call(*"openssl crl -in crl -outform der -out der".split())
         lines = crl.splitlines(True)
-        for damaged in (ca.encode() + (self.dir / "der").read_bytes(), ca.encode() + crl.encode("utf-16"),
+        for damaged in (ca.encode() + (self.dir / "der").read_bytes()[:-1], ca.encode() + crl.encode("utf-16"),
                         ca + crl.replace("X509 CRL", "PKCS7"),
-                        ca + textwrap.indent(crl, "> "), ca + "".join(lines[1:-1]), ca + "".join(lines[:-1])):
+                        ca + textwrap.indent(crl, "> "), ca + "".join(lines[1:-2]), ca + "".join(lines[:-1])):
             self.write("certs/ca.crt", damaged)
             self.assertRegex(self.check(NODE + TLS, code=64).stderr, r"certs/ca.crt: line \d+ ")
         for form in (self.call(*"openssl crl -in crl -text".split()).stdout, "\ufeff" + crl.replace("\n", "\r\n"),
-                     textwrap.indent(crl, "  "), crl.replace("\n", " ")):
+                     textwrap.indent(crl, "  "), crl.replace("\n", " "), "".join(lines[1:-1])):
             self.write("certs/ca.crt", ca.strip() + form)
             self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
         _, endpoint = self.start(NODE + TLS)

@@ -2,13 +2,19 @@
 
     settings.py COMMAND...
 """
+import base64
 import os
+import re
+import subprocess
 import sys
+import tempfile
 import unittest
 
 from clients.conformance.surroundings import Case
 from cluster import revocation
 from cluster.typed_input import NODE
+
+LACKS_ED448 = "NO_ED448" in os.environ
 
 # {node} is HOST:PORT of a node without TLS. Nothing listens at port 0.
 ENDPOINTS = [
@@ -27,6 +33,21 @@ SERVER_NAMES = [None, "locks.example.com", "LOCKS.example.com", "locks.example.c
 WRONG_SERVER_NAMES = ["node", "example.com", ".locks.example.com", "db7.eu.example.com", "node.x.eu.example.com", "::2",
                       "spiffe://example.com/lock", "spiffe://example.com/locks."]
 
+
+def objects(pem):
+    return [base64.b64decode(body) for body in re.findall(r"(?s)-----BEGIN .*?-----(.*?)-----END", pem)]
+
+
+def bundle(pem, form="PEM"):
+    """A key stays as it is."""
+    if "KEY" in pem:
+        return pem.encode()
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(pem, file=file, flush=True)
+        lists = ["-in", file.name] if "X509 CRL" in pem else ["-nocrl"]
+        return subprocess.check_output(["openssl", "crl2pkcs7", "-certfile", file.name, *lists, "-outform", form])
+
+
 # Each is also how the certificate and the key are written.
 LAYOUTS = {
     "plain": lambda pem: pem,
@@ -39,6 +60,14 @@ LAYOUTS = {
     "in quotes": lambda pem: f'pem = "{pem.strip()}"',
     "after a comment": lambda pem: "".join(f"# {line}\n" for line in pem.splitlines()) + pem,
     "older label": lambda pem: pem.replace(" CERTIFICATE-", " X509 CERTIFICATE-"),
+    "DER": lambda pem: b"".join(objects(pem)),
+    "DER after PEM": lambda pem: re.match(r"(?s).*?END .*?-----", pem)[0].encode() + b"".join(objects(pem)[1:]),
+    "bare Base64": lambda pem: re.sub(r"-----.*\n", "", pem),
+    "Base64 in long lines": lambda pem: b"\r\n".join(map(base64.b64encode, objects(pem))),
+    "PEM in Base64": lambda pem: base64.encodebytes(pem.encode()),
+    "PKCS #7": bundle,
+    "CMS": lambda pem: bundle(pem).replace(b" PKCS7-", b" CMS-"),
+    "PKCS #7 in DER": lambda pem: bundle(pem, "DER"),
 }
 
 
@@ -93,6 +122,35 @@ class Settings(Case):
                 self.expect_answer(node, **own | {"ca": self.write("ca", rewrite(texts["ca"] + good))})
                 self.write("ca", rewrite(texts["ca"] + revoked))
                 self.refusal(self.client(node, timeout=300, **own), "was revoked")
+
+    def test_kinds_of_keys_in_der(self):
+        node, files = self.start_with_tls()
+        for kind in "rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256", "ec -pkeyopt ec_paramgen_curve:P-384":
+            self.issue("own", "main", key=kind)
+            for command in "pkey", "pkcs8 -topk8 -nocrypt":
+                self.call("openssl", *command.split(), *"-in own.key -outform der -out own.der".split())
+                der = self.dir / "own.der"
+                for key in der, self.write("bare", base64.encodebytes(der.read_bytes())):
+                    with self.subTest(kind, command=command, key=key):
+                        self.expect_answer(node, **files | {"cert": self.dir / "own.crt", "key": key})
+
+    def test_ed448_works_or_is_named(self):
+        def check(node, **options):
+            client = self.send("client", endpoints=node, timeout=5000, **files | options)
+            if not LACKS_ED448:
+                client.ok()("describe", name="job").ok()
+            elif "key" in options:
+                client.fails("InvalidArgument", "Ed448")
+            else:
+                self.refusal(self.client(node, timeout=300, **files | options), "Ed448")
+
+        node, files = self.start_with_tls()
+        self.issue("own", "main", key="ed448")
+        check(node, cert=self.dir / "own.crt", key=self.dir / "own.key")
+        self.issue("curved", "root", is_ca=True, key="ed448")
+        self.issue("below", "curved")
+        for name in ("below", "own") if LACKS_ED448 else ("below",):  # Debian 12's OpenSSL serves no such key
+            check(self.start(f"{revocation.TLS.replace('node.', name + '.')}dir = {name}\ndisk_reserve = 4M\n")[1])
 
     def test_what_a_client_trusts(self):
         node, files = self.start_with_tls()

@@ -19,7 +19,7 @@ test('outdated_table_go_pure', python,
 foreach name : ['settings', 'frozen']
     test(name + '_go_pure', python,
         args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],
-        env: rig_environment,
+        env: rig_environment + {'NO_ED448': '1'},
         depends: [go_pure, fencelock_tool, fencelockd],
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
 endforeach
@@ -34,6 +34,7 @@ test('go_pure', find_program('pure'),
     depends: [go_package, netbox, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
 test('go_states', find_program('env'),
-    args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', './internal/state'],
+    args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', './internal/state',
+        './internal/pure'],
     depends: go_package,
     suite: 'clients', protocol: 'exitcode', timeout: 120)

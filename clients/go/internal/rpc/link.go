@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
+	"github.com/fencelock/fencelock/clients/go/internal/settings"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
@@ -179,6 +180,9 @@ func (l *Link) dialTLS(ctx context.Context, network, address string) (net.Conn, 
 		err = fault.New(fault.TLS, "", "the server does not offer HTTP/2: is this a gRPC port?")
 	case errors.As(err, new(tls.RecordHeaderError)):
 		err = fault.New(fault.TLS, "", "the server does not use TLS: check the port, or unset the CA")
+	case strings.Contains(err.Error(), "remote error: tls: handshake failure"):
+		err = fault.New(fault.TLS, "", "the server refused the TLS handshake: check the client's certificate and the "+
+			"server's key; %s", settings.NoEd448)
 	case !errors.As(err, new(*net.OpError)) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
 		err = fault.New(fault.TLS, "", "TLS: %v", err)
 	}

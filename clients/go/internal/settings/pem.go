@@ -15,22 +15,28 @@ var (
 	pemMarker  = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
 	pemGap     = regexp.MustCompile(`\s*[\r\n]\s*`)
 	pemComment = regexp.MustCompile(`(?m)^[ \t]*[#;].*`)
-	// Binary data, a container of PKCS #7, or DER or PEM in Base64 between the blocks.
-	pemUnread = regexp.MustCompile(`[\x00-\x08\x0e-\x1f]|-----BEGIN (PKCS7|CMS)|(^|-----END .*)\n*(MI|LS0t)\S{58}`)
+	// Binary data, or Base64 between the blocks.
+	pemUnread = regexp.MustCompile(`[\x00-\x08\x0e-\x1f]|(^|-----END [A-Z0-9 ]+-----)\s*(MI|LS0t)\S{58}`)
 )
 
-// readPEM also takes indented and joined files. It refuses a damaged block, which may be a revocation list.
+// readPEM also takes indented and joined files, and what asPEM rewrites. It refuses a damaged block, which may be a
+// revocation list.
 func readPEM(path string) (plain []byte, lists revocationLists, _ error) {
 	text, err := readFile(path, 64<<20)
 	if err != nil {
 		return nil, nil, err
 	}
+	text = asPEM(text)
 	blocks, isWhole := decodePEM(text)
 	if !isWhole {
 		blocks, isWhole = decodePEM(pemComment.ReplaceAll(text, nil))
 	}
-	for _, block := range blocks {
-		if block.Type == "X509 CRL" {
+	hasUnread := pemUnread.Match(text)
+	for i := 0; i < len(blocks); i++ {
+		if block := blocks[i]; block.Type == "PKCS7" || block.Type == "CMS" {
+			parts := openBundle(block.Bytes)
+			blocks, hasUnread = append(append(blocks[:i+1:i+1], parts...), blocks[i+1:]...), hasUnread || parts == nil
+		} else if block.Type == "X509 CRL" {
 			list, err := x509.ParseDERCRL(block.Bytes)
 			lists, isWhole = append(lists, list), isWhole && err == nil
 		} else if !strings.HasSuffix(block.Type, " CERTIFICATE") || makePlain(block) {
@@ -40,8 +46,8 @@ func readPEM(path string) (plain []byte, lists revocationLists, _ error) {
 	if !isWhole {
 		return nil, nil, fmt.Errorf("%s has a damaged PEM block", path)
 	}
-	if pemUnread.Match(text) {
-		backend.WarnOnce(path + " has data that is no PEM certificate, key or revocation list, and has no effect: convert it")
+	if hasUnread {
+		backend.WarnOnce(path + " has data that is no certificate, key or revocation list, and has no effect: convert it")
 	}
 	return plain, lists, nil
 }

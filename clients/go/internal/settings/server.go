@@ -37,6 +37,11 @@ func (t *TLS) verify(state tls.ConnectionState, name string) (err error) {
 		options.Intermediates.AddCert(cert)
 	}
 	if state.VerifiedChains, err = state.PeerCertificates[0].Verify(options); err != nil {
+		for _, cert := range state.PeerCertificates {
+			if usesEd448(cert.Raw) {
+				return fmt.Errorf("%w; %s", err, NoEd448)
+			}
+		}
 		return err
 	}
 	if err := verifyName(state.PeerCertificates[0], name); err != nil {

@@ -1,14 +1,22 @@
 package settings
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
 )
+
+// NoEd448 is for errors that such a key may cause.
+const NoEd448 = "Go's crypto/tls has no Ed448: use another key, or the package with the native library"
+
+// usesEd448 looks for the algorithm's identifier (RFC 8410) in a certificate.
+func usesEd448(der []byte) bool { return bytes.Contains(der, []byte("\x30\x05\x06\x03\x2b\x65\x71")) }
 
 func readTLS(o backend.Options, isRequired bool) (*Reloaded[*TLS], error) {
 	ca, cert, key := orVariable(o.CA, "CA"), orVariable(o.Cert, "CERT"), orVariable(o.Key, "KEY")
@@ -55,6 +63,9 @@ func addCertificate(config *tls.Config, cert, key string, lists revocationLists)
 		texts = append(texts, text)
 	}
 	pair, err := tls.X509KeyPair(texts[0], texts[1])
+	if first, _ := pem.Decode(texts[0]); err != nil && first != nil && usesEd448(first.Bytes) {
+		err = fmt.Errorf("%w; %s", err, NoEd448)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot use the certificate %s with the key %s, which must have no passphrase: %w", cert, key, err)
 	}
