@@ -156,6 +156,8 @@ static int describe(struct cli_common *common, int argc, char **argv)
                                       &description, &error);
     if (r < 0)
         return cli_request_error(common, &error);
+    if (description->n_waiters > waiters_max)
+        description->n_waiters = waiters_max;
     json = description_json(argv[optind], description);
     if (common->json)
         cli_print_json(json_incref(json));

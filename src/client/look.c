@@ -11,7 +11,7 @@
 /* The first page is smaller, and enough for most locks. */
 #define LATER_PAGE_SIZE 1000
 /* Only strict locks that replace fast ones have waiters. */
-#define FAST_WAITERS_MAX 10
+#define FAST_WAITERS_MAX 1000
 
 static void copy_waiter(struct fl_waiter *to, const Fencelock__V1__DescribeResponse__Waiter *from)
 {

@@ -52,9 +52,12 @@ void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* Releases a grant that another process of the same owner got. Set `name`, `owner` and `token`.
  * Calls on_released later, unless it returns FL_E_NOMEM or FL_E_CLOSED. */
 int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold);
-/* Gets the holder of hold->name. Calls on_acquired with FL_E_HELD and the holder, or with
- * FL_E_NOT_FOUND; then on_done. FL_E_NOMEM, FL_E_CLOSED: no callbacks. */
+/* Gets the holder of hold->name, and the waiters in hold->shown. Calls on_acquired with FL_E_HELD
+ * and the holder, or with FL_E_NOT_FOUND; then on_done. FL_E_NOMEM, FL_E_CLOSED: no callbacks. */
 int fl_fast_look(struct fl_fast *fast, struct fl_fast_hold *hold);
+/* Returns the client of the nth waiter, borrowed from `waiters`. */
+struct fl_str fl_fast_waiter(const struct fl_fast_waiters *waiters, size_t nth,
+                             uint64_t *ret_waiting_for_ms);
 /* Lists locks with the prefix hold->name, starting at hold->scan. Calls on_scanned with one page,
  * or on_acquired with an error; then on_done. FL_E_INVALID (invalid hold->scan), FL_E_NOMEM,
  * FL_E_CLOSED: no callbacks. */

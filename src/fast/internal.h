@@ -57,7 +57,8 @@ struct fl_fast {
 
 static inline struct fl_fast_keys keys_of(const struct fl_fast *fast)
 {
-    return (struct fl_fast_keys){fast->dialer.config.prefix, fast->shards.is_cluster};
+    return (struct fl_fast_keys){fast->dialer.config.prefix, fast->shards.is_cluster,
+                                 fast->tier.process_id};
 }
 
 static inline struct fl_endpoint *endpoint_of(const struct fl_fast *fast, unsigned shard,

@@ -1,4 +1,6 @@
 /* Between the tier and its connections. */
+#include <stdio.h>
+
 #include "fast/internal.h"
 #include "fast/scripts.h"
 
@@ -64,12 +66,11 @@ static void on_up(struct fl_endpoint *endpoint)
 static void on_event(struct fl_endpoint *endpoint, const redisReply *reply)
 {
     struct fl_fast *fast = endpoint->ctx;
-    struct fl_str channel = fl_redis_text(reply, 1);
+    struct fl_str name = fl_fast_key_name(keys_of(fast), FL_FAST_KEY_FREE, fl_redis_text(reply, 1));
 
+    name.len = strcspn(name.data, FL_FAST_KEY_SEPARATOR);
     if (!fl_str_equal(fl_redis_text(reply, 0), FL_STR("unsubscribe")))
-        fl_tier_lock_released(&fast->tier,
-                              fl_fast_key_name(keys_of(fast), FL_FAST_KEY_FREE, channel),
-                              fl_loop_now_ms(fast->loop));
+        fl_tier_wake(&fast->tier, name, fl_redis_text(reply, 2), fl_loop_now_ms(fast->loop));
     fl_fast__settle(fast);
 }
 
@@ -104,7 +105,8 @@ static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn conn, const cha
 }
 
 /* In a Redis Cluster, a plain PUBLISH would send each release to all nodes. */
-static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
+static void do_listen(void *ctx, unsigned shard, const char *name, enum fl_fast_channel which,
+                      bool is_on)
 {
     static const char *const commands[2][2] = {{"UNSUBSCRIBE", "SUBSCRIBE"},
                                                {"SUNSUBSCRIBE", "SSUBSCRIBE"}};
@@ -113,6 +115,9 @@ static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
 
     fl_fast_key(keys_of(fast), fl_fast_bucket_of(&fast->shards, fl_str_from(name)),
                 FL_FAST_KEY_FREE, name, channel);
+    if (which == FL_FAST_CALLS)
+        snprintf(channel + strlen(channel), sizeof channel - strlen(channel),
+                 FL_FAST_KEY_SEPARATOR FL_FAST_PROCESS_FORMAT, fast->tier.process_id);
     fl_redis_send_words(endpoint_of(fast, shard, FL_FAST_CONN_EVENTS)->redis,
                         commands[fast->shards.is_cluster][is_on], channel, NULL);
 }

@@ -3,6 +3,8 @@
 #ifndef FL_FAST_KEYS_H
 #define FL_FAST_KEYS_H
 
+#include <inttypes.h>
+
 #include "fast/config.h"
 
 #define FL_FAST_NAME_MAX     512
@@ -13,10 +15,15 @@
 #define FL_FAST_KEY_FREE   "free:"  /* + name: the channel for its releases */
 #define FL_FAST_KEY_TOKEN  "token"  /* the last token of the bucket */
 #define FL_FAST_KEY_STRICT "strict" /* the strict prefixes, with their expiry times */
+/* No name has this character. It follows the name in the keys of a lock's queue (lua/queue.lua),
+ * and in the channel on which a process is called. */
+#define FL_FAST_KEY_SEPARATOR  "\x1f"
+#define FL_FAST_PROCESS_FORMAT "%016" PRIx64
 
 struct fl_fast_keys {
     const char *prefix; /* NULL: none */
     bool is_cluster;
+    uint64_t process_id;
 };
 
 /* Returns `out`. */

@@ -66,6 +66,7 @@ static void on_step_answered(struct fl_fast_hold *hold, const struct fl_fast_why
         lock->holder = *why->holder;
         lock->holder.client = fl_str_from(lock->client);
         lock->holder.owner = FL_STR("");
+        lock->holder.n_waiters = why->waiters->count;
     } else if (why->code != FL_E_NOT_FOUND) {
         fail_listing(listing, why);
     }
@@ -112,7 +113,8 @@ static void on_keys(struct fl_fast_hold *hold, const struct fl_fast_page *keys)
         struct fl_str name = fl_fast_key_name(keys_of(listing->fast), FL_FAST_KEY_LOCK,
                                               fl_redis_text(keys->from, i));
 
-        if (strnlen(name.data, FL_FAST_NAME_MAX) == name.len) /* else the key of another program */
+        /* Else a key of a queue, or of another program. */
+        if (name.len <= FL_FAST_NAME_MAX && strcspn(name.data, FL_FAST_KEY_SEPARATOR) == name.len)
             r = start_step(listing, name, fl_tier_look);
     }
     if (r < 0)

@@ -13,7 +13,9 @@ fast_pure = files(
     'tier_strict.c',
 )
 fast_scripts = custom_target('fast-scripts',
-    input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/look.lua', 'lua/guard.lua'],
+    input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/leave.lua',
+        'lua/look.lua', 'lua/guard.lua'],
+    depend_files: 'lua/queue.lua',
     output: 'scripts_data.c',
     command: [files('embed'), '@INPUT@'],
     capture: true)

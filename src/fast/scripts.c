@@ -5,9 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fast/fast.h"
+
 /* A 64-bit number as a string. */
 #define NUMBER_SIZE 21
-#define ARGS_MAX    (5 + 6 * FL_FAST_BATCH_MAX)
+#define ARGS_MAX    (7 + 8 * FL_FAST_BATCH_MAX)
 
 /* The arguments of a command, with room for those that are computed. */
 struct args {
@@ -54,6 +56,23 @@ static void add_owner(struct args *args, const struct fl_fast_hold *hold)
         add_number(args, hold->request);
 }
 
+static void add_publish(struct args *args, const struct fl_fast_hold *hold)
+{
+    if (hold->is_asking)
+        add(args, ""); /* the waiters and their keys may still be at the old node */
+    else
+        add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
+}
+
+static void add_place(struct args *args, const struct fl_fast_hold *hold)
+{
+    add_number(args, hold->ticket);
+    if (hold->is_last)
+        add(args, "-");
+    else
+        add_number(args, hold->sent_ms + hold->wait_ms - hold->wait_until_ms);
+}
+
 static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
 {
     unsigned bucket = batch->holds[0]->bucket;
@@ -62,11 +81,15 @@ static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
     add_key(args, bucket, FL_FAST_KEY_TOKEN, "");
     add_key(args, bucket, FL_FAST_KEY_STRICT, "");
     add_lock_keys(args, batch);
+    add_publish(args, batch->holds[0]);
+    snprintf(args->room, NUMBER_SIZE, FL_FAST_PROCESS_FORMAT, args->keys.process_id);
+    add(args, args->room);
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
         add_number(args, batch->holds[i]->ttl_ms);
         add(args, batch->holds[i]->client);
         add(args, batch->holds[i]->name);
+        add_place(args, batch->holds[i]);
     }
 }
 
@@ -108,7 +131,7 @@ static void add_releases(struct args *args, const struct fl_fast_batch *batch)
 
     add_number(args, batch->n);
     add_lock_keys(args, batch);
-    add(args, args->keys.is_cluster ? "SPUBLISH" : "PUBLISH");
+    add_publish(args, first);
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
         add_number(args, batch->holds[i]->token);
@@ -116,10 +139,22 @@ static void add_releases(struct args *args, const struct fl_fast_batch *batch)
     }
 }
 
+static void add_leave(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+    add_publish(args, hold);
+    add_owner(args, hold);
+    add_number(args, hold->ticket);
+    add_key(args, hold->bucket, FL_FAST_KEY_FREE, hold->name);
+}
+
 static void add_look(struct args *args, const struct fl_fast_hold *hold)
 {
     add(args, "1");
     add_key(args, hold->bucket, FL_FAST_KEY_LOCK, hold->name);
+    add_number(args, hold->shown.from_ticket);
+    add_number(args, hold->shown.count);
 }
 
 static void add_guard(struct args *args, const struct fl_fast_hold *hold)
@@ -153,6 +188,9 @@ static void add_arguments(struct args *args, const struct fl_fast_batch *batch)
         break;
     case FL_FAST_RENEW:
         add_renewals(args, batch);
+        break;
+    case FL_FAST_LEAVE:
+        add_leave(args, hold);
         break;
     case FL_FAST_LOOK:
         add_look(args, hold);
@@ -204,6 +242,23 @@ static struct fl_fast_holder holder_of(const redisReply *from)
                                    .client = client_at(from, 5)};
 }
 
+/* [COUNT, NEXT_TICKET, CLIENT, WAITING_MS, CLIENT, ...], or NULL */
+static struct fl_fast_waiters waiters_of(const redisReply *from)
+{
+    return (struct fl_fast_waiters){.count = fl_redis_number(from, 0),
+                                    .next_ticket = fl_redis_number(from, 1),
+                                    .n = fl_redis_element(from, 1) != NULL ? from->elements / 2 - 1
+                                                                           : 0,
+                                    .from = from};
+}
+
+struct fl_str fl_fast_waiter(const struct fl_fast_waiters *waiters, size_t nth,
+                             uint64_t *ret_waiting_for_ms)
+{
+    *ret_waiting_for_ms = fl_redis_number(waiters->from, 2 * nth + 3);
+    return client_at(waiters->from, 2 * nth + 2);
+}
+
 /* [CURSOR, [KEY...]] */
 static bool read_page(const redisReply *from, struct fl_fast_page *ret_page)
 {
@@ -233,6 +288,7 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
     if (from->type != REDIS_REPLY_ARRAY || from->elements == 0 ||
         from->element[0]->type != REDIS_REPLY_INTEGER)
         return;
+    ret_reply->waiters = waiters_of(fl_redis_element(from, 6));
     switch (from->element[0]->integer) {
     case 0:
         ret_reply->type = FL_FAST_REPLY_GONE;
@@ -244,6 +300,8 @@ void fl_fast_scripts_read(const redisReply *from, struct fl_fast_reply *ret_repl
     case 2:
         ret_reply->type = FL_FAST_REPLY_OTHERS;
         ret_reply->holder = holder_of(from);
+        ret_reply->ticket = fl_redis_number(from, 6);
+        ret_reply->is_first = fl_redis_number(from, 7) != 0;
         break;
     case 3:
         ret_reply->type = FL_FAST_REPLY_STRICT;

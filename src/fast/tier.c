@@ -19,7 +19,7 @@ static void waiting_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint
     if (!hold->is_last && now_ms >= hold->wait_until_ms) {
         /* A last attempt, to report the current holder. */
         hold->is_last = true;
-        fl_tier__leave_queue(tier, hold, 0, now_ms);
+        fl_tier__leave_queue(tier, hold);
     }
     fl_tier__send_command(tier, hold, now_ms);
 }
@@ -112,12 +112,7 @@ int fl_tier_acquire(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
     if (r < 0)
         return r;
     hold->token = 0;
-    if (hold->is_last || !fl_tier__join_queue(tier, hold)) {
-        fl_tier__send_command(tier, hold, now_ms);
-    } else {
-        fl_tier__plan(tier, hold);
-        fl_tier__tell_queued(hold);
-    }
+    fl_tier__send_command(tier, hold, now_ms);
     fl_tier_tick(tier, now_ms);
     return FL_OK;
 }
@@ -213,7 +208,7 @@ void fl_tier_close(struct fl_tier *tier, uint64_t now_ms)
 
             if (hold->state == FL_FAST_GUARDING)
                 continue; /* ends with its response */
-            fl_tier__leave_queue(tier, hold, 0, now_ms);
+            fl_tier__leave_queue(tier, hold);
             fl_tier__release_quietly(tier, hold, now_ms);
         }
     }
@@ -249,6 +244,7 @@ int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t s
     for (size_t i = 0; i < FL_FAST_BUCKETS; i++)
         fl_list_init(&tier->renewals[i]);
     fl_random_init(&tier->random, seed);
+    tier->process_id = fl_random_u64(&tier->random);
     return FL_OK;
 }
 

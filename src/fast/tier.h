@@ -15,8 +15,10 @@
  *   C35  A grant whose lease has (almost) expired on arrival is requested again, or released.
  *   C37  A failed renewal is repeated until the lease ends. After a reconnect, all holds are
  *        renewed at once, because of a possible failover.
- *   C42  A waiting client subscribes to releases, and tries again when the holder's lease can have
- *        expired, and at least once per second.
+ *   C42  Each waiter keeps a place in the lock's queue on the server (lua/queue.lua), which calls
+ * it when it is its turn. It also tries again when the holder's lease can have expired, and at
+ *        least once per second. The first waiter also listens to all releases, since holders of
+ *        0.2.0 call nobody.
  *   C44  If our key is gone, or belongs to another client, during our lease, the hold is reported
  *        as lost, and counted. */
 #ifndef FL_FAST_TIER_H
@@ -38,13 +40,23 @@
 struct fl_fast_holder {
     struct fl_str owner, client;
     uint64_t token, held_for_ms, lease_left_ms;
+    uint64_t n_waiters; /* only in a page of locks */
+};
+
+/* Some of the waiters of a lock, in order. Borrowed for the callback. */
+struct fl_fast_waiters {
+    uint64_t count;       /* of all */
+    uint64_t next_ticket; /* of the waiter after these; 0: none */
+    size_t n;             /* see fl_fast_waiter() */
+    const void *from;
 };
 
 /* The result of a request. */
 struct fl_fast_why {
-    int code;                            /* 0, or FL_E_* */
-    const char *text;                    /* the reason; "" with code 0 */
-    const struct fl_fast_holder *holder; /* FL_E_HELD, FL_E_TIMEOUT; else NULL */
+    int code;                              /* 0, or FL_E_* */
+    const char *text;                      /* the reason; "" with code 0 */
+    const struct fl_fast_holder *holder;   /* FL_E_HELD, FL_E_TIMEOUT; else NULL */
+    const struct fl_fast_waiters *waiters; /* of a look that was answered; else NULL */
 };
 
 enum fl_fast_loss {
@@ -68,7 +80,7 @@ struct fl_fast_hold;
 struct fl_fast_handler {
     /* Once for each fl_fast_acquire(). Code 0: it is granted. */
     void (*on_acquired)(struct fl_fast_hold *hold, const struct fl_fast_why *why);
-    /* Once, if the request starts to wait, perhaps from inside fl_fast_acquire(). May be NULL. */
+    /* Once, if the request starts to wait. May be NULL. */
     void (*on_queued)(struct fl_fast_hold *hold);
     /* Once for each fl_fast_release(). 0: released. FL_E_LOST: the lock had already been lost.
      * FL_E_UNREACHABLE: no response in time; retries continue until the key must have expired. */
@@ -100,6 +112,7 @@ enum fl_fast_command {
     FL_FAST_ACQUIRE,
     FL_FAST_RENEW,
     FL_FAST_RELEASE,
+    FL_FAST_LEAVE, /* gives up a place in the queue */
     FL_FAST_LOOK,
     FL_FAST_GUARD, /* hold->name: "invoice/,payout/" */
     FL_FAST_SCAN,  /* not a script; hold->name: a prefix */
@@ -128,6 +141,10 @@ struct fl_fast_hold {
         uint64_t cursor;
         uint32_t count; /* approximate number of keys to examine */
     } scan;
+    struct { /* for fl_fast_look(): which waiters to show */
+        uint64_t from_ticket;
+        uint32_t count;
+    } shown;
 
     /* For the owner, while the lock is held. */
     uint64_t token;
@@ -150,6 +167,7 @@ struct fl_fast_hold {
     unsigned batch_len; /* the holds that share the response to its command */
     unsigned redirects; /* in a row */
     unsigned bucket, shard;
+    uint64_t ticket; /* its place in the queue on the server; 0: none */
     uint64_t sent_ms;
     uint64_t retry_ms; /* when idle: time of the next attempt; UINT64_MAX: none */
     uint64_t wait_until_ms, give_up_ms;
@@ -179,6 +197,9 @@ struct fl_fast_reply {
     enum fl_fast_reply_type type;
     uint64_t token;
     struct fl_fast_holder holder;
+    uint64_t ticket; /* of a refused request that waits */
+    bool is_first;   /* no other waiter is before it */
+    struct fl_fast_waiters waiters;
     struct fl_fast_page page;
     unsigned shard;
     const char *error; /* from Redis: "READONLY You can't write against ..." */
@@ -189,6 +210,9 @@ struct fl_fast_reply {
 enum fl_fast_conn { FL_FAST_CONN_COMMANDS, FL_FAST_CONN_EVENTS };
 #define FL_FAST_CONNS 2
 
+/* Of a lock: the calls for the waiters of this process, and all releases. */
+enum fl_fast_channel { FL_FAST_CALLS, FL_FAST_RELEASES };
+
 /* The I/O functions of the tier. They must not call the tier. */
 struct fl_tier_io {
     /* Leads to fl_tier_up() or fl_tier_down(). */
@@ -198,9 +222,10 @@ struct fl_tier_io {
     /* Leads to fl_tier_reply(), in the order of the commands, or of fl_tier_written(). */
     void (*send)(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum fl_fast_command command,
                  bool is_text);
-    /* Subscribes to releases of a lock, or unsubscribes. Leads to fl_tier_lock_released(), also
-     * after the subscription itself. */
-    void (*listen)(void *ctx, unsigned shard, const char *name, bool is_on);
+    /* Subscribes to a channel, or unsubscribes. Leads to fl_tier_wake(), also after the
+     * subscription itself. */
+    void (*listen)(void *ctx, unsigned shard, const char *name, enum fl_fast_channel channel,
+                   bool is_on);
     /* Asks a Redis Cluster for its slots. May lead to fl_tier_assign() and fl_tier_reroute(). */
     void (*request_slots)(void *ctx);
 };
@@ -247,6 +272,7 @@ struct fl_tier {
     struct fl_fast_shards *shards; /* borrowed */
     const struct fl_tier_io *io;
     void *ctx;
+    uint64_t process_id; /* random; names the channels for calls */
     bool is_closing;
     bool uses_tls;                /* for messages */
     bool needs_slots;             /* the owners of the buckets may be outdated */
@@ -311,8 +337,8 @@ bool fl_tier_is_responsive(const struct fl_tier *tier, unsigned shard, uint64_t 
 /* Drops all connections, and exchanges the tier's shards with `other`. All holds continue on the
  * new shards at the next tick. FL_E_NOMEM: nothing has changed. */
 int fl_tier_swap_shards(struct fl_tier *tier, struct fl_fast_shards *other, uint64_t now_ms);
-/* The lock may have been released. */
-void fl_tier_lock_released(struct fl_tier *tier, struct fl_str name, uint64_t now_ms);
+/* The lock may be free for `waiter` ("OWNER REQUEST"), or else for the first of this process. */
+void fl_tier_wake(struct fl_tier *tier, struct fl_str name, struct fl_str waiter, uint64_t now_ms);
 void fl_tier_tick(struct fl_tier *tier, uint64_t now_ms);
 /* The time of the next tick; UINT64_MAX: none. */
 uint64_t fl_tier_next_ms(const struct fl_tier *tier);
@@ -320,7 +346,7 @@ uint64_t fl_tier_next_ms(const struct fl_tier *tier);
  *   Q1  Each hold is in the list for its `place`.
  *   Q2  Holds that wait for a response have an open connection.
  *   Q3  Each idle hold has a timer.
- *   Q4  No queue is empty, and its first waiter is active or has a retry time. */
+ *   Q4  No queue is empty, and each waiter is active or has a retry time. */
 const char *fl_tier__check(const struct fl_tier *tier);
 
 #endif

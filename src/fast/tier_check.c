@@ -27,13 +27,15 @@ static bool have_timers(struct fl_list *idle)
 
 static bool is_queue_moving(const struct fl_fast_queue *queue)
 {
-    const struct fl_fast_hold *first;
+    FL_LIST_EACH(link, &queue->waiters)
+    {
+        const struct fl_fast_hold *hold = FL_CONTAINER_OF(link, struct fl_fast_hold, queue);
 
-    if (fl_list_is_empty(&queue->waiters))
-        return false;
-    first = first_waiter(queue);
-    return first->waits_in == queue &&
-           (first->place != FL_FAST_IDLE || first->retry_ms != UINT64_MAX);
+        if (hold->waits_in != queue ||
+            (hold->place == FL_FAST_IDLE && hold->retry_ms == UINT64_MAX))
+            return false;
+    }
+    return !fl_list_is_empty(&queue->waiters);
 }
 
 const char *fl_tier__check(const struct fl_tier *tier)

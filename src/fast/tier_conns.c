@@ -189,8 +189,9 @@ void fl_tier_up(struct fl_tier *tier, unsigned shard, enum fl_fast_conn which, u
     } else {
         state->conns[which].failures = 0;
         FL_LIST_EACH(link, &state->queues)
-        tier->io->listen(tier->ctx, shard, FL_CONTAINER_OF(link, struct fl_fast_queue, link)->name,
-                         true);
+        {
+            fl_tier__listen_for(tier, FL_CONTAINER_OF(link, struct fl_fast_queue, link), true);
+        }
     }
     fl_tier_tick(tier, now_ms);
 }

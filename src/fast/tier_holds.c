@@ -64,7 +64,7 @@ static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
     case FL_FAST_GUARDING:
         return FL_FAST_GUARD;
     default:
-        return FL_FAST_RELEASE;
+        return hold->ticket != 0 ? FL_FAST_LEAVE : FL_FAST_RELEASE;
     }
 }
 
@@ -177,7 +177,7 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->place = FL_FAST_IDLE;
     hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =
         hold->needs_text = hold->is_woken = hold->is_quiet = hold->is_asking = false;
-    hold->until_ms = 0;
+    hold->ticket = hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;
     hold->waits_in = NULL;
     fl_list_init(&hold->renewal_link);
@@ -199,12 +199,6 @@ void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold)
     hold->handler->on_done(hold);
 }
 
-void fl_tier__tell_queued(struct fl_fast_hold *hold)
-{
-    if (hold->handler->on_queued != NULL)
-        hold->handler->on_queued(hold);
-}
-
 void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     hold->state = FL_FAST_RELEASING;
@@ -218,8 +212,10 @@ void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, u
 
 bool fl_tier__abandon(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    fl_tier__leave_queue(tier, hold, 0, now_ms);
-    if (hold->place == FL_FAST_SENT || hold->is_unsure) {
+    fl_tier__leave_queue(tier, hold);
+    if (state_of(tier, hold)->conns[FL_FAST_CONN_COMMANDS].state != FL_TIER_CONN_UP)
+        hold->ticket = 0; /* it expires */
+    if (hold->place == FL_FAST_SENT || hold->is_unsure || hold->ticket != 0) {
         fl_tier__release_quietly(tier, hold, now_ms);
         return false;
     }

@@ -8,17 +8,13 @@
 
 #define REFUSAL_BYTES 400
 
-/* The requests of this process that wait for a lock, in order. Only the first one sends commands.
- * There is no order between processes. */
+/* The requests of this process that wait for a lock, and share its subscriptions. */
 struct fl_fast_queue {
     struct fl_list chain, link; /* by name; of the shard */
     struct fl_list waiters;     /* of fl_fast_hold.queue */
     unsigned shard;
     uint64_t hash;
-    /* A series of races for the lock that other processes have won. */
-    uint64_t winner_token, first_race_ms, last_race_ms;
-    unsigned n_races;
-    bool is_resting; /* unsubscribed, until the next attempt */
+    bool hears_releases; /* it has subscribed to FL_FAST_RELEASES, too */
     char name[];
 };
 
@@ -83,8 +79,6 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
 /* The caller must call on_done. */
 void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold);
 void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold);
-/* Must be the last step, because the owner may abandon the hold. */
-void fl_tier__tell_queued(struct fl_fast_hold *hold);
 /* Releases the lock without reporting the result. Gives up after one ttl, when the key has expired.
  */
 void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
@@ -103,17 +97,16 @@ void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, 
 
 /* --- tier_queues.c --- */
 
-/* Joins the queue of the lock. False: the lock has no queue. */
-bool fl_tier__join_queue(struct fl_tier *tier, struct fl_fast_hold *hold);
-/* Maximum delay until the next attempt for a held lock. */
-uint64_t fl_tier__poll_ms(struct fl_tier *tier);
-/* Joins the queue of the lock, or keeps its position. FL_E_NOMEM. */
+/* Joins the waiters of this process, or stays there, and plans the next attempt. FL_E_NOMEM. */
 int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
-                           const struct fl_fast_holder *holder, uint64_t now_ms);
-/* Leaves the queue. The next waiter sends its command after `next_in_ms`. */
-void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t next_in_ms,
-                          uint64_t now_ms);
-void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, uint64_t now_ms);
+                           const struct fl_fast_reply *refusal, uint64_t now_ms);
+/* Leaves the waiters of this process. The place on the server stays. */
+void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* See fl_tier_wake(). */
+void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, struct fl_str waiter,
+                         uint64_t now_ms);
+/* Subscribes to all channels of the queue, or unsubscribes. */
+void fl_tier__listen_for(struct fl_tier *tier, const struct fl_fast_queue *queue, bool is_on);
 /* Subscribes at the shard that has the lock now. */
 void fl_tier__reroute_queue(struct fl_tier *tier, struct fl_fast_queue *queue);
 

@@ -6,15 +6,10 @@
 #include "base/hash.h"
 #include "fast/tier_internal.h"
 
-/* Random, so that waiters do not poll at the same time. Limits the delay after a lost notification
- * (C42). */
+/* Random, so that waiters do not poll at the same time. Limits the delay after a lost call, and
+ * keeps the place in the queue. */
 #define POLL_MS_MIN 500
 #define POLL_MS_MAX 900
-/* Each release wakes all waiting processes, and all but one try in vain. So a process that loses
- * several races in quick succession stays out of the next ones. */
-#define RACES_BEFORE_REST 3
-#define RACE_GAP_MS_MAX   50
-#define REST_MS_MAX       100
 
 static const struct fl_hash_key queue_key = {1, 2}; /* constant: the names are trusted */
 
@@ -32,16 +27,18 @@ static struct fl_fast_queue *find_queue(const struct fl_tier *tier, struct fl_st
     return NULL;
 }
 
-static void append_waiter(struct fl_fast_queue *queue, struct fl_fast_hold *hold)
-{
-    fl_list_append(&queue->waiters, &hold->queue);
-    hold->waits_in = queue;
-}
-
-static void listen_for(struct fl_tier *tier, const struct fl_fast_queue *queue, bool is_on)
+static void listen_to(struct fl_tier *tier, const struct fl_fast_queue *queue,
+                      enum fl_fast_channel channel, bool is_on)
 {
     if (tier->states[queue->shard].conns[FL_FAST_CONN_EVENTS].state == FL_TIER_CONN_UP)
-        tier->io->listen(tier->ctx, queue->shard, queue->name, is_on);
+        tier->io->listen(tier->ctx, queue->shard, queue->name, channel, is_on);
+}
+
+void fl_tier__listen_for(struct fl_tier *tier, const struct fl_fast_queue *queue, bool is_on)
+{
+    listen_to(tier, queue, FL_FAST_CALLS, is_on);
+    if (queue->hears_releases)
+        listen_to(tier, queue, FL_FAST_RELEASES, is_on);
 }
 
 void fl_tier__reroute_queue(struct fl_tier *tier, struct fl_fast_queue *queue)
@@ -50,10 +47,10 @@ void fl_tier__reroute_queue(struct fl_tier *tier, struct fl_fast_queue *queue)
 
     if (queue->shard == owner)
         return;
-    listen_for(tier, queue, false);
+    fl_tier__listen_for(tier, queue, false);
     queue->shard = owner;
     fl_list_move(&tier->states[owner].queues, &queue->link);
-    listen_for(tier, queue, true);
+    fl_tier__listen_for(tier, queue, true);
 }
 
 static struct fl_fast_queue *begin_queue(struct fl_tier *tier, const struct fl_fast_hold *hold)
@@ -69,111 +66,96 @@ static struct fl_fast_queue *begin_queue(struct fl_tier *tier, const struct fl_f
     fl_list_init(&queue->waiters);
     fl_list_append(&tier->chains[queue->hash % FL_TIER_CHAINS], &queue->chain);
     fl_list_append(&tier->states[queue->shard].queues, &queue->link);
-    listen_for(tier, queue, true);
+    fl_tier__listen_for(tier, queue, true);
     return queue;
 }
 
 static void end_queue(struct fl_tier *tier, struct fl_fast_queue *queue)
 {
-    listen_for(tier, queue, false);
+    fl_tier__listen_for(tier, queue, false);
     fl_list_remove(&queue->chain);
     fl_list_remove(&queue->link);
     free(queue);
 }
 
-bool fl_tier__join_queue(struct fl_tier *tier, struct fl_fast_hold *hold)
+static int join_queue(struct fl_tier *tier, struct fl_fast_hold *hold)
 {
     struct fl_fast_queue *queue = find_queue(tier, fl_str_from(hold->name));
 
     if (queue == NULL)
-        return false;
-    append_waiter(queue, hold);
-    return true;
-}
-
-uint64_t fl_tier__poll_ms(struct fl_tier *tier)
-{
-    return fl_random_between(&tier->random, POLL_MS_MIN, POLL_MS_MAX);
-}
-
-static void set_resting(struct fl_tier *tier, struct fl_fast_queue *queue, bool is_resting)
-{
-    if (queue->is_resting != is_resting)
-        listen_for(tier, queue, !is_resting);
-    queue->is_resting = is_resting;
-}
-
-/* Returns how long to rest, or 0. The lock may be free meanwhile, so a rest is no longer than the
- * series before it. */
-static uint64_t note_refusal(struct fl_tier *tier, struct fl_fast_queue *queue, uint64_t token,
-                             uint64_t now_ms)
-{
-    if (token == queue->winner_token)
-        return 0;
-    if (queue->n_races == 0 ||
-        (!queue->is_resting && now_ms > queue->last_race_ms + RACE_GAP_MS_MAX)) {
-        queue->n_races = 0;
-        queue->first_race_ms = now_ms;
-    }
-    queue->winner_token = token;
-    queue->last_race_ms = now_ms;
-    if (++queue->n_races % RACES_BEFORE_REST != 0)
-        return 0;
-    return fl_random_between(&tier->random, 0, min_u64(now_ms - queue->first_race_ms, REST_MS_MAX));
-}
-
-int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
-                           const struct fl_fast_holder *holder, uint64_t now_ms)
-{
-    uint64_t again_ms = fl_tier__poll_ms(tier), rest_ms;
-
-    if (hold->waits_in == NULL && !fl_tier__join_queue(tier, hold)) {
-        struct fl_fast_queue *queue = begin_queue(tier, hold);
-
-        if (queue == NULL)
-            return FL_E_NOMEM;
-        append_waiter(queue, hold);
-    }
-    if (hold != first_waiter(hold->waits_in))
-        return FL_OK;
-    rest_ms = note_refusal(tier, hold->waits_in, holder->token, now_ms);
-    set_resting(tier, hold->waits_in, rest_ms != 0);
-    if (rest_ms != 0) {
-        again_ms = rest_ms;
-        hold->is_woken = false;
-    }
-    /* A dead holder sends no notification: retry when its key has expired. */
-    hold->retry_ms =
-        now_ms + (holder->lease_left_ms < again_ms ? holder->lease_left_ms + 1 : again_ms);
+        queue = begin_queue(tier, hold);
+    if (queue == NULL)
+        return FL_E_NOMEM;
+    fl_list_append(&queue->waiters, &hold->queue);
+    hold->waits_in = queue;
     return FL_OK;
 }
 
-void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t next_in_ms,
-                          uint64_t now_ms)
+int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
+                           const struct fl_fast_reply *refusal, uint64_t now_ms)
+{
+    uint64_t poll_ms = fl_random_between(&tier->random, POLL_MS_MIN, POLL_MS_MAX);
+    struct fl_fast_queue *queue;
+
+    if (hold->waits_in == NULL && join_queue(tier, hold) < 0)
+        return FL_E_NOMEM;
+    queue = hold->waits_in;
+    if (refusal->is_first) {
+        fl_list_remove(&hold->queue);
+        fl_list_prepend(&queue->waiters, &hold->queue);
+    }
+    /* If all waiters listened, each release would wake every process. */
+    if (hold == first_waiter(queue) && queue->hears_releases != refusal->is_first) {
+        queue->hears_releases = refusal->is_first;
+        listen_to(tier, queue, FL_FAST_RELEASES, queue->hears_releases);
+    }
+    /* A dead holder calls nobody, nor does a waiter that misses its turn. */
+    hold->retry_ms = now_ms + min_u64(refusal->holder.lease_left_ms + 1, poll_ms);
+    return FL_OK;
+}
+
+void fl_tier__leave_queue(struct fl_tier *tier, struct fl_fast_hold *hold)
 {
     struct fl_fast_queue *queue = hold->waits_in;
-    bool was_first = queue != NULL && first_waiter(queue) == hold;
 
     if (queue == NULL)
         return;
     fl_list_remove(&hold->queue);
     hold->waits_in = NULL;
-    if (fl_list_is_empty(&queue->waiters)) {
+    if (fl_list_is_empty(&queue->waiters))
         end_queue(tier, queue);
-    } else if (was_first) {
-        queue->n_races = 0;
-        set_resting(tier, queue, false);
-        fl_tier__schedule_command(tier, first_waiter(queue), now_ms + next_in_ms);
-    }
 }
 
-void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, uint64_t now_ms)
+/* The server calls the oldest waiter, so the search is short. */
+static struct fl_fast_hold *find_waiter(const struct fl_fast_queue *queue, struct fl_str id)
+{
+    const char *blank = id.len != 0 ? memchr(id.data, ' ', id.len) : NULL;
+    struct fl_str owner = {id.data, blank != NULL ? (size_t)(blank - id.data) : 0};
+    uint64_t request;
+
+    if (blank == NULL ||
+        !fl_str_to_number((struct fl_str){blank + 1, id.len - owner.len - 1}, UINT64_MAX, &request))
+        return first_waiter(queue);
+    FL_LIST_EACH(link, &queue->waiters)
+    {
+        struct fl_fast_hold *hold = FL_CONTAINER_OF(link, struct fl_fast_hold, queue);
+
+        if (hold->request == request && fl_str_equal(fl_str_from(hold->owner), owner))
+            return hold;
+    }
+    return first_waiter(queue);
+}
+
+void fl_tier__wake_queue(struct fl_tier *tier, struct fl_str name, struct fl_str waiter,
+                         uint64_t now_ms)
 {
     struct fl_fast_queue *queue = find_queue(tier, name);
+    struct fl_fast_hold *hold;
 
-    if (queue == NULL || queue->is_resting)
+    if (queue == NULL)
         return;
+    hold = find_waiter(queue, waiter);
     /* An attempt in progress may have reached the server before the release. */
-    first_waiter(queue)->is_woken = true;
-    fl_tier__schedule_command(tier, first_waiter(queue), now_ms);
+    hold->is_woken = true;
+    fl_tier__schedule_command(tier, hold, now_ms);
 }

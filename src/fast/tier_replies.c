@@ -28,7 +28,7 @@ static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t to
         fl_tier__schedule_command(tier, hold, now_ms);
         return;
     }
-    fl_tier__leave_queue(tier, hold, fl_tier__poll_ms(tier), now_ms);
+    fl_tier__leave_queue(tier, hold);
     hold->state = FL_FAST_HELD;
     hold->is_unsure = false;
     hold->token = token;
@@ -39,25 +39,26 @@ static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t to
 }
 
 static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
-                    const struct fl_fast_holder *holder, uint64_t now_ms)
+                    const struct fl_fast_reply *reply, uint64_t now_ms)
 {
     const struct fl_fast_why why = {.code = hold->wait_ms == 0 ? FL_E_HELD : FL_E_TIMEOUT,
                                     .text = "another client holds the lock",
-                                    .holder = holder};
+                                    .holder = &reply->holder,
+                                    .waiters = hold->is_look ? &reply->waiters : NULL};
 
     bool is_queued = hold->waits_in != NULL;
 
     hold->is_unsure = false;
     if (hold->is_last) {
         fl_tier__refuse(tier, hold, &why, now_ms);
-    } else if (fl_tier__stay_in_queue(tier, hold, holder, now_ms) < 0) {
+    } else if (fl_tier__stay_in_queue(tier, hold, reply, now_ms) < 0) {
         fl_tier__refuse_as(tier, hold, FL_E_NOMEM, fl_error_text(FL_E_NOMEM), now_ms);
     } else {
         if (hold->is_woken)
             hold->retry_ms = now_ms;
         fl_tier__plan(tier, hold);
-        if (!is_queued)
-            fl_tier__tell_queued(hold);
+        if (!is_queued && hold->handler->on_queued != NULL)
+            hold->handler->on_queued(hold); /* last, because the owner may abandon the hold */
     }
 }
 
@@ -100,13 +101,23 @@ static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
     report_loss(tier, hold, reply, now_ms);
 }
 
+/* Also after an error: the place then expires. */
+static void left_queue(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
+{
+    hold->ticket = 0;
+    if (hold->is_unsure)
+        fl_tier__schedule_command(tier, hold, now_ms);
+    else
+        fl_tier__finish(tier, hold);
+}
+
 static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
                      const struct fl_fast_reply *reply, uint64_t now_ms)
 {
     if (hold->last_command != FL_FAST_RELEASE) {
         /* The release started while another command was in progress. */
-        if (hold->is_look ||
-            (hold->last_command == FL_FAST_ACQUIRE && reply->type != FL_FAST_REPLY_OURS))
+        if (hold->is_look || (hold->last_command == FL_FAST_ACQUIRE &&
+                              reply->type != FL_FAST_REPLY_OURS && hold->ticket == 0))
             fl_tier__finish(tier, hold);
         else
             fl_tier__schedule_command(tier, hold, now_ms);
@@ -114,7 +125,7 @@ static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
     }
     if (reply->type == FL_FAST_REPLY_OURS) {
         tier->counts.releases++;
-        fl_tier__wake_queue(tier, fl_str_from(hold->name), now_ms);
+        fl_tier__wake_queue(tier, fl_str_from(hold->name), FL_STR(""), now_ms);
     }
     /* If unsure, an earlier release succeeded, and its response was lost. */
     if (reply->type == FL_FAST_REPLY_OURS || hold->is_unsure)
@@ -149,6 +160,8 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
         fl_tier__schedule_command(tier, hold, now_ms);
     } else if (hold->state == FL_FAST_GUARDING) {
         fl_tier__schedule_command(tier, hold, now_ms + GUARD_RETRY_MS);
+    } else if (hold->last_command == FL_FAST_LEAVE) {
+        left_queue(tier, hold, now_ms);
     } else if ((fault.action == FL_FAST_TRY_LATER && has_time_for_errors(hold, now_ms)) ||
                hold->state != FL_FAST_WAITING) {
         /* Renewals and releases are retried until the lease has expired. */
@@ -178,7 +191,11 @@ static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
         granted(tier, hold, reply->token, now_ms);
         break;
     case FL_FAST_REPLY_GONE:
-        fl_tier__refuse_as(tier, hold, FL_E_NOT_FOUND, "the lock is not held", now_ms);
+        fl_tier__refuse(tier, hold,
+                        &(struct fl_fast_why){.code = FL_E_NOT_FOUND,
+                                              .text = "the lock is not held",
+                                              .waiters = &reply->waiters},
+                        now_ms);
         break;
     case FL_FAST_REPLY_STRICT:
         fl_tier__revoke(tier, hold, now_ms);
@@ -187,7 +204,7 @@ static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
         scanned(tier, hold, reply->page);
         break;
     default:
-        refused(tier, hold, &reply->holder, now_ms);
+        refused(tier, hold, reply, now_ms);
     }
 }
 
@@ -199,6 +216,7 @@ static const unsigned replies[FL_FAST_COMMANDS] = {
     [FL_FAST_ACQUIRE] = BIT(OURS) | BIT(OTHERS) | BIT(STRICT),
     [FL_FAST_RENEW] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
     [FL_FAST_RELEASE] = BIT(GONE) | BIT(OURS) | BIT(OTHERS),
+    [FL_FAST_LEAVE] = BIT(OURS),
     [FL_FAST_LOOK] = BIT(GONE) | BIT(OTHERS),
     [FL_FAST_GUARD] = BIT(OURS),
     [FL_FAST_SCAN] = BIT(PAGE),
@@ -217,8 +235,13 @@ static void succeeded(struct fl_tier *tier, struct fl_fast_hold *hold,
 {
     hold->redirects = 0;
     hold->cause = FL_FAST_CAUSE_NONE;
+    hold->ticket = hold->last_command == FL_FAST_ACQUIRE && reply->type == FL_FAST_REPLY_OTHERS
+                       ? reply->ticket
+                       : 0;
     if (hold->state == FL_FAST_GUARDING)
         fl_tier__guard_stored(tier, hold, now_ms);
+    else if (hold->last_command == FL_FAST_LEAVE)
+        left_queue(tier, hold, now_ms);
     else if (hold->state == FL_FAST_RELEASING)
         released(tier, hold, reply, now_ms);
     else if (fl_tier__is_strict(tier, hold) && !hold->is_look) {
@@ -263,8 +286,8 @@ void fl_tier_reply(struct fl_tier *tier, unsigned shard, const struct fl_fast_re
     fl_tier_tick(tier, now_ms);
 }
 
-void fl_tier_lock_released(struct fl_tier *tier, struct fl_str name, uint64_t now_ms)
+void fl_tier_wake(struct fl_tier *tier, struct fl_str name, struct fl_str waiter, uint64_t now_ms)
 {
-    fl_tier__wake_queue(tier, name, now_ms);
+    fl_tier__wake_queue(tier, name, waiter, now_ms);
     fl_tier_tick(tier, now_ms);
 }

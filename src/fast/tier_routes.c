@@ -35,8 +35,7 @@ void fl_tier__return_to_owner(struct fl_tier *tier, struct fl_fast_hold *hold)
 static void resume_at_owner(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     fl_tier__return_to_owner(tier, hold);
-    if (hold->waits_in == NULL || first_waiter(hold->waits_in) == hold)
-        fl_tier__schedule_command(tier, hold, now_ms);
+    fl_tier__schedule_command(tier, hold, now_ms);
 }
 
 void fl_tier__reroute_holds(struct fl_tier *tier, unsigned shard, struct fl_list *holds,

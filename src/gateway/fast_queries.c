@@ -12,7 +12,23 @@ static void respond(struct claim *claim, struct fl_arena *arena, const ProtobufC
     fl_claim__reply(claim, &(struct fl_reply){.result.body = fl_wire_packed(arena, response)});
 }
 
-/* Redis has no queue of waiters: they wait in their own processes. */
+static void add_waiters(Fencelock__V1__DescribeResponse *response, struct fl_arena *arena,
+                        const struct fl_fast_waiters *waiters)
+{
+    for (size_t i = 0; i < waiters->n; i++) {
+        FL_WIRE_NEW(arena, waiter, DescribeResponse__Waiter, DESCRIBE_RESPONSE__WAITER);
+
+        waiter->client = fl_arena_text(arena, fl_fast_waiter(waiters, i, &waiter->waiting_for_ms));
+        waiter->mode = FENCELOCK__V1__MODE__EXCLUSIVE;
+        response->waiters = fl_arena_grow(arena, response->waiters, response->n_waiters);
+        response->waiters[response->n_waiters++] = waiter;
+    }
+    response->waiter_count = (uint32_t)waiters->count;
+    if (waiters->next_ticket != 0)
+        response->next_page_token =
+            fl_page_of_place(arena, (struct fl_request_place){.key = waiters->next_ticket});
+}
+
 static void on_described(struct fl_fast_hold *hold, const struct fl_fast_why *why)
 {
     struct claim *claim = claim_of(hold);
@@ -36,8 +52,10 @@ static void on_described(struct fl_fast_hold *hold, const struct fl_fast_why *wh
         holder.lease_left_ms = clamp_ms(why->holder->lease_left_ms);
         response.held = true;
         response.holders = holders;
-        response.n_holders = response.holder_count = 1;
+        response.holder_count = 1;
+        response.n_holders = hold->shown.from_ticket == 0;
     }
+    add_waiters(&response, &arena, why->waiters);
     respond(claim, &arena, &response.base);
     fl_arena_deinit(&arena);
 }
@@ -50,6 +68,7 @@ static void add_item(Fencelock__V1__ListResponse *response, struct fl_arena *are
     item->name = fl_arena_text(arena, name);
     item->mode = FENCELOCK__V1__MODE__EXCLUSIVE;
     item->holders = 1;
+    item->waiters = (uint32_t)holder->n_waiters;
     item->client = fl_arena_text(arena, holder->client);
     item->has_fast_token_case = FENCELOCK__V1__LIST_RESPONSE__ITEM__HAS_FAST_TOKEN_FAST_TOKEN;
     item->fast_token = holder->token;
@@ -103,9 +122,18 @@ static const struct fl_fast_handler list_handler = {
 
 void fl_fast_link__describe(struct fl_fast_link *link, const struct fl_request *request)
 {
+    const Fencelock__V1__DescribeRequest *q =
+        (const Fencelock__V1__DescribeRequest *)request->body.message;
     struct claim *claim = fl_claim__new(link, request, &describe_handler);
+    struct fl_request_place place = {0};
     int r;
 
+    if (q->page_token[0] != '\0')
+        (void)fl_page_parse_place(q->page_token, &place); /* already checked */
+    claim->hold.shown.from_ticket = place.key;
+    /* The first page keeps room for the holder. */
+    claim->hold.shown.count =
+        (q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT) - (place.key == 0);
     r = fl_fast_look(link->fast, &claim->hold);
     if (r < 0)
         fl_claim__fail(claim, r);

@@ -2,6 +2,7 @@
  * prints one line per event.
  *
  *     acquire NAME WAIT_MS     NAME granted TOKEN LEFT_MS | NAME refused CODE REASON MESSAGE
+ *     pass NAME N              NAME passed TOKEN NTH, by N waiters that release at once
  *     release NAME             NAME released CODE
  *     left NAME                NAME left MS
  *     stats                    stats GRANTS OVERLAPS VANISHED LEASES_OVER LATE_GRANTS DISCONNECTS
@@ -93,6 +94,28 @@ static void acquire(struct fl_client *client, const char *name, uint32_t wait_ms
         printf("%s refused %d %s %s\n", name, error.code, error.reason, error.message);
 }
 
+static void pass_on(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *error)
+{
+    if (code != 0) {
+        fprintf(stderr, "%s\n", error->message);
+        exit(1);
+    }
+    printf("%s passed %" PRIu64 " %u\n", fl_lock_name(lock), fl_lock_fast_token(lock).value,
+           (unsigned)(uintptr_t)ctx);
+    fl_lock_free(lock);
+}
+
+static void add_passing_waiters(struct fl_client *client, const char *name, unsigned n)
+{
+    static const struct fl_acquire_options options = {.tier = FL_FAST, .wait_ms = 600000};
+    static unsigned n_started;
+
+    while (n-- > 0)
+        if (fl_acquire_async(client, name, &options, pass_on, (void *)(uintptr_t)n_started++,
+                             NULL) != 0)
+            exit(1);
+}
+
 static void tell_stats(struct fl_client *client)
 {
     struct fl_fast_stats stats;
@@ -127,6 +150,8 @@ static void obey(struct fl_client *client, const char *line)
 
     if (sscanf(line, "acquire %63s %u", name, &number) == 2)
         acquire(client, name, number);
+    else if (sscanf(line, "pass %63s %u", name, &number) == 2)
+        add_passing_waiters(client, name, number);
     else if (sscanf(line, "release %63s", name) == 1)
         fl_release_async(slot_of(name)->lock, on_released, NULL);
     else if (sscanf(line, "left %63s", name) == 1)

@@ -1,5 +1,5 @@
-/* Preloaded into a Redis server: shifts its wall clock by the number of seconds in the file
- * FENCELOCK_CLOCK. (libfaketime does not work with the server's own malloc.) */
+/* Preloaded into a Redis server: shifts or stops its wall clock, as the file FENCELOCK_CLOCK says.
+ * (libfaketime does not work with the server's own malloc.) */
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -9,14 +9,17 @@
 #include <time.h>
 #include <unistd.h>
 
-static const volatile int64_t *offset_s;
+static const volatile struct {
+    int64_t offset_s;
+    int64_t stopped_at_ms; /* 0: it runs */
+} *setting;
 
 __attribute__((constructor)) static void open_clock(void)
 {
     int fd = open(getenv("FENCELOCK_CLOCK"), O_RDONLY | O_CLOEXEC);
 
-    offset_s = mmap(NULL, sizeof *offset_s, PROT_READ, MAP_SHARED, fd, 0);
-    if (offset_s == MAP_FAILED)
+    setting = mmap(NULL, sizeof *setting, PROT_READ, MAP_SHARED, fd, 0);
+    if (setting == MAP_FAILED)
         abort();
     close(fd);
 }
@@ -24,9 +27,15 @@ __attribute__((constructor)) static void open_clock(void)
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int r = (int)syscall(SYS_clock_gettime, clock, now);
+    int64_t stopped_at_ms;
 
-    if (r == 0 && clock == CLOCK_REALTIME && offset_s != NULL)
-        now->tv_sec += *offset_s;
+    if (r != 0 || clock != CLOCK_REALTIME || setting == NULL)
+        return r;
+    stopped_at_ms = setting->stopped_at_ms;
+    if (stopped_at_ms != 0)
+        *now = (struct timespec){.tv_sec = stopped_at_ms / 1000,
+                                 .tv_nsec = stopped_at_ms % 1000 * 1000000};
+    now->tv_sec += setting->offset_s;
     return r;
 }
 

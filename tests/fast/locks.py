@@ -124,7 +124,7 @@ class Locks(unittest.TestCase):
         crowds = [self.actor(clients=5) for _ in range(10)]
         for crowd in crowds:
             crowd.tell("acquire L 60000")
-        wait_for(lambda: self.redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == 50, "all to listen")
+        wait_for(lambda: len(self.redis("PUBSUB", "CHANNELS", "fencelock:free:L\x1f*")) == 50, "all to listen")
         for crowd in crowds[:6]:
             crowd.process.kill()
         self.redis("CLIENT", "KILL", "TYPE", "pubsub")

@@ -8,6 +8,9 @@ if get_option('b_sanitize') == 'none'
 endif
 foreach name, spec : {
     'fast_locks': ['locks.py', 'redis-server'],
+    'fast_waiters': ['waiters.py', 'redis-server', 'Order'],
+    'fast_waiters_long': ['waiters.py', 'redis-server', 'Deployments'],
+    'fast_waiters_valkey_long': ['waiters.py', 'valkey-server'],
     'fast_failover': ['failover.py', 'redis-server'],
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],

@@ -8,6 +8,7 @@ import shutil
 import socket
 import struct
 import tempfile
+import time
 
 from .paths import BUILD
 from .ports import free_port
@@ -116,9 +117,14 @@ class Dated(Redis):
         self.set_clock(0)
         return {**os.environ, "LD_PRELOAD": f"{BUILD}/tests/fast/libclock.so", "FENCELOCK_CLOCK": self.clock}
 
-    def set_clock(self, offset_s):
+    def set_clock(self, offset_s, stopped_at_ms=0):
+        self.stopped_at_ms = stopped_at_ms
         with open(self.clock, "r+b" if os.path.exists(self.clock) else "wb") as clock:
-            clock.write(struct.pack("=q", offset_s))
+            clock.write(struct.pack("=qq", offset_s, stopped_at_ms))
+
+    def step_clock(self, ms=0):
+        """Stops the clock, or moves a stopped one."""
+        self.set_clock(0, (self.stopped_at_ms or time.time_ns() // 1000000) + ms)
 
 
 class Sentinel(Redis):

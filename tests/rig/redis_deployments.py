@@ -28,9 +28,9 @@ def replicate(primary, replica):
 
 
 class RedisCluster(contextlib.ExitStack):
-    def __init__(self, primaries=3, has_replicas=False, node_timeout_ms=60000):
+    def __init__(self, primaries=3, has_replicas=False, node_timeout_ms=60000, kind=Redis):
         super().__init__()
-        self.nodes, self.node_timeout_ms = [], node_timeout_ms
+        self.nodes, self.node_timeout_ms, self.kind = [], node_timeout_ms, kind
         try:
             self.primaries = [self.add_node(SLOTS * i // primaries, SLOTS * (i + 1) // primaries - 1)
                               for i in range(primaries)]
@@ -49,9 +49,9 @@ class RedisCluster(contextlib.ExitStack):
         self.addresses = ",".join(node.address for node in self.primaries)
 
     def add_node(self, *slots):
-        node = self.enter_context(Redis(cluster_enabled="yes", cluster_port=free_port(),
-                                        cluster_node_timeout=self.node_timeout_ms, cluster_allow_replica_migration="no",
-                                        cluster_replica_validity_factor=0))
+        node = self.enter_context(self.kind(cluster_enabled="yes", cluster_port=free_port(),
+                                            cluster_node_timeout=self.node_timeout_ms, cluster_allow_replica_migration="no",
+                                            cluster_replica_validity_factor=0))
         node.id = node("CLUSTER", "MYID")
         node("CLUSTER", "SET-CONFIG-EPOCH", len(self.nodes) + 1)
         if slots:

@@ -122,11 +122,12 @@ static void do_send(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum f
         &c->last_to_us);
 }
 
-static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
+static void do_listen(void *ctx, unsigned shard, const char *name, enum fl_fast_channel channel,
+                      bool is_on)
 {
     struct client *c = ctx;
 
-    (void)shard, (void)name;
+    (void)shard, (void)name, (void)channel;
     c->listens = is_on;
     if (is_on)
         fly(c->world,
@@ -262,7 +263,7 @@ static void receive(struct world *w, const struct flight *flight)
     else if (flight->what == ANSWER && flight->line == c->line[FL_FAST_CONN_COMMANDS])
         fl_tier_reply(&c->tier, 0, &reply, now_ms);
     else if (flight->what == FREED && flight->line == c->line[FL_FAST_CONN_EVENTS])
-        fl_tier_lock_released(&c->tier, FL_STR("L"), now_ms);
+        fl_tier_wake(&c->tier, FL_STR("L"), FL_STR(""), now_ms);
 }
 
 /* Delivers the earliest message, in the order of each connection. Messages for a paused client wait

@@ -60,17 +60,19 @@ static void do_drop(void *ctx, unsigned shard, enum fl_fast_conn line, const cha
 static void do_send(void *ctx, unsigned shard, struct fl_fast_hold *hold, enum fl_fast_command ask,
                     bool is_text)
 {
-    static const char *const names[] = {"acquire", "renew", "release", "look at", "guard"};
+    static const char *const names[] = {"acquire", "renew", "release", "leave", "look at", "guard"};
 
     (void)shard;
     say(ctx, "%s %s#%" PRIu64 "%s\n", names[ask], hold->name, hold->request,
         is_text ? " as text" : "");
 }
 
-static void do_listen(void *ctx, unsigned shard, const char *name, bool is_on)
+static void do_listen(void *ctx, unsigned shard, const char *name, enum fl_fast_channel channel,
+                      bool is_on)
 {
     (void)shard;
-    say(ctx, "%s %s\n", is_on ? "listen" : "unlisten", name);
+    say(ctx, "%s %s%s\n", is_on ? "listen" : "unlisten", name,
+        channel == FL_FAST_RELEASES ? " releases" : "");
 }
 
 static const struct fl_tier_io io = {do_connect, do_drop, do_send, do_listen, NULL};
@@ -182,6 +184,22 @@ static void others(struct sim *sim, uint64_t lease_left_ms)
         .holder = {.client = FL_STR("you"), .token = 3, .lease_left_ms = lease_left_ms}};
 
     fl_tier_reply(&sim->tier, 0, &reply, sim->now);
+}
+
+/* A refusal with a place in the queue. */
+static void queued(struct sim *sim, uint64_t ticket, bool is_first)
+{
+    const struct fl_fast_reply reply = {.type = FL_FAST_REPLY_OTHERS,
+                                        .holder.lease_left_ms = 9000,
+                                        .ticket = ticket,
+                                        .is_first = is_first};
+
+    fl_tier_reply(&sim->tier, 0, &reply, sim->now);
+}
+
+static void wake(struct sim *sim, const char *waiter)
+{
+    fl_tier_wake(&sim->tier, FL_STR("L"), fl_str_from(waiter), sim->now);
 }
 
 static void error(struct sim *sim, const char *text)
@@ -433,60 +451,93 @@ TEST_WITH(a_waiter_tries_again_after_a_notification, struct sim *sim)
     expect(sim, "connect ask\nacquire L#1\nconnect hear\n");
     up(sim, FL_FAST_CONN_EVENTS);
     expect(sim, "listen L\n");
-    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now); /* the subscription is confirmed */
+    wake(sim, ""); /* the subscription is confirmed */
     expect(sim, "acquire L#1\n");
-    fl_tier_lock_released(&sim->tier, FL_STR("L"),
-                          sim->now); /* a release while a command is in progress */
+    wake(sim, ""); /* a release while a command is in progress */
     others(sim, 9000);
     expect(sim, "acquire L#1\n");
     ours(sim, 9);
     expect(sim, "unlisten L\n#1 granted 9\n");
 }
 
-static void lose_race(struct sim *sim, uint64_t after_ms)
+/* Request #1 waits for "L" with ticket 50, behind others. */
+static struct fl_fast_hold *waiting(struct sim *sim)
 {
-    const struct fl_fast_reply reply = {.type = FL_FAST_REPLY_OTHERS,
-                                        .holder = {.token = sim->now, .lease_left_ms = 9000}};
+    struct fl_fast_hold *hold = acquire(sim, "L", 60000);
 
-    until(sim, sim->now + after_ms);
-    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
-    expect(sim, "acquire L#1\n");
-    fl_tier_reply(&sim->tier, 0, &reply, sim->now);
-}
-
-static void wait_and_rest(struct sim *sim)
-{
-    acquire(sim, "L", 60000);
     up(sim, FL_FAST_CONN_COMMANDS);
     up(sim, FL_FAST_CONN_EVENTS);
-    others(sim, 9000);
+    queued(sim, 50, false);
     expect(sim, "connect ask\nacquire L#1\nlisten L\n");
-    for (int i = 0; i < 5; i++)
-        lose_race(sim, 51); /* too rare for a rest */
-    lose_race(sim, 20);
-    lose_race(sim, 20);
-    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
-    expect(sim, "unlisten L\n");
-    until(sim, sim->now + 40);
-    expect(sim, "acquire L#1\n");
+    assert_int_equal(hold->ticket, 50);
+    return hold;
 }
 
-TEST_WITH(a_waiter_rests_after_lost_races_and_then_listens_again, struct sim *sim)
+TEST_WITH(only_the_first_waiter_listens_to_all_releases, struct sim *sim)
 {
-    wait_and_rest(sim);
-    others(sim, 9000);
-    expect(sim, "listen L\n");
-    lose_race(sim, 1);
-}
-
-TEST_WITH(the_next_waiter_does_not_inherit_a_rest, struct sim *sim)
-{
-    wait_and_rest(sim);
+    waiting(sim);
+    wake(sim, "c 1");
+    queued(sim, 50, true);
+    expect(sim, "acquire L#1\nlisten L releases\n");
     acquire(sim, "L", 60000);
-    ours(sim, 9);
-    expect(sim, "listen L\n#1 granted 9\n");
-    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
+    queued(sim, 51, false);
     expect(sim, "acquire L#2\n");
+    wake(sim, "");
+    queued(sim, 50, false); /* an older waiter has returned */
+    expect(sim, "acquire L#1\nunlisten L releases\n");
+}
+
+TEST_WITH(a_call_wakes_the_waiter_that_it_names, struct sim *sim)
+{
+    waiting(sim);
+    acquire(sim, "L", 60000);
+    queued(sim, 51, false);
+    expect(sim, "acquire L#2\n");
+    wake(sim, "c 2");
+    ours(sim, 9);
+    expect(sim, "acquire L#2\n#2 granted 9\n");
+}
+
+TEST_WITH(each_waiter_keeps_its_own_place, struct sim *sim)
+{
+    waiting(sim);
+    until(sim, 1450);
+    acquire(sim, "L", 60000);
+    queued(sim, 51, false);
+    until(sim, 1450 + 900);
+    expect(sim, "acquire L#2\nacquire L#1\nacquire L#2\n");
+}
+
+TEST_WITH(an_abandoned_waiter_gives_up_its_place_and_releases_nothing, struct sim *sim)
+{
+    fl_tier_forget(&sim->tier, waiting(sim), sim->now);
+    ours(sim, 0);
+    expect(sim, "unlisten L\nleave L#1\n#1 done\n");
+}
+
+TEST_WITH(a_place_that_arrives_after_the_wait_is_given_up, struct sim *sim)
+{
+    struct fl_fast_hold *hold = acquire(sim, "L", 60000);
+
+    up(sim, FL_FAST_CONN_COMMANDS);
+    fl_tier_forget(&sim->tier, hold, sim->now);
+    queued(sim, 50, true);
+    error(sim, "NOPERM no");
+    expect(sim, "connect ask\nacquire L#1\nleave L#1\n#1 done\n");
+}
+
+TEST_WITH(an_abandoned_waiter_that_may_have_the_lock_also_releases_it, struct sim *sim)
+{
+    struct fl_fast_hold *hold = waiting(sim);
+
+    wake(sim, "c 1");
+    fl_tier_forget(&sim->tier, hold, sim->now);
+    down(sim, FL_FAST_CAUSE_UNREACHABLE);
+    until(sim, 1100);
+    up(sim, FL_FAST_CONN_COMMANDS);
+    ours(sim, 0);
+    ours(sim, 0);
+    expect(sim, "acquire L#1\nunlisten L\nconnect ask\nleave L#1\nrelease L#1\n#1 done\n");
 }
 
 TEST_WITH(a_lost_notification_delays_less_than_a_second, struct sim *sim)
@@ -511,21 +562,19 @@ TEST_WITH(a_waiter_tries_again_when_the_holders_key_has_expired, struct sim *sim
     expect(sim, "acquire L#1\n");
 }
 
-TEST_WITH(only_the_first_waiter_of_a_process_sends_commands, struct sim *sim)
+TEST_WITH(a_release_wakes_the_next_waiter_of_the_process, struct sim *sim)
 {
-    struct fl_fast_hold *first;
+    struct fl_fast_hold *first = waiting(sim);
 
-    first = acquire(sim, "L", 60000);
-    up(sim, FL_FAST_CONN_COMMANDS);
-    up(sim, FL_FAST_CONN_EVENTS);
-    others(sim, 9000);
     acquire(sim, "L", 60000);
+    queued(sim, 51, false);
     acquire(sim, "L", 300);
-    expect(sim, "connect ask\nacquire L#1\nlisten L\n");
+    queued(sim, 52, false);
+    expect(sim, "acquire L#2\nacquire L#3\n");
     until(sim, 1300);
     others(sim, 8700);
     expect(sim, "acquire L#3\n#3 refused -15 for you\n#3 done\n");
-    fl_tier_lock_released(&sim->tier, FL_STR("L"), sim->now);
+    wake(sim, "");
     ours(sim, 8);
     expect(sim, "acquire L#1\n#1 granted 8\n");
     fl_tier_release(&sim->tier, first, sim->now);

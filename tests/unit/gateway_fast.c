@@ -31,6 +31,14 @@ int fl_fast_enforce_strict_prefixes(struct fl_fast *fast, const char *prefixes)
     return FL_OK;
 }
 
+struct fl_str fl_fast_waiter(const struct fl_fast_waiters *waiters, size_t nth,
+                             uint64_t *ret_waiting_for_ms)
+{
+    (void)waiters, (void)nth;
+    *ret_waiting_for_ms = 0;
+    return FL_STR("");
+}
+
 const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
 {
     (void)fast;

@@ -1,3 +1,4 @@
+--include queue.lua
 -- KEYS: locks. ARGV: the command that wakes waiting clients; for each lock: owner, request, token,
 -- channel.
 
@@ -15,6 +16,12 @@ local function release(key, owner, request, token, channel)
     end
     -- The user may have no right to channels. Waiters also poll.
     redis.pcall(ARGV[1], channel, '')
+    local queue = read_queue(key, ARGV[1])
+    if queue then
+        queue.called_ms = 0
+        call_first(queue, ARGV[1], channel, math.floor(clock_us() / 1000))
+        save_queue(queue)
+    end
     return 0
 end
 
