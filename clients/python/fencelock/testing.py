@@ -15,11 +15,12 @@ from typing import Any, List
 from ._arguments import text
 from ._client import Client
 from ._errors import Error, InvalidArgument
+from ._waiting import Closable
 
 __all__ = ["Node"]
 
 
-class Node:
+class Node(Closable):
     """A real node on a free port, without TLS and Redis. It ends with close() or with this process, and deletes its
     data. Needs `fencelock` and `fencelockd` in the directory FENCELOCK_BIN, else on PATH."""
 
@@ -63,12 +64,6 @@ class Node:
         self._answers.close()
         with contextlib.suppress(BrokenPipeError):
             self._commands.close()
-
-    def __enter__(self) -> Node:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def _ask(self, verb: bytes, name: str) -> None:
         line = verb + b" " + text(name, "name")
