@@ -200,7 +200,9 @@ class Lock:
         return hold
 
     def _hold_of(self: L, user: User) -> L:
-        hold = self if user is self._user else copy.copy(self)
+        if user is self._user:
+            return self
+        hold = copy.copy(self)
         hold._user = user
         return hold
 
