@@ -68,7 +68,7 @@ int fl_list_holds(struct fl_client *client, const char *session_id, const char *
         return fl_error_set_null(error, "ret");
     *ret = NULL;
     if (session_id != NULL && session_id[0] == '\0')
-        return fl_error_set_invalid(error, "session_id", "the session ID is empty");
+        return fl_error_set_invalid(error, "session_id", "is empty");
     request.session_id = (char *)session_id;
     request.page_token = (char *)page;
     request.page_size = page_size;

@@ -100,13 +100,17 @@ static void each_call(struct watch *watch, void (*function)(struct fl_rpc_client
     }
 }
 
-static bool append(struct source *source, Fencelock__V1__WatchResponse *response)
+/* Takes the response; NULL: FL_WATCH_RESTARTED. */
+static void append(struct source *source, Fencelock__V1__WatchResponse *response)
 {
     struct watch *watch = source->watch;
     struct item *item = malloc(sizeof *item);
 
-    if (item == NULL)
-        return false;
+    if (item == NULL) {
+        fl_unpacked_free(response);
+        end_nomem(watch);
+        return;
+    }
     *item = (struct item){.callback.run = run_item, .watch = watch, .response = response};
     source->has_events = true;
     pthread_mutex_lock(&watch->client->mutex);
@@ -120,7 +124,6 @@ static bool append(struct source *source, Fencelock__V1__WatchResponse *response
     pthread_mutex_unlock(&watch->client->mutex);
     if (watch->on_event != NULL)
         fl_client__call_back(watch->client, &item->callback);
-    return true;
 }
 
 static bool has_source(const struct watch *watch, const struct fl_cluster *cluster)
@@ -159,12 +162,10 @@ static void report_caught_up(struct watch *watch)
     if (response == NULL || fl_list_is_linked(&watch->table.link))
         return;
     watch->caught_up = NULL;
-    if (!have_all_caught_up(watch)) {
+    if (have_all_caught_up(watch))
+        append(source_of(fl_list_first(&watch->sources)), response);
+    else
         fl_unpacked_free(response);
-    } else if (!append(source_of(fl_list_first(&watch->sources)), response)) {
-        fl_unpacked_free(response);
-        end_nomem(watch);
-    }
 }
 
 /* Notes where the next call continues. False: an earlier call has delivered this event. */
@@ -215,9 +216,8 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
             fl_routing_has_news(&watch->client->service.routing, &source->cluster->target))
             read_table(watch, source->cluster);
         report_caught_up(watch);
-    } else if (!append(source, response)) {
-        fl_unpacked_free(response);
-        end_nomem(watch);
+    } else {
+        append(source, response);
     }
 }
 
@@ -233,8 +233,7 @@ static void report_restart(struct source *source)
 {
     if (!source->watch->reports_restarts || !source->has_events)
         return;
-    if (!append(source, NULL))
-        end_nomem(source->watch);
+    append(source, NULL);
     FL_LIST_EACH(link, &source->watch->sources)
     {
         struct source *other = source_of(link);
@@ -371,8 +370,8 @@ static void reroute(struct fl_follower *follower)
         if (source_of(link)->has_events)
             with_events = source_of(link);
     }
-    if (restarts && watch->reports_restarts && with_events != NULL && !append(with_events, NULL))
-        end_nomem(watch);
+    if (restarts && watch->reports_restarts && with_events != NULL)
+        append(with_events, NULL);
     if (restarts)
         drop_sources(watch);
     add_sources(watch);
