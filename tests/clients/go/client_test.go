@@ -356,7 +356,7 @@ func TestQueriesNeedNoThreadsAndEndWithTheirContext(t *testing.T) {
 		all.Add(1)
 		go func() {
 			defer all.Done()
-			if _, err := client.DescribeContext(ctx, "a"); !errors.Is(err, context.DeadlineExceeded) {
+			if _, err := client.DescribeContext(ctx, "a"); err != context.DeadlineExceeded {
 				t.Error(err)
 			}
 		}()
