@@ -7,16 +7,37 @@ enum { EXCLUSIVE = 1, COUNTED = 3 };
 
 /* --- Parts --- */
 
-static void code_part(struct fl_codec *codec, struct fl_part *part)
+enum { MODE_HAS_TAKE = 8 };
+
+static bool has_take(struct fl_part part)
 {
-    fl_codec_varint32(codec, &part->mode);
-    fl_codec_varint32(codec, &part->limit);
-    fl_codec_str(codec, &part->name, SIZE_MAX);
+    return part.take > (part.mode == COUNTED ? 1 : 0);
 }
 
 void fl_part_put(struct fl_buf *also, struct fl_part part)
 {
-    code_part(&(struct fl_codec){.to = also}, &part);
+    unsigned mode = part.mode <= COUNTED ? part.mode : 0; /* stays invalid, but sets no flag */
+
+    fl_buf_put_varint(also, mode | (has_take(part) ? MODE_HAS_TAKE : 0u));
+    fl_buf_put_varint(also, part.limit);
+    fl_buf_put_str(also, part.name);
+    if (has_take(part))
+        fl_buf_put_varint(also, part.take);
+}
+
+static void read_part(struct fl_reader *r, struct fl_part *part)
+{
+    struct fl_codec codec = {.from = r};
+
+    *part = (struct fl_part){0};
+    fl_codec_varint32(&codec, &part->mode);
+    fl_codec_varint32(&codec, &part->limit);
+    fl_codec_str(&codec, &part->name, SIZE_MAX);
+    if (part->mode & MODE_HAS_TAKE) {
+        part->mode -= MODE_HAS_TAKE;
+        fl_codec_varint32(&codec, &part->take);
+        r->failed |= !has_take(*part);
+    }
 }
 
 bool fl_part_next(struct fl_str *also, struct fl_part *ret_part)
@@ -26,7 +47,7 @@ bool fl_part_next(struct fl_str *also, struct fl_part *ret_part)
     if (also->len == 0)
         return false;
     r = fl_reader_from(also->data, also->len);
-    code_part(&(struct fl_codec){.from = &r}, ret_part);
+    read_part(&r, ret_part);
     if (fl_reader_failed(&r))
         return false;
     *also = (struct fl_str){also->data + r.at, also->len - r.at};
@@ -80,6 +101,7 @@ const char *fl_lease_fault(uint32_t lease_ms)
 static const char *part_fault(struct fl_part part, bool is_first, const char **ret_why)
 {
     const char *limit = is_first ? "limit" : "locks.limit";
+    const char *take = is_first ? "take" : "locks.take";
 
     if (part.mode < EXCLUSIVE || part.mode > COUNTED)
         return fault(is_first ? "mode" : "locks.mode", "must be EXCLUSIVE, SHARED or COUNTED",
@@ -88,6 +110,10 @@ static const char *part_fault(struct fl_part part, bool is_first, const char **r
         return fault(limit, "must be from 1 to 1000000 in mode COUNTED", ret_why);
     if (part.mode != COUNTED && part.limit != 0)
         return fault(limit, "is only valid in mode COUNTED", ret_why);
+    if (part.mode != COUNTED && part.take != 0)
+        return fault(take, "is only valid in mode COUNTED, with a limit", ret_why);
+    if (part.take > part.limit)
+        return fault(take, "must be from 1 to the limit", ret_why);
     return fault(is_first ? "name" : "locks.name", fl_name_fault(part.name), ret_why);
 }
 
@@ -96,6 +122,7 @@ static const char *set_fault(struct fl_part first, const struct fl_terms *terms,
 {
     struct fl_part parts[FL_TERMS_PARTS_MAX];
     unsigned n = fl_parts_sort(first, terms->also, parts);
+    uint32_t n_permits = 0;
 
     if (n == 0)
         return fault("locks", "has too many names: a set has at most 64", ret_why);
@@ -106,7 +133,10 @@ static const char *set_fault(struct fl_part first, const struct fl_terms *terms,
             return field;
         if (i != 0 && fl_str_equal(parts[i - 1].name, parts[i].name))
             return fault("locks", "has a name twice", ret_why);
+        n_permits += parts[i].mode == COUNTED ? fl_part_permits(parts[i]) : 0;
     }
+    if (n_permits > FL_TERMS_RANGES_MAX)
+        return fault("locks.take", "must be at most 4000 for all names of a set together", ret_why);
     return terms->newest_only ? fault("newest_only", "is not valid for a set", ret_why) : NULL;
 }
 
@@ -122,8 +152,10 @@ static const char *value_fault(struct fl_str value)
 const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct fl_terms *terms,
                            bool is_fast, const char **ret_why)
 {
-    const char *field = part_fault(first, true, ret_why);
+    const char *field;
 
+    first.take = terms->take;
+    field = part_fault(first, true, ret_why);
     if (field != NULL)
         return field;
     if (is_fast && wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX)
@@ -146,6 +178,17 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
     return field == NULL && terms->also.len != 0 ? set_fault(first, terms, ret_why) : field;
 }
 
+bool fl_terms_take_several(const struct fl_terms *terms)
+{
+    struct fl_part part = {.take = terms->take};
+    struct fl_str also = terms->also;
+
+    while (part.take <= 1)
+        if (!fl_part_next(&also, &part))
+            return false;
+    return true;
+}
+
 const char *fl_terms_beyond_basic(const struct fl_terms *terms)
 {
     if (terms->lease_ms != 0)
@@ -163,6 +206,8 @@ const char *fl_terms_beyond_basic(const struct fl_terms *terms)
 
 const char *fl_terms_beyond_level_2(const struct fl_terms *terms)
 {
+    if (fl_terms_take_several(terms))
+        return "take";
     if (terms->resume)
         return "resume";
     return terms->wait_for_self ? "wait_for_self" : NULL;
@@ -176,6 +221,7 @@ enum {
     NEWEST_ONLY = 4,
     VALUE = 8,
     ALSO = 16,
+    TAKE = 32,
     WAIT_FOR_SELF = 64,
     RESUME = 128
 };
@@ -185,7 +231,19 @@ static uint32_t bits_of(const struct fl_terms *terms)
     return (terms->min_hold_ms != 0 ? MIN_HOLD : 0u) | (terms->lease_ms != 0 ? LEASE : 0u) |
            (terms->newest_only ? NEWEST_ONLY : 0u) | (terms->value.len != 0 ? VALUE : 0u) |
            (terms->also.len != 0 ? ALSO : 0u) | (terms->wait_for_self ? WAIT_FOR_SELF : 0u) |
-           (terms->resume ? RESUME : 0u);
+           (terms->resume ? RESUME : 0u) | (fl_terms_take_several(terms) ? TAKE : 0u);
+}
+
+/* The bit is also set for a further name, so that a node of level 2 refuses the whole request. */
+static void code_take(struct fl_codec *codec, uint32_t *take)
+{
+    uint32_t more = *take > 1 ? *take - 1 : 0;
+
+    fl_codec_varint32(codec, &more);
+    if (codec->from != NULL) {
+        codec->from->failed |= more >= FL_TERMS_LIMIT_MAX;
+        *take = more != 0 ? more + 1 : 0;
+    }
 }
 
 void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms)
@@ -204,6 +262,8 @@ void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms)
         fl_codec_str(codec, &terms->value, SIZE_MAX);
     if (bits & ALSO)
         fl_codec_str(codec, &terms->also, SIZE_MAX);
+    if (bits & TAKE)
+        code_take(codec, &terms->take);
     if (codec->from != NULL && bits != bits_of(terms)) /* an option is unknown, or empty */
         codec->from->failed = true;
 }

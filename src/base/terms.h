@@ -16,6 +16,10 @@
 #define FL_TERMS_WAIT_MS_MAX  FL_TERMS_LEASE_MS_MAX
 /* The longest wait of format level 2, and of the fast tier: a day. */
 #define FL_TERMS_BASIC_WAIT_MS_MAX 86400000u
+/* The slots of a grant are at most this many ranges, so that it fits a message and a record of a
+ * snapshot. A request waits while the free slots are more scattered. A set reserves permits before
+ * it gets slots, so it takes at most this many permits. */
+#define FL_TERMS_RANGES_MAX 4000u
 /* The longest minimum hold of format level 1. */
 #define FL_TERMS_BASIC_MIN_HOLD_MS_MAX 600000u
 
@@ -24,12 +28,19 @@ struct fl_part {
     struct fl_str name;
     unsigned mode;  /* as in lock.proto: 1 exclusive, 2 shared, 3 counted */
     uint32_t limit; /* counted only */
+    uint32_t take;  /* counted only: the number of permits; 0: one */
 };
+
+static inline uint32_t fl_part_permits(struct fl_part part)
+{
+    return part.take != 0 ? part.take : 1;
+}
 
 /* All zero: a plain lock. Strings are borrowed. */
 struct fl_terms {
     uint32_t min_hold_ms; /* others are kept out for this time from the grant */
     uint32_t lease_ms;
+    uint32_t take; /* of the first name */
     bool newest_only;
     bool wait_for_self; /* a hold of the same session in another mode is no conflict */
     bool resume;        /* of a lease: only continues a request that holds or waits */
@@ -52,6 +63,8 @@ const char *fl_lease_fault(uint32_t lease_ms);
  * lock.proto, and sets `ret_why` to the rest of the sentence; NULL: valid. */
 const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct fl_terms *terms,
                            bool is_fast, const char **ret_why);
+/* Whether any name asks for several permits, which needs format level 3. */
+bool fl_terms_take_several(const struct fl_terms *terms);
 /* The first field that format level 1 cannot express; NULL: none. */
 const char *fl_terms_beyond_basic(const struct fl_terms *terms);
 /* The same for format level 2. */

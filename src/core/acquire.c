@@ -25,12 +25,13 @@ static uint64_t hash_terms(const struct fl_terms *terms, const struct plan *plan
 {
     uint64_t hash = terms->newest_only;
 
-    if (plan->n == 1 && terms->value.len == 0 && !terms->newest_only)
+    if (plan->n == 1 && terms->value.len == 0 && !terms->newest_only && terms->take <= 1)
         return 0;
     if (terms->value.len != 0)
         hash ^= fl_name_stable_hash(terms->value);
     for (const struct fl_part *part = plan->parts; part < plan->parts + plan->n; part++) {
-        struct fl_hash_key key = {hash, (uint64_t)part->mode << 32 | part->limit};
+        uint64_t surplus = fl_part_permits(*part) - 1;
+        struct fl_hash_key key = {hash, surplus << 40 | (uint64_t)part->mode << 32 | part->limit};
 
         hash = fl_hash_siphash(key, part->name.data, part->name.len);
     }
@@ -194,14 +195,17 @@ static void keep_terms(struct fl_machine *m, const struct fl_terms *terms, const
 {
     uint64_t hash = hash_terms(terms, plan);
     struct fl_buf parts = FL_BUF_INIT;
+    struct extra *extra;
 
     fl_claim_at(m, wait)->due->min_hold_ms = terms->min_hold_ms;
     if (hash == 0)
         return;
     for (unsigned i = 0; plan->n > 1 && i < plan->n; i++)
         fl_part_put(&parts, plan->parts[i]);
-    fl_extra_add(m, wait, terms->value, (struct fl_str){(const char *)parts.data, parts.len})
-        ->terms_hash = hash;
+    extra =
+        fl_extra_add(m, wait, terms->value, (struct fl_str){(const char *)parts.data, parts.len});
+    extra->terms_hash = hash;
+    extra->permits.n = fl_part_permits(plan->parts[plan->stop]);
     fl_buf_deinit(&parts);
 }
 
@@ -294,7 +298,7 @@ static struct session *session_of(struct fl_machine *m, const struct fl_command 
 
 void fl_machine__acquire(struct fl_machine *m, const struct fl_command *command)
 {
-    struct fl_part first = {command->name, command->mode, command->limit};
+    struct fl_part first = {command->name, command->mode, command->limit, command->terms.take};
     struct session *session = session_of(m, command);
     const struct finished *finished;
     struct plan plan; /* large, so not zeroed */

@@ -66,7 +66,7 @@ struct block *fl_block_new(struct fl_machine *m, fl_handle lock, enum fl_block_k
 
     *block = (struct block){.self = handle,
                             .lock = lock,
-                            .slot = NO_SLOT,
+                            .permits = ONE_PERMIT,
                             .kind = (uint8_t)kind,
                             .mode = (uint8_t)mode};
     fl_list_append(&queue->blocks, &block->in_lock);
@@ -102,8 +102,8 @@ void fl_block_leave(struct fl_machine *m, fl_handle handle, enum fl_cause cause,
     block->due = fl_due_new(m, block->self, DUE_BLOCK, until_ms, m->next_seq++);
     fl_block_own(m, block, session->id, fl_session_client(session), fl_session_owner(session));
     if (extra != NULL) {
-        block->slot = extra->slot;
-        extra->slot = NO_SLOT;
+        block->permits = extra->permits;
+        extra->permits = ONE_PERMIT;
     }
 }
 
@@ -116,7 +116,7 @@ fl_handle fl_block_free(struct fl_machine *m, struct block *block)
     fl_list_remove(&block->in_owner);
     queue->n_blocks--;
     fl_usage__count_name(m, lock, false, -1);
-    fl_slot_give(m, queue, block->slot);
+    fl_permits_release(m, queue, &block->permits);
     if (block->owner != NULL) {
         if (m->next_block == &block->in_machine)
             m->next_block = block->in_machine.next;
@@ -164,5 +164,9 @@ void fl_blocks_deinit(struct fl_machine *m)
     for (struct block_owner *owner; (owner = fl_map_next(&m->block_owners, &cursor)) != NULL;)
         free(owner);
     fl_map_deinit(&m->block_owners);
+    FL_LIST_EACH(at, &m->owned_blocks)
+    {
+        fl_permits_deinit(&FL_CONTAINER_OF(at, struct block, in_machine)->permits);
+    }
     fl_slab_deinit(&m->blocks);
 }

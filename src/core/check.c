@@ -81,8 +81,8 @@ static void check_holders(struct checker *c, const struct lock *lock,
     }
     if (mode == FL_MODE_EXCLUSIVE && n > 1)
         broken(c, "I1: %u exclusive holders", n);
-    if (mode == FL_MODE_COUNTED && n > queue->limit)
-        broken(c, "I1: %u holders of %u permits", n, queue->limit);
+    if (mode == FL_MODE_COUNTED && fl_permits_taken(queue) > queue->limit)
+        broken(c, "I1: %u of %u permits are taken", fl_permits_taken(queue), queue->limit);
     if (n != (queue != NULL ? queue->n_holders : n))
         broken(c, "I4: %u holders, counted as %u", n, queue->n_holders);
     if (queue == NULL && n > 1)
@@ -125,34 +125,48 @@ static void check_blocks(struct checker *c, const struct lock *lock, const struc
     c->n_blocks += n;
 }
 
-static void mark_slot(struct checker *c, bool *is_taken, uint32_t limit, uint32_t slot)
+static void mark_slots(struct checker *c, bool *is_taken, uint32_t limit,
+                       const struct permits *permits)
 {
-    if (slot >= limit || is_taken[slot])
-        broken(c, "I11: slot %u of %u is invalid, or taken twice", slot, limit);
-    else
-        is_taken[slot] = true;
+    struct fl_slot_ranges ranges = fl_permits_slots(permits);
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < ranges.n; i++) {
+        for (uint32_t slot = ranges.at[i].first; slot <= ranges.at[i].last; slot++, n++) {
+            if (slot >= limit || is_taken[slot])
+                broken(c, "I11: slot %u of %u is invalid, or taken twice", slot, limit);
+            else
+                is_taken[slot] = true;
+        }
+    }
+    if (n != permits->n || ranges.n > FL_TERMS_RANGES_MAX)
+        broken(c, "I11: %u permits have %u slots in %u ranges", permits->n, n, ranges.n);
 }
 
 static void check_slots(struct checker *c, const struct lock *lock, const struct lock_queue *queue)
 {
     bool *is_taken = fl_xcalloc(queue->limit, sizeof *is_taken);
-    uint32_t n = queue->n_holders;
+    uint32_t n = 0, n_reserved = 0;
 
     for (fl_handle at = lock->holders; at != 0;
          at = fl_ring_next(c->m, IN_LOCK, lock->holders, at)) {
         const struct extra *extra = fl_extra(c->m, at);
 
-        mark_slot(c, is_taken, queue->limit, extra != NULL ? extra->slot : NO_SLOT);
+        mark_slots(c, is_taken, queue->limit, extra != NULL ? &extra->permits : &ONE_PERMIT);
+        n += fl_claim_permits(c->m, at);
     }
     FL_LIST_EACH(at, &queue->blocks)
     {
-        if (fl_block_of(at)->owner == NULL)
-            continue;
-        mark_slot(c, is_taken, queue->limit, fl_block_of(at)->slot);
-        n++;
+        const struct block *block = fl_block_of(at);
+
+        if (block->owner != NULL)
+            mark_slots(c, is_taken, queue->limit, &block->permits);
+        *(block->owner != NULL ? &n : &n_reserved) += block->permits.n;
     }
     if (n != fl_slots_taken(queue))
         broken(c, "I11: %u slots in use, %u marked", n, fl_slots_taken(queue));
+    if (n + n_reserved != fl_permits_taken(queue))
+        broken(c, "I4: %u permits, counted as %u", n + n_reserved, fl_permits_taken(queue));
     free(is_taken);
 }
 

@@ -369,7 +369,7 @@ static void unlink_hold(struct fl_machine *m, struct session *session, fl_handle
     if (claim->mode != FL_MODE_EXCLUSIVE || fl_claim_is_of_set(m, handle))
         fl_handle_set_remove(&m->by_token, handle);
     if (claim->has_extra)
-        fl_slot_give(m, fl_lock_queue(m, lock), fl_extra(m, handle)->slot);
+        fl_permits_release(m, fl_lock_queue(m, lock), &fl_extra(m, handle)->permits);
     ring_remove(m, IN_LOCK, &lock->holders, handle);
     if (lock->queue != 0)
         fl_lock_queue_at(m, lock->queue)->n_holders--;

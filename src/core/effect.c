@@ -25,6 +25,7 @@ void fl_effect_fill(const struct fl_machine *m, fl_handle handle, struct fl_effe
     effect->token = fl_claim_token(m, handle);
     effect->mode = (enum fl_mode)claim->mode;
     effect->limit = claim->mode == FL_MODE_COUNTED ? queue->limit : 0;
+    effect->take = claim->mode == FL_MODE_COUNTED ? fl_claim_permits(m, handle) : 0;
     effect->deadline_ms = claim->is_wait ? claim->due->node.key : 0;
     effect->waiters = queue != NULL ? queue->n_waiters : 0;
     effect->for_ms = m->now_ms > claim->since_ms ? m->now_ms - claim->since_ms : 0;

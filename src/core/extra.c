@@ -25,7 +25,7 @@ struct extra *fl_extra_add(struct fl_machine *m, fl_handle claim, struct fl_str 
     struct extra *extra = fl_xcalloc(1, sizeof *extra + value.len + parts.len);
 
     extra->claim = claim;
-    extra->slot = NO_SLOT;
+    extra->permits = ONE_PERMIT;
     extra->value_len = (uint16_t)value.len;
     extra->parts_len = (uint16_t)parts.len;
     fl_list_init(&extra->reserved);
@@ -71,7 +71,9 @@ void fl_extras_deinit(struct fl_machine *m)
 {
     size_t cursor = 0;
 
-    for (struct extra *extra; (extra = fl_map_next(&m->extras, &cursor)) != NULL;)
+    for (struct extra *extra; (extra = fl_map_next(&m->extras, &cursor)) != NULL;) {
+        fl_permits_deinit(&extra->permits);
         free(extra);
+    }
     fl_map_deinit(&m->extras);
 }

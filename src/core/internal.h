@@ -44,11 +44,20 @@ struct claim {
     fl_handle lock_prev, lock_next;
 };
 
-#define NO_SLOT UINT32_MAX
+/* What a claim waits for, or what a hold or block has. Other modes than counted: ONE_PERMIT. */
+struct permits {
+    uint32_t n;
+    uint32_t n_ranges; /* of slots; 0: it waits, is reserved, or is of level 1 */
+    union {
+        struct fl_slot_range only;
+        struct fl_slot_range *ranges; /* several; owned */
+    };
+};
+#define ONE_PERMIT ((struct permits){.n = 1})
 
 struct extra {
     fl_handle claim;
-    uint32_t slot;
+    struct permits permits;
     uint64_t terms_hash;     /* recognises a repeated request; 0: name, mode and limit do */
     fl_token set_token;      /* of the holds of a set */
     struct fl_list reserved; /* of a waiting set: block.in_owner, in the order of names */
@@ -76,7 +85,7 @@ struct block {
     fl_token token;
     fl_handle self, lock;
     fl_handle wait; /* reserved: the claim of its set */
-    uint32_t slot;
+    struct permits permits;
     uint8_t kind, mode;
 };
 
@@ -114,6 +123,7 @@ struct lock_queue {
     struct due *closing;   /* unfinished work, or a lock-delay of level 1; owned; NULL: open */
     struct fl_list blocks; /* oldest first */
     uint32_t n_blocks;
+    uint32_t n_surplus;  /* the permits of holders and blocks beyond one each */
     fl_handle newest;    /* the waiter with newest_only */
     struct slots *slots; /* owned; may be NULL */
 };
@@ -313,6 +323,13 @@ static inline bool fl_claim_is_of_set(const struct fl_machine *m, fl_handle clai
     return extra != NULL && (extra->set_token != 0 || extra->parts_len != 0);
 }
 
+static inline uint32_t fl_claim_permits(const struct fl_machine *m, fl_handle claim)
+{
+    const struct extra *extra = fl_extra(m, claim);
+
+    return extra != NULL ? extra->permits.n : 1;
+}
+
 /* The token that its holder knows; 0: it waits. */
 static inline fl_token fl_claim_token(const struct fl_machine *m, fl_handle handle)
 {
@@ -395,10 +412,12 @@ bool fl_claims_restored(struct fl_machine *m);
 /* --- Granting locks (grant.c) --- */
 
 enum fl_mode fl_lock_mode(const struct fl_machine *m, const struct lock *lock);
-/* Whether a request with `mode` can share the lock with its holders and blocks. */
-bool fl_lock_has_room(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode);
+/* Whether a request can share the lock with its holders and blocks. */
+bool fl_lock_has_room(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode,
+                      uint32_t n_permits);
 /* The same, and the lock is open. */
-bool fl_lock_admits(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode);
+bool fl_lock_admits(const struct fl_machine *m, const struct lock *lock, enum fl_mode mode,
+                    uint32_t n_permits);
 /* Whether the first waiter could hold the lock now. Never true between two entries. */
 bool fl_lock_missed_grant(const struct fl_machine *m, const struct lock *lock);
 /* Ends the holds of dead sessions, grants the lock to waiters that can have it, and deletes an idle
@@ -406,8 +425,9 @@ bool fl_lock_missed_grant(const struct fl_machine *m, const struct lock *lock);
 void fl_lock_grant_waiters(struct fl_machine *m, fl_handle lock);
 /* The same after the present command: for changes that touch several names. */
 void fl_lock_wake(struct fl_machine *m, fl_handle lock);
-/* Gives a new hold its slot and minimum hold, and starts its lease. */
-void fl_lock_begin_hold(struct fl_machine *m, fl_handle claim, uint32_t min_hold_ms);
+/* Gives a new hold its slots and minimum hold, and starts its lease. */
+void fl_lock_begin_hold(struct fl_machine *m, fl_handle claim, uint32_t n_permits,
+                        uint32_t min_hold_ms);
 /* Ends a dead session's hold. The caller then calls fl_lock_grant_waiters(). */
 void fl_lock_end_dead(struct fl_machine *m, fl_handle claim);
 /* Grants the lock to no one before `until_ms`. The latest end applies. */
@@ -500,12 +520,27 @@ struct block_owner *fl_block_owner(const struct fl_machine *m, struct fl_session
 bool fl_blocks_end(struct fl_machine *m, struct fl_session_id id);
 void fl_blocks_deinit(struct fl_machine *m);
 
-/* --- Slots (slot.c) --- */
+/* --- Permits and their slots (slot.c) --- */
 
-uint32_t fl_slot_take_lowest(struct fl_machine *m, struct lock_queue *queue);
-/* False: it is taken, or not below the limit. */
-bool fl_slot_take(struct fl_machine *m, struct lock_queue *queue, uint32_t slot);
-void fl_slot_give(struct fl_machine *m, struct lock_queue *queue, uint32_t slot); /* or NO_SLOT */
+static inline uint32_t fl_permits_taken(const struct lock_queue *queue)
+{
+    return queue->n_holders + queue->n_blocks + queue->n_surplus;
+}
+static inline struct fl_slot_ranges fl_permits_slots(const struct permits *permits)
+{
+    return (struct fl_slot_ranges){permits->n_ranges > 1 ? permits->ranges : &permits->only,
+                                   permits->n_ranges};
+}
+/* These three are for a hold or block that is in the queue's count already. */
+struct permits fl_permits_reserve(struct lock_queue *queue, uint32_t n); /* without slots */
+struct permits fl_permits_take_lowest(struct fl_machine *m, struct lock_queue *queue, uint32_t n);
+/* For loading. False: a slot is taken, or not below the limit. */
+bool fl_permits_restore(struct fl_machine *m, struct lock_queue *queue, struct fl_slot_ranges slots,
+                        struct permits *ret_permits);
+void fl_permits_release(struct fl_machine *m, struct lock_queue *queue, struct permits *permits);
+void fl_permits_deinit(struct permits *permits);
+/* Whether the lowest `n` free slots are more than FL_TERMS_RANGES_MAX ranges. */
+bool fl_slots_are_scattered(const struct lock_queue *queue, uint32_t n);
 uint32_t fl_slots_taken(const struct lock_queue *queue);
 /* Gives slots to the counted holds of level 1, in the order of their tokens. */
 void fl_slots_assign(struct fl_machine *m);

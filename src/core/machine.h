@@ -13,8 +13,8 @@
  *
  * Invariants, checked by fl_machine_check():
  *
- *   I1  a name has one exclusive holder, or shared holders only, or at most `limit` counted holders
- *       (blocks count as holders)
+ *   I1  a name has one exclusive holder, or shared holders only, or counted holders with at most
+ *       `limit` permits (blocks count as holders)
  *   I2  no name has a first waiter that could be granted
  *   I3  tokens of holders are distinct, except within a set, and at most the token counter
  *   I4  each hold and wait is once in its name's list, and once in its session's list
@@ -24,7 +24,8 @@
  *   I8  the usage of clients and prefixes is the sum over their sessions and names
  *   I9  with a placement table, this cluster is the home of each name that is held or waited for
  *   I10 a waiting set has reserved exactly its names before the one that it waits for
- *   I11 counted holds, and the blocks that they leave, have distinct slots below the limit
+ *   I11 counted holds, and the blocks that they leave, have one slot per permit: distinct, and
+ *       below the limit
  *   I12 a name has at most one live waiter with newest_only
  *   I13 a lease has one request, and a deadline unless it waits
  *   I14 only a lease that holds or waits is detached: no call awaits its answer, and it ends unless
@@ -121,6 +122,7 @@ struct fl_effect {
     fl_token token; /* GRANT, HOLD_END; ANSWER as its fl_answer says */
     enum fl_mode mode;
     uint32_t limit;
+    uint32_t take; /* the permits of a counted hold or wait */
     /* ANSWER QUEUED: the number of waiters before it. In a long queue counting is too expensive:
      * then it is the number of all other waiters. */
     uint32_t position;
@@ -301,6 +303,15 @@ void fl_machine_each_session(const struct fl_machine *m, fl_session_visitor visi
 bool fl_machine_page_sessions(const struct fl_machine *m, uint32_t max, uint32_t *place,
                               fl_session_visitor visit, void *ctx);
 
+struct fl_slot_range {
+    uint32_t first, last;
+};
+/* Ascending, with gaps between them; at most FL_TERMS_RANGES_MAX. */
+struct fl_slot_ranges {
+    const struct fl_slot_range *at;
+    uint32_t n;
+};
+
 /* One hold or wait. */
 struct fl_request_info {
     struct fl_session_id session;
@@ -312,9 +323,10 @@ struct fl_request_info {
     fl_token token;       /* 0: it waits */
     uint64_t since_ms;    /* log time: granted, or queued */
     uint64_t deadline_ms; /* log time; waits only */
-    uint32_t limit;       /* counted */
+    uint32_t limit, take; /* counted */
     bool has_slot;
-    uint32_t slot;
+    uint32_t slot; /* the lowest of `slots` */
+    struct fl_slot_ranges slots;
     struct fl_str value;
     uint64_t lease_until_ms; /* log time; 0: not the hold of a lease */
 };
@@ -350,6 +362,7 @@ struct fl_name_info {
     uint64_t held_since_ms;   /* log time, of the oldest holder; 0: none */
     uint64_t closed_until_ms; /* log time; of a lock-delay or minimum hold that leaves no permit */
     uint32_t blocks;
+    uint32_t permits_taken; /* counted: by holders and blocks */
 };
 /* Neither held, nor waited for, nor closed. */
 static inline bool fl_name_is_free(const struct fl_name_info *info)
@@ -378,8 +391,10 @@ struct fl_block_info {
     enum fl_mode mode;
     fl_token token;    /* of the hold that left it */
     uint64_t until_ms; /* log time; RESERVED: the deadline of the wait */
+    uint32_t take;     /* counted */
     bool has_slot;
-    uint32_t slot;
+    uint32_t slot; /* the lowest of `slots` */
+    struct fl_slot_ranges slots;
     struct fl_str waits_for; /* RESERVED */
     uint64_t since_ms;       /* RESERVED: when its set began to wait */
 };

@@ -58,7 +58,7 @@ static enum fl_answer check_homes(const struct fl_machine *m, struct plan *plan)
         enum fl_answer what = fl_machine__refuse_home(m, part->name, lock != 0);
 
         if (lock != 0 && fl_machine__is_draining(m, part->name) &&
-            fl_lock_admits(m, fl_lock_at(m, lock), part->mode))
+            fl_lock_admits(m, fl_lock_at(m, lock), part->mode, fl_part_permits(*part)))
             return FL_ANS_NAME_MOVING;
         if (what != FL_ANS_OK)
             return what;
@@ -81,13 +81,14 @@ static bool has_conflict(const struct fl_machine *m, const struct session *sessi
     return false;
 }
 
-static bool is_busy(const struct fl_machine *m, fl_handle handle, enum fl_mode mode, fl_handle wait)
+static bool is_busy(const struct fl_machine *m, fl_handle handle, struct fl_part part,
+                    fl_handle wait)
 {
     const struct lock *lock = fl_lock_at(m, handle);
     const struct lock_queue *queue = fl_lock_queue(m, lock);
     bool must_queue = queue != NULL && queue->waiters != 0 && queue->waiters != wait;
 
-    return must_queue || !fl_lock_admits(m, lock, mode);
+    return must_queue || !fl_lock_admits(m, lock, part.mode, fl_part_permits(part));
 }
 
 enum fl_answer fl_plan_check(const struct fl_machine *m, const struct session *session,
@@ -111,7 +112,7 @@ enum fl_answer fl_plan_check(const struct fl_machine *m, const struct session *s
     for (plan->stop = plan->first; plan->stop < plan->n; plan->stop++) {
         fl_handle lock = plan->locks[plan->stop];
 
-        if (lock != 0 && is_busy(m, lock, plan->parts[plan->stop].mode, wait))
+        if (lock != 0 && is_busy(m, lock, plan->parts[plan->stop], wait))
             break;
     }
     return FL_ANS_OK;

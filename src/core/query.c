@@ -138,16 +138,20 @@ static void visit_claim(const struct fl_machine *m, fl_handle handle, fl_request
         .token = fl_claim_token(m, handle),
         .since_ms = claim->since_ms,
         .deadline_ms = claim->is_wait ? claim->due->node.key : 0,
-        .has_slot = extra != NULL && extra->slot != NO_SLOT,
+        .has_slot = extra != NULL && extra->permits.n_ranges != 0,
         .value = fl_extra_value(extra),
         .lease_until_ms = lease_until_ms(session),
     };
     const struct lock_queue *queue = fl_lock_queue(m, fl_lock_at(m, claim->lock));
 
-    if (claim->mode == FL_MODE_COUNTED)
+    if (claim->mode == FL_MODE_COUNTED) {
         info.limit = queue->limit;
-    if (info.has_slot)
-        info.slot = extra->slot;
+        info.take = extra != NULL ? extra->permits.n : 1;
+    }
+    if (info.has_slot) {
+        info.slots = fl_permits_slots(&extra->permits);
+        info.slot = info.slots.at[0].first;
+    }
     visit(ctx, &info);
 }
 
@@ -285,7 +289,7 @@ static uint64_t blocked_until_ms(const struct fl_machine *m, const struct lock *
                    ? (uint64_t)fl_claim_at(m, lock->holders)->since_ms + extra->min_hold_ms
                    : 0;
     }
-    if (queue == NULL || queue->n_holders + queue->n_blocks < queue->limit)
+    if (queue == NULL || fl_permits_taken(queue) < queue->limit)
         return 0;
     FL_LIST_EACH(at, &queue->blocks)
     {
@@ -315,6 +319,8 @@ static void fill_name(const struct fl_machine *m, const struct lock *lock,
     info->mode = info->holders + info->blocks != 0 ? fl_lock_mode(m, lock) : FL_MODE_NONE;
     info->held_since_ms = info->holders != 0 ? fl_claim_at(m, lock->holders)->since_ms : 0;
     info->limit = queue != NULL && info->mode == FL_MODE_COUNTED ? queue->limit : 0;
+    if (info->limit != 0)
+        info->permits_taken = info->holders + queue->n_blocks + queue->n_surplus;
     if (queue != NULL && queue->closing != NULL && queue->closing->node.key > until_ms)
         until_ms = queue->closing->node.key;
     info->closed_until_ms = until_ms > m->now_ms ? until_ms : 0;
@@ -363,10 +369,13 @@ static struct fl_block_info info_of_block(const struct fl_machine *m, const stru
         .kind = block->kind,
         .mode = block->mode,
         .token = block->token,
-        .has_slot = block->slot != NO_SLOT,
-        .slot = block->slot != NO_SLOT ? block->slot : 0,
+        .take = block->mode == FL_MODE_COUNTED ? block->permits.n : 0,
+        .has_slot = block->permits.n_ranges != 0,
+        .slots = fl_permits_slots(&block->permits),
     };
 
+    if (info.has_slot)
+        info.slot = info.slots.at[0].first;
     if (block->owner != NULL) {
         info.session = block->owner->id;
         info.client = (struct fl_str){block->owner->client, block->owner->client_len};

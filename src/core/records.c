@@ -17,13 +17,39 @@ struct due *fl_due_load(struct fl_machine *m, struct fl_reader *r, fl_handle own
     return fl_due_new(m, owner, kind, at_ms, seq);
 }
 
-static uint32_t load_slot(struct fl_machine *m, struct fl_reader *r, fl_handle lock)
-{
-    uint32_t slot = 0;
+/* --- Slots --- */
 
-    fl_codec_varint32(&(struct fl_codec){.from = r}, &slot);
-    r->failed |= !fl_slot_take(m, fl_name_need_queue(m, lock), slot);
-    return slot;
+static void save_slots(struct fl_buf *buf, const struct permits *permits)
+{
+    struct fl_slot_ranges slots = fl_permits_slots(permits);
+
+    for (uint32_t i = 0; i < slots.n; i++) {
+        fl_buf_put_varint(buf, slots.at[i].first);
+        if (permits->n > 1)
+            fl_buf_put_varint(buf, slots.at[i].last);
+    }
+}
+
+static void load_slots(struct fl_machine *m, struct fl_reader *r, fl_handle lock, uint32_t n,
+                       struct permits *ret_permits)
+{
+    struct fl_slot_range ranges[FL_TERMS_RANGES_MAX];
+    uint32_t n_ranges = 0;
+
+    for (uint64_t left = n, first_min = 0; left != 0 && !r->failed; n_ranges++) {
+        uint64_t first = fl_reader_varint(r), last = n > 1 ? fl_reader_varint(r) : first;
+
+        r->failed |= n_ranges == FL_TERMS_RANGES_MAX || first < first_min || last < first ||
+                     last >= FL_LIMIT_MAX || last - first >= left;
+        if (r->failed)
+            return;
+        ranges[n_ranges] = (struct fl_slot_range){(uint32_t)first, (uint32_t)last};
+        left -= last - first + 1;
+        first_min = last + 2;
+    }
+    if (!r->failed)
+        r->failed = !fl_permits_restore(m, fl_name_need_queue(m, lock),
+                                        (struct fl_slot_ranges){ranges, n_ranges}, ret_permits);
 }
 
 /* --- Extras --- */
@@ -35,6 +61,7 @@ void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle han
     const struct extra *extra = fl_extra__find(m, handle);
     struct fl_terms terms = {
         .min_hold_ms = extra->min_hold_ms,
+        .take = extra->permits.n,
         .newest_only = queue != NULL && queue->newest == handle,
         .value = fl_extra_value(extra),
         .also = fl_extra_parts(extra),
@@ -44,8 +71,7 @@ void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle han
     fl_buf_put_varint(buf, extra->terms_hash);
     if (claim->is_wait)
         return;
-    if (claim->mode == FL_MODE_COUNTED)
-        fl_buf_put_varint(buf, extra->slot);
+    save_slots(buf, &extra->permits);
     fl_buf_put_varint(buf, extra->set_token);
     if (extra->set_token != 0) {
         fl_buf_put_u8(buf, extra->is_follower);
@@ -59,11 +85,17 @@ static bool terms_fit(const struct fl_machine *m, const struct claim *claim, str
     struct fl_part first = {fl_lock_name(m, lock), FL_MODE_EXCLUSIVE, 0};
     const char *why;
 
+    if (fl_terms_take_several(&terms) && m->level < 3)
+        return false;
+    if (terms.take != 0 && /* of this claim, which in a set need not be the first name */
+        (claim->mode != FL_MODE_COUNTED || terms.take > fl_lock_queue_at(m, lock->queue)->limit))
+        return false;
     if (terms.also.len != 0 &&
         (!claim->is_wait || !fl_part_next(&terms.also, &first) || terms.also.len == 0))
         return false;
     if (terms.newest_only && (!claim->is_wait || fl_lock_queue_at(m, lock->queue)->newest != 0))
         return false;
+    terms.take = first.take;
     return terms.lease_ms == 0 && !terms.wait_for_self &&
            fl_terms_fault(first, 0, &terms, false, &why) == NULL;
 }
@@ -81,13 +113,14 @@ int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
         return FL_E_MALFORMED;
     extra = fl_extra_add(m, handle, terms.value, terms.also);
     extra->min_hold_ms = terms.min_hold_ms;
+    extra->permits.n = terms.take != 0 ? terms.take : 1;
     extra->terms_hash = fl_reader_varint(r);
     if (terms.newest_only)
         fl_name_need_queue(m, claim->lock)->newest = handle;
     if (claim->is_wait)
         return fl_reader_failed(r) || extra->terms_hash == 0 ? FL_E_MALFORMED : FL_OK;
     if (claim->mode == FL_MODE_COUNTED)
-        extra->slot = load_slot(m, r, claim->lock);
+        load_slots(m, r, claim->lock, extra->permits.n, &extra->permits);
     set_token = fl_reader_varint(r);
     if (set_token != 0) {
         fl_claim_join_set(m, handle, set_token, false); /* requests are not indexed yet */
@@ -98,6 +131,8 @@ int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
 }
 
 /* --- Blocks --- */
+
+enum { MODE_HAS_PERMITS = 8 };
 
 static void save_owner(struct fl_buf *buf, const struct block_owner *owner)
 {
@@ -113,7 +148,9 @@ void fl_block_save(const struct fl_machine *m, struct fl_buf *buf, const struct 
                    const uint32_t *order)
 {
     fl_buf_put_u8(buf, block->kind);
-    fl_buf_put_u8(buf, block->mode);
+    fl_buf_put_u8(buf, (uint8_t)(block->mode | (block->permits.n > 1 ? MODE_HAS_PERMITS : 0)));
+    if (block->permits.n > 1)
+        fl_buf_put_varint(buf, block->permits.n);
     if (block->kind == FL_BLOCK_RESERVED) {
         fl_buf_put_varint(buf, order != NULL ? order[fl_claim_at(m, block->wait)->session] : 0);
         fl_buf_put_u64(buf, fl_claim_at(m, block->wait)->request_id);
@@ -122,8 +159,7 @@ void fl_block_save(const struct fl_machine *m, struct fl_buf *buf, const struct 
     save_owner(buf, block->owner);
     fl_buf_put_varint(buf, block->token);
     fl_due_save(buf, block->due);
-    if (block->mode == FL_MODE_COUNTED)
-        fl_buf_put_varint(buf, block->slot);
+    save_slots(buf, &block->permits);
 }
 
 static void load_owner(struct fl_machine *m, struct fl_reader *r, struct block *block)
@@ -141,15 +177,27 @@ int fl_block_load(struct fl_machine *m, struct fl_reader *r, fl_handle lock,
                   struct fl_buf *reservations)
 {
     uint8_t kind = fl_reader_u8(r), mode = fl_reader_u8(r);
+    uint32_t n_permits = 1;
+    struct lock_queue *queue;
     struct block *block;
 
+    if (mode == (FL_MODE_COUNTED | MODE_HAS_PERMITS) && m->level >= 3) {
+        mode = FL_MODE_COUNTED;
+        fl_codec_varint32(&(struct fl_codec){.from = r}, &n_permits);
+        if (n_permits < 2 || n_permits > FL_LIMIT_MAX)
+            return FL_E_MALFORMED;
+    }
     if (lock == 0 || m->level < 2 || kind == 0 || kind > FL_BLOCK_RESERVED ||
         mode == FL_MODE_NONE || mode > FL_MODE_COUNTED ||
         (mode == FL_MODE_COUNTED) != (fl_name_need_queue(m, lock)->limit != 0) ||
-        !fl_lock_has_room(m, fl_lock_at(m, lock), mode))
+        !fl_lock_has_room(m, fl_lock_at(m, lock), mode, 1))
+        return FL_E_MALFORMED;
+    queue = fl_name_need_queue(m, lock);
+    if (mode == FL_MODE_COUNTED && fl_permits_taken(queue) + n_permits > queue->limit)
         return FL_E_MALFORMED;
     block = fl_block_new(m, lock, kind, mode);
     if (kind == FL_BLOCK_RESERVED) {
+        block->permits = fl_permits_reserve(queue, n_permits);
         fl_buf_put_u32(reservations, block->self);
         fl_buf_put_u64(reservations, fl_reader_varint(r));
         fl_buf_put_u64(reservations, fl_reader_u64(r));
@@ -158,7 +206,7 @@ int fl_block_load(struct fl_machine *m, struct fl_reader *r, fl_handle lock,
         block->token = fl_reader_varint(r);
         block->due = fl_due_load(m, r, block->self, DUE_BLOCK);
         if (mode == FL_MODE_COUNTED)
-            block->slot = load_slot(m, r, lock);
+            load_slots(m, r, lock, n_permits, &block->permits);
     }
     return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;
 }

@@ -33,7 +33,7 @@ fl_handle fl_set_grant(struct fl_machine *m, const struct plan *plan, const stru
             fl_extra_add(m, hold, grant->value, FL_STR(""))->terms_hash = grant->terms_hash;
         if (plan->n > 1)
             fl_claim_join_set(m, hold, token, i != 0);
-        fl_lock_begin_hold(m, hold, grant->min_hold_ms);
+        fl_lock_begin_hold(m, hold, fl_part_permits(plan->parts[i]), grant->min_hold_ms);
         if (i == 0)
             first = hold;
     }
@@ -51,6 +51,8 @@ void fl_set_reserve(struct fl_machine *m, const struct plan *plan, fl_handle wai
             fl_block_new(m, fl_plan_lock(m, plan, i), FL_BLOCK_RESERVED, plan->parts[i].mode);
 
         block->wait = wait;
+        block->permits =
+            fl_permits_reserve(fl_name_need_queue(m, block->lock), fl_part_permits(plan->parts[i]));
         fl_list_append(&extra->reserved, &block->in_owner);
     }
     fl_usage_count_set(m, wait, 1);
@@ -99,6 +101,7 @@ void fl_set_advance(struct fl_machine *m, fl_handle wait)
         return;
     }
     fl_claim_requeue(m, wait, fl_plan_lock(m, &plan, plan.stop), plan.parts[plan.stop].mode);
+    fl_extra__find(m, wait)->permits.n = fl_part_permits(plan.parts[plan.stop]);
     fl_set_reserve(m, &plan, wait);
     fl_machine_emit_claim(m, FL_EFF_ENQUEUE, wait, FL_CAUSE_NONE);
 }
@@ -134,12 +137,13 @@ fl_handle fl_set_find(const struct fl_machine *m, fl_token token)
 }
 
 static bool is_part(const struct fl_machine *m, fl_handle handle, unsigned mode,
-                    const struct fl_part *part)
+                    const struct permits *permits, const struct fl_part *part)
 {
     const struct lock *lock = fl_lock_at(m, handle);
 
     return fl_str_equal(fl_lock_name(m, lock), part->name) && mode == part->mode &&
-           fl_lock_queue_at(m, lock->queue)->limit == part->limit;
+           fl_lock_queue_at(m, lock->queue)->limit == part->limit &&
+           permits->n == fl_part_permits(*part);
 }
 
 static bool wait_is_in_order(const struct fl_machine *m, fl_handle wait)
@@ -158,11 +162,12 @@ static bool wait_is_in_order(const struct fl_machine *m, fl_handle wait)
         const struct block *block = FL_CONTAINER_OF(at, struct block, in_owner);
 
         if (n == plan.first || block->wait != wait ||
-            !is_part(m, block->lock, block->mode, &plan.parts[n]))
+            !is_part(m, block->lock, block->mode, &block->permits, &plan.parts[n]))
             return false;
         n++;
     }
-    return n == plan.first && n < plan.n && is_part(m, claim->lock, claim->mode, &plan.parts[n]);
+    return n == plan.first && n < plan.n &&
+           is_part(m, claim->lock, claim->mode, &extra->permits, &plan.parts[n]);
 }
 
 bool fl_set_is_in_order(const struct fl_machine *m, fl_handle handle)

@@ -1,4 +1,5 @@
-/* The slots of a counted name: one bit each, up to the highest that was taken. */
+/* The permits of a counted name, and their slots: one bit each, up to the highest that was taken. A
+ * hold or block has its own as ranges. */
 #include "core/internal.h"
 
 #include <stdlib.h>
@@ -42,44 +43,146 @@ static void slots_free(struct fl_machine *m, struct slots *slots)
     free(slots);
 }
 
-uint32_t fl_slot_take_lowest(struct fl_machine *m, struct lock_queue *queue)
+/* The first slot from `at` on that is taken, or that is free; at most `end`. */
+static uint32_t find_slot(const struct slots *slots, uint32_t at, uint32_t end, bool is_taken)
 {
-    struct slots *slots = slots_with(m, queue, 0);
-    uint32_t bit;
+    for (; slots != NULL && at < end && at / 64 < slots->n_words; at = (at / 64 + 1) * 64) {
+        uint64_t word = is_taken ? slots->words[at / 64] : ~slots->words[at / 64];
 
-    while (slots_with(m, queue, slots->n_full)->words[slots->n_full] == UINT64_MAX)
+        if (word >> at % 64 != 0) {
+            at += (uint32_t)__builtin_ctzll(word >> at % 64);
+            return at < end ? at : end;
+        }
+    }
+    return is_taken || at > end ? end : at;
+}
+
+/* The lowest `n` free slots. Returns the number of their ranges; `ret_ranges` may be NULL. */
+static uint32_t find_lowest(const struct slots *slots, uint32_t n, struct fl_slot_range *ret_ranges)
+{
+    uint32_t n_ranges = 0;
+
+    for (uint32_t at = slots != NULL ? 64 * slots->n_full : 0; n != 0; n_ranges++) {
+        uint32_t first = find_slot(slots, at, UINT32_MAX, false);
+
+        at = find_slot(slots, first, first + n, true);
+        n -= at - first;
+        if (ret_ranges != NULL)
+            ret_ranges[n_ranges] = (struct fl_slot_range){first, at - 1};
+    }
+    return n_ranges;
+}
+
+/* Takes a range that is free, or frees one that is taken. */
+static void flip_range(struct slots *slots, struct fl_slot_range range)
+{
+    for (uint32_t word = range.first / 64; word <= range.last / 64; word++) {
+        uint64_t from = word == range.first / 64 ? UINT64_MAX << range.first % 64 : UINT64_MAX;
+        uint64_t to = word == range.last / 64 ? UINT64_MAX >> (63 - range.last % 64) : UINT64_MAX;
+
+        slots->words[word] ^= from & to;
+    }
+}
+
+static size_t memory_of_ranges(const struct permits *permits)
+{
+    return permits->n_ranges > 1 ? permits->n_ranges * sizeof *permits->ranges + 16 : 0;
+}
+
+/* Returns the memory for the ranges, which the caller fills. */
+static struct fl_slot_range *add_ranges(struct fl_machine *m, struct permits *permits, uint32_t n)
+{
+    permits->n_ranges = n;
+    m->other_memory += memory_of_ranges(permits);
+    if (n == 1)
+        return &permits->only;
+    permits->ranges = fl_xcalloc(n, sizeof *permits->ranges);
+    return permits->ranges;
+}
+
+static void take_slots(struct fl_machine *m, struct lock_queue *queue,
+                       const struct permits *permits)
+{
+    struct fl_slot_ranges ranges = fl_permits_slots(permits);
+    struct slots *slots = slots_with(m, queue, ranges.at[ranges.n - 1].last / 64);
+
+    for (uint32_t i = 0; i < ranges.n; i++)
+        flip_range(slots, ranges.at[i]);
+    slots->n_taken += permits->n;
+    while (slots->n_full < slots->n_words && slots->words[slots->n_full] == UINT64_MAX)
         slots->n_full++;
-    bit = (uint32_t)__builtin_ctzll(~slots->words[slots->n_full]);
-    slots->words[slots->n_full] |= UINT64_C(1) << bit;
-    slots->n_taken++;
-    return 64 * slots->n_full + bit;
 }
 
-bool fl_slot_take(struct fl_machine *m, struct lock_queue *queue, uint32_t slot)
+static void free_slots(struct fl_machine *m, struct lock_queue *queue,
+                       const struct permits *permits)
 {
-    uint64_t bit = UINT64_C(1) << slot % 64;
+    struct fl_slot_ranges ranges = fl_permits_slots(permits);
+    struct slots *slots = queue->slots;
 
-    if (slot >= queue->limit || (slots_with(m, queue, slot / 64)->words[slot / 64] & bit) != 0)
-        return false;
-    queue->slots->words[slot / 64] |= bit;
-    queue->slots->n_taken++;
-    return true;
-}
-
-void fl_slot_give(struct fl_machine *m, struct lock_queue *queue, uint32_t slot)
-{
-    struct slots *slots;
-
-    if (slot == NO_SLOT)
-        return;
-    slots = queue->slots;
-    slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
-    if (slots->n_full > slot / 64)
-        slots->n_full = slot / 64;
-    if (--slots->n_taken == 0) {
+    for (uint32_t i = 0; i < ranges.n; i++)
+        flip_range(slots, ranges.at[i]);
+    if (slots->n_full > ranges.at[0].first / 64)
+        slots->n_full = ranges.at[0].first / 64;
+    slots->n_taken -= permits->n;
+    if (slots->n_taken == 0) {
         slots_free(m, slots);
         queue->slots = NULL;
     }
+}
+
+struct permits fl_permits_reserve(struct lock_queue *queue, uint32_t n)
+{
+    queue->n_surplus += n - 1;
+    return (struct permits){.n = n};
+}
+
+struct permits fl_permits_take_lowest(struct fl_machine *m, struct lock_queue *queue, uint32_t n)
+{
+    struct permits permits = fl_permits_reserve(queue, n);
+    uint32_t n_ranges = n > 1 ? find_lowest(queue->slots, n, NULL) : 1;
+
+    (void)find_lowest(queue->slots, n, add_ranges(m, &permits, n_ranges));
+    take_slots(m, queue, &permits);
+    return permits;
+}
+
+bool fl_permits_restore(struct fl_machine *m, struct lock_queue *queue, struct fl_slot_ranges slots,
+                        struct permits *ret_permits)
+{
+    uint32_t n = 0;
+
+    for (const struct fl_slot_range *range = slots.at; range < slots.at + slots.n; range++) {
+        if (range->last >= queue->limit ||
+            find_slot(queue->slots, range->first, range->last + 1, true) <= range->last)
+            return false;
+        n += range->last - range->first + 1;
+    }
+    *ret_permits = fl_permits_reserve(queue, n);
+    memcpy(add_ranges(m, ret_permits, slots.n), slots.at, slots.n * sizeof *slots.at);
+    take_slots(m, queue, ret_permits);
+    return true;
+}
+
+void fl_permits_release(struct fl_machine *m, struct lock_queue *queue, struct permits *permits)
+{
+    if (permits->n > 1)
+        queue->n_surplus -= permits->n - 1;
+    if (permits->n_ranges != 0)
+        free_slots(m, queue, permits);
+    m->other_memory -= memory_of_ranges(permits);
+    fl_permits_deinit(permits);
+}
+
+void fl_permits_deinit(struct permits *permits)
+{
+    if (permits->n_ranges > 1)
+        free(permits->ranges);
+    *permits = ONE_PERMIT;
+}
+
+bool fl_slots_are_scattered(const struct lock_queue *queue, uint32_t n)
+{
+    return n > FL_TERMS_RANGES_MAX && find_lowest(queue->slots, n, NULL) > FL_TERMS_RANGES_MAX;
 }
 
 uint32_t fl_slots_taken(const struct lock_queue *queue)
@@ -100,7 +203,7 @@ void fl_slots_assign(struct fl_machine *m)
             continue;
         for (fl_handle at = lock->holders; at != 0;
              at = fl_ring_next(m, IN_LOCK, lock->holders, at))
-            fl_extra_need(m, at)->slot = fl_slot_take_lowest(m, queue);
+            fl_extra_need(m, at)->permits = fl_permits_take_lowest(m, queue, 1);
     }
 }
 

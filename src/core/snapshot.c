@@ -16,7 +16,7 @@
 #define MAGIC 0x504e534cu /* "LSNP" */
 /* The size of a piece; no record is longer. */
 #define PIECE_BYTES (64u * 1024)
-#define RECORD_MAX  (40u * 1024) /* a waiting set */
+#define RECORD_MAX  (40u * 1024) /* a waiting set, or scattered slots */
 /* Claims are prefetched this many records ahead. */
 #define AHEAD 16u
 

@@ -3,6 +3,27 @@
 #include "node/internal.h"
 #include "protocol/wire.h"
 
+/* Of one holder or block, so that a page of a thousand fits a message. */
+#define SHOWN_RANGES_MAX 64u
+
+static Fencelock__V1__SlotRange **wire_slots(struct fl_arena *arena, struct fl_slot_ranges slots,
+                                             uint32_t max, size_t *ret_n)
+{
+    Fencelock__V1__SlotRange **list;
+
+    *ret_n = slots.n < max ? slots.n : max;
+    if (*ret_n == 0)
+        return NULL;
+    list = fl_arena_alloc(arena, *ret_n * sizeof *list);
+    for (size_t i = 0; i < *ret_n; i++) {
+        FL_WIRE_NEW(arena, range, SlotRange, SLOT_RANGE);
+        range->first = slots.at[i].first;
+        range->last = slots.at[i].last;
+        list[i] = range;
+    }
+    return list;
+}
+
 static uint32_t lease_left_ms(const struct fl_node *node, const struct fl_request_info *info)
 {
     const struct live_session *live = fl_node__live_session(node, info->session);
@@ -26,6 +47,8 @@ Fencelock__V1__Holder *fl_node__holder(const struct fl_node *node, struct fl_are
     holder->value = fl_arena_text(arena, info->value);
     holder->is_lease = info->lease_until_ms != 0;
     FL_WIRE_SLOT(holder, HOLDER, info);
+    holder->take = info->take;
+    holder->slots = wire_slots(arena, info->slots, SHOWN_RANGES_MAX, &holder->n_slots);
     return holder;
 }
 
@@ -56,6 +79,8 @@ static void add_block(void *ctx, const struct fl_block_info *info)
     block->token = info->token;
     block->left_ms = info->until_ms > now_ms ? info->until_ms - now_ms : 0;
     FL_WIRE_SLOT(block, BLOCK, info);
+    block->take = info->take;
+    block->slots = wire_slots(blocks->arena, info->slots, SHOWN_RANGES_MAX, &block->n_slots);
     if (blocks->reader != NULL ? fl_node__may_read(blocks->node, *blocks->reader, info->waits_for)
                                : fl_machine_rules(blocks->node->machine) == NULL)
         block->waits_for = fl_arena_text(blocks->arena, info->waits_for);
@@ -119,6 +144,7 @@ static void add_held(void *ctx, const struct fl_request_info *info)
     }
     if (d->p->type == FL_REQ_ACQUIRE && !d->p->is_set) {
         FL_WIRE_SLOT(response, ACQUIRE_RESPONSE, info);
+        response->slots = wire_slots(&d->arena, info->slots, UINT32_MAX, &response->n_slots);
         return;
     }
     FL_WIRE_NEW(&d->arena, held, HeldLock, HELD_LOCK);
@@ -126,6 +152,8 @@ static void add_held(void *ctx, const struct fl_request_info *info)
     held->mode = fl_wire_mode(info->mode);
     held->limit = info->limit;
     FL_WIRE_SLOT(held, HELD_LOCK, info);
+    held->take = info->take;
+    held->slots = wire_slots(&d->arena, info->slots, UINT32_MAX, &held->n_slots);
     response->locks = fl_arena_grow(&d->arena, response->locks, response->n_locks);
     response->locks[response->n_locks++] = held;
 }

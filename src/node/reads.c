@@ -60,6 +60,7 @@ static void add_claim(void *ctx, const struct fl_request_info *info)
         waiter->client = fl_arena_text(&reading->arena, info->client);
         waiter->waiting_for_ms = for_ms;
         waiter->mode = fl_wire_mode(info->mode);
+        waiter->take = info->take;
         response->waiters = fl_arena_grow(&reading->arena, response->waiters, response->n_waiters);
         response->waiters[response->n_waiters++] = waiter;
     }
@@ -142,6 +143,7 @@ static bool add_name(void *ctx, const struct fl_name_info *info)
     item->holders = info->holders;
     item->waiters = info->waiters;
     item->blocks = info->blocks;
+    item->permits_taken = info->permits_taken;
     if (info->blocks != 0)
         item->block = fl_node__blocks(reading->node, &reading->arena, info->name, 1,
                                       &reading->request->identity, &(size_t){0})[0];

@@ -111,12 +111,13 @@ static bool read_options(struct fl_arguments *args, const Fencelock__V1__Session
     return true;
 }
 
-/* A limit of 0 is not the same as none: it becomes one that no mode accepts. */
+/* A count of 0 is not the same as none: it becomes one that no mode accepts. */
+#define COUNT_OF(message, field)                                                                   \
+    ((message)->has_##field##_case != 0 && (message)->field == 0 ? UINT32_MAX : (message)->field)
 #define PART_OF(message)                                                                           \
     ((struct fl_part){fl_str_from((message)->name),                                                \
                       (message)->mode != 0 ? (unsigned)(message)->mode : FL_MODE_EXCLUSIVE,        \
-                      (message)->has_limit_case != 0 && (message)->limit == 0 ? UINT32_MAX         \
-                                                                              : (message)->limit})
+                      COUNT_OF(message, limit), COUNT_OF(message, take)})
 
 static bool read_parts(struct fl_arguments *args, const Fencelock__V1__AcquireRequest *message,
                        struct fl_part *ret_first)
@@ -124,8 +125,9 @@ static bool read_parts(struct fl_arguments *args, const Fencelock__V1__AcquireRe
     *ret_first = message->n_locks != 0 ? PART_OF(message->locks[0]) : PART_OF(message);
     if (message->n_locks == 0)
         return true;
-    if (message->name[0] != '\0' || message->mode != 0 || message->has_limit_case != 0)
-        return fault(args, "locks", "cannot be combined with name, mode or limit");
+    if (message->name[0] != '\0' || message->mode != 0 || message->has_limit_case != 0 ||
+        message->has_take_case != 0)
+        return fault(args, "locks", "cannot be combined with name, mode, limit or take");
     fl_buf_clear(args->parts);
     for (size_t i = 0; i < message->n_locks; i++) {
         if (!knows_all_fields(args, &message->locks[i]->base))
@@ -156,6 +158,7 @@ static bool read_acquisition(struct fl_arguments *args,
     q->name = first.name;
     q->acquire.mode = first.mode;
     q->acquire.limit = first.limit;
+    q->acquire.terms.take = first.take;
     /* FAST counts also without Redis, so that clients behave the same with and without it. */
     args->field = fl_terms_fault(first, q->acquire.wait_ms, &q->acquire.terms,
                                  message->tier == FENCELOCK__V1__TIER__FAST, &args->why);

@@ -18,6 +18,7 @@ static const struct {
     [FL_FEATURE_WAIT_FOR_SELF] = {"wait_for_self", 3},
     [FL_FEATURE_KEPT_PLACES] = {"kept_places", 3},
     [FL_FEATURE_LONG_WAITS] = {"long_waits", 3},
+    [FL_FEATURE_TAKE] = {"take", 3},
 };
 
 bool fl_feature_is_available(enum fl_feature feature, uint32_t level)

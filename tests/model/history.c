@@ -17,7 +17,7 @@ struct claim {
     char name[32];
     size_t name_len;
     enum fl_mode mode;
-    uint32_t limit;
+    uint32_t take;
     fl_token token;
 };
 
@@ -100,7 +100,7 @@ static struct claim *add(struct history *h, const struct fl_effect *e, bool wait
                         .arrival = h->arrivals++,
                         .name_len = e->name.len,
                         .mode = e->mode,
-                        .limit = e->limit,
+                        .take = e->take,
                         .token = e->token};
     memcpy(c->name, e->name.data, e->name.len);
     return c;
@@ -115,12 +115,12 @@ static void check_exclusion(struct history *h, const struct fl_effect *e)
     {
         if (c->waits || c->is_dead || !is_on(c, e->name))
             continue;
-        n++;
+        n += c->take;
         if (c->mode != e->mode || e->mode == FL_MODE_EXCLUSIVE)
             broken(h, "L3: two holders of a name have incompatible modes");
     }
-    if (e->mode == FL_MODE_COUNTED && n >= e->limit)
-        broken(h, "L3: more holders than permits");
+    if (e->mode == FL_MODE_COUNTED && n + e->take > e->limit)
+        broken(h, "L3: more permits are held than the name has");
 }
 
 /* L7: no earlier waiter may exist that could be granted. */

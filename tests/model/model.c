@@ -29,7 +29,7 @@ struct wish {
     struct part {
         struct text name;
         enum fl_mode mode;
-        uint32_t limit;
+        uint32_t limit, permits;
     } parts[PARTS_MAX]; /* in byte order */
     struct text value;
     uint32_t n, newest_only;
@@ -74,8 +74,8 @@ struct claim {
     uint16_t call_id;
     uint64_t order; /* for holds: a number of the counter; for waits: the order of arrival */
     fl_token token;
-    uint32_t slot; /* + 1 */
-    uint32_t at;   /* its part; a wait has reserved the earlier ones */
+    uint32_t slots; /* one bit each */
+    uint32_t at;    /* its part; a wait has reserved the earlier ones */
     struct wish wish;
 };
 
@@ -85,7 +85,7 @@ struct block {
     struct fl_session_id session;
     struct part part;
     fl_token token;
-    uint32_t slot; /* + 1 */
+    uint32_t slots;
     uint64_t until_ms, order;
 };
 
@@ -147,7 +147,7 @@ static bool is_named(const struct text *text, struct fl_str name)
 static struct wish wish_of(const struct fl_command *c)
 {
     struct wish wish = {.value = text_of(c->terms.value), .newest_only = c->terms.newest_only};
-    struct fl_part part = {c->name, c->mode, c->limit};
+    struct fl_part part = {c->name, c->mode, c->limit, c->terms.take};
     struct fl_str also = c->terms.also;
 
     do {
@@ -156,7 +156,8 @@ static struct wish wish_of(const struct fl_command *c)
         FL_REQUIRE(i < PARTS_MAX);
         for (; i > 0 && fl_str_compare(part.name, str(&wish.parts[i - 1].name)) < 0; i--)
             wish.parts[i] = wish.parts[i - 1];
-        wish.parts[i] = (struct part){text_of(part.name), part.mode, part.limit};
+        wish.parts[i] =
+            (struct part){text_of(part.name), part.mode, part.limit, fl_part_permits(part)};
     } while (fl_part_next(&also, &part));
     return wish;
 }
@@ -190,6 +191,7 @@ static struct claim *claim_of(struct model *m, const struct session *session, ui
 /* Who has a name: holders, blocks and sets that have reserved it. */
 struct use {
     uint32_t holders, blocks, waiters, limit;
+    uint32_t permits; /* of holders and blocks */
     enum fl_mode mode;
 };
 
@@ -203,12 +205,15 @@ static struct use use_of(const struct model *m, struct fl_str name)
             continue;
         *(i < c->at ? &use.blocks : c->waits ? &use.waiters : &use.holders) += 1;
         use.limit = c->wish.parts[i].limit;
-        if (i < c->at || !c->waits)
+        if (i < c->at || !c->waits) {
             use.mode = c->wish.parts[i].mode;
+            use.permits += c->wish.parts[i].permits;
+        }
     }
     EACH_OF(b, m, blocks)
     if (is_named(&b->part.name, name)) {
         use.blocks++;
+        use.permits += b->part.permits;
         use.limit = b->part.limit;
         use.mode = b->part.mode;
     }
@@ -306,6 +311,11 @@ static void emit(struct model *m, struct fl_effect e)
     m->sink(m->ctx, &e);
 }
 
+static uint32_t take_of(const struct claim *c)
+{
+    return c->limit != 0 ? c->wish.parts[c->at].permits : 0;
+}
+
 static struct fl_effect about(const struct model *m, const struct claim *c)
 {
     return (struct fl_effect){
@@ -317,6 +327,7 @@ static struct fl_effect about(const struct model *m, const struct claim *c)
         .is_lease = c->session->is_lease,
         .mode = c->mode,
         .limit = c->limit,
+        .take = take_of(c),
         .deadline_ms = c->waits ? c->deadline_ms : 0,
         .waiters = count(m, str(&c->name), true, true),
     };
@@ -467,7 +478,8 @@ static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enu
 {
     bool was_told =
         (then == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED) || then == FL_ANS_SUPERSEDED;
-    bool is_plain = c->wish.n == 1 && c->wish.value.len == 0 && !c->wish.newest_only;
+    bool is_plain =
+        c->wish.n == 1 && c->wish.value.len == 0 && !c->wish.newest_only && take_of(c) <= 1;
     struct past past = {.request = c->request,
                         .name = is_plain ? c->name : text_of(FL_STR("")),
                         .wish = hash_of(&c->wish),
@@ -533,8 +545,8 @@ static void leave_block(struct model *m, const struct claim *c, enum fl_cause ca
     while (b->used)
         FL_REQUIRE(++b < m->blocks + CLAIMS_MAX);
     m->n_blocks += b == m->blocks + m->n_blocks;
-    *b = (struct block){true,    c->session->id, c->wish.parts[c->at], c->token,
-                        c->slot, until_ms,       m->next_order++};
+    *b = (struct block){true,     c->session->id, c->wish.parts[c->at], c->token,
+                        c->slots, until_ms,       m->next_order++};
 }
 
 static void end_wait(struct model *m, struct claim *c, enum fl_answer then, enum fl_cause cause)
@@ -575,15 +587,17 @@ static struct text end_holds(struct model *m, const struct claim *any, enum fl_c
 
 /* --- Granting --- */
 
-static bool admits(const struct model *m, struct fl_str name, enum fl_mode mode)
+static bool admits(const struct model *m, const struct part *part)
 {
+    struct fl_str name = str(&part->name);
     struct use use = use_of(m, name);
 
     if (closing_of(m, name) != NULL)
         return false;
     if (use.holders + use.blocks == 0)
         return true;
-    return use.mode == mode && (mode == FL_MODE_SHARED || use.holders + use.blocks < use.limit);
+    return use.mode == part->mode &&
+           (part->mode == FL_MODE_SHARED || use.permits + part->permits <= use.limit);
 }
 
 /* Another limit than the name has, or waiting for a lock of the same session. */
@@ -615,8 +629,7 @@ static enum fl_answer judge(const struct model *m, const struct claim *c, uint32
     for (*ret_at = c->at; *ret_at < c->wish.n; ++*ret_at) {
         const struct claim *first = next_claim(m, str(&parts[*ret_at].name), true, 0);
 
-        if ((first != NULL && first != c) ||
-            !admits(m, str(&parts[*ret_at].name), parts[*ret_at].mode))
+        if ((first != NULL && first != c) || !admits(m, &parts[*ret_at]))
             return FL_ANS_HELD;
     }
     *ret_at = 0;
@@ -650,13 +663,14 @@ static struct claim *enqueue(struct model *m, struct claim like, uint32_t at)
 
 static uint32_t free_slot(const struct model *m, struct fl_str name)
 {
-    for (uint32_t slot = 1;; slot++) {
+    for (uint32_t slot = 1;; slot <<= 1) {
         bool is_taken = false;
 
+        FL_REQUIRE(slot != 0);
         EACH_OF(c, m, claims)
-        is_taken |= c->slot == slot && is_named(&c->name, name);
+        is_taken |= (c->slots & slot) != 0 && is_named(&c->name, name);
         EACH_OF(b, m, blocks)
-        is_taken |= b->slot == slot && is_named(&b->part.name, name);
+        is_taken |= (b->slots & slot) != 0 && is_named(&b->part.name, name);
         if (!is_taken)
             return slot;
     }
@@ -680,8 +694,8 @@ static void grant(struct model *m, struct claim like)
         c->order = ++m->token;
         m->grants++;
         tell(m, FL_EFF_GRANT, c, FL_CAUSE_NONE);
-        if (m->level >= 2 && c->limit != 0)
-            c->slot = free_slot(m, str(&c->name));
+        for (uint32_t n = 0; m->level >= 2 && n < take_of(c); n++)
+            c->slots |= free_slot(m, str(&c->name));
         if (m->level < 2 && c->min_hold_ms != 0) {
             close_name(m, str(&c->name), m->now_ms + c->min_hold_ms);
             c->min_hold_ms = 0;
@@ -749,7 +763,7 @@ static bool promote(struct model *m, struct fl_str name, uint32_t *n)
         bool is_late = c->deadline_ms <= m->now_ms, may = may_take(m, c->session, name);
 
         if (!c->session->dead && !is_late && may &&
-            (!admits(m, name, c->mode) || m->token >= FL_TOKEN_MAX))
+            (!admits(m, &c->wish.parts[c->at]) || m->token >= FL_TOKEN_MAX))
             return true;
         if (!may_step(m, n))
             return false;
@@ -1337,9 +1351,12 @@ static void do_due(struct model *m)
 static void begin_level_2(struct model *m)
 {
     EACH_OF(c, m, claims)
-    EACH_OF(other, m, claims)
-    c->slot += c->limit != 0 && !c->waits && !other->waits && other->order <= c->order &&
-               is_named(&other->name, str(&c->name));
+    {
+        c->slots = c->limit != 0 && !c->waits;
+        EACH_OF(other, m, claims)
+        c->slots <<=
+            !other->waits && other->order < c->order && is_named(&other->name, str(&c->name));
+    }
 }
 
 /* --- From outside --- */
@@ -1403,6 +1420,20 @@ void model_apply(struct model *m, uint64_t index, uint64_t term, const struct fl
     }
 }
 
+static struct fl_slot_ranges ranges_of(uint32_t slots, struct fl_slot_range ranges[16])
+{
+    uint32_t n = 0;
+
+    for (uint32_t slot = 0; slot < 32; slot++) {
+        if ((slots >> slot & 1) == 0)
+            continue;
+        if (n == 0 || ranges[n - 1].last + 1 != slot)
+            ranges[n++].first = slot;
+        ranges[n - 1].last = slot;
+    }
+    return (struct fl_slot_ranges){ranges, n};
+}
+
 static void describe_claims(const struct model *m, struct fl_buf *text, struct fl_str name,
                             const struct session *session, bool waits)
 {
@@ -1411,6 +1442,7 @@ static void describe_claims(const struct model *m, struct fl_buf *text, struct f
 
     while ((c = session != NULL ? next_of_session(m, session, waits, at)
                                 : next_claim(m, name, waits, at)) != NULL) {
+        struct fl_slot_range ranges[16];
         struct fl_request_info info = {.session = c->session->id,
                                        .client = str(&c->session->client),
                                        .name = str(&c->name),
@@ -1418,8 +1450,11 @@ static void describe_claims(const struct model *m, struct fl_buf *text, struct f
                                        .call_id = c->call_id,
                                        .mode = c->mode,
                                        .token = c->token,
-                                       .has_slot = c->slot != 0,
-                                       .slot = c->slot != 0 ? c->slot - 1 : 0,
+                                       .take = take_of(c),
+                                       .has_slot = c->slots != 0,
+                                       .slot =
+                                           c->slots != 0 ? (uint32_t)__builtin_ctz(c->slots) : 0,
+                                       .slots = ranges_of(c->slots, ranges),
                                        .value = str(&c->wish.value),
                                        .lease_until_ms = waits ? 0 : c->session->due_ms,
                                        .since_ms = c->since_ms,
@@ -1459,7 +1494,7 @@ static uint64_t closed_until_ms(const struct model *m, struct fl_str name, struc
     if (holder != NULL && holder->mode == FL_MODE_EXCLUSIVE)
         until_ms = holder->since_ms + holder->min_hold_ms;
     EACH_OF(b, m, blocks)
-    if (is_named(&b->part.name, name) && use.holders + use.blocks >= use.limit &&
+    if (is_named(&b->part.name, name) && use.permits >= use.limit &&
         (until_ms == 0 || (use.limit != 0 ? b->until_ms < until_ms : b->until_ms > until_ms)))
         until_ms = b->until_ms;
     if (closing != NULL && closing->until_ms > until_ms)
@@ -1480,6 +1515,8 @@ static void describe_name(const struct model *m, struct fl_buf *text, struct fl_
         info.mode = use.mode;
         info.limit = use.mode == FL_MODE_COUNTED ? use.limit : 0;
     }
+    if (info.limit != 0) /* of a dead holder, the first permit is not counted */
+        info.permits_taken = use.permits - (use.holders - info.holders);
     if (fl_name_is_free(&info))
         return;
     trace_name(text, &info);

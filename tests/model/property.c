@@ -146,6 +146,29 @@ static void add_terms(struct fl_random *random, struct fl_command *c)
         c->terms.also = FL_STR("");
 }
 
+/* A pool of six, so that slots get scattered; "a/c" is the counted name of add_terms(). */
+static void add_permits(struct fl_random *random, struct fl_command *c)
+{
+    const struct fl_str sets[] = {FL_STR("\13\6\4pool\4" X "\1z"), FL_STR("\13\2\3a/c\2"),
+                                  FL_STR(X "\1b" X "\2\xc3\xa4")};
+    struct fl_command before = *c;
+    const char *why;
+
+    if (fl_random_chance(random, 3, 4)) {
+        c->name = FL_STR("pool");
+        c->mode = FL_MODE_COUNTED;
+        c->limit = 6;
+    }
+    c->terms.take = (uint32_t)fl_random_below(random, c->limit + 1);
+    if (fl_random_chance(random, 1, 2))
+        c->terms.take /= 2;
+    c->terms.also = FL_STR("");
+    if (fl_random_chance(random, 1, 3))
+        c->terms.also = sets[fl_random_below(random, FL_ARRAY_LEN(sets))];
+    if (fl_command_fault(c, &why) != NULL)
+        *c = before;
+}
+
 /* Turns the command into its like for a lease. Most IDs are new after a while; some are sessions'.
  */
 static void make_lease(struct fl_random *random, const struct step *step, struct fl_command *c)
@@ -200,6 +223,11 @@ static struct fl_command some_kind(struct fl_random *random, fl_token last, cons
 
     if (step->level >= 2 && c.type == FL_CMD_ACQUIRE)
         add_terms(random, &c);
+    if (step->level >= 3 && c.type == FL_CMD_ACQUIRE && fl_random_chance(random, 1, 3))
+        add_permits(random, &c);
+    if (step->level >= 3 && c.name.len != 0 && c.type != FL_CMD_ACQUIRE &&
+        fl_random_chance(random, 1, 4))
+        c.name = FL_STR("pool");
     if (step->level >= 2 && fl_random_chance(random, 1, 5))
         make_lease(random, step, &c);
     if (step->level >= 3)

@@ -62,6 +62,8 @@ void trace_effect(struct fl_buf *text, const struct fl_effect *e)
     fl_buf_printf(text, " s%llu/%llu \"%.*s\" token %llu %s/%u", (number)e->session.low,
                   (number)e->request_id, FL_STR_ARGS(e->name), (number)e->token,
                   fl_mode_text(e->mode), e->limit);
+    if (e->take > 1)
+        fl_buf_printf(text, " take %u", e->take);
     fl_buf_printf(text, " position %u waiters %u deadline %llu", e->position, e->waiters,
                   (number)e->deadline_ms);
     if (e->holder_token != 0)
@@ -87,7 +89,7 @@ uint64_t trace_hash_effect(uint64_t hash, const struct fl_effect *e)
                               e->request_id,
                               e->token,
                               e->mode,
-                              e->limit,
+                              e->limit | (e->take > 1 ? (uint64_t)e->take << 32 : 0),
                               e->position,
                               e->waiters,
                               e->deadline_ms,
@@ -113,9 +115,11 @@ void trace_command(struct fl_buf *text, const struct fl_command *c)
     if (c->type == FL_CMD_ACQUIRE)
         fl_buf_printf(text, "/%llu \"%.*s\" %s/%u wait %u", (number)c->request_id,
                       FL_STR_ARGS(c->name), fl_mode_text(c->mode), c->limit, c->wait_ms);
+    if (c->terms.take != 0)
+        fl_buf_printf(text, " take %u", c->terms.take);
     for (struct fl_part part; fl_part_next(&also, &part);)
-        fl_buf_printf(text, " also \"%.*s\" %s/%u", FL_STR_ARGS(part.name), fl_mode_text(part.mode),
-                      part.limit);
+        fl_buf_printf(text, " also \"%.*s\" %s/%u take %u", FL_STR_ARGS(part.name),
+                      fl_mode_text(part.mode), part.limit, part.take);
     if (c->terms.min_hold_ms != 0 || fl_terms_beyond_basic(&c->terms) != NULL)
         fl_buf_printf(text, " min-hold %u lease %u value \"%.*s\"%s", c->terms.min_hold_ms,
                       c->terms.lease_ms, FL_STR_ARGS(c->terms.value),
@@ -166,6 +170,12 @@ void trace_request(struct fl_buf *text, const struct fl_request_info *i)
         fl_buf_printf(text, "    slot %d value \"%.*s\" lease until %llu\n",
                       i->has_slot ? (int)i->slot : -1, FL_STR_ARGS(i->value),
                       (number)i->lease_until_ms);
+    if (i->take <= 1)
+        return;
+    fl_buf_printf(text, "    take %u:", i->take);
+    for (uint32_t n = 0; n < i->slots.n; n++)
+        fl_buf_printf(text, " %u-%u", i->slots.at[n].first, i->slots.at[n].last);
+    fl_buf_printf(text, "\n");
 }
 
 void trace_name(struct fl_buf *text, const struct fl_name_info *i)
@@ -174,6 +184,8 @@ void trace_name(struct fl_buf *text, const struct fl_name_info *i)
                   "name \"%.*s\" %s/%u: %u holders, %u waiters, %u blocks, closed until %llu\n",
                   FL_STR_ARGS(i->name), fl_mode_text(i->mode), i->limit, i->holders, i->waiters,
                   i->blocks, (number)i->closed_until_ms);
+    if (i->limit != 0 && i->permits_taken != i->holders + i->blocks)
+        fl_buf_printf(text, "  %u permits taken\n", i->permits_taken);
 }
 
 /* --- A machine --- */

@@ -64,6 +64,13 @@
     X(KIND_BLOCK_CLOSES_ALL, "a lock delay closes all permits")                                    \
     X(KIND_SLOT_NOT_LOWEST, "a freed slot is passed over")                                         \
     X(KIND_OLD_HOLDS_LACK_SLOTS, "holds of level 1 get no slot (I11)")                             \
+    X(KIND_TAKE_FITS_AS_ONE, "several permits are granted when one is free (L3)")                  \
+    X(KIND_TAKE_OVERTAKEN, "a request for few permits overtakes one for many (L7)")                \
+    X(KIND_TAKE_LOST_IN_QUEUE, "a request for several permits gets one after a wait")              \
+    X(KIND_TAKE_RESERVED_AS_ONE, "a waiting set reserves one of its permits (I10)")                \
+    X(KIND_TAKE_OF_RETRY_IGNORED, "a retry with another number of permits gets the grant")         \
+    X(KIND_TAKE_TOLD_AS_ONE_RANGE, "scattered slots are reported as adjacent ones (T1)")           \
+    X(KIND_TAKE_TOO_SCATTERED, "a grant has more ranges than a snapshot can hold (I11)")           \
     X(KIND_VALUE_LOST_IN_QUEUE, "a set that has waited has no value")                              \
     X(KIND_ANY_WAIT_SUPERSEDES, "a plain waiter ends the newest one")                              \
     X(KIND_RETRY_SUPERSEDES, "a repeated old wait ends a newer one")                               \

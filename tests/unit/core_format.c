@@ -274,6 +274,31 @@ static struct fl_buf waits_entry(void)
     return buf;
 }
 
+/* Scattered slots, a block, a wait and a reservation, each of several permits. */
+static struct fl_buf permits_entry(void)
+{
+    struct fl_buf buf = FL_BUF_INIT;
+    struct fl_command script[] = {
+        acquire(10, "payout/p", FL_MODE_COUNTED, 0),
+        acquire(11, "payout/p", FL_MODE_COUNTED, 0),
+        {.type = FL_CMD_RELEASE, .session = TWO, .name = {"payout/p", 8}, .token = 7},
+        {.type = FL_CMD_RELEASE, .session = TWO, .name = {"payout/p", 8}, .token = 8},
+        acquire(12, "payout/p", FL_MODE_COUNTED, 0),
+        acquire(13, "payout/z", FL_MODE_EXCLUSIVE, 0),
+        acquire(14, "payout/z", FL_MODE_EXCLUSIVE, 900),
+        acquire(15, "payout/p", FL_MODE_COUNTED, 900),
+    };
+
+    script[0].limit = script[1].limit = script[4].limit = script[7].limit = 9;
+    script[1].terms = (struct fl_terms){.take = 2, .min_hold_ms = 2000};
+    script[4].terms.take = script[7].terms.take = 3;
+    script[6].terms.also = FL_STR("\13\11\10payout/p\2");
+    fl_batch_begin(&buf, 3, 1100);
+    for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
+        fl_batch_add(&buf, &script[i]);
+    return buf;
+}
+
 static struct fl_buf snapshot_after(const struct fl_buf *entry)
 {
     struct fl_machine *m = rich_machine();
@@ -311,6 +336,12 @@ static void write_goldens(void)
     write_golden("command-kinds", &entry);
     fl_buf_deinit(&entry);
     write_golden("machine-snapshot-kinds", &kinds);
+    fl_buf_deinit(&kinds);
+    entry = permits_entry();
+    kinds = snapshot_after(&entry);
+    write_golden("command-permits", &entry);
+    fl_buf_deinit(&entry);
+    write_golden("machine-snapshot-permits", &kinds);
     fl_buf_deinit(&kinds);
 }
 
@@ -414,6 +445,11 @@ TEST(an_entry_of_level_2_has_no_waits_of_level_3)
     fl_buf_deinit(&entry);
 }
 
+TEST(several_permits_match_their_golden_files)
+{
+    assert_golden(permits_entry(), "command-permits", "machine-snapshot-permits");
+}
+
 /* --- Damage --- */
 
 static void flip_each_bit(const char *golden)
@@ -443,6 +479,7 @@ TEST(a_flipped_bit_in_a_later_snapshot_is_refused_or_gives_a_working_state)
 {
     flip_each_bit("machine-snapshot-kinds");
     flip_each_bit("machine-snapshot-waits");
+    flip_each_bit("machine-snapshot-permits");
 }
 
 static void all_commands(struct fl_buf *buf)

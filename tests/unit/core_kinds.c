@@ -76,7 +76,8 @@ static enum fl_answer acquire(struct story *s, const char *names, struct fl_comm
     command.mode = command.limit != 0 ? FL_MODE_COUNTED : FL_MODE_EXCLUSIVE;
     command.name = (struct fl_str){names, 1};
     while (*++names != '\0')
-        fl_part_put(&also, (struct fl_part){{names, 1}, command.mode, command.limit});
+        fl_part_put(&also,
+                    (struct fl_part){{names, 1}, command.mode, command.limit, command.terms.take});
     command.terms.also = (struct fl_str){(const char *)also.data, also.len};
     run(s, &command);
     fl_buf_deinit(&also);
@@ -96,8 +97,11 @@ static void show_claim(void *ctx, const struct fl_request_info *info)
     struct story *s = ctx;
 
     SHOW(s, "%s%c", info->token == 0 ? "<" : "", (char)info->session.low);
-    if (info->has_slot)
-        SHOW(s, "%u", info->slot);
+    for (uint32_t i = 0; i < info->slots.n; i++) {
+        SHOW(s, "%s%u", i != 0 ? "," : "", info->slots.at[i].first);
+        if (info->slots.at[i].last != info->slots.at[i].first)
+            SHOW(s, "-%u", info->slots.at[i].last);
+    }
     SHOW(s, "%.*s", FL_STR_ARGS(info->value));
 }
 
@@ -484,6 +488,122 @@ TEST_WITH(the_newest_wait_takes_the_place_of_the_one_that_it_ends, struct story 
     assert_string_equal(state(s), "a:A<D<C");
 }
 
+/* --- Several permits --- */
+
+#define TAKE(s, who, names, n, of, ...)                                                            \
+    ASK(s, who, names, .limit = (of), .terms.take = (n), __VA_ARGS__)
+
+TEST_WITH(several_permits_are_the_lowest_free_slots_and_one_token, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "p", 2, 8, .wait_ms = 0);
+    TAKE(s, 'B', "p", 1, 8, .wait_ms = 0);
+    assert_int_equal(TAKE(s, 'C', "p", 6, 8, .wait_ms = 0), FL_ANS_HELD);
+    RELEASE(s, 'A', "p", 1);
+    assert_int_equal(TAKE(s, 'D', "p", 7, 8, .wait_ms = 0), FL_ANS_GRANTED);
+    assert_int_equal(s->answer.token, 3);
+    assert_string_equal(state(s), "p:B2D0-1,3-7");
+}
+
+TEST_WITH(a_request_for_few_permits_waits_behind_one_for_many_until_that_gives_up, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "p", 3, 8, .wait_ms = 0);
+    TAKE(s, 'B', "p", 8, 8, .wait_ms = 100);
+    TAKE(s, 'C', "p", 2, 8, .wait_ms = 500);
+    TAKE(s, 'D', "p", 4, 8, .wait_ms = 500);
+    assert_string_equal(state(s), "p:A0-2<B<C<D");
+    at(s, s->now_ms + 100);
+    assert_string_equal(state(s), "p:A0-2C3-4<D");
+    RELEASE(s, 'A', "p", 1);
+    assert_string_equal(state(s), "p:C3-4D0-2,5");
+}
+
+TEST_WITH(a_retry_must_take_as_many_permits, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "p", 2, 8, .wait_ms = 0);
+    assert_int_equal(TAKE(s, 'A', "p", 2, 8, .wait_ms = 0), FL_ANS_GRANTED);
+    assert_int_equal(TAKE(s, 'A', "p", 3, 8, .wait_ms = 0), FL_ANS_REQUEST_REUSED);
+    assert_int_equal(TAKE(s, 'A', "p", 1, 8, .wait_ms = 0), FL_ANS_REQUEST_REUSED);
+    TAKE(s, 'B', "p", 1, 8, .wait_ms = 0);
+    assert_int_equal(TAKE(s, 'B', "p", 0, 8, .wait_ms = 0), FL_ANS_GRANTED);
+}
+
+TEST_WITH(a_minimum_hold_keeps_all_permits_of_its_hold, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "p", 3, 4, .terms.min_hold_ms = 100);
+    RELEASE(s, 'A', "p", 1);
+    TAKE(s, 'B', "p", 1, 4, .wait_ms = 0);
+    TAKE(s, 'C', "p", 2, 4, .wait_ms = 500);
+    assert_string_equal(state(s), "p:(A)B3<C");
+    at(s, s->now_ms + 100);
+    assert_string_equal(state(s), "p:B3C0-1");
+}
+
+TEST_WITH(a_waiting_set_reserves_all_its_permits, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "q", 2, 4, .wait_ms = 0);
+    TAKE(s, 'B', "pq", 3, 4, .wait_ms = 500);
+    assert_int_equal(TAKE(s, 'C', "p", 2, 4, .wait_ms = 0), FL_ANS_HELD);
+    TAKE(s, 'D', "p", 1, 4, .wait_ms = 0);
+    RELEASE(s, 'A', "q", 1);
+    assert_string_equal(state(s), "p:D0B1-3 q:B0-2");
+}
+
+TEST_WITH(the_largest_pool_can_be_taken_whole, struct story *s)
+{
+    s->level = 3;
+    TAKE(s, 'A', "p", 65, FL_LIMIT_MAX, .wait_ms = 0);
+    TAKE(s, 'B', "p", FL_LIMIT_MAX, FL_LIMIT_MAX, .wait_ms = 500);
+    RELEASE(s, 'A', "p", 1);
+    assert_string_equal(state(s), "p:B0-999999");
+}
+
+TEST_WITH(a_request_waits_while_the_free_slots_are_too_scattered_for_a_snapshot, struct story *s)
+{
+    struct fl_command hold = {.type = FL_CMD_ACQUIRE,
+                              .session = {1, 'A'},
+                              .name = FL_STR("p"),
+                              .mode = FL_MODE_COUNTED,
+                              .limit = FL_LIMIT_MAX,
+                              .terms.take = 120};
+    struct fl_command release = {.type = FL_CMD_RELEASE, .session = {1, 'A'}, .name = FL_STR("p")};
+
+    s->level = 3;
+    while (++hold.request_id <= 2 * FL_TERMS_RANGES_MAX)
+        apply(s, &hold);
+    for (release.token = 1; release.token < 2 * FL_TERMS_RANGES_MAX; release.token += 2)
+        apply(s, &release);
+    assert_int_equal(TAKE(s, 'B', "p", 120 * FL_TERMS_RANGES_MAX + 1, FL_LIMIT_MAX, .wait_ms = 500),
+                     FL_ANS_QUEUED);
+    RELEASE(s, 'A', "p", 2);
+    assert_int_equal(TAKE(s, 'B', "p", 120 * FL_TERMS_RANGES_MAX + 1, FL_LIMIT_MAX, .wait_ms = 500),
+                     FL_ANS_GRANTED);
+}
+
+TEST_WITH(an_entry_of_level_2_cannot_take_several_permits, struct story *s)
+{
+    const struct fl_terms terms[] = {{.take = 2}, {.also = FL_STR("\13\2\1q\2")}};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(terms); i++) {
+        struct fl_buf entry = FL_BUF_INIT;
+
+        fl_batch_begin(&entry, 2, 0);
+        fl_batch_add(&entry, &(struct fl_command){.type = FL_CMD_ACQUIRE,
+                                                  .session = {1, 'A'},
+                                                  .name = FL_STR("p"),
+                                                  .mode = FL_MODE_COUNTED,
+                                                  .limit = 2,
+                                                  .terms = terms[i]});
+        assert_int_equal(fl_machine_apply(s->m, ++s->index, 1, entry.data, entry.len, note, s),
+                         FL_E_MALFORMED);
+        fl_buf_deinit(&entry);
+    }
+}
+
 /* --- Snapshots --- */
 
 TEST_WITH(the_largest_waiting_set_fits_a_snapshot, struct story *s)
@@ -549,7 +669,10 @@ SEEDED_BUGS(FL_BUG_KIND_SET_IN_GIVEN_ORDER, FL_BUG_KIND_SET_RESERVES_NOTHING,
             FL_BUG_KIND_LEASE_ID_FORGOTTEN, FL_BUG_KIND_ANYBODYS_LEASE, FL_BUG_KIND_LEASE_ABOVE_MAX,
             FL_BUG_KIND_WITHDRAWN_BLOCKS, FL_BUG_KIND_BLOCK_WITHOUT_OWNER,
             FL_BUG_KIND_BLOCK_FREES_SLOT, FL_BUG_KIND_BLOCK_CLOSES_ALL, FL_BUG_KIND_SLOT_NOT_LOWEST,
-            FL_BUG_KIND_OLD_HOLDS_LACK_SLOTS, FL_BUG_KIND_VALUE_LOST_IN_QUEUE,
+            FL_BUG_KIND_OLD_HOLDS_LACK_SLOTS, FL_BUG_KIND_TAKE_FITS_AS_ONE,
+            FL_BUG_KIND_TAKE_OVERTAKEN, FL_BUG_KIND_TAKE_LOST_IN_QUEUE,
+            FL_BUG_KIND_TAKE_RESERVED_AS_ONE, FL_BUG_KIND_TAKE_OF_RETRY_IGNORED,
+            FL_BUG_KIND_TAKE_TOO_SCATTERED, FL_BUG_KIND_VALUE_LOST_IN_QUEUE,
             FL_BUG_KIND_ANY_WAIT_SUPERSEDES, FL_BUG_KIND_RETRY_SUPERSEDES,
             FL_BUG_KIND_SUPERSEDED_NOT_FINAL, FL_BUG_KIND_RESTORE_ENDS_LEASES,
             FL_BUG_KIND_RESTORE_GRANTS_LEASE, FL_BUG_KIND_LONGEST_LEASE_UNKNOWN,

@@ -177,7 +177,8 @@ const BLOCKS = { MIN_HOLD: "minimum hold", LOCK_DELAY: "lock delay", RESERVED: "
 const CAUSES = { SESSION_ENDED: "session ended by an operator", FORCE_RELEASED: "taken by an operator" };
 const inWords = (constant) => (!constant || constant.endsWith("_UNSPECIFIED") ? null : constant.toLowerCase().replaceAll("_", " "));
 const mode = (m, limit) => (m === "COUNTED" && limit ? `counted, ${limit} permits` : inWords(m) || "–");
-const slot = (of) => of.slot ?? null;
+const range = ({ first, last }) => (first === last ? first : `${first}–${last}`);
+const slot = (of) => (of.take > 1 ? `${of.slots.map(range).join(" ")} (${of.take} permits)` : of.slot ?? null);
 
 function heldBy(item) {
   if (item.holders > 0) return (item.client || "(no name)") + (item.holders > 1 ? ` and ${item.holders - 1} more` : "");
@@ -206,7 +207,8 @@ export function described(d, act) {
     d.holders.length < d.holder_count ? note(`Showing ${d.holders.length} of ${count(d.holder_count)} holders.`) : null,
     blocks(d, act),
     d.waiter_count > 0 ? [heading(d.waiter_count, d.waiters.length, "waiting"), table([
-      ["Client", (w) => client(w, act)], ["Waiting for", (w) => duration(w.waiting_for_ms), "number"], ["Mode", (w) => mode(w.mode, 0)]], d.waiters, "")] : null);
+      ["Client", (w) => client(w, act)], ["Waiting for", (w) => duration(w.waiting_for_ms), "number"], ["Mode", (w) => mode(w.mode, 0)],
+      ["Permits", (w) => (w.take > 1 ? count(w.take) : null), "number"]], d.waiters, "")] : null);
 }
 
 export function pastHolds(past) {

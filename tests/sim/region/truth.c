@@ -350,6 +350,7 @@ static void inherit_hold(void *history, const struct fl_request_info *hold)
                                                  .name = hold->name,
                                                  .mode = hold->mode,
                                                  .limit = hold->limit,
+                                                 .take = hold->take,
                                                  .token = hold->token});
 }
 
