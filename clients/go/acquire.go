@@ -14,6 +14,7 @@ const Forever time.Duration = backend.Forever
 
 type lockOptions struct {
 	backend.Request
+	take     uint32 // 0: not given
 	hasWait  bool
 	onError  func(error)
 	outlasts func(error) bool // whether the wait continues after an error of the connection; nil: after each
@@ -66,6 +67,15 @@ func Permits(limit uint32) LockOption {
 			backend.WarnOnce("Shared has no effect together with Permits")
 		}
 		o.Mode, o.Limit = wire.Counted, limit
+	}
+}
+
+// Take asks for this many of the Permits, all or none. In a set, it applies to each counted member.
+func Take(permits uint32) LockOption {
+	return func(o *lockOptions) {
+		if o.take = permits; permits == 0 {
+			o.invalid = invalidArgument("take", "take must be from 1 to the limit")
+		}
 	}
 }
 

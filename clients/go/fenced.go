@@ -40,7 +40,7 @@ type fenceOptions struct {
 	transaction sql.TxOptions
 }
 
-// Resource names what the lock protects; default: each of the lock's names, and its slot if it is counted.
+// Resource names what the lock protects; default: each of the lock's names, and its slots if it is counted.
 func Resource(name string) FenceOption {
 	return func(o *fenceOptions) { o.resource = name }
 }
@@ -192,14 +192,23 @@ func claimsOf(lock Grant, resource string) (claims []fenceClaim, _ error) {
 		case m.Mode != "counted":
 			claims = append(claims, fenceClaim{m.Name, token, m.Mode == "shared"})
 		case resource == "" && m.Slot != NoSlot:
-			slot := m.Name + slotSeparator + strconv.Itoa(m.Slot)
-			claims = append(claims, fenceClaim{m.Name, token, true}, fenceClaim{slot, token, false})
+			claims = append(claims, fenceClaim{m.Name, token, true})
+			for _, slot := range grantedSlots(lock, m) {
+				claims = append(claims, fenceClaim{m.Name + slotSeparator + strconv.Itoa(slot), token, false})
+			}
 		default:
 			return nil, invalidArgument("resource",
 				m.Name+": holders of a counted lock would refuse each other; pass a Resource that only this holder writes")
 		}
 	}
 	return claims, nil
+}
+
+func grantedSlots(lock Grant, m Member) []int {
+	if several, ok := lock.(interface{ SlotsOf(string) []int }); ok && len(several.SlotsOf(m.Name)) > 0 {
+		return several.SlotsOf(m.Name)
+	}
+	return []int{m.Slot}
 }
 
 func membersOf(lock Grant) (members []Member, err error) {

@@ -29,7 +29,7 @@ type Lock struct {
 
 func (l *Lock) adopt(hold backend.Hold, first wire.Part) {
 	if l.hold, l.grant = hold, hold.Grant(); l.grant.Locks == nil {
-		first.Slot = l.grant.Slot
+		first.Slot, first.Slots = l.grant.Slot, l.grant.Slots
 		l.grant.Locks = []wire.Part{first}
 	}
 	if l.LeaseID() != "" {

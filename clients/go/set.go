@@ -29,6 +29,7 @@ func Set(names ...string) []Member {
 var modes = map[string]wire.Mode{"exclusive": wire.Exclusive, "shared": wire.Shared, "counted": wire.Counted}
 
 func (o *lockOptions) setMembers(members []Member) {
+	isCounted := false
 	for _, m := range members {
 		part := wire.Part{Name: m.Name, Mode: modes[m.Mode], Limit: m.Permits}
 		if m.Mode == "" && m.Permits == 0 {
@@ -36,7 +37,14 @@ func (o *lockOptions) setMembers(members []Member) {
 		} else if m.Mode == "" {
 			part.Mode = wire.Counted
 		}
+		if part.Mode == wire.Counted && o.take > 1 {
+			part.Take = o.take
+		}
+		isCounted = isCounted || part.Mode == wire.Counted
 		o.Locks = append(o.Locks, part)
+	}
+	if o.take != 0 && !isCounted {
+		o.invalid = invalidArgument("take", "take is only valid in mode COUNTED, with a limit")
 	}
 	if len(o.Locks) > 0 {
 		o.Name, o.Mode, o.Limit = o.Locks[0].Name, o.Locks[0].Mode, o.Locks[0].Limit
@@ -76,14 +84,40 @@ func (l *Lock) Members() (members []Member) {
 
 // Slot says which permit of a counted lock this is, from 0: no other holder has the same. For a set, it is the slot of Name,
 // else of the first counted member.
-func (l *Lock) Slot() int {
-	var slot *uint32
+func (l *Lock) Slot() int { return slotOf(l.countedPart().Slot) }
+
+// Slots returns the slots of all its permits (see Take), ascending: Slot is the first.
+func (l *Lock) Slots() []int { return slotsOf(l.countedPart()) }
+
+// SlotsOf is Slots for one name of a set.
+func (l *Lock) SlotsOf(name string) []int {
 	for _, part := range l.grant.Locks {
-		if part.Slot != nil && (slot == nil || part.Name == l.name) {
-			slot = part.Slot
+		if part.Name == name {
+			return slotsOf(part)
 		}
 	}
-	return slotOf(slot)
+	return nil
+}
+
+func (l *Lock) countedPart() (found wire.Part) {
+	for _, part := range l.grant.Locks {
+		if part.Slot != nil && (found.Slot == nil || part.Name == l.name) {
+			found = part
+		}
+	}
+	return found
+}
+
+func slotsOf(part wire.Part) (slots []int) {
+	if part.Slot != nil && part.Slots == nil {
+		return []int{int(*part.Slot)}
+	}
+	for _, r := range part.Slots {
+		for slot := r.First; slot <= r.Last && slot < part.Limit; slot++ {
+			slots = append(slots, int(slot))
+		}
+	}
+	return slots
 }
 
 func slotOf(slot *uint32) int {

@@ -69,6 +69,11 @@ function count(value, name) {
   return Number(value);
 }
 
+/** The library reads 0 as one permit, but refuses more than the limit. @param {unknown} value @param {string} name */
+function take(value, name) {
+  return count(value, name) || 2 ** 32 - 1;
+}
+
 /** Not every truthy value: `shared: "false"` must not share the lock. @param {unknown} value @param {string} name */
 function flag(value, name) {
   if (value && ![true, 1, "true", "1"].some((yes) => yes === value)) throw wrongType(value, name, "true or false");
@@ -120,5 +125,5 @@ function members(names, defaults) {
 }
 
 module.exports = {
-  text, file, endpoints, time, milliseconds, wait, lease, count, flag, listener, signal, options, members,
+  text, file, endpoints, time, milliseconds, wait, lease, count, take, flag, listener, signal, options, members,
 };

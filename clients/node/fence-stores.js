@@ -68,11 +68,14 @@ function claimsOfLock(lock, resource) {
 }
 
 /** @param {GrantedName} member @param {bigint} token @returns {Claim[]} */
-function claimsOfName({ name, mode, slot }, token) {
+function claimsOfName({ name, mode, slot, slots }, token) {
   if (typeof name !== "string") throw new TypeError("each member of lock must have a name");
   if (mode !== "counted") return [{ resource: name, token, isShared: mode === "shared" }];
-  if (!Number.isInteger(slot) || Number(slot) < 0) throw needsOwnResource(name);
-  return [{ resource: name, token, isShared: true }, { resource: name + SLOT_SEPARATOR + slot, token, isShared: false }];
+  const ofSlots = (slots?.length ? slots : [slot]).map((each) => {
+    if (!Number.isInteger(each) || Number(each) < 0) throw needsOwnResource(name);
+    return { resource: name + SLOT_SEPARATOR + each, token, isShared: false };
+  });
+  return [{ resource: name, token, isShared: true }, ...ofSlots];
 }
 
 /** @param {string} name */

@@ -4,6 +4,8 @@ export interface GrantedName {
   readonly name: string;
   readonly mode?: Mode;
   readonly slot?: number;
+  /** Of several permits, instead of `slot`. */
+  readonly slots?: readonly number[];
 }
 
 /** A Lock, an Election, or a name and token that another process sent. */
@@ -14,7 +16,7 @@ export interface Grant extends GrantedName {
 }
 
 export interface FenceOptions {
-  /** What the lock protects. Default: each of its names, and the slot of a counted one. */
+  /** What the lock protects. Default: each of its names, and the slots of a counted one. */
   resource?: string;
   /** Default: that of the connection. SQLite is always serializable. */
   isolation?: "read uncommitted" | "read committed" | "repeatable read" | "serializable";

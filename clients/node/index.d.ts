@@ -55,6 +55,8 @@ export interface LockOptions {
   shared?: boolean;
   /** A semaphore with this many holders. The first holder sets the number. */
   permits?: number;
+  /** This many of the permits, all or none. In a set: of each counted name. */
+  take?: number;
   /** The fast tier, on Redis: for work that is only wasted when two clients do it. */
   fast?: boolean;
   /** Release the lock when progress() is not called for this time. */
@@ -87,9 +89,11 @@ export type Names = string | readonly NameInSet[] | ReadonlySet<NameInSet>;
 export interface Member {
   name: string;
   mode: Mode;
-  /** These two are of a counted name. */
+  /** These three are of a counted name. */
   permits: number;
   slot?: number;
+  /** One for each permit that was taken; `slot` is the first. */
+  slots?: readonly number[];
 }
 
 export interface ElectionOptions {
@@ -269,6 +273,8 @@ export class Lock {
   readonly members: readonly Member[];
   /** Which permit of a counted lock this is, from 0: no other holder has the same. Servers of release 0.1.0 give none. */
   readonly slot?: number;
+  /** The slots of all its permits (`take`), ascending. */
+  readonly slots: readonly number[];
   /** For the option `leaseId` in another process. Empty if the lock is not a lease. */
   readonly leaseId: string;
   /** A cluster without Redis grants a strict lock in place of a fast one. */

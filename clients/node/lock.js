@@ -6,12 +6,12 @@ const { LockLost } = require("./errors");
 const { koffi, lib } = require("./native");
 const { notify, warn, warnOnce } = require("./notices");
 const { callbacks, functions, listeners, listen, freeResult } = require("./relay");
-const { MODES, errorAt, lossOf, membersOf, slotFrom } = require("./values");
+const { MODES, errorAt, lossOf, membersOf } = require("./values");
 
 const OPTIONS = {
   wait: check.wait, shared: check.flag, permits: check.count, fast: check.flag, maxHold: check.milliseconds,
   minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
-  leaseId: check.text, newestOnly: check.flag,
+  leaseId: check.text, newestOnly: check.flag, take: check.take,
 };
 /** Timers stop while the machine is suspended, but a lease runs on. */
 const DEADLINE_CHECK_MAX_MS = 1000;
@@ -53,7 +53,7 @@ class Lock {
   /** @param {Session} session @param {unknown} names @param {unknown} options */
   static async acquire(session, names, options) {
     const given = check.options(options, "a lock", OPTIONS);
-    const { wait, fast, maxHold, minHold, signal, onWaiter, value, lease, leaseId, newestOnly } = given;
+    const { wait, fast, maxHold, minHold, signal, onWaiter, value, lease, leaseId, newestOnly, take } = given;
     const members = Array.isArray(names) || isSet(names) ? check.members(names, given) : undefined;
     const name = members ? members[0].name : check.text(names, "name");
     const target = members ? [members.map((each) => ({ name: each.name, ...nativeMode(each) })), members.length] : [name];
@@ -67,7 +67,7 @@ class Lock {
     try {
       lock.#adopt(await session.request(members ? lib.fl_acquire_all_async : lib.fl_acquire_async, [...target, {
         ...nativeMode(given), wait_ms: wait, max_hold_ms: maxHold, min_hold_ms: minHold, tier: fast ? 1 : 0,
-        value, lease_ms: lease, lease_id: leaseId, newest_only: newestOnly, ctx: lock.#number,
+        value, lease_ms: lease, lease_id: leaseId, newest_only: newestOnly, take, ctx: lock.#number,
         on_lost: callbacks.lost, on_waiter: onWaiter && callbacks.waiter, on_wait_error: callbacks.wait_error,
       }], signal, functions.lock_free));
       signal?.throwIfAborted(); // granted at the same moment
@@ -88,7 +88,9 @@ class Lock {
     this.members = membersOf(handle);
     this.mode = this.members.find(({ name }) => name === this.name)?.mode;
     this.tier = this.token === 0 ? "fast" : "strict";
-    this.slot = slotFrom(lib.fl_lock_slot(handle));
+    const counted = this.members.filter(({ slots }) => slots);
+    this.slots = (counted.find(({ name }) => name === this.name) ?? counted[0])?.slots ?? [];
+    this.slot = this.slots.at(0);
     this.leaseId = lib.fl_lock_lease_id(handle);
     if (!this.leaseId) return;
     this.#session.leases.set(this.#number, () => this.#watchDeadline());

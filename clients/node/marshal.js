@@ -19,6 +19,11 @@ function readArray(pointer, type, length) {
   return Array.from({ length }, (_, i) => read(pointer + BigInt(i * type.size), type));
 }
 
+/** @param {bigint} pointer @param {number} length @returns {number[]} */
+function readNumbers(pointer, length) {
+  return Array.from(koffi.decode(pointer, "int32_t", length));
+}
+
 /** @param {Function} itemAt takes `owner` and an index, and returns null after the last item
  * @param {bigint} owner @param {TypeObject} type */
 function readEach(itemAt, owner, type) {
@@ -67,4 +72,4 @@ function withStructures(call, parameters) {
   };
 }
 
-module.exports = { read, readArray, readEach, withStructures };
+module.exports = { read, readArray, readEach, readNumbers, withStructures };

@@ -11,7 +11,8 @@ const FastToken = koffi.struct({ value: "uint64_t" });
 
 const Holder = koffi.struct({
   client: koffi.array("char", 129), token: "uint64_t", held_for_ms: "uint64_t", lease_left_ms: "uint64_t", mode: "int",
-  fast_token: FastToken, value: "str", waits_for: "str", slot: "int32_t", kind: "int", reserved: reserved(1),
+  fast_token: FastToken, value: "str", waits_for: "str", slot: "int32_t", kind: "int", take: "uint32_t",
+  reserved: koffi.array("uint32_t", 1),
 });
 const ErrorInfo = koffi.struct({
   code: "int", retry_after_ms: "uint32_t", reason: koffi.array("char", 48), field: koffi.array("char", 48),
@@ -26,10 +27,11 @@ const ClientOptions = koffi.struct({
 const AcquireOptions = koffi.struct({
   mode: "int", limit: "uint32_t", wait_ms: "uint32_t", max_hold_ms: "uint32_t", on_lost: "void *", ctx: "uintptr_t",
   tier: "int", min_hold_ms: "uint32_t", on_waiter: "void *", on_wait_error: "void *", value: "str", lease_id: "str",
-  lease_ms: "uint32_t", newest_only: "bool", reserved: reserved(2),
+  lease_ms: "uint32_t", newest_only: "bool", is_waiter_optional: "bool", take: "uint32_t",
+  reserved: koffi.array("uint32_t", 3),
 });
 const SetMember = koffi.struct({
-  name: "str", mode: "int", limit: "uint32_t", slot: "int32_t", reserved: koffi.array("uint32_t", 3),
+  name: "str", mode: "int", limit: "uint32_t", slot: "int32_t", take: "uint32_t", slots: "void *",
 });
 const ElectionOptions = koffi.struct({
   on_elected: "void *", on_deposed: "void *", on_error: "void *", ctx: "uintptr_t", max_hold_ms: "uint32_t",
@@ -46,7 +48,7 @@ const Description = koffi.struct({
 const ListItem = koffi.struct({
   name: "str", mode: "int", limit: "uint32_t", holders: "uint32_t", waiters: "uint32_t", client: "str",
   token: "uint64_t", held_for_ms: "uint64_t", fast_token: FastToken, value: "str", kind: "int", blockers: "uint32_t",
-  left_ms: "uint64_t", reserved: reserved(1),
+  left_ms: "uint64_t", permits_taken: "uint32_t", reserved: koffi.array("uint32_t", 1),
 });
 const Listing = koffi.struct({ items: "void *", n_items: "size_t", next_page: "str", log_index: "uint64_t" });
 const PastHold = koffi.struct({
@@ -92,7 +94,6 @@ const FUNCTIONS = {
   fl_lock_token: ["uint64_t", ["void *"]],
   fl_lock_fast_token: ["uint64_t", ["void *"]], // a structure of one integer is returned as that integer
   fl_lock_member: ["void *", ["void *", "size_t"]],
-  fl_lock_slot: ["int32_t", ["void *"]],
   fl_lock_lease_id: ["str", ["void *"]],
   fl_lock_lost_cause: ["int", ["void *"]],
   fl_lock_delay_close: ["void", ["void *"]],

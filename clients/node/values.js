@@ -4,7 +4,7 @@
 const {
   FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
 } = require("./errors");
-const { read, readArray, readEach } = require("./marshal");
+const { read, readArray, readEach, readNumbers } = require("./marshal");
 const { lib, structs } = require("./native");
 
 const MODES = /** @type {api.Mode[]} */ (["", "exclusive", "shared", "counted"]);
@@ -38,8 +38,10 @@ function holderFrom(holder) {
 
 /** @param {bigint} lock @returns {api.Member[]} */
 function membersOf(lock) {
-  return readEach(lib.fl_lock_member, lock, structs.fl_set_member).map(({ name, mode, limit, slot }) => (
-    { name, mode: MODES[mode], permits: limit, slot: slotFrom(slot) }));
+  return readEach(lib.fl_lock_member, lock, structs.fl_set_member).map(({ name, mode, limit, slot, take, slots }) => ({
+    name, mode: MODES[mode], permits: limit, slot: slotFrom(slot),
+    ...(slot >= 0 && { slots: readNumbers(slots, take) }),
+  }));
 }
 
 /** @param {bigint | null} pointer @returns {api.Leader} */
@@ -109,5 +111,5 @@ function historyAt(pointer) {
 }
 
 module.exports = {
-  MODES, slotFrom, membersOf, leaderAt, errorAt, errorOf, lossOf, eventAt, descriptionAt, listingAt, historyAt,
+  MODES, membersOf, leaderAt, errorAt, errorOf, lossOf, eventAt, descriptionAt, listingAt, historyAt,
 };

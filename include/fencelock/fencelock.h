@@ -144,7 +144,8 @@ struct fl_holder {
     const char *waits_for; /* FL_HOLD_RESERVED, in a description: that name; else NULL */
     int32_t slot;          /* FL_COUNTED: see fl_lock_slot() */
     int kind;              /* enum fl_hold_kind */
-    uint64_t reserved[1];
+    uint32_t take;         /* FL_COUNTED: the number of its permits; else 0 */
+    uint32_t reserved[1];
 };
 
 /* Why a call failed. Programs use `code`, `reason` and `field`; people read `message`. */
@@ -338,7 +339,8 @@ struct fl_acquire_options {
     const char *value;
     /* With lease_ms: an ID from fl_lease_new_id(), so that another process can repeat the call;
      * NULL: the library chooses. Without lease_ms: acquires nothing, but returns the existing lease
-     * with this ID and name, or FL_E_LOST. If you give a mode, the lease must have it. */
+     * with this ID and name, or FL_E_LOST. If you give a mode or several permits, the lease must
+     * have them. */
     const char *lease_id;
     /* 1,000 to 30 days: holds the lock for this time without heartbeats. Only fl_release() ends it
      * earlier: it outlasts fl_lock_free(), the client and the process. on_lost reports the deadline
@@ -351,7 +353,10 @@ struct fl_acquire_options {
     bool newest_only;
     bool is_waiter_optional; /* no warning if on_waiter cannot run: for wrappers that always set it
                               */
-    uint64_t reserved[2];
+    /* FL_COUNTED: this many permits, all or none, up to `limit`; 0: one. More than one needs
+     * release 0.3.0 on all nodes and the gateway. */
+    uint32_t take;
+    uint32_t reserved[3];
 };
 
 /* One name of a set. */
@@ -359,8 +364,13 @@ struct fl_set_member {
     const char *name;
     enum fl_lock_mode mode; /* default: `mode` and `limit` of the options */
     uint32_t limit;
-    int32_t slot; /* only in results: see fl_lock_slot() */
-    uint32_t reserved[3];
+    int32_t slot;  /* only in results: see fl_lock_slot() */
+    uint32_t take; /* FL_COUNTED; default: that of the options. A set takes at most 4,000 permits */
+    __extension__ union {
+        const int32_t
+            *slots; /* only in results: `take` slots, ascending, of which `slot` is the first */
+        uint32_t reserved[2];
+    };
 };
 
 /* Acquires a lock. Waits in the name's FIFO queue for up to wait_ms. `options` may be NULL:
@@ -431,10 +441,14 @@ FL_API const struct fl_set_member *fl_lock_member(const struct fl_lock *lock, si
 /* Which permit of a counted lock this is, from 0 to limit - 1: no other holder has the same. Of a
  * set: that of fl_lock_name(), else of its first counted name. Otherwise FL_NO_SLOT. */
 FL_API int32_t fl_lock_slot(const struct fl_lock *lock);
+/* The slots of all permits of that name (`take`), ascending: fl_lock_slot() is the first. Returns
+ * their number, or 0. *ret_slots is valid until fl_lock_free(). */
+FL_API size_t fl_lock_slots(const struct fl_lock *lock, const int32_t **ret_slots);
 /* Calls `step` for each statement that fences this lock in a store, in an order that cannot
  * deadlock: a claim for an exclusive name, a shared check for a shared one, and for a counted one a
- * shared check and a claim of "NAME\x1fSLOT". Stops at a result other than 0, and returns it.
- * FL_E_LOST; FL_E_INVALID: a fast lock; FL_E_UNSUPPORTED: a counted lock without a slot. */
+ * shared check and a claim of "NAME\x1fSLOT" for each slot. Stops at a result other than 0, and
+ * returns it. FL_E_LOST; FL_E_INVALID: a fast lock; FL_E_UNSUPPORTED: a counted lock without a
+ * slot. */
 FL_API int fl_lock_fence(const struct fl_lock *lock,
                          int (*step)(void *ctx, const char *resource, uint64_t token,
                                      bool is_shared, struct fl_error_info *error),
@@ -530,7 +544,8 @@ FL_API void fl_client_fast_stats(struct fl_client *client, struct fl_fast_stats 
 struct fl_waiter {
     char client[129];
     uint64_t waiting_for_ms;
-    int mode; /* enum fl_lock_mode */
+    int mode;      /* enum fl_lock_mode */
+    uint32_t take; /* as in struct fl_holder */
     uint64_t reserved[4];
 };
 struct fl_description {
@@ -567,6 +582,11 @@ FL_API int fl_describe_async(struct fl_client *client, const char *name, enum fl
  * delay. */
 FL_API const struct fl_holder *fl_description_blocker(const struct fl_description *description,
                                                       size_t index);
+/* The slots of a holder or blocker (not a copy) of this description, as ascending ranges with both
+ * ends: the first 64, from index 0. False after the last. */
+FL_API bool fl_description_slots(const struct fl_description *description,
+                                 const struct fl_holder *holder, size_t index, int32_t *ret_first,
+                                 int32_t *ret_last);
 FL_API void fl_description_free(struct fl_description *description);
 
 struct fl_list_item {
@@ -581,7 +601,8 @@ struct fl_list_item {
     int kind;                        /* enum fl_hold_kind, of `client` */
     uint32_t blockers;               /* without a holder, `client` and `token` are of the oldest */
     uint64_t left_ms;                /* of its lease or delay; 0: FL_HOLD_SESSION */
-    uint64_t reserved[1];
+    uint32_t permits_taken;          /* FL_COUNTED: by holders and blockers */
+    uint32_t reserved[1];
 };
 struct fl_listing {
     struct fl_list_item *items;

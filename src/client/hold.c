@@ -190,10 +190,12 @@ static void on_refused(struct fl_hold *hold, const struct fl_hold_event *event)
         return; /* the next request follows the end of this one */
     }
     if (fl_request_is_too_new(&hold->request, &error))
-        fl_error_set(
-            &error, FL_E_UNSUPPORTED, "UNSUPPORTED",
-            "this endpoint runs release 0.1.0, which lacks sets, leases, values, newest-only and "
-            "minimum holds above 10 minutes: upgrade all nodes and gateways");
+        fl_error_set(&error, FL_E_UNSUPPORTED, "UNSUPPORTED", "%s: upgrade all nodes and gateways",
+                     fl_terms_take_several(&hold->request.terms)
+                         ? "several permits at once need release 0.3.0"
+                         : "this endpoint runs release 0.1.0, which lacks sets, leases, values, "
+                           "newest-only and "
+                           "minimum holds above 10 minutes");
     answer(hold, FL_HOLD_CANCELLING, event->now_ms, &error);
 }
 
@@ -378,27 +380,49 @@ uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
 
 /* ---- Members ---- */
 
+/* One allocation: the members, then their slots, then their names. */
+static struct fl_set_member *allocate_members(const struct fl_part *parts, unsigned n)
+{
+    size_t n_slots = 0, n_bytes = 0;
+    struct fl_set_member *members;
+    int32_t *slots;
+    char *names;
+
+    for (unsigned i = 0; i < n; i++) {
+        n_slots += parts[i].take;
+        n_bytes += parts[i].name.len + 1;
+    }
+    members = calloc(1, n * sizeof *members + n_slots * sizeof *slots + n_bytes);
+    if (members == NULL)
+        return NULL;
+    slots = (int32_t *)(members + n);
+    names = (char *)(slots + n_slots);
+    for (unsigned i = 0; i < n; i++) {
+        members[i].name = memcpy(names, parts[i].name.data, parts[i].name.len);
+        members[i].slots = slots;
+        names += parts[i].name.len + 1;
+        slots += parts[i].take;
+    }
+    return members;
+}
+
 int fl_hold_set_members(struct fl_hold *hold, const struct fl_part *parts, unsigned n)
 {
-    size_t size = n * sizeof(struct fl_set_member);
-    struct fl_set_member *members;
-    char *at;
+    struct fl_set_member *members = &hold->only_member;
 
-    for (unsigned i = 0; i < n; i++)
-        size += parts[i].name.len + 1;
-    members = n > 1 ? calloc(1, size) : &hold->only_member;
+    if (n > 1 || parts[0].take > 1)
+        members = allocate_members(parts, n);
+    else
+        members->name = hold->request.name;
     if (members == NULL)
         return FL_E_NOMEM;
-    at = (char *)(members + n);
     for (unsigned i = 0; i < n; i++) {
-        members[i] = (struct fl_set_member){.name = hold->request.name,
-                                            .mode = parts[i].mode,
-                                            .limit = parts[i].limit,
-                                            .slot = FL_NO_SLOT};
-        if (n > 1) {
-            members[i].name = memcpy(at, parts[i].name.data, parts[i].name.len);
-            at += parts[i].name.len + 1;
-        }
+        members[i].mode = parts[i].mode;
+        members[i].limit = parts[i].limit;
+        members[i].take = parts[i].mode == FL_COUNTED ? fl_part_permits(parts[i]) : 0;
+        members[i].slot = FL_NO_SLOT;
+        if (members[i].take <= 1)
+            members[i].slots = members[i].take == 1 ? &members[i].slot : NULL;
     }
     fl_hold_deinit(hold);
     hold->request.members = members;
@@ -408,6 +432,6 @@ int fl_hold_set_members(struct fl_hold *hold, const struct fl_part *parts, unsig
 
 void fl_hold_deinit(struct fl_hold *hold)
 {
-    if (hold->request.n_members > 1)
+    if (hold->request.n_members != 0 && hold->request.members != &hold->only_member)
         free(hold->request.members);
 }

@@ -105,7 +105,7 @@ struct fl_hold {
 
     const struct fl_hold_backend *backend; /* of the last request */
     struct fl_target *target;
-    struct fl_set_member only_member; /* of `request`, unless it is a set */
+    struct fl_set_member only_member; /* of `request`, with one name and one permit */
     uint64_t wait_until_ms;           /* UINT64_MAX: no limit */
     uint64_t retry_at_ms;
     struct fl_client_route route;

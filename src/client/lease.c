@@ -152,7 +152,9 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
         const Fencelock__V1__HeldLock *held = found->locks[n];
         const struct fl_set_member *wanted = &request->members[n_matched];
 
-        parts[n] = (struct fl_part){fl_str_from(held->name), held->mode, held->limit};
+        parts[n] = (struct fl_part){fl_str_from(held->name), held->mode, held->limit, held->take};
+        if (held->take > FL_TERMS_LIMIT_MAX)
+            return fl_error_set(error, FL_E_PROTOCOL, NULL, "the lease has too many permits");
         if (n_matched == request->n_members || strcmp(wanted->name, held->name) != 0)
             continue;
         if (!lease_of(hold)->takes_any_mode &&
@@ -160,6 +162,9 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
             return fl_error_set_invalid(
                 error, "lease_id",
                 "belongs to a lease with another mode or limit: give those of its acquire");
+        if (wanted->take > 1 && wanted->take != held->take)
+            return fl_error_set_invalid(error, "take",
+                                        "differs from the permits of the lease: omit it");
         n_matched++;
     }
     if (n_matched < request->n_members)
@@ -167,7 +172,7 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
     if (fl_hold_set_members(hold, parts, n) < 0)
         return fl_error_set_nomem(error);
     for (unsigned i = 0; i < n; i++)
-        request->members[i].slot = FL_WIRE_SLOT(found->locks[i]);
+        fl_wire_held_slots(&request->members[i], found->locks[i]);
     request->token = found->token;
     return FL_OK;
 }

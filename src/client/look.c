@@ -18,6 +18,7 @@ static void copy_waiter(struct fl_waiter *to, const Fencelock__V1__DescribeRespo
     fl_error_copy_text(to->client, sizeof to->client, from->client);
     to->waiting_for_ms = from->waiting_for_ms;
     to->mode = (int)from->mode;
+    to->take = fl_wire_take(from->mode, from->take);
 }
 
 /* The pointers in holders and blockers are borrowed from the pages. */
@@ -25,6 +26,7 @@ struct description_box {
     struct fl_description description;
     struct fl_holder *blockers;
     size_t n_blockers;
+    const Fencelock__V1__Holder **holder_messages; /* owned array, like description.holders */
 };
 
 /* Of the first page. False: out of memory. */
@@ -34,6 +36,22 @@ static bool add_blockers(struct description_box *box, const Fencelock__V1__Descr
     for (; box->blockers != NULL && box->n_blockers < page->n_blocks; box->n_blockers++)
         fl_wire_block(&box->blockers[box->n_blockers], page->blocks[box->n_blockers]);
     return box->blockers != NULL;
+}
+
+/* False: out of memory. */
+static bool add_holder_messages(struct description_box *box,
+                                const Fencelock__V1__DescribeResponse *page)
+{
+    size_t n = box->description.n_holders;
+    const Fencelock__V1__Holder **messages =
+        realloc(box->holder_messages, (n + page->n_holders + 1) * sizeof *messages);
+
+    if (messages == NULL)
+        return false;
+    box->holder_messages = messages;
+    for (size_t i = 0; i < page->n_holders; i++)
+        messages[n + i] = page->holders[i];
+    return true;
 }
 
 /* The last page decides the fields of the lock itself. False: out of memory. */
@@ -89,7 +107,7 @@ static void on_described(struct fl_client_call *call, void *response,
     Fencelock__V1__DescribeRequest *request = q->query.request;
     Fencelock__V1__DescribeResponse *page = response;
 
-    if (error != NULL || !keep_page(q, page) ||
+    if (error != NULL || !keep_page(q, page) || !add_holder_messages(q->box, page) ||
         !add_page(&q->box->description, page, q->waiters_max)) {
         fl_description_free((struct fl_description *)q->box);
         q->box = NULL;
@@ -151,12 +169,41 @@ const struct fl_holder *fl_description_blocker(const struct fl_description *desc
     return box != NULL && index < box->n_blockers ? &box->blockers[index] : NULL;
 }
 
+bool fl_description_slots(const struct fl_description *description, const struct fl_holder *holder,
+                          size_t index, int32_t *ret_first, int32_t *ret_last)
+{
+    const struct description_box *box = (const struct description_box *)description;
+    const Fencelock__V1__SlotRange *range = NULL;
+
+    *ret_first = *ret_last = FL_NO_SLOT;
+    if (box == NULL || holder == NULL)
+        return false;
+    if (holder->kind == FL_HOLD_SESSION || holder->kind == FL_HOLD_LEASE) {
+        const Fencelock__V1__Holder *message = box->holder_messages[holder - description->holders];
+
+        range = index < message->n_slots ? message->slots[index] : NULL;
+    } else {
+        const Fencelock__V1__DescribeResponse *page = fl_result__response(box);
+        const Fencelock__V1__Block *message = page->blocks[holder - box->blockers];
+
+        range = index < message->n_slots ? message->slots[index] : NULL;
+    }
+    if (range != NULL) {
+        *ret_first = (int32_t)range->first;
+        *ret_last = (int32_t)range->last;
+    } else if (index == 0) { /* releases before 0.3.0 send no ranges */
+        *ret_first = *ret_last = holder->slot;
+    }
+    return *ret_first != FL_NO_SLOT;
+}
+
 void fl_description_free(struct fl_description *description)
 {
     if (description == NULL)
         return;
     free(description->holders);
     free(description->waiters);
+    free(((struct description_box *)description)->holder_messages);
     fl_result__free(description);
 }
 
@@ -245,9 +292,12 @@ static struct fl_list_item item_from(const Fencelock__V1__ListResponse__Item *it
                               .value = item->value,
                               .kind = item->lease_left_ms != 0 ? FL_HOLD_LEASE : FL_HOLD_SESSION,
                               .blockers = item->blocks,
-                              .left_ms = item->lease_left_ms};
+                              .left_ms = item->lease_left_ms,
+                              .permits_taken = item->permits_taken};
     struct fl_holder blocker;
 
+    if (item->limit != 0 && item->permits_taken == 0) /* before release 0.3.0 */
+        to.permits_taken = item->holders + item->blocks;
     if (item->holders == 0 && item->block != NULL) {
         fl_wire_block(&blocker, item->block);
         to.client = item->block->client;

@@ -6,12 +6,12 @@
 #include "base/alloc.h"
 #include "client/lock.h"
 
-#define PART_HEAD_MAX 30 /* three varints */
+#define PART_HEAD_MAX 40 /* four varints */
 
 static struct fl_part part_of(const struct fl_set_member *member,
                               const struct fl_acquire_options *options)
 {
-    struct fl_part part = {fl_str_from(member->name), member->mode, member->limit};
+    struct fl_part part = {fl_str_from(member->name), member->mode, member->limit, member->take};
 
     if (part.mode == 0 && part.limit == 0) {
         part.mode = options->mode;
@@ -19,6 +19,8 @@ static struct fl_part part_of(const struct fl_set_member *member,
     }
     if (part.mode == 0)
         part.mode = FL_EXCLUSIVE;
+    if (part.mode == FL_COUNTED && part.take == 0)
+        part.take = options->take;
     return part;
 }
 
@@ -54,13 +56,16 @@ static bool has_no_mode(const struct fl_set_member *members, size_t n,
 static int check_arguments(const struct fl_set_member *members, size_t n,
                            const struct fl_acquire_options *options, struct fl_error_info *error)
 {
+    bool has_unused_take = options->take != 0;
+
     if (members == NULL || n == 0 || n > FL_TERMS_PARTS_MAX)
         return fl_error_set_invalid(error, "names", "must list 1 to 64 locks");
     if (fl_error_check_reserved(error, options->reserved, sizeof options->reserved) < 0)
         return FL_E_INVALID;
     for (size_t i = 0; i < n; i++)
-        if (fl_error_check_reserved(error, members[i].reserved, sizeof members[i].reserved) < 0)
-            return FL_E_INVALID;
+        has_unused_take &= members[i].take != 0 || part_of(&members[i], options).take == 0;
+    if (has_unused_take)
+        return fl_error_set_invalid(error, "take", "is only valid in mode COUNTED, with a limit");
     if (options->tier != FL_STRICT && options->tier != FL_FAST)
         return fl_error_set_invalid(error, "tier", "must be strict or fast");
     if (options->newest_only && options->wait_ms == FL_WAIT_FOREVER)
@@ -184,6 +189,7 @@ struct fl_lock *fl_request__new_lock(const struct fl_set_member *members, size_t
         *ret_code = fl_error_set_nomem(error);
         return NULL;
     }
+    terms.take = first.take;
     terms.also = (struct fl_str){(const char *)also.data, also.len};
     *ret_code = check_terms(first, &terms, options, error);
     if (*ret_code == FL_OK) {
@@ -200,14 +206,21 @@ const struct fl_set_member *fl_lock_member(const struct fl_lock *lock, size_t in
                                                                 : NULL;
 }
 
-int32_t fl_lock_slot(const struct fl_lock *lock)
+size_t fl_lock_slots(const struct fl_lock *lock, const int32_t **ret_slots)
 {
-    const struct fl_set_member *member;
-    int32_t slot = FL_NO_SLOT;
+    const struct fl_set_member *member, *found = NULL;
 
     for (size_t i = 0; (member = fl_lock_member(lock, i)) != NULL; i++)
-        if (member->slot != FL_NO_SLOT &&
-            (slot == FL_NO_SLOT || strcmp(member->name, lock->name) == 0))
-            slot = member->slot;
-    return slot;
+        if (member->slot != FL_NO_SLOT && (found == NULL || strcmp(member->name, lock->name) == 0))
+            found = member;
+    if (ret_slots != NULL)
+        *ret_slots = found != NULL ? found->slots : NULL;
+    return found != NULL ? found->take : 0;
+}
+
+int32_t fl_lock_slot(const struct fl_lock *lock)
+{
+    const int32_t *slots;
+
+    return fl_lock_slots(lock, &slots) != 0 ? slots[0] : FL_NO_SLOT;
 }

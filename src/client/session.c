@@ -246,11 +246,16 @@ void fl_request_refusal(const struct fl_client_request *request,
                           event->holder != NULL ? event->holder : &unknown);
 }
 
-/* Such a gateway ignores the terms, and misses the name or the session that they replace. */
+/* A gateway of release 0.1.0 ignores the terms, and misses the name or the session that they
+ * replace. Gateways and leaders of 0.2.0 refuse what they do not know. */
 bool fl_request_is_too_new(const struct fl_client_request *request,
                            const struct fl_error_info *error)
 {
-    return error->code == FL_E_INVALID && fl_terms_beyond_basic(&request->terms) != NULL &&
+    if (error->code != FL_E_INVALID)
+        return false;
+    if (strcmp(error->field, "message") == 0 || strcmp(error->field, "call") == 0)
+        return fl_terms_take_several(&request->terms);
+    return fl_terms_beyond_basic(&request->terms) != NULL &&
            (strcmp(error->field, "name") == 0 || strcmp(error->field, "session_id") == 0);
 }
 
@@ -258,8 +263,8 @@ void fl_request_note_grant(struct fl_client_request *request, const struct fl_se
 {
     request->token = event->token;
     request->tier = event->tier; /* strict, if the cluster has no fast tier */
-    for (unsigned i = 0; event->slots != NULL && i < request->n_members; i++)
-        request->members[i].slot = event->slots[i];
+    for (unsigned i = 0; event->copy_slots != NULL && i < request->n_members; i++)
+        event->copy_slots(event->grant, i, &request->members[i]);
 }
 
 /* Nobody has worked under this grant, so it must leave no minimum hold. The release follows,

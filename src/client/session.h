@@ -80,7 +80,7 @@ enum fl_session_event_type {
     FL_SESSION_EV_OPENED,   /* session_id, ttl_ms, known, page, next_page; also after each change of
                                the   leader, and for each further page */
     FL_SESSION_EV_ACK,      /* seq */
-    FL_SESSION_EV_ACQUIRED, /* request_id, is_granted, token, tier, slots, is_cancelled,
+    FL_SESSION_EV_ACQUIRED, /* request_id, is_granted, token, tier, grant, is_cancelled,
                                is_superseded, name, holder */
     FL_SESSION_EV_RELEASED, /* request_id */
     FL_SESSION_EV_LOST,     /* request_id, token, cause, by, reason */
@@ -109,7 +109,9 @@ struct fl_session_event {
     uint64_t seq, request_id, token;
     enum fl_lock_tier tier;
     bool is_granted, is_cancelled, is_superseded;
-    const int32_t *slots;           /* FL_TERMS_PARTS_MAX, in the order of the members; or NULL */
+    /* Copies the slots of `grant` to the member with this index; may be NULL. */
+    void (*copy_slots)(const void *grant, unsigned index, struct fl_set_member *member);
+    const void *grant;
     const char *name;               /* of `holder`; NULL: that of the request */
     const struct fl_holder *holder; /* or NULL */
     enum fl_lost_cause cause;

@@ -75,6 +75,7 @@ void fl_wire_holder(struct fl_holder *to, const Fencelock__V1__Holder *from)
                              .mode = (int)from->mode,
                              .value = text_or_null(from->value),
                              .slot = FL_WIRE_SLOT(from),
+                             .take = fl_wire_take(from->mode, from->take),
                              .kind = from->is_lease ? FL_HOLD_LEASE : FL_HOLD_SESSION};
     fl_error_copy_text(to->client, sizeof to->client, from->client);
 }
@@ -86,12 +87,45 @@ void fl_wire_block(struct fl_holder *to, const Fencelock__V1__Block *from)
                              .mode = (int)from->mode,
                              .waits_for = text_or_null(from->waits_for),
                              .slot = FL_WIRE_SLOT(from),
+                             .take = fl_wire_take(from->mode, from->take),
                              .kind = FL_HOLD_LOCK_DELAY};
     if (from->kind == FENCELOCK__V1__BLOCK__KIND__MIN_HOLD)
         to->kind = FL_HOLD_MIN_HOLD;
     else if (from->kind == FENCELOCK__V1__BLOCK__KIND__RESERVED)
         to->kind = FL_HOLD_RESERVED;
     fl_error_copy_text(to->client, sizeof to->client, from->client);
+}
+
+/* Slots that the answer lacks become FL_NO_SLOT, which no fence accepts. */
+static void copy_ranges(struct fl_set_member *to, int32_t slot,
+                        Fencelock__V1__SlotRange *const *ranges, size_t n_ranges)
+{
+    int32_t *slots = (int32_t *)to->slots;
+    uint32_t n = 0;
+
+    to->slot = slot;
+    if (to->take <= 1)
+        return; /* `slots` points to `slot` */
+    for (size_t i = 0; i < n_ranges; i++)
+        for (uint32_t at = ranges[i]->first; at <= ranges[i]->last && n < to->take; at++)
+            slots[n++] = (int32_t)at;
+    while (n < to->take)
+        slots[n++] = FL_NO_SLOT;
+}
+
+void fl_wire_held_slots(struct fl_set_member *to, const Fencelock__V1__HeldLock *from)
+{
+    copy_ranges(to, FL_WIRE_SLOT(from), from->slots, from->n_slots);
+}
+
+static void copy_granted_slots(const void *grant, unsigned index, struct fl_set_member *member)
+{
+    const Fencelock__V1__AcquireResponse *response = grant;
+
+    if (index < response->n_locks)
+        fl_wire_held_slots(member, response->locks[index]);
+    else
+        copy_ranges(member, FL_WIRE_SLOT(response), response->slots, response->n_slots);
 }
 
 /* --- The session's stream --- */
@@ -137,6 +171,10 @@ static void list_members(struct fl_wire_acquire *to, const struct fl_client_requ
         part->limit = request->members[i].limit;
         if (part->limit != 0)
             part->has_limit_case = FENCELOCK__V1__ACQUIRE_REQUEST__PART__HAS_LIMIT_LIMIT;
+        if (request->members[i].take > 1) {
+            part->has_take_case = FENCELOCK__V1__ACQUIRE_REQUEST__PART__HAS_TAKE_TAKE;
+            part->take = request->members[i].take;
+        }
         to->list[i] = part;
     }
     to->message.locks = to->list;
@@ -314,12 +352,8 @@ int fl_wire_answer(struct fl_wire_answer *to, const Fencelock__V1__AcquireRespon
     event->is_cancelled = response->cause == FENCELOCK__V1__CAUSE__CANCELLED;
     event->is_superseded = response->cause == FENCELOCK__V1__CAUSE__SUPERSEDED;
     event->name = text_or_null(response->busy_name);
-    if (response->n_locks != 0 || FL_WIRE_SLOT(response) != FL_NO_SLOT) {
-        for (size_t i = 0; i < FL_TERMS_PARTS_MAX; i++)
-            to->slots[i] =
-                i < response->n_locks ? FL_WIRE_SLOT(response->locks[i]) : FL_WIRE_SLOT(response);
-        event->slots = to->slots;
-    }
+    event->copy_slots = copy_granted_slots;
+    event->grant = response;
     if (response->holder != NULL) {
         fl_wire_holder(&to->holder, response->holder);
         event->holder = &to->holder;

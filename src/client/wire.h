@@ -23,6 +23,14 @@ void fl_wire_block(struct fl_holder *to, const Fencelock__V1__Block *from);
 #define FL_WIRE_SLOT(message)                                                                      \
     ((message)->has_slot_case != 0 ? (int32_t)(message)->slot : FL_NO_SLOT)
 
+/* Sets `slot` and `slots` of a member from fl_hold_set_members(). */
+void fl_wire_held_slots(struct fl_set_member *to, const Fencelock__V1__HeldLock *from);
+/* Releases before 0.3.0 send no `take`. */
+static inline uint32_t fl_wire_take(Fencelock__V1__Mode mode, uint32_t take)
+{
+    return take != 0 ? take : mode == FENCELOCK__V1__MODE__COUNTED;
+}
+
 /* An AcquireRequest with room for its names. It borrows from the client's request. */
 struct fl_wire_acquire {
     Fencelock__V1__AcquireRequest message;
@@ -35,7 +43,6 @@ void fl_wire_acquire(struct fl_wire_acquire *to, const struct fl_client_request 
 struct fl_wire_answer {
     struct fl_session_event event;
     struct fl_holder holder;
-    int32_t slots[FL_TERMS_PARTS_MAX];
 };
 /* `response` may be NULL. FL_E_PROTOCOL. */
 int fl_wire_answer(struct fl_wire_answer *to, const Fencelock__V1__AcquireResponse *response);

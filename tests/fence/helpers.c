@@ -3,6 +3,7 @@
  *     helpers sqlite FENCE.SQL | helpers postgresql CONNINFO     (where the fence is loaded) */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <fencelock/fence_postgresql.h>
 #include <fencelock/fence_sqlite.h>
@@ -45,19 +46,18 @@ static char *read_file(const char *path)
 static const struct {
     const char *resource;
     int code;
-} later_claims[] = {{"written", FL_E_STALE},
-                    {"read", FL_E_STALE},
-                    {"gpu", FL_E_STALE},
-                    {"gpu\0370", FL_E_STALE},
-                    {"gpu\0371", 0}};
+} later_claims[] = {{"written", FL_E_STALE},  {"read", FL_E_STALE},     {"gpu", FL_E_STALE},
+                    {"gpu\0370", FL_E_STALE}, {"gpu\0379", FL_E_STALE}, {"gpu\03710", FL_E_STALE},
+                    {"gpu\03711", 0}};
 #define N_LATER_CLAIMS (sizeof later_claims / sizeof later_claims[0])
 
 /* A lease, which needs no open client. Its token is above 1. */
 static struct fl_lock *acquire_set(void)
 {
-    const struct fl_set_member members[] = {{.name = "written"},
-                                            {.name = "read", .mode = FL_SHARED},
-                                            {.name = "gpu", .mode = FL_COUNTED, .limit = 2}};
+    const struct fl_set_member members[] = {
+        {.name = "written"},
+        {.name = "read", .mode = FL_SHARED},
+        {.name = "gpu", .mode = FL_COUNTED, .limit = 12, .take = 11}};
     struct fl_client *client;
     struct fl_lock *lock;
 
@@ -72,11 +72,23 @@ static struct fl_lock *acquire_set(void)
     return lock;
 }
 
+/* The packages sort their claims as texts, so any other order could deadlock with them. */
+static int follow_byte_order(void *last, const char *resource, uint64_t token, bool is_shared,
+                             struct fl_error_info *error)
+{
+    (void)token, (void)is_shared, (void)error;
+    if (strcmp(last, resource) >= 0)
+        return FL_E_INTERNAL;
+    strcpy(last, resource);
+    return 0;
+}
+
 static void try_sqlite_set(sqlite3 *db)
 {
     struct fl_lock *lock = acquire_set();
     struct fl_error_info error;
 
+    expect("byte order", fl_lock_fence(lock, follow_byte_order, (char[32]){0}, &error), 0, &error);
     expect("a set in autocommit", fl_sqlite_fence(db, lock, &error), FL_E_INVALID, &error);
     for (size_t i = 0; i < N_LATER_CLAIMS; i++) {
         exec_or_die(db, "BEGIN IMMEDIATE");

@@ -57,6 +57,11 @@ def count(value: Any, field: str) -> int:
     return number
 
 
+def taken_permits(value: Optional[int]) -> int:
+    """C reads 0 as one permit, but refuses more than the limit."""
+    return 0 if value is None else count(value, "take") or UINT32_MAX
+
+
 def flag(value: object, field: str) -> bool:
     """Refuses a text: "false" from the environment would be true."""
     if value and isinstance(value, (str, bytes)):

@@ -8,7 +8,7 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 
 from . import _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
-from ._arguments import lease_milliseconds, member_list, native_mode
+from ._arguments import lease_milliseconds, member_list, native_mode, taken_permits
 from ._call import Call
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
@@ -81,12 +81,14 @@ class Client(Closable):
              fast: bool = False, max_hold: Seconds = 0, min_hold: Seconds = 0,
              on_lost: Optional[Callable[[LostCause], object]] = None,
              on_waiter: Optional[Callable[[], object]] = None, value: Optional[str] = None,
-             lease: Optional[Seconds] = None, lease_id: Optional[str] = None, newest_only: bool = False) -> Lock:
+             lease: Optional[Seconds] = None, lease_id: Optional[str] = None, newest_only: bool = False,
+             take: Optional[int] = None) -> Lock:
         """A lock, not acquired yet: use it with `with` or as a decorator, or call acquire().
 
         wait       how long to wait in the queue; 0: do not wait; at most a day; math.inf or None: no limit
         shared     other shared holders are allowed
         permits    a semaphore with this many holders; the first holder sets the number
+        take       this many of the permits, all or none; in a set, of each counted name
         fast       the fast tier, on Redis: for work that is only wasted when two clients do it
         max_hold   release the lock when progress() is not called for this time
         min_hold   nobody else can acquire the name for this time after the grant, at most 30 days
@@ -101,7 +103,7 @@ class Client(Closable):
         """
         check_listeners(on_lost=on_lost, on_waiter=on_waiter)
         options = _native.AcquireOptions(
-            mode=native_mode(shared, permits), limit=count(permits, "permits"),
+            mode=native_mode(shared, permits), limit=count(permits, "permits"), take=taken_permits(take),
             tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
             min_hold_ms=milliseconds(min_hold, "min_hold"), value=optional_text(value, "value"),
             lease_ms=lease_milliseconds(lease), lease_id=optional_text(lease_id, "lease_id"),

@@ -82,7 +82,7 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
 
 
 def members_of(lock: Grant) -> Sequence[Any]:
-    """Each has a name, and perhaps a mode and a slot."""
+    """Each has a name, and perhaps a mode and slots."""
     if isinstance(lock, Lock) and lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
         raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may be that of "
                          "another: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
@@ -90,13 +90,14 @@ def members_of(lock: Grant) -> Sequence[Any]:
 
 
 def _claims_of_name(member: Any, token: int, resource: Optional[str]) -> List[Claim]:
-    name, mode, slot = member.name, getattr(member, "mode", "exclusive"), getattr(member, "slot", None)
+    name, mode = member.name, getattr(member, "mode", "exclusive")
     if mode != "counted" or resource not in (None, name):
         return [Claim(resource or name, token, mode == "shared")]
-    if slot is None or resource is not None:
+    slots = getattr(member, "slots", None) or [getattr(member, "slot", None)]
+    if None in slots or resource is not None:
         raise InvalidArgument(f"{name}: holders of a counted lock would refuse each other; pass a resource that only "
                               "this holder writes", field="resource")
-    return [Claim(name, token, is_shared=True), Claim(f"{name}{_SLOT_SEPARATOR}{slot:d}", token)]
+    return [Claim(name, token, is_shared=True), *(Claim(f"{name}{_SLOT_SEPARATOR}{slot:d}", token) for slot in slots)]
 
 
 @dataclass(frozen=True)

@@ -49,7 +49,7 @@ class fenced:
     database  a connection of psycopg 2 or 3, PyMySQL, sqlite3 or Django; SQLAlchemy's engine, connection, session or
               sessionmaker. Asynchronous objects need `async with`. `as` gives the connection or session
     lock      a lock, an election, any object with `name` and `token`, or a list of them
-    resource  what the lock protects; default: each of its names, and the slot of a counted one
+    resource  what the lock protects; default: each of its names, and the slots of a counted one
     """
 
     _is_unused = False

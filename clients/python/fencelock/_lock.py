@@ -19,7 +19,7 @@ from ._listeners import Listener, log
 from ._native import lib
 from ._signatures import blocking
 from ._users import Errand, User, Users, caller, thread
-from ._values import MODES, LostCause, Member, decode, members_of, slot_from
+from ._values import MODES, LostCause, Member, decode, members_of, slots_of
 from ._waiting import Steps, run, run_async
 
 if TYPE_CHECKING:
@@ -131,7 +131,12 @@ class Lock:
     def slot(self) -> Optional[int]:
         """Which permit of a counted lock this is, from 0: no other holder has the same. None for other locks, and with
         servers of release 0.1.0."""
-        return slot_from(lib.fl_lock_slot(self._own_hold().result))
+        return next(iter(self.slots), None)
+
+    @property
+    def slots(self) -> Tuple[int, ...]:
+        """The slots of all its permits (`take`), ascending."""
+        return slots_of(self._own_hold().result)
 
     @property
     def lease_id(self) -> str:

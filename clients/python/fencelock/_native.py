@@ -18,7 +18,7 @@ class FastToken(Structure):
 class Holder(Structure):
     _fields_ = [("client", c_char * 129), ("token", c_uint64), ("held_for_ms", c_uint64), ("lease_left_ms", c_uint64),
                 ("mode", c_int), ("fast_token", FastToken), ("value", c_char_p), ("waits_for", c_char_p),
-                ("slot", c_int), ("kind", c_int), ("reserved", c_uint64 * 1)]
+                ("slot", c_int), ("kind", c_int), ("take", c_uint32), ("reserved", c_uint32 * 1)]
 
 
 class ErrorInfo(Structure):
@@ -43,11 +43,12 @@ class AcquireOptions(Structure):
                 ("on_lost", c_void_p), ("ctx", c_void_p), ("tier", c_int), ("min_hold_ms", c_uint32),
                 ("on_waiter", c_void_p), ("on_wait_error", c_void_p), ("value", c_char_p), ("lease_id", c_char_p),
                 ("lease_ms", c_uint32), ("newest_only", c_bool), ("is_waiter_optional", c_bool),
-                ("reserved", c_uint64 * 2)]
+                ("take", c_uint32), ("reserved", c_uint32 * 3)]
 
 
 class SetMember(Structure):
-    _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("slot", c_int), ("reserved", c_uint32 * 3)]
+    _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("slot", c_int), ("take", c_uint32),
+                ("slots", POINTER(c_int))]
 
 
 class ElectionOptions(Structure):
@@ -73,7 +74,7 @@ class ListItem(Structure):
     _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("holders", c_uint32),
                 ("waiters", c_uint32), ("client", c_char_p), ("token", c_uint64), ("held_for_ms", c_uint64),
                 ("fast_token", FastToken), ("value", c_char_p), ("kind", c_int), ("blockers", c_uint32),
-                ("left_ms", c_uint64), ("reserved", c_uint64 * 1)]
+                ("left_ms", c_uint64), ("permits_taken", c_uint32), ("reserved", c_uint32 * 1)]
 
 
 class Listing(Structure):
@@ -114,7 +115,7 @@ _FUNCTIONS = {
     "fl_lease_new_id": (c_int, [c_char_p]),
     "fl_lock_lease_id": (c_char_p, [_HANDLE]),
     "fl_lock_member": (POINTER(SetMember), [_HANDLE, c_size_t]),
-    "fl_lock_slot": (c_int, [_HANDLE]),
+    "fl_lock_slots": (c_size_t, [_HANDLE, POINTER(POINTER(c_int))]),
     "fl_acquire_eagerly": (c_int, [_HANDLE, c_char_p, POINTER(AcquireOptions), POINTER(c_void_p), *_DONE, _ERROR]),
     "fl_release_eagerly": (c_int, [_HANDLE, *_DONE, _ERROR]),
     "fl_release": (c_int, [_HANDLE, _ERROR]),

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import itertools
+from ctypes import POINTER, byref, c_int
 from dataclasses import dataclass, field
 from typing import Any, List, Optional, Tuple
 
@@ -53,6 +54,7 @@ class Member:
     shared: bool = False
     permits: int = 0
     slot: Optional[int] = None  # once a counted name is granted
+    slots: Tuple[int, ...] = field(default=(), compare=False, repr=False)  # one for each permit; `slot` is the first
 
     @property
     def mode(self) -> str:
@@ -147,8 +149,15 @@ def _items(function: Any, owner: object) -> List[Any]:
 
 
 def members_of(lock: _native.Handle) -> Tuple[Member, ...]:
-    return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit, slot_from(m.slot))
+    return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit, slot_from(m.slot),
+                        tuple(m.slots[:m.take]) if m.slot >= 0 else ())
                  for m in _items(lib.fl_lock_member, lock))
+
+
+def slots_of(lock: _native.Handle) -> Tuple[int, ...]:
+    slots = POINTER(c_int)()
+    n_slots = lib.fl_lock_slots(lock, byref(slots))
+    return tuple(slots[:n_slots])
 
 
 def leader_from(leader: _native.Leader) -> Leader:

@@ -210,18 +210,39 @@ static void on_waiter(void *ctx, struct fl_lock *lock)
     say(ctx, "waiter");
 }
 
+/* The caller frees the text. */
+static char *spaced(const int32_t *numbers, size_t n)
+{
+    char *text = calloc(n + 1, sizeof " -2147483648"), *end = text;
+
+    if (text == NULL)
+        abort();
+    for (size_t i = 0; i < n; i++)
+        end += sprintf(end, i != 0 ? " %d" : "%d", numbers[i]);
+    return text;
+}
+
 static void on_acquired(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *e)
 {
     const struct fl_set_member *m;
+    const int32_t *numbers;
+    size_t n_slots = fl_lock_slots(lock, &numbers);
+    char *slots;
 
     ((struct command *)ctx)->lock = lock;
     if (failed(ctx, code, e))
         return;
-    for (size_t i = 0; (m = fl_lock_member(lock, i)) != NULL; i++)
-        say(ctx, "member\tname=%s\tmode=%s\tslot=%d", m->name, modes[m->mode], m->slot);
-    say(ctx, "ok\tname=%s\ttoken=" U64 "\tfast_token=" U64 "\tslot=%d\tlease_id=%s",
+    for (size_t i = 0; (m = fl_lock_member(lock, i)) != NULL; i++) {
+        slots = spaced(m->slots, m->take);
+        say(ctx, "member\tname=%s\tmode=%s\tslot=%d\tslots=%s", m->name, modes[m->mode], m->slot,
+            slots);
+        free(slots);
+    }
+    slots = spaced(numbers, n_slots);
+    say(ctx, "ok\tname=%s\ttoken=" U64 "\tfast_token=" U64 "\tslot=%d\tslots=%s\tlease_id=%s",
         fl_lock_name(lock), fl_lock_token(lock), fl_lock_fast_token(lock).value, fl_lock_slot(lock),
-        fl_lock_lease_id(lock));
+        slots, fl_lock_lease_id(lock));
+    free(slots);
 }
 
 static int acquire_set(struct command *c, const struct fl_acquire_options *options)
@@ -247,6 +268,7 @@ static int do_acquire(struct command *c)
 {
     struct fl_acquire_options options = {.mode = number(c, "shared") ? FL_SHARED : FL_EXCLUSIVE,
                                          .limit = number(c, "permits"),
+                                         .take = number(c, "take"),
                                          .wait_ms = number(c, "wait"),
                                          .max_hold_ms = number(c, "max_hold"),
                                          .min_hold_ms = number(c, "min_hold"),
@@ -259,7 +281,7 @@ static int do_acquire(struct command *c)
                                          .on_waiter = on_waiter,
                                          .ctx = c};
 
-    if (number(c, "cancelled"))
+    if (number(c, "cancelled") || (text(c, "take") != NULL && options.take == 0))
         return say(c, "error\ttype=Unsupported");
     if (options.limit != 0)
         options.mode = FL_COUNTED;

@@ -1,4 +1,4 @@
-"""The scenarios for sets, leases, values, slots and newest-only (docs/locks.md). scenarios.py runs them."""
+"""The scenarios for sets, leases, values, permits and newest-only (docs/locks.md). scenarios.py runs them."""
 import time
 
 from clients.conformance.runner import MINUTE
@@ -233,6 +233,52 @@ def a_permit_gets_the_lowest_slot_that_is_free(s):
     assert [holder.number("slot") for holder in found.received("holder")] == [2, 1]
     found.next("blocker").has(kind="min_hold", client="trainer", slot=0, token=locks[0].token,
                               lease_left=range(23 * HOUR, 25 * HOUR))
+
+
+@scenario
+def several_permits_are_granted_all_or_none_in_the_order_of_arrival(s):
+    client = s.client()
+    first = s.acquire(client, permits=8, take=2).ok(slot=0, slots="0 1")
+    second = s.acquire(client, permits=8).ok(slot=2, slots="2")
+    s.acquire(client, permits=8, take=6).fails("LockTimeout")
+    many = s.acquire(s.client(), permits=8, take=7, wait=HOUR)
+    s.await_waiters(client, 1)
+    few = s.acquire(s.client(), permits=8, take=1, wait=HOUR)
+    s.await_waiters(client, 2)
+    first("release").ok()
+    assert many.ok(slot=0, slots="0 1 3 4 5 6 7").token > second.token
+    s.await_waiters(client, 1)
+    second("release").ok()
+    few.ok(slots="2")
+
+
+@scenario
+def a_lease_can_take_the_whole_pool(s):
+    client, slots = s.client(), " ".join(map(str, range(5000)))
+    lease_id = s.acquire(client, permits=5000, take=5000, lease=HOUR).ok(slots=slots).result["lease_id"]
+    s.acquire(client, permits=5000).fails("LockTimeout")
+    s.acquire(client, lease_id=lease_id, permits=5000, take=2).fails("InvalidArgument", field="take")
+    s.acquire(s.client(), lease_id=lease_id, permits=5000).ok(slots=slots)("release").ok()
+    s.acquire(client, permits=5000).ok(slots="0")
+
+
+@scenario
+def a_set_takes_several_permits_of_each_counted_name(s):
+    client = s.client()
+    s.acquire(client, name=s.name + "/b", permits=4).ok()
+    lock = acquire_set(s, client, "4:/b", "exclusive:/c", "2:/a", take=2).ok(slots="1 2")
+    assert [member["slots"] for member in lock.received("member")] == ["0 1", "1 2", ""]
+
+
+@scenario
+def a_number_of_permits_without_a_meaning_is_refused(s):
+    client = s.client()
+    for options in {}, {"shared": 1}, {"permits": 1}, {"fast": 1}:
+        s.acquire(client, take=2, **options).fails("InvalidArgument", field="take")
+    acquire_set(s, client, "exclusive:/a", "shared:/b", take=2).fails("InvalidArgument", field="take")
+    acquire_set(s, client, "9000:/a", "9000:/b", take=2001).fails("InvalidArgument", field="take")
+    assert s.acquire(client, permits=2, take=0).answer()["type"] in ("InvalidArgument", "Unsupported")
+    assert names_in_use(s, client) == []
 
 
 @scenario

@@ -191,6 +191,14 @@ class OtherPrograms(Case):
         client("acquire", name="plain", wait=MINUTE, permits=2).ok(slot=-1)
         self.assertEqual(names(client, ""), ["plain"])
 
+    def test_a_released_node_grants_no_part_of_several_permits(self):
+        for commit in "4a3fb76", "15dc6d8f":
+            client = self.client(Site(self, f"{released.build(commit)}/bin/fencelockd").create().grpc)
+            for option in {}, {"lease": MINUTE}:
+                client("acquire", name="gpu", wait=MINUTE, permits=4, take=2, **option).fails("Error", "0.3.0")
+            self.assertEqual(names(client, ""), [])
+            client("acquire", name="gpu", wait=MINUTE, permits=4, take=1).ok(slots="" if commit == "4a3fb76" else "0")
+
     def test_nginx_with_few_streams_and_a_node_that_restarts(self):
         site, [port] = Site(self).create(), free_ports(1)
         server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", site.grpc)

@@ -119,7 +119,7 @@ func (c *command) acquire(client *fencelock.Client) (fields, error) {
 	for key, option := range map[string]fencelock.LockOption{"wait": fencelock.Wait(c.time("wait")),
 		"shared": fencelock.Shared(), "permits": fencelock.Permits(c.number("permits")), "fast": fencelock.Fast(),
 		"max_hold": fencelock.MaxHold(c.time("max_hold")), "min_hold": fencelock.MinHold(c.time("min_hold")),
-		"value": fencelock.Value(c.text["value"]), "newest_only": fencelock.NewestOnly(),
+		"value": fencelock.Value(c.text["value"]), "newest_only": fencelock.NewestOnly(), "take": fencelock.Take(c.number("take")),
 		"lease": fencelock.Lease(c.time("lease")), "lease_id": fencelock.LeaseID(c.text["lease_id"])} {
 		if _, isGiven := c.text[key]; isGiven {
 			options = append(options, option)
@@ -134,13 +134,15 @@ func (c *command) acquire(client *fencelock.Client) (fields, error) {
 	}
 	c.object = lock
 	for _, m := range lock.Members() {
-		c.say("member", fields{"name": m.Name, "mode": m.Mode, "slot": m.Slot})
+		c.say("member", fields{"name": m.Name, "mode": m.Mode, "slot": m.Slot, "slots": spaced(lock.SlotsOf(m.Name))})
 	}
 	go c.when(lock.Lost(), func() { c.say("lost", errorFields(lock.Check(0))) })
 	go c.when(lock.Contended(), func() { c.say("waiter", nil) })
 	return fields{"name": lock.Name(), "token": lock.Token(), "fast_token": lock.FastToken(), "slot": lock.Slot(),
-		"lease_id": lock.LeaseID()}, nil
+		"slots": spaced(lock.Slots()), "lease_id": lock.LeaseID()}, nil
 }
+
+func spaced(numbers []int) string { return strings.Trim(fmt.Sprint(numbers), "[]") }
 
 func (c *command) request(client *fencelock.Client, options []fencelock.LockOption) (*fencelock.Lock, error) {
 	list, isSet := c.text["names"]

@@ -119,6 +119,7 @@ public class Interpreter extends Thread {
         if (flag("cancelled"))
             interrupt();
         text("permits").map(Integer::valueOf).ifPresent(options::permits);
+        text("take").map(Integer::valueOf).ifPresent(options::take);
         time("max_hold").ifPresent(options::maxHold);
         time("min_hold").ifPresent(options::minHold);
         text("value").ifPresent(options::value);
@@ -127,9 +128,14 @@ public class Interpreter extends Thread {
         Client client = of(Client.class);
         Duration wait = time("wait").orElse(Duration.ZERO);
         Lock lock = keep(text("names").isEmpty() ? client.acquire(name, wait, options) : client.acquireSet(set(), wait, options));
-        sayEach("member", lock.members());
+        for (Member each : lock.members())
+            say("member", "name", each.name(), "mode", each.mode(), "slot", each.slot(), "slots", spaced(lock.slots(each.name())));
         answer("name", lock.name(), "token", lock.token(), "fast_token", lock.fastToken(), "slot", lock.slot(),
-            "lease_id", lock.leaseId());
+            "slots", spaced(lock.slots()), "lease_id", lock.leaseId());
+    }
+
+    static String spaced(List<Integer> numbers) {
+        return String.join(" ", numbers.stream().map(String::valueOf).toList());
     }
 
     List<Member> set() {

@@ -6,7 +6,7 @@ const { Client, idempotencyKey, newLeaseId } = require("fencelock");
 const { TestNode } = require("fencelock/testing");
 
 const NUMBERS = [
-  "ttl", "lock_delay", "timeout", "wait", "permits", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
+  "ttl", "lock_delay", "timeout", "wait", "permits", "take", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
 ];
 const FLAGS = ["shared", "fast", "cancelled", "listen", "slow", "newest_only"];
 const TYPES = {
@@ -27,7 +27,7 @@ function memberFrom(text) {
   return { name, shared: mode === "shared", permits: Number(mode) || 0 };
 }
 
-const withSlot = (item) => ({ ...item, slot: item.slot ?? -1 });
+const withSlot = (item) => ({ ...item, slot: item.slot ?? -1, slots: item.slots?.join(" ") });
 
 function say(id, word, fields = {}) {
   const format = ([key, value]) =>
@@ -81,9 +81,9 @@ const verbs = {
     const lock = await client.acquire(members ?? name, { ...options, signal, onWaiter: () => say(id, "waiter") });
     lock.signal.addEventListener("abort", ({ target }) => say(id, "lost", target.reason.loss));
     objects.set(id, lock);
-    const { token, fastToken, slot, leaseId } = lock;
+    const { token, fastToken, slot, slots, leaseId } = lock;
     for (const member of lock.members) say(id, "member", withSlot(member));
-    return withSlot({ name: lock.name, token, fastToken, slot, leaseId });
+    return withSlot({ name: lock.name, token, fastToken, slot, slots, leaseId });
   },
   extend: (lock, { lease }) => lock.extend(lease),
   release_lease: (client, { name, leaseId }) => client.releaseLease(name, leaseId),

@@ -13,7 +13,7 @@ import fencelock
 
 IS_ASYNC = sys.argv[1] == "asyncio"
 TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for", "lease"}
-NUMBERS = {"permits", "max", "shared", "fast", "cancelled", "listen", "slow", "newest_only"}
+NUMBERS = {"permits", "take", "max", "shared", "fast", "cancelled", "listen", "slow", "newest_only"}
 ERRORS = (fencelock.LockTimeout, fencelock.LockLost, fencelock.InvalidArgument, fencelock.Unavailable,
           fencelock.PermissionDenied, fencelock.Superseded)
 objects, cancels = {}, {}
@@ -28,6 +28,10 @@ def decode(key, value):
 def member_from(text):
     mode, name = text.split(":", 1)
     return fencelock.Member(name, shared=mode == "shared", permits=int(mode) if mode.isdigit() else 0)
+
+
+def spaced(numbers):
+    return " ".join(map(str, numbers))
 
 
 def encode(value):
@@ -97,9 +101,9 @@ class Command:
             self.cancel(self.id)
         objects[self.id] = await result(lock.acquire())
         for member in lock.members:
-            self.say("member", name=member.name, mode=member.mode, slot=member.slot)
+            self.say("member", name=member.name, mode=member.mode, slot=member.slot, slots=spaced(member.slots))
         return {"name": lock.name, "token": lock.token, "fast_token": lock.fast_token, "slot": lock.slot,
-                "lease_id": lock.lease_id}
+                "slots": spaced(lock.slots), "lease_id": lock.lease_id}
 
     def extend(self, lease):
         return self.of.extend(lease)

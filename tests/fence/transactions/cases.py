@@ -149,6 +149,16 @@ class Cases:
         self.database.claim(pool, token + 2)
         self.expect("lost", "fenced", "late", "")
 
+    def test_a_holder_of_several_permits_claims_each_slot(self):
+        pool = self.name + "/gpu"
+        early, late = self.lock("early", "several", pool), self.lock("late", "several", pool)
+        self.assertEqual([self.pay("late", 2), self.pay("early", 1)], ["ok", "ok"])
+        for slot, token in enumerate([early, early, late, late]):
+            self.assert_highest(f"{pool}\x1f{slot}", token)
+        self.database.claim(pool + "\x1f1", late + 1)
+        self.expect("lost", "fenced", "early", "")
+        self.assertEqual(self.pay("late", 3), "ok")
+
     def test_each_name_of_a_set_is_fenced_by_its_mode(self):
         name = self.name + "/set"
         token = self.lock("set", "set", name)

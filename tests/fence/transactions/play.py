@@ -5,7 +5,8 @@
 A player reads lines of fields with tabs between them, and answers each with one line:
 
     open DRIVER STORE ADDRESS NAME    connects to a database
-    lock KEY NAME MODE                acquires a lock: exclusive, shared, counted or fast. Answers its token.
+    lock KEY NAME MODE                acquires a lock: exclusive, shared, counted, several (permits) or fast.
+                                      Answers its token.
                                       MODE set: NAME/written exclusive, and NAME/read shared
     grant KEY NAME TOKEN              a token without a lock
     release KEY

@@ -54,7 +54,7 @@ func checkParts(parts []wire.Part) error {
 	if len(parts) == 0 || len(parts) > 64 {
 		return invalid("names", "must list 1 to 64 locks")
 	}
-	isListed := map[string]bool{}
+	isListed, permits := map[string]bool{}, uint32(0)
 	for _, p := range parts {
 		switch {
 		case p.Name == "":
@@ -71,10 +71,18 @@ func checkParts(parts []wire.Part) error {
 			return invalid("limit", "must be from 1 to 1000000 in mode COUNTED")
 		case p.Mode != wire.Counted && p.Limit != 0:
 			return invalid("limit", "is only valid in mode COUNTED")
+		case p.Take > p.Limit:
+			return invalid("take", "must be from 1 to the limit")
 		case isListed[p.Name]:
 			return invalid("names", "has a name twice")
 		}
 		isListed[p.Name] = true
+		if permits += p.Take; p.Mode == wire.Counted && p.Take == 0 {
+			permits++
+		}
+	}
+	if len(parts) > 1 && permits > 4000 {
+		return invalid("take", "must be at most 4000 for all names of a set together")
 	}
 	return nil
 }

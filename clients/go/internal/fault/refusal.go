@@ -62,11 +62,22 @@ func clientName(name string) string {
 	return name
 }
 
-// ErrTooNew replaces the errors that IsTooNew recognises.
-var ErrTooNew = New(Unsupported, "UNSUPPORTED", "this endpoint runs release 0.1.0, which lacks sets, leases, values, "+
-	"newest-only and minimum holds above 10 minutes: upgrade all nodes and gateways")
+// TooNew replaces the errors that IsTooNew recognises.
+func TooNew(request *wire.AcquireRequest) *Error {
+	problem := "this endpoint runs release 0.1.0, which lacks sets, leases, values, newest-only and minimum holds above 10 minutes"
+	if request.TakesSeveral() {
+		problem = "several permits at once need release 0.3.0"
+	}
+	return New(Unsupported, "UNSUPPORTED", "%s: upgrade all nodes and gateways", problem)
+}
 
-// IsTooNew recognises a gateway that ignores the new options, and so misses the name or the session that they replace.
+// IsTooNew recognises a gateway of release 0.1.0, which ignores the new options, and so misses the name or the session that
+// they replace. Gateways and leaders of 0.2.0 refuse what they do not know.
 func IsTooNew(request *wire.AcquireRequest, err error) bool {
-	return Has(err, Invalid) && request.NewOption() != "" && (Of(err).Field == "name" || Of(err).Field == "session_id")
+	if !Has(err, Invalid) {
+		return false
+	} else if field := Of(err).Field; field == "message" || field == "call" {
+		return request.TakesSeveral()
+	}
+	return request.NewOption() != "" && (Of(err).Field == "name" || Of(err).Field == "session_id")
 }

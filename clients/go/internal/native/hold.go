@@ -37,7 +37,8 @@ func (c *client) Acquire(ctx context.Context, r backend.Request) (backend.Hold, 
 	if _, err := k.run(ctx, func(key unsafe.Pointer, m *memory, info *errorInfo) C.int {
 		var members []C.struct_fl_set_member
 		for _, p := range r.Locks {
-			members = append(members, C.struct_fl_set_member{name: m.text(p.Name), mode: uint32(p.Mode), limit: C.uint32_t(p.Limit)})
+			members = append(members, C.struct_fl_set_member{name: m.text(p.Name), mode: uint32(p.Mode), limit: C.uint32_t(p.Limit),
+				take: C.uint32_t(p.Take)})
 		}
 		options := C.struct_fl_acquire_options{tier: tierOf(r.Tier), wait_ms: milliseconds(r.Wait),
 			max_hold_ms: milliseconds(r.MaxHold), min_hold_ms: milliseconds(r.MinHold), value: m.option(r.Value),
@@ -76,7 +77,8 @@ func (h *hold) Grant() wire.AcquireResponse {
 			return grant
 		}
 		grant.Locks = append(grant.Locks,
-			wire.Part{Name: C.GoString(m.name), Mode: wire.Mode(m.mode), Limit: uint32(m.limit), Slot: slotOf(m.slot)})
+			wire.Part{Name: C.GoString(m.name), Mode: wire.Mode(m.mode), Limit: uint32(m.limit), Slot: slotOf(m.slot),
+				Slots: rangesOf(m)})
 	}
 }
 

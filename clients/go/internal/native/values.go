@@ -4,6 +4,8 @@ package native
 
 // #include <stdlib.h>
 // #include "callbacks.h"
+// /* cgo cannot name a member of an anonymous union. */
+// static const int32_t *member_slots(const struct fl_set_member *m) { return m->slots; }
 import "C"
 
 import (
@@ -91,6 +93,17 @@ func slotOf(slot C.int32_t) *uint32 {
 		return &number
 	}
 	return nil
+}
+
+func rangesOf(m *C.struct_fl_set_member) (ranges []wire.SlotRange) {
+	for _, slot := range unsafe.Slice(C.member_slots(m), m.take) {
+		if last := len(ranges) - 1; last >= 0 && ranges[last].Last+1 == uint32(slot) {
+			ranges[last].Last++
+		} else if slot != C.FL_NO_SLOT {
+			ranges = append(ranges, wire.SlotRange{First: uint32(slot), Last: uint32(slot)})
+		}
+	}
+	return ranges
 }
 
 // errorOfCode is for native functions that return only a code.

@@ -129,6 +129,9 @@ func (l *lease) find(ctx context.Context) error {
 		if held.Mode != part.Mode || held.Limit != part.Limit {
 			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: give those of its acquire")
 		}
+		if part.Take != 0 && held.Take != part.Take {
+			return fault.NewInvalid("take", "take differs from the permits of the lease: omit it")
+		}
 	}
 	l.found.Token, l.found.Locks, l.until = found.Token, found.Locks, until
 	return nil

@@ -36,7 +36,7 @@ func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.
 	}
 	switch err := c.run(ctx, w.acquire); {
 	case fault.IsTooNew(&request.AcquireRequest, err):
-		return nil, fault.ErrTooNew
+		return nil, fault.TooNew(&request.AcquireRequest)
 	case err != nil:
 		return nil, err
 	}

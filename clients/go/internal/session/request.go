@@ -208,7 +208,7 @@ func (s *Session) refused(r *Request, err error) {
 	case r == nil || r.is(held):
 	case r.sendCount > 1 && fault.IsTooNew(&r.Wanted, err): // it may wait in the cluster: the next resume finds the orphan
 		s.finish(r, err)
-		s.reconnect(fault.ErrTooNew)
+		s.reconnect(fault.TooNew(&r.Wanted))
 	case r.is(releasing) && r.sendCount > 1 && r.Grant.Token == 0 && fault.Has(err, fault.Stale):
 		s.finish(r, nil) // Redis does not remember releases, so the first one has probably succeeded
 	case r.isEndedBy(err):

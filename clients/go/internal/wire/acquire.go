@@ -22,6 +22,8 @@ type AcquireRequest struct {
 // NewOption names an option that release 0.1.0 lacks; empty: there is none.
 func (r *AcquireRequest) NewOption() string {
 	switch {
+	case r.TakesSeveral():
+		return "take"
 	case r.Lease != 0:
 		return "lease_ms"
 	case r.LeaseID != "":
@@ -38,6 +40,16 @@ func (r *AcquireRequest) NewOption() string {
 	return ""
 }
 
+// TakesSeveral says whether a name asks for several permits, which release 0.2.0 refuses.
+func (r *AcquireRequest) TakesSeveral() bool {
+	for _, part := range r.Locks {
+		if part.Take > 1 {
+			return true
+		}
+	}
+	return false
+}
+
 // IsLease is also true for a request that only finds a lease.
 func (r *AcquireRequest) IsLease() bool { return r.Lease != 0 || r.LeaseID != "" }
 
@@ -52,12 +64,20 @@ func (r *AcquireRequest) Message(wait time.Duration) *AcquireRequest {
 	return &message
 }
 
-// Part is one name of a request, or with its slot, of a grant.
+// Part is one name of a request, or with its slots, of a grant.
 type Part struct {
-	Name  string  `pb:"1"`
-	Mode  Mode    `pb:"2"`
-	Limit uint32  `pb:"3"`
-	Slot  *uint32 `pb:"4"`
+	Name  string      `pb:"1"`
+	Mode  Mode        `pb:"2"`
+	Limit uint32      `pb:"3"`
+	Slot  *uint32     `pb:"4"`
+	Take  uint32      `pb:"5"` // 0: one
+	Slots []SlotRange `pb:"6"` // releases before 0.3.0 send only Slot
+}
+
+// SlotRange includes both ends.
+type SlotRange struct {
+	First uint32 `pb:"1"`
+	Last  uint32 `pb:"2"`
 }
 
 // AcquireResponse is a grant or a refusal. The grant of a single name may have no Locks.
@@ -74,6 +94,7 @@ type AcquireResponse struct {
 	Locks     []Part        `pb:"14"`
 	BusyName  string        `pb:"15"`
 	Block     *Block        `pb:"16"`
+	Slots     []SlotRange   `pb:"20"`
 }
 
 // BlockKind says why a client that is no holder excludes others.

@@ -44,10 +44,10 @@ public final class Fence {
         this.locks = locks;
     }
 
-    /** Fences each name of the lock by its mode, and the slot of a counted one. */
+    /** Fences each name of the lock by its mode, and the slots of a counted one. */
     public static Fence of(Lock lock) {
         long token = tokenOf(lock);
-        return new Fence(lock.members().stream().flatMap(member -> claimsOf(member, token)).toList(), List.of(lock));
+        return new Fence(lock.members().stream().flatMap(member -> claimsOf(lock, member, token)).toList(), List.of(lock));
     }
 
     /** {@code resource} is what the lock protects. Each holder of a counted lock needs its own. */
@@ -175,13 +175,14 @@ public final class Fence {
         return lock.token();
     }
 
-    private static Stream<Claim> claimsOf(Member member, long token) {
+    private static Stream<Claim> claimsOf(Lock lock, Member member, long token) {
         var ofName = new Claim(member.name(), token, member.mode() != Mode.EXCLUSIVE);
         if (member.mode() != Mode.COUNTED)
             return Stream.of(ofName);
         if (member.slot() == Lock.NO_SLOT)
             throw needsOwnResource(member.name());
-        return Stream.of(ofName, new Claim(member.name() + FenceStore.SLOT_SEPARATOR + member.slot(), token, false));
+        return Stream.concat(Stream.of(ofName), lock.slots(member.name()).stream()
+            .map(slot -> new Claim(member.name() + FenceStore.SLOT_SEPARATOR + slot, token, false)));
     }
 
     private static InvalidArgument needsOwnResource(String name) {

@@ -67,15 +67,15 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"client", "token", "held_for_ms", "lease_left_ms", "mode", "fast_token", "value", "waits_for", "slot", "kind",
-        "reserved"})
+        "take", "reserved"})
     class NativeHolder extends Structure {
         public byte[] client = new byte[129];
         public long token, held_for_ms, lease_left_ms;
         public int mode;
         public long fast_token;
         public String value, waits_for;
-        public int slot, kind;
-        public long[] reserved = new long[1];
+        public int slot, kind, take;
+        public int[] reserved = new int[1];
     }
 
     @FieldOrder({"code", "retry_after_ms", "reason", "field", "message", "holder", "reserved"})
@@ -109,7 +109,7 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"mode", "limit", "wait_ms", "max_hold_ms", "on_lost", "ctx", "tier", "min_hold_ms", "on_waiter",
-        "on_wait_error", "value", "lease_id", "lease_ms", "newest_only", "reserved"})
+        "on_wait_error", "value", "lease_id", "lease_ms", "newest_only", "is_waiter_optional", "take", "reserved"})
     class AcquireOptions extends Structure {
         public int mode, limit, wait_ms, max_hold_ms;
         public OnLost on_lost;
@@ -119,15 +119,16 @@ interface FencelockLibrary extends Library {
         public OnWaitError on_wait_error;
         public String value, lease_id;
         public int lease_ms;
-        public byte newest_only;
-        public long[] reserved = new long[2];
+        public byte newest_only, is_waiter_optional;
+        public int take;
+        public int[] reserved = new int[3];
     }
 
-    @FieldOrder({"name", "mode", "limit", "slot", "reserved"})
+    @FieldOrder({"name", "mode", "limit", "slot", "take", "slots"})
     class SetMember extends Structure {
         public String name;
-        public int mode, limit, slot;
-        public int[] reserved = new int[3];
+        public int mode, limit, slot, take;
+        public Pointer slots;
     }
 
     @FieldOrder({"on_elected", "on_deposed", "on_error", "ctx", "max_hold_ms", "value", "reserved"})
@@ -170,7 +171,7 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"name", "mode", "limit", "holders", "waiters", "client", "token", "held_for_ms", "fast_token", "value",
-        "kind", "blockers", "left_ms", "reserved"})
+        "kind", "blockers", "left_ms", "permits_taken", "reserved"})
     class ListItem extends Structure {
         public String name;
         public int mode, limit, holders, waiters;
@@ -179,7 +180,8 @@ interface FencelockLibrary extends Library {
         public String value;
         public int kind, blockers;
         public long left_ms;
-        public long[] reserved = new long[1];
+        public int permits_taken;
+        public int[] reserved = new int[1];
     }
 
     @FieldOrder({"items", "n_items", "next_page", "log_index"})
@@ -315,7 +317,6 @@ interface FencelockLibrary extends Library {
 
     Pointer fl_lock_member(Pointer lock, long index);
 
-    int fl_lock_slot(Pointer lock);
 
     String fl_lock_lease_id(Pointer lock);
 

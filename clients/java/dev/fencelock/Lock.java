@@ -10,7 +10,10 @@ import dev.fencelock.FencelockLibrary.SetMember;
 import java.lang.ref.Cleaner;
 import java.lang.ref.Reference;
 import java.time.Duration;
+import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -31,7 +34,8 @@ public final class Lock implements AutoCloseable {
     private final long token;
     private final long fastToken;
     private final List<Member> members;
-    private final int slot;
+    /** Of the counted names, in byte order. */
+    private final Map<String, List<Integer>> slots = new LinkedHashMap<>();
     private final String leaseId;
     private final Handle handle;
     /** The owner and the running extensions: the last one closes the handle. */
@@ -42,8 +46,11 @@ public final class Lock implements AutoCloseable {
         this.request = request;
         token = C.fl_lock_token(lock);
         fastToken = C.fl_lock_fast_token(lock);
-        members = copyEach(SetMember.class, i -> C.fl_lock_member(lock, i)).map(Member::of).toList();
-        slot = C.fl_lock_slot(lock);
+        List<SetMember> granted = copyEach(SetMember.class, i -> C.fl_lock_member(lock, i)).toList();
+        members = granted.stream().map(Member::of).toList();
+        for (SetMember member : granted)
+            if (member.slot != NO_SLOT)
+                slots.put(member.name, Arrays.stream(member.slots.getIntArray(0, member.take)).boxed().toList());
         leaseId = C.fl_lock_lease_id(lock);
         handle = new Handle(lock, C::fl_lock_free);
         if (!leaseId.isEmpty())
@@ -67,7 +74,17 @@ public final class Lock implements AutoCloseable {
 
     /** Which permit of a counted lock this is, from 0: no other holder has the same. Else {@link #NO_SLOT}. */
     public int slot() {
-        return slot;
+        return slots().isEmpty() ? NO_SLOT : slots().get(0);
+    }
+
+    /** The slots of all its permits ({@link LockOptions#take}), ascending: {@link #slot} is the first. */
+    public List<Integer> slots() {
+        return slots.getOrDefault(name(), slots.values().stream().findFirst().orElse(List.of()));
+    }
+
+    /** The same for one name of a set. Empty if the name is not counted. */
+    public List<Integer> slots(String name) {
+        return slots.getOrDefault(name, List.of());
     }
 
     /** For {@link LockOptions#leaseId} in another process. Empty if the lock is not a lease. */

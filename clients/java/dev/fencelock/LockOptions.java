@@ -17,6 +17,7 @@ public final class LockOptions {
 
     private Mode mode = Mode.EXCLUSIVE;
     private int permits;
+    private int take;
     private boolean isFast;
     private Duration maxHold = Duration.ZERO;
     private Duration minHold = Duration.ZERO;
@@ -40,6 +41,12 @@ public final class LockOptions {
             Listeners.warn("shared() has no effect on a lock with permits()");
         mode = Mode.COUNTED;
         this.permits = permits;
+        return this;
+    }
+
+    /** This many of the {@link #permits}, all or none. In a set: of each counted name. */
+    public LockOptions take(int take) {
+        this.take = take != 0 ? take : -1; // the library refuses -1, but reads 0 as one permit
         return this;
     }
 
@@ -118,6 +125,7 @@ public final class LockOptions {
         var options = new AcquireOptions();
         options.mode = mode.ordinal() + 1;
         options.limit = permits;
+        options.take = take;
         options.wait_ms = waitMilliseconds(wait);
         options.max_hold_ms = milliseconds(maxHold, "maxHold");
         options.tier = isFast ? 1 : 0;

@@ -33,6 +33,7 @@ var (
 	locks     = map[string]fencelock.Grant{}
 	modes     = map[string][]fencelock.LockOption{
 		"shared": {fencelock.Shared()}, "counted": {fencelock.Permits(2)}, "fast": {fencelock.Fast()},
+		"several": {fencelock.Permits(4), fencelock.Take(2)},
 	}
 	db    *sql.DB
 	store string

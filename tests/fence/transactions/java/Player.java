@@ -100,7 +100,8 @@ public class Player {
 
     static String acquire(String key, String name, String mode) throws InterruptedException {
         var options = Map.of("exclusive", new LockOptions(), "shared", new LockOptions().shared(),
-            "counted", new LockOptions().permits(2), "fast", new LockOptions().fast());
+            "counted", new LockOptions().permits(2), "fast", new LockOptions().fast(),
+            "several", new LockOptions().permits(4).take(2));
         Client client = clients.computeIfAbsent(key, unused -> new Client(
             new ClientOptions().ttl(Duration.ofMinutes(10)).timeout(Duration.ofMinutes(1))));
         var set = List.of(Member.exclusive(name + "/written"), Member.shared(name + "/read"));

@@ -7,7 +7,9 @@ const pg = require("pg");
 const { Client, FenceError, InvalidArgument, LockLost, fenced } = require("fencelock");
 const checkHabits = require("./habits");
 
-const MODES = { exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true } };
+const MODES = {
+  exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true }, several: { permits: 4, take: 2 },
+};
 const THROWN = new Error("of the work");
 const clients = {}, locks = {};
 let driver, database;

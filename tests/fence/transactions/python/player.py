@@ -12,7 +12,8 @@ from drivers import finish
 
 import fencelock
 
-MODES = {"exclusive": {}, "shared": {"shared": True}, "counted": {"permits": 2}, "fast": {"fast": True}}
+MODES = {"exclusive": {}, "shared": {"shared": True}, "counted": {"permits": 2}, "fast": {"fast": True},
+         "several": {"permits": 4, "take": 2}}
 
 
 class Thrown(Exception):
