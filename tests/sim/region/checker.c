@@ -150,22 +150,22 @@ static void add_holder(struct checker *j, const struct truth *cluster,
 
     check_token(j, cluster, name, effect->token);
     for (size_t i = 0; i < name->n_holders; i++) {
-        n += name->holders[i].cluster == cluster;
+        n += name->holders[i].cluster == cluster ? name->holders[i].take : 0;
         if (name->holders[i].cluster != cluster)
             checker_broken(j, ONE_HOME, "P1, P2: two clusters have granted %.*s",
                            FL_STR_ARGS(effect->name));
         else if (!may_share(name->holders[i].mode, effect->mode))
             timeline_fail(j->time, "L3: granted although another session holds it exclusively");
     }
-    if (effect->mode == FL_MODE_COUNTED && n >= effect->limit)
-        timeline_fail(j->time, "L3: more holders than permits");
+    if (effect->mode == FL_MODE_COUNTED && n + effect->take > effect->limit)
+        timeline_fail(j->time, "L3: more permits are held than the name has");
     if (name->n_holders < CHECKER_HOLDERS_MAX)
         name->holders[name->n_holders++] = (struct checker_hold){(uint32_t)effect->session.low,
                                                                  effect->request_id,
                                                                  effect->token,
                                                                  effect->mode,
-                                                                 effect->limit,
-                                                                 -1,
+                                                                 effect->take,
+                                                                 0,
                                                                  cluster};
 }
 
@@ -426,7 +426,7 @@ static void check_pair(struct checker *j, const struct checker_hold *a,
 {
     const struct truth *cluster = checker_cluster_of(j, a->session);
     const char *what = a->mode == FL_MODE_EXCLUSIVE || b->mode == FL_MODE_EXCLUSIVE ? "lock"
-                       : a->slot >= 0 && a->slot == b->slot                         ? "slot"
+                       : (a->slots & b->slots) != 0                                 ? "slot"
                                                                                     : NULL;
 
     if (what == NULL)

@@ -30,7 +30,15 @@ enum statement {
 #define ONE_HOME (OLD_IS_GONE | BACKUP_KNOWS_ALL)
 
 /* A run counts these, to show that it has drawn them. */
-enum checker_kind { KIND_SET, KIND_LEASE, KIND_VALUE, KIND_SLOT, KIND_SUPERSEDED, CHECKER_KINDS };
+enum checker_kind {
+    KIND_SET,
+    KIND_LEASE,
+    KIND_VALUE,
+    KIND_SLOT,
+    KIND_TAKE,
+    KIND_SUPERSEDED,
+    CHECKER_KINDS
+};
 
 /* How often the holds of clients have changed their state. */
 struct hold_changes {
@@ -66,8 +74,8 @@ struct checker_hold {
     uint64_t request;
     fl_token token;
     enum fl_mode mode;
-    uint32_t limit; /* for mode counted */
-    int32_t slot;   /* as told to the client; negative: none */
+    uint32_t take;  /* for mode counted */
+    uint32_t slots; /* as told to the client: one bit each */
     const struct truth *cluster;
 };
 

@@ -147,9 +147,11 @@ void seed_totals_print(const struct seed_totals *totals, double cpu_s)
            totals->operations, totals->granted, seed_totals_faults(totals), totals->expiries,
            totals->refused_writes, totals->events);
     printf("%.2f of these hours with all kinds: %" PRIu64 " sets, %" PRIu64 " leases, %" PRIu64
-           " values, %" PRIu64 " slots, %" PRIu64 " superseded waits\n",
+           " values, %" PRIu64 " slots, %" PRIu64 " with several permits, %" PRIu64
+           " superseded waits\n",
            (double)totals->kinds_us / 3.6e9, totals->kinds[KIND_SET], totals->kinds[KIND_LEASE],
-           totals->kinds[KIND_VALUE], totals->kinds[KIND_SLOT], totals->kinds[KIND_SUPERSEDED]);
+           totals->kinds[KIND_VALUE], totals->kinds[KIND_SLOT], totals->kinds[KIND_TAKE],
+           totals->kinds[KIND_SUPERSEDED]);
     for (unsigned i = 0; i < WORLD_FAULTS; i++)
         if (totals->happened[i] == 0)
             printf("never happened: %s\n", fault_names[i]);

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 
 #define PERMITS 2
+#define POOL    4 /* where clients take several: enough to scatter the slots */
 
 const char *wish_name(unsigned number)
 {
@@ -47,6 +48,14 @@ static int draw_mode(unsigned name, const struct app_config *config, struct time
     return config->uses_counted && name == config->names - 1 ? FL_COUNTED : mode;
 }
 
+static void draw_permits(struct fl_set_member *member, struct timeline *t)
+{
+    if (member->mode != FL_COUNTED)
+        return;
+    member->limit = POOL;
+    member->take = (uint32_t)timeline_between(t, 1, timeline_one_in(t, 3) ? POOL : 2);
+}
+
 static void draw_set(struct wish *wish, struct fl_client_request *request,
                      const struct app_config *config, struct timeline *t)
 {
@@ -57,8 +66,10 @@ static void draw_set(struct wish *wish, struct fl_client_request *request,
 
         if (timeline_one_in(t, 3))
             continue;
+        draw_permits(&member, t);
         wish->members[request->n_members++] = member;
-        fl_part_put(&also, (struct fl_part){fl_str_from(member.name), member.mode, member.limit});
+        fl_part_put(&also, (struct fl_part){fl_str_from(member.name), member.mode, member.limit,
+                                            member.take});
     }
     FL_REQUIRE(also.len <= sizeof wish->also);
     if (also.len > 0)
@@ -69,6 +80,9 @@ static void draw_set(struct wish *wish, struct fl_client_request *request,
 static void draw_terms(struct wish *wish, struct fl_client_request *request,
                        const struct app_config *config, struct timeline *t)
 {
+    draw_permits(&wish->members[0], t);
+    request->limit = wish->members[0].limit;
+    request->terms.take = wish->members[0].take;
     if (timeline_one_in(t, config->term_one_in))
         draw_set(wish, request, config, t);
     request->terms.newest_only = request->n_members == 1 && timeline_one_in(t, config->term_one_in);
@@ -99,6 +113,26 @@ struct comparison {
     unsigned n_held, n_equal;
 };
 
+/* One bit each. */
+static uint32_t told_slots(const struct fl_set_member *member)
+{
+    uint32_t slots = 0;
+
+    for (uint32_t i = 0; i < member->take; i++)
+        if (member->slots[i] != FL_NO_SLOT)
+            slots |= 1u << member->slots[i];
+    return slots;
+}
+
+static uint32_t logged_slots(const struct fl_request_info *hold)
+{
+    uint32_t slots = 0;
+
+    for (uint32_t i = 0; i < hold->slots.n; i++)
+        slots |= (2u << hold->slots.at[i].last) - (1u << hold->slots.at[i].first);
+    return slots;
+}
+
 static void compare_hold(void *ctx, const struct fl_request_info *hold)
 {
     struct comparison *c = ctx;
@@ -110,11 +144,11 @@ static void compare_hold(void *ctx, const struct fl_request_info *hold)
         /* A grant at format level 1 tells no slot. */
         c->n_equal +=
             fl_str_equal(hold->name, fl_str_from(member->name)) &&
-            (int)hold->mode == (int)member->mode &&
+            (int)hold->mode == (int)member->mode && hold->take == member->take &&
             fl_str_equal(hold->value, c->request->terms.value) &&
             (member->slot == FL_NO_SLOT
                  ? member->mode != FL_COUNTED || fl_terms_beyond_basic(&c->request->terms) == NULL
-                 : member->slot == (int32_t)hold->slot);
+                 : told_slots(member) == logged_slots(hold));
     }
 }
 
@@ -130,15 +164,16 @@ void wish_granted(const struct fl_client_request *request, struct checker *check
         fl_machine_each_hold(cluster->machine, (struct fl_session_id){1, session}, request->id,
                              compare_hold, &c);
     if (c.n_equal != c.n_held)
-        timeline_fail(checker->time, "L10: the log has another name, mode, value or slot");
+        timeline_fail(checker->time, "L10: the log has another name, mode, value or slots");
     for (unsigned i = 0; i < request->n_members; i++) {
         const struct fl_set_member *member = &request->members[i];
 
         checker_lock_on(checker, wish_number(member->name),
                         (struct checker_hold){session, request->id, request->token,
-                                              (enum fl_mode)member->mode, member->limit,
-                                              member->slot});
+                                              (enum fl_mode)member->mode, member->take,
+                                              told_slots(member)});
         kinds[KIND_SLOT] += member->slot != FL_NO_SLOT;
+        kinds[KIND_TAKE] += member->take > 1;
     }
     kinds[KIND_SET] += request->n_members > 1;
     kinds[KIND_LEASE] += request->terms.lease_ms != 0;

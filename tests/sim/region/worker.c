@@ -284,7 +284,8 @@ static void start_hold(struct app_worker *worker, uint32_t max_hold_ms, bool onl
                                                    .done = on_done};
     struct app *app = worker->app;
     const struct fl_client_request *wanted = &worker->wanted;
-    struct fl_part first = {fl_str_from(wanted->name), (unsigned)wanted->mode, wanted->limit};
+    struct fl_part first = {fl_str_from(wanted->name), (unsigned)wanted->mode, wanted->limit,
+                            wanted->terms.take};
     struct fl_part parts[FL_TERMS_PARTS_MAX];
     struct fl_hold *hold = &worker->hold;
 
