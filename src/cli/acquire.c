@@ -46,7 +46,7 @@ struct keeper {
 struct report {
     int exit_code; /* 0: granted */
     struct keeper_record record;
-    int32_t slot;
+    size_t n_slots; /* as of fl_lock_slots(); they follow the report */
     struct fl_error_info error;
     char holder_value[FL_TERMS_VALUE_MAX + 1]; /* of `error` */
 };
@@ -152,7 +152,11 @@ static void hold_lock(struct keeper *k)
 
 static void send_report(const struct keeper *k, const struct report *report)
 {
-    if (write(k->report, report, sizeof *report) != sizeof *report) {
+    const int32_t *slots;
+    size_t size = fl_lock_slots(k->lock, &slots) * sizeof *slots;
+
+    if (write(k->report, report, sizeof *report) != sizeof *report ||
+        (size != 0 && write(k->report, slots, size) != (ssize_t)size)) {
         unlink(k->path); /* the caller was killed */
         fl_client_free(k->client);
         _exit(CLI_EXIT_FAILED);
@@ -180,7 +184,7 @@ static void run_keeper(struct keeper *k)
                      strerror(errno));
     }
     report.error = k->error;
-    report.slot = fl_lock_slot(k->lock);
+    report.n_slots = fl_lock_slots(k->lock, NULL);
     memcpy(report.holder_value, k->request.holder_value, sizeof report.holder_value);
     if (report.exit_code != 0)
         unlink(k->path);
@@ -200,7 +204,7 @@ static json_t *token_json(uint64_t token)
     return token != 0 ? json_integer((json_int_t)token) : NULL;
 }
 
-static int print_report(const struct keeper *k, const struct report *report)
+static int print_report(const struct keeper *k, const struct report *report, const int32_t *slots)
 {
     const struct keeper_record *record = &report->record;
     bool is_fast = record->token == 0;
@@ -212,11 +216,12 @@ static int print_report(const struct keeper *k, const struct report *report)
         return exit_code != 0 ? exit_code : report->exit_code;
     }
     if (k->common->json)
-        cli_print_json(json_pack("{s:s, s:s, s:o*, s:o*, s:I, s:s, s:o*}", "name", record->name,
-                                 "session", record->session, "token", token_json(record->token),
-                                 "fast_token", token_json(record->fast_token), "keeper",
-                                 (json_int_t)record->pid, "file", k->path, "slot",
-                                 cli_slot_json(report->slot)));
+        cli_print_json(
+            json_pack("{s:s, s:s, s:o*, s:o*, s:I, s:s, s:o*, s:o*}", "name", record->name,
+                      "session", record->session, "token", token_json(record->token), "fast_token",
+                      token_json(record->fast_token), "keeper", (json_int_t)record->pid, "file",
+                      k->path, "slot", cli_slot_json(report->n_slots != 0 ? slots[0] : FL_NO_SLOT),
+                      "slots", cli_slots_json(slots, report->n_slots)));
     else
         printf("%stoken %" PRIu64 "\n", is_fast ? "fast " : "", token);
     return 0;
@@ -253,9 +258,28 @@ static int start_lease(struct keeper *k)
     return cli_acquire_lease(k->common, &k->request, k->path, k->file);
 }
 
-static int start_keeper(struct keeper *k)
+static int await_report(const struct keeper *k, int pipe)
 {
     struct report report;
+    int32_t *slots = NULL;
+    int exit_code;
+
+    if (cli_read_whole(pipe, &report, sizeof report))
+        slots = fl_xcalloc(report.n_slots + 1, sizeof *slots);
+    if (slots == NULL || !cli_read_whole(pipe, slots, report.n_slots * sizeof *slots)) {
+        exit_code =
+            cli_error("the background process ended before it acquired the lock. Try again");
+    } else {
+        if (report.error.holder.value != NULL)
+            report.error.holder.value = report.holder_value;
+        exit_code = print_report(k, &report, slots);
+    }
+    free(slots);
+    return exit_code;
+}
+
+static int start_keeper(struct keeper *k)
+{
     int pipe_ends[2], exit_code;
     pid_t pid;
 
@@ -275,11 +299,7 @@ static int start_keeper(struct keeper *k)
         run_keeper(k);
     }
     close(pipe_ends[1]);
-    if (pid < 0 || read(pipe_ends[0], &report, sizeof report) != sizeof report)
-        return cli_error("the background process ended before it acquired the lock. Try again");
-    if (report.error.holder.value != NULL)
-        report.error.holder.value = report.holder_value;
-    return print_report(k, &report);
+    return await_report(k, pipe_ends[0]);
 }
 
 static int acquire(struct cli_common *common, int argc, char **argv)
@@ -323,7 +343,8 @@ const struct cli_command cli_acquire = {
         "FILE has the lines FENCELOCK_TOKEN, FENCELOCK_SESSION and FENCELOCK_NAME, for\n"
         "shells and for systemd's EnvironmentFile. With FILE, any host or container can\n"
         "release the lock. FENCELOCK_KEEPER is the ID of the background process.\n"
-        "With --limit, FENCELOCK_SLOT is the number of the permit, from 0.\n"
+        "With --limit, FENCELOCK_SLOT is the number of the permit, from 0, and\n"
+        "FENCELOCK_SLOTS has the numbers of all permits, with spaces.\n"
         "\n"
         "Use \"fencelock run\" where you can: \"fencelock acquire\" does not stop your work\n"
         "when the lock is lost. It only adds a line FENCELOCK_LOST to FILE. If the\n"

@@ -132,6 +132,9 @@ bool cli_is_unreachable(const struct fl_error_info *error);
 /* "USER@HOST", for the audit log. */
 const char *cli_operator_name(char *out, size_t size);
 
+/* From a pipe, which delivers a long message in pieces. False: it ended before `size` bytes. */
+bool cli_read_whole(int fd, void *out, size_t size);
+
 /* fencelockd in the directory of this program, else in PATH. For execvp(); `out` has PATH_MAX
  * bytes. */
 void cli_find_daemon(char *out);
@@ -166,8 +169,9 @@ struct cli_column {
 
 /* Prints an array of objects, one per row. The key decides the format of a cell: "_ms" is a
  * duration,
- * "_bytes" are MiB, "holders" shows the "limit" too, "token" may be "fast_token". The row of an
- * object with an "error" shows only its first cell and the error. */
+ * "_bytes" are MiB, "holders" shows "permits_taken" and "limit" too, a list of numbers is ranges,
+ * "token" may be "fast_token". The row of an object with an "error" shows only its first cell and
+ * the error. */
 void cli_print_table(const json_t *rows, const struct cli_column *columns, size_t n_columns);
 #define CLI_PRINT_TABLE(rows, columns) cli_print_table(rows, columns, FL_ARRAY_LEN(columns))
 /* After the first `n_fixed` columns, leaves out those whose key no row has. */

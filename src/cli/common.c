@@ -462,6 +462,18 @@ int cli_request_error_with_verdict(const struct cli_common *common,
     return exit_code_of(error->code);
 }
 
+bool cli_read_whole(int fd, void *out, size_t size)
+{
+    for (size_t at = 0; at < size;) {
+        ssize_t n = read(fd, (char *)out + at, size - at);
+
+        if (n <= 0)
+            return false;
+        at += (size_t)n;
+    }
+    return true;
+}
+
 const char *cli_operator_name(char *out, size_t size)
 {
     const struct passwd *user = getpwuid(getuid());

@@ -6,6 +6,25 @@
 /* An outage of Redis delays the description of a strict lock by no more. */
 #define FAST_LOOK_MS 1000
 
+static json_t *take_json(uint32_t take)
+{
+    return take != 0 ? json_integer(take) : NULL;
+}
+
+/* Returns `json`. */
+static json_t *add_permits(json_t *json, const struct fl_description *d, const struct fl_holder *h)
+{
+    json_t *slots = h->slot != FL_NO_SLOT ? json_array() : NULL;
+    int32_t slot, last;
+
+    for (size_t i = 0; slots != NULL && fl_description_slots(d, h, i, &slot, &last); i++)
+        for (; slot <= last; slot++)
+            json_array_append_new(slots, json_integer(slot));
+    json_object_update_new(json,
+                           json_pack("{s:o*, s:o*}", "take", take_json(h->take), "slots", slots));
+    return json;
+}
+
 static json_t *holder_json(const struct fl_holder *h)
 {
     return json_pack("{s:s, s:I, s:I, s:s, s:I, s:I, s:s*, s:o*, s:s*}", "client", h->client,
@@ -21,7 +40,7 @@ static json_t *holders_json(const struct fl_description *d)
     json_t *holders = json_array();
 
     for (size_t i = 0; i < d->n_holders; i++)
-        json_array_append_new(holders, holder_json(&d->holders[i]));
+        json_array_append_new(holders, add_permits(holder_json(&d->holders[i]), d, &d->holders[i]));
     return holders;
 }
 
@@ -37,9 +56,10 @@ static json_t *blocker_json(const struct fl_holder *b)
 static json_t *blockers_json(const struct fl_description *d)
 {
     json_t *blockers = json_array();
+    const struct fl_holder *blocker;
 
-    for (size_t i = 0; fl_description_blocker(d, i) != NULL; i++)
-        json_array_append_new(blockers, blocker_json(fl_description_blocker(d, i)));
+    for (size_t i = 0; (blocker = fl_description_blocker(d, i)) != NULL; i++)
+        json_array_append_new(blockers, add_permits(blocker_json(blocker), d, blocker));
     return blockers;
 }
 
@@ -49,9 +69,10 @@ static json_t *waiters_json(const struct fl_description *d)
 
     for (size_t i = 0; i < d->n_waiters; i++)
         json_array_append_new(waiters,
-                              json_pack("{s:s, s:s, s:I}", "client", d->waiters[i].client, "mode",
-                                        cli_mode_text(d->waiters[i].mode), "waiting_for_ms",
-                                        (json_int_t)d->waiters[i].waiting_for_ms));
+                              json_pack("{s:s, s:s, s:I, s:o*}", "client", d->waiters[i].client,
+                                        "mode", cli_mode_text(d->waiters[i].mode), "waiting_for_ms",
+                                        (json_int_t)d->waiters[i].waiting_for_ms, "take",
+                                        take_json(d->waiters[i].take)));
     return waiters;
 }
 
@@ -69,13 +90,23 @@ static json_t *description_json(const char *name, const struct fl_description *d
 static void print_blockers(const json_t *blockers)
 {
     static const struct cli_column columns[] = {
-        {"BLOCKED BY", "client"}, {"KIND", "kind"}, {"MODE", "mode"},          {"LEFT", "left_ms"},
-        {"TOKEN", "token"},       {"SLOT", "slot"}, {"WAITS FOR", "waits_for"}};
+        {"BLOCKED BY", "client"}, {"KIND", "kind"},          {"MODE", "mode"},
+        {"LEFT", "left_ms"},      {"TOKEN", "token"},        {"PERMITS", "take"},
+        {"SLOTS", "slots"},       {"WAITS FOR", "waits_for"}};
 
     putchar('\n');
     cli_print_sparse_table(blockers, columns, FL_ARRAY_LEN(columns), 4);
     if (json_array_size(blockers) == BLOCKERS_MAX)
         printf("These are the oldest %d; there may be more.\n", BLOCKERS_MAX);
+}
+
+static uint32_t held_permits(const struct fl_description *d)
+{
+    uint32_t n = 0;
+
+    for (size_t i = 0; i < d->n_holders; i++)
+        n += d->holders[i].take;
+    return n;
 }
 
 static void print_text(const struct fl_description *d, const json_t *json)
@@ -85,10 +116,13 @@ static void print_text(const struct fl_description *d, const json_t *json)
                                                 {"HELD FOR", "held_for_ms"},
                                                 {"LEASE LEFT", "lease_left_ms"},
                                                 {"KIND", "kind"},
-                                                {"SLOT", "slot"},
+                                                {"PERMITS", "take"},
+                                                {"SLOTS", "slots"},
                                                 {"VALUE", "value"}};
-    static const struct cli_column waiters[] = {
-        {"WAITER", "client"}, {"WAITING FOR", "waiting_for_ms"}, {"MODE", "mode"}};
+    static const struct cli_column waiters[] = {{"WAITER", "client"},
+                                                {"WAITING FOR", "waiting_for_ms"},
+                                                {"MODE", "mode"},
+                                                {"PERMITS", "take"}};
     bool is_blocked = fl_description_blocker(d, 0) != NULL;
     char closed[32];
 
@@ -100,7 +134,7 @@ static void print_text(const struct fl_description *d, const json_t *json)
     } else {
         printf("%s", cli_mode_text(d->mode));
         if (d->mode == FL_COUNTED)
-            printf(", %zu of %u permits taken", d->n_holders, (unsigned)d->limit);
+            printf(", %u of %u permits taken", (unsigned)held_permits(d), (unsigned)d->limit);
         printf(", %u waiting\n\n", (unsigned)d->waiter_count);
         cli_print_sparse_table(json_object_get(json, "holders"), holders, FL_ARRAY_LEN(holders), 4);
     }
@@ -109,7 +143,7 @@ static void print_text(const struct fl_description *d, const json_t *json)
     if (d->n_waiters == 0)
         return;
     putchar('\n');
-    CLI_PRINT_TABLE(json_object_get(json, "waiters"), waiters);
+    cli_print_sparse_table(json_object_get(json, "waiters"), waiters, FL_ARRAY_LEN(waiters), 3);
     if (d->waiter_count > d->n_waiters)
         printf("and %u more: use --waiters\n", (unsigned)(d->waiter_count - d->n_waiters));
 }

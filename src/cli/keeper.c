@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define FILE_BYTES   65536
+#define FILE_BYTES   131072
 #define REQUEST      "# release requested\n"
 #define CONFIRMATION "# released\n"
 #define ALSO         "# also \""
@@ -81,7 +81,7 @@ static void print_lease(FILE *to, const struct keeper_record *record)
 static bool append_lines(int file, void (*print)(FILE *to, const struct keeper_record *record),
                          const struct keeper_record *record)
 {
-    char text[4096] = "";
+    char text[4096 + sizeof record->slots] = "";
     FILE *to = fmemopen(text, sizeof text, "w");
 
     if (to == NULL)

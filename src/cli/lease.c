@@ -42,10 +42,14 @@ static int find_lease(struct fl_client *client, const char *name, const char *id
 /* `path` may be NULL. */
 static json_t *lease_json(const struct fl_lock *lock, const char *path)
 {
-    return json_pack("{s:s, s:s, s:I, s:I, s:o*, s:s*}", "name", fl_lock_name(lock), "lease_id",
-                     fl_lock_lease_id(lock), "token", (json_int_t)fl_lock_token(lock),
+    const int32_t *slots;
+    size_t n_slots = fl_lock_slots(lock, &slots);
+
+    return json_pack("{s:s, s:s, s:I, s:I, s:o*, s:o*, s:s*}", "name", fl_lock_name(lock),
+                     "lease_id", fl_lock_lease_id(lock), "token", (json_int_t)fl_lock_token(lock),
                      "lease_left_ms", (json_int_t)fl_lock_remaining_ms(lock), "slot",
-                     cli_slot_json(fl_lock_slot(lock)), "file", path);
+                     cli_slot_json(fl_lock_slot(lock)), "slots", cli_slots_json(slots, n_slots),
+                     "file", path);
 }
 
 /* ---- The cluster of a file ---- */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/clock.h"
 
 static void add_member(struct cli_common *common, const struct cli_option *option, char *name,
@@ -31,7 +32,7 @@ void cli_also_shared(struct cli_common *common, const struct cli_option *option,
 
 void cli_also_limit(struct cli_common *common, const struct cli_option *option, char *text)
 {
-    struct fl_set_member member = {.mode = FL_COUNTED};
+    struct fl_set_member member = {.mode = FL_COUNTED, .take = 1};
     struct cli_option limit = *option;
     char *sign = strrchr(text, '=');
 
@@ -107,29 +108,56 @@ int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
     return error->code;
 }
 
-static int32_t slot_of(const struct fl_lock *lock, const char *name)
+/* NULL: the name has no slot. */
+static const struct fl_set_member *counted_member(const struct fl_lock *lock, const char *name)
 {
     const struct fl_set_member *member;
 
     for (size_t i = 0; (member = fl_lock_member(lock, i)) != NULL; i++)
-        if (strcmp(member->name, name) == 0)
-            return member->slot;
-    return FL_NO_SLOT;
+        if (strcmp(member->name, name) == 0 && member->slot != FL_NO_SLOT)
+            return member;
+    return NULL;
+}
+
+static void print_slots(FILE *to, const struct fl_set_member *member)
+{
+    for (uint32_t i = 0; i < member->take; i++) {
+        int32_t first = member->slots[i];
+
+        while (member->take > FL_TERMS_RANGES_MAX && i + 1 < member->take &&
+               member->slots[i + 1] == member->slots[i] + 1)
+            i++;
+        fprintf(to, "%s%" PRId32, ftell(to) != 0 ? " " : "", first);
+        if (member->slots[i] != first)
+            fprintf(to, "-%" PRId32, member->slots[i]);
+    }
 }
 
 void cli_format_slots(const struct lock_request *request, const struct fl_lock *lock,
                       struct slot_texts *ret_texts)
 {
-    *ret_texts = (struct slot_texts){0};
-    for (size_t i = 0; i <= request->n_also; i++) {
-        int32_t slot = slot_of(lock, request->members[i].name);
-        size_t len = strlen(ret_texts->all);
+    FILE *to;
 
-        if (slot == FL_NO_SLOT)
+    *ret_texts = (struct slot_texts){0};
+    to = fmemopen(ret_texts->all, sizeof ret_texts->all, "w");
+    FL_REQUIRE(to != NULL);
+    for (size_t i = 0; i <= request->n_also; i++) {
+        const struct fl_set_member *member = counted_member(lock, request->members[i].name);
+
+        if (member == NULL)
             continue;
-        if (len == 0)
-            snprintf(ret_texts->first, sizeof ret_texts->first, "%" PRId32, slot);
-        snprintf(ret_texts->all + len, sizeof ret_texts->all - len, "%s%" PRId32,
-                 len != 0 ? " " : "", slot);
+        if (ret_texts->first[0] == '\0')
+            snprintf(ret_texts->first, sizeof ret_texts->first, "%" PRId32, member->slot);
+        print_slots(to, member);
     }
+    fclose(to);
+}
+
+json_t *cli_slots_json(const int32_t *slots, size_t n)
+{
+    json_t *list = n != 0 ? json_array() : NULL;
+
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new(list, json_integer(slots[i]));
+    return list;
 }

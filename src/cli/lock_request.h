@@ -17,6 +17,7 @@ struct lock_request {
 #define CLI_LOCK_OPTIONS(request, client)                                                          \
     {"wait", cli_time, &(request)->options.wait_ms}, {"shared", cli_shared, &(request)->options},  \
         {"limit", cli_limit, &(request)->options, 1, 1000000},                                     \
+        {"take", cli_u32, &(request)->options.take, 1, 1000000},                                   \
         {"tier", cli_tier, &(request)->options.tier}, {"also", cli_also, (request)},               \
         {"also-shared", cli_also_shared, (request)},                                               \
         {"also-limit", cli_also_limit, (request), 1, 1000000},                                     \
@@ -32,6 +33,7 @@ cli_parse_value cli_also, cli_also_shared, cli_also_limit;
     "  --wait TIME                wait up to TIME for the lock (default: do not wait)\n"           \
     "  --shared                   share the lock with other --shared holders\n"                    \
     "  --limit N                  acquire one of N permits\n"                                      \
+    "  --take K                   with --limit: K of these permits, all or none\n"                 \
     "  --also NAME                lock this name too, exclusively: all names or none\n"            \
     "  --also-shared NAME         the same, shared\n"                                              \
     "  --also-limit NAME=N        the same, one of N permits\n"                                    \
@@ -54,9 +56,13 @@ int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
 /* For FENCELOCK_SLOT and FENCELOCK_SLOTS; empty: none. */
 struct slot_texts {
     char first[12];
-    char all[FL_TERMS_PARTS_MAX * 12]; /* of the counted names as they were given, with spaces */
+    /* Of the counted names as they were given, with spaces. More than FL_TERMS_RANGES_MAX slots are
+     * written as ranges, "0-9999", because a variable has at most 128 KiB. */
+    char all[FL_TERMS_RANGES_MAX * sizeof "999998-999999"];
 };
 void cli_format_slots(const struct lock_request *request, const struct fl_lock *lock,
                       struct slot_texts *ret_texts);
+/* NULL: none. */
+json_t *cli_slots_json(const int32_t *slots, size_t n);
 
 #endif

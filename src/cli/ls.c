@@ -28,6 +28,8 @@ static json_t *item_json(const struct fl_list_item *item)
         json_object_set_new(json, "kind", json_string(fl_hold_kind_name(item->kind)));
         json_object_set_new(json, "left_ms", json_integer((json_int_t)item->left_ms));
     }
+    if (item->limit != 0)
+        json_object_set_new(json, "permits_taken", json_integer(item->permits_taken));
     if (item->blockers != 0)
         json_object_set_new(json, "blockers", json_integer(item->blockers));
     if (item->value[0] != '\0')

@@ -97,18 +97,23 @@ static bool is_held_by_outer_run(const struct supervisor *s, const struct fl_set
     const struct fl_acquire_options *acquire = &s->options->request.options;
     enum fl_lock_mode mode = member->mode != 0 ? member->mode : acquire->mode;
     uint32_t limit = member->mode != 0 ? member->limit : acquire->limit;
+    uint32_t take = member->mode == 0 && acquire->take != 0 ? acquire->take : 1;
     struct fl_description *description;
-    uint32_t n = 0;
+    uint32_t n = 0, n_permits = 0;
     bool excludes_us = mode == 0 || mode == FL_EXCLUSIVE;
 
     if (getenv(TOKENS_VARIABLE) == NULL || acquire->tier == FL_FAST ||
         fl_describe(s->client, member->name, false, 1, &description, NULL) < 0)
         return false;
     excludes_us |= description->mode == FL_EXCLUSIVE;
-    for (size_t i = 0; i < description->n_holders; i++)
-        n += is_outer_token(description->holders[i].token);
+    for (size_t i = 0; i < description->n_holders; i++) {
+        if (!is_outer_token(description->holders[i].token))
+            continue;
+        n++;
+        n_permits += description->holders[i].take;
+    }
     fl_description_free(description);
-    return n > 0 && (excludes_us || (mode == FL_COUNTED && n >= limit));
+    return n > 0 && (excludes_us || (mode == FL_COUNTED && n_permits + take > limit));
 }
 
 /* ---- The command ---- */
@@ -159,7 +164,7 @@ static noreturn void become_command(const struct run_options *options, pid_t sup
     int error;
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != supervisor || read(start, &message, sizeof message) != sizeof message)
+    if (getppid() != supervisor || !cli_read_whole(start, &message, sizeof message))
         _exit(CLI_EXIT_SIGNAL + SIGKILL);
     setenv("FENCELOCK_NAME", options->name, 1);
     if (options->under == NULL)

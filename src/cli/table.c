@@ -28,12 +28,17 @@ static bool ends_with(const char *key, const char *end)
 static void format_number(const json_t *row, const char *key, json_int_t number, char *out)
 {
     json_int_t limit = json_integer_value(json_object_get(row, "limit"));
+    json_int_t taken = json_integer_value(json_object_get(row, "permits_taken"));
     char duration[32];
 
     if (ends_with(key, "_ms"))
         snprintf(out, CELL_BYTES_MAX, "%s", cli_format_duration((uint64_t)number, duration));
     else if (ends_with(key, "_bytes"))
         snprintf(out, CELL_BYTES_MAX, "%.1f MiB", (double)number / (1 << 20));
+    else if (strcmp(key, "holders") == 0 && taken > number)
+        snprintf(out, CELL_BYTES_MAX,
+                 "%" JSON_INTEGER_FORMAT " (%" JSON_INTEGER_FORMAT "/%" JSON_INTEGER_FORMAT ")",
+                 number, taken, limit);
     else if (strcmp(key, "holders") == 0 && limit > 0)
         snprintf(out, CELL_BYTES_MAX, "%" JSON_INTEGER_FORMAT "/%" JSON_INTEGER_FORMAT, number,
                  limit);
@@ -42,6 +47,29 @@ static void format_number(const json_t *row, const char *key, json_int_t number,
                       out);
     else
         snprintf(out, CELL_BYTES_MAX, "%" JSON_INTEGER_FORMAT, number);
+}
+
+static json_int_t number_at(const json_t *list, size_t i)
+{
+    return json_integer_value(json_array_get(list, i));
+}
+
+/* "0-3,7" */
+static void format_ranges(const json_t *list, char *out)
+{
+    out[0] = '\0';
+    for (size_t i = 0, n = json_array_size(list); i < n; i++) {
+        json_int_t first = number_at(list, i);
+        size_t len = strlen(out);
+
+        while (i + 1 < n && number_at(list, i + 1) == number_at(list, i) + 1)
+            i++;
+        snprintf(out + len, CELL_BYTES_MAX - len, "%s%" JSON_INTEGER_FORMAT, len != 0 ? "," : "",
+                 first);
+        len = strlen(out);
+        if (number_at(list, i) != first)
+            snprintf(out + len, CELL_BYTES_MAX - len, "-%" JSON_INTEGER_FORMAT, number_at(list, i));
+    }
 }
 
 static char *cell_new(const json_t *row, size_t column, const char *key)
@@ -54,6 +82,8 @@ static char *cell_new(const json_t *row, size_t column, const char *key)
         snprintf(text, sizeof text, "%s", column == 1 ? error : "-");
     else if (json_is_string(value))
         snprintf(text, sizeof text, "%s", json_string_value(value));
+    else if (json_is_array(value))
+        format_ranges(value, text);
     else if (json_is_boolean(value))
         snprintf(text, sizeof text, "%s", json_is_true(value) ? "yes" : "no");
     else

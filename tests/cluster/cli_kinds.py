@@ -52,7 +52,7 @@ class Kinds(unittest.TestCase):
         script = script.replace("127.0.0.1:3364", self.cluster.nodes["c1", 1]["http"])
         env = dict(self.cluster.env, PATH=f"{BIN}:{os.environ['PATH']}")
         said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)
-        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true.*train:0\ndeploy:')
+        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true.*train:0\ntrain:\ndeploy:')
         self.assertFalse(self.json("describe", "report")["held"])
 
     def test_a_value_is_shown_everywhere_as_text(self):
@@ -190,6 +190,40 @@ class Kinds(unittest.TestCase):
         self.assertEqual(self.tool("run", self.name, "--limit", "4", "--also-limit", "far/a=b=2", *SLOTS), "1/1 0\n")
         self.assertEqual(self.tool("run", self.name, "--limit", "4", "--", TOOL, "run", "inner", *SLOTS), "none/none\n")
 
+    def test_several_permits_reach_the_command_the_file_and_the_operator(self):
+        pool = self.name, "--limit", "8"
+        self.assertEqual(self.tool("run", *pool, "--take", "2", "--wait", "1h", *SLOTS), "0/0 1\n")
+        kept = self.json("acquire", *pool, "--take", "2", "--hold-session", self.dir / "kept")
+        self.tool("run", *pool, "--at-least", "1h", "--", "true")
+        self.tool("release", self.dir / "kept")
+        self.assertEqual((kept["slots"], self.lease(*pool[1:], "--take", "4")["slots"]), ([0, 1], [0, 1, 3, 4]))
+        self.assertIn("FENCELOCK_SLOTS='0 1 3 4'\n", self.file.read_text())
+        self.assertEqual(self.tool("run", "--under", self.file, *SLOTS), "0/0 1 3 4\n")
+        self.assertEqual(self.tool("run", *pool, "--take", "3", "--also-limit", "far/b=2", *SLOTS), "5/5 6 7 0\n")
+        self.tool("run", *pool, "--take", "4", "--", "true", code=75)
+        self.tool("run", "--under", self.file, "--", TOOL, "run", *pool, "--take", "5", *SLOTS, code=64, saying="outer")
+        self.start("run", *pool, "--take", "8", "--wait", "1h", "--", "true")
+        self.await_waiters(1)
+        self.assertRegex(self.tool("describe", self.name),
+                         r"(?s)4 of 8 permits taken.* 4 +0-1,3-4\n.*min_hold.* 1 +2\n.*counted +8\n")
+        self.assertIn(" 1 (5/8) ", self.tool("ls", self.name))
+
+    def test_the_slots_of_a_large_pool_are_ranges_in_the_environment(self):
+        pool = self.name, "--limit", "1000000"
+        self.tool("run", *pool, "--take", "5000", "--", TOOL, "run", *pool, "--at-least", "1h", "--", "true")
+        self.assertEqual(self.tool("run", *pool, "--take", "999999", *SLOTS), "0/0-4999 5001-999999\n")
+        kept = self.json("acquire", *pool, "--take", "100000", "--hold-session", self.file)
+        self.assertEqual(kept["slots"], [*range(5000), *range(5001, 100001)])
+        said = self.tool("run", *pool, "--take", "4000", *SLOTS)
+        self.assertEqual(said, f"100001/{' '.join(map(str, range(100001, 104001)))}\n")
+        self.tool("release", self.file)
+
+    def test_json_takes_several_permits(self):
+        url = f"http://{self.cluster.nodes['c2', 1]['http']}/v1/LockService/Acquire"
+        request = {"name": self.name, "mode": "COUNTED", "limit": 8, "take": 3, "lease_ms": 60000}
+        grant = json.loads(subprocess.check_output(["curl", "-fsS", url, "--json", json.dumps(request)]))
+        self.assertEqual((grant["slot"], grant["slots"]), (0, [{"first": 0, "last": 2}]))
+
     def test_a_lost_set_keeps_its_other_names_until_the_release(self):
         other = f"{self.name}/b"
         token = self.json("acquire", self.name, "--also-shared", other, "--ttl", "2m", "--hold-session", self.file)
@@ -255,6 +289,10 @@ class Kinds(unittest.TestCase):
         for options, saying in [(["--lease", "0"], "1s to 30d"), (["--lease", "31d"], "1s to 30d"),
                                 (["--lease", "1h", "--ttl", "5s"], "--ttl"), (["--also", self.name], "twice"),
                                 (["--lease", "1h", "--tier", "fast"], "STRICT"), (["--also-limit", "gpu"], "NAME=N"),
+                                (["--take", "2"], "with a limit"), (["--limit", "2", "--take", "0"], "between 1"),
+                                (["--limit", "2", "--take", "3"], "1 to the limit"),
+                                (["--take", "2", "--also-limit", "far/b=2"], "with a limit"),
+                                (["--limit", "2", "--take", "2", "--tier", "fast"], "EXCLUSIVE"),
                                 ([f"--also=n{i}" for i in range(64)], "at most 64")]:
             self.tool("acquire", self.name, "--hold-session", self.file, *options, code=64, saying=saying)
         self.lease("--also", "near", code=70, saying="near")

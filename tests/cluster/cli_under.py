@@ -82,7 +82,8 @@ class Under(unittest.TestCase):
 
     def test_the_command_gets_term_while_the_lease_is_held(self):
         token = self.lease(time="1m")
-        process = self.start("--grace", "54s", "--", "sh", "-c", "trap 'echo term; read x; exit' TERM; echo up; sleep 600 & wait")
+        script = "trap 'echo term; read x; exit' TERM; echo up; sleep 600 & wait"
+        process = self.start("--grace", "54s", "--", "sh", "-c", script)
         self.assertEqual(within(process.stdout.readline, "the signal"), "term\n")
         self.assertEqual(self.holders(), [token])
         self.assertIn("about to end", process.communicate("\n", timeout=PATIENCE)[1])

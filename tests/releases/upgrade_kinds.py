@@ -124,6 +124,29 @@ class UpgradeKinds(unittest.TestCase):
             with self.subTest(commit), bed_of(commit) as bed:
                 self.upgrade_with_kinds(bed)
 
+    def test_several_permits_are_refused_until_all_nodes_are_upgraded(self):
+        def run(i, *options):
+            return bed.tool("run", "gpu", "--limit=4", *options, "--timeout=60s", "--", "sh", "-c", "echo $FENCELOCK_SLOTS",
+                            ids=[i], check=False)
+
+        bed = self.enterContext(bed_of(released.KINDS_SINCE))
+        session = Session(bed, ttl_ms=600000)
+        self.addCleanup(session.crash)
+        session.acquire("gpu", mode="COUNTED", limit=4)
+        restart(bed, 1, DAEMON)
+        counted = {"name": "gpu", "mode": "COUNTED", "limit": 4, "take": 2}
+        for leader in 3, 1:
+            make_leader(bed, leader)
+            for i in 1, 3:
+                self.assertEqual(run(i, "--take=1").stdout, "1\n")
+                self.assertIn("upgrade all nodes", run(i, "--take=2").stderr)
+                for request in counted, {"locks": [{"name": "a"}, counted]}:
+                    self.assertEqual(error_of(lambda: bed.lock(i).Acquire(lease_ms=HOUR_MS, **request))[1], "BAD_ARGUMENT")
+        for i in 2, 3:
+            restart(bed, i, DAEMON)
+        wait_for(lambda: "take" in session.retry(lambda stub: stub.GetFeatures()).features, "the feature")
+        self.assertEqual(run(1, "--take=3").stdout, "1 2 3\n")
+
     def test_an_option_is_refused_or_kept(self):
         bed, stopping = self.enterContext(bed_of(LEVEL_1)), threading.Event()
         old, session = bed.programs[1], Session(bed, ttl_ms=600000)
