@@ -163,6 +163,8 @@ FL_API int fl_placement_get(struct fl_client *client, struct fl_placement_info *
 FL_API uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info);
 /* How many locks the cluster has granted. Before release 0.3.0, its last token stands for that. */
 FL_API uint64_t fl_placement_grants(const struct fl_placement_info *info);
+/* As fl_placement_longest_ttl_ms(), but leases do not count. 0 from a release before 0.3.0. */
+FL_API uint32_t fl_placement_longest_session_ms(const struct fl_placement_info *info);
 /* The ID of the cluster whose backup this one began with; empty: none known. Borrowed from `info`.
  */
 FL_API const char *fl_placement_restored_from(const struct fl_placement_info *info);

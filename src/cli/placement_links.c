@@ -227,7 +227,8 @@ static void connect_ours(struct cli_site *site, const struct fl_placed_cluster *
         if (probe->instance == cluster->instance)
             fl_buf_printf(&endpoints, "%s%s", endpoints.len != 0 ? "," : "", probe->endpoint);
         else if (probe->instance != 0 && cluster->endpoints.len != 0)
-            cli_error("%s does not belong to cluster %.*s: correct the placement table",
+            cli_error("%s does not belong to cluster %.*s: stop it if it is an old node, or "
+                      "correct the placement table",
                       probe->endpoint, FL_STR_ARGS(cluster->name));
     }
     fl_buf_put_u8(&endpoints, 0);
@@ -279,6 +280,7 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
     ret_copy->grants = fl_placement_grants(info);
     ret_copy->version_min = info->version_min;
     ret_copy->longest_ttl_ms = fl_placement_longest_ttl_ms(info);
+    ret_copy->longest_session_ms = fl_placement_longest_session_ms(info);
     fl_placement_info_free(info);
     return FL_OK;
 }

@@ -91,6 +91,20 @@ static const struct cli_column columns[] = {
     {"VERSION", "version"},
 };
 
+/* The verdict is about one cluster, so that the outage of another stops no upgrade of this one. */
+static void advise_on_others(const json_t *clusters)
+{
+    (void)fflush(stdout);
+    for (size_t i = 0; i < json_array_size(clusters); i++) {
+        const json_t *cluster = json_array_get(clusters, i);
+
+        if (json_string_length(json_object_get(cluster, "error")) != 0)
+            cli_error("cluster %s may grant no locks: ask it with --endpoints. If it is lost, "
+                      "restore it, then run `fencelock placement replace`",
+                      json_string_value(json_object_get(cluster, "name")));
+    }
+}
+
 /* `verdict` NULL: the status is that of one node. */
 static void print(struct cli_common *common, const struct fl_cluster_status *status,
                   json_t *verdict)
@@ -111,6 +125,8 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
                                  "verdict", verdict));
     else if (clusters != NULL)
         cli_print_clusters(clusters);
+    if (!common->json)
+        advise_on_others(clusters);
     json_decref(clusters);
     json_decref(nodes);
 }

@@ -521,6 +521,11 @@ uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info)
     return info != NULL ? RESPONSE_OF(GetPlacement, info)->longest_ttl_ms : 0;
 }
 
+uint32_t fl_placement_longest_session_ms(const struct fl_placement_info *info)
+{
+    return info != NULL ? RESPONSE_OF(GetPlacement, info)->longest_session_ms : 0;
+}
+
 uint64_t fl_placement_grants(const struct fl_placement_info *info)
 {
     if (info == NULL)

@@ -231,6 +231,7 @@ struct fl_machine {
     struct fl_map client_usages;
     struct fl_predecessors predecessors;
     uint32_t longest_ttl_ms;
+    uint32_t longest_session_ms; /* of those opened at level 3 */
     struct {
         struct prefix_usage *list; /* owned */
         unsigned n;
@@ -660,6 +661,7 @@ void fl_machine_emit_claim(struct fl_machine *m, enum fl_effect_type type, fl_ha
                            enum fl_cause cause);
 /* For fl_machine_longest_ttl_ms(). */
 void fl_machine__note_ttl(struct fl_machine *m, uint32_t ttl_ms);
+void fl_machine__note_session(struct fl_machine *m, uint32_t ttl_ms);
 uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m);
 /* Ends a wait with a refusal. `plan`: of a set, whose `stop` is the cause; else NULL. */
 void fl_machine__send_away(struct fl_machine *m, fl_handle claim, enum fl_answer why,

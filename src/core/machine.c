@@ -26,7 +26,7 @@ static void apply_open(struct fl_machine *m, const struct fl_command *command)
     }
     session = fl_session_add(m, command->session, command->client, command->owner, false);
     session->ttl_ms = command->ttl_ms;
-    fl_machine__note_ttl(m, command->ttl_ms);
+    fl_machine__note_session(m, command->ttl_ms);
     session->lock_delay_ms = command->lock_delay_ms;
     session->opened_ms = m->now_ms;
     fl_machine_emit(m, &effect);

@@ -207,6 +207,8 @@ void fl_machine_detach(struct fl_machine *m);
 /* How long holders may trust their locks after this cluster is lost: the longest TTL of any session
  * so far. Format level 1 does not store those of ended sessions. */
 uint32_t fl_machine_longest_ttl_ms(const struct fl_machine *m);
+/* The same without leases. Of the sessions from before level 3, only live ones count. */
+uint32_t fl_machine_longest_session_ms(const struct fl_machine *m);
 
 /* --- Queries. Borrowed pointers are valid until the next apply. --- */
 

@@ -27,6 +27,20 @@ void fl_machine__note_ttl(struct fl_machine *m, uint32_t ttl_ms)
         m->longest_ttl_ms = ttl_ms;
 }
 
+uint32_t fl_machine_longest_session_ms(const struct fl_machine *m)
+{
+    uint32_t live_ms = fl_machine__longest_live_ttl_ms(m);
+
+    return m->longest_session_ms > live_ms ? m->longest_session_ms : live_ms;
+}
+
+void fl_machine__note_session(struct fl_machine *m, uint32_t ttl_ms)
+{
+    fl_machine__note_ttl(m, ttl_ms);
+    if (m->level >= 3 && ttl_ms > m->longest_session_ms)
+        m->longest_session_ms = ttl_ms;
+}
+
 uint32_t fl_machine__longest_live_ttl_ms(const struct fl_machine *m)
 {
     uint32_t longest_ms = 0;

@@ -34,7 +34,8 @@ enum record {
     RECORD_BLOCK = 10,      /* from level 2; comes after the claims of its name */
     RECORD_NEXT_BLOCK = 11, /* the same, for the block that the digest reads next */
 
-    RECORD_LONGEST_TTL = 20, /* from level 2; if no live session has it */
+    RECORD_LONGEST_TTL = 20,     /* from level 2; if no live session has it */
+    RECORD_LONGEST_SESSION = 21, /* from level 3 */
 };
 enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4, CLAIM_HAS_EXTRA = 8 };
 enum session_flag {
@@ -259,6 +260,14 @@ static void save_longest_ttl(struct saver *s)
     fl_buf_put_varint(&s->buf, s->m->longest_ttl_ms);
 }
 
+static void save_longest_session(struct saver *s)
+{
+    if (s->m->longest_session_ms == 0)
+        return;
+    fl_buf_put_u8(&s->buf, RECORD_LONGEST_SESSION);
+    fl_buf_put_varint(&s->buf, s->m->longest_session_ms);
+}
+
 static void save_leases(struct saver *s)
 {
     if (s->m->lease_max_ms == FL_TERMS_LEASE_MS_MAX && !s->m->has_granted_lease)
@@ -310,6 +319,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     save_placement(&s);
     save_predecessors(&s);
     save_longest_ttl(&s);
+    save_longest_session(&s);
     save_leases(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
@@ -620,6 +630,16 @@ static int load_longest_ttl(struct loader *l, struct fl_reader *r)
     return FL_OK;
 }
 
+static int load_longest_session(struct loader *l, struct fl_reader *r)
+{
+    uint64_t ttl_ms = fl_reader_varint(r);
+
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < 3 || ttl_ms > UINT32_MAX)
+        return FL_E_MALFORMED;
+    fl_machine__note_session(l->m, (uint32_t)ttl_ms);
+    return FL_OK;
+}
+
 static int load_leases(struct loader *l, struct fl_reader *r)
 {
     struct fl_codec codec = {.from = r};
@@ -792,6 +812,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_LONGEST_TTL:
         result = load_longest_ttl(l, &r);
+        break;
+    case RECORD_LONGEST_SESSION:
+        result = load_longest_session(l, &r);
         break;
     case RECORD_LEASES:
         result = load_leases(l, &r);

@@ -32,9 +32,10 @@ static const struct kind
                "cluster is new or was restored, restart this gateway. If most nodes are gone for "
                "good, run `fencelock restore`."},
     not_formed = {"NOT_FORMED",
-                  "If there never was a cluster, run `fencelock init`. To join one, run `fencelock "
-                  "node add` there. If its data is lost, run `fencelock restore` with a backup; "
-                  "without one, stop all holders of locks, then run `fencelock init`."},
+                  "Ask the other nodes too, with --endpoints. If there never was a cluster, run "
+                  "`fencelock init`. To join one, run `fencelock node add` there. If its data is "
+                  "lost, run `fencelock restore` with a backup; without one, stop all holders of "
+                  "locks, then run `fencelock init`."},
     majority_lost = {"NO_LEADER",
                      "Check that the right disks are mounted. If the data is gone, stop all nodes, "
                      "and run `fencelock restore` with a backup, or with the directory of a node "
@@ -258,6 +259,8 @@ static void review_voters(struct review *r)
         verdict->leader_id = r->leader->node_id;
         verdict->summary = text_of(r, "%u of %u voters%s", quorum.up, quorum.voters,
                                    quorum.spare == 0 ? ": the next failure stops locks" : "");
+    } else if (has_rival) { /* more nodes would let this cluster grant again */
+        return;
     } else if (quorum.voters == 0) {
         add_problem(r, CRITICAL, &not_formed, "the nodes that answer belong to no cluster");
     } else if (quorum.voters - lost <= quorum.voters / 2) {

@@ -23,7 +23,7 @@ static uint32_t longest_trust_ms(struct fl_old_ttl vouched, struct fl_old_locks 
         return 0;
     if (!vouched.have_leases_ended)
         ms = max_of(ms, known.lease_max_ms);
-    /* A long lease hides the longest TTL on record, so the operator must give that. */
+    /* The record of the sessions may be incomplete, so the operator must give a TTL too. */
     if (known.longest_ms > WAIT_MS_MAX && vouched.have_leases_ended && vouched.is_given)
         return ms;
     return max_of(ms, known.longest_ms);
@@ -39,12 +39,13 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
 
         if (vouched.ms <= WAIT_MS_MAX)
             ttl_ms = max_of(ttl_ms, vouched.ms);
-        snprintf(text, text_size,
-                 "holders of leases may trust them for %.1f hours after the old cluster stopped; "
-                 "nothing was changed. Stop these holders, or wait that long. Then run this, with "
-                 "the longest TTL that other clients used (at most 1h): " FL_SAME_COMMAND
-                 " --leases-ended --old-ttl %us",
-                 ms / 3600e3, (ttl_ms + 999) / 1000);
+        snprintf(
+            text, text_size,
+            "holders of leases may trust them for %.1f hours (lease_max) after the old "
+            "cluster stopped; nothing was changed. Stop these holders, or wait that long. Then "
+            "run this, with the longest TTL that other clients used (at most 1h): " FL_SAME_COMMAND
+            " --leases-ended --old-ttl %us",
+            ms / 3600e3, (ttl_ms + 999) / 1000);
         return FL_E_INVALID;
     }
     snprintf(text, text_size, "Waiting %g s, until the locks of the old cluster have expired.%s",

@@ -17,10 +17,10 @@ struct fl_old_ttl {
 
 /* What is known of the old cluster's locks; 0: nothing. */
 struct fl_old_locks {
-    uint32_t longest_ms; /* of all TTLs and leases on record, so a lease hides the TTLs */
-    uint32_t session_ms; /* the longest TTL of the sessions that were open */
-    uint32_t
-        lease_max_ms; /* an operator who limits leases uses them, perhaps only since the backup */
+    uint32_t longest_ms; /* of all TTLs and leases on record */
+    uint32_t session_ms; /* the same without leases; release 0.2.0 records only open sessions */
+    /* An operator who limits leases uses them, perhaps only since the backup. */
+    uint32_t lease_max_ms;
 };
 
 /* Returns the milliseconds to wait. `text` is for the operator, in both cases.

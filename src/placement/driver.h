@@ -29,7 +29,7 @@ struct fl_placement_copy {
     uint64_t token;         /* its token counter */
     uint64_t grants;        /* so far; a new cluster has none, although its tokens are high */
     uint64_t version_min;   /* it refuses lower versions; 0: no limit */
-    uint32_t longest_ttl_ms;
+    uint32_t longest_ttl_ms, longest_session_ms;
 };
 
 /* Who is at one endpoint. */

@@ -24,7 +24,7 @@ struct cluster_state {
     struct fl_placement *table; /* owned; NULL: none */
     uint64_t version;           /* of the table; 0: none */
     uint64_t instance, restored_from, token, grants, version_min;
-    uint32_t longest_ttl_ms;
+    uint32_t longest_ttl_ms, longest_session_ms;
 };
 
 static inline const struct fl_placed_cluster *coordinator(const struct fl_placement *table)

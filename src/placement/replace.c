@@ -18,7 +18,8 @@ struct replacement {
     bool has_coordinator;
     /* Who answers now for each cluster of the table. */
     struct fl_placed_cluster present[FL_PLACEMENT_CLUSTERS_MAX];
-    uint64_t token, version_min, ttl_ms; /* the highest that were read */
+    uint64_t token, version_min;   /* the highest that were read */
+    struct fl_old_locks old_locks; /* the same */
     uint64_t coordinator_version;
     uint64_t floor;
 };
@@ -37,6 +38,31 @@ static uint64_t max_of(uint64_t a, uint64_t b)
 }
 
 /* --- Reading --- */
+
+static void note_ttls(struct replacement *rep, const struct cluster_state *state)
+{
+    struct fl_old_locks *known = &rep->old_locks;
+
+    known->longest_ms = (uint32_t)max_of(known->longest_ms, state->longest_ttl_ms);
+    known->session_ms = (uint32_t)max_of(known->session_ms, state->longest_session_ms);
+}
+
+/* The cluster had this place before. So it has come back, and its successor is probably not lost,
+ * but only out of sight: a load balancer or a DNS name has gone back to the old nodes. */
+static int check_not_replaced(const struct driver *d, const struct fl_placed_cluster *heir,
+                              const struct cluster_state *state)
+{
+    if (state->table == NULL || state->table->id != d->table->id ||
+        state->version >= d->table->version ||
+        fl_placement_find(state->table, state->instance) < 0 ||
+        fl_placement_find(d->table, state->instance) >= 0 || d->task->is_old_stopped)
+        return FL_OK;
+    return fl_driver__fail(d, FL_E_EXISTS,
+                           "an old cluster, which was replaced, is back at %.*s: stop it, and lead "
+                           "the endpoints to its successor. If that is lost for good, give "
+                           "--old-cluster-stopped; nothing was changed",
+                           FL_STR_ARGS(heir->endpoints));
+}
 
 /* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.
  * The backup's own table still names a cluster that was replaced since. */
@@ -78,6 +104,8 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
         present->instance = 0;
         r = fl_driver__identify(d, present, ret_state);
         present->instance = ret_state->instance;
+        if (r == FL_OK && named != NULL)
+            r = check_not_replaced(d, present, ret_state);
         if (r == FL_OK && named != NULL && present->instance != d->table->clusters[i].instance)
             r = check_origin(d, present, ret_state);
     } else if (r < 0) {
@@ -86,7 +114,7 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
             d->why, FL_STR_ARGS(present->name));
     }
     rep->token = max_of(rep->token, ret_state->token);
-    rep->ttl_ms = max_of(rep->ttl_ms, ret_state->longest_ttl_ms);
+    note_ttls(rep, ret_state);
     rep->version_min = max_of(rep->version_min, ret_state->version_min);
     if (i == d->table->coordinator)
         rep->coordinator_version = ret_state->version;
@@ -192,8 +220,8 @@ static int check_protection(const struct driver *d, const struct replacement *re
 /* Surveys again afterwards: a supervisor may have restarted the old nodes. */
 static int outwait_holders(struct driver *d, struct replacement *rep)
 {
-    struct fl_old_locks known = {.longest_ms = (uint32_t)rep->ttl_ms};
-    int wait_ms = fl_old_ttl_wait_ms(d->task->old_ttl, known, d->why, FL_PLACEMENT_WHY_BYTES);
+    int wait_ms =
+        fl_old_ttl_wait_ms(d->task->old_ttl, rep->old_locks, d->why, FL_PLACEMENT_WHY_BYTES);
 
     if (wait_ms <= 0)
         return wait_ms;
@@ -354,7 +382,7 @@ static int find_table(struct driver *d, struct replacement *rep)
     int r = fl_driver__get(d, &(struct fl_placed_cluster){.endpoints = d->endpoints}, &state);
     const struct fl_placed_cluster *new_coordinator;
 
-    rep->ttl_ms = state.longest_ttl_ms;
+    note_ttls(rep, &state);
     d->table = state.table;
     if (d->table == NULL)
         return r;

@@ -26,6 +26,7 @@ static int fail(const char *why)
 static void print_next_steps(const struct fl_restore *node, uint64_t token)
 {
     printf("%s now holds node %" PRIu64 " of a new cluster; new tokens are above %" PRIu64 ".\n"
+           "Remove cluster_id from all configurations that have it.\n"
            "Start this node. Start the other nodes with empty directories, then add each:\n"
            "  fencelock node add ID=HOST:PORT\n",
            node->directory, node->node_id, token);

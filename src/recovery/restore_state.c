@@ -94,18 +94,11 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     return FL_OK;
 }
 
-static void note_session(void *ctx, const struct fl_session_info *info)
-{
-    struct fl_old_locks *known = ctx;
-
-    if (!info->is_lease && known->session_ms < info->ttl_ms)
-        known->session_ms = info->ttl_ms;
-}
-
 int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
                        char *text)
 {
     struct fl_old_locks known = {.longest_ms = fl_machine_longest_ttl_ms(source->machine),
+                                 .session_ms = fl_machine_longest_session_ms(source->machine),
                                  .lease_max_ms = restore->lease_max_ms};
 
     /* With a table, nothing is granted before `placement replace`, which waits. */
@@ -113,7 +106,6 @@ int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore
         ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
          fl_machine_placement(source->machine) != NULL))
         return 0;
-    fl_machine_each_session(source->machine, note_session, &known);
     return fl_old_ttl_wait_ms(restore->old_ttl, known, text, WHY_BYTES);
 }
 

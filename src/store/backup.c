@@ -12,7 +12,7 @@
 #include "store/store_format.h"
 
 #define WHY_BYTES 512
-#define REMEDY    "nothing was changed; take another backup"
+#define REMEDY    "nothing was changed; use another backup"
 
 static const char magic[] = {'F', 'L', 'B', 'A', 'C', 'K', 'U', 'P'};
 

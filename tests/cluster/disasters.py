@@ -138,11 +138,12 @@ class Disasters(unittest.TestCase):
     def test_the_refusal_because_of_leases_prints_a_command_that_works(self):
         bed = self.enterContext(Bed(nodes=1))
         backup = os.path.join(bed.dir, "it's $HOME.flb")
+        bed.tool("run", "nightly", "--ttl", "12s", "--", "true")
         bed.tool("acquire", "freeze", "--lease", "2d", "--hold-session", f"{bed.dir}/freeze.lock")
         bed.tool("backup", backup)
         bed.kill(1)
         bed.wipe(1)
-        refusal = tool(*self.restore_words(bed, backup), "--old-ttl", "12s", code=1).stderr
+        refusal = tool(*self.restore_words(bed, backup), code=1).stderr
         command = refusal[refusal.index("fencelock restore"):].strip()
         self.assertEqual(shlex.split(command)[-3:], ["--leases-ended", "--old-ttl", "12s"])
         done = run("sh", "-c", command.replace("fencelock", shlex.quote(TOOL), 1))

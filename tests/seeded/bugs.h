@@ -132,9 +132,10 @@
     X(IDENTITY_HANG_MEANS_LOST, "a cluster that hangs is restored (ID8)")                          \
     X(IDENTITY_CLOSE_MEANS_LOST, "a cluster that needs TLS is restored (ID8)")                     \
     X(IDENTITY_IGNORES_OTHER_CLUSTER, "a restore overlooks an earlier one (ID8)")                  \
+    X(IDENTITY_REPLACED_SUCCEEDS, "a replaced cluster replaces its successor (ID8)")               \
     X(IDENTITY_PROBES_ONCE, "old nodes may start during the wait (ID7)")                           \
     X(IDENTITY_NO_DEFAULT_WAIT, "no wait for sessions after the backup (T1)")                      \
-    X(IDENTITY_IGNORES_OPEN_SESSIONS, "a lease hides the TTL of open sessions (T1)")               \
+    X(IDENTITY_IGNORES_OPEN_SESSIONS, "a lease hides the TTL of sessions (T1)")                    \
     X(IDENTITY_IGNORES_LEASE_MAX, "no wait for leases after the backup (T1)")                      \
     X(IDENTITY_IGNORES_RECORD, "no wait for the longest TTL on record (T1)")                       \
     X(IDENTITY_WAITS_FOR_HOURS, "a restore waits for the longest lease (T1)")                      \

@@ -45,7 +45,7 @@ test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '16', '--quiet'], su
 test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
-test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '23', '--quiet'], suite: 'sim', timeout: 600)
+test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '24', '--quiet'], suite: 'sim', timeout: 600)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)

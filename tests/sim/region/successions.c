@@ -365,6 +365,17 @@ static void a_snapshot_has_an_older_table_than_the_log(struct operator_desk *des
     require(desk, serves(desk, B, B, 0), "V3: a node does not ask about its newest table");
 }
 
+/* The command cannot see the successor, as behind a load balancer that has failed back. */
+static void a_replaced_cluster_is_named_as_a_successor(struct operator_desk *desk)
+{
+    create_table(desk);
+    replace(desk, B, 1);
+    operator_lose(desk, at(desk, D));
+    restart(desk, B, true);
+    operator_wait(desk, ROUNDS_MS);
+    require(desk, try_replace(desk, B, 1, B) < 0, "ID8: a replaced cluster gets its place back");
+}
+
 static void a_cluster_that_runs_is_named_as_lost(struct operator_desk *desk)
 {
     create_table(desk);
@@ -487,14 +498,17 @@ static void the_backup_has_only_the_record_of_a_long_ttl(struct operator_desk *d
     lose_and_restore(desk, backup, (struct fl_restore){0}, TTL_MS);
 }
 
-static void a_lease_hides_the_ttl_of_the_sessions(struct operator_desk *desk)
+static void the_backup_has_leases_and_no_open_session(struct operator_desk *desk)
 {
     const struct fl_old_ttl too_short = {.is_given = true, .have_leases_ended = true, .ms = 1};
+    const struct truth_backup *backup;
 
     operator_wait(desk, ROUNDS_MS);
-    app_crash(&at(desk, A)->lessees[0], false);
+    region_stop_clients(at(desk, A));
     operator_wait(desk, 2 * APP_LEASE_MS_MAX);
-    lose_and_restore(desk, back_up(desk, A), (struct fl_restore){.old_ttl = too_short}, TTL_MS);
+    backup = back_up(desk, A);
+    app_start(&at(desk, A)->apps[0]);
+    lose_and_restore(desk, backup, (struct fl_restore){.old_ttl = too_short}, TTL_MS);
 }
 
 static void the_backup_is_older_than_all_leases(struct operator_desk *desk)
@@ -505,8 +519,15 @@ static void the_backup_is_older_than_all_leases(struct operator_desk *desk)
 
 static void leases_may_last_for_hours(struct operator_desk *desk)
 {
+    const struct truth_backup *backup;
+
+    operator_wait(desk, 2 * APP_LEASE_MS_MAX);
+    backup = back_up(desk, A);
     region_stop_clients(at(desk, A));
     operator_lose(desk, at(desk, A));
+    require(desk,
+            backup->longest_ms == TTL_MS || !write_node(desk, B, backup, (struct fl_restore){0}),
+            "T1: a restore ignores the leases on record");
     require(desk,
             !write_node(desk, B, first_backup(desk), (struct fl_restore){.lease_max_ms = 7200000}),
             "V3: a restore waits for hours instead of asking the operator");
@@ -601,14 +622,15 @@ static const struct story {
     STORY(a_backup_is_restored_twice, 1, 1, 1),
     STORY(the_backup_is_older_than_all_sessions, 1, 1, 1),
     STORY(the_backup_has_only_the_record_of_a_long_ttl, 1, 1, 1),
-    STORY(a_lease_hides_the_ttl_of_the_sessions, 1, 1, 1, 1),
+    STORY(the_backup_has_leases_and_no_open_session, 1, 1, 1, 1),
     STORY(the_backup_is_older_than_all_leases, 1, 1, 1, 1),
     STORY(the_clock_of_the_operator_is_behind, 1, 1, 1),
     STORY(the_clock_was_never_set, 1, 1, 1),
-    STORY(leases_may_last_for_hours, 1, 1, 1),
+    STORY(leases_may_last_for_hours, 1, 1, 1, 1),
     STORY(a_gateway_meets_a_forgotten_node_first, 1, 1, 3),
     STORY(a_confirmed_cluster_is_cut_off, 3, 0, 1),
     STORY(a_cluster_starts_while_the_others_hang, 3, 0, 1),
+    STORY(a_replaced_cluster_is_named_as_a_successor, 3, 1, 1),
     STORY(a_cluster_that_runs_is_named_as_lost, 3, 1, 1),
     STORY(an_empty_successor_waits_for_its_table_and_for_proof, 3, 1, 1),
     STORY(a_replaced_cluster_returns_while_cut_off, 3, 1, 1),
