@@ -85,7 +85,10 @@ static void on_acquired(struct fl_fast_hold *fast, const struct fl_fast_why *fro
 {
     struct fl_hold *hold = wait_of(fast)->hold;
     struct fl_error_info error;
+    char warning[FL_FAST_WHY_BYTES];
 
+    if (fl_fast_take_warning(direct_of(hold)->fast, warning))
+        fprintf(stderr, "libfencelock: using another Sentinel: %s\n", warning);
     fl_list_remove(&wait_of(fast)->link);
     if (from->code == 0) {
         hold->request.token = fast->token;

@@ -11,6 +11,8 @@
 
 /* Response timeout while connecting. Later the tier checks for timeouts. */
 #define GREETING_TIMEOUT_MS 2000
+/* The same, while another Sentinel may know better. */
+#define PASS_OVER_MS 400
 /* CONFIG SET can turn on eviction at any time. */
 #define CHECK_INTERVAL_MS 10000
 
@@ -25,34 +27,112 @@ static bool is_at_sentinel(const struct fl_endpoint *endpoint)
     return endpoint->primary != NULL || endpoint->use == FL_ENDPOINT_SENTINEL;
 }
 
-static void connect_to_sentinel(struct fl_endpoint *endpoint)
+unsigned fl_dialer_sentinel_timeout_ms(const struct fl_dialer *dialer)
+{
+    return dialer->sentinels.n > 1 && dialer->n_silent < dialer->sentinels.n ? PASS_OVER_MS
+                                                                             : GREETING_TIMEOUT_MS;
+}
+
+/* A primary that is only slow gets its time in the second round. */
+static unsigned timeout_ms(const struct fl_endpoint *endpoint)
+{
+    size_t n_sentinels = endpoint->dialer->sentinels.n;
+
+    if (is_at_sentinel(endpoint))
+        return fl_dialer_sentinel_timeout_ms(endpoint->dialer);
+    return endpoint->named != NULL && n_sentinels > 1 && endpoint->n_failures < n_sentinels
+               ? PASS_OVER_MS
+               : GREETING_TIMEOUT_MS;
+}
+
+static void connect_to_sentinel(struct fl_endpoint *endpoint, unsigned sentinel)
 {
     const struct fl_fast_shards *sentinels = &endpoint->dialer->sentinels;
 
-    endpoint->sentinel = endpoint->dialer->next_sentinel;
-    open_connection(endpoint, sentinels->all[endpoint->sentinel % sentinels->n].address);
+    endpoint->sentinel = (unsigned)(sentinel % sentinels->n);
+    endpoint->named = NULL;
+    open_connection(endpoint, sentinels->all[endpoint->sentinel].address);
+}
+
+/* The last Sentinel, then those before it in this round. */
+static void describe_round(const struct fl_endpoint *endpoint, const char *detail,
+                           char text[FL_FAST_WHY_BYTES])
+{
+    bool has_named = endpoint->named != NULL;
+    int len = snprintf(text, FL_FAST_WHY_BYTES, "Sentinel %.60s%s%.60s%s%s%s%s",
+                       endpoint->dialer->sentinels.all[endpoint->sentinel].address,
+                       has_named ? " names " : "", has_named ? endpoint->address : "",
+                       detail[0] != '\0' ? ": " : "", detail,
+                       endpoint->passed_over[0] != '\0' ? "; " : "", endpoint->passed_over);
+
+    if (len >= FL_FAST_WHY_BYTES)
+        strcpy(text + FL_FAST_WHY_BYTES - sizeof "...", "...");
+}
+
+static bool asks_another_sentinel(struct fl_endpoint *endpoint, enum fl_fast_cause cause)
+{
+    size_t n_sentinels = endpoint->dialer->sentinels.n;
+
+    if (endpoint->state == FL_ENDPOINT_UP)
+        return false;
+    if (fl_fast_fault_of(cause).action != FL_FAST_REFUSE)
+        return ++endpoint->n_failures % n_sentinels != 0;
+    /* Sentinels get new passwords one by one, so the refusal of one must not end the requests. */
+    return endpoint->primary != NULL && ++endpoint->n_refusals < n_sentinels;
+}
+
+/* The Sentinel has failed, or the server that it has named. */
+static void pass_over_sentinel(struct fl_endpoint *endpoint, enum fl_fast_cause cause,
+                               const char *detail)
+{
+    struct fl_dialer *dialer = endpoint->dialer;
+    char text[FL_FAST_WHY_BYTES];
+    bool continues;
+
+    if (is_at_sentinel(endpoint) &&
+        (cause == FL_FAST_CAUSE_LOGIN || cause == FL_FAST_CAUSE_PERMISSION))
+        cause = FL_FAST_CAUSE_SENTINEL_LOGIN;
+    dialer->n_silent += is_at_sentinel(endpoint) && cause == FL_FAST_CAUSE_UNREACHABLE;
+    if (dialer->next_sentinel == endpoint->sentinel)
+        dialer->next_sentinel = (unsigned)((endpoint->sentinel + 1) % dialer->sentinels.n);
+    continues = asks_another_sentinel(endpoint, cause);
+    describe_round(endpoint,
+                   continues && detail[0] == '\0' ? fl_fast_fault_of(cause).remedy : detail, text);
+    strcpy(endpoint->passed_over, continues ? text : "");
+    fl_endpoint_drop(endpoint, "the greeting has failed");
+    if (!continues) {
+        endpoint->handler->on_down(endpoint, cause, text);
+        return;
+    }
+    if (endpoint->named != NULL)
+        endpoint->primary = endpoint->named;
+    connect_to_sentinel(endpoint, endpoint->sentinel + 1);
+}
+
+/* No warning if the same server has worked now: then that was slow, and its Sentinel was right. */
+static void keep_sentinel(struct fl_endpoint *endpoint)
+{
+    char same_server[FL_REDIS_ADDRESS_SIZE + sizeof " names : "];
+
+    snprintf(same_server, sizeof same_server, " names %s: ", endpoint->address);
+    if (endpoint->passed_over[0] != '\0' && strstr(endpoint->passed_over, same_server) == NULL)
+        strcpy(endpoint->dialer->warning, endpoint->passed_over);
+    if (endpoint->named != NULL)
+        endpoint->dialer->next_sentinel = endpoint->sentinel;
+    endpoint->named = NULL;
+    endpoint->n_failures = 0;
+    endpoint->passed_over[0] = '\0';
 }
 
 static void fail(struct fl_endpoint *endpoint, enum fl_fast_cause cause, const char *detail)
 {
-    char text[FL_FAST_WHY_BYTES];
-
-    if (is_at_sentinel(endpoint)) {
-        endpoint->dialer->next_sentinel = endpoint->sentinel + 1;
-        if (cause == FL_FAST_CAUSE_LOGIN || cause == FL_FAST_CAUSE_PERMISSION)
-            cause = FL_FAST_CAUSE_SENTINEL_LOGIN;
-        snprintf(text, sizeof text, "Sentinel %.60s%s%.180s", endpoint->address,
-                 detail[0] != '\0' ? ": " : "", detail);
-        detail = text;
-    }
     endpoint->n_replicas += cause == FL_FAST_CAUSE_REPLICA;
+    if (is_at_sentinel(endpoint) || endpoint->named != NULL) {
+        pass_over_sentinel(endpoint, cause, detail);
+        return;
+    }
     fl_endpoint_drop(endpoint, "the greeting has failed");
-    /* Sentinels get new passwords one by one, so the refusal of one must not end the requests. */
-    if (endpoint->primary != NULL && fl_fast_fault_of(cause).action == FL_FAST_REFUSE &&
-        ++endpoint->n_refusals < endpoint->dialer->sentinels.n)
-        connect_to_sentinel(endpoint);
-    else
-        endpoint->handler->on_down(endpoint, cause, detail);
+    endpoint->handler->on_down(endpoint, cause, detail);
 }
 
 static void tell_nomem(struct fl_turn_hook *hook)
@@ -94,7 +174,7 @@ static void send_greeting(void *ctx)
     struct fl_endpoint *endpoint = ctx;
     struct fl_dialer *dialer = endpoint->dialer;
 
-    fl_redis_set_timeout(endpoint->redis, GREETING_TIMEOUT_MS);
+    fl_redis_set_timeout(endpoint->redis, timeout_ms(endpoint));
     if (is_at_sentinel(endpoint))
         send_login(endpoint, &dialer->config.sentinel_login, &dialer->sentinel_password_read);
     else
@@ -202,6 +282,7 @@ static void connect_to_primary(struct fl_endpoint *endpoint, const redisReply *r
         return;
     }
     fl_endpoint_drop(endpoint, "the sentinel has answered");
+    endpoint->named = endpoint->primary;
     endpoint->primary = NULL;
     endpoint->n_refusals = 0;
     open_connection(endpoint, address);
@@ -213,6 +294,8 @@ static void on_greeting_reply(struct fl_endpoint *endpoint, const redisReply *re
     const struct fl_redis *redis = endpoint->redis;
 
     endpoint->due_steps &= ~(1U << step);
+    if (is_at_sentinel(endpoint) && endpoint->due_steps == 0)
+        endpoint->dialer->n_silent = 0;
     if (reply->type == REDIS_REPLY_ERROR)
         check_error(endpoint, step, reply->str);
     else if (step == GREET_PRIMARY)
@@ -224,6 +307,7 @@ static void on_greeting_reply(struct fl_endpoint *endpoint, const redisReply *re
     if (endpoint->redis != redis || endpoint->due_steps != 0)
         return;
     endpoint->state = FL_ENDPOINT_UP;
+    keep_sentinel(endpoint);
     if (endpoint->use != FL_ENDPOINT_SLOTS)
         fl_redis_set_timeout(endpoint->redis, 0);
     endpoint->handler->on_up(endpoint);
@@ -259,7 +343,8 @@ static void open_connection(struct fl_endpoint *endpoint, const char *address)
     endpoint->is_cluster = endpoint->is_unchecked = false;
     endpoint->is_nomem = FL_TURN_HOOK_INIT(tell_nomem);
     snprintf(endpoint->address, sizeof endpoint->address, "%s", address);
-    endpoint->redis = fl_redis_connect(dialer->loop, address, &tls, &handler, endpoint);
+    endpoint->redis =
+        fl_redis_connect(dialer->loop, address, timeout_ms(endpoint), &tls, &handler, endpoint);
     if (endpoint->redis == NULL)
         fl_turn_hook_mark(dialer->loop, &endpoint->is_nomem);
     else /* a host name may stand for a primary and its replicas */
@@ -273,7 +358,7 @@ void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shar
         return;
     }
     endpoint->primary = server != NULL ? server->name : NULL;
-    connect_to_sentinel(endpoint);
+    connect_to_sentinel(endpoint, endpoint->dialer->next_sentinel);
 }
 
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why)

@@ -1,5 +1,9 @@
 /* Opens a connection to a Redis server or Sentinel: gets the current primary from a Sentinel,
- * connects, logs in, and checks that the server is suitable for locks. */
+ * connects, logs in, and checks that the server is suitable for locks.
+ *
+ * As Sentinel's client specification asks, the next Sentinel is asked at once if one is slow or
+ * knows no primary, and the one that has helped is asked first next time. The same follows if the
+ * server that it names is slow, unreachable or a replica. */
 #ifndef FL_FAST_ENDPOINT_H
 #define FL_FAST_ENDPOINT_H
 
@@ -12,7 +16,9 @@ struct fl_dialer {
     struct fl_loop *loop;
     struct fl_fast_config config;    /* a copy */
     struct fl_fast_shards sentinels; /* may be empty */
-    unsigned next_sentinel;
+    unsigned next_sentinel;          /* the one to ask first */
+    unsigned n_silent;               /* attempts at Sentinels that have failed since one answered */
+    char warning[FL_FAST_WHY_BYTES]; /* see fl_fast_take_warning() */
     struct fl_password_read *password_read, *sentinel_password_read; /* owned; may be NULL */
 };
 
@@ -46,10 +52,13 @@ struct fl_endpoint {
 
     struct fl_turn_hook is_nomem; /* reports that memory ran out */
     const char *primary;          /* the name that a Sentinel is asked for; NULL: none */
-    unsigned sentinel;            /* the dialer's next_sentinel at that time */
+    const char *named;            /* the same, while the server that it has named is checked */
+    unsigned sentinel;            /* the last one that was asked */
     unsigned n_refusals;          /* by Sentinels, since one named the primary */
-    unsigned due_steps;           /* bits of enum greeting_step */
-    unsigned n_replicas;          /* found behind this address so far */
+    unsigned n_failures;          /* other failures with Sentinels, since the last success */
+    char passed_over[FL_FAST_WHY_BYTES]; /* the Sentinels of this round, and why */
+    unsigned due_steps;                  /* bits of enum greeting_step */
+    unsigned n_replicas;                 /* found behind this address so far */
     uint64_t next_check_ms;
     size_t n_until_info; /* responses up to that of a repeated INFO; 0: none is due */
 };
@@ -64,6 +73,8 @@ void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shar
 /* Call it before a command: at intervals, checks again whether the server may evict locks. */
 void fl_endpoint_check_if_due(struct fl_endpoint *endpoint);
 void fl_endpoint_drop(struct fl_endpoint *endpoint, const char *why);
+/* For a response of a Sentinel: short, unless it is the only one or all are slow. */
+unsigned fl_dialer_sentinel_timeout_ms(const struct fl_dialer *dialer);
 /* `primary` is a response to SENTINEL get-master-addr-by-name. */
 bool fl_endpoint_has_old_primary(const struct fl_endpoint *endpoint, const redisReply *primary);
 

@@ -264,6 +264,13 @@ struct fl_fast_server fl_fast_server_of(const struct fl_fast *fast, const struct
     return server_at(fast, hold->shard);
 }
 
+bool fl_fast_take_warning(struct fl_fast *fast, char ret_text[FL_FAST_WHY_BYTES])
+{
+    strcpy(ret_text, fast->dialer.warning);
+    fast->dialer.warning[0] = '\0';
+    return ret_text[0] != '\0';
+}
+
 const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast)
 {
     return &fast->dialer.config;

@@ -75,6 +75,8 @@ bool fl_fast_server(const struct fl_fast *fast, size_t nth, struct fl_fast_serve
 /* The server of a hold that has not ended. */
 struct fl_fast_server fl_fast_server_of(const struct fl_fast *fast,
                                         const struct fl_fast_hold *hold);
+/* Which Sentinels were passed over since the last call, and why. False: none. */
+bool fl_fast_take_warning(struct fl_fast *fast, char ret_text[FL_FAST_WHY_BYTES]);
 /* Borrowed until fl_fast_configure(). */
 const struct fl_fast_config *fl_fast_config_of(const struct fl_fast *fast);
 /* As far as it is known yet. */

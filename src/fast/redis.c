@@ -7,7 +7,6 @@
 #include "base/error.h"
 #include "net/conn.h"
 
-#define CONNECT_MS 2000
 /* TCP keepalive: detects a dead server, also on connections that only receive. */
 #define KEEPALIVE_S 5
 #define WORDS_MAX   16
@@ -80,7 +79,7 @@ static void use_tls(struct fl_redis *redis, const struct fl_redis_tls *tls)
     fl_conn_use_tls(redis->conn, &redis->terms, tls->name);
 }
 
-struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
+struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address, unsigned timeout_ms,
                                   const struct fl_redis_tls *tls,
                                   const struct fl_redis_handler *handler, void *ctx)
 {
@@ -94,7 +93,7 @@ struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
     redis->ctx = ctx;
     redis->reader = redisReaderCreate();
     if (redis->reader != NULL)
-        redis->conn = fl_conn_connect(loop, address, CONNECT_MS, &conn_handler, redis);
+        redis->conn = fl_conn_connect(loop, address, timeout_ms, &conn_handler, redis);
     if (redis->conn != NULL) {
         if (tls->tls != NULL)
             use_tls(redis, tls);

@@ -23,8 +23,8 @@ struct fl_redis_handler {
     void (*on_close)(void *ctx, int error, const char *why);
 };
 
-/* `address` is HOST:PORT. NULL: out of memory. */
-struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address,
+/* `address` is HOST:PORT. `timeout_ms` is for each step of connecting. NULL: out of memory. */
+struct fl_redis *fl_redis_connect(struct fl_loop *loop, const char *address, unsigned timeout_ms,
                                   const struct fl_redis_tls *tls,
                                   const struct fl_redis_handler *handler, void *ctx);
 /* Like fl_conn_start_at_address(). */

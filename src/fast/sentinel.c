@@ -1,6 +1,7 @@
 /* Sentinels report failovers. An old primary can stay active for many seconds, and grant locks that
  * the new one grants too. So a silent Sentinel is replaced, and one that refuses the subscription
- * is polled. */
+ * is polled. The subscription leaves a Sentinel that was passed over: a stale one reports nothing.
+ */
 #include "base/alloc.h"
 #include "fast/internal.h"
 
@@ -40,6 +41,7 @@ static void on_sentinel_message(struct fl_endpoint *endpoint, const redisReply *
     struct fl_sentinel_watch *watch = &fast->sentinel;
     struct fl_str message = fl_redis_text(reply, 2);
 
+    fl_redis_set_timeout(endpoint->redis, SILENCE_MS_MAX);
     if (watch->n_due != 0) {
         unsigned shard = (unsigned)(fast->shards.n - watch->n_due--);
 
@@ -52,26 +54,38 @@ static void on_sentinel_message(struct fl_endpoint *endpoint, const redisReply *
     }
 }
 
-/* The next check connects to the next Sentinel. */
+/* After a Sentinel that has worked, the next one follows at once; else with the next check. */
 static void on_sentinel_down(struct fl_endpoint *endpoint, enum fl_fast_cause cause,
                              const char *detail)
 {
-    (void)endpoint, (void)cause, (void)detail;
+    struct fl_fast *fast = endpoint->ctx;
+
+    (void)cause, (void)detail;
+    if (fast->sentinel.state != FL_WATCH_SUBSCRIBING)
+        (void)fl_timer_set(fast->loop, &fast->sentinel.check, fl_loop_now_ms(fast->loop));
+    fast->sentinel.state = FL_WATCH_SUBSCRIBING;
 }
 
 static void check_sentinel(struct fl_timer *timer, uint64_t now_ms)
 {
     struct fl_fast *fast = FL_CONTAINER_OF(timer, struct fl_fast, sentinel.check);
     struct fl_sentinel_watch *watch = &fast->sentinel;
+    unsigned timeout_ms = fl_dialer_sentinel_timeout_ms(&fast->dialer);
 
     (void)fl_timer_set(fast->loop, timer, now_ms + CHECK_INTERVAL_MS); /* keeps its memory */
+    if (watch->endpoint.state == FL_ENDPOINT_UP &&
+        watch->endpoint.sentinel != fast->dialer.next_sentinel)
+        fl_endpoint_drop(&watch->endpoint, "another Sentinel is used now");
     if (watch->endpoint.state == FL_ENDPOINT_DOWN)
         fl_endpoint_connect(&watch->endpoint, NULL);
-    if (watch->endpoint.state != FL_ENDPOINT_UP || watch->n_due != 0)
+    if (watch->endpoint.state != FL_ENDPOINT_UP || watch->n_due != 0 ||
+        watch->state == FL_WATCH_SUBSCRIBING)
         return;
+    if (timeout_ms < CHECK_INTERVAL_MS) /* each check would restart a longer one */
+        fl_redis_set_timeout(watch->endpoint.redis, timeout_ms);
     if (watch->state == FL_WATCH_POLLING)
         request_primaries(fast);
-    else if (watch->state == FL_WATCH_SUBSCRIBED) /* a refusal is a sign of life, too */
+    else /* a refusal is a sign of life, too */
         fl_redis_send_words(watch->endpoint.redis, "PING", NULL);
 }
 

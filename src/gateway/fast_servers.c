@@ -113,12 +113,15 @@ static void log_refusals(struct fl_fast_link *link, enum fl_fast_cause cause)
 void fl_fast_link_tick(struct fl_fast_link *link, uint64_t now_ms)
 {
     struct fl_fast_server server;
+    char warning[FL_FAST_WHY_BYTES];
 
     if (now_ms < link->next_check_ms)
         return;
     link->next_check_ms = now_ms + CHECK_EVERY_MS;
     for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++)
         log_server(link, &server);
+    if (fl_fast_take_warning(link->fast, warning))
+        fl_warn("redis", "using another Sentinel: %s", warning);
     for (int cause = 0; cause < FL_FAST_CAUSES; cause++)
         log_refusals(link, (enum fl_fast_cause)cause);
     if (!link->has_logged_unchecked && has_unchecked_server(link->fast)) {

@@ -36,6 +36,12 @@ void fl_dialer_deinit(struct fl_dialer *dialer)
     (void)dialer;
 }
 
+unsigned fl_dialer_sentinel_timeout_ms(const struct fl_dialer *dialer)
+{
+    (void)dialer;
+    return 0;
+}
+
 void fl_endpoint_connect(struct fl_endpoint *endpoint, const struct fl_fast_shard *server)
 {
     (void)server;

@@ -39,6 +39,12 @@ struct fl_str fl_fast_waiter(const struct fl_fast_waiters *waiters, size_t nth,
     return FL_STR("");
 }
 
+bool fl_fast_take_warning(struct fl_fast *fast, char ret_text[FL_FAST_WHY_BYTES])
+{
+    (void)fast, (void)ret_text;
+    return false;
+}
+
 const struct fl_fast_counts *fl_fast_counts(const struct fl_fast *fast)
 {
     (void)fast;

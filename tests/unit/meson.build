@@ -32,6 +32,7 @@ unit_tests = [
     [['gateway_node'], ['gateway_rig.c', 'solo_node.c'], [gateway_dep]],
     [['http_server'], [], [http_dep, threads]],
     [['fast_shards', 'fast_sim', 'fast_tier'], [], [fast_dep]],
+    [['fast_sentinels'], [], [fast_dep]],
     [['fast_replies'], [], [fast_dep, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
     [['client_codes', 'client_routing', 'client_session'], [], [client_pure_dep]],
     [['client_contract', 'client_election', 'client_homes'], ['fake_channel.c'], [client_threads_dep]],
