@@ -103,8 +103,8 @@ func Value(text string) LockOption {
 	return func(o *lockOptions) { o.Value = text }
 }
 
-// NewestOnly ends the name's earlier waits that also have this option, with *Superseded. Such a wait joins the queue once: it
-// lasts for at most a day, and fails if its session ends or its name moves.
+// NewestOnly ends the name's earlier wait that also has this option, with *Superseded, and takes its place. Such a wait joins
+// the queue once: it lasts a day, or up to 30 with Wait, and fails if its session ends or its name moves.
 func NewestOnly() LockOption {
 	return func(o *lockOptions) { o.NewestOnly = true }
 }
@@ -128,7 +128,7 @@ func (c *Client) acquire(ctx context.Context, wanted lockOptions) (*Lock, error)
 		wait = clock.Min(wait, left-clock.Min(left/10, 100*time.Millisecond)) // a margin for the answer
 		wanted.hasWait = true
 	}
-	if wait <= backend.WaitMax {
+	if wait <= backend.WaitMax || wanted.NewestOnly {
 		return c.request(ctx, wanted, clock.Max(wait, 0))
 	}
 	limited, cancel := context.WithTimeout(ctx, wait) // a back end takes no such limit

@@ -49,7 +49,7 @@ export interface ClientOptions {
 }
 
 export interface LockOptions {
-  /** How long to wait in the queue. 0, the default: do not wait. At most a day, or Infinity. */
+  /** How long to wait in the queue. 0, the default: do not wait. At most 30 days, or Infinity. */
   wait?: number;
   /** Other shared holders are allowed. */
   shared?: boolean;

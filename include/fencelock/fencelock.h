@@ -100,7 +100,7 @@ enum fl_error {
                               * fl_error_info.holder */
     FL_E_NO_LEADER = -26,    /* the cluster has no leader at present: retrying is safe */
     FL_E_LIMITED = -27,      /* over a limit: retry after fl_error_info.retry_after_ms */
-    FL_E_CONFLICT = -28,     /* the lock is held in another mode, or with another limit */
+    FL_E_CONFLICT = -28,     /* the lock is in use with another limit, or with none */
     FL_E_FORKED = -29,       /* the client belongs to the parent process */
     FL_E_CREDENTIAL = -30,   /* the credential is missing, unknown or expired */
     FL_E_TLS = -31,          /* a certificate was refused, or only one side uses TLS */
@@ -313,13 +313,13 @@ enum fl_lock_tier {
 #define FL_WAIT_FOREVER UINT32_MAX
 
 struct fl_acquire_options {
-    enum fl_lock_mode mode;   /* default: FL_EXCLUSIVE */
-    uint32_t limit;           /* FL_COUNTED: permits, 1 to 1,000,000; the first holder sets it */
-    uint32_t wait_ms;         /* 0: do not wait; at most one day, or FL_WAIT_FOREVER */
-    uint32_t max_hold_ms;     /* 0: no limit. Otherwise the lock is released and lost when neither
-                               * fl_lock_progress() nor fl_release() is called for this time.
-                               * Heartbeats show that the process is alive, not that it works.
-                               * fl_lock_valid() counts on progress: keep each step shorter. */
+    enum fl_lock_mode mode; /* default: FL_EXCLUSIVE */
+    uint32_t limit;         /* FL_COUNTED: permits, 1 to 1,000,000; the first holder sets it */
+    uint32_t wait_ms;       /* 0: do not wait; at most 30 days (FL_FAST: one), or FL_WAIT_FOREVER */
+    uint32_t max_hold_ms;   /* 0: no limit. Otherwise the lock is released and lost when neither
+                             * fl_lock_progress() nor fl_release() is called for this time.
+                             * Heartbeats show that the process is alive, not that it works.
+                             * fl_lock_valid() counts on progress: keep each step shorter. */
     fl_lost_callback on_lost; /* for this lock, instead of the client's callback */
     void *ctx;                /* for on_lost, on_waiter and on_wait_error */
     enum fl_lock_tier tier;   /* default: FL_STRICT */
@@ -347,8 +347,9 @@ struct fl_acquire_options {
      * while the client is open. Only fl_extend() and fl_release() notice that somebody else has
      * ended the lease. */
     uint32_t lease_ms;
-    /* Ends the name's earlier waits that have this option with FL_E_SUPERSEDED. Such a wait never
-     * joins a queue twice: it lasts at most a day, and fails if its session ends or its name moves.
+    /* Ends the name's earlier wait that has this option with FL_E_SUPERSEDED, and takes its place.
+     * Such a wait never joins a queue twice: it needs a limit, and fails if its session ends, its
+     * name moves, or its lease is cut off from the cluster for 10 s.
      */
     bool newest_only;
     bool is_waiter_optional; /* no warning if on_waiter cannot run: for wrappers that always set it

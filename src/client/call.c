@@ -93,6 +93,8 @@ static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_
          fl_routing_is_wrong_home(&unary->last_error)))
         error = unary->last_error;
     unary->last_error = error;
+    unary->may_have_arrived |= was_sent && !fl_routing_is_wrong_cluster(&error) &&
+                               (error.code == FL_E_UNREACHABLE || error.code == FL_E_NO_LEADER);
     if (!unary->has_one_attempt &&
         fl_cluster__retry(unary->cluster, &unary->route, &error, was_sent))
         return;

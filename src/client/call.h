@@ -26,6 +26,7 @@ struct fl_client_call {
     void *response;
     struct fl_error_info response_error;
     struct fl_error_info last_error; /* of the attempt before this one */
+    bool may_have_arrived;           /* an earlier attempt, which then broke */
 };
 
 /* Retries for at most timeout_ms while no server can answer. */

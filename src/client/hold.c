@@ -189,6 +189,10 @@ static void on_refused(struct fl_hold *hold, const struct fl_hold_event *event)
             event->now_ms + fl_backoff_ms(FL_BACKOFF_REQUEST, 0, &hold->routing->random);
         return; /* the next request follows the end of this one */
     }
+    if (fl_hold_queues_once(hold) && error.code == FL_E_SESSION_GONE) /* without "acquire again" */
+        fl_error_set(&error, error.code, event->error->reason,
+                     "the newest-only wait for %s has ended: %s", hold->request.name,
+                     fl_lost_cause_text(event->cause));
     if (fl_request_is_too_new(&hold->request, &error))
         fl_error_set(&error, FL_E_UNSUPPORTED, "UNSUPPORTED", "%s: upgrade all nodes and gateways",
                      fl_terms_take_several(&hold->request.terms)

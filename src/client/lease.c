@@ -21,6 +21,7 @@ struct fl_lease_call {
     struct fl_hold *hold; /* NULL: it no longer waits for this call */
     uint64_t sent_ms;     /* of the last attempt */
     unsigned attempts;
+    struct fl_error_info breach; /* which has ended the attempt before a `resume` */
     void (*extended)(void *ctx, const struct fl_error_info *error);
     void *ctx;
     union {
@@ -199,7 +200,10 @@ static void on_answered(struct fl_client_call *call, void *response,
     struct fl_error_info refusal;
 
     if (error != NULL) {
-        end_acquire(c, NULL, error);
+        /* The wait has ended meanwhile, or the cluster is too old to resume it. */
+        bool is_over = error->code == FL_E_INVALID || strcmp(error->reason, "LEASE_NOT_FOUND") == 0;
+
+        end_acquire(c, NULL, c->acquire.message.resume && is_over ? &c->breach : error);
     } else if (fl_wire_answer(&answer, grant) < 0 || !grant->granted) {
         fl_request_refusal(&c->hold->request, &answer.event, &refusal);
         end_acquire(c, response, &refusal);
@@ -220,6 +224,8 @@ static void prepare_acquire(struct fl_client_call *call)
 
     note_attempt(call);
     c->acquire.message.wait_ms = until_ms > c->sent_ms ? (uint32_t)(until_ms - c->sent_ms) : 0;
+    c->acquire.message.resume = call->may_have_arrived && fl_hold_queues_once(c->hold);
+    c->breach = call->last_error;
     call->route.name = NULL; /* the hold follows the name */
 }
 
@@ -233,11 +239,9 @@ static void send_acquire(struct fl_lease_call *c)
     fl_wire_acquire(&c->acquire, request, request->wait_ms);
     c->acquire.message.lease_id = c->id;
     c->acquire.message.client = (char *)cluster->service->wire.name;
-    /* A wait leaves the queue with its call, so a second call would queue again. */
     start_call(c, (struct fl_client_call){
                       .cluster = cluster,
                       .request = &c->acquire.message.base,
-                      .is_sent_once = fl_hold_queues_once(c->hold),
                       .timeout_ms = timeout_ms < UINT32_MAX ? (uint32_t)timeout_ms : UINT32_MAX,
                       .prepare = prepare_acquire,
                       .done = on_answered});

@@ -28,6 +28,22 @@ def await_waiter(s, client, suffix):
     s.wait_for(lambda: client("describe", name=s.name + suffix).ok().result.number("waiter_count"), "the waiter")
 
 
+# ---- One client in both modes ----
+
+@scenario
+def readers_and_writers_of_one_client_take_turns(s):
+    client = s.client()
+    turns = [s.acquire(client, shared=1).ok()]
+    s.acquire(client).fails("LockTimeout", holder_token=turns[0].token)
+    s.acquire(client, permits=2, wait=MINUTE).fails("Error", "mode")
+    for count, members in enumerate((["exclusive:"], ["shared:", "exclusive:/b"], ["exclusive:"]), 1):
+        turns.append(acquire_set(s, client, *members, wait=MINUTE))
+        s.await_waiters(client, count)
+    for turn in turns:
+        turn.ok()("release").ok()
+    assert [turn.token for turn in turns] == sorted(turn.token for turn in turns)
+
+
 # ---- Leases ----
 
 @scenario
@@ -132,6 +148,28 @@ def a_waiting_lease_ends_with_its_client(s):
     client("close").ok()
     assert "type" in wait.answer()
     s.await_waiters(other, 0)
+
+
+@scenario
+def waiting_leases_keep_their_places_when_their_calls_break(s):
+    proxy, other = s.proxy(), s.client()
+    client, turns = s.client(endpoints=proxy.endpoint), [s.acquire(other).ok()]
+    for count, (who, flag) in enumerate(((client, 1), (client, None), (other, None)), 1):
+        turns.append(s.acquire(who, lease=HOUR, wait=30 * DAY, newest_only=flag))
+        s.await_waiters(other, count)
+    proxy.disconnect()
+    for turn in turns:
+        turn.ok()("release").ok()
+    assert [turn.token for turn in turns] == sorted(turn.token for turn in turns)
+
+
+@scenario
+def the_id_of_a_lease_releases_no_other_name(s):
+    client = s.client()
+    lease_id = s.acquire(client, lease=HOUR).ok().result["lease_id"]
+    client("release_lease", name=f"{s.name}/b", lease_id=lease_id).fails("InvalidArgument", f"on {s.name}, not on",
+                                                                         field="lease_id")
+    assert names_in_use(s, client) == [""]
 
 
 @scenario

@@ -12,7 +12,7 @@ from clients.conformance.runner import ENVIRONMENT, MINUTE
 from cluster import proxies, revocation
 from cluster.typed_input import NODE, Programs
 from releases import released
-from rig import Nginx, Site, free_ports, wait_for
+from rig import Nginx, Proxy, Site, free_ports, wait_for
 
 
 class Case(Programs):
@@ -30,6 +30,12 @@ class Case(Programs):
     def refusal(self, client, words):
         """A loaded machine may time out before it learns the cause."""
         wait_for(lambda: words in client("describe", name="job").answer()["message"], words)
+
+
+def queue_lease(client, position, newest_only):
+    wait = client("acquire", name="job", lease=9 * MINUTE, wait=9 * MINUTE, newest_only=newest_only)
+    wait_for(lambda: client("describe", name="job").ok().result.number("waiter_count") == position, "the waiter")
+    return wait
 
 
 def acquire(client, name):
@@ -85,18 +91,15 @@ class Clusters(Case):
         as_new_client(names="shared:us/c,shared:eu/c").fails("Error", "eu/c")
         self.assertEqual(names(self.client(self.eu.grpc), ""), ["us/a", "us/b", "us/newest"])
 
-    def test_a_waiting_lease_outlasts_a_restart_unless_it_is_for_the_newest_only(self):
+    def test_a_waiting_lease_outlasts_a_restart(self):
         client = self.client(self.eu.grpc)
         holder = client("acquire", name="job", lease=9 * MINUTE).ok()
-        plain, cancelled, newest = (client("acquire", name="job", lease=9 * MINUTE, wait=9 * MINUTE, newest_only=flag)
-                                    for flag in (None, None, 1))
-        wait_for(lambda: client("describe", name="job").ok().result.number("waiter_count") == 3, "the waiters")
+        newest, cancelled, plain = (queue_lease(client, count, flag) for count, flag in enumerate((1, None, None), 1))
         self.eu.kill()
-        newest.fails("Unavailable")
         cancelled("cancel").ok()
         self.eu.start()
-        holder("release").ok()
-        plain.ok()("release").ok()
+        for turn in holder, newest, plain:
+            turn.ok()("release").ok()
         wait_for(lambda: names(client, "") == [], "the end of all leases")
 
     def test_locks_and_watches_follow_a_move(self):
@@ -198,6 +201,16 @@ class OtherPrograms(Case):
                 client("acquire", name="gpu", wait=MINUTE, permits=4, take=2, **option).fails("Error", "0.3.0")
             self.assertEqual(names(client, ""), [])
             client("acquire", name="gpu", wait=MINUTE, permits=4, take=1).ok(slots="" if commit == "4a3fb76" else "0")
+
+    def test_release_0_2_0_behaves_as_before(self):
+        proxy = self.enterContext(Proxy(Site(self, f"{released.build('15dc6d8f')}/bin/fencelockd").create().grpc))
+        client = self.client(proxy.endpoint)
+        wait_for(lambda: "token" in client("acquire", name="level 2", lease=MINUTE).answer(), "format level 2")
+        client("acquire", name="job", shared=1).ok()
+        client("acquire", name="job", wait=MINUTE).fails("Error", "mode")
+        newest = queue_lease(client, 1, newest_only=1)
+        proxy.disconnect()
+        newest.fails("Unavailable")
 
     def test_nginx_with_few_streams_and_a_node_that_restarts(self):
         site, [port] = Site(self).create(), free_ports(1)

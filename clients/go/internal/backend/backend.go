@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// WaitMax is the longest wait with a limit.
+	// WaitMax is the longest wait that each release and tier accepts in one request.
 	WaitMax = 24 * time.Hour
 	// Forever is a wait without a limit.
 	Forever time.Duration = math.MaxInt64

@@ -34,8 +34,8 @@ func (r *Request) Check() error {
 		return invalid("value", "is not valid UTF-8, or contains a zero byte")
 	case r.NewestOnly && len(r.Locks) > 1:
 		return invalid("newest_only", "is not valid for a set")
-	case r.NewestOnly && r.Wait > WaitMax:
-		return invalid("wait_ms", "must be at most a day with newest_only")
+	case r.NewestOnly && r.Wait > leaseMax:
+		return invalid("wait_ms", "must be at most 30 days with newest_only")
 	case r.IsLease() && r.MaxHold != 0:
 		return invalid("max_hold_ms", "is not valid for a lease: take a shorter lease, and extend it")
 	}

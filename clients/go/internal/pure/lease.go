@@ -62,11 +62,11 @@ func (l *lease) acquire(ctx context.Context, r *route) (k *cluster, err error) {
 
 func (l *lease) sendAcquire(ctx context.Context, r route) (last *cluster, _ error) {
 	waitEnd, reportAt := clock.Now()+l.timeLeft(), clock.Now()+l.Timeout
-	r.names = nil // WRONG_HOME is for the hold
+	r.names = nil    // WRONG_HOME is for the hold
+	var breach error // which has ended the attempt before this one
 	r.beforeRetry = func(err error) error {
-		if l.queuesOnce() && l.mayBeGranted { // a wait leaves the queue with its call
-			return err
-		} else if clock.Now() >= reportAt && fault.Has(err, fault.Unreachable, fault.NoLeader, fault.TLS) {
+		breach, l.request.Resume = err, l.queuesOnce() && l.mayBeGranted
+		if clock.Now() >= reportAt && fault.Has(err, fault.Unreachable, fault.NoLeader, fault.TLS) {
 			return l.report(err)
 		}
 		return nil
@@ -85,6 +85,10 @@ func (l *lease) sendAcquire(ctx context.Context, r route) (last *cluster, _ erro
 		}
 		return err
 	})
+	// The wait has ended meanwhile, or the cluster is too old to resume it.
+	if l.request.Resume && (fault.Has(err, fault.Invalid) || fault.Of(err).Reason == "LEASE_NOT_FOUND") {
+		return last, breach
+	}
 	return last, err
 }
 

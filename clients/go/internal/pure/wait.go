@@ -101,6 +101,9 @@ func (w *wait) awaitNextRequest(ctx context.Context, k *cluster, err error) erro
 	case err == errMoved:
 		w.enter(state.Paused)
 		return nil
+	case w.queuesOnce() && failure.Code == fault.SessionGone && failure.Cause.Text != "": // without "acquire again"
+		failure.Message = "the newest-only wait for " + w.wanted.Name + " has ended: " + failure.Cause.Text
+		return &failure
 	case w.queuesOnce():
 		return err
 	case failure.Reason == fault.WrongHome:
@@ -144,7 +147,10 @@ func (w *wait) queuesOnce() bool { return w.wanted.NewestOnly && w.wanted.Wait !
 
 // timeLeft is the wait of the next request.
 func (w *wait) timeLeft() time.Duration {
-	return clock.Min(clock.Max(w.waitEnd-clock.Now(), time.Millisecond), clock.Min(w.wanted.Wait, backend.WaitMax))
+	if w.wanted.Wait == backend.Forever {
+		return backend.WaitMax
+	}
+	return clock.Min(clock.Max(w.waitEnd-clock.Now(), time.Millisecond), w.wanted.Wait)
 }
 
 // outlast returns nil if the wait continues after this error.

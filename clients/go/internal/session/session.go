@@ -251,9 +251,9 @@ func (s *Session) acknowledged() {
 func (s *Session) connect() {
 	s.state, s.sentAt = opening, s.now
 	if s.stream.Connect(); s.IsLive() {
-		s.stream.Send(wire.SessionRequest{Resume: &wire.Resume{SessionID: s.id}})
+		s.stream.Send(wire.SessionRequest{Resume: &wire.Resume{SessionID: s.id}, WaitForSelf: true})
 	} else {
-		s.stream.Send(wire.SessionRequest{Open: &wire.Open{Options: s.options}})
+		s.stream.Send(wire.SessionRequest{Open: &wire.Open{Options: s.options}, WaitForSelf: true})
 	}
 }
 

@@ -17,6 +17,7 @@ type AcquireRequest struct {
 	Lease      time.Duration `pb:"12"`
 	LeaseID    string        `pb:"13"`
 	Client     string        `pb:"14"`
+	Resume     bool          `pb:"16"`
 }
 
 // NewOption names an option that release 0.1.0 lacks; empty: there is none.

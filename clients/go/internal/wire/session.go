@@ -54,7 +54,7 @@ func Token(strict, fast uint64) uint64 {
 // Empty is any message without fields.
 type Empty struct{}
 
-// SessionRequest has exactly one field.
+// SessionRequest has exactly one of its pointers.
 type SessionRequest struct {
 	Open      *Open           `pb:"1"`
 	Resume    *Resume         `pb:"2"`
@@ -64,6 +64,8 @@ type SessionRequest struct {
 	Cancel    *Cancel         `pb:"6"`
 	Close     *Empty          `pb:"7"`
 	More      *More           `pb:"8"`
+
+	WaitForSelf bool `pb:"9"` // with Open and Resume: the goroutines of a program share its session
 }
 
 // Open starts a stream with a new session.

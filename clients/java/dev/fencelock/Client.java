@@ -128,7 +128,7 @@ public final class Client implements AutoCloseable {
     /**
      * Acquires a lock.
      *
-     * @param wait how long to wait in the queue; zero: do not wait; at most a day, or {@link #FOREVER}
+     * @param wait how long to wait in the queue; zero: do not wait; at most 30 days, or {@link #FOREVER}
      * @throws LockTimeout          the lock was not granted in time; names the holder
      * @throws InterruptedException {@link Thread#interrupt} ended the wait
      */
