@@ -85,7 +85,7 @@ class Client(Closable):
              take: Optional[int] = None) -> Lock:
         """A lock, not acquired yet: use it with `with` or as a decorator, or call acquire().
 
-        wait       how long to wait in the queue; 0: do not wait; at most a day; math.inf or None: no limit
+        wait       how long to wait in the queue; 0: do not wait; at most 30 days; math.inf or None: no limit
         shared     other shared holders are allowed
         permits    a semaphore with this many holders; the first holder sets the number
         take       this many of the permits, all or none; in a set, of each counted name

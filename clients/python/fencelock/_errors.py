@@ -7,7 +7,7 @@ from . import _native
 from ._values import Holder, LostCause
 
 Info = Union[str, _native.ErrorInfo]
-CLOSED, FORKED = -14, -29
+CLOSED, CONFLICT, FORKED = -14, -28, -29
 
 
 class Error(Exception):

@@ -13,12 +13,12 @@ from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
 from ._block import Interruption, Origin, pair, paired, reentry
 from ._decorator import F, decorate, refuse_template
-from ._errors import Error, LockLost
+from ._errors import CONFLICT, Error, LockLost
 from ._hold import Hold
 from ._listeners import Listener, log
 from ._native import lib
 from ._signatures import blocking
-from ._users import Errand, User, Users, caller, thread
+from ._users import Errand, User, Users, caller, enclosing_holds, thread
 from ._values import MODES, LostCause, Member, decode, members_of, slots_of
 from ._waiting import Steps, run, run_async
 
@@ -125,6 +125,9 @@ class Lock:
         """All names. While the lock is held, they are in byte order, and have their slots."""
         if hold := self._hold():
             return members_of(hold.result)
+        return self._wanted()
+
+    def _wanted(self) -> Tuple[Member, ...]:
         return self._members or (Member(self.name, MODES[self._options.mode] == "shared", self._options.limit),)
 
     @property
@@ -230,8 +233,23 @@ class Lock:
             if is_same and (other.hold is not None or user.is_inside):
                 raise reentry(self.name)
 
+    def _refuse_other_mode(self, user: User) -> None:
+        """The cluster would let the request wait for the caller's own block."""
+        for hold in enclosing_holds(user.owner):
+            is_strict = lib.fl_lock_token(hold.result) and not self._options.tier
+            is_lease = hold.is_lease or self._options.lease_ms or self._options.lease_id
+            if hold.connection is not self._client._connect() or not is_strict or is_lease or not hold.remaining:
+                continue
+            held = {member.name: member.mode for member in members_of(hold.result)}
+            for member in self._wanted():
+                if held.get(member.name, member.mode) != member.mode:
+                    raise Error(f"{member.name}: this thread or task holds the lock in mode {held[member.name]}, and "
+                                "would wait for itself: leave that `with` block first",
+                                code=CONFLICT, reason="MODE_CONFLICT")
+
     def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
         self._refuse_reentry(user, blocks)
+        self._refuse_other_mode(user)
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
         hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)

@@ -221,6 +221,13 @@ class Users(_native.Finalized):
         return ended[0] if ended else None
 
 
+def enclosing_holds(owner: object) -> List[Hold]:
+    """Those of the `with` blocks that this caller is inside: they cannot end while it waits."""
+    users = (turn.users() for turn in _turns.get())
+    return [hold for each in users if each is not None and (user := each.of(owner)) is not None
+            and user.is_inside and not user.is_in_generator and (hold := user.hold) is not None]
+
+
 def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
     hold = user.hold
     if is_finalizing() or hold is None or not hold.remaining:

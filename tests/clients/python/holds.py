@@ -257,6 +257,17 @@ class Threads(Strict):
             self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.2).acquire)
             wait_for(lambda: hold.has_waiter, "the notice")
 
+    def test_the_other_mode_is_refused_inside_a_block_and_waits_outside(self):
+        reader, writer = self.client.lock(self.name, shared=True), self.client.lock(self.name)
+        for held, wanted in (reader, writer), (writer, reader):
+            with held:
+                with self.assertRaisesRegex(fencelock.Error, "would wait for itself") as caught:
+                    wanted.acquire(wait=PATIENCE)
+                self.assertEqual(caught.exception.reason, "MODE_CONFLICT")
+                other = self.thread()(wanted.acquire, PATIENCE)
+                wait_for(lambda: self.waiters() == 1, "the other thread")
+            other.result(PATIENCE).release()
+
 
 class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
@@ -280,6 +291,18 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
                 self.assertEqual((theirs.slot, mine.slot, lock.slot), (0, 1, 1))
                 self.assertEqual([hold async for hold in request], [])
                 self.assertEqual(self.tokens(), [mine.token])
+
+    async def test_the_other_mode_is_refused_inside_a_block_and_waits_in_another_task(self):
+        async def write():
+            async with self.aio.lock(self.name, wait=PATIENCE):
+                pass
+
+        async with self.aio.lock(self.name, shared=True):
+            with self.assertRaisesRegex(fencelock.Error, "would wait for itself"):
+                await self.aio.lock(self.name).acquire(wait=PATIENCE)
+            writer = asyncio.create_task(write())
+            await asyncio.to_thread(wait_for, lambda: self.waiters() == 1, "the other task")
+        await writer
 
     async def test_a_task_that_was_cancelled_before_its_request_releases_nothing(self):
         async def rival():
