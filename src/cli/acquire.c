@@ -213,7 +213,8 @@ static int print_report(const struct keeper *k, const struct report *report, con
     if (report->exit_code != 0) {
         int exit_code = cli_request_error(k->common, &report->error);
 
-        return exit_code != 0 ? exit_code : report->exit_code;
+        return cli_refusal_exit_code(&k->request, &report->error,
+                                     exit_code != 0 ? exit_code : report->exit_code);
     }
     if (k->common->json)
         cli_print_json(
@@ -267,8 +268,8 @@ static int await_report(const struct keeper *k, int pipe)
     if (cli_read_whole(pipe, &report, sizeof report))
         slots = fl_xcalloc(report.n_slots + 1, sizeof *slots);
     if (slots == NULL || !cli_read_whole(pipe, slots, report.n_slots * sizeof *slots)) {
-        exit_code =
-            cli_error("the background process ended before it acquired the lock. Try again");
+        exit_code = cli_error("the background process ended before it acquired the lock%s",
+                              k->request.options.newest_only ? "" : ". Try again");
     } else {
         if (report.error.holder.value != NULL)
             report.error.holder.value = report.holder_value;
@@ -328,6 +329,7 @@ static int acquire(struct cli_common *common, int argc, char **argv)
         keeper.path = absolute;
     }
     keeper.name = keeper.request.members[0].name = argv[optind];
+    cli_warn_about_list(keeper.name);
     return keeper.request.options.lease_ms != 0 ? start_lease(&keeper) : start_keeper(&keeper);
 }
 
@@ -354,7 +356,9 @@ const struct cli_command cli_acquire = {
         "With --lease, no process stays behind: the lock is held until TIME is over or it\n"
         "is released. FILE then has FENCELOCK_LEASE_ID instead of a session. Only\n"
         "\"fencelock extend FILE\" and the release notice a loss. If no answer arrives,\n"
-        "repeat the command with the same FILE, not a copy, on the same host.\n"
+        "repeat the command with the same FILE, not a copy, on the same host. With\n"
+        "--newest-only, each command is a new request, which ends that of an old FILE.\n"
+        "SIGTERM, SIGINT and SIGHUP end the wait and delete FILE.\n"
         "\n"
         "Options:\n"
         "  --hold-session FILE        file for the session and the token (required)\n"

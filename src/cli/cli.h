@@ -108,6 +108,8 @@ void cli_warn(struct fl_warnings *warnings);
 /* As fl_value_time(), with seconds without a unit. False: invalid, or too long. */
 bool cli_parse_duration(const char *text, uint32_t *ret_ms);
 bool cli_parse_long_duration(const char *text, uint64_t *ret_ms);
+/* A comma is valid in a name, but may have been meant to separate several. */
+void cli_warn_about_list(const char *name);
 /* Removes the last star of a prefix. False: a usage error was reported. */
 bool cli_parse_prefix(struct cli_common *common, char *text);
 #define CLI_TOKEN_MAX ((UINT64_C(1) << 53) - 1)

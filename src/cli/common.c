@@ -69,6 +69,12 @@ bool cli_check_arguments(struct cli_common *common, int argc, char **argv, int n
     return n_given == n;
 }
 
+void cli_warn_about_list(const char *name)
+{
+    if (name != NULL && strchr(name, ',') != NULL)
+        cli_error("warning: \"%s\" is one name, not a list: the comma is a part of it", name);
+}
+
 static void warn_about_prefix(struct fl_str prefix)
 {
     const char *doubt = fl_value_lookalike_fault(prefix);

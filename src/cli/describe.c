@@ -185,6 +185,7 @@ static int describe(struct cli_common *common, int argc, char **argv)
 
     if (!cli_parse_and_connect(common, argc, argv, options, 1, "NAME"))
         return common->exit_code;
+    cli_warn_about_list(argv[optind]);
     r = tier == FL_FAST ? fl_describe_fast(common->client, argv[optind], &description, &error)
                         : fl_describe(common->client, argv[optind], stale_ok, waiters_max,
                                       &description, &error);

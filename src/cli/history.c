@@ -96,6 +96,7 @@ static int history(struct cli_common *common, int argc, char **argv)
 
     if (!cli_parse_and_connect(common, argc, argv, options, 1, "NAME"))
         return common->exit_code;
+    cli_warn_about_list(argv[optind]);
     if (fl_history(common->client, argv[optind], ago_ms, max, &history, &error) < 0)
         return cli_request_error(common, &error);
     json = history_json(argv[optind], history);

@@ -5,8 +5,10 @@
 #include <fencelock/lease.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/signalfd.h>
 
 #include "base/clock.h"
 #include "base/lease.h"
@@ -169,13 +171,61 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
     return exit_code;
 }
 
-static void dispatch_until(void *client, uint64_t until_ms)
+struct lease_wait {
+    struct fl_client *client;
+    const char *path;
+    struct keeper_record record;
+    sigset_t cancelling; /* the signals that cancel a job */
+    int signals;         /* a signalfd for them; -1: they are not blocked */
+};
+
+/* A signalfd would also deliver signals that the caller ignores, as nohup does. */
+static void catch_signals(struct lease_wait *wait)
 {
+    static const int cancelling[] = {SIGTERM, SIGINT, SIGHUP};
+    struct sigaction action;
+
+    sigemptyset(&wait->cancelling);
+    for (size_t i = 0; i < FL_ARRAY_LEN(cancelling); i++)
+        if (sigaction(cancelling[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+            sigaddset(&wait->cancelling, cancelling[i]);
+    wait->signals = signalfd(-1, &wait->cancelling, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (wait->signals >= 0)
+        sigprocmask(SIG_BLOCK, &wait->cancelling, NULL);
+}
+
+/* Ends the wait of the file's ID, or its grant. Also true if it had neither. */
+static bool end_request(const struct lease_wait *wait, struct fl_error_info *error)
+{
+    int r = fl_release_lease(wait->client, wait->record.name, wait->record.lease_id, error);
+
+    return r == 0 || r == FL_E_LOST;
+}
+
+/* A cancelled job leaves neither a wait nor a file. A second signal ends the process at once. */
+static void exit_if_cancelled(const struct lease_wait *wait)
+{
+    struct signalfd_siginfo info;
+
+    if (read(wait->signals, &info, sizeof info) != sizeof info)
+        return;
+    sigprocmask(SIG_UNBLOCK, &wait->cancelling, NULL);
+    if (end_request(wait, NULL))
+        unlink(wait->path);
+    raise((int)info.ssi_signo);
+    _exit(CLI_EXIT_SIGNAL + (int)info.ssi_signo); /* PID 1 of a container ignores the signal */
+}
+
+static void dispatch_until(void *ctx, uint64_t until_ms)
+{
+    const struct lease_wait *wait = ctx;
+    struct pollfd polled[] = {{.fd = fl_client_fd(wait->client), .events = POLLIN},
+                              {.fd = wait->signals, .events = POLLIN}};
     uint64_t now_ms = fl_boot_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 0;
 
-    poll(&(struct pollfd){.fd = fl_client_fd(client), .events = POLLIN}, 1,
-         left_ms < POLL_MS ? (int)left_ms : POLL_MS);
-    fl_client_dispatch(client);
+    poll(polled, 2, left_ms < POLL_MS ? (int)left_ms : POLL_MS);
+    exit_if_cancelled(wait);
+    fl_client_dispatch(wait->client);
 }
 
 /* The answer to a repeated request is the rest of the first grant, but a script counts the whole
@@ -192,18 +242,17 @@ static int ensure_whole_time(struct fl_lock *lock, uint32_t lease_ms, struct fl_
     return r;
 }
 
-static int request_lease(struct fl_client *client, struct lock_request *request,
-                         struct keeper_record *record, struct fl_lock **ret_lock,
-                         struct fl_error_info *error)
+static int request_lease(struct lease_wait *wait, struct lock_request *request,
+                         struct fl_lock **ret_lock, struct fl_error_info *error)
 {
     int r;
 
-    request->options.lease_id = record->lease_id;
-    r = cli_acquire_lock(client, request, dispatch_until, client, ret_lock, error);
+    request->options.lease_id = wait->record.lease_id;
+    r = cli_acquire_lock(wait->client, request, dispatch_until, wait, ret_lock, error);
     request->options.lease_id = NULL;
     if (r < 0)
         return r;
-    note_cluster(client, record);
+    note_cluster(wait->client, &wait->record);
     r = ensure_whole_time(*ret_lock, request->options.lease_ms, error);
     if (r < 0) {
         fl_lock_free(*ret_lock);
@@ -212,49 +261,68 @@ static int request_lease(struct fl_client *client, struct lock_request *request,
     return r;
 }
 
+/* A repeated command with --newest-only would supersede jobs that have started since. */
+static const char *advice_to_repeat(const struct lock_request *request)
+{
+    return request->options.newest_only ? "" : "repeat this command, or ";
+}
+
 /* The file stays while its ID may belong to a held lease. */
-static int report_refusal(const struct cli_common *common, const char *path, bool is_repeat,
-                          const struct fl_error_info *error)
+static int report_refusal(const struct cli_common *common, const struct lock_request *request,
+                          const char *path, bool is_repeat, const struct fl_error_info *error)
 {
     int exit_code = cli_request_error(common, error);
 
     if (exit_code == CLI_EXIT_UNREACHABLE || error->code == FL_E_INTERNAL ||
         (is_repeat && exit_code != CLI_EXIT_NOT_GRANTED))
-        cli_error("the lease may be held: repeat this command, or run fencelock release %s", path);
+        cli_error("the lease may be held: %srun fencelock release %s", advice_to_repeat(request),
+                  path);
     else
         unlink(path);
-    return exit_code;
+    return cli_refusal_exit_code(request, error, exit_code);
+}
+
+static int report_grant(const struct cli_common *common, const struct lock_request *request,
+                        struct lease_wait *wait, int file, const struct fl_lock *lock)
+{
+    wait->record.token = fl_lock_token(lock);
+    cli_format_slots(request, lock, &wait->record.slots);
+    if (!keeper_add_grant(file, &wait->record))
+        return cli_error("cannot write the token to %s: %s. The lease is held: %srelease it",
+                         wait->path, strerror(errno), advice_to_repeat(request));
+    if (common->json)
+        cli_print_json(lease_json(lock, wait->path));
+    else
+        printf("token %" PRIu64 "\n", wait->record.token);
+    return 0;
 }
 
 int cli_acquire_lease(struct cli_common *common, struct lock_request *request, const char *path,
                       int file)
 {
-    struct keeper_record record;
+    struct lease_wait wait = {.client = common->client, .path = path};
+    bool is_repeat = keeper_read(file, &wait.record) && repeats(request, &wait.record);
     struct fl_error_info error;
     struct fl_lock *lock = NULL;
-    int exit_code = 0;
-    bool is_repeat = keeper_read(file, &record) && repeats(request, &record) &&
-                     request_lease(common->client, request, &record, &lock, &error) != FL_E_LOST;
+    int exit_code;
 
+    /* The file may be that of a killed job. With its ID, this job would count as that older one. */
+    if (is_repeat && request->options.newest_only && !end_request(&wait, &error))
+        return report_refusal(common, request, path, true, &error);
+    catch_signals(&wait);
+    is_repeat = is_repeat && !request->options.newest_only &&
+                request_lease(&wait, request, &lock, &error) != FL_E_LOST;
     if (!is_repeat) {
-        record = (struct keeper_record){0};
-        snprintf(record.name, sizeof record.name, "%s", request->members[0].name);
-        if (fl_lease_new_id(record.lease_id) < 0 || !keeper_write_lease(file, &record, request))
+        wait.record = (struct keeper_record){0};
+        snprintf(wait.record.name, sizeof wait.record.name, "%s", request->members[0].name);
+        if (fl_lease_new_id(wait.record.lease_id) < 0 ||
+            !keeper_write_lease(file, &wait.record, request))
             return cli_error("cannot write a lease ID to %s: %s", path, strerror(errno));
-        request_lease(common->client, request, &record, &lock, &error);
+        request_lease(&wait, request, &lock, &error);
     }
-    if (lock == NULL)
-        return report_refusal(common, path, is_repeat, &error);
-    record.token = fl_lock_token(lock);
-    cli_format_slots(request, lock, &record.slots);
-    if (!keeper_add_grant(file, &record))
-        exit_code = cli_error("cannot write the token to %s: %s. The lease is held: repeat this "
-                              "command, or release it",
-                              path, strerror(errno));
-    else if (common->json)
-        cli_print_json(lease_json(lock, path));
-    else
-        printf("token %" PRIu64 "\n", record.token);
+    exit_if_cancelled(&wait);
+    exit_code = lock != NULL ? report_grant(common, request, &wait, file, lock)
+                             : report_refusal(common, request, path, is_repeat, &error);
     fl_lock_free(lock);
     return exit_code;
 }
@@ -341,6 +409,7 @@ static int extend(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "use --lease-id and --name together");
     if (!cli_check_arguments(common, argc, argv, id == NULL, "FILE (or --lease-id and --name)"))
         return common->exit_code;
+    cli_warn_about_list(name);
     if (id != NULL)
         return extend_lease(common, name, id, 0, lease_ms);
     if (keeper_open(argv[optind], &record) < 0)

@@ -13,6 +13,7 @@ static void add_member(struct cli_common *common, const struct cli_option *optio
     struct lock_request *request = option->value;
 
     cli_text(common, &(struct cli_option){option->name, .value = (void *)&member.name}, name);
+    cli_warn_about_list(name);
     if (request->n_also + 1 == FL_TERMS_PARTS_MAX)
         cli_usage_error(common, "--%s: a set has at most %d names", option->name,
                         FL_TERMS_PARTS_MAX);
@@ -45,6 +46,24 @@ void cli_also_limit(struct cli_common *common, const struct cli_option *option, 
     limit.value = &member.limit;
     cli_u32(common, &limit, sign + 1);
     add_member(common, option, text, member);
+}
+
+void cli_superseded_exit(struct cli_common *common, const struct cli_option *option, char *text)
+{
+    struct lock_request *request = option->value;
+    struct cli_option code = *option;
+
+    code.value = &request->superseded_exit;
+    cli_u32(common, &code, text);
+    request->has_superseded_exit = true;
+}
+
+int cli_refusal_exit_code(const struct lock_request *request, const struct fl_error_info *error,
+                          int usual)
+{
+    return error->code == FL_E_SUPERSEDED && request->has_superseded_exit
+               ? (int)request->superseded_exit
+               : usual;
 }
 
 /* The pause before the next try after the cluster was overloaded; subtracts it from the wait time.

@@ -10,6 +10,8 @@ struct lock_request {
     struct fl_set_member members[FL_TERMS_PARTS_MAX];
     size_t n_also;
     struct fl_acquire_options options;
+    uint32_t superseded_exit;
+    bool has_superseded_exit;
     char holder_value[FL_TERMS_VALUE_MAX + 1]; /* of a refusal; the error points here */
 };
 
@@ -23,14 +25,15 @@ struct lock_request {
         {"also-limit", cli_also_limit, (request), 1, 1000000},                                     \
         {"value", cli_text, &(request)->options.value},                                            \
         {"newest-only", cli_flag, &(request)->options.newest_only},                                \
+        {"superseded-exit-code", cli_superseded_exit, (request), 0, 255},                          \
         {"at-least", cli_time, &(request)->options.min_hold_ms},                                   \
         {"ttl", cli_time, &(client)->ttl_ms},                                                      \
     {                                                                                              \
         "client-name", cli_text, &(client)->name                                                   \
     }
-cli_parse_value cli_also, cli_also_shared, cli_also_limit;
+cli_parse_value cli_also, cli_also_shared, cli_also_limit, cli_superseded_exit;
 #define CLI_LOCK_HELP                                                                              \
-    "  --wait TIME                wait up to TIME for the lock (default: do not wait)\n"           \
+    "  --wait TIME                wait up to TIME, at most 30d (default: do not wait)\n"           \
     "  --shared                   share the lock with other --shared holders\n"                    \
     "  --limit N                  acquire one of N permits\n"                                      \
     "  --take K                   with --limit: K of these permits, all or none\n"                 \
@@ -38,7 +41,8 @@ cli_parse_value cli_also, cli_also_shared, cli_also_limit;
     "  --also-shared NAME         the same, shared\n"                                              \
     "  --also-limit NAME=N        the same, one of N permits\n"                                    \
     "  --value TEXT               up to 1 KiB that others see while the lock is held\n"            \
-    "  --newest-only              earlier waiters with this option give up (exit 75)\n"            \
+    "  --newest-only              take the place of an earlier waiter with this option\n"          \
+    "  --superseded-exit-code N   exit code of that waiter (default: as after a timeout)\n"        \
     "  --at-least TIME            hold the lock at least TIME, even after a crash:\n"              \
     "                             for cron jobs on several hosts (at most 30d)\n"                  \
     "  --tier strict|fast         fast: a lock in Redis, for work where a rare second\n"           \
@@ -52,6 +56,10 @@ cli_parse_value cli_also, cli_also_shared, cli_also_limit;
 int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
                      void (*wait)(void *ctx, uint64_t until_ms), void *ctx,
                      struct fl_lock **ret_lock, struct fl_error_info *error);
+
+/* The exit code after this error: that of --superseded-exit-code, or `usual`. */
+int cli_refusal_exit_code(const struct lock_request *request, const struct fl_error_info *error,
+                          int usual);
 
 /* For FENCELOCK_SLOT and FENCELOCK_SLOTS; empty: none. */
 struct slot_texts {

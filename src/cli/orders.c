@@ -36,6 +36,7 @@ static int force_release(struct cli_common *common, int argc, char **argv)
     if (!cli_parse(common, argc, argv, options) ||
         !cli_check_arguments(common, argc, argv, 1, "NAME"))
         return common->exit_code;
+    cli_warn_about_list(argv[optind]);
     if (token == 0)
         return cli_usage_error(common, "missing --token: fencelock describe %s shows it",
                                argv[optind]);

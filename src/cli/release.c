@@ -155,6 +155,7 @@ static int release(struct cli_common *common, int argc, char **argv)
     if (lease_id == NULL && (session == NULL || (name == NULL) != (token == 0)))
         return cli_usage_error(common,
                                "use --session alone, or --session, --name and --token together");
+    cli_warn_about_list(name);
     if (!cli_connect(common, NULL))
         return common->exit_code;
     if (lease_id != NULL)

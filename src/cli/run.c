@@ -339,6 +339,8 @@ static int run(struct cli_common *common, int argc, char **argv)
     if (!cli_parse(common, end, argv, options) || !parse_arguments(&run, end, argc, argv) ||
         (run.under != NULL ? read_lease(&run) : check_times(&run)) != -1)
         return common->exit_code;
+    if (run.under == NULL)
+        cli_warn_about_list(run.name);
     run.request.members[0].name = run.name;
     return run_main_process(&run);
 }

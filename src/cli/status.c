@@ -87,6 +87,7 @@ static const struct cli_column columns[] = {
     {"LEADER", "leader_id"},      {"TERM", "term"},
     {"APPLIED", "applied_index"}, {"SESSIONS", "sessions"},
     {"HOLDS", "holds"},           {"WAITS", "waits"},
+    {"BLOCKS", "blocks"},         {"LEASE IDS", "lease_ids"},
     {"MEMORY", "memory_bytes"},   {"STATE HASH", "state_hash"},
     {"VERSION", "version"},
 };

@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include <string.h>
 
 #include "cli/report.h"
 
@@ -9,12 +10,34 @@ static const struct cli_column columns[] = {
 static const struct cli_column step_columns[] = {
     {"CLIENT", "client"}, {"WAITS FOR", "waits_for"}, {"SESSION", "session_id"}};
 
+/* Whether a hold of the waiter's own session is in its way. The requests of a name are side by
+ * side, holders first. Permits may also come from others. */
+static bool waits_for_itself(const struct fl_claim_listing *listing, size_t at)
+{
+    const struct fl_claim_item *wait = &listing->items[at];
+
+    if (strcmp(wait->state, "waits") != 0 || wait->session_id[0] == '\0')
+        return false;
+    while (at-- > 0 && strcmp(listing->items[at].name, wait->name) == 0) {
+        const struct fl_claim_item *hold = &listing->items[at];
+
+        if (hold->token != 0 && strcmp(hold->session_id, wait->session_id) == 0)
+            return strcmp(wait->mode, "counted") != 0;
+    }
+    return false;
+}
+
 static json_t *waits_json(const struct fl_claim_listing *listing)
 {
     json_t *requests = json_array(), *deadlocks = json_array();
 
-    for (size_t i = 0; i < listing->n_items; i++)
-        json_array_append_new(requests, cli_claim_json(&listing->items[i]));
+    for (size_t i = 0; i < listing->n_items; i++) {
+        json_t *request = cli_claim_json(&listing->items[i]);
+
+        json_object_set_new(request, "waits_for_itself",
+                            json_boolean(waits_for_itself(listing, i)));
+        json_array_append_new(requests, request);
+    }
     for (size_t i = 0; i < listing->n_steps; i++) {
         const struct fl_deadlock_step *step = &listing->steps[i];
 
@@ -29,6 +52,26 @@ static json_t *waits_json(const struct fl_claim_listing *listing)
                      cli_other_homes_json(&listing->other_homes));
 }
 
+static void print_requests(const json_t *requests)
+{
+    json_t *rows = json_deep_copy(requests);
+    bool has_own_wait = false;
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+
+        if (!json_is_true(json_object_get(row, "waits_for_itself")))
+            continue;
+        json_object_set_new(row, "state", json_string("waits for itself"));
+        has_own_wait = true;
+    }
+    CLI_PRINT_TABLE(rows, columns);
+    if (has_own_wait)
+        puts(
+            "A client that waits for itself is stuck, unless another of its threads has the lock.");
+    json_decref(rows);
+}
+
 static void print_waits(const json_t *document)
 {
     const json_t *deadlocks = json_object_get(document, "deadlocks");
@@ -38,7 +81,7 @@ static void print_waits(const json_t *document)
         CLI_PRINT_TABLE(json_array_get(deadlocks, i), step_columns);
         putchar('\n');
     }
-    CLI_PRINT_TABLE(json_object_get(document, "requests"), columns);
+    print_requests(json_object_get(document, "requests"));
     cli_note_other_homes(document);
     cli_note_fast_locks(document);
     if (json_is_true(json_object_get(document, "more")))
@@ -77,6 +120,7 @@ const struct cli_command cli_waits = {
         "\n"
         "Shows deadlocks, then each strict lock that has waiters: its holders and its\n"
         "queue. If a lock has no holder, `fencelock describe` says what blocks it.\n"
+        "\"waits for itself\": the same client also holds the lock.\n"
         "\n"
         "Options:\n"
         "  --max N                    examine N waits, up to 1000 (default 1000)\n" CLI_COMMON_HELP

@@ -54,6 +54,8 @@ static int watch(struct cli_common *common, int argc, char **argv)
     if (!cli_parse_and_connect(common, argc, argv, options, 1, "NAME") ||
         (is_prefix && !cli_parse_prefix(common, argv[optind])))
         return common->exit_code;
+    if (!is_prefix)
+        cli_warn_about_list(argv[optind]);
     return fl_watch(common->client, argv[optind], is_prefix, print_event, common, &error) < 0
                ? cli_request_error(common, &error)
                : 0;

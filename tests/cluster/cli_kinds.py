@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -183,6 +184,66 @@ class Kinds(unittest.TestCase):
         self.await_waiters(0)
         self.tool("release", self.dir / "b", saying="file is kept")
         self.assertTrue((self.dir / "b").exists())
+
+    def deploy(self, file, *options):
+        return self.start("acquire", self.name, "--lease", "1h", "--wait", "30d", "--newest-only",
+                          "--hold-session", self.dir / file, *options)
+
+    def await_waiter(self, client):
+        wait_for(lambda: [w["client"] for w in self.json("describe", self.name)["waiters"]] == [client], client)
+
+    def test_a_cancelled_job_leaves_neither_a_wait_nor_a_file(self):
+        self.lease()
+        for number in signal.SIGTERM, signal.SIGHUP:
+            job = self.deploy("b")
+            self.await_waiters(1)
+            job.send_signal(number)
+            self.assertEqual(job.wait(PATIENCE), -number)
+            self.assertEqual(self.json("describe", self.name)["waiter_count"], 0)
+            self.assertFalse((self.dir / "b").exists())
+
+    def test_the_file_of_a_killed_job_does_not_make_the_next_one_old(self):
+        self.lease()
+        killed = self.deploy("b", "--client-name", "1")
+        self.await_waiter("1")
+        killed.kill()
+        killed.wait(PATIENCE)
+        older = self.deploy("c", "--client-name", "2", "--superseded-exit-code", "3")
+        self.await_waiter("2")
+        newest = self.deploy("b", "--client-name", "3")
+        self.assertEqual(older.wait(PATIENCE), 3)
+        self.tool("release", self.file)
+        self.assertEqual(newest.wait(PATIENCE), 0)
+
+    def test_only_a_superseded_job_gets_that_exit_code(self):
+        self.lease()
+        options = self.name, "--newest-only", "--ttl", "2m", "--superseded-exit-code", "0", "--wait"
+        for job in ("run", *options, "1h", "--", "false"), ("acquire", *options, "1h", "--hold-session", self.dir / "b"):
+            older = self.start(*job)
+            self.await_waiters(1)
+            self.tool("run", *options, "1s", "--conflict-exit-code", "9", "--", "true", code=9)
+            self.assertEqual(older.wait(PATIENCE), 0)
+
+    def test_a_request_means_what_it_names(self):
+        lease = self.lease("--also", f"{self.name}/a,b", saying="is one name, not a list")["lease_id"]
+        for command in "release", "extend":
+            self.tool(command, "--lease-id", lease, "--name", "far/other", code=64,
+                      saying=f"a lease on {self.name}, not on far/other")
+        self.tool("run", "far/a,b", "--also-limit", f"{self.name}=2", "--", "true", code=70,
+                  saying=f"{self.name}: the name is in use in mode exclusive")
+        self.tool("describe", "a,b", saying="is one name, not a list")
+
+    def test_status_counts_what_stays_behind(self):
+        def counts():
+            node = self.json("status")["nodes"][0]
+            return node["blocks"], node["lease_ids"]
+
+        self.name = "near/behind"
+        blocks, ids = counts()
+        self.lease("--at-least", "1h")
+        self.tool("release", self.file)
+        self.assertEqual(counts(), (blocks + 1, ids + 1))
+        self.assertIn("LEASE IDS", self.tool("status"))
 
     def test_slots_reach_the_command_and_the_file(self):
         self.assertEqual(self.lease("--limit", "4")["slot"], 0)

@@ -122,8 +122,8 @@ class StuckJobs(Case):
             self.stub.Acquire(session_id=session, name=name)
         return session
 
-    def queue(self, session, name):
-        call = self.stub.future("Acquire", 600, session_id=session, name=name, wait_ms=500000)
+    def queue(self, session, name, **terms):
+        call = self.stub.future("Acquire", 600, session_id=session, name=name, wait_ms=500000, **terms)
         self.addCleanup(call.cancel)
         return call
 
@@ -146,6 +146,17 @@ class StuckJobs(Case):
         self.assertIn(f"Token {hold['token']} may be older", self.bed.tool("history", "a").stdout)
         self.bed.tool("run", "b", "--", "true")
         self.assertNotIn("may_be_longer", self.bed.json("history", "b")["holds"][0])
+
+    def test_a_session_that_waits_behind_its_own_hold_is_marked(self):
+        def marks():
+            return {r["client"]: r["waits_for_itself"] for r in self.bed.json("waits")["requests"]
+                    if r["state"] == "waits"}
+
+        self.start(1)
+        self.queue(self.hold("one", "a"), "a", mode="SHARED", wait_for_self=True)
+        self.queue(self.hold("two"), "a")
+        wait_for(lambda: marks() == {"one": True, "two": False}, "the two waiters")
+        self.assertRegex(self.bed.tool("waits").stdout, "one +waits for itself")
 
     def test_a_deadlock_is_ended_with_an_id_from_a_narrow_terminal(self):
         self.start(1)
