@@ -10,6 +10,11 @@
  * keeps the place in the queue. */
 #define POLL_MS_MIN 500
 #define POLL_MS_MAX 900
+/* Further waiters of a process only keep their places (SILENCE_MS in lua/queue.lua). They use the
+ * same instants, and so share scripts. */
+#define KEEP_MS_MIN  1200
+#define KEEP_MS_MAX  1500
+#define KEEP_STEP_MS 50
 
 static const struct fl_hash_key queue_key = {1, 2}; /* constant: the names are trusted */
 
@@ -94,7 +99,6 @@ static int join_queue(struct fl_tier *tier, struct fl_fast_hold *hold)
 int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
                            const struct fl_fast_reply *refusal, uint64_t now_ms)
 {
-    uint64_t poll_ms = fl_random_between(&tier->random, POLL_MS_MIN, POLL_MS_MAX);
     struct fl_fast_queue *queue;
 
     if (hold->waits_in == NULL && join_queue(tier, hold) < 0)
@@ -104,13 +108,19 @@ int fl_tier__stay_in_queue(struct fl_tier *tier, struct fl_fast_hold *hold,
         fl_list_remove(&hold->queue);
         fl_list_prepend(&queue->waiters, &hold->queue);
     }
+    if (hold != first_waiter(queue)) {
+        hold->retry_ms = now_ms + fl_random_between(&tier->random, KEEP_MS_MIN, KEEP_MS_MAX);
+        hold->retry_ms -= hold->retry_ms % KEEP_STEP_MS;
+        return FL_OK;
+    }
     /* If all waiters listened, each release would wake every process. */
-    if (hold == first_waiter(queue) && queue->hears_releases != refusal->is_first) {
+    if (queue->hears_releases != refusal->is_first) {
         queue->hears_releases = refusal->is_first;
         listen_to(tier, queue, FL_FAST_RELEASES, queue->hears_releases);
     }
     /* A dead holder calls nobody, nor does a waiter that misses its turn. */
-    hold->retry_ms = now_ms + min_u64(refusal->holder.lease_left_ms + 1, poll_ms);
+    hold->retry_ms = now_ms + min_u64(refusal->holder.lease_left_ms + 1,
+                                      fl_random_between(&tier->random, POLL_MS_MIN, POLL_MS_MAX));
     return FL_OK;
 }
 

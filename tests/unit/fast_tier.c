@@ -501,11 +501,12 @@ TEST_WITH(a_call_wakes_the_waiter_that_it_names, struct sim *sim)
 TEST_WITH(each_waiter_keeps_its_own_place, struct sim *sim)
 {
     waiting(sim);
-    until(sim, 1450);
     acquire(sim, "L", 60000);
     queued(sim, 51, false);
-    until(sim, 1450 + 900);
-    expect(sim, "acquire L#2\nacquire L#1\nacquire L#2\n");
+    until(sim, 1900);
+    expect(sim, "acquire L#2\nacquire L#1\n");
+    until(sim, 2500);
+    expect(sim, "acquire L#2\n");
 }
 
 TEST_WITH(an_abandoned_waiter_gives_up_its_place_and_releases_nothing, struct sim *sim)

@@ -71,50 +71,6 @@ local function take(key, owner, request, ttl_ms, client)
     return answer_held(key, value, owner, request, ttl_ms)
 end
 
--- A waiter that was dropped, but whose turn has come, returns to the front. Returns its ticket.
-local function keep_place(queue, ticket, id, client, waited_ms)
-    local waiter, next = own_place(queue, ticket, id), nil
-    if waiter then
-        next = waiter_from(queue, waiter.next)
-    elseif ticket ~= 0 and ticket <= queue.first then
-        ticket, next = queue.first - 1, queue.first
-        queue.first, queue.called_ms = ticket, 0
-    else
-        ticket, next = queue.last + 1, queue.last + 2
-        queue.last = ticket
-    end
-    local entry = table.concat({next, now_ms - waited_ms, id, ARGV[2], client}, ' ')
-    write('SET', queue.key .. ':' .. ticket, entry, 'PX', SILENCE_MS)
-    return ticket
-end
-
-local function channel_of(key, name)
-    return string.sub(key, 1, -#name - #'lock:' - 1) .. 'free:' .. name
-end
-
--- A free lock is for the first waiter, who then counts as its holder.
-local function take_in_turn(queue, key, name, ticket, owner, request, ttl_ms, client)
-    local id = owner .. ' ' .. request
-    local called, own_first
-    first_waiter(queue)
-    if redis.pcall('GET', key) then
-        queue.called_ms = 0
-    elseif ticket == 0 or ticket > queue.first then
-        called, own_first = call_first(queue, ARGV[1], channel_of(key, name), now_ms, id)
-    end
-    if called then
-        return {2, math.min(queue.called_ms + TURN_MS - now_ms, TURN_MS), 0, 0, '', called.client}
-    end
-    local answer = take(key, owner, request, ttl_ms, client)
-    if type(answer) == 'number' then
-        -- A request has two places if the response with its first ticket was lost.
-        for _, waiter in pairs({own_first or nil, own_place(queue, ticket, id) or nil}) do
-            remove_waiter(queue, waiter)
-        end
-    end
-    return answer
-end
-
 local function acquire(key, owner, request, ttl_ms, client, name, ticket, waited_ms)
     -- Checked here, because a client may not know a new prefix yet (X1).
     for _, prefix in ipairs(strict_prefixes(name)) do
@@ -122,21 +78,31 @@ local function acquire(key, owner, request, ttl_ms, client, name, ticket, waited
             return {3}
         end
     end
-    local queue = read_queue(key, ARGV[1])
-    local answer = queue and take_in_turn(queue, key, name, tonumber(ticket), owner, request, ttl_ms, client) or
-                       take(key, owner, request, ttl_ms, client)
-    local is_refused = type(answer) == 'table' and answer[1] == 2
-    if is_refused and waited_ms ~= '-' then
-        queue = queue or new_queue(key, now_ms)
-        local kept = keep_place(queue, tonumber(ticket), owner .. ' ' .. request, client, waited_ms)
-        answer[7] = is_out_of_reach and tonumber(ticket) or kept
-        answer[8] = (is_out_of_reach or kept <= queue.first) and 1 or 0
-    elseif is_refused and queue then
-        end_wait(queue, tonumber(ticket), owner .. ' ' .. request, ARGV[1], channel_of(key, name))
+    local header = queue_header(key, ARGV[1])
+    local answer = not header and take(key, owner, request, ttl_ms, client)
+    if type(answer) == 'number' or (answer and waited_ms == '-') then
+        return answer
     end
-    if queue then
-        save_queue(queue)
+
+    local channel = string.sub(key, 1, -#name - #'lock:' - 1) .. 'free:' .. name
+    local queue, id = open_queue(key, header, now_ms, ARGV[1], channel), owner .. ' ' .. request
+    ticket = tonumber(ticket)
+    if answer or redis.pcall('GET', key) then
+        queue.end_turn()
+    else
+        -- A free lock is for the first waiter, who counts as its holder.
+        local called, again_ms = queue.call_first(ticket, id)
+        answer = called and {2, again_ms, 0, 0, '', called}
     end
+    answer = answer or take(key, owner, request, ttl_ms, client)
+    if type(answer) == 'number' then
+        queue.serve(ticket, id)
+    elseif answer[1] == 2 and waited_ms == '-' then
+        queue.leave(ticket, id)
+    elseif answer[1] == 2 then
+        answer[7], answer[8] = queue.stay(ticket, id, ARGV[2], client, now_ms - waited_ms)
+    end
+    queue.save()
     return answer
 end
 

@@ -16,11 +16,12 @@ local function release(key, owner, request, token, channel)
     end
     -- The user may have no right to channels. Waiters also poll.
     redis.pcall(ARGV[1], channel, '')
-    local queue = read_queue(key, ARGV[1])
-    if queue then
-        queue.called_ms = 0
-        call_first(queue, ARGV[1], channel, math.floor(clock_us() / 1000))
-        save_queue(queue)
+    local header = queue_header(key, ARGV[1])
+    if header then
+        local queue = open_queue(key, header, math.floor(clock_us() / 1000), ARGV[1], channel)
+        queue.end_turn()
+        queue.call_first(0)
+        queue.save()
     end
     return 0
 end
