@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from rig import stolen_seconds
 
-from . import BRIEF_S, IGNORED_SIGNALS, SCENARIOS, builds, latency, overload, scale, state  # noqa: F401
+from . import BRIEF_S, IGNORED_SIGNALS, SCENARIOS, builds, fast_tier, latency, overload, scale, state  # noqa: F401
 from .generator import StreamBroke
 
 GROUPS = ("bench", "scale")
@@ -30,7 +30,7 @@ COUNTS = {
     "rate": (1, 100, "acquires a second by other clients"),
     "ttl-ms": (1000, 5000, "of the sessions"),
     "times": (1, 2, "a flood has this many times the peak rate"),
-    "clients": (1, 20, "of `fencelock bench`"),
+    "clients": (1, 20, "of `fencelock bench`, or that wait for one name"),
     "holders": (0, 2, "commands that hold a lock during the overload"),
 }
 

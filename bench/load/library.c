@@ -1,0 +1,145 @@
+/* library: locks through libfencelock. LD_PRELOAD can select that of a release.
+ *
+ *     library strict|fast SERVERS alone DURATION_MS
+ *         acquires and releases one lock. Prints the median time of an acquire in nanoseconds.
+ *     library strict|fast SERVERS idle CLIENTS LOCKS
+ *         prints a line when the clients hold this many locks together, and keeps them until its
+ * input ends. library strict|fast SERVERS contend CLIENTS DURATION_MS the hand-overs of `make
+ * compare` (tests/compare/queue.c).
+ *
+ * Exit code 1: a request failed, or a lock was lost. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <fencelock/fencelock.h>
+
+#include "base/alloc.h"
+#include "base/histogram.h"
+#include "recipe.h"
+
+#define TTL_MS  10000
+#define WAIT_MS 60000
+
+static enum fl_lock_tier tier;
+static struct fl_client *client; /* the latest */
+
+static void require_success(int code, const struct fl_error_info *error)
+{
+    if (code == 0)
+        return;
+    fprintf(stderr, "library: %s\n", error->message);
+    _exit(EXIT_FAILURE);
+}
+
+static void on_lost(void *ctx, struct fl_lock *lock, enum fl_lost_cause cause, const char *by,
+                    const char *reason)
+{
+    (void)ctx, (void)cause, (void)by, (void)reason;
+    fprintf(stderr, "library: %s was lost\n", fl_lock_name(lock));
+    _exit(EXIT_FAILURE);
+}
+
+static void new_client(const char *servers, uint32_t ttl_ms)
+{
+    const struct fl_redis_options redis = {.servers = servers};
+    const struct fl_client_options options = {.ttl_ms = ttl_ms,
+                                              .redis = tier == FL_FAST ? &redis : NULL};
+    struct fl_error_info error;
+
+    require_success(fl_client_new(tier == FL_FAST ? NULL : servers, &options, &client, &error),
+                    &error);
+}
+
+/* A handle is the place of a lock. */
+static void *new_handle(void)
+{
+    return fl_xcalloc(1, sizeof(struct fl_lock *));
+}
+
+void acquire_or_exit(void *handle, const char *name)
+{
+    const struct fl_acquire_options options = {
+        .tier = tier, .wait_ms = WAIT_MS, .on_lost = on_lost};
+    struct fl_error_info error;
+
+    require_success(fl_acquire(client, name, &options, handle, &error), &error);
+}
+
+static void release(void *handle, const char *name)
+{
+    struct fl_lock **lock = handle;
+    struct fl_error_info error;
+
+    (void)name;
+    require_success(fl_release(*lock, &error), &error);
+    fl_lock_free(*lock);
+}
+
+static uint64_t now_ns(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+static void measure_alone(const char *servers, uint64_t duration_ms)
+{
+    uint64_t end_ns = now_ns() + duration_ms * 1000000, start_ns;
+    struct fl_histogram acquires;
+    struct fl_lock *lock;
+
+    new_client(servers, TTL_MS);
+    fl_histogram_init(&acquires);
+    while ((start_ns = now_ns()) < end_ns) {
+        acquire_or_exit(&lock, "alone");
+        fl_histogram_record(&acquires, now_ns() - start_ns);
+        release(&lock, "alone");
+    }
+    printf("%" PRIu64 "\n", fl_histogram_at(&acquires, 0.5));
+}
+
+static void hold_idle(const char *servers, unsigned n_clients, unsigned n_locks)
+{
+    for (unsigned i = 0; i < n_clients; i++) {
+        new_client(servers, TTL_MS);
+        for (unsigned nth = i; nth < n_locks; nth += n_clients) {
+            char name[64];
+
+            snprintf(name, sizeof name, "settlement/customer/%08u", nth);
+            acquire_or_exit(&(struct fl_lock *){NULL}, name);
+        }
+    }
+    puts("held");
+    fflush(stdout);
+    while (getchar() != EOF)
+        continue;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct recipe recipe = {
+        .setup = new_client, .open = new_handle, .release = release};
+    const char *load = argc >= 5 ? argv[3] : "";
+    unsigned first = argc >= 5 ? (unsigned)strtoul(argv[4], NULL, 10) : 0;
+    unsigned second = argc == 6 ? (unsigned)strtoul(argv[5], NULL, 10) : 0;
+
+    tier = argc > 1 && strcmp(argv[1], "fast") == 0 ? FL_FAST : FL_STRICT;
+    if (argc == 6 && strcmp(load, "contend") == 0)
+        return measure_queue(&recipe, argv[2], WAIT_MS, first, second);
+    if (argc == 5 && strcmp(load, "alone") == 0) {
+        measure_alone(argv[2], first);
+    } else if (argc == 6 && strcmp(load, "idle") == 0) {
+        hold_idle(argv[2], first, second);
+    } else {
+        fprintf(stderr, "usage: library strict|fast SERVERS {alone MS | idle CLIENTS LOCKS | "
+                        "contend CLIENTS MS}\n");
+        return 64;
+    }
+    fflush(stdout);
+    _exit(EXIT_SUCCESS); /* the locks expire */
+}
