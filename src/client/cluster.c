@@ -73,10 +73,18 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent);
 
+static void on_alive(struct fl_rpc_client_call *call, void *ctx)
+{
+    struct fl_cluster *cluster = ctx;
+
+    if (call == cluster->stream)
+        fl_session_probe_answered(&cluster->session, fl_client_now_ms());
+}
+
 static void begin_stream(struct fl_cluster *cluster)
 {
-    static const struct fl_rpc_call_handler handler = {.on_message = on_message,
-                                                       .on_done = on_done};
+    static const struct fl_rpc_call_handler handler = {
+        .on_message = on_message, .on_done = on_done, .on_alive = on_alive};
 
     cancel_dropped(cluster);
     (void)fl_credential_renew(&cluster->service->credential);
@@ -150,6 +158,10 @@ static void handle_effect(void *ctx, const struct fl_session_effect *effect)
         break;
     case FL_SESSION_FX_DROP_KEPT:
         drop(cluster, &cluster->kept, effect->move_on ? CLOSE_LEFT : 0);
+        break;
+    case FL_SESSION_FX_PROBE:
+        if (cluster->stream != NULL)
+            fl_rpc_client_call_probe(cluster->stream);
         break;
     case FL_SESSION_FX_SEND_OPEN:
     case FL_SESSION_FX_SEND_RESUME:

@@ -3,6 +3,7 @@ client_pure = files(
     'hold.c',
     'routing.c',
     'session.c',
+    'silence.c',
     'error_info.c',
 )
 client_pure_lib = static_library('fencelock-client-pure', client_pure,

@@ -124,6 +124,7 @@ static void send(struct fl_session *s, struct fl_client_request *request, uint64
 {
     request->is_repeated = request->was_sent;
     request->is_sent = request->was_sent = true;
+    fl_silence_sent(&s->silence, now_ms);
     switch (request->state) {
     case FL_REQUEST_WAITING:
         send_acquire(s, request, now_ms);
@@ -634,6 +635,7 @@ static void send_heartbeat(struct fl_session *s, uint64_t now_ms)
 
     s->heartbeat_ms = now_ms;
     s->is_heartbeat_out = true;
+    fl_silence_sent(&s->silence, now_ms);
     emit_effect(s, &effect);
 }
 
@@ -675,9 +677,12 @@ static void drop_kept(struct fl_session *s, bool move_on)
 }
 
 /* Of two silent streams, the older one has more of its way behind it. */
-static void leave_silent_stream(struct fl_session *s, uint64_t now_ms)
+static void leave_silent_stream(struct fl_session *s, uint64_t now_ms, uint64_t silent_ms)
 {
+    fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT",
+                 "the endpoint did not answer for %u ms", (unsigned)silent_ms);
     if (s->kept == FL_STREAM_DOWN) {
+        s->left_seq = s->heartbeat_seq;
         s->kept = s->stream;
         s->kept_sent_ms = s->open_sent_ms;
         emit_plain(s, FL_SESSION_FX_KEEP);
@@ -771,15 +776,35 @@ static uint64_t heartbeat_due_ms(const struct fl_session *s)
     return s->heartbeat_ms + s->ttl_ms / 3;
 }
 
+/* Without a request, nobody waits, and the heartbeats find a silent gateway in time. */
+static uint64_t silence_due_ms(const struct fl_session *s)
+{
+    if (s->stream != FL_STREAM_UP || s->is_closing || fl_list_is_empty(&s->unanswered))
+        return UINT64_MAX;
+    return fl_silence_due_ms(&s->silence);
+}
+
+static void probe_or_leave(struct fl_session *s, uint64_t now_ms)
+{
+    if (!s->silence.is_probe_out) {
+        fl_silence_probed(&s->silence, now_ms);
+        emit_plain(s, FL_SESSION_FX_PROBE);
+        return;
+    }
+    if (!s->is_heartbeat_out) /* its acknowledgement would bring the client back */
+        send_heartbeat(s, now_ms);
+    leave_silent_stream(s, now_ms, 2 * (uint64_t)s->silence.patience_ms);
+    fl_silence_switched(&s->silence);
+}
+
 static void tick(struct fl_session *s, const struct fl_session_event *event)
 {
     uint64_t now_ms = event->now_ms;
 
-    if (now_ms >= answer_by_ms(s)) {
-        fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT",
-                     "the endpoint did not answer for %u ms", (unsigned)answer_timeout_ms(s));
-        leave_silent_stream(s, now_ms);
-    }
+    if (now_ms >= answer_by_ms(s))
+        leave_silent_stream(s, now_ms, answer_timeout_ms(s));
+    if (now_ms >= silence_due_ms(s))
+        probe_or_leave(s, now_ms);
     time_out_requests(s, now_ms);
     if (now_ms >= heartbeat_due_ms(s))
         send_heartbeat(s, now_ms);
@@ -849,6 +874,7 @@ static void opened(struct fl_session *s, const struct fl_session_event *event)
     } else if (s->stream == FL_STREAM_OPENING) {
         drop_kept(s, true);
         mark_all_unsent(s);
+        fl_silence_opened(&s->silence, event->now_ms - s->open_sent_ms);
         if (s->state == FL_SESSION_LIVE)
             resumed(s, event);
         else
@@ -867,11 +893,12 @@ static void acknowledged(struct fl_session *s, const struct fl_session_event *ev
     s->is_heartbeat_out = false;
     s->believe_until_ms = from_ms + fl_lease_validity_ms(s->ttl_ms);
     emit_belief(s);
-    /* After a late one, a resume may have reached another gateway, which now gets our notices. The
-     * next heartbeat brings them back (G10). */
+    fl_silence_measured(&s->silence, event->now_ms - s->heartbeat_ms);
+    /* If the stream was left, a resume may have reached another gateway, which now gets our
+     * notices. The next heartbeat brings them back (G10). */
     if (s->is_closing && !s->is_close_sent)
         send_close(s);
-    else if (!s->is_closing && event->now_ms >= s->heartbeat_ms + answer_timeout_ms(s))
+    else if (!s->is_closing && s->left_seq == s->heartbeat_seq)
         send_heartbeat(s, event->now_ms);
 }
 
@@ -945,6 +972,7 @@ void fl_session_init(struct fl_session *s, uint32_t ttl_ms, uint32_t timeout_ms,
                              .emit = emit,
                              .ctx = ctx,
                              .ttl_ms = ttl_ms,
+                             .silence = FL_SILENCE_INIT,
                              .next_give_up_ms = UINT64_MAX};
     fl_list_init(&s->unanswered);
     fl_list_init(&s->held);
@@ -1013,10 +1041,18 @@ static bool is_of_session(const struct fl_session_event *event)
            event->type == FL_SESSION_EV_CANCEL;
 }
 
+static bool is_answer(const struct fl_session_event *event)
+{
+    return event->type == FL_SESSION_EV_ACK || event->type == FL_SESSION_EV_ACQUIRED ||
+           event->type == FL_SESSION_EV_RELEASED || event->type == FL_SESSION_EV_ERROR;
+}
+
 void fl_session_step(struct fl_session *s, const struct fl_session_event *event)
 {
     bool is_same_session = check_belief(s, event);
 
+    if (event->type >= FL_SESSION_EV_OPENED)
+        fl_silence_heard(&s->silence, event->now_ms, is_answer(event));
     if (is_same_session || !is_of_session(event))
         deliver(s, event);
     tick(s, event);
@@ -1040,6 +1076,11 @@ void fl_session_forget_kept(struct fl_session *s)
     s->kept = FL_STREAM_DOWN;
 }
 
+void fl_session_probe_answered(struct fl_session *s, uint64_t now_ms)
+{
+    fl_silence_heard(&s->silence, now_ms, false);
+}
+
 bool fl_session_withdraw(struct fl_client_request *request)
 {
     if (request->id == 0 || request->state != FL_REQUEST_WAITING || request->was_sent)
@@ -1054,7 +1095,7 @@ uint64_t fl_session_next_ms(const struct fl_session *s)
 {
     uint64_t next = min_u64(answer_by_ms(s), heartbeat_due_ms(s));
 
-    next = min_u64(next, s->next_give_up_ms);
+    next = min_u64(next, min_u64(silence_due_ms(s), s->next_give_up_ms));
     if (s->state == FL_SESSION_LIVE)
         next = min_u64(next, s->believe_until_ms);
     if (s->stream == FL_STREAM_UP && s->resend_at_ms != 0)

@@ -11,6 +11,7 @@
  *   T10  A grant that arrives after the end of belief does not count. A loss is reported once.
  *   C09  A failed heartbeat is retried until belief ends, and after ttl/6 at another endpoint. The
  *        silent stream is kept until another one answers: the client itself may be the slow one.
+ *        While a request is unanswered, a probe finds a silent gateway sooner (silence.h).
  *   C10  "Session not found" means that all locks are lost. No new session replaces it silently.
  *   C13  A release is repeated until the server accepts or rejects it.
  *   C26  Reconnects are spread at random. A stream sends at most one heartbeat per ttl/6.
@@ -28,6 +29,7 @@
 #include "base/list.h"
 #include "base/random.h"
 #include "base/terms.h"
+#include "client/silence.h"
 
 #include <fencelock/fencelock.h>
 
@@ -125,6 +127,7 @@ enum fl_session_effect_type {
     FL_SESSION_FX_DROP,      /* close it; `move_on`: use the next endpoint */
     FL_SESSION_FX_KEEP,      /* leave it open, as the kept stream; use the next endpoint */
     FL_SESSION_FX_DROP_KEPT, /* `move_on`: another endpoint has answered instead */
+    FL_SESSION_FX_PROBE,     /* its gateway; then call fl_session_probe_answered() */
     FL_SESSION_FX_SEND_OPEN,
     FL_SESSION_FX_SEND_RESUME,    /* session_id */
     FL_SESSION_FX_SEND_HEARTBEAT, /* seq */
@@ -181,9 +184,11 @@ struct fl_session {
     uint64_t heartbeat_seq; /* the last one sent */
     uint64_t heartbeat_ms;  /* when */
     bool is_heartbeat_out;  /* sent and not acknowledged */
+    uint64_t left_seq;      /* the heartbeat that was out when a silent stream was left */
     uint64_t connect_at_ms; /* do not connect earlier */
     uint64_t resend_at_ms;  /* 0: nothing to resend */
     unsigned failures;      /* consecutive, for the backoff */
+    struct fl_silence silence;
     uint32_t resume_round;
     char next_page[FL_CLIENT_PAGE_SIZE]; /* requested page of `known`; empty: none */
 
@@ -207,6 +212,8 @@ void fl_session_step(struct fl_session *session, const struct fl_session_event *
 void fl_session_return_to_kept(struct fl_session *session, uint64_t now_ms);
 /* The kept stream has ended. No effects, so `emit` may call it. */
 void fl_session_forget_kept(struct fl_session *session);
+/* The gateway of the current stream is alive. No effects, and no earlier tick. */
+void fl_session_probe_answered(struct fl_session *session, uint64_t now_ms);
 /* Takes back a waiting request that was never sent, without any effect. False: the cluster may have
  * it, and it ends with an answer or with the session. */
 bool fl_session_withdraw(struct fl_client_request *request);

@@ -71,7 +71,8 @@ struct link {
     bool is_ready; /* received the server's SETTINGS */
     enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
     bool is_probe_early;
-    struct link *probes_for; /* it exists only to send the probe of that link; NULL: no */
+    struct link *probes_for;           /* it exists only to send the probe of that link; NULL: no */
+    struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
     uint64_t probe_at_ms;
     struct fl_timer alive;
     char endpoint[];
@@ -107,6 +108,8 @@ static void finish_call(struct fl_rpc_client_call *call, const struct fl_rpc_sta
 {
     if (call->on != NULL && call->stream_id > 0)
         nghttp2_session_set_stream_user_data(call->on->session, call->stream_id, NULL);
+    if (call->on != NULL && call->on->prober == call)
+        call->on->prober = NULL;
     fl_list_remove(&call->link);
     fl_timer_clear(call->channel->loop, &call->timer);
     call->handler->on_done(call, call->ctx, status, call->was_sent);
@@ -546,6 +549,11 @@ static void end_probe_for_other(struct link *link)
 /* The server itself has sent something, not only a proxy. */
 static void note_alive(struct link *link)
 {
+    struct fl_rpc_client_call *prober = link->prober;
+
+    link->prober = NULL;
+    if (prober != NULL)
+        prober->handler->on_alive(prober, prober->ctx);
     if (link->is_ready)
         end_probe_for_other(link);
     link->probe = PROBE_NONE;
@@ -823,7 +831,6 @@ static void send_probe(struct link *link)
     nghttp2_nv headers[REQUEST_HEADERS];
     struct link *second = NULL;
 
-    link->probe = PROBE_OPEN;
     set_request_headers(link, PROBE_PATH, headers);
     if (has_free_stream(link) && nghttp2_submit_request(link->session, NULL, headers,
                                                         REQUEST_HEADERS, &provider, NULL) > 0) {
@@ -836,6 +843,13 @@ static void send_probe(struct link *link)
         second->probes_for = link;
     else
         send_ping(link);
+}
+
+/* Leaves `probe` and its timer alone: the caller decides how long to wait. */
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
+{
+    call->on->prober = call;
+    send_probe(call->on);
 }
 
 /* The answer may be in the socket, if our process was stopped. So the link stays open until another
@@ -869,6 +883,7 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
     } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
         watch_alive(link, now_ms + KEEPALIVE_MS);
     } else {
+        link->probe = PROBE_OPEN;
         send_probe(link);
         watch_alive(link, now_ms + (link->is_probe_early ? link->channel->config.connect_timeout_ms
                                                          : KEEPALIVE_TIMEOUT_MS));

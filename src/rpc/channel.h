@@ -58,6 +58,8 @@ struct fl_rpc_call_handler {
      * have processed the request. */
     void (*on_done)(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent);
+    /* For fl_rpc_client_call_probe(). Must not call the channel. */
+    void (*on_alive)(struct fl_rpc_client_call *call, void *ctx);
     /* The call reads the placement table: it expects no cluster, and takes the answer of any. */
     bool reads_table;
 };
@@ -75,6 +77,9 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call);
 /* Flow control: the server can send one more window of data while the call is paused. */
 void fl_rpc_client_call_pause(struct fl_rpc_client_call *call);
 void fl_rpc_client_call_resume(struct fl_rpc_client_call *call);
+/* Sends a health check to the server of a call that has had a response. on_alive follows when that
+ * server sends anything. For one call of a connection at a time. */
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call);
 /* Later calls go to the next endpoint, unless the channel has already left the one of this call.
  * Open calls continue. Also for on_done. False: the call has no connection. */
 bool fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call);

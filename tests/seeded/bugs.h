@@ -201,6 +201,10 @@
     X(CLIENT_LOSS_IS_SILENT, "a lost lock is not reported (C11)")                                  \
     X(CLIENT_RELEASE_FORGOTTEN, "a release that failed is not tried again (C13)")                  \
     X(CLIENT_RECONNECTS_AT_ONCE, "all clients of a gateway come back at once (C26)")               \
+    X(CLIENT_NEVER_PROBES, "only a heartbeat finds a gateway that hangs")                          \
+    X(CLIENT_IGNORES_PROBE_ANSWER, "all clients change their gateways in an election")             \
+    X(CLIENT_PROBES_WITHOUT_END, "a waiter probes its gateway four times a second")                \
+    X(CLIENT_PATIENCE_IS_FIXED, "overloaded gateways get a storm of handshakes")                   \
     X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \
     X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \

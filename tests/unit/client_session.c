@@ -20,9 +20,10 @@
 struct sim {
     struct fl_session session;
     uint64_t now;
-    uint64_t belief;                           /* what the owner was last told */
-    bool is_up;                                /* a stream that the network lets through */
-    char said[4096];                           /* effects since the last look, one a line */
+    uint64_t belief; /* what the owner was last told */
+    bool hangs;      /* the gateway; otherwise it answers each probe at once */
+    bool is_up;      /* a stream that the network lets through */
+    char said[4096]; /* effects since the last look, one a line */
     struct fl_client_request *freed_when_done; /* on pages of its own, which go with it */
     struct fl_client_request requests[8];
     int n_bids;
@@ -52,6 +53,12 @@ static void hear_stream(struct sim *sim, const struct fl_session_effect *fx)
         break;
     case FL_SESSION_FX_DROP_KEPT:
         say(sim, "drop kept\n");
+        break;
+    case FL_SESSION_FX_PROBE:
+        if (sim->hangs)
+            say(sim, "probe\n");
+        else
+            fl_session_probe_answered(&sim->session, sim->now);
         break;
     case FL_SESSION_FX_SEND_OPEN:
         say(sim, "open\n");
@@ -509,6 +516,76 @@ TEST_WITH(a_kept_stream_closes_the_session_when_it_answers, struct sim *sim)
     fl_session_return_to_kept(&sim->session, sim->now);
     ack(sim, 1);
     expect(sim, "drop\nclose\n");
+}
+
+TEST_WITH(a_gateway_that_ignores_a_request_and_a_probe_is_left, struct sim *sim)
+{
+    struct fl_client_request *request = holding(sim);
+
+    sim->hangs = true;
+    until(sim, 2000);
+    release(sim, request);
+    until(sim, 2249);
+    expect(sim, "release L 7\n");
+    until(sim, 2499);
+    expect(sim, "probe\n");
+    until(sim, 2500);
+    expect(sim, "heartbeat 1\nkeep\n");
+    until(sim, 2600);
+    opened(sim, NULL, 0);
+    expect(sim, "resume s_1\ndrop kept\nheartbeat 2\nrelease L 7\n");
+    until(sim, 3099);
+    expect(sim, ""); /* twice the patience */
+    until(sim, 3100);
+    expect(sim, "probe\n");
+}
+
+TEST_WITH(an_answer_to_one_request_does_not_excuse_the_others, struct sim *sim)
+{
+    struct fl_client_request *request = holding(sim);
+
+    sim->hangs = true;
+    release(sim, request);
+    acquire(sim, "M", 0);
+    until(sim, 1100);
+    released(sim, request);
+    until(sim, 1349);
+    expect(sim, "release L 7\nacquire M wait 0\nL released 0\n");
+    until(sim, 1350);
+    expect(sim, "probe\n");
+}
+
+/* The resume may have reached the leader, which then sends its notices to the other gateway. */
+TEST_WITH(a_gateway_that_answers_after_all_gets_another_heartbeat, struct sim *sim)
+{
+    struct fl_client_request *request = holding(sim);
+
+    sim->hangs = true;
+    release(sim, request);
+    until(sim, 1700);
+    expect(sim, "release L 7\nprobe\nheartbeat 1\nkeep\nresume s_1\n");
+    fl_session_return_to_kept(&sim->session, sim->now);
+    released(sim, request);
+    ack(sim, 1);
+    ack(sim, 2);
+    expect(sim, "drop\nL released 0\nheartbeat 2\n");
+}
+
+TEST(patience_follows_the_round_trip)
+{
+    struct fl_silence silence = FL_SILENCE_INIT;
+
+    fl_silence_opened(&silence, 900);
+    assert_int_equal(silence.patience_ms, 900);
+    fl_silence_measured(&silence, 300);
+    assert_int_equal(silence.patience_ms, 1200);
+    fl_silence_measured(&silence, 3000);
+    assert_int_equal(silence.patience_ms, 2400);
+    fl_silence_measured(&silence, 1);
+    assert_int_equal(silence.patience_ms, 2100);
+    for (int i = 0; i < 16; i++)
+        fl_silence_measured(&silence, 1);
+    assert_int_equal(silence.patience_ms, 250);
 }
 
 /* C67: a credential that is refused is told as what it is, and not before the lease ends; with a

@@ -608,6 +608,12 @@ void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call)
     (void)call;
 }
 
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
+{
+    if (!fake.is_silent)
+        call->handler->on_alive(call, call->ctx);
+}
+
 void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
 {
     call->ends_with = FL_RPC_CANCELLED;

@@ -10,6 +10,8 @@ from cluster import proxies
 from rig import Nginx, Proxy, Site, free_ports
 
 REQUESTS_BEFORE_GOAWAY = 5
+HOUR_MS = 3_600_000
+BEFORE_IDLE_PROBE_MS = 10_000
 
 
 class Frozen(Case):
@@ -31,6 +33,16 @@ class Frozen(Case):
         holder = self.client(site.grpc)
         events_until(watch, token=acquire(holder, "job").token)
         holder("close").ok()  # while its node runs
+
+    def test_a_request_leaves_a_frozen_gateway_before_the_next_heartbeat(self):
+        site = Site(self).create()
+        paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]
+        client = self.client(",".join(path.endpoint for path in paths), ttl=HOUR_MS, timeout=BEFORE_IDLE_PROBE_MS)
+        first = acquire(client, "first")
+        for path in paths:
+            path.is_cut = bool(path.connections)
+        self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
+        client("close").ok()
 
 
 if __name__ == "__main__":

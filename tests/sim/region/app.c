@@ -98,6 +98,8 @@ static void on_session_effect(void *ctx, const struct fl_session_effect *effect)
         app->back_us = now_us(app);
     if (effect->type == FL_SESSION_FX_SEND_HEARTBEAT || effect->type == FL_SESSION_FX_SEND_OPEN)
         s->beat_ms = now_ms;
+    app->counts.probes += effect->type == FL_SESSION_FX_PROBE;
+    app->counts.switches += effect->type == FL_SESSION_FX_KEEP;
     if (effect->type == FL_SESSION_FX_SEND_RELEASE)
         note_release(s, effect);
     if (effect->type == FL_SESSION_FX_BELIEF)

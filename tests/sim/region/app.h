@@ -34,7 +34,7 @@ struct app_config {
 
 struct app_counts {
     uint64_t sessions, ended /* ended by others */, asked, granted, refused, lost, released,
-        crashes;
+        crashes, probes, switches /* from silent gateways */;
 };
 
 /* Observes the session of one of the client's clusters. */

@@ -151,6 +151,10 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
         fail(call, FL_RPC_UNAVAILABLE, "the connection broke");
         return;
     }
+    if (bytes[0] == RPC_PROBE) {
+        call->handler->on_alive(call, call->ctx);
+        return;
+    }
     if (bytes[0] == RPC_HEADERS) {
         memcpy(&call->headers, bytes + 1, sizeof call->headers);
         call->has_new_headers = true;
@@ -212,6 +216,11 @@ int fl_rpc_client_call_send(struct fl_rpc_client_call *call, uint8_t *message, s
 void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call)
 {
     say(call, RPC_HALF_CLOSE, "", 0);
+}
+
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
+{
+    say(call, RPC_PROBE, "", 0);
 }
 
 /* --- Connections --- */

@@ -63,7 +63,15 @@ void gateway_host__loop_deinit(struct fl_loop *loop);
 
 /* --- An application's side of a call --- */
 
-enum rpc_word { RPC_OPEN = 1, RPC_MESSAGE, RPC_HALF_CLOSE, RPC_STATUS, RPC_RESET, RPC_HEADERS };
+enum rpc_word {
+    RPC_OPEN = 1,
+    RPC_MESSAGE,
+    RPC_HALF_CLOSE,
+    RPC_STATUS,
+    RPC_RESET,
+    RPC_HEADERS,
+    RPC_PROBE, /* stands for a health check, and for its answer */
+};
 /* The data of RPC_HEADERS. */
 struct gateway_host_headers {
     struct fl_lineage cluster;

@@ -136,12 +136,13 @@ static void hear_caller(void *ctx, struct conn *conn, const void *data, size_t l
     struct fl_rpc_call *call = ctx;
     const uint8_t *bytes = data;
 
-    (void)conn;
     if (data == NULL) {
         call->conn = NULL;
         call_gone(call, call->is_finished ? FL_RPC_GONE_DONE : FL_RPC_GONE_CANCELLED);
     } else if (bytes[0] == RPC_RESET) {
         call_gone(call, FL_RPC_GONE_CANCELLED);
+    } else if (bytes[0] == RPC_PROBE) {
+        conn_send(conn, call->server->loop->process, bytes, len);
     } else if (call->is_paused) {
         fl_buf_put_u8(&call->held, bytes[0]);
         fl_buf_put_u32(&call->held, (uint32_t)len - 1);

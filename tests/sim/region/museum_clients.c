@@ -367,6 +367,69 @@ static void clients_come_back_one_by_one(void)
     the_end();
 }
 
+/* --- Silent gateways --- */
+
+static void hangs(struct gateway_host *gateway, uint64_t ms)
+{
+    gateway->process.paused_until_us = region->time->now_us + ms * MS;
+}
+
+/* Ann's session is open, and her next heartbeat is more than a second away. */
+static void ann_is_between_two_locks(void)
+{
+    ann_holds(3);
+    gives_back(ANN);
+    after(100);
+}
+
+static void a_hung_gateway_delays_a_lock_by_half_a_second(void)
+{
+    ann_is_between_two_locks();
+    hangs(app_gateway(&region->apps[ANN]), 10000);
+    asks(ANN, 0);
+    after(650);
+    assert_true(holds(ANN));
+    the_end();
+}
+
+static void nobody_leaves_a_gateway_that_waits_for_a_leader(void)
+{
+    ann_is_between_two_locks();
+    replica_pause(leader(), region->time->now_us + 10 * S);
+    asks(ANN, 0);
+    after(1300);
+    assert_int_equal(counts_of(ANN)->probes, 1);
+    assert_int_equal(counts_of(ANN)->switches, 0);
+    the_end();
+}
+
+static void a_long_wait_costs_one_probe(void)
+{
+    ann_holds(3);
+    asks(BOB, 60000);
+    after(30000);
+    assert_int_equal(counts_of(BOB)->probes, 1);
+    assert_int_equal(counts_of(ANN)->probes, 0);
+    the_end();
+}
+
+/* Each request finds all gateways busy for longer than the least patience. */
+static void overloaded_gateways_get_no_storm_of_handshakes(void)
+{
+    ann_is_between_two_locks();
+    for (unsigned round = 0; round < 6; round++) {
+        for (unsigned i = 0; i < 2; i++)
+            hangs(&region->gateways[i], 520);
+        if (holds(ANN))
+            gives_back(ANN);
+        else
+            asks(ANN, 0);
+        after(560);
+    }
+    assert_int_equal(counts_of(ANN)->switches, 1);
+    the_end();
+}
+
 /* The connections between gateways and this node are reset. */
 static void break_links(struct replica *r)
 {
@@ -431,5 +494,9 @@ const struct exhibit museum_clients[] = {
     EXHIBIT(a_late_release_frees_nobody, CORE_RELEASE_IGNORES_TOKEN),
     EXHIBIT(a_release_reaches_the_next_leader, NONE),
     EXHIBIT(clients_come_back_one_by_one, CLIENT_RECONNECTS_AT_ONCE),
+    EXHIBIT(a_hung_gateway_delays_a_lock_by_half_a_second, CLIENT_NEVER_PROBES),
+    EXHIBIT(nobody_leaves_a_gateway_that_waits_for_a_leader, CLIENT_IGNORES_PROBE_ANSWER),
+    EXHIBIT(a_long_wait_costs_one_probe, CLIENT_PROBES_WITHOUT_END),
+    EXHIBIT(overloaded_gateways_get_no_storm_of_handshakes, CLIENT_PATIENCE_IS_FIXED),
     {0},
 };

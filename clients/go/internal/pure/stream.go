@@ -16,14 +16,15 @@ var connectBackoff = clock.Backoff{Least: 25 * time.Millisecond, First: 50 * tim
 // stream is one call of OpenSession. The methods of its cluster implement session.Stream.
 type stream struct {
 	outbox *rpc.Outbox
+	ctx    context.Context
 	cancel func()
 	link   *rpc.Link // nil: not connected yet
 }
 
 func (k *cluster) Connect() {
 	ctx, cancel := context.WithCancel(k.connections)
-	k.current = &stream{outbox: rpc.NewOutbox(), cancel: cancel}
-	go k.runStream(ctx, k.current)
+	k.current = &stream{outbox: rpc.NewOutbox(), ctx: ctx, cancel: cancel}
+	go k.runStream(k.current)
 }
 
 func (k *cluster) Send(message wire.SessionRequest) {
@@ -52,6 +53,20 @@ func (k *cluster) DropKept(nextEndpoint bool) {
 	k.kept = nil
 }
 
+func (k *cluster) Probe() {
+	s, link := k.current, k.current.link
+	go func() {
+		if link.Probe(s.ctx) != nil {
+			return
+		}
+		k.lockedStep(func() {
+			if s == k.current {
+				k.session.ProbeAnswered()
+			}
+		})
+	}()
+}
+
 func (k *cluster) endStream(s *stream, nextEndpoint bool) {
 	s.cancel()
 	if _ = s.outbox.Close(); !nextEndpoint {
@@ -66,7 +81,8 @@ func (k *cluster) endStream(s *stream, nextEndpoint bool) {
 	k.noteFailure()
 }
 
-func (k *cluster) runStream(ctx context.Context, s *stream) {
+func (k *cluster) runStream(s *stream) {
+	ctx := s.ctx
 	k.Credential.Reload(ctx)
 	link, err := k.streams.Connect(ctx)
 	for failures := 0; err != nil; failures++ {

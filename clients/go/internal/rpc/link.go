@@ -54,7 +54,7 @@ func (c *Channel) newLink(endpoint, address string) *Link {
 func (l *Link) open() error {
 	ctx, cancel := context.WithTimeout(l.ctx, roundTripsToOpen*l.channel.stallMax())
 	defer cancel()
-	if err := l.probe(ctx); err != nil {
+	if err := l.Probe(ctx); err != nil {
 		return l.explain(err)
 	}
 	go func() {
@@ -98,8 +98,8 @@ func (l *Link) addCalls(n int32) {
 	}
 }
 
-// probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
-func (l *Link) probe(ctx context.Context) error {
+// Probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
+func (l *Link) Probe(ctx context.Context) error {
 	response, err := l.post(ctx, "/grpc.health.v1.Health/Check", http.Header{}, bytes.NewReader(frame(nil, wire.Empty{})))
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (l *Link) closeIfSilent() {
 	ctx, endProbe := context.WithTimeout(l.ctx, l.channel.stallMax())
 	defer endProbe()
 	go func() {
-		err := l.probe(ctx)
+		err := l.Probe(ctx)
 		endProbe()
 		result <- err
 	}()
@@ -137,7 +137,7 @@ func (l *Link) closeIfSilent() {
 func (l *Link) anotherAnswers(ctx context.Context) bool {
 	l.isSilent.Store(true)
 	other, err := l.channel.connect(ctx, (*Link).answers)
-	return err == nil && other.probe(ctx) == nil
+	return err == nil && other.Probe(ctx) == nil
 }
 
 func (l *Link) post(ctx context.Context, path string, header http.Header, body io.Reader) (*http.Response, error) {

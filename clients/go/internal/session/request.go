@@ -50,6 +50,17 @@ type Request struct {
 
 func (r *Request) is(state requestState) bool { return r != nil && r.state == state }
 
+func (r *Request) isUnanswered() bool { return !r.is(held) && !r.is(ended) }
+
+func (s *Session) setState(r *Request, state requestState) {
+	if r.isUnanswered() {
+		s.unanswered--
+	}
+	if r.state = state; r.isUnanswered() {
+		s.unanswered++
+	}
+}
+
 // WasSent says whether the cluster may know the request.
 func (r *Request) WasSent() bool { return r.sendCount > 0 || r.Grant.Granted }
 
@@ -61,7 +72,8 @@ func (s *Session) Acquire(r *Request) {
 		return
 	}
 	s.lastID++
-	r.Wanted.RequestID, r.state, r.waitEnd = s.lastID, waiting, s.now+r.Wanted.Wait
+	r.Wanted.RequestID, r.waitEnd = s.lastID, s.now+r.Wanted.Wait
+	s.setState(r, waiting)
 	s.requests[s.lastID] = r
 	s.send(r)
 }
@@ -69,7 +81,8 @@ func (s *Session) Acquire(r *Request) {
 // Release is repeated until the cluster answers.
 func (s *Session) Release(r *Request) {
 	if r.is(held) {
-		r.state, r.sendCount = releasing, 0
+		s.setState(r, releasing)
+		r.sendCount = 0
 		s.send(r)
 	}
 }
@@ -77,7 +90,7 @@ func (s *Session) Release(r *Request) {
 // Nobody has worked under this grant, so it must leave no minimum hold. The release follows, because a cancel has no answer,
 // and release 0.1.0 withdraws nothing.
 func (s *Session) returnGrant(r *Request) {
-	if r.state = releasing; r.Wanted.MinHold != 0 && s.state == up {
+	if s.setState(r, releasing); r.Wanted.MinHold != 0 && s.state == up {
 		s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: r.Wanted.RequestID, Withdraw: true}})
 	}
 	s.send(r)
@@ -91,7 +104,8 @@ func (s *Session) Withdraw(r *Request) {
 	case r.is(waiting) && !r.WasSent():
 		s.finish(r, nil)
 	case r.is(waiting):
-		r.state, r.waitEnd = cancelling, 0
+		s.setState(r, cancelling)
+		r.waitEnd = 0
 		if r.isSent = r.isSent && s.state == up; r.isSent {
 			s.sendCancel(r.Wanted.RequestID, r.Wanted.Tier)
 		}
@@ -115,6 +129,7 @@ func (s *Session) send(r *Request) {
 		return
 	}
 	r.sendCount++
+	s.silence.sent(s.now)
 	wanted := &r.Wanted
 	if r.is(releasing) {
 		s.sendRelease(wire.KnownHold{Name: wanted.Name, RequestID: wanted.RequestID, Token: r.Grant.Token,
@@ -154,7 +169,7 @@ func (s *Session) sendUnsent() {
 }
 
 func (s *Session) finish(r *Request, err error) {
-	r.state = ended
+	s.setState(r, ended)
 	delete(s.requests, r.Wanted.RequestID)
 	delete(s.byToken, r.Grant.Token)
 	r.Owner.Ended(err)
@@ -178,7 +193,8 @@ func (s *Session) acquired(r *Request, answer *wire.AcquireResponse) {
 		r.Grant = *answer
 		s.returnGrant(r)
 	default:
-		r.Grant, r.state = *answer, held
+		r.Grant = *answer
+		s.setState(r, held)
 		r.round, r.known = s.round, len(r.Wanted.Locks) // its page may have arrived before the grant
 		if answer.Token != 0 {
 			s.byToken[answer.Token] = r

@@ -28,6 +28,8 @@ type Stream interface {
 	// Keep leaves the stream open, and uses the next endpoint. False: it has no connection to keep.
 	Keep() bool
 	DropKept(nextEndpoint bool)
+	// Probe sends a health check to the gateway of the stream. ProbeAnswered takes the answer.
+	Probe()
 }
 
 type streamState int
@@ -57,12 +59,15 @@ type Session struct {
 	progress           // of the current stream
 	kept      progress // of a silent one, until another answers: the client itself may be the slow one
 	seq       uint64
+	leftSeq   uint64 // the heartbeat that was out when a silent stream was left
+	silence   silence
 	connectAt clock.Time
 	failures  int // in a row
 	lastError error
 
 	requests        map[uint64]*Request
 	byToken         map[uint64]*Request // strict locks
+	unanswered      int                 // requests that are not held
 	firstID, lastID uint64              // this client uses the IDs above the first
 	resendAt        clock.Time
 	round           int    // counts the server's lists of our locks
@@ -95,7 +100,10 @@ func (s *Session) Step(now clock.Time, event func()) {
 	}
 	event()
 	if now >= s.answerDue() {
-		s.leaveSilentStream()
+		s.leaveSilentStream(s.patience())
+	}
+	if now >= s.silenceDue() {
+		s.probeOrLeave()
 	}
 	if now >= s.heartbeatDue() {
 		s.sendHeartbeat()
@@ -112,7 +120,7 @@ func (s *Session) Step(now clock.Time, event func()) {
 func (s *Session) Next() clock.Time {
 	next := clock.Min(clock.Min(s.answerDue(), s.heartbeatDue()), clock.Min(s.resendDue(), s.connectDue()))
 	if s.IsLive() {
-		return clock.Min(next, s.leaseEnd)
+		return clock.Min(next, clock.Min(s.silenceDue(), s.leaseEnd))
 	}
 	return next
 }
@@ -157,8 +165,12 @@ func (s *Session) ReturnToKept() {
 // ForgetKept takes the end of the kept stream.
 func (s *Session) ForgetKept() { s.kept = progress{} }
 
+// ProbeAnswered says that the gateway of the current stream is alive.
+func (s *Session) ProbeAnswered() { s.silence.heard(s.now, false) }
+
 // Receive takes a message of the current stream.
 func (s *Session) Receive(m *wire.SessionResponse) {
+	s.silence.heard(s.now, m.Ack != nil || m.Acquired != nil || m.Released != nil || m.Error != nil)
 	switch {
 	case m.Opened != nil:
 		s.opened(m.Opened)
@@ -220,6 +232,11 @@ func (s *Session) answerDue() clock.Time {
 	return dueIf((s.state == opening || s.awaitsAck) && !s.isCloseSent, s.sentAt+s.patience())
 }
 
+// Without a request, nobody waits, and the heartbeats find a silent gateway in time.
+func (s *Session) silenceDue() clock.Time {
+	return dueIf(s.state == up && !s.isClosing && s.unanswered > 0, s.silence.due())
+}
+
 func (s *Session) heartbeatDue() clock.Time {
 	return dueIf(s.state == up && !s.awaitsAck && !s.isClosing, s.sentAt+s.options.TTL/3)
 }
@@ -233,17 +250,18 @@ func (s *Session) connectDue() clock.Time {
 func (s *Session) sendHeartbeat() {
 	s.seq++
 	s.sentAt, s.awaitsAck = s.now, true
+	s.silence.sent(s.now)
 	s.stream.Send(wire.SessionRequest{Heartbeat: &wire.Heartbeat{Seq: s.seq}})
 }
 
-// After a late acknowledgement, a resume may have reached another gateway, which now gets our notices. The next heartbeat
+// If the stream was left, a resume may have reached another gateway, which now gets our notices. The next heartbeat
 // brings them back.
 func (s *Session) acknowledged() {
-	isLate := s.now >= s.answerDue()
+	s.silence.measured(s.now - s.sentAt)
 	s.awaitsAck, s.leaseEnd = false, s.sentAt+Validity(s.options.TTL)
 	if s.isClosing && !s.isCloseSent {
 		s.proceed()
-	} else if isLate {
+	} else if s.leftSeq == s.seq {
 		s.sendHeartbeat()
 	}
 }
@@ -271,12 +289,25 @@ func (s *Session) dropKept(nextEndpoint bool) {
 	s.ForgetKept()
 }
 
-// Of two silent streams, the older one has more of its way behind it.
-func (s *Session) leaveSilentStream() {
-	if s.kept.state == down && s.stream.Keep() {
-		s.kept, s.progress = s.progress, progress{}
+func (s *Session) probeOrLeave() {
+	if !s.silence.isProbeOut {
+		s.silence.probed(s.now)
+		s.stream.Probe()
+		return
 	}
-	s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", s.patience().Milliseconds()))
+	if !s.awaitsAck { // its acknowledgement would bring the client back
+		s.sendHeartbeat()
+	}
+	s.leaveSilentStream(2 * s.silence.patience)
+	s.silence.switched()
+}
+
+// Of two silent streams, the older one has more of its way behind it.
+func (s *Session) leaveSilentStream(silent time.Duration) {
+	if s.kept.state == down && s.stream.Keep() {
+		s.kept, s.progress, s.leftSeq = s.progress, progress{}, s.seq
+	}
+	s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", silent.Milliseconds()))
 }
 
 func (s *Session) reconnect(err error) {
@@ -306,6 +337,7 @@ func (s *Session) end(loss fault.Loss) {
 func (s *Session) opened(m *wire.Opened) {
 	if s.state == opening {
 		s.dropKept(true)
+		s.silence.opened(s.now - s.sentAt)
 		for _, r := range s.requests {
 			r.isSent = false
 		}

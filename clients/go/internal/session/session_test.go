@@ -16,6 +16,7 @@ type story struct {
 	*Session
 	t     *testing.T
 	trace []string
+	hangs bool // the gateway; otherwise it answers each probe at once
 }
 
 func (s *story) note(words ...any)    { s.trace = append(s.trace, fmt.Sprint(words...)) }
@@ -27,6 +28,14 @@ func (s *story) Granted()             { s.note("granted") }
 func (s *story) Contended()           { s.note("contended") }
 func (s *story) Lost(loss fault.Loss) { s.note("lost:", loss.Cause.Name) }
 func (s *story) Ended(err error)      { s.note("ended:", fault.Of(err).Reason) }
+
+func (s *story) Probe() {
+	if s.hangs {
+		s.note("probe")
+	} else {
+		s.ProbeAnswered()
+	}
+}
 
 func (s *story) Send(m wire.SessionRequest) {
 	for i, message := 0, reflect.ValueOf(m); i < message.NumField(); i++ {
@@ -156,6 +165,42 @@ func TestAKeptStreamClosesTheSessionWhenItAnswers(t *testing.T) {
 	s.untilSecondStream()
 	s.at(6200, s.Close, "")
 	s.at(6300, s.fromKept(ack(1)), "drop Close")
+}
+
+// The opening took 500 ms, which is the first patience.
+func TestAGatewayThatIgnoresARequestAndAProbeIsLeft(t *testing.T) {
+	s, _ := newWaiter(t)
+	s.hangs = true
+	s.at(999, nil, "")
+	s.at(1000, nil, "probe")
+	s.at(1499, nil, "")
+	s.at(1500, nil, "Heartbeat keep")
+	s.at(1600, nil, "Resume")
+	s.at(1600, page("", ""), "drop-kept Heartbeat Acquire")
+	s.at(2599, nil, "")
+	s.at(2600, nil, "probe")
+}
+
+func TestALongWaitCostsOneProbeAndAHolderNone(t *testing.T) {
+	s, r := newWaiter(t)
+	s.hangs = true
+	s.at(1000, nil, "probe")
+	s.at(1001, s.ProbeAnswered, "")
+	s.at(3999, nil, "")
+	s.at(3999, grant(r), "granted")
+	s.at(4000, nil, "Heartbeat")
+	s.at(5999, nil, "")
+}
+
+func TestAGatewayThatAnswersAfterAllGetsAnotherHeartbeat(t *testing.T) {
+	s, r := newWaiter(t)
+	s.hangs = true
+	s.at(1000, nil, "probe")
+	s.at(1500, nil, "Heartbeat keep")
+	s.at(1600, nil, "Resume")
+	s.at(1700, s.fromKept(grant(r)), "drop granted")
+	s.at(1700, ack(1), "Heartbeat")
+	s.at(1700, ack(2), "")
 }
 
 func TestOnlyARepeatedReleaseOfAFastLockMayBeStale(t *testing.T) {
