@@ -1,4 +1,5 @@
-"""Clients of 4a3fb76 and new ones exclude each other on the fast tier, however Redis is set up."""
+"""Clients of 4a3fb76 and new ones exclude each other on the fast tier, however Redis is set up. Programs of 15dc6d8f work
+beside the queue."""
 import os
 import subprocess
 import unittest
@@ -6,15 +7,15 @@ import unittest
 import released
 from cluster.fast_tier import FAST
 from fast.actor import Actor
-from rig import Bed, Monitored, Redis, RedisCluster
+from rig import Bed, Dated, Monitored, Redis, RedisCluster, wait_for
 from rig.redis_deployments import node_options
 
 OLD_TOOL = os.path.join(released.build("4a3fb76"), "bin", "fencelock")
 
 
-def start_old(bed, name, **variables):
+def start_old(bed, name, *options, tool=OLD_TOOL, **variables):
     """Prints its token, and holds the lock until its input ends."""
-    command = [OLD_TOOL, "run", "--tier", "fast", name, "--", "sh", "-c", "echo $FENCELOCK_FAST_TOKEN; cat"]
+    command = [tool, "run", "--tier", "fast", name, *options, "--", "sh", "-c", "echo $FENCELOCK_FAST_TOKEN; cat"]
     return subprocess.Popen(command, env={**os.environ, "FENCELOCK_ENDPOINTS": bed.endpoints(), **variables},
                             text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
@@ -58,6 +59,37 @@ class ReleasedClient(unittest.TestCase):
 
     def test_sentinels_with_a_password(self):
         self.check_exclusion("shard", **self.enterContext(Monitored()).settings)
+
+    def test_programs_without_a_queue_work_beside_it(self):
+        programs, redis = os.path.join(released.build("15dc6d8f"), "bin"), self.enterContext(Dated())
+        redis.step_clock()  # nobody misses a turn
+        bed = Bed(nodes=1, options=node_options(redis.address))
+        bed.programs = {1: os.path.join(programs, "fencelockd")}
+        self.enterContext(bed)
+        first, second = (self.enterContext(Actor("", ttl_ms=60000, endpoints=bed.endpoints())) for _ in "ab")
+
+        def start_waiting_old():
+            return start_old(bed, "L", "--wait", "10m", tool=os.path.join(programs, "fencelock"))
+
+        def await_listeners(count):
+            wait_for(lambda: redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == count, f"{count} to listen to releases")
+
+        with start_waiting_old() as holder:
+            self.assertTrue(holder.stdout.readline())
+            for count, actor in enumerate((first, second), 1):
+                actor.tell("acquire L 600000")
+                wait_for(lambda: len(redis("KEYS", "*queue:*")) == count, "its place")
+            await_listeners(1)  # the old holder calls nobody
+            self.assertEqual([item.name for item in bed.lock(1).List(tier=FAST).items], ["L"])
+            holder.communicate()
+        first.hear("L", "granted")
+        first.release("L")
+        second.hear("L", "granted")
+        await_listeners(0)
+        with start_waiting_old() as waiter:
+            await_listeners(1)
+            second.release("L")
+            self.assertTrue(waiter.communicate()[0])
 
 
 if __name__ == "__main__":
