@@ -126,7 +126,7 @@ class UpgradeKinds(unittest.TestCase):
 
     def test_several_permits_are_refused_until_all_nodes_are_upgraded(self):
         def run(i, *options):
-            return bed.tool("run", "gpu", "--limit=4", *options, "--timeout=60s", "--", "sh", "-c", "echo $FENCELOCK_SLOTS",
+            return bed.tool("run", "gpu", "--limit=4", *options, "--timeout=60s", "--", "printenv", "FENCELOCK_SLOTS",
                             ids=[i], check=False)
 
         bed = self.enterContext(bed_of(released.KINDS_SINCE))
@@ -141,7 +141,8 @@ class UpgradeKinds(unittest.TestCase):
                 self.assertEqual(run(i, "--take=1").stdout, "1\n")
                 self.assertIn("upgrade all nodes", run(i, "--take=2").stderr)
                 for request in counted, {"locks": [{"name": "a"}, counted]}:
-                    self.assertEqual(error_of(lambda: bed.lock(i).Acquire(lease_ms=HOUR_MS, **request))[1], "BAD_ARGUMENT")
+                    _, reason, _ = error_of(lambda: bed.lock(i).Acquire(lease_ms=HOUR_MS, **request))
+                    self.assertEqual(reason, "BAD_ARGUMENT")
         for i in 2, 3:
             restart(bed, i, DAEMON)
         wait_for(lambda: "take" in session.retry(lambda stub: stub.GetFeatures()).features, "the feature")

@@ -29,6 +29,8 @@ static const struct elsewhere {
     ELSEWHERE(KIND_BLOCK_WITHOUT_OWNER, "unit/test_core_kinds", "no operator ends a block"),
     ELSEWHERE(KIND_SLOT_NOT_LOWEST, "unit/test_core_kinds", "names have few permits here"),
     ELSEWHERE(KIND_TAKE_OF_RETRY_IGNORED, "unit/test_core_kinds", "retries are exact here"),
+    ELSEWHERE(KIND_TAKE_RESERVED_AS_ONE, "unit/test_core_kinds",
+              "a counted name is the last of its set here"),
     ELSEWHERE(KIND_TAKE_TOO_SCATTERED, "unit/test_core_kinds", "names have few permits here"),
     ELSEWHERE(KIND_OLD_HOLDS_LACK_SLOTS, "unit/test_core_kinds", "no region is upgraded"),
     ELSEWHERE(KIND_QUOTA_OF_FIRST_NAME, "unit/test_node_quotas", "nobody checks quotas here"),
