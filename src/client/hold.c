@@ -280,7 +280,7 @@ static void tick_held(struct fl_hold *hold, const struct fl_hold_event *event)
     } else if (hold->backend->has_deadline) {
         lose(hold, FL_LOST_LEASE_ENDED, event);
     } else {
-        lose(hold, FL_LOST_NO_PROGRESS, event); /* C73: the owner learns of it before the release */
+        lose(hold, FL_LOST_NO_PROGRESS, event); /* the owner learns of it before the release */
         hold->backend->release(hold);
     }
 }

@@ -6,6 +6,7 @@ import copy
 import inspect
 import sys
 import warnings
+import weakref
 from types import FrameType
 from typing import TYPE_CHECKING, Optional, Tuple, TypeVar
 
@@ -101,7 +102,7 @@ class Lock:
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
         refuse_template(self.name, function)
-        return decorate(function, lambda *_, **__: self)
+        return decorate(function, self._for_call)
 
     @property
     def token(self) -> int:
@@ -189,10 +190,9 @@ class Lock:
 
     def _current(self, stacklevel: int = 4) -> Optional[User]:
         """A hold answers for itself. The lock object warns wherever it may answer for another request."""
-        if (user := self._user) is not None:
-            if not user.is_inside and user.owner is not caller():
-                user.is_passed_on = True
-        elif (user := self._users.current()) and self._users.has_had_rivals and self._users.is_stranger():
+        if self._user is not None:
+            return self._user
+        if (user := self._users.current()) and self._users.has_had_rivals and self._users.is_stranger():
             warnings.warn(f"the lock object of {self.name} has had several holders or requests, and this may be the "
                           f"hold of another: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
         return user
@@ -211,7 +211,7 @@ class Lock:
         if user is self._user:
             return self
         hold = copy.copy(self)
-        hold._user = user
+        hold._user, user.returned = user, weakref.ref(hold)
         return hold
 
     def _acquiring(self, acquire: FrameType) -> User:
@@ -266,15 +266,23 @@ class Lock:
         return self._hold_of(user)
 
     def _entering(self, frame: FrameType) -> User:
-        user = self._used_by(self._users.acquired_by_caller() or User(self._users))
+        """`with` ends a hold of acquire() only if it enters that hold, or the program has dropped it."""
+        acquired = self._users.acquired_by_caller()
+        entered = [user for user in acquired if user is self._user] or acquired
+        user = self._used_by(entered[0] if entered else User(self._users))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
-            if user.is_passed_on and user is not self._user:
+            if user is not self._user and user.returned() is not None:
                 raise reentry(self.name)
             user.origin.check_takeover(self, frame, user.owner is caller(), is_hold=user is self._user)
         user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
         pair(self, user)
         user.owner, user.is_inside = caller(), True
         return user
+
+    def _for_call(self, /, *_: object, **__: object) -> Lock:
+        if any(not user.is_forked for user in self._users.acquired_by_caller()):
+            raise reentry(self.name)
+        return self
 
     def _enter(self: L, user: User, blocks: bool) -> Steps[L]:
         hold = self._hold_of(user) if user.hold else (yield from self._acquire(user, None, blocks))

@@ -70,7 +70,7 @@ class User:
         self.owner, self.thread = caller(), thread()
         self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
-        self.is_passed_on = False  # another thread or task has used the hold
+        self.returned: Callable[[], object] = lambda: None  # its hold, while the program has that
         self.is_inside = False  # of `with`
         self.is_in_generator = False  # another thread can continue that block
         self.is_paired = False  # that block's __exit__() knows this user
@@ -205,10 +205,10 @@ class Users(_native.Finalized):
                         "hold that `with` or acquire() returns", hold.name)
         return user
 
-    def acquired_by_caller(self) -> Optional[User]:
-        """An acquire() that `with` can take over. Work may be running under any other hold."""
+    def acquired_by_caller(self) -> List[User]:
+        """With acquire(), not `with`."""
         mine = caller(), errand()
-        return next((user for user in self.all.copy() if not user.is_inside and user.owner in mine), None)
+        return [user for user in self.all.copy() if not user.is_inside and user.owner in mine]
 
     def leave_unpaired(self, own: Optional[User]) -> Optional[User]:
         """The user that a call of __exit__() ends. If it comes from a stranger, any open block may be the one that has

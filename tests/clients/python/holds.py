@@ -113,18 +113,35 @@ class Threads(Strict):
             self.assertEqual(self.tokens(), [token])
         self.assertEqual(self.tokens(), [])
 
-    def test_with_on_the_lock_object_ends_no_hold_that_another_thread_uses(self):
+    def test_with_on_the_lock_object_ends_no_hold_that_the_program_has(self):
         lock = self.client.lock(self.name)
-        hold = lock.acquire()
-        with self.assertRaisesRegex(RuntimeWarning, "takes over"), lock:
-            self.fail("a silent takeover of a hold that work may have got")
-        token = self.thread()(lambda: hold.token).result()
+        jobs = [lock.acquire()]
         with self.assertRaisesRegex(RuntimeError, "already acquired"), lock:
             self.fail("two workers under one hold")
-        self.assertEqual(self.tokens(), [token])
-        with hold:
+        self.assertEqual(self.tokens(), [jobs[0].token])
+        with jobs.pop():
             pass
         self.assertEqual(self.tokens(), [])
+
+    def test_a_decorated_job_of_a_pool_ends_no_hold_of_an_earlier_job(self):
+        lock, pool = self.client.lock(self.name), self.thread()
+        token = pool(lambda: lock.acquire().token).result()
+        self.assertRaisesRegex(RuntimeError, "already acquired", pool(lock(self.fail)).result)
+        self.assertEqual(self.tokens(), [token])
+        pool(lock.release).result()
+
+    def test_with_ends_the_hold_that_it_enters(self):
+        async def main():
+            async with fencelock.aio.Client(self.node.endpoints) as client:
+                lock = client.lock(self.name, permits=2)
+                holds = await asyncio.gather(lock.acquire(), lock.acquire())
+                older, newer = sorted(holds, key=lambda hold: hold.token)
+                async with newer:
+                    pass
+                self.assertEqual(self.tokens(), [older.token])
+                await older.release()
+
+        asyncio.run(main())
 
     def test_the_lock_object_can_release_the_block_of_a_resting_generator(self):
         lock = self.client.lock(self.name)
