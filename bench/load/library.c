@@ -103,17 +103,42 @@ static void measure_alone(const char *servers, uint64_t duration_ms)
     printf("%" PRIu64 "\n", fl_histogram_at(&acquires, 0.5));
 }
 
+static void count_grant(void *ctx, int code, struct fl_lock *lock,
+                        const struct fl_error_info *error)
+{
+    (void)lock;
+    require_success(code, error);
+    ++*(_Atomic unsigned *)ctx;
+}
+
+/* As in a service, the locks are of all ages: the clients get them in turns, during one renewal
+ * interval. */
 static void hold_idle(const char *servers, unsigned n_clients, unsigned n_locks)
 {
+    const struct fl_acquire_options options = {.tier = tier, .on_lost = on_lost};
+    struct fl_client **clients = fl_xcalloc(n_clients, sizeof(struct fl_client *));
+    static _Atomic unsigned n_held;
+    struct fl_error_info error;
+    uint64_t start_ns;
+
     for (unsigned i = 0; i < n_clients; i++) {
         new_client(servers, TTL_MS);
-        for (unsigned nth = i; nth < n_locks; nth += n_clients) {
-            char name[64];
-
-            snprintf(name, sizeof name, "settlement/customer/%08u", nth);
-            acquire_or_exit(&(struct fl_lock *){NULL}, name);
-        }
+        clients[i] = client;
     }
+    start_ns = now_ns();
+    for (unsigned i = 0; n_clients != 0 && i < n_locks; i++) {
+        char name[64];
+
+        while (now_ns() < start_ns + i * (TTL_MS * UINT64_C(1000000) / 3 / n_locks))
+            usleep(100);
+        snprintf(name, sizeof name, "settlement/customer/%08u", i);
+        require_success(
+            fl_acquire_async(clients[i % n_clients], name, &options, count_grant, &n_held, &error),
+            &error);
+    }
+    while (n_held < n_locks)
+        usleep(1000);
+    free(clients);
     puts("held");
     fflush(stdout);
     while (getchar() != EOF)
