@@ -70,7 +70,8 @@ struct app_worker {
     struct fl_hold_event refusal; /* the last one, without its pointers; `now_ms` 0: none */
     bool is_held;                 /* its names, as reported to the checker */
     bool has_written;             /* so it releases next */
-    bool may_repeat;              /* its lease has a given ID, and was not released */
+    bool repeats;    /* an earlier hold has used the ID of its lease, and may have cancelled it */
+    bool may_repeat; /* its lease has a given ID, and was not released */
     uint64_t extended_us;
     uint32_t extension_ms;
 };
@@ -111,6 +112,7 @@ struct gateway_host *app_gateway(const struct app *app);
 
 /* For scripted applications. */
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms);
+void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool newest_only);
 void app_give_back(struct app *app, unsigned worker);
 void app_write(struct app *app, unsigned worker);
 bool app_holds(const struct app *app, unsigned worker);

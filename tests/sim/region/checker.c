@@ -300,10 +300,31 @@ static void note_cluster(struct checker *j, struct truth *cluster, uint32_t numb
         checker_inherited(j, number);
 }
 
+/* L7 across calls: the order in the log is worth nothing if a request leaves its queue when a call
+ * breaks. The time to repeat it may begin before it reaches the log, so half of it is demanded. */
+static void follow_place(struct checker *j, const struct truth *cluster,
+                         const struct fl_effect *effect)
+{
+    struct checker_request *request = request_of(j, effect->session.low, effect->request_id);
+    uint64_t now_ms = fl_machine_now_ms(cluster->machine);
+
+    if (effect->type == FL_EFF_ENQUEUE || effect->type == FL_EFF_GRANT) {
+        if (request->entered_ms == 0)
+            request->entered_ms = now_ms;
+    } else if (effect->answer == FL_ANS_OK &&
+               (effect->cause == FL_CAUSE_CANCELLED || effect->cause == FL_CAUSE_ABANDONED)) {
+        request->has_lost_place |= now_ms < request->entered_ms + FL_REPEAT_WITHIN_MS / 2;
+        request->entered_ms = 0;
+    }
+}
+
 void checker_effect(struct checker *j, struct truth *cluster, const struct fl_effect *effect)
 {
     if (effect->type != FL_EFF_ANSWER)
         note_cluster(j, cluster, (uint32_t)effect->session.low);
+    if (effect->type == FL_EFF_ENQUEUE || effect->type == FL_EFF_GRANT ||
+        effect->type == FL_EFF_WAIT_END || effect->type == FL_EFF_HOLD_END)
+        follow_place(j, cluster, effect);
     switch (effect->type) {
     case FL_EFF_GRANT:
         on_grant(j, cluster, effect);
@@ -394,6 +415,12 @@ void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum
     if (r->asked_us > j->disturbed_until_us && waited > wait_us + slack + j->late_us)
         timeline_fail(j->time, "L14: timed out only after %llu ms of %llu",
                       (unsigned long long)(waited / MS), (unsigned long long)r->wait_ms);
+}
+
+void checker_waited(struct checker *j, uint32_t session, uint64_t request)
+{
+    if (request_of(j, session, request)->has_lost_place && !session_of(j, session)->is_in_two_logs)
+        timeline_fail(j->time, "L7: a request has lost its place while its client waited");
 }
 
 void checker_released(struct checker *j, uint32_t session, fl_token token, uint64_t index,

@@ -53,6 +53,8 @@ struct checker_request {
     uint64_t told_index;
     unsigned names, forced; /* one bit for each name: granted; released by an operator */
     bool is_refused;        /* the client got a final refusal */
+    uint64_t entered_ms;    /* log time of its arrival; 0: it neither waits nor holds */
+    bool has_lost_place;    /* it was withdrawn before its client had the time to repeat it */
 };
 
 struct checker_session {
@@ -136,6 +138,8 @@ void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_t
                      uint64_t index);
 /* The client got HELD, TIMED_OUT, CANCELLED or SUPERSEDED. */
 void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum fl_answer answer);
+/* Until now, the client has waited for this request and has not cancelled it. */
+void checker_waited(struct checker *j, uint32_t session, uint64_t request);
 /* The client was told that its release took effect, at this index (0: it was not told). */
 void checker_released(struct checker *j, uint32_t session, fl_token token, uint64_t index,
                       uint64_t asked_us);

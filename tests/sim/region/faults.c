@@ -118,10 +118,15 @@ static void crash_outside(struct region *g)
 {
     if (!g->options.has_gateways_in_nodes && one_in(g, 3)) {
         uint64_t i = between(g, 0, g->options.gateways - 1);
+        bool is_stopped = one_in(g, 3);
 
-        count(g, FAULT_GATEWAY_KILLED);
-        timeline_tell(g->time, "%s is killed", g->gateways[i].process.name);
-        gateway_host_end(&g->gateways[i], one_in(g, 2));
+        count(g, is_stopped ? FAULT_GATEWAY_STOPPED : FAULT_GATEWAY_KILLED);
+        timeline_tell(g->time, "%s is %s", g->gateways[i].process.name,
+                      is_stopped ? "stopped" : "killed");
+        if (is_stopped)
+            gateway_host_stop(&g->gateways[i]);
+        else
+            gateway_host_end(&g->gateways[i], one_in(g, 2));
         timeline_in(g->time, between(g, 10 * MS, 3 * S), on_gateway_restart, g, i);
     } else {
         uint64_t i = between(g, 0, g->options.apps - 1);

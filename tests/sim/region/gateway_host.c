@@ -199,6 +199,18 @@ void gateway_host_end(struct gateway_host *host, bool is_silent)
     host->gateway = NULL;
 }
 
+static void on_drained(void *ctx)
+{
+    (void)ctx;
+}
+
+void gateway_host_stop(struct gateway_host *host)
+{
+    if (host->gateway != NULL)
+        fl_gateway_drain(host->gateway, 0, on_drained, NULL);
+    gateway_host_end(host, false);
+}
+
 void gateway_host_deinit(struct gateway_host *host)
 {
     gateway_host_end(host, true);

@@ -54,6 +54,8 @@ unsigned gateway_host_find(struct net *net, struct fl_str endpoints,
 /* Adds a node, also while the gateway runs. */
 void gateway_host_add_target(struct gateway_host *host, struct gateway_host_target target);
 void gateway_host_start(struct gateway_host *host, const struct fl_gateway_config *config);
+/* Like SIGTERM. */
+void gateway_host_stop(struct gateway_host *host);
 /* Like kill -9; with `is_silent`, like a failure of the machine. */
 void gateway_host_end(struct gateway_host *host, bool is_silent);
 void gateway_host_deinit(struct gateway_host *host);

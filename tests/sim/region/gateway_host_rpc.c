@@ -138,7 +138,7 @@ static void hear_caller(void *ctx, struct conn *conn, const void *data, size_t l
 
     if (data == NULL) {
         call->conn = NULL;
-        call_gone(call, call->is_finished ? FL_RPC_GONE_DONE : FL_RPC_GONE_CANCELLED);
+        call_gone(call, call->is_finished ? FL_RPC_GONE_DONE : FL_RPC_GONE_LOST);
     } else if (bytes[0] == RPC_RESET) {
         call_gone(call, FL_RPC_GONE_CANCELLED);
     } else if (bytes[0] == RPC_PROBE) {
@@ -151,6 +151,8 @@ static void hear_caller(void *ctx, struct conn *conn, const void *data, size_t l
         take_word(call, bytes[0], bytes + 1, len - 1);
     }
 }
+
+static void break_later(struct fl_rpc_call *call);
 
 /* The first word of a connection: selects the method. */
 static void hear_newcomer(void *ctx, struct conn *conn, const void *data, size_t len)
@@ -176,6 +178,8 @@ static void hear_newcomer(void *ctx, struct conn *conn, const void *data, size_t
     FL_REQUIRE(call->method != NULL);
     fl_list_append(&server->calls, &call->in_server);
     conn_set_hearer(conn, &host->process, hear_caller, call);
+    if (host->net->drop > 0 && strcmp(strrchr(path, '/'), "/Acquire") == 0)
+        break_later(call);
     if (call->method->handler->on_open != NULL)
         call->method->handler->on_open(call);
 }
@@ -216,18 +220,24 @@ void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving)
     (void)is_serving;
 }
 
+static void lose_calls(struct fl_rpc_server *server)
+{
+    for (struct fl_list *at; (at = fl_list_first(&server->calls)) != NULL;)
+        call_gone(FL_CONTAINER_OF(at, struct fl_rpc_call, in_server), FL_RPC_GONE_LOST);
+}
+
+/* As at the end of the grace period. */
 void fl_rpc_server_drain(struct fl_rpc_server *server, unsigned grace_ms, void (*done)(void *ctx),
                          void *ctx)
 {
-    (void)server;
     (void)grace_ms;
+    lose_calls(server);
     done(ctx);
 }
 
 void fl_rpc_server_free(struct fl_rpc_server *server)
 {
-    for (struct fl_list *at; (at = fl_list_first(&server->calls)) != NULL;)
-        call_gone(FL_CONTAINER_OF(at, struct fl_rpc_call, in_server), FL_RPC_GONE_LOST);
+    lose_calls(server);
     free(server);
 }
 
@@ -318,12 +328,17 @@ static struct fl_rpc_call *find_call(struct gateway_host *host, uint64_t id)
     return NULL;
 }
 
-static void after_turn(struct fl_rpc_call *call, timeline_fn fn)
+static void after(struct fl_rpc_call *call, uint64_t us, timeline_fn fn)
 {
     struct gateway_host *host = FL_CONTAINER_OF(call->server->loop, struct gateway_host, loop);
 
-    timeline_at(host->process.time, host->process.time->now_us, fn, host, call->id,
+    timeline_at(host->process.time, host->process.time->now_us + us, fn, host, call->id,
                 &host->process.life, sizeof host->process.life);
+}
+
+static void after_turn(struct fl_rpc_call *call, timeline_fn fn)
+{
+    after(call, 0, fn);
 }
 
 static struct fl_rpc_call *call_of_turn(void *ctx, uint64_t id, const void *data)
@@ -340,6 +355,21 @@ static void on_finished(void *ctx, uint64_t id, const void *data, size_t len)
     (void)len;
     if (call != NULL)
         call_gone(call, FL_RPC_GONE_DONE);
+}
+
+static void on_broken(void *ctx, uint64_t id, const void *data, size_t len)
+{
+    struct fl_rpc_call *call = call_of_turn(ctx, id, data);
+
+    (void)len;
+    if (call != NULL && !call->is_finished)
+        call_gone(call, FL_RPC_GONE_LOST);
+}
+
+/* Few other faults hit the short time in which a lease waits. */
+static void break_later(struct fl_rpc_call *call)
+{
+    after(call, timeline_between(process_of(call)->time, 0, 1000 * MS), on_broken);
 }
 
 static void on_resumed(void *ctx, uint64_t id, const void *data, size_t len)

@@ -28,12 +28,13 @@ struct exhibit {
 #define EXHIBIT(story, bug) {#story, story, FL_BUG_##bug}
 
 /* Each list ends with a NULL name. */
-extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[];
+extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[], museum_queues[];
 
 /* The region of the present story. */
 extern struct region *region;
 
 struct region_options story_options(unsigned nodes);
+void story_begins(const struct region_options *options);
 void a_region_of(unsigned nodes);
 void ann_holds(unsigned nodes); /* L */
 void after(uint64_t ms);

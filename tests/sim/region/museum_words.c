@@ -26,12 +26,17 @@ struct region_options story_options(unsigned nodes)
     };
 }
 
+void story_begins(const struct region_options *options)
+{
+    region = world_add_region(world_new(options->nodes, getenv("TELL") != NULL), options);
+    region_start(region);
+}
+
 void a_region_of(unsigned nodes)
 {
     struct region_options options = story_options(nodes);
 
-    region = world_add_region(world_new(nodes, getenv("TELL") != NULL), &options);
-    region_start(region);
+    story_begins(&options);
 }
 
 void after(uint64_t ms)

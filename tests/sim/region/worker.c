@@ -118,6 +118,8 @@ void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event
 
     if (!worker->app->process.is_up)
         return;
+    if (hold->state == FL_HOLD_REQUESTED && !worker->repeats)
+        checker_waited(worker->app->checker, number_of(worker), hold->request.id);
     if (event->type == FL_HOLD_EV_REFUSED)
         note_refusal(worker, event);
     if (event->type == FL_HOLD_EV_GRANTED)
@@ -369,7 +371,7 @@ static void draw_lease(struct app_worker *worker)
 /* With the ID of its last lease, it repeats the acquire or finds the lease, as after a restart. */
 static void ask_for_lease(struct app_worker *worker)
 {
-    bool repeats = worker->may_repeat;
+    bool repeats = worker->repeats = worker->may_repeat;
 
     if (!repeats && worker->app->n_leases >= LEASES_MAX)
         return;
@@ -552,6 +554,20 @@ void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t
 
     FL_REQUIRE(w->state == WORKER_IDLE);
     w->wanted = wish_plain(&w->wish, name, mode, wait_ms);
+    start_hold(w, 0, false);
+}
+
+void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool newest_only)
+{
+    struct app_worker *w = &app->workers[0];
+
+    FL_REQUIRE(app->takes_leases && w->state == WORKER_IDLE);
+    w->wanted = wish_plain(&w->wish, name, FL_EXCLUSIVE, wait_ms);
+    w->wanted.id = FL_LEASE_REQUEST_ID;
+    w->wanted.terms.lease_ms = APP_LEASE_MS_MAX;
+    w->wanted.terms.newest_only = newest_only;
+    w->lease.until_ms = 0;
+    w->asked_us = now_us(w);
     start_hold(w, 0, false);
 }
 
