@@ -1,6 +1,7 @@
 engine_sources = files(
     'engine.c',
     'engine_log.c',
+    'engine_majority.c',
     'engine_messages.c',
     'message.c',
 )

@@ -28,7 +28,8 @@ struct exhibit {
 #define EXHIBIT(story, bug) {#story, story, FL_BUG_##bug}
 
 /* Each list ends with a NULL name. */
-extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[], museum_queues[];
+extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[], museum_queues[],
+    museum_work[];
 
 /* The region of the present story. */
 extern struct region *region;

@@ -69,6 +69,7 @@ static void take_time(struct replica *r)
 
 static void turn(struct replica *r, turn_fn fn, const void *data, size_t len)
 {
+    r->counts.turns++;
     take_time(r);
     replica__observe(r);
     r->disk->failed = &r->gave_up;
@@ -153,6 +154,7 @@ static void begin_disk(struct replica *r)
     else if (fl_store__is_idle(store) && r->promise.queued == 0)
         return;
     r->disk_is_busy = true;
+    r->counts.writes++;
     r->disk_writes = r->promise.queued;
     if (r->process.time->now_us + us < r->disk_hangs_until_us)
         us = r->disk_hangs_until_us - r->process.time->now_us;

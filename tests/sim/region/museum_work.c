@@ -1,0 +1,194 @@
+/* What a lock costs: syncs, packets and wake-ups, counted in a world without faults. The limits are
+ * a little above the counts, which vary with the drawn delays. TELL=1 prints the counts. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "museum.h"
+
+#define ROUNDS 100
+
+/* Of all nodes; packets also of gateways and clients. */
+struct work {
+    uint64_t syncs, packets, wake_ups;
+};
+
+static struct work work_so_far(void)
+{
+    struct work work = {.packets = region->net->delivered};
+
+    for (unsigned i = 1; i <= region->options.nodes; i++) {
+        work.syncs += region->replicas[i].counts.writes;
+        work.wake_ups += region->replicas[i].counts.turns;
+    }
+    return work;
+}
+
+/* Includes the ticks and heartbeats of that time. */
+static void expect_work(void (*round)(unsigned number), struct work most)
+{
+    struct work before = work_so_far(), work;
+
+    for (unsigned i = 0; i < ROUNDS; i++)
+        round(i);
+    work = work_so_far();
+    work.syncs -= before.syncs;
+    work.packets -= before.packets;
+    work.wake_ups -= before.wake_ups;
+    if (getenv("TELL") != NULL)
+        printf("%d rounds: %u syncs, %u packets, %u wake-ups\n", ROUNDS, (unsigned)work.syncs,
+               (unsigned)work.packets, (unsigned)work.wake_ups);
+    assert_in_range(work.syncs, 1, most.syncs);
+    assert_in_range(work.packets, 1, most.packets);
+    assert_in_range(work.wake_ups, 1, most.wake_ups);
+}
+
+static uint64_t now_us(void)
+{
+    return region->time->now_us;
+}
+
+static void moment(void)
+{
+    timeline_run(region->time, now_us() + 100);
+    if (timeline_has_failed(region->time))
+        fail_msg("%s", region->time->failure);
+}
+
+static void until_held_by(unsigned who)
+{
+    while (!holds(who))
+        moment();
+}
+
+static void until_idle(unsigned who)
+{
+    while (region->apps[who].workers[0].state != WORKER_IDLE)
+        moment();
+}
+
+static void lone_lock(unsigned number)
+{
+    (void)number;
+    asks(ANN, 0);
+    until_held_by(ANN);
+    gives_back(ANN);
+    until_idle(ANN);
+}
+
+/* On one fast network, and without snapshots. Ann has a session. */
+static void a_warm_region_of(unsigned nodes)
+{
+    struct region_options options = story_options(nodes);
+
+    options.delay_us = 50;
+    options.replica.snapshot_every = 100000;
+    options.replica.segment_bytes = 1 << 20;
+    region = world_add_region(world_new(nodes, false), &options);
+    region_start(region);
+    after(3000);
+    for (unsigned i = 0; i < 10; i++)
+        lone_lock(i);
+}
+
+/* --- A majority first --- */
+
+/* Two commits on two disks are four syncs. */
+static void a_lone_lock_is_written_to_a_majority_first(void)
+{
+    a_warm_region_of(3);
+    expect_work(lone_lock, (struct work){.syncs = 420, .packets = 1270, .wake_ups = 1100});
+    the_end();
+}
+
+static void a_lone_lock_on_five_nodes_gets_no_echo(void)
+{
+    a_warm_region_of(5);
+    expect_work(lone_lock, (struct work){.syncs = 630, .packets = 1730, .wake_ups = 1780});
+    the_end();
+}
+
+static bool lags(const struct replica *r)
+{
+    return fl_engine_last_index(r->engine) < fl_engine_last_index(leader()->engine);
+}
+
+static struct replica *other_follower(const struct replica *r)
+{
+    return &region->replicas[1 + 2 + 3 - leader()->id - r->id];
+}
+
+/* Of three nodes. Returns the other follower. */
+static struct replica *until_only_it_lags(const struct replica *r)
+{
+    for (unsigned i = 0; !lags(r) || lags(other_follower(r)); i++) {
+        assert_in_range(i, 0, 5000);
+        lone_lock(i);
+    }
+    return other_follower(r);
+}
+
+static void a_needed_voter_that_hangs_delays_one_commit(void)
+{
+    a_warm_region_of(3);
+    for (unsigned i = 0; i < 5; i++) {
+        struct replica *needed = until_only_it_lags(follower());
+        uint64_t start_us = now_us();
+
+        replica_pause(needed, now_us() + 100 * MS);
+        lone_lock(0);
+        assert_in_range(now_us() - start_us, 0, 15 * MS);
+        after(200);
+    }
+    the_end();
+}
+
+/* Too slowly for a tick to carry an entry that is not committed yet. */
+static void lock_after_the_tick(void)
+{
+    uint64_t deadline_ms = fl_engine_deadline(leader()->engine);
+
+    while (fl_engine_deadline(leader()->engine) == deadline_ms)
+        moment();
+    after(10);
+    lone_lock(0);
+}
+
+static void a_voter_that_has_become_faster_is_needed_again(void)
+{
+    struct replica *fast, *slow;
+
+    a_warm_region_of(3);
+    fast = follower();
+    slow = until_only_it_lags(fast);
+    leader()->disk_factor = 0;
+    fast->disk_factor = 0;
+    for (unsigned i = 0; i < 25; i++)
+        lock_after_the_tick();
+    assert_true(lags(slow) && !lags(fast));
+    the_end();
+}
+
+/* Rule 19 gives the first turn to one of the two followers, so one round has a useless turn. */
+static void a_voter_that_lags_delays_no_election(void)
+{
+    for (unsigned round = 0; round < 2; round++) {
+        struct replica *old;
+
+        a_warm_region_of(3);
+        old = leader();
+        until_only_it_lags(round == 0 ? follower() : other_follower(follower()));
+        replica_crash(old, false);
+        after(25);
+        assert_true(leader() != old);
+        the_end();
+    }
+}
+
+const struct exhibit museum_work[] = {
+    EXHIBIT(a_lone_lock_is_written_to_a_majority_first, ENGINE_SENDS_TO_ALL),
+    EXHIBIT(a_lone_lock_on_five_nodes_gets_no_echo, ENGINE_ECHOES),
+    EXHIBIT(a_needed_voter_that_hangs_delays_one_commit, ENGINE_NEVER_LATE),
+    EXHIBIT(a_voter_that_has_become_faster_is_needed_again, ENGINE_KEEPS_NEEDED_VOTERS),
+    EXHIBIT(a_voter_that_lags_delays_no_election, ENGINE_WAITS_FOR_LAGGARD),
+    {0},
+};
