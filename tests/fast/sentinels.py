@@ -1,4 +1,4 @@
-"""Clients and gateways pass over a real Sentinel that is stale or frozen. tests/unit/fast_sentinels.c checks the timeouts."""
+"""Clients and gateways pass over a real Sentinel that is stale or frozen. unit/fast_sentinels.c has the timeouts."""
 import os
 import signal
 import unittest
@@ -60,7 +60,8 @@ class Sentinels(unittest.TestCase):
     def test_the_subscription_leaves_a_sentinel_that_freezes(self):
         self.enterContext(Actor("shard", sentinels=self.both, ttl_ms=60000)).acquire("L", 60000)
         pair = self.bad, self.good
-        used = wait_for(lambda: next((one for one in pair if "sub=1" in one("CLIENT", "LIST")), None), "the subscription")
+        used = wait_for(lambda: next((one for one in pair if "sub=1" in one("CLIENT", "LIST")), None),
+                        "the subscription")
         used.signal(signal.SIGSTOP)
         wait_for(lambda: "sub=1" in pair[used is self.bad]("CLIENT", "LIST"), "the next subscription")
 

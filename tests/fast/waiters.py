@@ -1,4 +1,4 @@
-"""The queue of a fast lock, on real servers. Their clocks stand still, so a waiter misses its turn only when a test says so."""
+"""The queue of a fast lock, on real servers. Their clocks stand still, so only a test can end a waiter's turn."""
 import json
 import os
 import re
@@ -160,7 +160,8 @@ class Order(Case):
         wait_for(lambda: self.waiters() == ["living"], "only the living waiter")
 
     def test_a_user_without_rights_to_the_queue_gets_its_lock(self):
-        self.redis(*f"ACL SETUSER narrow on >secret ~{LOCK}{NAME} ~fencelock:[ts]* &fencelock:free:{NAME} +@all".split())
+        self.redis("ACL", "SETUSER", "narrow", "on", ">secret", "+@all",
+                   f"~{LOCK}{NAME}", "~fencelock:[ts]*", f"&fencelock:free:{NAME}")
         holder, waiter = (self.actor(name, user="narrow", password="secret") for name in "ab")
         holder.acquire(NAME)
         waiter.tell(f"acquire {NAME} {LONG_MS}")
@@ -172,8 +173,8 @@ class Order(Case):
         holder = self.holder()
         self.enqueue(self.actor("standby"))
         header = LOCK + NAME + "\x1fqueue"
-        self.redis("EVAL", "local first, last, called = redis.call('GET', KEYS[1]):match('(%d+) (%d+) (%d+)') "
-                           "redis.call('SET', KEYS[1], first .. ' ' .. last + 25000 .. ' ' .. called, 'KEEPTTL')", 1, header)
+        self.redis("EVAL", """local first, last, called = redis.call('GET', KEYS[1]):match('(%d+) (%d+) (%d+)')
+                   redis.call('SET', KEYS[1], first .. ' ' .. last + 25000 .. ' ' .. called, 'KEEPTTL')""", 1, header)
         self.enqueue(self.actor("late"))
         self.assertEqual(self.waiters(), ["standby", "late"])
         wait_for(lambda: self.redis("CONFIG", "RESETSTAT") and self.waiters() and calls(self.redis, "get") < 100,
