@@ -6,6 +6,7 @@
 cmocka = dependency('cmocka', required: false)
 fuse = dependency('fuse3', required: false)
 libpq = dependency('libpq', required: false)
+lua = dependency('lua5.1', required: false, include_type: 'system') # as in Redis, for the simulator
 sqlite = dependency('sqlite3', required: false)
 fs = import('fs')
 if fs.is_file('/var/lib/dpkg/status')

@@ -502,8 +502,8 @@ static void exec_node(const struct dev_run *run, const struct dev_node *node, in
     if (run->dev.has_tls)
         n = add_tls_args(&run->dev, node, argv, n);
     if (run->redis.is_wanted) {
-        argv[n++] = "--redis";
-        argv[n++] = printf_new("127.0.0.1:%u", run->redis.port);
+        argv[n++] = "--redis"; /* with a name, because --dir keeps the setting, but not the port */
+        argv[n++] = printf_new("dev=127.0.0.1:%u", run->redis.port);
     }
     if (run->redis.is_wanted && run->dev.n_clusters > 1) {
         argv[n++] = "--redis-prefix";

@@ -81,6 +81,25 @@ static void set_error(const char *name, const struct fl_fast_why *from, struct f
     fl_error_set_held(error, name, from->code, &holder);
 }
 
+/* The gateway acquires instead, until it is asked for the servers again. */
+static void avoid_servers(struct fl_direct *direct)
+{
+    direct->uses_redis = false;
+    direct->renew_at_ms = fl_client_now_ms() + ASK_INTERVAL_MS;
+}
+
+static bool is_declined(struct fl_fast_hold *fast)
+{
+    return fast->cause == FL_FAST_CAUSE_FOREIGN && fast->state == FL_FAST_OVER &&
+           wait_of(fast)->hold->state == FL_HOLD_REQUESTED;
+}
+
+static void use_session(struct fl_hold *hold)
+{
+    fl_hold_step(
+        hold, &(struct fl_hold_event){.type = FL_HOLD_EV_DECLINED, .backend = &fl_session_backend});
+}
+
 static void on_acquired(struct fl_fast_hold *fast, const struct fl_fast_why *from)
 {
     struct fl_hold *hold = wait_of(fast)->hold;
@@ -95,6 +114,10 @@ static void on_acquired(struct fl_fast_hold *fast, const struct fl_fast_why *fro
         fl_hold__report(hold, FL_HOLD_EV_GRANTED, NULL);
         return;
     }
+    if (fast->cause == FL_FAST_CAUSE_FOREIGN)
+        avoid_servers(direct_of(hold));
+    if (is_declined(fast))
+        return; /* on_done() follows at once */
     set_error(fast->name, from, &error);
     fl_hold__report(hold, FL_HOLD_EV_REFUSED, &error);
 }
@@ -133,7 +156,10 @@ static void on_renewal_refused(struct fl_fast_hold *fast, const char *why)
 
 static void on_done(struct fl_fast_hold *fast)
 {
-    fl_hold__report(wait_of(fast)->hold, FL_HOLD_EV_DONE, NULL);
+    if (is_declined(fast))
+        use_session(wait_of(fast)->hold);
+    else
+        fl_hold__report(wait_of(fast)->hold, FL_HOLD_EV_DONE, NULL);
 }
 
 /* ---- Acquiring ---- */
@@ -175,6 +201,7 @@ static void acquire_at_redis(struct fl_cluster *cluster, struct fl_direct_hold *
                                        .client = service->wire.name,
                                        .request = ++direct->last_request,
                                        .ttl_ms = service->wire.ttl_ms,
+                                       .outlast_ms = service->wire.lock_delay_ms,
                                        .wait_ms = wait->hold->request.wait_ms,
                                        .timeout_ms = service->timeout_ms,
                                        .handler = &handler};
@@ -208,8 +235,7 @@ static void start(struct fl_cluster *cluster, struct fl_direct_hold *wait)
     } else if (cluster->direct->uses_redis) {
         acquire_at_redis(cluster, wait);
     } else { /* the session also reports why the gateway does not answer */
-        fl_hold_step(wait->hold, &(struct fl_hold_event){.type = FL_HOLD_EV_DECLINED,
-                                                         .backend = &fl_session_backend});
+        use_session(wait->hold);
     }
 }
 
@@ -282,10 +308,11 @@ static int use_layout(const Fencelock__V1__GetFastTierResponse__Layout *layout,
 }
 
 static int use_announced_servers(struct fl_cluster *cluster, struct fl_fast_config config,
-                                 bool needs_tls)
+                                 const Fencelock__V1__GetFastTierResponse *answer)
 {
-    int r = needs_tls && config.tls == NULL ? choose_tls(cluster, &config.tls) : FL_OK;
+    int r = answer->tls && config.tls == NULL ? choose_tls(cluster, &config.tls) : FL_OK;
 
+    config.tag = answer->server_tag[0] != '\0' ? answer->server_tag : NULL;
     if (config.sentinels == NULL)
         config.sentinels = cluster->service->redis.config.sentinels;
     return r == FL_OK ? use_config(cluster, &config) : r;
@@ -341,7 +368,7 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     if (r != FL_E_NOMEM && cluster->service->redis.config.servers != NULL)
         r = use_own_servers(cluster, &config);
     else if (r == 0)
-        r = use_announced_servers(cluster, config, answer->tls);
+        r = use_announced_servers(cluster, config, answer);
     if (r == 0)
         r = fl_fast_set_strict_prefixes(cluster->direct->fast, strict_prefixes);
     free(servers);

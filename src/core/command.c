@@ -143,7 +143,8 @@ static const char *placement_fault(const struct fl_command *c, const char **ret_
 static bool has_session(enum fl_command_type type)
 {
     return type < FL_CMD_FORCE_RELEASE || type == FL_CMD_EXTEND_LEASE ||
-           type == FL_CMD_RELEASE_LEASE || type == FL_CMD_DETACH;
+           type == FL_CMD_RELEASE_LEASE || type == FL_CMD_DETACH || type == FL_CMD_MARK_SESSION ||
+           type == FL_CMD_UNMARK_SESSION;
 }
 
 const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
@@ -179,6 +180,10 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
     case FL_CMD_RELEASE_LEASE:
     case FL_CMD_SET_LEASE_MAX:
         return lease_fault(c, ret_why);
+    case FL_CMD_SET_REDIS:
+        return text_fault("redis", c->redis, FL_REDIS_SETTING_MAX, ret_why);
+    case FL_CMD_MARK_SESSION:
+    case FL_CMD_UNMARK_SESSION:
     case FL_CMD_CLOSE_SESSION:
     case FL_CMD_EXPIRE_SESSION:
     case FL_CMD_NOTE_SILENCE:
@@ -293,6 +298,14 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
         break;
     case FL_CMD_DETACH:
         fl_codec_u16(codec, &c->call_id);
+        break;
+    case FL_CMD_MARK_SESSION:
+    case FL_CMD_UNMARK_SESSION:
+        fl_codec_varint(codec, &c->serial);
+        break;
+    case FL_CMD_SET_REDIS:
+        fl_codec_varint(codec, &c->serial);
+        fl_codec_str(codec, &c->redis, FL_REDIS_SETTING_MAX);
         break;
     }
 }

@@ -32,9 +32,12 @@ enum fl_command_type {
     FL_CMD_RELEASE_LEASE = 15,
     FL_CMD_SET_LEASE_MAX = 16,
     /* From level 3. */
-    FL_CMD_DETACH = 17, /* a call of a lease is gone, but its client may repeat the request */
+    FL_CMD_DETACH = 17,       /* a call of a lease is gone, but its client may repeat the request */
+    FL_CMD_MARK_SESSION = 18, /* it may have fast locks through a gateway */
+    FL_CMD_UNMARK_SESSION = 19,
+    FL_CMD_SET_REDIS = 20,
 };
-#define FL_CMD_LAST FL_CMD_DETACH
+#define FL_CMD_LAST FL_CMD_SET_REDIS
 
 /* The newest format level that this program supports. A release that changes the content of entries
  * or snapshots raises it. A leader writes a level only once all members support it
@@ -75,9 +78,13 @@ struct fl_command {
     struct fl_str actor, reason; /* END_SESSION, FORCE_RELEASE: who, why */
 
     /* SET_RULES: the serial of the rules file; the highest one wins. SET_PLACEMENT without a table:
-     * from now on, tables of lower versions are refused. */
+     * from now on, tables of lower versions are refused. MARK_SESSION, UNMARK_SESSION: a mark that
+     * has ended. SET_REDIS: the number of earlier changes; with another number, it has no effect.
+     */
     uint64_t serial;
     struct fl_str rules; /* SET_RULES: core/rules.h */
+
+    struct fl_str redis; /* SET_REDIS: the setting that counts; empty: no Redis */
 
     uint64_t instance;       /* SET_PLACEMENT: the ID of the cluster whose log this is */
     struct fl_str placement; /* SET_PLACEMENT: the text of a complete table, or empty */

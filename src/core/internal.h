@@ -173,6 +173,7 @@ struct session {
     uint8_t cause; /* why it died */
     uint32_t ttl_ms, lock_delay_ms, silence_ms;
     uint64_t opened_ms;
+    uint64_t mark;
     fl_handle holds, waits; /* circular lists */
     uint32_t n_holds, n_waits;
     uint32_t n_promised;               /* further names of its waiting sets */
@@ -228,6 +229,10 @@ struct fl_machine {
         uint64_t version_min;       /* of the next table */
         int self;                   /* its index in the table; -1: it has no names */
     } placed;
+    struct {
+        uint64_t last_mark, changes;
+        struct fl_buf redis;
+    } fast;
     struct fl_map client_usages;
     struct fl_predecessors predecessors;
     uint32_t longest_ttl_ms;
@@ -600,6 +605,12 @@ bool fl_session_add_call(struct fl_machine *m, struct session *session, uint64_t
 /* Removes one further call of the request and returns its call_id, or 0. `call_id` 0: any call. */
 uint16_t fl_session_take_call(struct session *session, uint64_t request_id, uint16_t call_id);
 void fl_sessions_deinit(struct fl_machine *m);
+
+/* --- Fast locks (mark.c) --- */
+
+/* MARK_SESSION or UNMARK_SESSION. The answer has the session's mark as its token. */
+void fl_machine__mark(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__set_redis(struct fl_machine *m, const struct fl_command *command);
 
 /* --- Placement (home.c) --- */
 

@@ -141,6 +141,13 @@ static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_c
     case FL_CMD_DETACH:
         fl_machine__detach_call(m, command);
         break;
+    case FL_CMD_MARK_SESSION:
+    case FL_CMD_UNMARK_SESSION:
+        fl_machine__mark(m, command);
+        break;
+    case FL_CMD_SET_REDIS:
+        fl_machine__set_redis(m, command);
+        break;
     case FL_CMD_SET_LEASE_MAX:
         m->lease_max_ms = command->terms.lease_ms;
         if (m->has_granted_lease)
@@ -330,6 +337,7 @@ void fl_machine_free(struct fl_machine *m)
     fl_rules_free(m->rules);
     free(m->placed.table);
     fl_buf_deinit(&m->placed.text);
+    fl_buf_deinit(&m->fast.redis);
     free(m);
 }
 

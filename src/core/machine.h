@@ -104,8 +104,8 @@ enum fl_effect_type {
     FL_EFF_SESSION_END, /* the session's holds are no longer valid; cause */
 };
 
-/* Strings are borrowed: valid only during the call of the sink. During an ANSWER or a GRANT, the
- * sink may query the machine. */
+/* Strings are borrowed: valid only during the call of the sink. During an ANSWER, a GRANT or a
+ * SESSION_END, the sink may query the machine. */
 struct fl_effect {
     enum fl_effect_type type;
     uint64_t index;  /* of the log entry */
@@ -220,6 +220,7 @@ struct fl_session_info {
     uint64_t opened_ms;  /* log time */
     uint32_t silence_ms; /* of the last NOTE_SILENCE, 0 when none */
     uint32_t holds, waits;
+    uint64_t mark; /* it may have fast locks through a gateway; 0: it has none. Marks rise */
     bool is_lease;
     uint64_t lease_until_ms; /* log time; 0: not granted */
 };
@@ -241,6 +242,10 @@ bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id,
 bool fl_machine_knows_id(const struct fl_machine *m, struct fl_session_id id);
 /* NULL: no access rules, any client has full access. */
 const struct fl_rules *fl_machine_rules(const struct fl_machine *m);
+
+/* The setting of the gateways that may grant fast locks; empty: no Redis. */
+struct fl_str fl_machine_redis(const struct fl_machine *m);
+uint64_t fl_machine_redis_changes(const struct fl_machine *m);
 
 /* NULL: no placement table, and this cluster grants every name. */
 const struct fl_placement *fl_machine_placement(const struct fl_machine *m);

@@ -13,6 +13,7 @@ core_sources = files(
     'lease.c',
     'level.c',
     'machine.c',
+    'mark.c',
     'name.c',
     'order.c',
     'origin.c',

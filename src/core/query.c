@@ -24,6 +24,7 @@ static void fill_session(const struct session *session, struct fl_session_info *
         .lock_delay_ms = session->lock_delay_ms,
         .opened_ms = session->opened_ms,
         .silence_ms = session->silence_ms,
+        .mark = session->mark,
         .holds = session->n_holds,
         .waits = session->n_waits,
         .is_lease = session->is_lease,

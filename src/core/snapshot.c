@@ -33,6 +33,7 @@ enum record {
     RECORD_LEASES = 9,      /* from level 2; comes before the sessions */
     RECORD_BLOCK = 10,      /* from level 2; comes after the claims of its name */
     RECORD_NEXT_BLOCK = 11, /* the same, for the block that the digest reads next */
+    RECORD_FAST = 12,       /* from level 3; comes before the sessions */
 
     RECORD_LONGEST_TTL = 20,     /* from level 2; if no live session has it */
     RECORD_LONGEST_SESSION = 21, /* from level 3 */
@@ -42,6 +43,7 @@ enum session_flag {
     SESSION_IS_DEAD = 1,
     SESSION_IS_LEASE = 2,
     SESSION_HAS_DUE = 4,
+    SESSION_IS_MARKED = 8,
     SESSION_IS_DETACHED = 64
 };
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
@@ -100,6 +102,7 @@ static void save_session(struct saver *s, const struct session *session)
     fl_buf_put_u8(&s->buf, (uint8_t)((session->is_dead ? SESSION_IS_DEAD : 0) |
                                      (session->is_lease ? SESSION_IS_LEASE : 0) |
                                      (session->due != NULL ? SESSION_HAS_DUE : 0) |
+                                     (session->mark != 0 ? SESSION_IS_MARKED : 0) |
                                      (session->detached != NULL ? SESSION_IS_DETACHED : 0)));
     fl_buf_put_u8(&s->buf, session->cause);
     fl_buf_put_varint(&s->buf, session->ttl_ms);
@@ -110,6 +113,8 @@ static void save_session(struct saver *s, const struct session *session)
     fl_buf_put_str(&s->buf, fl_session_owner(session));
     save_finished(s, session);
     save_further_calls(s, session);
+    if (session->mark != 0)
+        fl_buf_put_varint(&s->buf, session->mark);
     if (session->due != NULL)
         fl_due_save(&s->buf, session->due);
     if (session->detached != NULL)
@@ -277,6 +282,16 @@ static void save_leases(struct saver *s)
     fl_buf_put_u8(&s->buf, s->m->has_granted_lease);
 }
 
+static void save_fast(struct saver *s)
+{
+    if (s->m->fast.last_mark == 0 && s->m->fast.changes == 0)
+        return;
+    fl_buf_put_u8(&s->buf, RECORD_FAST);
+    fl_buf_put_varint(&s->buf, s->m->fast.last_mark);
+    fl_buf_put_varint(&s->buf, s->m->fast.changes);
+    fl_buf_put_str(&s->buf, fl_machine_redis(s->m));
+}
+
 static void save_queue(struct saver *s, const struct lock_queue *queue)
 {
     save_ring(s, queue->waiters);
@@ -321,6 +336,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     save_longest_ttl(&s);
     save_longest_session(&s);
     save_leases(&s);
+    save_fast(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
     save_names(&s);
@@ -405,6 +421,8 @@ void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
     if (m->placed.hash != 0)
         fl_buf_put_u64(&s.buf, m->placed.hash);
     save_leases(&s);
+    if (m->fast.last_mark != 0 || m->fast.changes != 0)
+        fl_buf_put_u64(&s.buf, m->fast.last_mark + m->fast.changes);
     if (m->blocks.used != 0)
         fl_buf_put_u32(&s.buf, m->blocks.used);
     if (n_rules != 0)
@@ -511,6 +529,8 @@ static bool are_session_flags(unsigned flags, uint16_t level)
 
     if ((flags & (SESSION_IS_DEAD | SESSION_IS_LEASE)) == SESSION_IS_LEASE)
         allowed |= SESSION_HAS_DUE | (level >= 3 ? SESSION_IS_DETACHED : 0);
+    if ((flags & SESSION_IS_LEASE) == 0 && level >= 3)
+        allowed |= SESSION_IS_MARKED;
     return (flags & ~allowed) == 0;
 }
 
@@ -542,6 +562,10 @@ static int load_session(struct loader *l, struct fl_reader *r)
     session->opened_ms = opened_ms;
     load_finished(l, r, session);
     load_further_calls(l, r, session);
+    if (flags & SESSION_IS_MARKED) {
+        session->mark = fl_reader_varint(r);
+        r->failed |= session->mark == 0 || session->mark > l->m->fast.last_mark;
+    }
     if (flags & SESSION_HAS_DUE)
         session->due = fl_due_load(l->m, r, session->place, DUE_LEASE);
     if (flags & SESSION_IS_DETACHED)
@@ -649,6 +673,23 @@ static int load_leases(struct loader *l, struct fl_reader *r)
     if (fl_reader_failed(r) || l->has_begun || l->m->level < 2 ||
         fl_lease_fault(l->m->lease_max_ms) != NULL)
         return FL_E_MALFORMED;
+    return FL_OK;
+}
+
+static int load_fast(struct loader *l, struct fl_reader *r)
+{
+    struct fl_command command = {.type = FL_CMD_SET_REDIS};
+    uint64_t last_mark = fl_reader_varint(r), changes = fl_reader_varint(r);
+    const char *why;
+
+    command.redis = fl_reader_str(r, FL_REDIS_SETTING_MAX);
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < 3 || (last_mark | changes) == 0 ||
+        (l->m->fast.last_mark | l->m->fast.changes) != 0 ||
+        fl_command_fault(&command, &why) != NULL)
+        return FL_E_MALFORMED;
+    l->m->fast.last_mark = last_mark;
+    l->m->fast.changes = changes;
+    fl_buf_put(&l->m->fast.redis, command.redis.data, command.redis.len);
     return FL_OK;
 }
 
@@ -818,6 +859,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_LEASES:
         result = load_leases(l, &r);
+        break;
+    case RECORD_FAST:
+        result = load_fast(l, &r);
         break;
     case RECORD_BLOCK:
         result = fl_block_load(l->m, &r, l->lock, &l->reservations);

@@ -17,6 +17,9 @@
 /* Why an operator released a lock or ended a session; shown to the former holder. */
 #define FL_REASON_MAX 256 /* bytes */
 
+/* Which Redis a gateway uses, as text: UTF-8, no control characters. */
+#define FL_REDIS_SETTING_MAX 400 /* bytes */
+
 #define FL_TTL_MS_MIN        1000u
 #define FL_TTL_MS_MAX        3600000u
 #define FL_TTL_MS_DEFAULT    10000u

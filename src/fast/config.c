@@ -17,6 +17,7 @@ static const size_t text_offsets[] = {
     AT(servers),
     AT(sentinels),
     AT(cluster_nodes),
+    AT(tag),
     AT(login.user),
     AT(login.password),
     AT(login.password_file),
@@ -71,8 +72,9 @@ bool fl_fast_config_equal(const struct fl_fast_config *a, const struct fl_fast_c
 {
     return is_same_text(a->servers, b->servers) && is_same_text(a->sentinels, b->sentinels) &&
            is_same_text(a->database, b->database) && is_same_text(a->prefix, b->prefix) &&
-           is_same_text(a->tls_name, b->tls_name) && a->tls == b->tls &&
-           a->allows_eviction == b->allows_eviction && a->needs_cluster == b->needs_cluster;
+           is_same_text(a->tls_name, b->tls_name) && is_same_text(a->tag, b->tag) &&
+           a->tls == b->tls && a->allows_eviction == b->allows_eviction &&
+           a->needs_cluster == b->needs_cluster;
 }
 
 const char *fl_fast_prefix_fault(const char *prefix)

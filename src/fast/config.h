@@ -18,6 +18,8 @@ struct fl_fast_config {
     const char *sentinels; /* HOST:PORT,...; `servers` are then names of primaries */
     /* From a gateway: primaries of the Redis Cluster, which may outlive all of `servers`. */
     const char *cluster_nodes;
+    /* From a gateway: its cluster's tag. An address may lead elsewhere from here (127.0.0.1). */
+    const char *tag;
     struct fl_fast_login login, sentinel_login;
     const char *database; /* a number */
     const char *prefix;   /* of all keys and channels */

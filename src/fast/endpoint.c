@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "fast/keys.h"
 #include "fast/password.h"
 
 /* Response timeout while connecting. Later the tier checks for timeouts. */
@@ -18,7 +19,7 @@
 
 /* Responses arrive in this order. Another server may be behind the address of each new connection.
  * The checks are cheap, because all clients reconnect at once after an outage. */
-enum greeting_step { GREET_AUTH, GREET_PRIMARY, GREET_HELLO, GREET_SELECT, GREET_INFO };
+enum greeting_step { GREET_AUTH, GREET_PRIMARY, GREET_HELLO, GREET_SELECT, GREET_INFO, GREET_TAG };
 
 static void open_connection(struct fl_endpoint *endpoint, const char *address);
 
@@ -169,6 +170,22 @@ static void send_login(struct fl_endpoint *endpoint, struct fl_fast_login *login
         send_step(endpoint, GREET_AUTH, "AUTH", login->password, NULL);
 }
 
+/* A Redis Cluster has the tag under other keys, and its nodes announce their own addresses. */
+static bool checks_tag(const struct fl_fast_config *config)
+{
+    return config->tag != NULL && fl_str_from(config->cluster_nodes).len == 0;
+}
+
+static void ask_for_tags(struct fl_endpoint *endpoint)
+{
+    const struct fl_fast_keys keys = {.prefix = endpoint->dialer->config.prefix};
+    char key[FL_FAST_KEY_SIZE];
+
+    endpoint->due_steps |= 1U << GREET_TAG;
+    fl_redis_send_words(endpoint->redis, "ZRANGEBYSCORE",
+                        fl_fast_key(keys, 0, FL_FAST_KEY_STRICT, "", key), "+inf", "+inf", NULL);
+}
+
 static void send_greeting(void *ctx)
 {
     struct fl_endpoint *endpoint = ctx;
@@ -191,6 +208,8 @@ static void send_greeting(void *ctx)
         send_step(endpoint, GREET_SELECT, "SELECT", dialer->config.database, NULL);
     if (!dialer->config.allows_eviction)
         send_step(endpoint, GREET_INFO, "INFO", "memory", NULL);
+    if (checks_tag(&dialer->config))
+        ask_for_tags(endpoint);
 }
 
 static void check_error(struct fl_endpoint *endpoint, enum greeting_step step, const char *error)
@@ -206,6 +225,8 @@ static void check_error(struct fl_endpoint *endpoint, enum greeting_step step, c
         fail(endpoint, FL_FAST_CAUSE_DATABASE, error);
     else if (step == GREET_INFO && is_missing)
         endpoint->is_unchecked = true;
+    else if (step == GREET_TAG && is_missing)
+        fail(endpoint, FL_FAST_CAUSE_FOREIGN, error);
     else if (step != GREET_HELLO || !is_missing) /* proxies may lack HELLO */
         fail(endpoint, cause, error);
 }
@@ -222,6 +243,8 @@ static bool hello_says(const redisReply *hello, const char *key, const char *val
 static void check_hello(struct fl_endpoint *endpoint, const redisReply *hello)
 {
     endpoint->is_cluster = hello_says(hello, "mode", "cluster");
+    if (endpoint->is_cluster && checks_tag(&endpoint->dialer->config))
+        fail(endpoint, FL_FAST_CAUSE_FOREIGN, "");
     if (endpoint->use != FL_ENDPOINT_LOCKS || endpoint->is_cluster) /* its replicas redirect */
         return;
     if (hello_says(hello, "mode", "sentinel"))
@@ -234,6 +257,15 @@ static void check_info(struct fl_endpoint *endpoint, const redisReply *info)
 {
     if (info->type == REDIS_REPLY_STRING && fl_fast_may_evict(info->str))
         fail(endpoint, FL_FAST_CAUSE_EVICTION, "");
+}
+
+static void check_tags(struct fl_endpoint *endpoint, const redisReply *tags)
+{
+    for (size_t i = 0; fl_redis_element(tags, i) != NULL; i++) {
+        if (strcmp(fl_redis_text(tags, i).data, endpoint->dialer->config.tag) == 0)
+            return;
+    }
+    fail(endpoint, FL_FAST_CAUSE_FOREIGN, "");
 }
 
 /* Scattered, or the clients that connected together would all stall the server at once. */
@@ -304,6 +336,8 @@ static void on_greeting_reply(struct fl_endpoint *endpoint, const redisReply *re
         check_hello(endpoint, reply);
     else if (step == GREET_INFO)
         check_info(endpoint, reply);
+    else if (step == GREET_TAG)
+        check_tags(endpoint, reply);
     if (endpoint->redis != redis || endpoint->due_steps != 0)
         return;
     endpoint->state = FL_ENDPOINT_UP;

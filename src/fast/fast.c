@@ -223,6 +223,17 @@ int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold)
     return settled(fast, fl_tier_release_by_token(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
 }
 
+int fl_fast_errand(struct fl_fast *fast, struct fl_fast_hold *hold, enum fl_fast_command command)
+{
+    return settled(fast, fl_tier_errand(&fast->tier, hold, command, fl_loop_now_ms(fast->loop)));
+}
+
+void fl_fast_stop_wait(struct fl_fast *fast, struct fl_fast_hold *hold)
+{
+    fl_tier_stop_wait(&fast->tier, hold, fl_loop_now_ms(fast->loop));
+    fl_fast__settle(fast);
+}
+
 void fl_fast_forget(struct fl_fast *fast, struct fl_fast_hold *hold)
 {
     fl_tier_forget(&fast->tier, hold, fl_loop_now_ms(fast->loop));

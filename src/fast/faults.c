@@ -54,6 +54,8 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
         {"other_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
          "FENCELOCK_REDIS names other primaries than the gateways, so two clients could hold one "
          "lock: unset it, or list each of theirs as THEIR_NAME=HOST:PORT"},
+    [FL_FAST_CAUSE_FOREIGN] = {"foreign", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+                               "the gateways reach another server at this address"},
     [FL_FAST_CAUSE_PROXY] =
         {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
          "the server has shards, but hides them: turn on its Redis Cluster API"},

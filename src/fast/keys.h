@@ -11,10 +11,11 @@
 #define FL_FAST_KEY_SIZE     (FL_FAST_PREFIX_MAX + 64 + FL_FAST_NAME_MAX)
 #define FL_FAST_PATTERN_SIZE (2 * FL_FAST_KEY_SIZE)
 
-#define FL_FAST_KEY_LOCK   "lock:"  /* + name: a held lock */
-#define FL_FAST_KEY_FREE   "free:"  /* + name: the channel for its releases */
-#define FL_FAST_KEY_TOKEN  "token"  /* the last token of the bucket */
-#define FL_FAST_KEY_STRICT "strict" /* the strict prefixes, with their expiry times */
+#define FL_FAST_KEY_LOCK   "lock:"    /* + name: a held lock */
+#define FL_FAST_KEY_FREE   "free:"    /* + name: the channel for its releases */
+#define FL_FAST_KEY_LIST   "session:" /* + ID: its grants through gateways */
+#define FL_FAST_KEY_TOKEN  "token"    /* the last token of the bucket */
+#define FL_FAST_KEY_STRICT "strict"   /* the strict prefixes, with their expiry times */
 /* No name has this character. It follows the name in the keys of a lock's queue (lua/queue.lua),
  * and in the channel on which a process is called. */
 #define FL_FAST_KEY_SEPARATOR  "\x1f"

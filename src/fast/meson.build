@@ -6,6 +6,7 @@ fast_pure = files(
     'tier.c',
     'tier_check.c',
     'tier_conns.c',
+    'tier_errands.c',
     'tier_holds.c',
     'tier_queues.c',
     'tier_replies.c',
@@ -14,7 +15,7 @@ fast_pure = files(
 )
 fast_scripts = custom_target('fast-scripts',
     input: ['lua/common.lua', 'lua/acquire.lua', 'lua/renew.lua', 'lua/release.lua', 'lua/leave.lua',
-        'lua/look.lua', 'lua/guard.lua'],
+        'lua/look.lua', 'lua/guard.lua', 'lua/list.lua'],
     depend_files: 'lua/queue.lua',
     output: 'scripts_data.c',
     command: [files('embed'), '@INPUT@'],

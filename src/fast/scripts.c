@@ -73,6 +73,11 @@ static void add_place(struct args *args, const struct fl_fast_hold *hold)
         add_number(args, hold->sent_ms + hold->wait_ms - hold->wait_until_ms);
 }
 
+static uint64_t key_ttl_ms(const struct fl_fast_hold *hold)
+{
+    return (uint64_t)hold->ttl_ms + hold->outlast_ms;
+}
+
 static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
 {
     unsigned bucket = batch->holds[0]->bucket;
@@ -86,7 +91,7 @@ static void add_acquires(struct args *args, const struct fl_fast_batch *batch)
     add(args, args->room);
     for (unsigned i = 0; i < batch->n; i++) {
         add_owner(args, batch->holds[i]);
-        add_number(args, batch->holds[i]->ttl_ms);
+        add_number(args, key_ttl_ms(batch->holds[i]));
         add(args, batch->holds[i]->client);
         add(args, batch->holds[i]->name);
         add_place(args, batch->holds[i]);
@@ -99,7 +104,7 @@ static unsigned run_len(const struct fl_fast_batch *batch, unsigned first)
     const struct fl_fast_hold *model = batch->holds[first];
     unsigned end = first + 1;
 
-    while (end < batch->n && batch->holds[end]->ttl_ms == model->ttl_ms &&
+    while (end < batch->n && key_ttl_ms(batch->holds[end]) == key_ttl_ms(model) &&
            strcmp(batch->holds[end]->owner, model->owner) == 0)
         end++;
     return end - first;
@@ -118,7 +123,7 @@ static void add_renewals(struct args *args, const struct fl_fast_batch *batch)
             left_in_run = run_len(batch, i);
             add_number(args, left_in_run);
             add(args, batch->holds[i]->owner);
-            add_number(args, batch->holds[i]->ttl_ms);
+            add_number(args, key_ttl_ms(batch->holds[i]));
         }
         snprintf(args->room, NUMBER_SIZE + 2, " %" PRIu64 " ", batch->holds[i]->token);
         add(args, args->room);
@@ -164,6 +169,16 @@ static void add_guard(struct args *args, const struct fl_fast_hold *hold)
     add(args, hold->name);
 }
 
+static void add_list(struct args *args, const struct fl_fast_hold *hold)
+{
+    add(args, "1");
+    add_key(args, hold->bucket, FL_FAST_KEY_LIST, hold->name);
+    add(args, hold->list.operation);
+    add_number(args, hold->list.number);
+    add(args, hold->list.text);
+    add_number(args, hold->outlast_ms);
+}
+
 static void send_scan(struct fl_redis *redis, struct fl_fast_keys keys,
                       const struct fl_fast_hold *hold)
 {
@@ -194,6 +209,9 @@ static void add_arguments(struct args *args, const struct fl_fast_batch *batch)
         break;
     case FL_FAST_LOOK:
         add_look(args, hold);
+        break;
+    case FL_FAST_LIST:
+        add_list(args, hold);
         break;
     default:
         add_guard(args, hold);
@@ -257,6 +275,11 @@ struct fl_str fl_fast_waiter(const struct fl_fast_waiters *waiters, size_t nth,
 {
     *ret_waiting_for_ms = fl_redis_number(waiters->from, 2 * nth + 3);
     return client_at(waiters->from, 2 * nth + 2);
+}
+
+struct fl_str fl_fast_page_entry(const struct fl_fast_page *page, size_t nth)
+{
+    return fl_redis_text(page->from, nth);
 }
 
 /* [CURSOR, [KEY...]] */

@@ -31,6 +31,7 @@ static void held_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_
         return;
     }
     tier->counts.expired_leases++;
+    hold->keeps_key = hold->outlast_ms != 0;
     fl_tier__release_quietly(tier, hold, now_ms);
     hold->handler->on_lost(hold, FL_FAST_LOST_LEASE);
 }
@@ -92,8 +93,8 @@ static unsigned bucket_of(const struct fl_tier *tier, const struct fl_fast_hold 
     return fl_fast_bucket_of(tier->shards, fl_str_from(hold->name));
 }
 
-static int begin_request(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
-                         uint64_t now_ms)
+int fl_tier__begin_request(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
+                           uint64_t now_ms)
 {
     int r = fl_tier__begin(tier, hold, bucket, FL_FAST_WAITING);
 
@@ -107,7 +108,7 @@ int fl_tier_acquire(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
 {
     int r = fl_tier__is_strict(tier, hold)
                 ? FL_E_CONFLICT
-                : begin_request(tier, hold, bucket_of(tier, hold), now_ms);
+                : fl_tier__begin_request(tier, hold, bucket_of(tier, hold), now_ms);
 
     if (r < 0)
         return r;
@@ -123,7 +124,7 @@ static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket
     int r;
 
     hold->wait_ms = 0;
-    r = begin_request(tier, hold, bucket, now_ms);
+    r = fl_tier__begin_request(tier, hold, bucket, now_ms);
     if (r < 0)
         return r;
     hold->is_look = true;

@@ -51,19 +51,20 @@ struct fl_fast_waiters {
     const void *from;
 };
 
+enum fl_fast_loss {
+    FL_FAST_LOST_LEASE = 1,   /* the lease expired without a successful renewal */
+    FL_FAST_LOST_GONE,        /* the server has lost the key */
+    FL_FAST_LOST_TAKEN,       /* another client has the lock: there were two holders */
+    FL_FAST_LOST_STRICT_ONLY, /* the name is now reserved for the strict tier */
+};
+
 /* The result of a request. */
 struct fl_fast_why {
     int code;                              /* 0, or FL_E_* */
     const char *text;                      /* the reason; "" with code 0 */
     const struct fl_fast_holder *holder;   /* FL_E_HELD, FL_E_TIMEOUT; else NULL */
     const struct fl_fast_waiters *waiters; /* of a look that was answered; else NULL */
-};
-
-enum fl_fast_loss {
-    FL_FAST_LOST_LEASE = 1,   /* the lease expired without a successful renewal */
-    FL_FAST_LOST_GONE,        /* the server has lost the key */
-    FL_FAST_LOST_TAKEN,       /* another client has the lock: there were two holders */
-    FL_FAST_LOST_STRICT_ONLY, /* the name is now reserved for the strict tier */
+    enum fl_fast_loss loss;                /* FL_E_LOST */
 };
 
 /* A page of locks. Borrowed for the callback. */
@@ -115,10 +116,18 @@ enum fl_fast_command {
     FL_FAST_LEAVE, /* gives up a place in the queue */
     FL_FAST_LOOK,
     FL_FAST_GUARD, /* hold->name: "invoice/,payout/" */
+    FL_FAST_LIST,  /* hold->name: a session */
     FL_FAST_SCAN,  /* not a script; hold->name: a prefix */
 };
 #define FL_FAST_SCRIPTS  FL_FAST_SCAN
 #define FL_FAST_COMMANDS (FL_FAST_SCAN + 1)
+
+/* As in lua/list.lua. A note lasts for hold->outlast_ms. */
+struct fl_fast_list_order {
+    const char *operation;
+    uint64_t number;
+    const char *text;
+};
 
 /* A request for a lock, and then its grant. Embedded in the owner's data. */
 struct fl_fast_hold {
@@ -131,10 +140,7 @@ struct fl_fast_hold {
     uint32_t ttl_ms, wait_ms;
     uint32_t timeout_ms; /* for a response, after wait_ms */
     uint32_t errors_ms;  /* for temporary errors of Redis, after wait_ms; 0: timeout_ms */
-    uint32_t least_ms;   /* the key outlasts the lease by this time */
-    /* Another hold may have got this key with the same request. So only a release deletes it; after
-     * other ends it expires. The owner may clear this. */
-    bool is_shared;
+    uint32_t outlast_ms; /* the key lasts this much longer than the lease, as for a lock delay */
     const struct fl_fast_handler *handler;
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
         unsigned bucket; /* stands for its shard, in all processes */
@@ -145,6 +151,7 @@ struct fl_fast_hold {
         uint64_t from_ticket;
         uint32_t count;
     } shown;
+    struct fl_fast_list_order list; /* for FL_FAST_LIST */
 
     /* For the owner, while the lock is held. */
     uint64_t token;
@@ -155,7 +162,9 @@ struct fl_fast_hold {
     enum fl_fast_state state;
     enum fl_fast_command last_command;
     enum fl_fast_place place;
-    bool is_look;       /* fl_fast_look() or fl_fast_scan() */
+    bool is_look;       /* it takes no lock */
+    bool is_errand;     /* fl_fast_errand(), with last_command */
+    bool keeps_key;     /* the key expires, instead of a quiet release */
     bool is_scan;       /* fl_fast_scan() */
     bool by_token;      /* release by owner and token: `request` is unknown */
     bool is_last;       /* the wait has ended: this is the last attempt */
@@ -306,6 +315,9 @@ int fl_tier_look(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_m
 int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast_command command,
+                   uint64_t now_ms);
+void fl_tier_stop_wait(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_forget(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* Abandons all requests, and accepts no new ones. */
 void fl_tier_close(struct fl_tier *tier, uint64_t now_ms);

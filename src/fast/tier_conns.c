@@ -14,6 +14,8 @@
  * each failure, because immediate reconnects would slow down a busy server further. */
 #define RESPONSE_TIMEOUT_PART   3
 #define RESPONSE_TIMEOUT_MS_MAX 5000
+/* The ttl of an errand may be the rest of a lock delay. */
+#define ERRAND_TIMEOUT_MS_MIN 333
 
 static bool is_waiting(const struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
@@ -103,7 +105,9 @@ static uint64_t response_due_ms(const struct fl_tier_shard *shard)
     if (fl_list_is_empty(&shard->sent))
         return UINT64_MAX;
     oldest = hold_of(fl_list_first(&shard->sent));
-    timeout_ms = usable_ttl_ms(oldest) / RESPONSE_TIMEOUT_PART;
+    timeout_ms = oldest->ttl_ms / RESPONSE_TIMEOUT_PART;
+    if (oldest->is_errand && timeout_ms < ERRAND_TIMEOUT_MS_MIN)
+        timeout_ms = ERRAND_TIMEOUT_MS_MIN;
     for (unsigned i = shard->conns[FL_FAST_CONN_COMMANDS].failures; i > 0; i--)
         timeout_ms = min_u64(timeout_ms * 2, RESPONSE_TIMEOUT_MS_MAX);
     return oldest->sent_ms + min_u64(timeout_ms, RESPONSE_TIMEOUT_MS_MAX);

@@ -58,6 +58,8 @@ static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
 {
     switch (hold->state) {
     case FL_FAST_WAITING:
+        if (hold->is_errand)
+            return hold->last_command;
         return hold->is_scan ? FL_FAST_SCAN : hold->is_look ? FL_FAST_LOOK : FL_FAST_ACQUIRE;
     case FL_FAST_HELD:
         return FL_FAST_RENEW;
@@ -68,20 +70,14 @@ static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
     }
 }
 
-/* The lease has ended, but the owner's client may still rely on the key. */
-static bool is_still_promised(const struct fl_fast_hold *hold, uint64_t now_ms)
-{
-    return hold->is_quiet && hold->until_ms != 0 && now_ms >= hold->until_ms &&
-           now_ms < hold->until_ms + hold->least_ms;
-}
-
 void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     bool is_text = hold->needs_text;
 
-    if (is_still_promised(hold, now_ms) && !tier->is_closing) {
+    if (hold->keeps_key && hold->is_quiet && command_for(hold) == FL_FAST_RELEASE) {
         move_to(&state_of(tier, hold)->idle, hold, FL_FAST_IDLE);
-        fl_tier__schedule_command(tier, hold, hold->until_ms + hold->least_ms);
+        hold->give_up_ms = now_ms; /* it ends with the next tick */
+        fl_tier__plan(tier, hold);
         return;
     }
     hold->last_command = command_for(hold);
@@ -134,7 +130,7 @@ void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, 
 
 static uint32_t renewal_interval_ms(const struct fl_fast_hold *hold)
 {
-    return usable_ttl_ms(hold) / 3;
+    return hold->ttl_ms / 3;
 }
 
 void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold)
@@ -175,8 +171,9 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->redirects = 0;
     hold->cause = FL_FAST_CAUSE_NONE;
     hold->place = FL_FAST_IDLE;
-    hold->is_look = hold->is_scan = hold->by_token = hold->is_last = hold->is_unsure =
-        hold->needs_text = hold->is_woken = hold->is_quiet = hold->is_asking = false;
+    hold->is_look = hold->is_errand = hold->keeps_key = hold->is_scan = hold->by_token =
+        hold->is_last = hold->is_unsure = hold->needs_text = hold->is_woken = hold->is_quiet =
+            hold->is_asking = false;
     hold->ticket = hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;
     hold->waits_in = NULL;
@@ -203,11 +200,8 @@ void fl_tier__release_quietly(struct fl_tier *tier, struct fl_fast_hold *hold, u
 {
     hold->state = FL_FAST_RELEASING;
     hold->is_quiet = true;
-    hold->give_up_ms = hold->is_shared ? now_ms : now_ms + hold->ttl_ms;
-    if (hold->is_shared)
-        fl_tier__plan(tier, hold);
-    else
-        fl_tier__send_command(tier, hold, now_ms);
+    hold->give_up_ms = hold->keeps_key && hold->ticket == 0 ? now_ms : now_ms + hold->ttl_ms;
+    fl_tier__send_command(tier, hold, now_ms);
 }
 
 bool fl_tier__abandon(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
@@ -277,6 +271,6 @@ void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, 
     char text[REFUSAL_BYTES];
 
     fl_tier__note_refusal(tier, hold, text);
-    fl_tier__refuse_as(tier, hold, fl_fast_fault_of(state_of(tier, hold)->cause).code, text,
-                       now_ms);
+    hold->cause = state_of(tier, hold)->cause;
+    fl_tier__refuse_as(tier, hold, fl_fast_fault_of(hold->cause).code, text, now_ms);
 }

@@ -18,12 +18,6 @@ struct fl_fast_queue {
     char name[];
 };
 
-/* The owner promises least_ms to its own client at any time, so it cannot use that part itself. */
-static inline uint32_t usable_ttl_ms(const struct fl_fast_hold *hold)
-{
-    return hold->ttl_ms - hold->least_ms;
-}
-
 static inline struct fl_fast_hold *hold_of(struct fl_list *link)
 {
     return FL_CONTAINER_OF(link, struct fl_fast_hold, place_link);
@@ -56,6 +50,16 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
+
+/* --- tier.c --- */
+
+/* FL_E_CLOSED, FL_E_NOMEM. */
+int fl_tier__begin_request(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
+                           uint64_t now_ms);
+
+/* --- tier_errands.c --- */
+
+void fl_tier__end_errand(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t result);
 
 /* --- tier_holds.c --- */
 

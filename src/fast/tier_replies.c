@@ -13,14 +13,14 @@ static const struct fl_fast_why success = {.text = ""};
 
 static uint64_t lease_end_ms(const struct fl_fast_hold *hold)
 {
-    return hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms) - hold->least_ms;
+    return hold->sent_ms + fl_lease_validity_ms(hold->ttl_ms);
 }
 
 static void granted(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t token,
                     uint64_t now_ms)
 {
     uint64_t until_ms = lease_end_ms(hold);
-    uint32_t least_ms = usable_ttl_ms(hold) / LEAST_LEASE_PART;
+    uint32_t least_ms = hold->ttl_ms / LEAST_LEASE_PART;
 
     if (until_ms < now_ms + least_ms) {
         tier->counts.late_grants++;
@@ -75,9 +75,10 @@ static void end_release(struct fl_tier *tier, struct fl_fast_hold *hold,
 static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
                         const struct fl_fast_reply *reply, uint64_t now_ms)
 {
-    static const struct fl_fast_why lost = {.code = FL_E_LOST,
-                                            .text = "the lock had already been lost"};
     bool is_taken = reply->type == FL_FAST_REPLY_OTHERS;
+    const struct fl_fast_why lost = {.code = FL_E_LOST,
+                                     .text = "the lock had already been lost",
+                                     .loss = is_taken ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE};
 
     if (now_ms < hold->until_ms)
         ++*(is_taken ? &tier->counts.overlaps : &tier->counts.vanished);
@@ -86,7 +87,7 @@ static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
         return;
     }
     fl_tier__detach(tier, hold);
-    hold->handler->on_lost(hold, is_taken ? FL_FAST_LOST_TAKEN : FL_FAST_LOST_GONE);
+    hold->handler->on_lost(hold, lost.loss);
     hold->handler->on_done(hold);
 }
 
@@ -188,7 +189,10 @@ static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
 {
     switch (reply->type) {
     case FL_FAST_REPLY_OURS:
-        granted(tier, hold, reply->token, now_ms);
+        if (hold->is_errand)
+            fl_tier__end_errand(tier, hold, reply->token);
+        else
+            granted(tier, hold, reply->token, now_ms);
         break;
     case FL_FAST_REPLY_GONE:
         fl_tier__refuse(tier, hold,
@@ -219,6 +223,7 @@ static const unsigned replies[FL_FAST_COMMANDS] = {
     [FL_FAST_LEAVE] = BIT(OURS),
     [FL_FAST_LOOK] = BIT(GONE) | BIT(OTHERS),
     [FL_FAST_GUARD] = BIT(OURS),
+    [FL_FAST_LIST] = BIT(OURS) | BIT(PAGE),
     [FL_FAST_SCAN] = BIT(PAGE),
 };
 

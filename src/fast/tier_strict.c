@@ -10,7 +10,8 @@
 
 bool fl_tier__is_strict(const struct fl_tier *tier, const struct fl_fast_hold *hold)
 {
-    return tier->strict != NULL && fl_prefix_list_matches(tier->strict, fl_str_from(hold->name));
+    return tier->strict != NULL && hold->list.operation == NULL &&
+           fl_prefix_list_matches(tier->strict, fl_str_from(hold->name));
 }
 
 static bool is_revoked(const struct fl_tier *tier, const struct fl_fast_hold *hold)

@@ -112,8 +112,7 @@ static bool is_limited(struct fl_gateway *gateway, const struct fl_request *requ
 static bool is_denied(const struct fl_gateway *gateway, const struct fl_request *request,
                       struct fl_outcome *outcome)
 {
-    if (gateway->fast == NULL || request->tier != FL_TIER_FAST ||
-        fl_call_is_allowed(fl_gateway_rules(gateway), request))
+    if (request->tier != FL_TIER_FAST || fl_call_is_allowed(fl_gateway_rules(gateway), request))
         return false;
     fl_outcome_set_denied(outcome, request->identity, fl_calls[request->type].right, request->name);
     outcome->status.field = "name";
@@ -123,8 +122,11 @@ static bool is_denied(const struct fl_gateway *gateway, const struct fl_request 
 bool fl_gateway__read(struct fl_gateway *gateway, const ProtobufCMessage *message, bool in_stream,
                       struct fl_request *request, struct fl_outcome *outcome)
 {
+    /* Without Redis, a fast lock is a strict one, unless other gateways have a Redis. */
+    bool refuses_fast = gateway->redis.state == FL_REDIS_DIFFERS &&
+                        request->type != FL_REQ_RELEASE && request->type != FL_REQ_CANCEL;
     struct fl_arguments args = {.request = request,
-                                .has_fast_tier = gateway->fast != NULL,
+                                .has_fast_tier = gateway->fast != NULL || refuses_fast,
                                 .in_stream = in_stream,
                                 .parts = &gateway->parts};
 
@@ -138,6 +140,7 @@ bool fl_gateway__admit(struct fl_gateway *gateway, const struct fl_caller *calle
                        const struct fl_request *request, struct fl_outcome *outcome)
 {
     const struct fl_call *call = &fl_calls[request->type];
+    bool needs_redis = request->tier == FL_TIER_FAST || request->type == FL_REQ_GET_FAST_TIER;
 
     if (!fl_gateway__check_credential(gateway, caller, request->type, outcome) ||
         (call->way == FL_CALL_ANYWHERE &&
@@ -152,6 +155,7 @@ bool fl_gateway__admit(struct fl_gateway *gateway, const struct fl_caller *calle
     }
     return !is_denied(gateway, request, outcome) &&
            fl_gateway__is_home(gateway, request, outcome) &&
+           (!needs_redis || fl_gateway__may_use_redis(gateway, outcome)) &&
            !is_limited(gateway, request, caller->peer, outcome);
 }
 

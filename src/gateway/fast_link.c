@@ -1,83 +1,147 @@
-/* Passes requests from the router to the fast tier. */
+/* Passes requests from the router to the fast tier, and carries out its effects. */
 #include <stdlib.h>
-#include <string.h>
 
-#include "base/alloc.h"
 #include "base/assert.h"
-#include "base/hash.h"
-#include "gateway/fast_internal.h"
+#include "core/rules.h"
+#include "gateway/fast_link_internal.h"
 
-/* Time to release locks when the gateway stops. */
-#define RELEASE_TIMEOUT_MS 500
-
-static void dispatch(struct fl_fast_link *link, const struct fl_request *request)
+static uint64_t now_ms(const struct fl_fast_link *link)
 {
-    const struct fast_session *session = fl_fast_link__find_session(link, request->session);
-
-    if (session != NULL && fl_fast_link__has_other_owner(session, request->identity)) {
-        fl_fast_link__answer_call(link, request->tag, request->type,
-                                  (struct fl_reply){.status = FL_REPLY_DENIED,
-                                                    .refusal.text = fl_str_from(ANOTHER_OWNER)});
-        return;
-    }
-    switch (request->type) {
-    case FL_REQ_ACQUIRE:
-        fl_fast_link__acquire(link, request);
-        break;
-    case FL_REQ_RELEASE:
-        fl_fast_link__release(link, request);
-        break;
-    case FL_REQ_CANCEL:
-        fl_fast_link__cancel(link, request);
-        break;
-    case FL_REQ_DESCRIBE:
-        fl_fast_link__describe(link, request);
-        break;
-    case FL_REQ_LIST:
-        fl_fast_link__list(link, request);
-        break;
-    default: /* no other request has a tier */
-        FL_REQUIRE(false);
-    }
+    return fl_loop_now_ms(link->gateway->loop);
 }
 
-/* --- Requests wait for the end of the loop's turn, because the router needs answers after its call
- * --- */
+/* --- Events --- */
+
+void fl_fast_link_step(struct fl_fast_link *link, struct fl_fast_event event)
+{
+    event.now_ms = now_ms(link);
+    event.leaderless_ms = fl_router_leaderless_ms(link->gateway->router, event.now_ms);
+    fl_fast_sessions_step(link->sessions, &event);
+    fl_turn_hook_mark(link->gateway->loop, &link->turn);
+}
 
 void fl_fast_link_send(struct fl_fast_link *link, const void *data, size_t len)
 {
-    fl_buf_put_u32(&link->requests, (uint32_t)len);
-    fl_buf_put(&link->requests, data, len);
-    fl_turn_hook_mark(link->gateway->loop, &link->turn);
+    struct fl_request request;
+    struct fl_fast_event event = {.type = FL_FAST_EV_REQUEST, .request = &request};
+
+    FL_REQUIRE(fl_request_decode((const uint8_t *)data + 1, len - 1, &request) == FL_OK);
+    if (fl_request_has_body(request.type)) { /* the router needs its answer after this call */
+        fl_buf_put_u32(&link->queries, (uint32_t)len);
+        fl_buf_put(&link->queries, data, len);
+        fl_turn_hook_mark(link->gateway->loop, &link->turn);
+        return;
+    }
+    event.session = request.session;
+    event.may_read =
+        request.type == FL_REQ_ACQUIRE &&
+        fl_rules_allow(link->gateway->rules, request.identity, FL_RIGHT_READ, request.name);
+    fl_fast_link_step(link, event);
+}
+
+bool fl_fast_link_await_round(struct fl_fast_link *link, struct fl_fast_beat *beat,
+                              const struct fl_reply *reply)
+{
+    if (!fl_fast_sessions_need_round(link->sessions, &reply->session))
+        return false;
+    fl_fast_link_step(link, (struct fl_fast_event){.type = FL_FAST_EV_BEAT,
+                                                   .session = reply->session.id,
+                                                   .beat = beat,
+                                                   .reply = reply});
+    return true;
+}
+
+static void on_timer(struct fl_timer *timer, uint64_t at_ms)
+{
+    (void)at_ms;
+    fl_fast_link_step(FL_CONTAINER_OF(timer, struct fl_fast_link, timer),
+                      (struct fl_fast_event){.type = FL_FAST_EV_TICK});
+}
+
+/* --- Effects --- */
+
+static void notify_lost(struct fl_fast_link *link, const struct fl_fast_effect *effect)
+{
+    const struct fl_push push = {.type = FL_PUSH_LOST,
+                                 .tier = FL_TIER_FAST,
+                                 .notice = {.session = effect->session,
+                                            .request_id = effect->request_id,
+                                            .name = fl_str_from(effect->name),
+                                            .token = effect->number,
+                                            .cause = FL_CAUSE_FORGOTTEN,
+                                            .reason = fl_str_from(effect->text)}};
+
+    fl_gateway__streams_push(link->gateway, &push);
+}
+
+/* A lost message is sent again: after the next round, or the leader's next request. */
+static void tell_leader(struct fl_fast_link *link, enum fl_request_type type,
+                        const struct fl_fast_effect *effect)
+{
+    fl_router_tell_leader(link->gateway->router,
+                          &(struct fl_request){.type = type,
+                                               .session = effect->session,
+                                               .mark.ended = effect->number});
+}
+
+static void carry_out(struct fl_fast_link *link, struct fl_fast_effect *effect)
+{
+    switch (effect->type) {
+    case FL_FAST_FX_ANSWER:
+        fl_router_answer(link->gateway->router, &effect->reply);
+        break;
+    case FL_FAST_FX_LOST:
+        notify_lost(link, effect);
+        break;
+    case FL_FAST_FX_RELIST:
+        fl_gateway__stream_relist(link->gateway, effect->session);
+        break;
+    case FL_FAST_FX_UNMARK:
+        tell_leader(link, FL_REQ_UNMARK_SESSION, effect);
+        break;
+    case FL_FAST_FX_CLEANED_UP:
+        tell_leader(link, FL_REQ_CLEANED_UP, effect);
+        break;
+    case FL_FAST_FX_IDENTIFY:
+    case FL_FAST_FX_AWAIT_END:
+    case FL_FAST_FX_MARK:
+        fl_fast_link__ask_leader(link, effect);
+        break;
+    default:
+        fl_fast_link__ask_redis(link, effect);
+    }
+}
+
+/* False: nothing is left to do. */
+static bool carry_out_next(struct fl_fast_link *link)
+{
+    struct fl_fast_effect *effect = fl_fast_sessions_take_effect(link->sessions);
+    struct fl_fast_beat *beat = effect == NULL ? fl_fast_sessions_take_beat(link->sessions) : NULL;
+
+    if (effect != NULL)
+        carry_out(link, effect);
+    if (beat != NULL)
+        beat->done(beat);
+    return effect != NULL || beat != NULL;
 }
 
 static void on_turn(struct fl_turn_hook *hook)
 {
     struct fl_fast_link *link = FL_CONTAINER_OF(hook, struct fl_fast_link, turn);
-    struct fl_buf requests = link->requests;
-    struct fl_reader r = fl_reader_from(requests.data, requests.len);
+    struct fl_buf queries = link->queries;
+    struct fl_reader r = fl_reader_from(queries.data, queries.len);
 
-    link->requests = FL_BUF_INIT;
+    link->queries = FL_BUF_INIT;
+    while (carry_out_next(link))
+        continue;
+    FL_REQUIRE(fl_timer_set(link->gateway->loop, &link->timer,
+                            fl_fast_sessions_next_ms(link->sessions)) == FL_OK);
     while (fl_reader_left(&r) > 0) {
         size_t len = fl_reader_u32(&r);
-        const uint8_t *frame = fl_reader_bytes(&r, len);
-        struct fl_request request;
-        struct fl_arguments args = {.request = &request, .has_fast_tier = true};
-        struct fl_arena arena;
 
-        fl_arena_init(&arena);
-        FL_REQUIRE(fl_request_decode(frame + 1, len - 1, &request) == FL_OK); /* encoded by our
-                                                                               * router */
-        if (fl_call_open(&arena, &args))
-            dispatch(link, &request);
-        else /* the gateway already checked all fields, except those of a later release */
-            fl_fast_link__answer_call(link, request.tag, request.type,
-                                      (struct fl_reply){.status = FL_REPLY_INVALID,
-                                                        .refusal.field = fl_str_from(args.field),
-                                                        .refusal.text = fl_str_from(args.why)});
-        fl_arena_deinit(&arena);
+        fl_fast_link__query(link, fl_reader_bytes(&r, len), len);
     }
-    fl_buf_deinit(&requests);
+    fl_buf_deinit(&queries);
 }
 
 /* --- Life --- */
@@ -95,49 +159,13 @@ int fl_fast_link_new(struct fl_gateway *gateway, const struct fl_fast_config *co
     }
     link->gateway = gateway;
     link->turn = FL_TURN_HOOK_INIT(on_turn);
+    link->timer = FL_TIMER_INIT(on_timer);
+    fl_list_init(&link->questions);
     fl_gateway__new_hash_key(key);
-    link->usage_key = (struct fl_hash_key){key[0], key[1]};
-    fl_gateway__new_hash_key(key);
-    link->last_attempt = key[0] >> 1;
+    link->sessions = fl_fast_sessions_new((struct fl_hash_key){key[0], key[1]},
+                                          (uint32_t)fl_gateway__new_request_id());
     *ret_link = link;
     return FL_OK;
-}
-
-static struct claim *first_held(const struct fast_session *session)
-{
-    FL_LIST_EACH(at, &session->claims)
-    {
-        struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
-
-        if (claim->hold.state == FL_FAST_HELD)
-            return claim;
-    }
-    return NULL;
-}
-
-void fl_fast_link_stop(struct fl_fast_link *link)
-{
-    size_t cursor = 0;
-    struct fast_session *session;
-    struct claim *claim;
-
-    while ((session = fl_map_next(&link->sessions, &cursor)) != NULL) {
-        /* Start again each time: dropping one claim may free others. */
-        while ((claim = first_held(session)) != NULL) {
-            fl_claim__notify_lost(claim, "the gateway is stopping");
-            fl_claim__drop(claim);
-        }
-    }
-}
-
-static void on_freed(void *ctx)
-{
-    struct fl_fast_link *link = ctx;
-
-    fl_map_deinit(&link->claims);
-    fl_map_deinit(&link->usage);
-    fl_buf_deinit(&link->requests);
-    free(link);
 }
 
 void fl_fast_link_free(struct fl_fast_link *link)
@@ -145,54 +173,15 @@ void fl_fast_link_free(struct fl_fast_link *link)
     if (link == NULL)
         return;
     fl_turn_hook_clear(&link->turn);
-    fl_fast_link__free_sessions(link);
-    fl_fast_free(link->fast, RELEASE_TIMEOUT_MS, on_freed, link);
+    fl_timer_clear(link->gateway->loop, &link->timer);
+    fl_fast_link__abandon_questions(link);
+    fl_fast_sessions_free(link->sessions);
+    link->sessions = NULL;
+    fl_buf_deinit(&link->queries);
+    fl_fast_free(link->fast, 0, free, link);
 }
 
-/* --- Information and settings --- */
-
-/* Also stores them in Redis, which refuses clients that do not know them. */
-void fl_fast_link_set_strict(struct fl_fast_link *link, const struct fl_strict *strict)
+struct fl_fast_sessions *fl_fast_link_sessions(const struct fl_fast_link *link)
 {
-    struct fl_buf text = FL_BUF_INIT;
-    size_t n;
-    const char *const *prefixes = fl_strict_prefixes(strict, &n);
-
-    for (size_t i = 0; i < n; i++)
-        fl_buf_printf(&text, "%s%s", i > 0 ? "," : "", prefixes[i]);
-    fl_buf_put_u8(&text, 0);
-    FL_REQUIRE(fl_fast_enforce_strict_prefixes(link->fast, (const char *)text.data) ==
-               FL_OK); /* not out of memory */
-    fl_buf_deinit(&text);
-}
-
-void fl_fast_link_add_locks(const struct fl_fast_link *link, struct fl_arena *arena,
-                            struct fl_session_reply *reply)
-{
-    const struct fast_session *session = fl_fast_link__find_session(link, reply->id);
-    size_t n = reply->n_requests;
-    struct fl_reply_request *all;
-
-    if (session == NULL)
-        return;
-    FL_LIST_EACH(at, &session->claims)
-    {
-        n++;
-    }
-    all = fl_arena_alloc(arena, (n + 1) * sizeof *all);
-    if (reply->n_requests > 0)
-        memcpy(all, reply->requests, reply->n_requests * sizeof *all);
-    reply->requests = all;
-    FL_LIST_EACH(at, &session->claims)
-    {
-        const struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
-
-        if (claim->hold.state == FL_FAST_HELD || claim->hold.state == FL_FAST_WAITING)
-            all[reply->n_requests++] = (struct fl_reply_request){
-                .name = fl_str_from(claim->name),
-                .request_id = claim->request_id,
-                .mode = FL_MODE_EXCLUSIVE,
-                .token = claim->hold.state == FL_FAST_HELD ? claim->hold.token : 0,
-                .tier = FL_TIER_FAST};
-    }
+    return link->sessions;
 }

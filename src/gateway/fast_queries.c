@@ -2,14 +2,55 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 
-#include "gateway/fast_internal.h"
+#include "base/assert.h"
+#include "core/rules.h"
+#include "gateway/fast_link_internal.h"
 #include "protocol/page.h"
 #include "protocol/wire.h"
 
-static void respond(struct claim *claim, struct fl_arena *arena, const ProtobufCMessage *response)
+struct query {
+    struct fl_fast_hold hold;
+    struct fl_fast_link *link;
+    uint64_t tag;
+    enum fl_request_type type;
+    char identity[FL_IDENTITY_MAX + 1];
+    char name[FL_NAME_MAX + 1];
+};
+
+static struct query *query_of(struct fl_fast_hold *hold)
 {
-    fl_claim__reply(claim, &(struct fl_reply){.result.body = fl_wire_packed(arena, response)});
+    return FL_CONTAINER_OF(hold, struct query, hold);
+}
+
+static uint32_t clamp_ms(uint64_t ms)
+{
+    return ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
+}
+
+static void answer(const struct query *query, struct fl_reply *reply)
+{
+    reply->tag = query->tag;
+    reply->request_type = query->type;
+    reply->tier = FL_TIER_FAST;
+    if (query->link->sessions != NULL)
+        fl_router_answer(query->link->gateway->router, reply);
+}
+
+static void refuse(const struct query *query, enum fl_reply_status status, const char *text)
+{
+    answer(query, &(struct fl_reply){.status = status, .refusal.text = fl_str_from(text)});
+}
+
+static void on_done(struct fl_fast_hold *hold)
+{
+    free(query_of(hold));
+}
+
+static void respond(struct query *query, struct fl_arena *arena, const ProtobufCMessage *response)
+{
+    answer(query, &(struct fl_reply){.result.body = fl_wire_packed(arena, response)});
 }
 
 static void add_waiters(Fencelock__V1__DescribeResponse *response, struct fl_arena *arena,
@@ -31,17 +72,17 @@ static void add_waiters(Fencelock__V1__DescribeResponse *response, struct fl_are
 
 static void on_described(struct fl_fast_hold *hold, const struct fl_fast_why *why)
 {
-    struct claim *claim = claim_of(hold);
+    struct query *query = query_of(hold);
     Fencelock__V1__DescribeResponse response = FENCELOCK__V1__DESCRIBE_RESPONSE__INIT;
     Fencelock__V1__Holder holder = FENCELOCK__V1__HOLDER__INIT, *holders[] = {&holder};
     struct fl_arena arena;
 
     if (why->holder == NULL && why->code != FL_E_NOT_FOUND) {
-        fl_claim__refuse(claim, FL_REPLY_FAST_FAILED, why->text);
+        refuse(query, FL_REPLY_FAST_FAILED, why->text);
         return;
     }
     fl_arena_init(&arena);
-    response.name = claim->name;
+    response.name = query->name;
     response.tier = FENCELOCK__V1__TIER__FAST;
     if (why->holder != NULL) {
         holder.client = fl_arena_text(&arena, why->holder->client);
@@ -56,7 +97,7 @@ static void on_described(struct fl_fast_hold *hold, const struct fl_fast_why *wh
         response.n_holders = hold->shown.from_ticket == 0;
     }
     add_waiters(&response, &arena, why->waiters);
-    respond(claim, &arena, &response.base);
+    respond(query, &arena, &response.base);
     fl_arena_deinit(&arena);
 }
 
@@ -80,7 +121,7 @@ static void add_item(Fencelock__V1__ListResponse *response, struct fl_arena *are
 /* Redis keys are not sorted: a page token has the server and its cursor, SERVER.CURSOR. */
 static void on_scanned(struct fl_fast_hold *hold, const struct fl_fast_page *page)
 {
-    struct claim *claim = claim_of(hold);
+    struct query *query = query_of(hold);
     Fencelock__V1__ListResponse response = FENCELOCK__V1__LIST_RESPONSE__INIT;
     struct fl_arena arena;
     char place[32];
@@ -91,76 +132,109 @@ static void on_scanned(struct fl_fast_hold *hold, const struct fl_fast_page *pag
         struct fl_str name = fl_fast_page_lock(page, i, &holder);
 
         /* Other programs may have created keys with any name. */
-        if (fl_name_fault(name) == NULL && fl_claim__may_read(claim, name))
+        if (fl_name_fault(name) == NULL &&
+            fl_rules_allow(query->link->gateway->rules, fl_str_from(query->identity), FL_RIGHT_READ,
+                           name))
             add_item(&response, &arena, name, &holder);
     }
     response.other_homes =
-        fl_call_other_homes(&arena, claim->link->gateway->placement, claim->link->gateway->instance,
+        fl_call_other_homes(&arena, query->link->gateway->placement, query->link->gateway->instance,
                             fl_str_from(hold->name), &response.n_other_homes);
     snprintf(place, sizeof place, "%u.%" PRIu64, hold->scan.bucket, hold->scan.cursor);
     if (!page->is_last)
         response.next_page_token = fl_page_token(&arena, fl_str_from(place));
-    respond(claim, &arena, &response.base);
+    respond(query, &arena, &response.base);
     fl_arena_deinit(&arena);
 }
 
 static void on_not_scanned(struct fl_fast_hold *hold, const struct fl_fast_why *why)
 {
-    fl_claim__refuse(claim_of(hold), FL_REPLY_FAST_FAILED, why->text);
+    refuse(query_of(hold), FL_REPLY_FAST_FAILED, why->text);
 }
 
 static const struct fl_fast_handler describe_handler = {
     .on_acquired = on_described,
-    .on_done = fl_claim__on_done,
+    .on_done = on_done,
 };
 
 static const struct fl_fast_handler list_handler = {
     .on_acquired = on_not_scanned,
     .on_scanned = on_scanned,
-    .on_done = fl_claim__on_done,
+    .on_done = on_done,
 };
 
-void fl_fast_link__describe(struct fl_fast_link *link, const struct fl_request *request)
+static int describe(struct query *query, const struct fl_request *request)
 {
     const Fencelock__V1__DescribeRequest *q =
         (const Fencelock__V1__DescribeRequest *)request->body.message;
-    struct claim *claim = fl_claim__new(link, request, &describe_handler);
     struct fl_request_place place = {0};
-    int r;
 
+    query->hold.handler = &describe_handler;
     if (q->page_token[0] != '\0')
         (void)fl_page_parse_place(q->page_token, &place); /* already checked */
-    claim->hold.shown.from_ticket = place.key;
+    query->hold.shown.from_ticket = place.key;
     /* The first page keeps room for the holder. */
-    claim->hold.shown.count =
+    query->hold.shown.count =
         (q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT) - (place.key == 0);
-    r = fl_fast_look(link->fast, &claim->hold);
-    if (r < 0)
-        fl_claim__fail(claim, r);
+    return fl_fast_look(query->link->fast, &query->hold);
 }
 
-void fl_fast_link__list(struct fl_fast_link *link, const struct fl_request *request)
+static int list(struct query *query, const struct fl_request *request)
 {
     const Fencelock__V1__ListRequest *q = (const Fencelock__V1__ListRequest *)request->body.message;
-    struct claim *claim = fl_claim__new(link, request, &list_handler);
     char bytes[FL_NAME_MAX], place[32];
     struct fl_str after;
-    int r;
 
-    claim->hold.scan.count = q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT;
+    query->hold.handler = &list_handler;
+    query->hold.scan.count = q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT;
     (void)fl_page_parse(q->page_token, bytes, &after); /* already checked */
     snprintf(place, sizeof place, "%.*s", FL_STR_ARGS(after));
     if (after.len > 0 &&
-        sscanf(place, "%u.%" SCNu64, &claim->hold.scan.bucket, &claim->hold.scan.cursor) != 2)
-        claim->hold.scan.bucket = UINT_MAX; /* a page token of the strict tier */
-    r = fl_fast_scan(link->fast, &claim->hold);
-    if (r == FL_E_INVALID) {
-        fl_claim__reply(
-            claim, &(struct fl_reply){.status = FL_REPLY_INVALID,
-                                      .refusal.field = FL_STR("page_token"),
-                                      .refusal.text = FL_STR("is not a token from this list")});
-        fl_claim__free(claim);
-    } else if (r < 0) {
-        fl_claim__fail(claim, r);
+        sscanf(place, "%u.%" SCNu64, &query->hold.scan.bucket, &query->hold.scan.cursor) != 2)
+        query->hold.scan.bucket = UINT_MAX; /* a page token of the strict tier */
+    return fl_fast_scan(query->link->fast, &query->hold);
+}
+
+/* False: it is answered. */
+static bool start_query(struct query *query, struct fl_arena *arena, struct fl_request *request)
+{
+    struct fl_arguments args = {.request = request, .has_fast_tier = true};
+    int r = FL_E_INVALID;
+
+    /* The gateway has checked all fields, except those of a later release. */
+    if (fl_call_open(arena, &args)) {
+        snprintf(query->name, sizeof query->name, "%.*s", FL_STR_ARGS(request->name));
+        r = request->type == FL_REQ_DESCRIBE ? describe(query, request) : list(query, request);
+        args.field = "page_token";
+        args.why = "is not a token from this list";
     }
+    if (r == FL_E_INVALID)
+        answer(query, &(struct fl_reply){.status = FL_REPLY_INVALID,
+                                         .refusal.field = fl_str_from(args.field),
+                                         .refusal.text = fl_str_from(args.why)});
+    else if (r < 0)
+        refuse(query, FL_REPLY_BUSY, "");
+    return r == FL_OK;
+}
+
+void fl_fast_link__query(struct fl_fast_link *link, const uint8_t *frame, size_t len)
+{
+    struct query *query = fl_xcalloc(1, sizeof *query);
+    struct fl_request request;
+    struct fl_arena arena;
+
+    FL_REQUIRE(fl_request_decode(frame + 1, len - 1, &request) == FL_OK);
+    query->link = link;
+    query->tag = request.tag;
+    query->type = request.type;
+    snprintf(query->identity, sizeof query->identity, "%.*s", FL_STR_ARGS(request.identity));
+    query->hold = (struct fl_fast_hold){.name = query->name,
+                                        .owner = "",
+                                        .ttl_ms = FL_TTL_MS_MIN,
+                                        .timeout_ms = REDIS_TIMEOUT_MS,
+                                        .errors_ms = REDIS_ERRORS_MS};
+    fl_arena_init(&arena);
+    if (!start_query(query, &arena, &request))
+        free(query);
+    fl_arena_deinit(&arena);
 }

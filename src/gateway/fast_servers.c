@@ -1,9 +1,13 @@
-/* What clients, the log and the metrics learn about the Redis servers. */
+/* What clients, the leader, the log and the metrics learn about the Redis servers, and what these
+ * learn about the cluster. */
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/log.h"
-#include "gateway/fast_internal.h"
+#include "gateway/fast_link_internal.h"
 #include "protocol/wire.h"
 
 /* Limits log lines about an unstable server. */
@@ -72,11 +76,91 @@ static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fas
     return layout;
 }
 
+#define TAG_SIZE 18
+
+/* The cluster's ID, as a prefix that no name can have. Empty: unknown, or not this Redis's. */
+static const char *write_tag(const struct fl_gateway *gateway, char tag[TAG_SIZE])
+{
+    tag[0] = '\0';
+    if (gateway->instance != 0 && gateway->redis.state != FL_REDIS_DIFFERS)
+        snprintf(tag, TAG_SIZE, "\x1f%016" PRIx64, gateway->instance);
+    return tag;
+}
+
+void fl_fast_link_store_prefixes(struct fl_fast_link *link)
+{
+    struct fl_buf text = FL_BUF_INIT;
+    size_t n;
+    const char *const *prefixes = fl_strict_prefixes(link->gateway->strict, &n);
+    char tag[TAG_SIZE];
+
+    fl_buf_printf(&text, "%s", write_tag(link->gateway, tag));
+    for (size_t i = 0; i < n; i++)
+        fl_buf_printf(&text, "%s%s", text.len > 0 ? "," : "", prefixes[i]);
+    fl_buf_put_u8(&text, 0);
+    FL_REQUIRE(fl_fast_enforce_strict_prefixes(link->fast, (const char *)text.data) ==
+               FL_OK); /* not out of memory */
+    fl_buf_deinit(&text);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* False: no server has answered. */
+static bool write_names(const struct fl_fast *fast, struct fl_buf *text)
+{
+    const char *names[FL_FAST_SHARDS_MAX];
+    struct fl_fast_server server;
+    bool has_answered = false;
+    size_t n = 0;
+
+    for (; n < FL_FAST_SHARDS_MAX && fl_fast_server(fast, n, &server); n++) {
+        names[n] = server.name;
+        has_answered |= server.is_ready || server.cause == FL_FAST_CAUSE_MEMORY;
+    }
+    qsort(names, n, sizeof *names, compare_names);
+    for (size_t i = 0; i < n; i++)
+        fl_buf_printf(text, "%s%s", i == 0 ? "Redis " : ",", names[i]);
+    return has_answered;
+}
+
+/* A long text ends with its checksum. The log accepts only clean text. */
+static void shorten_setting(struct fl_str all, char text[FL_REDIS_SETTING_MAX + 1])
+{
+    size_t len = strlen(fl_str_escape(all, text, FL_REDIS_SETTING_MAX - 16));
+
+    if (len != all.len)
+        snprintf(text + len, 16, " #%08" PRIx32, fl_crc32c(0, all.data, all.len));
+}
+
+bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SETTING_MAX + 1])
+{
+    const struct fl_fast_config *config = fl_fast_config_of(link->fast);
+    struct fl_buf all = FL_BUF_INIT;
+    bool is_known = true;
+
+    if (fl_fast_is_cluster(link->fast))
+        fl_buf_printf(&all, "a Redis Cluster");
+    else
+        is_known = write_names(link->fast, &all);
+    if (config->database != NULL)
+        fl_buf_printf(&all, " with database %s", config->database);
+    if (fl_str_from(config->prefix).len != 0)
+        fl_buf_printf(&all, " with prefix %s", config->prefix);
+    shorten_setting(fl_buf_str(&all), text);
+    fl_buf_deinit(&all);
+    return is_known;
+}
+
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,
                            Fencelock__V1__GetFastTierResponse *response)
 {
     const struct fl_fast_config *config = fl_fast_config_of(link->fast);
+    char tag[TAG_SIZE];
 
+    response->server_tag = fl_arena_text(arena, fl_str_from(write_tag(link->gateway, tag)));
     if (needs_layout(link->fast))
         response->layout = layout_of(link->fast, arena);
     else
@@ -137,7 +221,14 @@ bool fl_fast_link_server(const struct fl_fast_link *link, size_t nth,
     return fl_fast_server(link->fast, nth, ret_server);
 }
 
-const struct fl_fast_counts *fl_fast_link_counts(const struct fl_fast_link *link)
+const struct fl_fast_counts *fl_fast_link_counts(struct fl_fast_link *link)
 {
-    return fl_fast_counts(link->fast);
+    struct fl_fast_losses losses = fl_fast_sessions_losses(link->sessions);
+
+    link->counts = *fl_fast_counts(link->fast);
+    link->counts.overlaps = losses.overlaps;
+    link->counts.vanished = losses.vanished;
+    link->counts.expired_leases = losses.expired_leases;
+    link->counts.late_grants = losses.late_grants;
+    return &link->counts;
 }

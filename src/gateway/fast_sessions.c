@@ -1,109 +1,117 @@
-/* The sessions that own fast locks at this gateway. */
+/* The steps, their effects, and what the leader knows about a session. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/alloc.h"
 #include "base/assert.h"
 #include "gateway/fast_internal.h"
 
-#define MOVE_CHECK_MS         100
-#define STREAM_CHECKS_PER_TTL 4
+/* --- Effects --- */
 
-static uint64_t now_ms(const struct fl_fast_link *link)
+static bool is_order(const struct fl_fast_effect *effect)
 {
-    return fl_loop_now_ms(link->gateway->loop);
+    return effect->type >= FL_FAST_FX_IDENTIFY;
 }
 
-/* --- Locks of a stream that has ended (K3) --- */
-
-static struct claim *first_of_stream(const struct fast_session *session)
+static const char *put_text(char **room, struct fl_str text)
 {
-    FL_LIST_EACH(at, &session->claims)
-    {
-        struct claim *claim = FL_CONTAINER_OF(at, struct claim, in_session);
+    char *copy = *room;
 
-        if (claim->call_id == 0 && !claim->hold.by_token)
-            return claim;
-    }
-    return NULL;
+    if (text.len != 0)
+        memcpy(copy, text.data, text.len);
+    copy[text.len] = '\0';
+    *room += text.len + 1;
+    return copy;
 }
 
-static void plan_stream_check(struct fast_session *session)
+/* The only string that an answer of the fast tier can have; NULL: none. */
+static struct fl_str *text_of_reply(struct fl_reply *reply)
 {
-    FL_REQUIRE(fl_timer_set(session->link->gateway->loop, &session->stream_check,
-                            now_ms(session->link) + session->ttl_ms / STREAM_CHECKS_PER_TTL) ==
-               FL_OK);
+    if (fl_reply_kind(reply) == FL_REPLY_HAS_REFUSAL)
+        return &reply->refusal.text;
+    return fl_reply_kind(reply) == FL_REPLY_HAS_ACQUIRE ? &reply->acquire.holder.client : NULL;
 }
 
-static void check_stream(struct fl_timer *timer, uint64_t at_ms)
+struct fl_fast_effect *fl_fast__emit(struct fast_session *session, struct fl_fast_effect effect)
 {
-    struct fast_session *session = FL_CONTAINER_OF(timer, struct fast_session, stream_check);
-    bool has_stream = fl_gateway__stream_received_ms(session->link->gateway, session->id) != 0;
+    const struct fl_str *said = text_of_reply(&effect.reply);
+    struct fl_str name = fl_str_from(effect.name);
+    struct fl_str text = said != NULL ? *said : fl_str_from(effect.text);
+    struct fl_fast_effect *copy = fl_xalloc(sizeof *copy + name.len + text.len + 2);
+    char *room = (char *)(copy + 1);
 
-    (void)at_ms;
-    session->n_streamless = has_stream ? 0 : session->n_streamless + 1;
-    /* The first of these checks can come right after the stream's end; one more is the margin. */
-    if (session->n_streamless > STREAM_CHECKS_PER_TTL + 1) {
-        for (struct claim *claim; (claim = first_of_stream(session)) != NULL;) {
-            fl_claim__answer(claim, FL_ANS_CANCELLED);
-            fl_claim__drop(claim);
-        }
-    }
-    if (first_of_stream(session) != NULL)
-        plan_stream_check(session);
-}
-
-/* --- Starting a request, once the session is known --- */
-
-bool fl_fast_link__has_other_owner(const struct fast_session *session, struct fl_str identity)
-{
-    return session->owner[0] != '\0' && !fl_str_equal(fl_str_from(session->owner), identity);
+    *copy = effect;
+    copy->session = session->id;
+    copy->ttl_ms = effect.ttl_ms != 0 ? effect.ttl_ms : session->ttl_ms;
+    copy->name = put_text(&room, name);
+    copy->text = put_text(&room, text);
+    if (said != NULL)
+        text_of_reply(&copy->reply)->data = copy->text;
+    session->n_orders += is_order(copy);
+    fl_list_append(&session->all->effects, &copy->link);
+    return copy;
 }
 
 /* K2. */
-static uint32_t key_ttl_ms(const struct fast_session *session)
+struct fl_fast_effect *fl_fast__order_key(struct fast_session *session, struct fl_fast_effect order)
 {
-    return 2 * session->ttl_ms;
+    order.ttl_ms = session->ttl_ms;
+    order.outlast_ms = session->ttl_ms + session->lock_delay_ms;
+    return fl_fast__emit(session, order);
 }
 
-void fl_claim__begin(struct claim *claim)
+void fl_fast__stop_order(struct fast_session *session, struct fl_fast_effect *order)
 {
-    struct fl_fast *fast = claim->link->fast;
-    bool is_release = claim->hold.token != 0;
-    struct fl_quota_refusal refusal;
-    int r;
-
-    if (fl_fast_link__has_other_owner(claim->session, fl_str_from(claim->identity))) {
-        fl_claim__refuse(claim, FL_REPLY_DENIED, ANOTHER_OWNER);
-        fl_claim__free(claim);
-        return;
-    }
-    if (!is_release && fl_claim__is_over_quota(claim, false, &refusal)) {
-        fl_claim__refuse_quota(claim, &refusal);
-        fl_claim__free(claim);
-        return;
-    }
-    if (!is_release && claim->call_id == 0) {
-        claim->session->n_streamless = 0;
-        plan_stream_check(claim->session);
-    }
-    fl_claim__count(claim, !is_release, false);
-    fl_session_id_format(claim->session->id, claim->owner);
-    memcpy(claim->client, claim->session->client, sizeof claim->client);
-    claim->hold.ttl_ms = key_ttl_ms(claim->session);
-    claim->hold.least_ms = claim->session->ttl_ms;
-    r = is_release ? fl_fast_release_by_token(fast, &claim->hold)
-                   : fl_fast_acquire(fast, &claim->hold);
-    if (r < 0)
-        fl_claim__fail(claim, r);
+    if (!order->is_stopped)
+        fl_list_move(&session->all->effects, &order->link);
+    order->is_stopped = true;
 }
 
-/* --- Sessions (K1, K3): the owners of locks ---
- *
- * When a session first requests a fast lock, the gateway asks the leader for the session, and then
- * to report when it has ended or has moved to another gateway. This second request stays pending
- * and follows leader changes, so no polling is needed. */
+void fl_fast__ignore_result(void *subject, const struct fl_fast_event *result)
+{
+    (void)subject, (void)result;
+}
+
+struct fl_fast_effect *fl_fast_sessions_take_effect(struct fl_fast_sessions *all)
+{
+    struct fl_list *first = fl_list_first(&all->effects);
+    struct fl_fast_effect *effect;
+
+    free(all->notice);
+    all->notice = NULL;
+    if (first == NULL)
+        return NULL;
+    effect = FL_CONTAINER_OF(first, struct fl_fast_effect, link);
+    fl_list_remove(first);
+    if (is_order(effect))
+        fl_list_append(&all->orders, first);
+    else
+        all->notice = effect;
+    return effect;
+}
+
+struct fl_fast_beat *fl_fast_sessions_take_beat(struct fl_fast_sessions *all)
+{
+    struct fl_list *first = fl_list_first(&all->beats);
+
+    if (first == NULL)
+        return NULL;
+    fl_list_remove(first);
+    return FL_CONTAINER_OF(first, struct fl_fast_beat, link);
+}
+
+/* --- The table of sessions --- */
+
+static uint64_t hash_of_id(const struct fl_fast_sessions *all, struct fl_session_id id)
+{
+    return fl_hash_mix64(fl_hash_mix64(id.high ^ all->random) ^ id.low);
+}
+
+uint64_t fl_fast__hash(const struct fast_session *session, struct fl_str name)
+{
+    return hash_of_id(session->all, session->id) ^
+           fl_hash_siphash(session->all->key, name.data, name.len);
+}
 
 static bool has_id(const void *value, const void *key)
 {
@@ -112,174 +120,362 @@ static bool has_id(const void *value, const void *key)
     return fl_session_id_equal(session->id, *(const struct fl_session_id *)key);
 }
 
-struct fast_session *fl_fast_link__find_session(const struct fl_fast_link *link,
-                                                struct fl_session_id id)
+struct fast_session *fl_fast__find_session(const struct fl_fast_sessions *all,
+                                           struct fl_session_id id)
 {
-    return fl_map_find(&link->sessions, fl_gateway__hash_session(id), has_id, &id);
+    return fl_map_find(&all->sessions, hash_of_id(all, id), has_id, &id);
 }
 
-static void clear_checks(struct fast_session *session)
+static struct fast_session *get_session(struct fl_fast_sessions *all, struct fl_session_id id)
 {
-    fl_timer_clear(session->link->gateway->loop, &session->move_check);
-    fl_timer_clear(session->link->gateway->loop, &session->stream_check);
-}
-
-static void session_free(struct fast_session *session)
-{
-    struct fl_fast_link *link = session->link;
-
-    FL_REQUIRE(fl_list_is_empty(&session->claims));
-    fl_router_abandon(link->gateway->router, &session->routed);
-    clear_checks(session);
-    fl_map_remove(&link->sessions, fl_gateway__hash_session(session->id), session);
-    free(session);
-}
-
-static struct claim *first_claim(const struct fast_session *session)
-{
-    struct fl_list *at = fl_list_first(&session->claims);
-
-    return at != NULL ? FL_CONTAINER_OF(at, struct claim, in_session) : NULL;
-}
-
-/* Sends `answer` to all waiting calls, releases the locks, and frees the session. */
-static void end_session(struct fast_session *session, enum fl_answer answer)
-{
-    for (struct claim *claim; (claim = first_claim(session)) != NULL;) {
-        claim->hold.is_shared = false;
-        fl_claim__answer(claim, answer);
-        fl_claim__drop(claim);
-    }
-    session_free(session);
-}
-
-static void refuse_all(struct fast_session *session, enum fl_reply_status status)
-{
-    for (struct claim *claim; (claim = first_claim(session)) != NULL;) {
-        fl_claim__refuse(claim, status, "");
-        fl_claim__drop(claim);
-    }
-    session_free(session);
-}
-
-/* --- The end of a session --- */
-
-static void await_session_end(struct fast_session *session);
-
-/* K3. Only a message a TTL later shows that the client has stayed: after a pause, this gateway
- * first reads old ones. Polls, since a stream can end while a claim sends it an answer. */
-static void check_move(struct fl_timer *timer, uint64_t at_ms)
-{
-    struct fast_session *session = FL_CONTAINER_OF(timer, struct fast_session, move_check);
-    struct fl_gateway *gateway = session->link->gateway;
-    uint64_t received_ms = fl_gateway__stream_received_ms(gateway, session->id);
-
-    if (received_ms == 0)
-        end_session(session, FL_ANS_CANCELLED);
-    else if (received_ms <= session->moved_ms + session->ttl_ms)
-        FL_REQUIRE(fl_timer_set(gateway->loop, timer, at_ms + MOVE_CHECK_MS) == FL_OK);
-}
-
-static void note_move(struct fast_session *session)
-{
-    session->moved_ms = now_ms(session->link);
-    FL_REQUIRE(fl_timer_set(session->link->gateway->loop, &session->move_check,
-                            session->moved_ms) == FL_OK);
-    await_session_end(session);
-}
-
-static void on_session_end(struct fl_routed_request *routed, enum fl_routed_result how,
-                           const struct fl_reply *reply)
-{
-    bool is_answered = how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER;
-    struct fast_session *session = FL_CONTAINER_OF(routed, struct fast_session, routed);
-    struct fl_fast_link *link = session->link;
-
-    if (how == FL_ROUTED_STOPPED)
-        return;
-    if (is_answered && reply->answer == FL_ANS_OK)
-        note_move(session);
-    else if (is_answered)
-        end_session(session, reply->answer);
-    else if (fl_router_leaderless_ms(link->gateway->router, now_ms(link)) > session->ttl_ms)
-        refuse_all(session, FL_REPLY_NOT_LEADER); /* only other gateways can keep it alive */
-    else
-        await_session_end(session);
-}
-
-static void await_session_end(struct fast_session *session)
-{
-    struct fl_request request = {.type = FL_REQ_AWAIT_SESSION_END, .session = session->id};
-    struct fl_fast_link *link = session->link;
-
-    session->routed.done = on_session_end;
-    if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
-                       FL_ROUTE_LEADER, 0) < 0)
-        refuse_all(session, FL_REPLY_BUSY); /* without this request, we would not notice the
-                                             * session's end */
-}
-
-/* --- Information about a session --- */
-
-static void on_session_info(struct fl_routed_request *routed, enum fl_routed_result how,
-                            const struct fl_reply *reply)
-{
-    struct fast_session *session = FL_CONTAINER_OF(routed, struct fast_session, routed);
-
-    if (how == FL_ROUTED_STOPPED)
-        return;
-    if (how != FL_ROUTED_REPLIED || reply->status != FL_REPLY_ANSWER) {
-        refuse_all(session, how == FL_ROUTED_REPLIED ? reply->status : FL_REPLY_NOT_LEADER);
-        return;
-    }
-    if (reply->answer != FL_ANS_OK) {
-        end_session(session, reply->answer);
-        return;
-    }
-    session->ttl_ms = reply->info.ttl_ms;
-    snprintf(session->client, sizeof session->client, "%.*s", FL_STR_ARGS(reply->info.client));
-    snprintf(session->owner, sizeof session->owner, "%.*s", FL_STR_ARGS(reply->info.owner));
-    FL_LIST_EACH(at, &session->claims)
-    {
-        fl_claim__begin(FL_CONTAINER_OF(at, struct claim, in_session));
-    }
-    await_session_end(session);
-}
-
-struct fast_session *fl_fast_link__get_session(struct fl_fast_link *link, struct fl_session_id id)
-{
-    struct fl_request request = {.type = FL_REQ_GET_SESSION, .session = id};
-    struct fast_session *session = fl_fast_link__find_session(link, id);
+    struct fast_session *session = fl_fast__find_session(all, id);
 
     if (session != NULL)
         return session;
     session = fl_xcalloc(1, sizeof *session);
-    session->link = link;
+    session->all = all;
     session->id = id;
-    session->move_check = FL_TIMER_INIT(check_move);
-    session->stream_check = FL_TIMER_INIT(check_stream);
-    fl_list_init(&session->claims);
-    session->routed.done = on_session_info;
-    if (fl_router_send(link->gateway->router, now_ms(link), &session->routed, &request,
-                       FL_ROUTE_LEADER, 0) < 0) {
-        free(session);
-        return NULL;
-    }
-    fl_map_insert(&link->sessions, fl_gateway__hash_session(id), session);
+    session->is_upgrading = all->is_mixed;
+    session->round.began_ms = all->now_ms;
+    fl_list_init(&session->calls);
+    fl_list_init(&session->holds);
+    fl_list_init(&session->beats);
+    fl_map_insert(&all->sessions, hash_of_id(all, id), session);
     return session;
 }
 
-void fl_fast_link__free_sessions(struct fl_fast_link *link)
+/* The caller removes it from the table. */
+static void free_session(struct fast_session *session)
+{
+    fl_fast__free_calls(session);
+    FL_LIST_EACH(at, &session->holds)
+    {
+        fl_fast__free_hold(FL_CONTAINER_OF(at, struct hold, in_session));
+    }
+    fl_heap_remove(&session->all->timers, &session->timer);
+    free(session->round.why);
+    free(session);
+}
+
+/* --- Questions to the leader --- */
+
+/* NULL: the leader has answered OK. Else the answer for the calls that have waited. */
+static const struct fl_reply *failure_of(const struct fl_fast_event *result)
+{
+    static const struct fl_reply no_leader = {.status = FL_REPLY_NOT_LEADER};
+    const struct fl_reply *reply = result->reply != NULL ? result->reply : &no_leader;
+
+    return reply->status == FL_REPLY_ANSWER && reply->answer == FL_ANS_OK ? NULL : reply;
+}
+
+static bool has_ended(const struct fl_fast_event *result)
+{
+    return failure_of(result) != NULL && failure_of(result)->status == FL_REPLY_ANSWER;
+}
+
+static void end_session(struct fast_session *session)
+{
+    if (session->state == SESSION_ENDED)
+        return;
+    session->state = SESSION_ENDED;
+    session->round.good_until_ms = 0;
+    FL_LIST_EACH(at, &session->holds)
+    {
+        fl_fast__set_hold(FL_CONTAINER_OF(at, struct hold, in_session), HOLD_RELEASED);
+    }
+    fl_fast__end_calls(session);
+    if (session->is_upgrading && session->mark == 0) /* no leader will ask for it */
+        fl_fast__clean_up(session, 0);
+}
+
+static void await_end(struct fast_session *session);
+
+static void on_end(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+
+    if (has_ended(result))
+        end_session(session);
+    else if (session->state != SESSION_ENDED)
+        await_end(session); /* it has moved to another gateway, or there is no leader */
+}
+
+/* This request stays pending and follows leader changes, so no polling is needed. */
+static void await_end(struct fast_session *session)
+{
+    fl_fast__emit(session, (struct fl_fast_effect){
+                               .type = FL_FAST_FX_AWAIT_END, .subject = session, .done = on_end});
+}
+
+static void on_identified(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+    const struct fl_reply *reply = result->reply;
+
+    if (has_ended(result))
+        end_session(session);
+    if (session->state == SESSION_ENDED)
+        return;
+    session->state = failure_of(result) == NULL ? SESSION_IDENTIFIED : SESSION_ANONYMOUS;
+    if (session->state == SESSION_IDENTIFIED) {
+        session->ttl_ms = reply->info.ttl_ms;
+        session->lock_delay_ms = reply->info.lock_delay_ms;
+        snprintf(session->client, sizeof session->client, "%.*s", FL_STR_ARGS(reply->info.client));
+        snprintf(session->owner, sizeof session->owner, "%.*s", FL_STR_ARGS(reply->info.owner));
+        await_end(session);
+    }
+    fl_fast__continue_calls(session, CALL_IDENTIFYING, failure_of(result));
+}
+
+void fl_fast__identify(struct fast_session *session)
+{
+    if (session->state != SESSION_ANONYMOUS)
+        return;
+    session->state = SESSION_IDENTIFYING;
+    fl_fast__emit(session, (struct fl_fast_effect){.type = FL_FAST_FX_IDENTIFY,
+                                                   .subject = session,
+                                                   .done = on_identified});
+}
+
+/* Only a seal stops the entries of a mark that has ended, and Redis may lose the seal. */
+void fl_fast__note_mark(struct fast_session *session, uint64_t mark)
+{
+    if (mark != 0 && mark <= session->sealed_mark)
+        return;
+    session->mark = mark;
+    session->mark_until_ms = session->all->now_ms + session->ttl_ms;
+}
+
+void fl_fast__note_seal(struct fast_session *session, uint64_t mark)
+{
+    session->sealed_mark = mark > session->sealed_mark ? mark : session->sealed_mark;
+    if (session->mark <= session->sealed_mark)
+        session->mark = session->mark_until_ms = 0;
+}
+
+static void on_marked(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+    const struct fl_reply *failure = failure_of(result);
+
+    session->is_marking = false;
+    if (has_ended(result)) {
+        end_session(session);
+    } else if (failure == NULL) {
+        fl_fast__note_mark(session, result->reply->result.token);
+    } else if (failure->status == FL_REPLY_INVALID && session->mark == 0) {
+        session->is_upgrading = true; /* the cluster's format level has no marks */
+        fl_fast__note_mark(session, 0);
+        failure = NULL;
+    }
+    fl_fast__continue_calls(session, CALL_MARKING, failure);
+}
+
+void fl_fast__mark(struct fast_session *session)
+{
+    if (session->is_marking)
+        return;
+    session->is_marking = true;
+    fl_fast__emit(session, (struct fl_fast_effect){.type = FL_FAST_FX_MARK,
+                                                   .number = session->sealed_mark,
+                                                   .subject = session,
+                                                   .done = on_marked});
+}
+
+/* --- Time --- */
+
+/* Without heartbeats here, the holds of this gateway are compared with the list each half TTL.
+ * Others are forgotten when their keys may have expired. */
+static uint64_t idle_at_ms(const struct fast_session *session)
+{
+    if (session->round.state != ROUND_IDLE || session->state == SESSION_ENDED)
+        return UINT64_MAX;
+    if (session->n_own_holds != 0)
+        return session->round.began_ms + session->ttl_ms / 2;
+    return session->beat_ms != 0 ? session->beat_ms + 2 * (uint64_t)session->ttl_ms : UINT64_MAX;
+}
+
+static void on_idle(struct fast_session *session)
+{
+    if (session->n_own_holds != 0) {
+        fl_fast__want_round(session, ROUND_LOOK);
+        return;
+    }
+    session->beat_ms = 0;
+    FL_LIST_EACH(at, &session->holds)
+    {
+        struct hold *hold = FL_CONTAINER_OF(at, struct hold, in_session);
+
+        fl_fast__lose_hold(hold, HOLD_UNCONFIRMED, "no heartbeat has renewed the lock here");
+        fl_fast__tidy_hold(hold);
+    }
+}
+
+/* After each change of a session: sets its timer, or frees it. */
+static void settle(struct fast_session *session)
+{
+    struct fl_fast_sessions *all = session->all;
+    struct fl_list *beat;
+    uint64_t at_ms = idle_at_ms(session);
+
+    fl_fast__judge_beats(session);
+    beat = fl_list_first(&session->beats);
+    if (beat != NULL && FL_CONTAINER_OF(beat, struct fl_fast_beat, link)->until_ms < at_ms)
+        at_ms = FL_CONTAINER_OF(beat, struct fl_fast_beat, link)->until_ms;
+    if (at_ms != UINT64_MAX || session->n_orders != 0) {
+        fl_heap_set(&all->timers, &session->timer, at_ms);
+        return;
+    }
+    fl_map_remove(&all->sessions, hash_of_id(all, session->id), session);
+    free_session(session);
+}
+
+static void tick(struct fl_fast_sessions *all)
+{
+    while (fl_fast_sessions_next_ms(all) <= all->now_ms) {
+        struct fast_session *session =
+            FL_CONTAINER_OF(fl_heap_first(&all->timers), struct fast_session, timer);
+
+        if (idle_at_ms(session) <= all->now_ms)
+            on_idle(session);
+        settle(session);
+    }
+}
+
+uint64_t fl_fast_sessions_next_ms(const struct fl_fast_sessions *all)
+{
+    const struct fl_heap_node *first = fl_heap_first(&all->timers);
+
+    return first != NULL ? first->key : UINT64_MAX;
+}
+
+/* --- Steps --- */
+
+static void note_setting(struct fl_fast_sessions *all, const struct fl_fast_event *event)
 {
     size_t cursor = 0;
-    struct fast_session *session;
 
-    while ((session = fl_map_next(&link->sessions, &cursor)) != NULL) {
-        for (struct claim *claim; (claim = first_claim(session)) != NULL;)
-            fl_claim__drop(claim);
-        fl_router_abandon(link->gateway->router, &session->routed);
-        clear_checks(session);
-        free(session);
+    free(all->refusal);
+    all->refusal = event->why != NULL ? fl_xstrdup(event->why) : NULL;
+    all->is_mixed = event->is_mixed;
+    for (struct fast_session *session; (session = fl_map_next(&all->sessions, &cursor)) != NULL;) {
+        session->is_upgrading |= all->is_mixed;
+        if (all->refusal != NULL) /* its marks end when another Redis counts */
+            session->mark_until_ms = session->round.good_until_ms = 0;
     }
-    fl_map_deinit(&link->sessions);
+}
+
+static void note_beat(struct fast_session *session, const struct fl_fast_event *event)
+{
+    const struct fl_session_reply *reply = &event->reply->session;
+
+    session->ttl_ms = reply->ttl_ms;
+    session->beat_ms = event->now_ms;
+    if (reply->mark != 0) {
+        session->lock_delay_ms = reply->lock_delay_ms;
+        fl_fast__note_mark(session, reply->mark);
+    }
+    fl_fast__beat(session, event->beat);
+}
+
+static void note_result(struct fast_session *session, const struct fl_fast_event *event)
+{
+    struct fl_fast_effect *order = event->order;
+
+    fl_list_remove(&order->link);
+    order->is_stopped = true;
+    order->done(order->subject, event);
+    session->n_orders--;
+    free(order);
+}
+
+static void step_session(struct fast_session *session, const struct fl_fast_event *event)
+{
+    switch (event->type) {
+    case FL_FAST_EV_REQUEST:
+        fl_fast__request(session, event);
+        break;
+    case FL_FAST_EV_BEAT:
+        note_beat(session, event);
+        break;
+    case FL_FAST_EV_STREAM_ENDED:
+        fl_fast__end_stream_calls(session, NULL);
+        break;
+    case FL_FAST_EV_SESSION_ENDED:
+        fl_fast__clean_up(session, event->delay_ms);
+        end_session(session);
+        break;
+    case FL_FAST_EV_QUEUED:
+        fl_fast__acquire_waits(event->order->subject);
+        break;
+    default:
+        note_result(session, event);
+    }
+    settle(session);
+}
+
+void fl_fast_sessions_step(struct fl_fast_sessions *all, const struct fl_fast_event *event)
+{
+    struct fl_session_id id = event->order != NULL ? event->order->session : event->session;
+
+    all->now_ms = event->now_ms;
+    all->leaderless_ms = event->leaderless_ms;
+    if (event->type == FL_FAST_EV_TICK)
+        tick(all);
+    else if (event->type == FL_FAST_EV_SETTING)
+        note_setting(all, event);
+    else if (event->type != FL_FAST_EV_STREAM_ENDED || fl_fast__find_session(all, id) != NULL)
+        step_session(get_session(all, id), event);
+}
+
+bool fl_fast_sessions_need_round(const struct fl_fast_sessions *all,
+                                 const struct fl_session_reply *reply)
+{
+    const struct fast_session *session;
+
+    if (reply->mark != 0)
+        return true;
+    session = fl_fast__find_session(all, reply->id);
+    return session != NULL && session->is_upgrading &&
+           !(fl_list_is_empty(&session->holds) && fl_list_is_empty(&session->calls));
+}
+
+/* --- Life --- */
+
+struct fl_fast_sessions *fl_fast_sessions_new(struct fl_hash_key key, uint32_t random)
+{
+    struct fl_fast_sessions *all = fl_xcalloc(1, sizeof *all);
+
+    fl_list_init(&all->effects);
+    fl_list_init(&all->orders);
+    fl_list_init(&all->beats);
+    all->key = key;
+    all->random = random;
+    return all;
+}
+
+void fl_fast_sessions_free(struct fl_fast_sessions *all)
+{
+    size_t cursor = 0;
+
+    for (struct fast_session *session; (session = fl_map_next(&all->sessions, &cursor)) != NULL;)
+        free_session(session);
+    fl_list_move_all(&all->orders, &all->effects);
+    FL_LIST_EACH(at, &all->orders)
+    {
+        free(FL_CONTAINER_OF(at, struct fl_fast_effect, link));
+    }
+    free(all->notice);
+    free(all->refusal);
+    fl_map_deinit(&all->sessions);
+    fl_map_deinit(&all->holds);
+    fl_map_deinit(&all->acquires);
+    fl_map_deinit(&all->usage);
+    fl_heap_deinit(&all->timers);
+    free(all);
+}
+
+struct fl_fast_losses fl_fast_sessions_losses(const struct fl_fast_sessions *all)
+{
+    return all->losses;
 }

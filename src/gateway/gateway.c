@@ -66,6 +66,7 @@ static void on_tick(struct fl_timer *timer, uint64_t now_ms)
     FL_REQUIRE(fl_timer_set(gateway->loop, timer, now_ms + TICK_MS) == FL_OK);
     fl_router_tick(gateway->router, now_ms);
     fl_gateway__rules_tick(gateway, now_ms);
+    fl_gateway__review_redis(gateway);
     if (gateway->fast != NULL)
         fl_fast_link_tick(gateway->fast, now_ms);
     check_callers(gateway, now_ms);
@@ -112,12 +113,25 @@ static void set_strict(struct fl_gateway *gateway, unsigned source, struct fl_st
 {
     fl_strict_set(gateway->strict, source, prefixes);
     if (gateway->fast != NULL)
-        fl_fast_link_set_strict(gateway->fast, gateway->strict);
+        fl_fast_link_store_prefixes(gateway->fast);
 }
 
 static void router_strict(void *ctx, unsigned link, struct fl_str prefixes)
 {
     set_strict(ctx, link, prefixes);
+}
+
+static void router_fast(void *ctx, const struct fl_push *push)
+{
+    struct fl_gateway *gateway = ctx;
+
+    if (push->type == FL_PUSH_REDIS)
+        fl_gateway__redis_received(gateway, push);
+    else if (gateway->fast != NULL)
+        fl_fast_link_step(gateway->fast,
+                          (struct fl_fast_event){.type = FL_FAST_EV_SESSION_ENDED,
+                                                 .session = push->cleanup.session,
+                                                 .delay_ms = push->cleanup.delay_ms});
 }
 
 static void router_started(void *ctx, struct fl_routed_request *routed)
@@ -147,6 +161,7 @@ static const struct fl_router_ops router_ops = {
     .predecessors = fl_gateway__predecessors_received,
     .placement = fl_gateway__placement_received,
     .strict = router_strict,
+    .fast = router_fast,
 };
 
 /* --- Links --- */
@@ -172,6 +187,7 @@ void fl_gateway_set_link_level(struct fl_gateway *gateway, unsigned link, uint16
 void fl_gateway_link_up(struct fl_gateway *gateway, unsigned link)
 {
     fl_router_greet(gateway->router, link);
+    fl_gateway__declare_redis(gateway, link);
     fl_router_link_up(gateway->router, fl_loop_now_ms(gateway->loop), link);
 }
 
@@ -236,7 +252,7 @@ static int start_redis(struct fl_gateway *gateway, const struct fl_fast_config *
 
     if (r < 0)
         return r;
-    fl_fast_link_set_strict(gateway->fast, gateway->strict);
+    fl_fast_link_store_prefixes(gateway->fast);
     return FL_OK;
 }
 
@@ -290,7 +306,7 @@ void fl_gateway_set_rates(struct fl_gateway *gateway, const struct fl_rates_conf
 void fl_gateway_set_quotas(struct fl_gateway *gateway, const struct fl_quotas *quotas)
 {
     if (gateway->fast != NULL)
-        fl_fast_link_set_quotas(gateway->fast, quotas);
+        fl_fast_sessions_set_quotas(fl_fast_link_sessions(gateway->fast), quotas);
 }
 
 void fl_gateway_set_strict_prefixes(struct fl_gateway *gateway, struct fl_str prefixes)
@@ -304,8 +320,6 @@ void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done
     gateway->is_draining = true;
     fl_router_flush_delayed(gateway->router, fl_loop_now_ms(gateway->loop));
     update_health(gateway);
-    if (gateway->fast != NULL)
-        fl_fast_link_stop(gateway->fast);
     end_long_calls(gateway, FL_REASON_SHUTTING_DOWN);
     fl_rpc_server_drain(gateway->server, grace_ms, done, ctx);
 }

@@ -29,6 +29,19 @@ struct fl_gateway_method {
     enum fl_request_type type; /* 0: OpenSession */
 };
 
+/* redis_setting.c */
+struct fl_redis_setting {
+    enum {
+        FL_REDIS_UNDECLARED, /* its Redis has not answered yet */
+        FL_REDIS_COUNTS,     /* also if the leader has reported no other */
+        FL_REDIS_DIFFERS,
+    } state;
+    char own[FL_REDIS_SETTING_MAX + 1], counting[FL_REDIS_SETTING_MAX + 1]; /* empty: no Redis */
+    char refusal[2 * FL_REDIS_SETTING_MAX + 64];
+    uint64_t term; /* of the leader's last report */
+    bool is_mixed;
+};
+
 struct fl_gateway {
     struct fl_loop *loop;
     struct fl_router *router;  /* owned */
@@ -37,6 +50,7 @@ struct fl_gateway {
     struct fl_rates *rates;    /* owned */
     struct fl_strict *strict;  /* owned */
     struct fl_fast_link *fast; /* owned; NULL: no Redis */
+    struct fl_redis_setting redis;
     struct fl_rpc_server *server;
     struct fl_gateway_meter meter;
     struct fl_audit audit;
@@ -111,10 +125,19 @@ extern const struct fl_rpc_handler fl_gateway__unary_handler;
 extern const struct fl_rpc_handler fl_gateway__stream_handler;
 /* For struct fl_router_ops; `gateway` is a struct fl_gateway. */
 void fl_gateway__streams_push(void *gateway, const struct fl_push *push);
-/* When the session's stream here last received a message; 0: it has no stream here. */
-uint64_t fl_gateway__stream_received_ms(const struct fl_gateway *gateway, struct fl_session_id id);
+/* Sends `opened` again, if the session has a stream here. */
+void fl_gateway__stream_relist(struct fl_gateway *gateway, struct fl_session_id id);
 /* The leader or its link is new: tell it which sessions have a stream here. */
 void fl_gateway__streams_resume(void *gateway);
+
+/* --- redis_setting.c --- */
+
+/* Call regularly: declares this gateway's setting, when it is known or has changed. */
+void fl_gateway__review_redis(struct fl_gateway *gateway);
+void fl_gateway__declare_redis(struct fl_gateway *gateway, unsigned link);
+void fl_gateway__redis_received(struct fl_gateway *gateway, const struct fl_push *push);
+/* False: another setting counts; `outcome` has the error. */
+bool fl_gateway__may_use_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 
 /* --- watch.c --- */
 

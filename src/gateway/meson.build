@@ -2,6 +2,12 @@
 gateway_pure = files(
     'answers.c',
     'cycles.c',
+    'fast_cleanup.c',
+    'fast_holds.c',
+    'fast_locks.c',
+    'fast_quotas.c',
+    'fast_rounds.c',
+    'fast_sessions.c',
     'meter.c',
     'outcome.c',
     'rates.c',
@@ -28,16 +34,20 @@ descriptors = custom_target('descriptors',
     output: 'descriptors.c',
     command: [files('embed'), '@INPUT@'],
     capture: true)
-# What the simulator drives too.
-gateway_callers = files(
+gateway_served = files(
     'aliases.c',
     'audit.c',
     'caller.c',
     'calls.c',
     'credentials.c',
+    'fast_link.c',
+    'fast_orders.c',
+    'fast_queries.c',
+    'fast_servers.c',
     'gateway.c',
     'identity.c',
     'placement.c',
+    'redis_setting.c',
     'rules.c',
     'rules_file.c',
     'stream.c',
@@ -45,15 +55,6 @@ gateway_callers = files(
     'unary.c',
     'verdict.c',
     'watch.c',
-)
-gateway_served = gateway_callers + files(
-    'fast_claims.c',
-    'fast_link.c',
-    'fast_locks.c',
-    'fast_queries.c',
-    'fast_quotas.c',
-    'fast_servers.c',
-    'fast_sessions.c',
 )
 gateway_lib = static_library('fencelock-gateway', [gateway_served, descriptors],
     include_directories: src_inc,

@@ -77,6 +77,8 @@
     X(STRICT_ONLY, FAILED_PRECONDITION,                                                            \
       "this cluster allows only strict locks for this name: omit tier")                            \
     X(FAST_TIER_FAILED, UNAVAILABLE, "the fast tier failed: retry with the same request_id")       \
+    X(FAST_LOCK_LOST, FAILED_PRECONDITION,                                                         \
+      "a fast lock of this session is lost: stop its work, then release it")                       \
     X(WRONG_HOME, FAILED_PRECONDITION, "another cluster grants this name")                         \
     X(WRONG_CLUSTER, FAILED_PRECONDITION,                                                          \
       "the request expects another cluster: check the endpoints")                                  \

@@ -35,9 +35,12 @@ void fl_gateway__predecessors_received(void *ctx, struct fl_str ids)
 void fl_gateway__placement_received(void *ctx, uint64_t instance, struct fl_str text)
 {
     struct fl_gateway *gateway = ctx;
+    bool is_new = instance != 0 && instance != gateway->instance;
 
-    if (instance != 0)
+    if (is_new)
         gateway->instance = instance;
+    if (is_new && gateway->fast != NULL)
+        fl_fast_link_store_prefixes(gateway->fast);
     keep_newest_table(gateway, text);
     fl_gateway__announce(gateway);
 }

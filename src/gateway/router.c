@@ -422,6 +422,11 @@ static int on_push(struct fl_router *router, uint64_t now_ms, struct link *link,
         if (router->ops.strict != NULL)
             router->ops.strict(router->ctx, (unsigned)(link - router->links), push.strict.prefixes);
         break;
+    case FL_PUSH_REDIS:
+    case FL_PUSH_CLEAN_UP:
+        if (router->ops.fast != NULL)
+            router->ops.fast(router->ctx, &push);
+        break;
     case FL_PUSH_LOST:
     case FL_PUSH_SESSION_END:
     case FL_PUSH_CONTENDED:
@@ -775,6 +780,20 @@ void fl_router_post(struct fl_router *router, uint64_t now_ms, const struct fl_r
     fl_list_append(&router->delayed, &detached->in_delayed);
 }
 
+void fl_router_tell(struct fl_router *router, unsigned link, struct fl_request *request)
+{
+    if (router->links[link].level >= 3)
+        send_oneway(router, link, request);
+}
+
+void fl_router_tell_leader(struct fl_router *router, struct fl_request *request)
+{
+    const struct link *link = reachable_leader(router);
+
+    if (link != NULL)
+        fl_router_tell(router, (unsigned)(link - router->links), request);
+}
+
 bool fl_router_abandon(struct fl_router *router, struct fl_routed_request *routed)
 {
     if (!routed->is_pending)
@@ -857,6 +876,11 @@ uint64_t fl_router_link_node(const struct fl_router *router, unsigned number)
 {
     FL_REQUIRE(number < router->n_links);
     return router->links[number].node_id;
+}
+
+bool fl_router_is_link_up(const struct fl_router *router, unsigned link)
+{
+    return router->links[link].is_up;
 }
 
 uint64_t fl_router_leader(const struct fl_router *router)

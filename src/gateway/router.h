@@ -70,6 +70,8 @@ struct fl_router_ops {
     /* May be NULL. The strict prefixes in the configuration of that link's node: "PREFIX,...".
      * Empty when the link is retired. */
     void (*strict)(void *ctx, unsigned link, struct fl_str prefixes);
+    /* May be NULL. For REDIS and CLEAN_UP. */
+    void (*fast)(void *ctx, const struct fl_push *push);
     /* For metrics; may be NULL. A request started, or ended (called before its `done`). Abandoned
      * requests do not end. */
     void (*started)(void *ctx, struct fl_routed_request *routed);
@@ -139,6 +141,10 @@ int fl_router_send(struct fl_router *router, uint64_t now_ms, struct fl_routed_r
  * closes. */
 void fl_router_post(struct fl_router *router, uint64_t now_ms, const struct fl_request *request,
                     uint32_t delay_ms);
+/* These two send a request of format level 3 once, and ignore its answer. Older nodes get nothing.
+ * The first needs a link that is up, or that was just greeted. */
+void fl_router_tell(struct fl_router *router, unsigned link, struct fl_request *request);
+void fl_router_tell_leader(struct fl_router *router, struct fl_request *request);
 /* Sends delayed requests now, before the process stops. */
 void fl_router_flush_delayed(struct fl_router *router, uint64_t now_ms);
 /* Does nothing if the request is not pending. Returns whether it was ever sent to a node. */
@@ -148,6 +154,7 @@ void fl_router_watch_more(struct fl_router *router, const struct fl_routed_reque
 
 unsigned fl_router_links(const struct fl_router *router);
 uint64_t fl_router_link_node(const struct fl_router *router, unsigned link); /* 0: retired */
+bool fl_router_is_link_up(const struct fl_router *router, unsigned link);
 uint64_t fl_router_leader(const struct fl_router *router); /* its node ID; 0: unknown */
 bool fl_router_has_leader(const struct fl_router *router); /* known, and its link is up */
 /* Time without a reachable leader; 0: one is reachable. */

@@ -64,6 +64,8 @@ struct stream {
     struct fl_routed_request heartbeat;
     uint64_t heartbeat_seq, next_seq;
     bool has_next_heartbeat;
+    struct fl_fast_beat beat; /* the resume or the heartbeat waits for its round (K5) */
+    bool owes_ack;            /* for heartbeat_seq, after the last page of `opened` */
 
     struct fl_buf early; /* messages received while the session opens: each with its length */
     bool *ret_is_freed;  /* set to true when the stream is freed; may be NULL */
@@ -106,19 +108,17 @@ static struct stream *find_stream(const struct fl_gateway *gateway, struct fl_se
     return fl_map_find(&gateway->sessions, fl_gateway__hash_session(id), has_session, &id);
 }
 
-uint64_t fl_gateway__stream_received_ms(const struct fl_gateway *gateway, struct fl_session_id id)
-{
-    const struct stream *stream = find_stream(gateway, id);
-
-    return stream != NULL ? stream->received_ms : 0;
-}
-
 static void unlist(struct stream *stream)
 {
-    if (stream->is_listed)
-        fl_map_remove(&stream->gateway->sessions, fl_gateway__hash_session(stream->session),
-                      stream);
+    struct fl_gateway *gateway = stream->gateway;
+
+    if (!stream->is_listed)
+        return;
     stream->is_listed = false;
+    fl_map_remove(&gateway->sessions, fl_gateway__hash_session(stream->session), stream);
+    if (gateway->fast != NULL)
+        fl_fast_link_step(gateway->fast, (struct fl_fast_event){.type = FL_FAST_EV_STREAM_ENDED,
+                                                                .session = stream->session});
 }
 
 /* A request for the stream's session, with the client's identity. */
@@ -151,6 +151,7 @@ static void stream_detach(struct stream *stream)
     for (struct fl_list *at; (at = fl_list_first(&stream->requests)) != NULL;)
         request_free(FL_CONTAINER_OF(at, struct stream_request, in_stream));
     fl_router_abandon(router, &stream->heartbeat);
+    fl_fast_beat_deinit(&stream->beat);
     fl_router_abandon(router, &stream->opening);
     fl_timer_clear(stream->gateway->loop, &stream->silence);
     unlist(stream);
@@ -295,15 +296,22 @@ static bool stream_refuse(struct stream *stream, const struct fl_request *reques
     return send_error(stream, request_id, &outcome->status);
 }
 
+static bool finish_heartbeat(struct stream *stream);
+
+/* Fast locks come after the leader's last page. */
 static bool send_opened(struct stream *stream, const struct fl_reply *reply)
 {
+    uint64_t after = stream->page.rank == FL_FAST_PAGE_RANK ? stream->page.key : 0;
     struct fl_reply all = *reply;
     struct fl_arena arena;
 
     fl_arena_init(&arena);
     if (stream->gateway->fast != NULL && !reply->session.more)
-        fl_fast_link_add_locks(stream->gateway->fast, &arena, &all.session);
-    return send_part(stream, &arena, PART(OPENED), fl_answer_opened(&arena, stream->page, &all));
+        fl_fast_sessions_add_page(fl_fast_link_sessions(stream->gateway->fast), after, &arena,
+                                  &all.session);
+    if (!send_part(stream, &arena, PART(OPENED), fl_answer_opened(&arena, stream->page, &all)))
+        return false;
+    return all.session.more || !stream->owes_ack || finish_heartbeat(stream);
 }
 
 /* --- Holds and waits, in pages; sent again after a leader change --- */
@@ -348,6 +356,14 @@ void fl_gateway__streams_resume(void *ctx)
     }
 }
 
+void fl_gateway__stream_relist(struct fl_gateway *gateway, struct fl_session_id id)
+{
+    struct stream *stream = find_stream(gateway, id);
+
+    if (stream != NULL && stream->state == OPEN)
+        request_page(stream, (struct fl_request_place){0});
+}
+
 static void on_more(struct stream *stream, const char *page_token)
 {
     struct fl_request_place page;
@@ -360,8 +376,15 @@ static void on_more(struct stream *stream, const char *page_token)
     }
     /* After a leader change, all pages are sent again from the first, so this one is no longer
      * needed. */
-    if (!stream->opening.is_pending)
+    if (stream->opening.is_pending)
+        return;
+    if (page.rank != FL_FAST_PAGE_RANK) {
         request_page(stream, page);
+        return;
+    }
+    stream->page = page;
+    send_opened(stream, &(struct fl_reply){.request_type = FL_REQ_RESUME_SESSION,
+                                           .session = {stream->session, stream->ttl_ms}});
 }
 
 /* --- Heartbeats --- */
@@ -391,6 +414,46 @@ static void send_heartbeat(struct stream *stream, uint64_t seq)
                          FL_ROUTE_LEADER, 0); /* fails only while we stop */
 }
 
+static void send_next_heartbeat(struct stream *stream)
+{
+    if (!stream->has_next_heartbeat)
+        return;
+    stream->has_next_heartbeat = false;
+    send_heartbeat(stream, stream->next_seq);
+}
+
+static bool finish_heartbeat(struct stream *stream)
+{
+    stream->owes_ack = false;
+    if (!acknowledge(stream, stream->heartbeat_seq, stream->ttl_ms))
+        return false;
+    send_next_heartbeat(stream);
+    return true;
+}
+
+/* K5: the client must drop its fast locks before it extends its lease. */
+static void on_heartbeat_round(struct fl_fast_beat *beat)
+{
+    struct stream *stream = FL_CONTAINER_OF(beat, struct stream, beat);
+
+    if (beat->verdict == FL_FAST_RENEWED) {
+        finish_heartbeat(stream);
+    } else if (stream->state == OPEN) {
+        stream->owes_ack = true;
+        request_page(stream, (struct fl_request_place){0});
+    }
+}
+
+/* False: the session has no fast locks, or this gateway's `opened` has none. */
+static bool await_round(struct stream *stream, enum fl_fast_beat_kind kind,
+                        void (*done)(struct fl_fast_beat *beat), const struct fl_reply *reply)
+{
+    stream->beat.kind = kind;
+    stream->beat.done = done;
+    return stream->gateway->fast != NULL &&
+           fl_fast_link_await_round(stream->gateway->fast, &stream->beat, reply);
+}
+
 static void on_heartbeat_done(struct fl_routed_request *routed, enum fl_routed_result how,
                               const struct fl_reply *reply)
 {
@@ -401,23 +464,22 @@ static void on_heartbeat_done(struct fl_routed_request *routed, enum fl_routed_r
         session_not_found(stream);
         return;
     }
-    if (fl_outcome_of(&outcome, how, reply) &&
-        !acknowledge(stream, stream->heartbeat_seq, reply->session.ttl_ms))
+    if (!fl_outcome_of(&outcome, how, reply)) {
+        send_next_heartbeat(stream);
         return;
-    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_ANSWER &&
-        reply->session.must_resume && !stream->opening.is_pending)
+    }
+    if (reply->session.must_resume && !stream->opening.is_pending)
         request_page(stream, (struct fl_request_place){0}); /* G10 */
-    if (!stream->has_next_heartbeat)
-        return;
-    stream->has_next_heartbeat = false;
-    send_heartbeat(stream, stream->next_seq);
+    if (!await_round(stream, FL_FAST_BEAT_STREAM, on_heartbeat_round, reply))
+        finish_heartbeat(stream);
 }
 
 /* Only one heartbeat is pending at a time. Of later ones only the newest is sent: its
  * acknowledgement covers the others. */
 static void on_heartbeat(struct stream *stream, uint64_t seq)
 {
-    if (!stream->heartbeat.is_pending) {
+    if (!stream->heartbeat.is_pending && !fl_fast_beat_is_pending(&stream->beat) &&
+        !stream->owes_ack) {
         send_heartbeat(stream, seq);
         return;
     }
@@ -614,6 +676,16 @@ static void on_silence(struct fl_timer *timer, uint64_t at_ms)
 }
 
 static bool process_early(struct stream *stream);
+static void send_opening(struct stream *stream, const struct fl_request *request);
+
+/* Asks again, because the stream has missed the leader's notices since its first answer. */
+static void on_resume_round(struct fl_fast_beat *beat)
+{
+    struct stream *stream = FL_CONTAINER_OF(beat, struct stream, beat);
+    struct fl_request request = request_for(stream, FL_REQ_RESUME_SESSION);
+
+    send_opening(stream, &request);
+}
 
 static void on_opening_done(struct fl_routed_request *routed, enum fl_routed_result how,
                             const struct fl_reply *reply)
@@ -628,6 +700,9 @@ static void on_opening_done(struct fl_routed_request *routed, enum fl_routed_res
         stream_finish(stream, &outcome.status);
         return;
     }
+    if (!stream->is_new && stream->beat.done == NULL &&
+        await_round(stream, FL_FAST_BEAT_RESUME, on_resume_round, reply))
+        return;
     older = find_stream(stream->gateway, stream->session);
     if (older != NULL)
         stream_fail(older, FL_REASON_STREAM_REPLACED);

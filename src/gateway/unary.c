@@ -33,6 +33,8 @@ struct fl_unary {
     uint64_t started_ms;
     bool is_answered;         /* and waits for its receipt */
     struct fl_survey *survey; /* for STATUS of all nodes */
+    struct fl_fast_beat beat; /* these two for KEEP_ALIVE */
+    uint32_t ttl_ms;
 };
 
 /* --- Answers without a node --- */
@@ -63,6 +65,7 @@ static uint64_t now_ms(const struct fl_unary *unary)
 
 static void unary_free(struct fl_unary *unary)
 {
+    fl_fast_beat_deinit(&unary->beat);
     fl_caller_deinit(&unary->caller);
     free(unary->order);
     free(unary->elsewhere);
@@ -203,6 +206,47 @@ static bool must_confirm(const struct fl_unary *unary, const struct fl_reply *re
            (unary->type == FL_REQ_ACQUIRE && reply->answer == FL_ANS_GRANTED);
 }
 
+static void refuse_heartbeat(struct fl_unary *unary, enum fl_reason reason, const char *why)
+{
+    struct fl_outcome outcome;
+
+    fl_outcome_set_text(&outcome, reason, "%s (%s)",
+                        reason == FL_REASON_FAST_LOCK_LOST
+                            ? fl_reasons[reason].sentence
+                            : "the session is renewed, but its fast locks are not: retry",
+                        why);
+    unary_fail(unary, &outcome.status);
+    unary_free(unary);
+}
+
+static void on_beat_done(struct fl_fast_beat *beat)
+{
+    struct fl_unary *unary = FL_CONTAINER_OF(beat, struct fl_unary, beat);
+
+    if (beat->verdict != FL_FAST_RENEWED) {
+        refuse_heartbeat(unary,
+                         beat->verdict == FL_FAST_LOST ? FL_REASON_FAST_LOCK_LOST
+                                                       : FL_REASON_FAST_TIER_FAILED,
+                         beat->why);
+        return;
+    }
+    respond(unary,
+            &(struct fl_reply){.request_type = FL_REQ_KEEP_ALIVE, .session.ttl_ms = unary->ttl_ms});
+    unary_free(unary);
+}
+
+/* K5. False: the session has no fast locks, so the leader's answer is enough. */
+static bool await_round(struct fl_unary *unary, const struct fl_reply *reply)
+{
+    unary->ttl_ms = reply->session.ttl_ms;
+    unary->beat = (struct fl_fast_beat){.kind = FL_FAST_BEAT_CALL, .done = on_beat_done};
+    if (unary->gateway->fast != NULL)
+        return fl_fast_link_await_round(unary->gateway->fast, &unary->beat, reply);
+    if (reply->session.mark != 0)
+        refuse_heartbeat(unary, FL_REASON_FAST_TIER_FAILED, "this gateway has no Redis");
+    return reply->session.mark != 0;
+}
+
 static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
                     const struct fl_reply *reply)
 {
@@ -211,6 +255,8 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     bool wants_receipt;
 
     if (has_no_features(how, reply) || fl_outcome_of(&outcome, how, reply)) {
+        if (unary->type == FL_REQ_KEEP_ALIVE && await_round(unary, reply))
+            return;
         wants_receipt = unary->is_answered = must_confirm(unary, reply);
         respond(unary, reply);
         if (wants_receipt)

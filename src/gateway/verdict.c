@@ -75,6 +75,9 @@ static const struct kind
                    "replaced, restart its nodes without `confirm_placement`."},
     replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
+    redis_differs = {"REDIS_DIFFERS",
+                     "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. "
+                     "If two addresses lead to one server, write NAME=HOST:PORT."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
                    "Renew the certificate and replace its file. No restart is needed."},
@@ -385,6 +388,10 @@ static void review_leader(struct review *r)
         add_problem(r, WARNING, &move_open, "a move is open: its idle names cannot be acquired");
     if (leader->zone_warning[0] != '\0')
         add_problem(r, WARNING, &zones, leader->zone_warning);
+    for (size_t i = 0; i < leader->n_other_redis; i++)
+        add_problem(r, WARNING, &redis_differs,
+                    text_of(r, "%s, but the cluster uses %s: it refuses fast locks",
+                            leader->other_redis[i], leader->redis));
     if (!r->facts->has_rules)
         add_problem(r, NOTICE, &no_rules, "no access rules: any client has full access");
 }

@@ -83,7 +83,7 @@ static size_t size_of(const struct fl_command *command)
 {
     return COMMAND_BYTES_MAX + command->name.len + command->client.len + command->owner.len +
            command->rules.len + command->placement.len + command->actor.len + command->reason.len +
-           command->terms.value.len + command->terms.also.len;
+           command->terms.value.len + command->terms.also.len + command->redis.len;
 }
 
 void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
@@ -100,6 +100,7 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
     copy->owner = copy_text(batch, command->owner);
     copy->rules = copy_text(batch, command->rules);
     copy->placement = copy_text(batch, command->placement);
+    copy->redis = copy_text(batch, command->redis);
     copy->actor = copy_text(batch, command->actor);
     copy->reason = copy_text(batch, command->reason);
     copy->terms.value = copy_text(batch, command->terms.value);

@@ -24,10 +24,16 @@
 
 struct link {
     uint64_t id;
-    bool knows_level_2;      /* its gateway does */
-    struct fl_list pendings; /* pending.in_link */
-    struct fl_list streams;  /* live.in_stream_link */
-    struct fl_list watches;  /* watch.in_link */
+    bool knows_level_2, knows_level_3; /* its gateway does */
+    struct fl_list pendings;           /* pending.in_link */
+    struct fl_list streams;            /* live.in_stream_link */
+    struct fl_list watches;            /* watch.in_link */
+
+    /* For fast.c. */
+    struct fl_list in_node;
+    enum { GATEWAY_UNKNOWN, GATEWAY_OLD, GATEWAY_DECLARED } gateway;
+    struct fl_buf redis, name; /* as declared */
+    uint64_t last_cleanup;
 };
 
 struct pending {
@@ -220,6 +226,35 @@ void fl_node__lost_calls_begin(struct fl_node *node);
 /* Adds due cancels to the next entry. */
 void fl_node__lost_calls_cancel(struct fl_node *node);
 void fl_node__lost_calls_deinit(struct fl_node *node);
+
+/* --- Fast locks of gateways (fast.c) --- */
+
+struct fast_tier {
+    struct fl_list links; /* link.in_node, the oldest first */
+    bool is_mixed;        /* one of them is GATEWAY_OLD */
+    uint64_t used_ms;     /* when a gateway may last have used the Redis that counts */
+    uint64_t review_at_ms;
+    uint64_t told_term, told_changes; /* as last sent to gateways */
+    struct fl_map ended;              /* sessions whose keys may still exist */
+    struct fl_list unasked, asked;    /* the same: by their end; by their next request */
+    uint64_t n_cleanups;
+};
+
+void fl_node__fast_init(struct fl_node *node);
+void fl_node__fast_deinit(struct fl_node *node);
+/* On every node. */
+void fl_node__fast_flush(struct fl_node *node);
+void fl_node__fast_session_ended(struct fl_node *node, const struct fl_effect *effect);
+/* After each entry, and before its heartbeats are answered. */
+void fl_node__fast_applied(struct fl_node *node);
+void fl_node__fast_link_down(struct fl_node *node, struct link *link);
+/* A gateway uses this link. Does nothing if it knows level 3. */
+void fl_node__note_old_gateway(struct fl_node *node, struct link *link);
+void fl_node__push_redis(struct fl_node *node, struct link *link);
+void fl_node__add_mark(const struct link *link, const struct fl_session_info *info,
+                       struct fl_session_reply *reply);
+void fl_node__fast_status(const struct fl_node *node, struct fl_arena *arena,
+                          Fencelock__V1__StatusResponse__Node *status);
 
 /* --- Watches (watch.c) --- */
 
@@ -416,6 +451,9 @@ FL_SERVE(status);
 FL_SERVE(pong);
 FL_SERVE(hello);
 FL_SERVE(min_token);
+FL_SERVE(mark_session); /* also UNMARK_SESSION */
+FL_SERVE(declare_redis);
+FL_SERVE(cleaned_up);
 FL_SERVE(release_lease);
 
 /* Handles a new request, or one that was confirmed. Returns as fl_node_request(). */
@@ -485,6 +523,7 @@ struct fl_node {
     uint64_t next_slice_ms;
     struct rounds rounds;
     struct liveness liveness;
+    struct fast_tier fast;
     struct watches watches;
     struct history history;
     struct fl_list held;        /* pending.in_place */

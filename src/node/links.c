@@ -30,6 +30,7 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t id)
     fl_list_init(&link->pendings);
     fl_list_init(&link->streams);
     fl_list_init(&link->watches);
+    fl_list_append(&node->fast.links, &link->in_node);
     fl_map_insert(&node->links, fl_hash_mix64(id), link);
     fl_node__push_leader(node, link);
     fl_node__push_members(node, link);
@@ -40,8 +41,10 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t id)
 
 FL_SERVE(hello)
 {
-    (void)node;
     link->knows_level_2 = request->hello.format_level >= 2;
+    link->knows_level_3 = request->hello.format_level >= 3;
+    fl_node__note_old_gateway(node, link);
+    fl_node__push_redis(node, link);
 }
 
 static void link_free(struct fl_node *node, struct link *link)
@@ -55,6 +58,8 @@ static void link_free(struct fl_node *node, struct link *link)
         fl_node__live_set_stream(FL_CONTAINER_OF(at, struct live_session, in_stream_link), NULL);
     }
     fl_node__watch_end_all(node, link, NULL);
+    fl_buf_deinit(&link->redis);
+    fl_buf_deinit(&link->name);
     free(link);
 }
 
@@ -66,6 +71,7 @@ void fl_node_link_down(struct fl_node *node, uint64_t now_ms, uint64_t id)
     (void)now_ms;
     FL_REQUIRE(link != NULL);
     fl_map_remove(&node->links, fl_hash_mix64(id), link);
+    fl_node__fast_link_down(node, link);
     FL_LIST_EACH(at, &link->pendings)
     {
         fl_node__pending_lost(node, FL_CONTAINER_OF(at, struct pending, in_link));

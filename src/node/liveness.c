@@ -88,7 +88,10 @@ void fl_node__live_open(struct fl_node *node, struct fl_session_id id, uint32_t 
 static void acknowledge(struct fl_node *node, const struct live_session *live, struct pending *p)
 {
     struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_OK);
+    struct fl_session_info info;
 
+    if (fl_machine_session(node->machine, live->id, &info))
+        fl_node__add_mark(p->link, &info, &reply.session);
     reply.session.ttl_ms = live->ttl_ms;
     reply.session.must_resume =
         p->link->knows_level_2 && (live->is_stream_behind || live->stream_link != p->link);

@@ -1,6 +1,7 @@
 node_sources = files(
     'batch.c',
     'details.c',
+    'fast.c',
     'first_entry.c',
     'handlers.c',
     'history.c',

@@ -54,6 +54,7 @@ struct fl_node *fl_node_new(const struct fl_node_config *config, const struct fl
     fl_list_init(&node->liveness.due);
     fl_list_init(&node->liveness.expired);
     fl_list_init(&node->watches.due);
+    fl_node__fast_init(node);
     return node;
 }
 
@@ -67,6 +68,7 @@ void fl_node_free(struct fl_node *node)
     fl_node__liveness_deinit(node);
     fl_node__watches_deinit(node);
     fl_node__history_deinit(node);
+    fl_node__fast_deinit(node);
     fl_tenure_deinit(&node->tenure);
     fl_map_deinit(&node->waiters);
     fl_map_deinit(&node->quotas.reserved);
@@ -207,6 +209,7 @@ int fl_node_applied(struct fl_node *node, uint64_t now_ms, uint64_t index, uint6
         fl_node__lost_calls_begin(node);
         fl_node__process_held(node);
     }
+    fl_node__fast_applied(node);
     fl_node__rounds_serve(node);
     return FL_OK;
 }
@@ -273,6 +276,7 @@ static void serve_slice(struct fl_node *node)
 void fl_node_flush(struct fl_node *node, uint64_t now_ms)
 {
     set_now(node, now_ms);
+    fl_node__fast_flush(node);
     if (node->is_leader) {
         fl_node__liveness_flush(node);
         fl_node__quotas_flush(node);

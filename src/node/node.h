@@ -26,7 +26,11 @@
  *   N9  An acquire whose gateway is lost is cancelled after 10 s, unless it is repeated (L11).
  *       For a waiting lease, the state counts this time (I14).
  *   N10 Reads and watches get a limited time slice in each turn of the loop, so consensus and
- *   heartbeats never wait for them. */
+ *   heartbeats never wait for them.
+ *   N11 When a marked session ends, the leader asks a gateway to delete its fast locks, until one
+ *       confirms or they have expired.
+ *   N12 One Redis setting counts: at first that of the oldest gateway that has one. Another follows
+ *       only when no gateway has had it for 10 s, and for the TTL of each marked session. */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "node/internal.h"
+#include "protocol/feature.h"
 #include "protocol/page.h"
 #include "protocol/wire.h"
 
@@ -270,6 +271,9 @@ FL_SERVE(get_session)
         .info = {.ttl_ms = info.ttl_ms, .client = info.client, .owner = info.owner},
     };
 
+    if (link->knows_level_3 &&
+        fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
+        reply.info.lock_delay_ms = info.lock_delay_ms;
     fl_node__send_reply(node, link, &reply);
 }
 
@@ -312,6 +316,7 @@ FL_SERVE(resume)
         }
         n = (size_t)info.holds + info.waits;
         page->ttl_ms = info.ttl_ms;
+        fl_node__add_mark(link, &info, page);
         page->requests =
             fl_xcalloc(n < RESUME_PAGE_MAX ? n + 1 : RESUME_PAGE_MAX, sizeof *page->requests);
         page->more = fl_machine_page_requests(node->machine, request->session, RESUME_PAGE_MAX,
@@ -492,6 +497,7 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     status.lease_ids = stats.lease_ids;
     status.blocks = stats.blocks;
     status.grants = stats.grants;
+    fl_node__fast_status(node, arena, &status);
     status.memory_bytes = stats.memory;
     response.nodes = nodes;
     response.n_nodes = 1;

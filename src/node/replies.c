@@ -293,7 +293,7 @@ static void push_contended(struct fl_node *node, struct fl_str name)
 }
 
 /* --- Effects of the machine become replies and pushes. This runs during fl_machine_apply(), so it
- * may query the machine only for an ANSWER or a GRANT: fl_node__effects_done() does the rest. ---
+ * may query the machine only as core/machine.h allows: fl_node__effects_done() does the rest. ---
  */
 
 static uint32_t clamp_ms(uint64_t ms)
@@ -551,6 +551,8 @@ static void record_effect(struct fl_node *node, const struct fl_effect *effect)
         fl_node__watch_record(node, effect);
     if (effect->type == FL_EFF_HOLD_END)
         fl_node__history_add(node, effect);
+    if (effect->type == FL_EFF_SESSION_END)
+        fl_node__fast_session_ended(node, effect);
 }
 
 static void on_session_end(struct fl_node *node, const struct fl_effect *effect)

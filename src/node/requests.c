@@ -510,6 +510,7 @@ FL_SERVE(keep_alive)
     struct pending *p = fl_node__pending_new(node, link, request);
     struct live_session *live = fl_node__live_session(node, request->session);
 
+    fl_node__note_old_gateway(node, link); /* one of level 1 sends no HELLO */
     if (has_names_of_successor(node, request->session)) {
         fl_node__answer_plain(node, p, FL_ANS_SESSION_NOT_FOUND);
         return;

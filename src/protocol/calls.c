@@ -565,6 +565,10 @@ const struct fl_call fl_calls[FL_REQ_LAST + 1] = {
     /* Sent by processes of the cluster only. */
     [FL_REQ_AWAIT_SESSION_END] = {.way = READS, 0, UNLIMITED, FL_CALL_KEEPS},
     [FL_REQ_GET_SESSION] = {.way = READS, 0, UNLIMITED},
+    [FL_REQ_MARK_SESSION] = {.way = WRITES, 0, UNLIMITED},
+    [FL_REQ_UNMARK_SESSION] = {.way = WRITES, 0, UNLIMITED},
+    [FL_REQ_DECLARE_REDIS] = {.way = ANYWHERE, 0, UNLIMITED},
+    [FL_REQ_CLEANED_UP] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_PING] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_MIN_TOKEN] = {.way = ANYWHERE, 0, UNLIMITED},
     [FL_REQ_HELLO] = {.way = ANYWHERE, 0, UNLIMITED},

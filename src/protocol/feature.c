@@ -19,6 +19,7 @@ static const struct {
     [FL_FEATURE_KEPT_PLACES] = {"kept_places", 3},
     [FL_FEATURE_LONG_WAITS] = {"long_waits", 3},
     [FL_FEATURE_TAKE] = {"take", 3},
+    [FL_FEATURE_FAST_ROUNDS] = {"fast_rounds", 3},
 };
 
 bool fl_feature_is_available(enum fl_feature feature, uint32_t level)

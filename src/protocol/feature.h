@@ -21,6 +21,7 @@ enum fl_feature {
     FL_FEATURE_KEPT_PLACES, /* by a lease without a call, and by a chain of newest-only waits */
     FL_FEATURE_LONG_WAITS,  /* above FL_TERMS_BASIC_WAIT_MS_MAX */
     FL_FEATURE_TAKE,        /* several permits at once */
+    FL_FEATURE_FAST_ROUNDS, /* heartbeats renew fast locks, at any gateway */
     FL_FEATURE_COUNT,
 };
 

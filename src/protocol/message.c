@@ -150,6 +150,18 @@ static void code_min_token(struct fl_codec *c, struct fl_request *q)
     fl_codec_varint(c, &q->min_token.floor);
 }
 
+static void code_mark_request(struct fl_codec *c, struct fl_request *q)
+{
+    fl_session_id_code(c, &q->session);
+    fl_codec_varint(c, &q->mark.ended);
+}
+
+static void code_redis(struct fl_codec *c, struct fl_request *q)
+{
+    fl_codec_str(c, &q->redis.setting, FL_REDIS_SETTING_MAX);
+    fl_codec_str(c, &q->redis.gateway, FL_REDIS_SETTING_MAX);
+}
+
 /* All other types contain their protobuf message. */
 static void (*const request_codes[FL_REQ_LAST + 1])(struct fl_codec *c, struct fl_request *q) = {
     [FL_REQ_OPEN_SESSION] = code_open,
@@ -168,6 +180,10 @@ static void (*const request_codes[FL_REQ_LAST + 1])(struct fl_codec *c, struct f
     [FL_REQ_GET_SESSION] = code_session,
     [FL_REQ_HELLO] = code_hello,
     [FL_REQ_MIN_TOKEN] = code_min_token,
+    [FL_REQ_MARK_SESSION] = code_mark_request,
+    [FL_REQ_UNMARK_SESSION] = code_mark_request,
+    [FL_REQ_DECLARE_REDIS] = code_redis,
+    [FL_REQ_CLEANED_UP] = code_session,
 };
 
 bool fl_request_has_body(enum fl_request_type type)
@@ -265,16 +281,27 @@ static bool has_slots(const struct fl_session_reply *reply)
     return false;
 }
 
+static void code_mark(struct fl_codec *c, struct fl_session_reply *reply)
+{
+    if (!has_tail(c, reply->mark != 0))
+        return;
+    fl_codec_varint(c, &reply->mark);
+    fl_codec_varint32(c, &reply->lock_delay_ms);
+    if (reply->mark == 0)
+        c->from->failed = true;
+}
+
 static void code_slots(struct fl_codec *c, struct fl_session_reply *reply)
 {
-    if (!has_tail(c, has_slots(reply)))
+    if (!has_tail(c, has_slots(reply) || reply->mark != 0))
         return;
     for (size_t i = 0; i < reply->n_requests; i++) {
         fl_codec_bool(c, &reply->requests[i].has_slot);
         if (reply->requests[i].has_slot)
             fl_codec_varint32(c, &reply->requests[i].slot);
     }
-    if (!has_slots(reply))
+    code_mark(c, reply);
+    if (!has_slots(reply) && reply->mark == 0)
         c->from->failed = true;
 }
 
@@ -288,9 +315,10 @@ static void code_session_reply(struct fl_codec *c, enum fl_request_type type,
         fl_codec_bool(c, &reply->more);
         code_place(c, &reply->place);
         code_slots(c, reply);
-    } else if (type == FL_REQ_KEEP_ALIVE && has_tail(c, reply->must_resume)) {
+    } else if (type == FL_REQ_KEEP_ALIVE && has_tail(c, reply->must_resume || reply->mark != 0)) {
         fl_codec_bool(c, &reply->must_resume);
-        if (!reply->must_resume)
+        code_mark(c, reply);
+        if (!reply->must_resume && reply->mark == 0)
             c->from->failed = true;
     }
 }
@@ -307,6 +335,18 @@ static void code_acquired(struct fl_codec *c, enum fl_answer answer, struct fl_a
     fl_codec_varint(c, &reply->holder.token);
     fl_codec_varint32(c, &reply->holder.held_for_ms);
     code_tail(c, answer == FL_ANS_SET_SPLIT ? &reply->split : &reply->details);
+}
+
+static void code_info(struct fl_codec *c, struct fl_reply *reply)
+{
+    fl_codec_varint32(c, &reply->info.ttl_ms);
+    fl_codec_str(c, &reply->info.client, FL_MESSAGE_STR_MAX);
+    fl_codec_str(c, &reply->info.owner, FL_MESSAGE_STR_MAX);
+    if (!has_tail(c, reply->info.lock_delay_ms != 0))
+        return;
+    fl_codec_varint32(c, &reply->info.lock_delay_ms);
+    if (reply->info.lock_delay_ms == 0)
+        c->from->failed = true;
 }
 
 static void code_leader(struct fl_codec *c, struct fl_leader_report *leader)
@@ -367,9 +407,7 @@ static void code_reply(struct fl_codec *c, struct fl_reply *reply)
         code_session_reply(c, reply->request_type, &reply->session);
         break;
     case FL_REPLY_HAS_INFO:
-        fl_codec_varint32(c, &reply->info.ttl_ms);
-        fl_codec_str(c, &reply->info.client, FL_MESSAGE_STR_MAX);
-        fl_codec_str(c, &reply->info.owner, FL_MESSAGE_STR_MAX);
+        code_info(c, reply);
         break;
     case FL_REPLY_HAS_LEADER:
         code_leader(c, &reply->leader);
@@ -508,6 +546,15 @@ static void code_push(struct fl_codec *c, struct fl_push *push)
     case FL_PUSH_LARGE_PLACEMENT:
         fl_codec_varint(c, &push->placement.cluster_id);
         fl_codec_str(c, &push->placement.table, FL_PLACEMENT_BYTES_MAX);
+        break;
+    case FL_PUSH_REDIS:
+        fl_codec_varint(c, &push->redis.term);
+        fl_codec_str(c, &push->redis.setting, FL_REDIS_SETTING_MAX);
+        fl_codec_bool(c, &push->redis.is_mixed);
+        break;
+    case FL_PUSH_CLEAN_UP:
+        fl_session_id_code(c, &push->cleanup.session);
+        fl_codec_varint32(c, &push->cleanup.delay_ms);
         break;
     case FL_PUSH_PREDECESSORS:
         FL_UNREACHABLE(); /* encoded as a PLACEMENT */

@@ -70,8 +70,13 @@ enum fl_request_type {
     /* From `fencelock init`. Any node answers: with the token counter and the index of its state,
      * which is 0 before the cluster's first entry. */
     FL_REQ_MIN_TOKEN = 39,
+    /* From level 3, for fast locks. */
+    FL_REQ_MARK_SESSION = 40, /* the answer has the session's mark as its token */
+    FL_REQ_UNMARK_SESSION = 41,
+    FL_REQ_DECLARE_REDIS = 42, /* to each node; not answered */
+    FL_REQ_CLEANED_UP = 43,    /* after FL_PUSH_CLEAN_UP; not answered */
 };
-#define FL_REQ_LAST FL_REQ_MIN_TOKEN
+#define FL_REQ_LAST FL_REQ_CLEANED_UP
 
 /* A node sends a watch this many events, then waits. Each WATCH_MORE acknowledges half as many, and
  * allows as many more. */
@@ -145,6 +150,13 @@ struct fl_request {
         struct {
             fl_token floor; /* if this node writes the cluster's first entry: tokens are above it */
         } min_token;
+        struct {
+            uint64_t ended; /* the last mark whose list is sealed; 0: none */
+        } mark;             /* MARK_SESSION, UNMARK_SESSION */
+        struct {
+            struct fl_str setting; /* empty: no Redis */
+            struct fl_str gateway; /* its name, for operators */
+        } redis;
         struct {
             struct fl_str packed;
             const ProtobufCMessage *message; /* unpacked and checked by fl_call_open() */
@@ -228,6 +240,9 @@ struct fl_session_reply {
     struct fl_session_id id;
     uint32_t ttl_ms;
     bool must_resume; /* for KEEP_ALIVE, from level 2: a stream on this link may lack news (G10) */
+    /* For KEEP_ALIVE and RESUME_SESSION, from level 3: the session may have fast locks. */
+    uint64_t mark;
+    uint32_t lock_delay_ms; /* with a mark */
 
     /* For RESUME_SESSION: */
     struct fl_reply_request *requests; /* holds, then waits; owned (fl_reply_deinit) */
@@ -264,6 +279,7 @@ struct fl_reply {
         struct {
             uint32_t ttl_ms;
             struct fl_str client, owner;
+            uint32_t lock_delay_ms; /* from level 3 */
         } info;
         struct fl_leader_report leader;
         struct {
@@ -302,11 +318,14 @@ enum fl_push_type {
     /* As RULES. A gateway of level 1 would ignore these rules: this type closes its link. */
     FL_PUSH_LARGE_RULES = 12,
     FL_PUSH_LARGE_PLACEMENT = 13, /* as PLACEMENT, for the same reason */
+    /* From the leader, to gateways of level 3: */
+    FL_PUSH_REDIS = 14,    /* which Redis counts, once any gateway has had one */
+    FL_PUSH_CLEAN_UP = 15, /* delete the fast locks of an ended session */
     /* The clusters that this one was restored from, before its PLACEMENT. It is encoded as the
      * PLACEMENT of cluster 0, which a gateway of level 1 ignores. */
     FL_PUSH_PREDECESSORS,
 };
-#define FL_PUSH_LAST FL_PUSH_LARGE_PLACEMENT /* of the encoded types */
+#define FL_PUSH_LAST FL_PUSH_CLEAN_UP /* of the encoded types */
 
 /* About one session. A type leaves zero what it does not have. */
 struct fl_notice {
@@ -363,6 +382,15 @@ struct fl_push {
         struct {
             struct fl_str ids; /* this cluster's and those of its predecessors, as text */
         } predecessors;
+        struct {
+            uint64_t term;
+            struct fl_str setting; /* empty: none */
+            bool is_mixed;         /* a gateway of a lower level is connected */
+        } redis;
+        struct {
+            struct fl_session_id session;
+            uint32_t delay_ms; /* the rest of its lock delay */
+        } cleanup;
     };
 };
 

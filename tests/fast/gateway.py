@@ -56,7 +56,7 @@ class Gateway(unittest.TestCase):
         self.assertEqual((lost.name, lost.fast_token, lost.request_id, lost.cause), ("b", token, 7, lock_pb2.FORGOTTEN))
         holder.leave()
 
-    def test_locks_end_with_their_session_and_stay_with_their_gateway(self):
+    def test_locks_end_with_their_session_and_follow_it_to_another_gateway(self):
         session = self.bed.lock(1).create_session(ttl_ms=60000)
         self.assertTrue(self.bed.lock(1).Acquire(session_id=session, name="c", tier=FAST).granted)
         self.bed.lock(2).CloseSession(session_id=session)
@@ -72,11 +72,11 @@ class Gateway(unittest.TestCase):
         again = Stream(self.bed, 1, resume=stream.id)
         self.assertEqual([h.fast_token for h in again.opened.holds], [token])
         elsewhere = Stream(self.bed, 2, resume=stream.id)
-        self.assertEqual(list(elsewhere.opened.holds), [])
-        again.acquire("c", 2)  # for all that the first gateway knows, the client is still there
-        self.assertFalse(again.hear("acquired").response.granted)
+        self.assertEqual([h.fast_token for h in elsewhere.opened.holds], [token])
         again.leave()
-        wait_for(lambda: self.is_free("c"), "the first gateway to give it back")
+        elsewhere.say(release=lock_pb2.ReleaseRequest(name="c", fast_token=token, request_id=2))
+        elsewhere.hear("released")
+        self.assertTrue(self.is_free("c"))
         elsewhere.leave()
 
     def test_a_former_gateway_does_not_delete_the_key_of_a_repeated_request(self):
@@ -87,7 +87,7 @@ class Gateway(unittest.TestCase):
         present.acquire("repeated", 1, wait_ms=60000)
         former.leave()
         second = present.hear("acquired").response.fast_token
-        self.assertGreater(second, first)
+        self.assertEqual(second, first)
         self.assertEqual(self.redis("GET", LOCK + "repeated").split()[3], str(second))
         present.leave()
 

@@ -190,10 +190,12 @@ class Faults(unittest.TestCase):
         calls = [(session, self.bed.lock(i).future("Acquire", session_id=session.id, name="L", tier=FAST, wait_ms=60000,
                                                    request_id=r + 1, timeout=70))
                  for r in range(25) for i in self.ways for session in sessions[i]]
-        wait_for(lambda: self.redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == 2, "both gateways to listen")
+        wait_for(lambda: len(self.redis("PUBSUB", "CHANNELS", "fencelock:free:L?*")) == 2, "both gateways to listen")
         for _, call in calls[:120]:
             call.cancel()
         left = calls[120:]
+        # A grant that meets its cancel would keep the key for two TTLs.
+        wait_for(lambda: len(self.redis("KEYS", LOCK + "L?queue:*")) == len(left), "the others to leave the queue")
         self.redis("CLIENT", "KILL", "TYPE", "pubsub")
         self.release(holder, token)  # and the notification is lost
         for _ in range(5):
@@ -204,7 +206,7 @@ class Faults(unittest.TestCase):
             self.assertEqual(self.release(session, token)[0], grpc.StatusCode.OK)
         for session in sessions[1] + sessions[2]:
             session.close()
-        wait_for(lambda: self.redis("KEYS", "*") == ["fencelock:token"], "what they got to be given back")
+        wait_for(lambda: sorted(self.redis("KEYS", "*")) == ["fencelock:strict", "fencelock:token"], "what they got to be given back")
         wait_for(lambda: self.redis("PUBSUB", "CHANNELS", "fencelock:free:*") == [], "the last listener to go")
 
     def test_a_failover_before_replication_causes_two_holders(self):

@@ -15,6 +15,9 @@ foreach name, spec : {
     'fast_failover': ['failover.py', 'redis-server'],
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],
+    'fast_sessions': ['restarts.py', 'redis-server', 'Ends'],
+    'fast_one_redis': ['restarts.py', 'redis-server', 'OneRedis'],
+    'fast_restarts_long': ['restarts.py', 'redis-server', 'RollingRestart'],
     'fast_tls': ['redis_tls.py', 'redis-server'],
     'fast_cluster': ['redis_cluster.py', 'redis-server', 'Slots'],
     'fast_settings': ['redis_settings.py', 'redis-server', 'Settings'],
@@ -31,6 +34,11 @@ foreach name, spec : {
         depends: fast_programs + [fencelockd, fencelock_tool],
         suite: name.endswith('_long') ? ['fast', 'long'] : ['fast'], protocol: 'exitcode', timeout: 300, priority: 30)
 endforeach
+test('fast_upgrade', python,
+    args: [files('restarts.py'), 'Upgrade'],
+    env: rig_environment,
+    depends: fast_programs + [fencelockd, fencelock_tool],
+    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
 test('fast_released_client', python,
     args: files('../releases/released_fast_client.py'),
     env: rig_environment,

@@ -51,7 +51,7 @@ class Settings(Case):
         self.assertEqual(self.actor(url).refusal("L")[1], "HELD")
         self.assertEqual([item.name for item in bed.lock(1).List(tier=FAST).items], ["L"])
         redis("SELECT", 3)
-        self.assertEqual(sorted(redis("KEYS", "*")), ["a:fencelock:lock:L", "a:fencelock:token"])
+        self.assertEqual(sorted(redis("KEYS", "*")), ["a:fencelock:lock:L", "a:fencelock:strict", "a:fencelock:token"])
         self.assertEqual(bed.lock(1).GetFastTier().redis, [])
         self.assertNotIn("w=rd", bed.log(1) + str(bed.lock(1).GetFastTier()) + str(self.metrics()))
 
@@ -262,8 +262,10 @@ class Changes(Case):
     def test_a_moving_slot_is_named_through_a_gateway(self):
         cluster = self.enterContext(RedisCluster(primaries=2))
         endpoints = self.bed(cluster.addresses).endpoints()
-        self.actor(cluster.address).acquire("R")
+        actor = self.actor(cluster.address)
+        actor.acquire("R")
         source, _, slot = cluster.find("R")
+        actor.release("R")
         cluster.begin_move(slot, source, cluster.other_than(source))
         self.assertIn("a slot is moving", run("gateway", endpoints).stderr)
 

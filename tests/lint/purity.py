@@ -58,7 +58,7 @@ def complaints(archive, below, allowed, files=(), borders=()):
 
 
 def archive_of(layer):
-    name = "client-pure" if layer == "client" else layer
+    name = f"{layer}-pure" if layer in ("client", "gateway") else layer
     return os.path.join(BUILD, "src", layer, f"libfencelock-{name}.a")
 
 
@@ -83,7 +83,7 @@ class Purity(unittest.TestCase):
 
     def test_the_pure_files_of_other_layers_ask_for_nothing(self):
         layers = [name for name in self.rules.sections() if "pure_files" in self.rules[name]]
-        self.assertEqual(layers, ["raft", "client"])
+        self.assertEqual(layers, ["raft", "gateway", "client"])
         for layer in layers:
             rules = self.rules[layer]
             self.assertLessEqual(set(rules["pure_files"].split()), {source_of(name) for name in objects(archive_of(layer))})

@@ -52,6 +52,7 @@ struct session {
     struct fl_session_id id;
     struct text client, owner;
     uint32_t ttl_ms, delay_ms, silence_ms;
+    uint64_t mark;
     uint64_t opened_ms, died; /* died: the how-manieth */
     enum fl_cause cause;
     struct past past[FL_REQUESTS_REMEMBERED]; /* oldest first */
@@ -96,6 +97,8 @@ struct closing {
 };
 
 struct model {
+    uint64_t marks, redis_changes;
+    bool has_redis;
     struct session sessions[SESSIONS_MAX];
     struct claim claims[CLAIMS_MAX];
     struct closing closings[CLOSINGS_MAX];
@@ -1200,6 +1203,30 @@ static void end_session(struct model *m, struct session *s, const struct fl_comm
     reap(m);
 }
 
+static void apply_mark(struct model *m, struct session *s, const struct fl_command *c)
+{
+    if (s->is_lease) {
+        answer(m, c, FL_ANS_SESSION_NOT_FOUND, 0);
+        return;
+    }
+    if (c->type == FL_CMD_UNMARK_SESSION)
+        s->mark = s->mark == c->serial ? 0 : s->mark;
+    else if (c->serial >= s->mark)
+        s->mark = ++m->marks;
+    answer(m, c, FL_ANS_OK, s->mark);
+}
+
+static void apply_redis(struct model *m, const struct fl_command *c)
+{
+    if (c->serial == m->redis_changes) {
+        EACH(s, m->sessions)
+        s->mark = m->has_redis ? 0 : s->mark;
+        m->redis_changes++;
+        m->has_redis = c->redis.len != 0;
+    }
+    answer(m, c, FL_ANS_OK, 0);
+}
+
 static void apply_in_session(struct model *m, struct session *s, const struct fl_command *c)
 {
     switch (c->type) {
@@ -1211,6 +1238,10 @@ static void apply_in_session(struct model *m, struct session *s, const struct fl
         break;
     case FL_CMD_CANCEL:
         apply_cancel(m, s, c);
+        break;
+    case FL_CMD_MARK_SESSION:
+    case FL_CMD_UNMARK_SESSION:
+        apply_mark(m, s, c);
         break;
     case FL_CMD_CLOSE_SESSION:
         end_session(m, s, c, FL_CAUSE_CLOSED);
@@ -1254,6 +1285,8 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
         answer(m, c, FL_ANS_STALE_TERM, 0);
     } else if (c->type == FL_CMD_END_SESSION) {
         end_session(m, s, c, FL_CAUSE_ENDED);
+    } else if (c->type == FL_CMD_SET_REDIS) {
+        apply_redis(m, c);
     } else if (c->type == FL_CMD_SET_LEASE_MAX) {
         m->lease_max_ms = c->terms.lease_ms;
         answer(m, c, FL_ANS_OK, 0);

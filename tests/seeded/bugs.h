@@ -176,6 +176,12 @@
     X(NODE_JUDGES_NOBODY, "the leader does not check the access rules (A1)")                       \
     X(NODE_ANYBODYS_SESSION, "a session is used by another identity (A3)")                         \
     X(GATEWAY_FAST_OUTLIVES_SESSION, "a lock in Redis is kept for a session that is gone (K1)")    \
+    X(GATEWAY_FAST_DELETES_WITH_STREAM, "the end of a stream deletes its session's keys (K1)")     \
+    X(GATEWAY_FAST_UNDO_DELETES, "an undone call deletes the key of its repetition (K3)")          \
+    X(GATEWAY_FAST_LATE_LISTING, "a grant is answered however old its key is (K3)")                \
+    X(GATEWAY_FAST_LOSS_IS_SILENT, "a round passes over a key that is gone (K4)")                  \
+    X(GATEWAY_FAST_NO_ROUND, "a heartbeat is acknowledged without a good round (K5)")              \
+    X(GATEWAY_FAST_ACK_BEFORE_NOTICE, "a stream gets the acknowledgement before its losses (K5)")  \
     X(GATEWAY_FAST_KEY_TOO_SHORT, "a key ends while its client believes in it (K2)")               \
     X(GATEWAY_RESENDS_WHOLE_WAIT, "a wait begins anew with each leader (C04)")                     \
     X(GATEWAY_RESENDS_AS_NEW, "what is sent again is a new request (C02, L10)")                    \
@@ -190,7 +196,7 @@
     X(GATEWAY_ZERO_MEANS_ABSENT, "a ttl of zero is taken for the default (C29)")                   \
     X(GATEWAY_NAME_ENDS_AT_ZERO_BYTE, "a name is cut at a zero byte (C30)")                        \
     X(GATEWAY_CREDENTIALS_LAST, "a credential that has expired is good for ever (C67)")            \
-    X(GATEWAY_FAST_FOR_ALL, "in Redis everybody may take anything (K5, A1)")                       \
+    X(GATEWAY_FAST_FOR_ALL, "in Redis everybody may take anything (K7, A1)")                       \
     X(CLIENT_ASKS_AGAIN_AT_ONCE, "a cluster that has no room is asked all the time")               \
     X(CLIENT_BELIEF_FROM_RECEIPT, "belief counts from the answer, not from the send (T6)")         \
     X(CLIENT_ANY_ACK_COUNTS, "an acknowledgement of another heartbeat counts (T6)")                \

@@ -273,39 +273,15 @@ TEST_WITH(a_grant_that_arrives_too_late_is_requested_again, struct sim *sim)
     assert_int_equal(sim->tier.counts.late_grants, 1);
 }
 
-TEST_WITH(an_owner_can_set_the_minimum_remaining_lease, struct sim *sim)
+TEST_WITH(a_key_with_a_lock_delay_is_not_deleted_after_its_lease, struct sim *sim)
 {
-    struct fl_fast_hold *hold;
-
-    hold = acquire(sim, "L", 20000);
-    hold->least_ms = BELIEF - 1000;
-    up(sim, FL_FAST_CONN_COMMANDS);
-    sim->now += 1001;
-    ours(sim, 7);
-    expect(sim, "connect ask\nacquire L#1\nacquire L#1\n");
-    sim->now += 400;
-    ours(sim, 7);
-    expect(sim, "#1 granted 7\n");
-}
-
-TEST_WITH(a_key_stays_for_the_minimum_lease_after_the_loss_is_reported, struct sim *sim)
-{
-    acquire(sim, "L", 0)->least_ms = 4000;
+    acquire(sim, "L", 0)->outlast_ms = 4000;
     up(sim, FL_FAST_CONN_COMMANDS);
     ours(sim, 7);
-    until(sim, 3000);
-    ours(sim, 0);
-    expect(sim, "connect ask\nacquire L#1\n#1 granted 7\nrenew L#1\n");
-    until(sim, 3000 + BELIEF - 4001);
-    expect(sim, "renew L#1\ndrop ask: request timeout\nconnect ask\n");
-    until(sim, 3000 + BELIEF - 4000);
-    expect(sim, "#1 lost: lease\n");
-    up(sim, FL_FAST_CONN_COMMANDS);
-    until(sim, 3000 + BELIEF - 1);
-    expect(sim, "");
-    until(sim, 3000 + BELIEF);
-    ours(sim, 0);
-    expect(sim, "release L#1\n#1 done\n");
+    until(sim, 1000 + BELIEF - 1);
+    sim->said[0] = '\0';
+    until(sim, 1000 + BELIEF + 1);
+    expect(sim, "#1 lost: lease\n#1 done\n");
 }
 
 TEST_WITH(holds_are_renewed_every_third_of_the_ttl, struct sim *sim)

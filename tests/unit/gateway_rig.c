@@ -288,7 +288,8 @@ static void on_send(void *ctx, const void *data, size_t len)
     assert_int_equal(kept_request->bytes[0], FL_LINK_REQUEST);
     assert_int_equal(fl_request_decode(kept_request->bytes + 1, len - 1, &kept_request->request),
                      FL_OK);
-    if (kept_request->request.type == FL_REQ_HELLO)
+    if (kept_request->request.type == FL_REQ_HELLO ||
+        kept_request->request.type == FL_REQ_DECLARE_REDIS)
         free(kept_request->bytes);
     else
         rig->n_requests++;

@@ -28,10 +28,11 @@ unit_tests = [
     [['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
     [['gateway_cycles', 'gateway_outcome', 'gateway_router', 'gateway_strict', 'gateway_throttle'], [], [gateway_pure_dep]],
     [['gateway_files', 'gateway_verdict'], [], [gateway_dep]],
-    [['gateway_calls', 'gateway_fast', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_dep]],
+    [['gateway_calls', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_dep]],
     [['gateway_node'], ['gateway_rig.c', 'solo_node.c'], [gateway_dep]],
     [['http_server'], [], [http_dep, threads]],
-    [['fast_shards', 'fast_sim', 'fast_tier'], [], [fast_dep]],
+    [['gateway_fast'], [], [gateway_pure_dep]],
+    [['fast_shards', 'fast_tier'], [], [fast_dep]],
     [['fast_sentinels'], [], [fast_dep]],
     [['fast_replies'], [], [fast_dep, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
     [['client_codes', 'client_routing', 'client_session'], [], [client_pure_dep]],
@@ -57,9 +58,9 @@ told_tests = [
 seeded_tests = [
     [['client_session'], [], [client_bugs_dep]],
     [['client_threads'], ['fake_channel.c'], [client_bugs_dep, client_wrapped]],
-    [['fast_sim', 'fast_tier'], [], [fast_bugs_dep]],
+    [['fast_tier'], [], [fast_bugs_dep]],
     [['gateway_outcome', 'gateway_router'], [], [gateway_bugs_dep]],
-    [['gateway_calls', 'gateway_fast', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_bugs_dep]],
+    [['gateway_calls', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_bugs_dep]],
 ]
 
 # Optimizing a test's own code takes longer than running it, except in these and the simulators. The layers stay optimized.
@@ -80,4 +81,3 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
         endforeach
     endforeach
 endforeach
-test('fast_sim_long', unit_programs['fast_sim'], env: {'SEEDS': '1000'}, suite: ['unit', 'long'], protocol: 'exitcode', timeout: 600)

@@ -52,6 +52,14 @@ struct fl_request sample_request(enum fl_request_type type)
     case FL_REQ_MIN_TOKEN:
         q.min_token.floor = FL_TOKEN_MAX;
         break;
+    case FL_REQ_MARK_SESSION:
+    case FL_REQ_UNMARK_SESSION:
+        q.mark.ended = 1234567;
+        break;
+    case FL_REQ_DECLARE_REDIS:
+        q.redis.setting = FL_STR("(a text)");
+        q.redis.gateway = FL_STR("node 1");
+        break;
     default:
         q.body.packed = FL_STR("(a message)");
     }
@@ -161,6 +169,15 @@ struct fl_push sample_push(enum fl_push_type type)
     case FL_PUSH_LARGE_PLACEMENT:
         push.placement.cluster_id = 9;
         push.placement.table = FL_STR("(a text)");
+        break;
+    case FL_PUSH_REDIS:
+        push.redis.term = 5;
+        push.redis.setting = FL_STR("(a text)");
+        push.redis.is_mixed = true;
+        break;
+    case FL_PUSH_CLEAN_UP:
+        push.cleanup.session = SAMPLE_SESSION;
+        push.cleanup.delay_ms = 15000;
         break;
     case FL_PUSH_PREDECESSORS:
         push.predecessors.ids = FL_STR("(a text)");

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/lease.h"
 #include "fake_system.h"
+#include "fast_tier.h"
 
 /* The checker stores this many requests per session. */
 #define REQUESTS_PER_SESSION (CHECKER_REQUESTS_MAX - 80)
@@ -132,7 +133,7 @@ void __wrap_fl_session_step(struct fl_session *session, const struct fl_session_
         app->lost_us = now_us(app);
     __real_fl_session_step(session, event);
     s->n_asked += event->type == FL_SESSION_EV_ACQUIRE;
-    if (event->type == FL_SESSION_EV_ACQUIRE && s->number != 0)
+    if (event->type == FL_SESSION_EV_ACQUIRE && s->number != 0 && app->fast == NULL)
         checker_asked(app->checker, s->number, event->request->id, event->request->wait_ms);
     broken = fl_session__check(session);
     if (broken != NULL)
@@ -146,7 +147,7 @@ static void note_released(struct app_session *s,
 {
     const struct app_release *release = &s->releases[released->request_id % APP_RELEASES_MAX];
 
-    if (release->request_id == released->request_id)
+    if (release->request_id == released->request_id && s->app->fast == NULL)
         checker_released(s->app->checker, s->number, release->token, released->response->log_index,
                          release->asked_us);
 }
@@ -185,6 +186,7 @@ int __wrap_fl_wire_deliver(struct fl_session *session, uint64_t now_ms, const ui
     fencelock__v1__open_session_response__free_unpacked(response, NULL);
     if (__real_fl_wire_deliver(session, now_ms, data, len) < 0)
         timeline_fail(s->app->process.time, "%s received an invalid message", s->app->process.name);
+    fast_tier_check(s->app->fast);
     return FL_OK;
 }
 
@@ -229,6 +231,7 @@ static void open_client(struct app *app)
                                                 .ttl_ms = app->config->ttl_ms,
                                                 .lock_delay_ms = app->config->lock_delay_ms},
                                        .timeout_ms = app->config->timeout_ms,
+                                       .redis.uses_gateway = !app->is_direct,
                                        .on_change = on_change};
     fl_home__init(&app->service);
     FL_REQUIRE(fl_home__start(&app->service, app->endpoints,
@@ -242,6 +245,12 @@ static void free_client(struct app *app)
     fake_system_enter(&app->process);
     fl_call__stop_all(&app->service);
     fl_home__disconnect(&app->service);
+    if (app->fast != NULL) { /* it has crashed */
+        app->service.timeout_ms = 0;
+        fl_direct__stop(app->sessions[0].cluster);
+        gateway_host__loop_flush(&app->loop);
+        fl_direct__free(app->sessions[0].cluster);
+    }
     fl_home__deinit(&app->service);
     app->n_sessions = 0;
     alarm_set(&app->reopen, UINT64_MAX);
@@ -270,7 +279,7 @@ bool app__closes(struct app *app)
 
     for (unsigned i = 0; i < app->n_sessions; i++)
         closes |= app->sessions[i].n_asked > REQUESTS_PER_SESSION;
-    if (!closes)
+    if (!closes || app->fast != NULL)
         return false;
     timeline_tell(app->process.time, "%s closes its client", app->process.name);
     app->service.is_stopping = true;
@@ -341,6 +350,7 @@ void app_wake(struct app *app)
         return;
     app->process.paused_until_us = 0;
     wake_if_due(&app->loop.alarm);
+    wake_if_due(&app->loop.end_of_turn);
     wake_if_due(&app->reopen);
     for (unsigned i = 0; i < n_workers(app); i++) {
         wake_if_due(&app->workers[i].timer);

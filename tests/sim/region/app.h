@@ -5,6 +5,7 @@
 #ifndef FL_TESTS_SIM_APP_H
 #define FL_TESTS_SIM_APP_H
 
+#include "client/direct.h"
 #include "client/home.h"
 #include "client/lease.h"
 #include "fence.h"
@@ -61,6 +62,7 @@ struct app_worker {
     struct fl_client_request wanted;
     struct fl_hold hold;
     struct fl_lease lease;
+    struct fl_direct_hold direct;
     struct alarm timer;           /* of the hold */
     enum fl_hold_state seen;      /* the last state of the hold */
     uint32_t number;              /* of the session or lease that has granted the lock */
@@ -84,6 +86,8 @@ struct app {
     const struct app_config *config;
     bool takes_leases; /* with one worker, instead of sessions; set it before the start */
     unsigned n_leases;
+    struct fast_tier *fast; /* which checks its locks, all fast ones; NULL: they are strict */
+    bool is_direct;
 
     struct fl_loop loop;
     struct fl_service service;

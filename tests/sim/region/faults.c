@@ -96,12 +96,11 @@ static void crash_some(struct region *g)
 static void on_gateway_restart(void *ctx, uint64_t i, const void *data, size_t len)
 {
     struct region *g = ctx;
-    struct fl_gateway_config config = {.address = "0.0.0.0:1", .router = g->options.router};
 
     (void)data;
     (void)len;
-    if (!g->gateways[i].process.is_up && !g->options.has_gateways_in_nodes)
-        gateway_host_start(&g->gateways[i], &config);
+    if (!g->options.has_gateways_in_nodes)
+        region_start_gateway(g, &g->gateways[i]);
 }
 
 static void on_app_restart(void *ctx, uint64_t i, const void *data, size_t len)

@@ -195,6 +195,7 @@ void gateway_host_end(struct gateway_host *host, bool is_silent)
     for (unsigned i = 0; i < host->n_targets; i++)
         alarm_set(&host->links[i].dial, UINT64_MAX);
     fl_gateway_free(host->gateway);
+    gateway_host__loop_flush(&host->loop);
     gateway_host__loop_deinit(&host->loop);
     host->gateway = NULL;
 }

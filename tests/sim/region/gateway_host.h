@@ -23,7 +23,8 @@ struct gateway_host_target {
 struct fl_loop {
     struct process *process;
     struct fl_heap timers;
-    struct alarm alarm;
+    struct fl_list hooks;
+    struct alarm alarm, end_of_turn;
 };
 
 struct gateway_host {
@@ -61,6 +62,8 @@ void gateway_host_end(struct gateway_host *host, bool is_silent);
 void gateway_host_deinit(struct gateway_host *host);
 
 void gateway_host__loop_init(struct fl_loop *loop, struct process *process);
+/* For a process that has ended: fires the timers that free its fast tier. */
+void gateway_host__loop_flush(struct fl_loop *loop);
 void gateway_host__loop_deinit(struct fl_loop *loop);
 
 /* --- An application's side of a call --- */

@@ -34,15 +34,56 @@ static void fire_timers(void *ctx)
         alarm_set(&loop->alarm, first->key);
 }
 
+static void run_hooks(void *ctx)
+{
+    struct fl_loop *loop = ctx;
+
+    fake_system_enter(loop->process);
+    for (struct fl_list *first; (first = fl_list_first(&loop->hooks)) != NULL;) {
+        struct fl_turn_hook *hook = FL_CONTAINER_OF(first, struct fl_turn_hook, link);
+
+        fl_turn_hook_clear(hook);
+        hook->run(hook);
+    }
+}
+
+void fl_turn_hook_mark(struct fl_loop *loop, struct fl_turn_hook *hook)
+{
+    if (!hook->is_marked)
+        fl_list_append(&loop->hooks, &hook->link);
+    hook->is_marked = true;
+    alarm_set(&loop->end_of_turn, 0);
+}
+
+void fl_turn_hook_clear(struct fl_turn_hook *hook)
+{
+    if (hook->is_marked)
+        fl_list_remove(&hook->link);
+    hook->is_marked = false;
+}
+
+void gateway_host__loop_flush(struct fl_loop *loop)
+{
+    for (struct fl_heap_node *first; (first = fl_heap_first(&loop->timers)) != NULL;) {
+        struct fl_timer *timer = FL_CONTAINER_OF(first, struct fl_timer, node);
+
+        fl_heap_remove(&loop->timers, first);
+        timer->fire(timer, process_now_ms(loop->process));
+    }
+}
+
 void gateway_host__loop_init(struct fl_loop *loop, struct process *process)
 {
     *loop = (struct fl_loop){.process = process, .timers = FL_HEAP_INIT};
     alarm_init(&loop->alarm, process, fire_timers, loop);
+    fl_list_init(&loop->hooks);
+    alarm_init(&loop->end_of_turn, process, run_hooks, loop);
 }
 
 void gateway_host__loop_deinit(struct fl_loop *loop)
 {
     alarm_set(&loop->alarm, UINT64_MAX);
+    alarm_set(&loop->end_of_turn, UINT64_MAX);
     fl_heap_deinit(&loop->timers);
 }
 

@@ -1,9 +1,10 @@
 # A simulated region: all layers with decisions, with their seeded bugs, on a simulated network, disks and clocks.
 region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
-    'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'no_redis.c', 'observer.c', 'phases.c', 'process.c',
+    'gateway_host_rpc.c', 'linear.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
-    'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c')
+    'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c',
+    'fast_caller.c', 'fast_tier.c', 'redis.c', 'redis_conn.c', 'redis_lua.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
     region_recovery += src / 'recovery' / name + '.c'
@@ -20,13 +21,13 @@ foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
     region_wraps += '-Wl,--wrap=' + name
 endforeach
 # The first archive that has a function counts, and the client also names the placement without bugs.
-region_layers = [placement_bugs_dep, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
+region_layers = [placement_bugs_dep, lua, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
 region_lib = static_library('fencelock-region', region_sources, region_others,
     seeded.process(member_sources, region_recovery),
     c_args: seeded_args,
     dependencies: region_layers)
 region_dep = declare_dependency(
-    link_whole: region_lib, # replaces functions of the layers' archives
+    link_whole: [region_lib, fast_bugs_lib], # replaces functions of the layers' archives
     link_args: region_wraps,
     dependencies: region_layers)
 fencelock_sim_sources = files('fencelock_sim.c', 'kill_table.c', 'seeds.c')
@@ -47,6 +48,7 @@ test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '24', '--quiet'], suite: 'sim', timeout: 600)
+test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
@@ -65,14 +67,14 @@ endforeach
 # The same seed gives the same history: twice, and in a build without optimization.
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '3', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
-    seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_callers, client_pure,
-        client_loop, member_sources, region_recovery, preserve_path_from: src),
+    seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_served, client_pure,
+        client_loop, src / 'client' / 'direct.c', src / 'client' / 'direct_check.c', member_sources, region_recovery, preserve_path_from: src),
     descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,
     link_args: region_wraps,
     override_options: 'optimization=0',
     build_by_default: false,
-    dependencies: [placement_dep, proto_dep, openssl, raft, bugs_dep,
+    dependencies: [placement_dep, proto_dep, fast_dep, lua, openssl, raft, bugs_dep,
         uv.partial_dependency(includes: true, compile_args: true)])
 test('fencelock_sim_same', files('same_hashes'), args: [fencelock_sim, fencelock_sim_plain], suite: ['sim', 'long'], timeout: 600, priority: 50)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "fast_tier.h"
 #include "world.h"
 
 /* Clock errors within the bound. */
@@ -91,7 +92,7 @@ void region_draw(struct region_options *o, struct timeline *t)
 
 /* --- Building --- */
 
-static void settle_down(struct region *g, struct process *process, const char *kind, unsigned i)
+void region_add_process(struct region *g, struct process *process, const char *kind, unsigned i)
 {
     uint64_t rho = g->options.clocks_are_off ? RHO_BEYOND_PPM : RHO_PPM;
 
@@ -114,7 +115,7 @@ static void build_replica(struct region *g, unsigned i)
     r->reached = region_node_reached;
     r->find_cluster = find_cluster;
     r->ctx = g;
-    settle_down(g, &r->process, "node", i);
+    region_add_process(g, &r->process, "node", i);
     replica_init(r, g->net, i, &g->options.replica);
     r->peers = g->replicas;
     r->is_joiner = i > g->options.replica.voters;
@@ -144,7 +145,7 @@ static void build_gateways(struct region *g)
         struct gateway_host *host = &g->gateways[i];
         size_t len = strlen(g->endpoints);
 
-        settle_down(g, &host->process, "gateway", i + 1);
+        region_add_process(g, &host->process, "gateway", i + 1);
         gateway_host_init(host, g->net);
         snprintf(host->address, sizeof host->address, "%s%c:1", g->letter, '1' + i);
         snprintf(g->endpoints + len, sizeof g->endpoints - len, "%s%s", i == 0 ? "" : ",",
@@ -263,35 +264,43 @@ void region_init(struct region *g, struct world *w, const struct region_options 
         build_replica(g, i);
     build_gateways(g);
     for (unsigned i = 0; i < g->options.apps; i++) {
-        settle_down(g, &g->apps[i].process, "client", i + 1);
+        region_add_process(g, &g->apps[i].process, "client", i + 1);
         app_init(&g->apps[i], g->checker, g->fence, g->endpoints, &g->options.app);
     }
     for (unsigned i = 0; i < g->options.lessees; i++) {
-        settle_down(g, &g->lessees[i].process, "lessee", i + 1);
+        region_add_process(g, &g->lessees[i].process, "lessee", i + 1);
         app_init(&g->lessees[i], g->checker, g->fence, g->endpoints, &g->options.app);
         g->lessees[i].takes_leases = true;
     }
-    settle_down(g, &g->rogue.process, "stranger", 1);
+    region_add_process(g, &g->rogue.process, "stranger", 1);
     rogue_init(&g->rogue, g->net, &g->truth, g->gateways, g->options.gateways);
     if (g->options.has_rules) {
-        settle_down(g, &g->guest.process, "guest", 1);
+        region_add_process(g, &g->guest.process, "guest", 1);
         rogue_init(&g->guest, g->net, &g->truth, g->gateways, g->options.gateways);
         g->guest.process.identity = RIGHTS_GUEST;
     }
-    settle_down(g, &g->caller.process, "caller", 1);
+    region_add_process(g, &g->caller.process, "caller", 1);
     caller_init(&g->caller, &g->gateways[g->options.gateways - 1]);
     g->n_processes = g->net->n_processes - g->first_process;
     region_disturb(g, 1000000 * (uint64_t)S);
 }
 
+void region_start_gateway(struct region *g, struct gateway_host *host)
+{
+    struct fl_gateway_config config = {.address = "0.0.0.0:1",
+                                       .router = g->options.router,
+                                       .redis = g->fast != NULL ? &g->fast->config : NULL};
+
+    if (!host->process.is_up)
+        gateway_host_start(host, &config);
+}
+
 void region_start(struct region *g)
 {
-    struct fl_gateway_config config = {.address = "0.0.0.0:1", .router = g->options.router};
-
     for (unsigned i = 1; i <= g->options.nodes; i++)
         replica_start(&g->replicas[i]);
     for (unsigned i = 0; i < g->options.gateways && !g->options.has_gateways_in_nodes; i++)
-        gateway_host_start(&g->gateways[i], &config);
+        region_start_gateway(g, &g->gateways[i]);
     region_start_clients(g);
 }
 

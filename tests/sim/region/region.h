@@ -46,6 +46,7 @@ struct region {
     struct app lessees[REGION_LESSEES_MAX]; /* those that take leases */
     struct rogue rogue, guest;
     struct caller caller;
+    struct fast_tier *fast; /* NULL: it has no Redis */
     unsigned first_process, n_processes;
     bool has_clients; /* they run, or are started again after a crash */
     bool has_faults;
@@ -57,6 +58,11 @@ struct region {
 void region_draw(struct region_options *options, struct timeline *time);
 void region_init(struct region *region, struct world *world, const struct region_options *options);
 void region_start(struct region *region);
+/* Unless it runs. */
+void region_start_gateway(struct region *region, struct gateway_host *host);
+/* Gives it a name, a clock and a place in the network. */
+void region_add_process(struct region *region, struct process *process, const char *kind,
+                        unsigned i);
 void region_start_clients(struct region *region);
 void region_stop_clients(struct region *region);
 void region_stop_rogues(struct region *region);

@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "fake_system.h"
+#include "fast_tier.h"
 #include "successions.h"
 
 #define SUCCESSION_EVERY 12
@@ -19,12 +20,14 @@ static const char *const fault_names[] = {
 
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
-const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession"};
+const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession", "fast"};
 
 enum plot seed_plot(uint64_t seed)
 {
     if (seed % SUCCESSION_EVERY == SUCCESSION_EVERY - 1)
         return PLOT_SUCCESSION;
+    if (seed % 12 == 4)
+        return PLOT_FAST;
     return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
 }
 
@@ -37,7 +40,7 @@ bool seed_draws_kinds(uint64_t seed)
     fake_system_begin(&time); /* draws a number first, as in world_new() */
     region_draw(&options, &time);
     timeline_deinit(&time);
-    return options.app.term_one_in != 0;
+    return options.app.term_one_in != 0 && seed_plot(seed) != PLOT_FAST;
 }
 
 static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
@@ -47,6 +50,10 @@ static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
 
     if (plot == PLOT_SUCCESSION) {
         successions_play(desk, world, seed / SUCCESSION_EVERY);
+        return;
+    }
+    if (plot == PLOT_FAST) {
+        fast_tier_play(world);
         return;
     }
     if (plot == PLOT_FAULTS) {

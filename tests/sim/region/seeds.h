@@ -10,6 +10,7 @@ enum plot {
     PLOT_OPERATOR,   /* one cluster and its successors, and an operator who errs */
     PLOT_PLACEMENT,  /* the same with several clusters and a placement table */
     PLOT_SUCCESSION, /* one story of successions.h */
+    PLOT_FAST,       /* one cluster with Redis: fast_tier.h */
     PLOTS,
 };
 extern const char *const plot_names[PLOTS];

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "fake_system.h"
+#include "fast_tier.h"
 
 /* The model has room for few sessions, and remembers an ended lease for longer than a run. */
 #define LEASES_MAX 32
@@ -69,7 +70,7 @@ static uint32_t number_of(const struct app_worker *worker)
 
 static void hold_off(struct app_worker *worker)
 {
-    if (worker->is_held)
+    if (worker->is_held && worker->app->fast == NULL)
         wish_given_up(&worker->hold.request, worker->app->checker, worker->number);
     worker->is_held = false;
 }
@@ -98,6 +99,8 @@ static void note_refusal(struct app_worker *worker, const struct fl_hold_event *
     worker->refusal = (struct fl_hold_event){.now_ms = event->now_ms, .cause = event->cause};
     if (code == FL_E_HELD || code == FL_E_TIMEOUT || code == FL_E_SUPERSEDED)
         app->done_us = now_us(worker);
+    if (app->fast != NULL)
+        return;
     if (code == FL_E_SUPERSEDED) {
         require(worker, worker->wanted.terms.newest_only, "L7: a plain wait was superseded");
         checker_refused(app->checker, number_of(worker), id, FL_ANS_SUPERSEDED);
@@ -131,6 +134,8 @@ void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event
         hold->state == FL_HOLD_RELEASING) /* app.c checks those of sessions, with their index */
         checker_released(worker->app->checker, worker->number, hold->request.token, 0, 0);
     __real_fl_hold_step(hold, event);
+    if (event->type == FL_HOLD_EV_GRANTED)
+        fast_tier_check(worker->app->fast);
 }
 
 /* --- Effects of the hold --- */
@@ -205,7 +210,8 @@ static void on_answered(struct fl_hold *hold, const struct fl_error_info *error)
     worker->number = number_of(worker);
     if (app->takes_leases) /* an earlier hold of the same lease */
         wish_given_up(&hold->request, app->checker, worker->number);
-    wish_granted(&hold->request, app->checker, worker->number);
+    if (app->fast == NULL)
+        wish_granted(&hold->request, app->checker, worker->number);
     worker->is_held = true;
     worker->has_written = false;
     timeline_tell(app->process.time, "%s has %s, token %llu, in %u", app->process.name,
@@ -301,6 +307,12 @@ static void start_hold(struct app_worker *worker, uint32_t max_hold_ms, bool onl
         .request_wait_ms_max =
             wanted->wait_ms == FL_WAIT_FOREVER ? app->config->wait_ms_max : wanted->wait_ms,
         .max_hold_ms = max_hold_ms};
+    if (app->fast != NULL) {
+        worker->direct = (struct fl_direct_hold){0};
+        hold->first_backend = &fl_direct_backend;
+        hold->backend_data = &worker->direct;
+        hold->tier = hold->request.tier = FL_FAST;
+    }
     hold->request.n_members = 0; /* the wish owns these */
     FL_REQUIRE(fl_hold_set_members(hold, parts, fl_parts_sort(first, wanted->terms.also, parts)) ==
                FL_OK);
@@ -344,6 +356,18 @@ static void ask_in_session(struct app_worker *worker)
                one_in(worker, 8) ? (uint32_t)between(worker, 1, worker->app->config->hold_ms_max)
                                  : 0,
                false);
+}
+
+static void ask_for_fast_lock(struct app_worker *worker)
+{
+    const struct app_config *config = worker->app->config;
+    unsigned name = (unsigned)between(worker, 0, config->names - 1);
+    uint32_t wait_ms = one_in(worker, 3) ? 0 : (uint32_t)between(worker, 1, config->wait_ms_max);
+
+    worker->wanted = wish_plain(&worker->wish, name, FL_EXCLUSIVE, wait_ms);
+    worker->asked_us = now_us(worker);
+    draw_patience(worker);
+    start_hold(worker, 0, false);
 }
 
 static uint32_t draw_lease_ms(const struct app_worker *worker)
@@ -428,7 +452,7 @@ static void write_to_store(struct app_worker *worker)
     struct store_write write = {wish_number(request->name), request->token};
     uint64_t at_us = now_us(worker) + between(worker, 100, 5 * MS);
 
-    if (request->mode != FL_EXCLUSIVE)
+    if (request->mode != FL_EXCLUSIVE || app->fast != NULL)
         return;
     if (!app->config->is_scripted && one_in(worker, 30))
         at_us += between(worker, 0, 20 * S); /* stuck in some queue */
@@ -482,6 +506,8 @@ static void begin_work(struct app_worker *worker)
 
     if (app->takes_leases) {
         ask_for_lease(worker);
+    } else if (app->fast != NULL) {
+        ask_for_fast_lock(worker);
     } else if (one_in(worker, app->config->look_one_in)) {
         look_start(&app->look, gateway != NULL ? gateway->address : app->endpoints,
                    (unsigned)between(worker, 0, app->config->names - 1));

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "fake_system.h"
+#include "fast_tier.h"
 
 static void on_arrived(void *ctx, const struct process *process, const void *data, size_t len)
 {
@@ -35,6 +36,7 @@ void world_free(struct world *w)
     w->time.is_telling = false;
     for (unsigned i = 0; i < w->n_regions; i++)
         region_deinit(&w->regions[i]);
+    fast_tier_free(w->regions[0].fast);
     net_deinit(&w->net);
     for (unsigned i = 0; i < w->checker.n_clusters; i++)
         truth_free(w->checker.clusters[i]);

@@ -60,6 +60,9 @@
     X(OUTAGE_MISTAKEN, "an operator takes an outage for a loss")                                   \
     X(OLD_RETURNS, "a replaced cluster starts again")                                              \
     X(FALSE_STATEMENT, "what an operator vouches for is false")                                    \
+    X(CUT_REDIS, "Redis is disconnected")                                                          \
+    X(REDIS_FAILOVER, "Redis fails over, and loses data")                                          \
+    X(STILL_AT_GRANT, "a process is stopped right after a grant of Redis")                         \
     X(LATE_HEARTBEAT, "a heartbeat arrives during its session's expiry")
 
 enum world_fault {

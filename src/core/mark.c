@@ -1,0 +1,49 @@
+/* What the log knows about fast locks: which sessions may have some through a gateway, and which
+ * Redis has them (gateway/fast_sessions.h). */
+#include "core/internal.h"
+
+void fl_machine__mark(struct fl_machine *m, const struct fl_command *command)
+{
+    struct session *session = fl_session_find(m, command->session);
+
+    if (session == NULL || session->is_lease) {
+        fl_machine_answer(m, command, FL_ANS_SESSION_NOT_FOUND);
+        return;
+    }
+    if (command->type == FL_CMD_MARK_SESSION && session->mark <= command->serial)
+        session->mark = ++m->fast.last_mark;
+    if (command->type == FL_CMD_UNMARK_SESSION && session->mark == command->serial)
+        session->mark = 0;
+    fl_machine_answer_token(m, command, FL_ANS_OK, session->mark);
+}
+
+/* The marks are about lists in the old Redis. */
+static void unmark_all(struct fl_machine *m)
+{
+    FL_LIST_EACH(at, &m->live)
+    {
+        FL_CONTAINER_OF(at, struct session, in_list)->mark = 0;
+    }
+}
+
+void fl_machine__set_redis(struct fl_machine *m, const struct fl_command *command)
+{
+    if (command->serial == m->fast.changes) {
+        if (m->fast.redis.len != 0)
+            unmark_all(m);
+        m->fast.changes++;
+        fl_buf_clear(&m->fast.redis);
+        fl_buf_put(&m->fast.redis, command->redis.data, command->redis.len);
+    }
+    fl_machine_answer(m, command, FL_ANS_OK);
+}
+
+struct fl_str fl_machine_redis(const struct fl_machine *m)
+{
+    return fl_buf_str(&m->fast.redis);
+}
+
+uint64_t fl_machine_redis_changes(const struct fl_machine *m)
+{
+    return m->fast.changes;
+}

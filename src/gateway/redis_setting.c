@@ -1,0 +1,101 @@
+/* All gateways must lock in one Redis. Each declares its setting to the nodes, the leader reports
+ * which one counts (N12), and a gateway with another refuses fast locks. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "gateway/internal.h"
+
+static void write_name(const struct fl_gateway *gateway, char *name, size_t size)
+{
+    char host[128] = "";
+
+    for (unsigned i = 0; i < fl_router_links(gateway->router); i++) {
+        if (gateway->links[i].is_local) {
+            snprintf(name, size, "node %llu", (unsigned long long)gateway->links[i].node_id);
+            return;
+        }
+    }
+    (void)gethostname(host, sizeof host - 1);
+    snprintf(name, size, "the gateway on %s with port %u", host, fl_gateway_port(gateway));
+}
+
+void fl_gateway__declare_redis(struct fl_gateway *gateway, unsigned link)
+{
+    struct fl_request request = {.type = FL_REQ_DECLARE_REDIS};
+    char name[200];
+
+    if (gateway->redis.state == FL_REDIS_UNDECLARED)
+        return;
+    write_name(gateway, name, sizeof name);
+    request.redis.setting = fl_str_from(gateway->redis.own);
+    request.redis.gateway = fl_str_from(name);
+    fl_router_tell(gateway->router, link, &request);
+}
+
+static void tell_fast_tier(struct fl_gateway *gateway)
+{
+    bool is_refusing = gateway->redis.state == FL_REDIS_DIFFERS;
+
+    if (gateway->fast == NULL)
+        return;
+    fl_fast_link_step(gateway->fast,
+                      (struct fl_fast_event){.type = FL_FAST_EV_SETTING,
+                                             .is_mixed = gateway->redis.is_mixed,
+                                             .why = is_refusing ? gateway->redis.refusal : NULL});
+    fl_fast_link_store_prefixes(gateway->fast);
+}
+
+static void judge_setting(struct fl_gateway *gateway)
+{
+    struct fl_redis_setting *redis = &gateway->redis;
+    bool differs = redis->counting[0] != '\0' && strcmp(redis->counting, redis->own) != 0;
+
+    snprintf(redis->refusal, sizeof redis->refusal, "this gateway has %s, but the cluster uses %s",
+             redis->own[0] != '\0' ? redis->own : "no Redis", redis->counting);
+    if (differs && redis->state != FL_REDIS_DIFFERS)
+        fl_warn("redis", "refusing fast locks: %s. Give all gateways the same setting",
+                redis->refusal);
+    if (!differs && redis->state == FL_REDIS_DIFFERS)
+        fl_info("redis", "serving fast locks: this gateway's setting counts now");
+    redis->state = differs ? FL_REDIS_DIFFERS : FL_REDIS_COUNTS;
+    tell_fast_tier(gateway);
+}
+
+void fl_gateway__review_redis(struct fl_gateway *gateway)
+{
+    struct fl_redis_setting *redis = &gateway->redis;
+    char own[sizeof redis->own] = "";
+
+    if ((gateway->fast != NULL && !fl_fast_link_setting(gateway->fast, own)) ||
+        (redis->state != FL_REDIS_UNDECLARED && strcmp(own, redis->own) == 0))
+        return;
+    memcpy(redis->own, own, sizeof own);
+    judge_setting(gateway);
+    for (unsigned i = 0; i < fl_router_links(gateway->router); i++)
+        if (fl_router_is_link_up(gateway->router, i))
+            fl_gateway__declare_redis(gateway, i);
+}
+
+void fl_gateway__redis_received(struct fl_gateway *gateway, const struct fl_push *push)
+{
+    struct fl_redis_setting *redis = &gateway->redis;
+
+    if (push->redis.term < redis->term)
+        return;
+    redis->term = push->redis.term;
+    redis->is_mixed = push->redis.is_mixed;
+    snprintf(redis->counting, sizeof redis->counting, "%.*s", FL_STR_ARGS(push->redis.setting));
+    if (redis->state != FL_REDIS_UNDECLARED)
+        judge_setting(gateway);
+}
+
+bool fl_gateway__may_use_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome)
+{
+    if (gateway->redis.state != FL_REDIS_DIFFERS)
+        return true;
+    fl_outcome_set_text(outcome, FL_REASON_FAST_TIER_FAILED, "%s (%s)",
+                        fl_reasons[FL_REASON_FAST_TIER_FAILED].sentence, gateway->redis.refusal);
+    return false;
+}

@@ -1,0 +1,159 @@
+"""Fast locks of stream, unary and direct clients outlast restarts and upgrades, and end with their sessions."""
+import time
+import unittest
+
+import grpc
+
+from cluster.fast_tier import FAST
+from fast.actor import LOCK, Actor
+from releases import released
+from rig import DAEMON, Bed, Proxy, Redis, wait_for
+from rig.calls import error_of
+from rig.sessions import Session
+
+TTL_MS = 6000
+
+
+class Holders(unittest.TestCase):
+    def setUp(self):
+        self.redis = self.enterContext(Redis())
+        self.bed = Bed(nodes=3, options=["--redis", self.redis.address])
+
+    def token_of(self, name):
+        value = self.redis("GET", LOCK + name)
+        return value and int(value.split()[3])
+
+    def hold(self, suffix, ways=("gateway", "", "unary")):
+        """A function for each lock that checks that its holder and Redis still have it."""
+        return [self.hold_unary(f"unary/{suffix}/{i}", i) if way == "unary" else self.hold_in_library(f"{way}/{suffix}/{i}", way, i)
+                for way in ways for i in self.bed.nodes]
+
+    def starting_at(self, node):
+        return sorted(self.bed.nodes, key=lambda i: (i - node) % 3)
+
+    def hold_in_library(self, name, way, node):
+        actor = self.enterContext(Actor(way, ttl_ms=TTL_MS, endpoints=self.bed.endpoints(self.starting_at(node))))
+        token = actor.acquire(name)
+        return lambda: self.assertEqual((actor.hears(name, "lost"), self.token_of(name)), (None, token), name)
+
+    def hold_unary(self, name, node):
+        session = Session(self.bed, self.starting_at(node), ttl_ms=TTL_MS)
+        self.addCleanup(session.crash)
+        token = session.acquire(name, tier=FAST).fast_token
+        return lambda: self.assertEqual((session.is_lost(), self.token_of(name)), (False, token), name)
+
+    def restart(self, node):
+        self.assertEqual(self.bed.terminate(node), 0)
+        self.bed.programs[node] = DAEMON
+        self.bed.start(node)
+        self.bed.converged()
+
+    def check_after_a_key_would_expire(self, checks):
+        time.sleep(2.2 * TTL_MS / 1000)
+        for check in checks:
+            check()
+
+
+class RollingRestart(Holders):
+    def test_no_lock_is_lost(self):
+        self.enterContext(self.bed)
+        checks = self.hold("before")
+        for node in self.bed.nodes:
+            self.restart(node)
+        self.check_after_a_key_would_expire(checks)
+
+
+class Upgrade(Holders):
+    def test_from_0_2_0(self):
+        """A gateway of 0.2.0 deletes its keys when it stops. All other locks stay."""
+        self.bed.programs = dict.fromkeys(self.bed.nodes, f"{released.build('15dc6d8f')}/bin/fencelockd")
+        self.enterContext(self.bed)
+        checks = self.hold("old", ways=[""])
+        self.restart(1)
+        session = Session(self.bed, [2], ttl_ms=TTL_MS)  # its heartbeats go to an old gateway
+        token = self.bed.lock(1).Acquire(session_id=session.id, name="mixed", tier=FAST).fast_token
+        checks.append(lambda: self.assertEqual(self.token_of("mixed"), token))
+        self.check_after_a_key_would_expire(checks)
+        self.assertFalse(Session(self.bed, [3]).acquire("mixed", tier=FAST).granted)
+        session.ids = [2, 3]
+        for node in 2, 3:
+            self.restart(node)
+        wait_for(lambda: self.bed.lock(self.bed.leader()).GetFeatures().format_level >= 3, "the new level")
+        checks += self.hold("new")
+        self.check_after_a_key_would_expire(checks)
+        session.ids = [1, 2, 3]
+        self.restart(1)
+        self.check_after_a_key_would_expire(checks)
+        session.close()
+        wait_for(lambda: not self.token_of("mixed"), "the lock to end with its session")
+
+
+class Ends(Holders):
+    def acquire(self, node, name, **options):
+        session = self.bed.lock(node).create_session(**options)
+        return session, self.bed.lock(node).Acquire(session_id=session, name=name, tier=FAST).fast_token
+
+    def test_a_lock_ends_with_its_session_although_its_gateway_has_crashed(self):
+        self.enterContext(self.bed)
+        session, _ = self.acquire(1, "L", ttl_ms=600000)
+        self.bed.kill(1)
+        other = Session(self.bed, [2])
+        other.retry(lambda stub: stub.CloseSession(session_id=session))
+        wait_for(lambda: not self.token_of("L"), "another gateway to delete the key")
+        other.crash()
+
+    def test_the_key_of_an_expired_session_stays_for_its_lock_delay(self):
+        self.enterContext(self.bed)
+        session, token = self.acquire(1, "L", ttl_ms=3000, lock_delay_ms=60000)
+        wait_for(lambda: self.redis("EXISTS", f"fencelock:session:{session}") == 0, "the clean-up")
+        self.assertEqual(self.token_of("L"), token)
+        self.assertTrue(0 < self.redis("PTTL", LOCK + "L") <= 60000)
+
+    def test_a_unary_heartbeat_reports_a_lost_lock_until_it_is_released(self):
+        self.enterContext(self.bed)
+        session, token = self.acquire(1, "L", ttl_ms=60000)
+        self.redis("DEL", LOCK + "L")
+        for node in 1, 2:
+            self.assertEqual(error_of(lambda: self.bed.lock(node).KeepAlive(session_id=session))[1], "FAST_LOCK_LOST")
+        error_of(lambda: self.bed.lock(3).Release(session_id=session, name="L", fast_token=token))
+        self.bed.lock(1).KeepAlive(session_id=session)
+
+    def test_heartbeats_need_redis_only_while_the_session_has_fast_locks(self):
+        self.enterContext(self.bed)
+        holder, _ = self.acquire(1, "L", ttl_ms=60000)
+        former, token = self.acquire(1, "M", ttl_ms=60000)
+        self.bed.lock(1).Release(session_id=former, name="M", fast_token=token)
+        index = self.bed.lock(1).Describe(name="M").log_index
+        self.bed.lock(1).KeepAlive(session_id=former)
+        wait_for(lambda: self.bed.lock(1).Describe(name="M").log_index > index, "the end of the mark")
+        self.redis.kill()
+        self.assertEqual(error_of(lambda: self.bed.lock(2).KeepAlive(session_id=holder))[:2], (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED"))
+        self.bed.lock(2).KeepAlive(session_id=former)
+
+
+class OneRedis(Holders):
+    def test_a_gateway_with_other_servers_grants_nothing(self):
+        self.enterContext(self.bed)
+        self.assertTrue(self.bed.lock(1).Acquire(session_id=self.bed.lock(1).create_session(ttl_ms=60000), name="L", tier=FAST).granted)
+        self.bed.own_options[3] = ["--redis", self.enterContext(Redis()).address]
+        self.bed.options = []
+        self.restart(3)
+        session = self.bed.lock(3).create_session()
+        with self.assertRaisesRegex(grpc.RpcError, self.redis.address):
+            self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
+        self.assertIn(self.redis.address, self.bed.tool("status", check=False).stdout)
+
+    def test_a_client_that_reaches_another_server_uses_the_gateway(self):
+        way = self.enterContext(Proxy(self.redis.address))
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", way.endpoint]))
+        holder = Session(bed, ttl_ms=60000)
+        self.addCleanup(holder.crash)
+        self.assertTrue(holder.acquire("L", tier=FAST).granted)
+        way.target = self.enterContext(Redis()).address  # the gateway keeps its connection
+        actor = self.enterContext(Actor("", endpoints=bed.endpoints()))
+        self.assertEqual(actor.refusal("L")[1], "HELD")
+        self.assertEqual(actor.acquire("M"), self.token_of("M"))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

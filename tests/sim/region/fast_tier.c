@@ -1,0 +1,328 @@
+#include "fast_tier.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "fake_system.h"
+#include "fast/keys.h"
+#include "world.h"
+
+/* A lock that a client has, and has not begun to release. */
+struct belief {
+    const struct process *process;
+    enum { BY_STREAM, BY_CALLS, DIRECTLY } how;
+    const char *name;
+    fl_token token;
+    uint64_t asked_us, until_ms;
+};
+#define BELIEFS_MAX (REGION_APPS_MAX * APP_WORKERS_MAX + FAST_CALLERS)
+
+static uint64_t between(const struct fast_tier *tier, uint64_t low, uint64_t high)
+{
+    return timeline_between(tier->region->time, low, high);
+}
+
+static uint64_t ttl_us(const struct fast_tier *tier)
+{
+    return (uint64_t)tier->region->options.app.ttl_ms * MS;
+}
+
+static uint64_t delay_us(const struct fast_tier *tier)
+{
+    return (uint64_t)tier->region->options.app.lock_delay_ms * MS;
+}
+
+/* --- The promise --- */
+
+static size_t collect_beliefs(const struct fast_tier *tier, struct belief *all)
+{
+    const struct region *g = tier->region;
+    size_t n = 0;
+
+    for (const struct app *app = g->apps; app < g->apps + g->options.apps; app++) {
+        for (const struct app_worker *w = app->workers; w < app->workers + APP_WORKERS_MAX; w++) {
+            if (app->process.is_up && w->state == WORKER_HOLDS && w->hold.state == FL_HOLD_HELD)
+                all[n++] =
+                    (struct belief){&app->process,
+                                    w->hold.backend == &fl_direct_backend ? DIRECTLY : BY_STREAM,
+                                    w->hold.request.name,
+                                    w->hold.request.token,
+                                    w->asked_us,
+                                    fl_hold_trusted_until_ms(&w->hold)};
+        }
+    }
+    for (const struct fast_caller *c = tier->callers; c < tier->callers + FAST_CALLERS; c++)
+        if (c->state == FAST_CALLER_HOLDS)
+            all[n++] = (struct belief){&c->process, BY_CALLS,    wish_name(c->name),
+                                       c->token,    c->asked_us, c->believed_ms};
+    return n;
+}
+
+/* In true time; 0: no server has the key with this token. */
+static uint64_t key_until_us(struct fast_tier *tier, const struct belief *belief)
+{
+    char name[FL_FAST_KEY_SIZE], token[24];
+
+    fl_fast_key((struct fl_fast_keys){0}, 0, FL_FAST_KEY_LOCK, belief->name, name);
+    snprintf(token, sizeof token, " %" PRIu64 " ", belief->token);
+    for (struct redis *redis = tier->servers; redis < tier->servers + tier->n_servers; redis++) {
+        const struct redis_key *key = redis_key(redis, name);
+
+        if (key != NULL && strstr(key->value, token) != NULL)
+            return process_when_us(&redis->process, key->until_ms + 1);
+    }
+    return 0;
+}
+
+static void check_belief(struct fast_tier *tier, const struct belief *belief)
+{
+    struct timeline *time = tier->region->time;
+    uint64_t until_us = process_when_us(belief->process, belief->until_ms), key_us;
+
+    if (until_us <= time->now_us)
+        return;
+    /* After a loss of data, a client must learn of its loss. A unary one cannot, if the entry is
+     * lost too. */
+    if (belief->asked_us < tier->lost_us &&
+        (belief->how == BY_CALLS || until_us < tier->lost_us + 2 * ttl_us(tier)))
+        return;
+    key_us = key_until_us(tier, belief);
+    if (key_us == 0)
+        timeline_fail(time, "K1, K4: %s relies on token %" PRIu64 " of %s, which Redis lacks",
+                      belief->process->name, belief->token, belief->name);
+    else if (key_us < until_us + delay_us(tier) - delay_us(tier) / 50)
+        timeline_fail(time, "K2, K5: the key of %s ends too early for %s", belief->name,
+                      belief->process->name);
+}
+
+void fast_tier_check(struct fast_tier *tier)
+{
+    struct belief all[BELIEFS_MAX];
+    size_t n = tier != NULL ? collect_beliefs(tier, all) : 0;
+
+    for (size_t i = 0; i < n; i++)
+        check_belief(tier, &all[i]);
+}
+
+/* --- Faults, besides those of any region --- */
+
+static void pause_for(struct fast_tier *tier, struct process *process, uint64_t us)
+{
+    uint64_t until_us = tier->region->time->now_us + us;
+
+    timeline_tell(process->time, "%s is stopped for %" PRIu64 " ms", process->name, us / MS);
+    process->paused_until_us =
+        until_us > process->paused_until_us ? until_us : process->paused_until_us;
+}
+
+static void on_executed(void *ctx, const struct process *client, bool has_granted)
+{
+    struct fast_tier *tier = ctx;
+    struct region *g = tier->region;
+
+    fast_tier_check(tier);
+    if (!has_granted || !g->has_faults || between(tier, 0, 11) != 0)
+        return;
+    g->world->happened[FAULT_STILL_AT_GRANT]++;
+    pause_for(tier, (struct process *)(uintptr_t)client, between(tier, 0, 2 * ttl_us(tier)));
+}
+
+static void on_drained(void *ctx)
+{
+    (void)ctx;
+}
+
+static void drain(struct fast_tier *tier, struct gateway_host *host)
+{
+    if (host->gateway == NULL || process_is_paused(&host->process))
+        return;
+    timeline_tell(host->process.time, "%s shuts down", host->process.name);
+    fake_system_enter(&host->process);
+    fl_gateway_drain(host->gateway, 0, on_drained, NULL);
+    region_run(tier->region, between(tier, 0, 100 * MS));
+    gateway_host_end(host, false);
+    region_run(tier->region, between(tier, 0, 500 * MS));
+    region_start_gateway(tier->region, host);
+}
+
+/* Late heartbeats leave a key the least time. */
+static void cut_redis(struct fast_tier *tier, const struct redis *redis)
+{
+    struct region *g = tier->region;
+
+    g->world->happened[FAULT_CUT_REDIS]++;
+    timeline_tell(g->time, "%s is disconnected from some", redis->process.name);
+    for (unsigned i = 0; i < g->net->n_processes; i++)
+        g->net->cut[i][redis->process.number] = g->net->cut[redis->process.number][i] =
+            between(tier, 0, 3) != 0;
+    region_run(g, between(tier, 0, ttl_us(tier)));
+    for (unsigned i = 0; i < g->options.apps; i++)
+        pause_for(tier, &g->apps[i].process, between(tier, 0, ttl_us(tier) / 2));
+    region_run(g, between(tier, 0, 2 * ttl_us(tier)));
+    net_heal(g->net);
+}
+
+static void fail_over(struct fast_tier *tier, struct redis *redis)
+{
+    struct region *g = tier->region;
+
+    redis_replicate(redis);
+    region_run(g, between(tier, 0, between(tier, 0, 1) == 0 ? 100 * MS : 2 * ttl_us(tier)));
+    g->world->happened[FAULT_REDIS_FAILOVER]++;
+    tier->lost_us = g->time->now_us;
+    redis_fail_over(redis, between(tier, 0, 1) == 0);
+}
+
+static void play_faults(struct fast_tier *tier)
+{
+    struct region *g = tier->region;
+
+    region_faults_begin(g);
+    while (g->time->now_us < g->options.faults_us && !timeline_has_failed(g->time)) {
+        struct redis *redis = &tier->servers[between(tier, 0, tier->n_servers - 1)];
+        uint64_t choice = between(tier, 0, 3);
+
+        region_run(g, between(tier, 0, 3 * ttl_us(tier)));
+        if (choice == 0)
+            cut_redis(tier, redis);
+        else if (choice == 1)
+            drain(tier, &g->gateways[between(tier, 0, g->options.gateways - 1)]);
+        else if (choice == 2 && tier->has_failovers)
+            fail_over(tier, redis);
+        else if (choice == 3)
+            pause_for(tier, &tier->callers[0].process, between(tier, 0, ttl_us(tier)));
+    }
+    region_faults_end(g);
+    region_heal(g);
+    region_run(g, REGION_SETTLE_US + 4 * ttl_us(tier));
+    if (region_granted(g) + tier->callers[0].n_granted + tier->callers[1].n_granted == 0)
+        timeline_fail(g->time, "V3: no client has got a fast lock");
+}
+
+/* --- Without faults --- */
+
+static uint64_t n_lost(const struct fast_tier *tier)
+{
+    uint64_t n = tier->callers[0].n_lost + tier->callers[1].n_lost;
+
+    for (unsigned i = 0; i < tier->region->options.apps; i++)
+        n += tier->region->apps[i].counts.lost;
+    return n;
+}
+
+static void check_rolling_restart(struct fast_tier *tier)
+{
+    struct region *g = tier->region;
+    uint64_t before = n_lost(tier);
+
+    region_enter(g, "a rolling restart");
+    for (unsigned i = 1; i <= g->options.nodes; i++) {
+        (void)replica_stop(&g->replicas[i]);
+        region_run(g, 2 * S);
+        replica_start(&g->replicas[i]);
+        region_run(g, 3 * S);
+        drain(tier, &g->gateways[i % g->options.gateways]);
+        region_run(g, 2 * S);
+    }
+    if (n_lost(tier) != before)
+        timeline_fail(g->time, "K1: a rolling restart has cost a fast lock");
+}
+
+static void check_crash(struct fast_tier *tier)
+{
+    struct region *g = tier->region;
+    struct belief all[BELIEFS_MAX];
+    size_t n = collect_beliefs(tier, all);
+
+    region_enter(g, "all clients crash");
+    region_stop_clients(g);
+    for (unsigned i = 0; i < FAST_CALLERS; i++)
+        fast_caller_end(&tier->callers[i]);
+    region_run(g, ttl_us(tier) * 3 / 2 + delay_us(tier));
+    for (size_t i = 0; i < n; i++)
+        if (key_until_us(tier, &all[i]) != 0)
+            timeline_fail(g->time, "K1: %s outlives the session of %s", all[i].name,
+                          all[i].process->name);
+}
+
+/* --- Life --- */
+
+static void draw(struct region_options *o, struct timeline *t)
+{
+    region_draw(o, t);
+    o->gateways = (unsigned)timeline_between(t, 2, 3);
+    o->app.ttl_ms = (uint32_t)timeline_between(t, 3000, 6000);
+    o->app.wait_ms_max = (uint32_t)timeline_between(t, 500, 5000);
+    o->app.hold_ms_max = o->app.ttl_ms << timeline_between(t, 0, 3);
+    o->app.think_ms_max = 2000;
+    o->app.names = APP_NAMES;
+    o->app.workers = (unsigned)timeline_between(t, 1, 2);
+    o->apps = (unsigned)timeline_between(t, 2, 4);
+    o->fault_every_us = timeline_between(t, 3 * S, 15 * S);
+    o->router = (struct fl_router_config){0};
+    o->replica.pending_max = 0;
+    o->replica.transfer_ms = 100;
+    o->lessees = o->app.term_one_in = 0;
+    o->has_rogue = o->has_rules = o->has_limits = o->has_force = o->clocks_are_off = false;
+    o->has_changes = o->has_rot = o->has_disk_errors = o->has_full_disks = false;
+}
+
+static struct fast_tier *add_tier(struct region *g)
+{
+    struct fast_tier *tier = g->fast = fl_xcalloc(1, sizeof *tier);
+
+    tier->region = g;
+    tier->n_servers = (unsigned)between(tier, 1, REDIS_SERVERS_MAX);
+    tier->has_failovers = between(tier, 0, 1) == 0;
+    for (unsigned i = 0; i < tier->n_servers; i++) {
+        struct redis *redis = &tier->servers[i];
+        size_t len = strlen(tier->addresses);
+
+        region_add_process(g, &redis->process, "Redis", i + 1);
+        redis_init(redis, i);
+        redis->executed = on_executed;
+        redis->ctx = tier;
+        snprintf(tier->addresses + len, sizeof tier->addresses - len, "%s%s", i == 0 ? "" : ",",
+                 redis->address);
+    }
+    tier->config.servers = tier->addresses;
+    for (unsigned i = 0; i < g->options.apps; i++) {
+        g->apps[i].fast = tier;
+        g->apps[i].is_direct = i % 3 == 1;
+    }
+    for (unsigned i = 0; i < FAST_CALLERS; i++) {
+        region_add_process(g, &tier->callers[i].process, "unary", i + 1);
+        fast_caller_start(&tier->callers[i], g);
+    }
+    return tier;
+}
+
+void fast_tier_play(struct world *world)
+{
+    struct region_options options;
+    struct fast_tier *tier;
+
+    draw(&options, &world->time);
+    tier = add_tier(world_add_region(world, &options));
+    region_enter(tier->region, "faults");
+    region_start(tier->region);
+    play_faults(tier);
+    if (!timeline_has_failed(&world->time))
+        check_rolling_restart(tier);
+    if (!timeline_has_failed(&world->time))
+        check_crash(tier);
+}
+
+void fast_tier_free(struct fast_tier *tier)
+{
+    if (tier == NULL)
+        return;
+    for (unsigned i = 0; i < FAST_CALLERS; i++)
+        fast_caller_end(&tier->callers[i]);
+    for (unsigned i = 0; i < tier->n_servers; i++)
+        redis_deinit(&tier->servers[i]);
+    free(tier);
+}
