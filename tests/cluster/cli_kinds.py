@@ -218,8 +218,8 @@ class Kinds(unittest.TestCase):
     def test_only_a_superseded_job_gets_that_exit_code(self):
         self.lease()
         options = self.name, "--newest-only", "--ttl", "2m", "--superseded-exit-code", "0", "--wait"
-        for job in ("run", *options, "1h", "--", "false"), ("acquire", *options, "1h", "--hold-session", self.dir / "b"):
-            older = self.start(*job)
+        for command, *rest in ("run", "--", "false"), ("acquire", "--hold-session", self.dir / "b"):
+            older = self.start(command, *options, "1h", *rest)
             self.await_waiters(1)
             self.tool("run", *options, "1s", "--conflict-exit-code", "9", "--", "true", code=9)
             self.assertEqual(older.wait(PATIENCE), 0)
