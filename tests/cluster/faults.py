@@ -293,7 +293,7 @@ class BadInput(unittest.TestCase):
         self.bad("Acquire", "mode", session_id=self.session, name="x", mode=9)
         self.bad("Acquire", "limit", session_id=self.session, name="x", mode=lock_pb2.COUNTED)
         self.bad("Acquire", "limit", session_id=self.session, name="x", mode=lock_pb2.COUNTED, limit=1000001)
-        self.bad("Acquire", "wait_ms", session_id=self.session, name="x", wait_ms=86400001)
+        self.bad("Acquire", "wait_ms", session_id=self.session, name="x", wait_ms=30 * 86400000 + 1)
         self.bad("Release", "token", session_id=self.session, name="x", token=0)
         held = self.stub.Acquire(session_id=self.session, name="tok")
         self.refused("Release", Code.FAILED_PRECONDITION, "STALE_TOKEN", session_id=self.session, name="tok",

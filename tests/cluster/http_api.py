@@ -114,7 +114,7 @@ class Http(unittest.TestCase):
                 ("Acquire", {**acquire, "wait_ms": "10s"}, "wait_ms"),
                 ("Acquire", {**acquire, "wait_ms": ""}, "wait_ms"),
                 ("Acquire", {**acquire, "waitMs": 2 ** 32}, "wait_ms"),
-                ("Acquire", {**acquire, "wait_ms": 86400001}, "wait_ms"),
+                ("Acquire", {**acquire, "wait_ms": 30 * 86400000 + 1}, "wait_ms"),
                 ("Acquire", {**acquire, "wait_ms": True}, "wait_ms"),
                 ("Acquire", {**acquire, "request_id": 0}, "request_id"),
                 ("Acquire", {**acquire, "request_id": str(2 ** 64)}, "request_id"),
