@@ -148,6 +148,30 @@ class UpgradeKinds(unittest.TestCase):
         wait_for(lambda: "take" in session.retry(lambda stub: stub.GetFeatures()).features, "the feature")
         self.assertEqual(run(1, "--take=3").stdout, "1 2 3\n")
 
+    def test_waits_behave_as_before_until_all_nodes_are_upgraded(self):
+        def own_wait(i):
+            return bed.lock(i).Acquire(session_id=session.id, name="a", mode="SHARED", wait_for_self=True)
+
+        def waiters():
+            return session.retry(lambda stub: stub.Describe(name="a")).waiter_count
+
+        bed = self.enterContext(bed_of(released.KINDS_SINCE))
+        session = Session(bed, ttl_ms=600000)
+        self.addCleanup(session.crash)
+        session.acquire("a")
+        restart(bed, 1, DAEMON)
+        lease = {"name": "a", "lease_ms": HOUR_MS, "lease_id": f"l_{uuid.uuid4().hex}"}
+        for leader in 3, 1:
+            make_leader(bed, leader)
+            self.assertEqual(error_of(lambda: own_wait(1))[1], "MODE_CONFLICT")
+            for option in {"wait_ms": 25 * HOUR_MS}, {"newest_only": True, "resume": True}:
+                self.assertEqual(error_of(lambda: bed.lock(1).Acquire(**lease, **option))[1], "BAD_ARGUMENT")
+            self.assertEqual(waiters(), 0)
+        for i in 2, 3:
+            restart(bed, i, DAEMON)
+        wait_for(lambda: "wait_for_self" in session.retry(lambda stub: stub.GetFeatures()).features, "the feature")
+        self.assertFalse(session.retry(lambda _: own_wait(1)).granted)
+
     def test_an_option_is_refused_or_kept(self):
         bed, stopping = self.enterContext(bed_of(LEVEL_1)), threading.Event()
         old, session = bed.programs[1], Session(bed, ttl_ms=600000)
