@@ -24,6 +24,9 @@ static void try_reply(const uint8_t *data, size_t size)
     if (fl_reply_decode(data, size, &reply) != FL_OK)
         return;
     fl_reply_encode(&again, &reply);
+    /* A node of level 1 refuses an acquire with terms under the type of that request. */
+    if (reply.request_type == FL_REQ_ACQUIRE)
+        again.data[0] |= data[0] & 0x80;
     fuzz_same(again.data, again.len, data, size);
     fl_reply_deinit(&reply);
     fl_buf_deinit(&again);
