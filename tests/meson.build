@@ -50,9 +50,9 @@ store_bugs_lib = static_library('store-bugs', seeded.process(store_sources),
     c_args: seeded_args,
     dependencies: [base_dep, raft, bugs_dep])
 store_bugs_dep = declare_dependency(link_with: store_bugs_lib, dependencies: [base_dep, raft, bugs_dep])
-fast_bugs_lib = static_library('fast-bugs', seeded.process(fast_pure),
+fast_bugs_lib = static_library('fast-bugs', seeded.process(fast_pure, files('../src/fast/endpoint.c')),
     c_args: seeded_args,
-    dependencies: [net_dep, base_dep, bugs_dep])
+    dependencies: [net_dep, base_dep, bugs_dep, hiredis])
 fast_bugs_dep = declare_dependency(link_with: fast_bugs_lib, dependencies: [net_dep, base_dep, bugs_dep])
 gateway_bugs_lib = static_library('gateway-bugs', seeded.process(gateway_pure, gateway_served), descriptors,
     c_args: seeded_args,

@@ -120,6 +120,12 @@ class Order(Case):
         self.assertEqual(self.actor("impatient").refusal(NAME, 200)[1], "TIMED_OUT")
         self.enqueue(self.actor("closing")).process.stdin.close()
         self.await_count(0)
+        gateway = self.bed.lock(1)
+        call = gateway.future("Acquire", session_id=gateway.create_session(ttl_ms=LONG_MS), name=NAME, tier=FAST,
+                              wait_ms=LONG_MS, timeout=120)
+        self.await_count(1)
+        call.cancel()
+        self.await_count(0)
         self.assertEqual(self.redis("KEYS", LOCK + "*"), [LOCK + NAME])
         self.assertEqual(holder.release(NAME), 0)
 

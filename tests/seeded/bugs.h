@@ -225,6 +225,13 @@
     X(FAST_BELIEF_FROM_RECEIPT, "belief counts from the answer, not from the send (C35)")          \
     X(FAST_SCRIPT_IS_ALWAYS_KNOWN, "a server without our scripts fails the call (C33)")            \
     X(FAST_LOSES_WAKE_UP, "a release while a try is out wakes nobody (C42)")                       \
+    X(FAST_IGNORES_CALLS, "a waiter only polls for its turn (C42)")                                \
+    X(FAST_FORGETS_TICKET, "each attempt goes to the end of the queue (C42)")                      \
+    X(FAST_FIRST_HEARS_NO_RELEASE, "a holder of 0.2.0 wakes nobody (C42)")                         \
+    X(FAST_ABANDONS_PLACE, "a cancelled waiter stays in the queue")                                \
+    X(FAST_LEAVES_WITH_LOCK, "a cancelled waiter keeps a grant that it has not seen")              \
+    X(FAST_RENEWS_ALONE, "each lock has its own renewals (X3)")                                    \
+    X(FAST_TRUSTS_STALE_SENTINEL, "a Sentinel that names a dead server is asked again")            \
     X(FAST_OVERLAP_UNSEEN, "after a reconnect nobody looks whether a lock is still ours (C44)")    \
     X(ENGINE_SNAPSHOT_WITHOUT_TERM, "a snapshot does not tell the term of its last entry (R5)")    \
     X(ENGINE_APPLIES_AGAIN, "a restart applies an entry a second time (R2)")                       \

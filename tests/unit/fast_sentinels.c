@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "fast/endpoint.h"
+#include "seeded.h"
 
 struct fl_redis {
     const struct fl_redis_handler *handler;
@@ -192,3 +193,5 @@ TEST_WITH(a_sentinel_whose_primary_was_only_slow_is_not_blamed, struct client *c
     answers("role", "master");
     assert_string_equal(c->dialer.warning, "");
 }
+
+SEEDED_BUGS(FL_BUG_FAST_TRUSTS_STALE_SENTINEL)

@@ -59,6 +59,7 @@ seeded_tests = [
     [['client_session'], [], [client_bugs_dep]],
     [['client_threads'], ['fake_channel.c'], [client_bugs_dep, client_wrapped]],
     [['fast_tier'], [], [fast_bugs_dep]],
+    [['fast_sentinels'], [], [fast_bugs_dep, fast_dep]],
     [['gateway_outcome', 'gateway_router'], [], [gateway_bugs_dep]],
     [['gateway_calls', 'gateway_rights', 'gateway_stream'], ['gateway_rig.c'], [gateway_bugs_dep]],
 ]

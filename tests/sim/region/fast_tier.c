@@ -313,6 +313,8 @@ void fast_tier_play(struct world *world)
     if (!timeline_has_failed(&world->time))
         check_rolling_restart(tier);
     if (!timeline_has_failed(&world->time))
+        fast_tier_check_queue(tier);
+    if (!timeline_has_failed(&world->time))
         check_crash(tier);
 }
 

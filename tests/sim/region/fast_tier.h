@@ -25,6 +25,8 @@ struct fast_tier {
 /* Runs the whole seed: faults; a rolling restart, which must cost no lock; a crash of all clients,
  * whose locks must end with their sessions. */
 void fast_tier_play(struct world *world);
+/* A phase of it: waiters are served in order, and at once. */
+void fast_tier_check_queue(struct fast_tier *tier);
 void fast_tier_free(struct fast_tier *tier);
 /* After anything that changes Redis, or what a client relies on. NULL is fine. */
 void fast_tier_check(struct fast_tier *tier);
