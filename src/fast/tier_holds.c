@@ -174,7 +174,8 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
     hold->is_look = hold->is_errand = hold->keeps_key = hold->is_scan = hold->by_token =
         hold->is_last = hold->is_unsure = hold->needs_text = hold->is_woken = hold->is_quiet =
             hold->is_asking = false;
-    hold->ticket = hold->until_ms = 0;
+    hold->ticket = 0;
+    hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;
     hold->waits_in = NULL;
     fl_list_init(&hold->renewal_link);

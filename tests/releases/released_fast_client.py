@@ -1,5 +1,5 @@
-"""Clients of 4a3fb76 and new ones exclude each other on the fast tier, however Redis is set up. Programs of 15dc6d8f work
-beside the queue."""
+"""Clients of 4a3fb76 and new ones exclude each other on the fast tier, however Redis is set up. Programs of 15dc6d8f
+work beside the queue."""
 import os
 import subprocess
 import unittest
@@ -72,7 +72,7 @@ class ReleasedClient(unittest.TestCase):
             return start_old(bed, "L", "--wait", "10m", tool=os.path.join(programs, "fencelock"))
 
         def await_listeners(count):
-            wait_for(lambda: redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == count, f"{count} to listen to releases")
+            wait_for(lambda: redis("PUBSUB", "NUMSUB", "fencelock:free:L")[1] == count, f"{count} listeners")
 
         with start_waiting_old() as holder:
             self.assertTrue(holder.stdout.readline())

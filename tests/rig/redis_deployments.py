@@ -50,8 +50,8 @@ class RedisCluster(contextlib.ExitStack):
 
     def add_node(self, *slots):
         node = self.enter_context(self.kind(cluster_enabled="yes", cluster_port=free_port(),
-                                            cluster_node_timeout=self.node_timeout_ms, cluster_allow_replica_migration="no",
-                                            cluster_replica_validity_factor=0))
+                                            cluster_node_timeout=self.node_timeout_ms,
+                                            cluster_allow_replica_migration="no", cluster_replica_validity_factor=0))
         node.id = node("CLUSTER", "MYID")
         node("CLUSTER", "SET-CONFIG-EPOCH", len(self.nodes) + 1)
         if slots:
