@@ -167,7 +167,8 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 }
 
 // WithLock calls work while it holds the lock. The context of work is cancelled when the lock is lost, with the *LockLost as
-// its cause (context.Cause, Go 1.20). WithLock then returns a *LockLost, else what work returns. See Acquire for the wait.
+// its cause (context.Cause, Go 1.20). WithLock then returns a *LockLost, or a *LostAfterCommit if work returns nil after a
+// fenced commit. Without a loss, it returns what work returns. See Acquire for the wait.
 //
 // It waits for the answer to the release until the deadline of ctx. Then the release continues, as with Lock.ReleaseContext.
 func (c *Client) WithLock(ctx context.Context, name string, work func(context.Context, *Lock) error,

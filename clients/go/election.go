@@ -21,7 +21,7 @@ var (
 // Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
 // stays a candidate after a loss and during an outage, and reports errors to OnError, else to the log.
 //
-// Lead returns when ctx ends, the client is closed, or work has another result than *LockLost or *Unavailable. It also
+// Lead returns when ctx ends, the client is closed, or work has another result than a loss or *Unavailable. It also
 // returns the errors of wrong settings: an invalid argument, a missing right, a credential or TLS that never worked.
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
@@ -39,7 +39,7 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 		lock, err := c.acquire(ctx, wanted)
 		if err == nil {
 			err = lock.run(ctx, work)
-			if !errors.As(err, new(*LockLost)) && !errors.As(err, new(*Unavailable)) {
+			if !errors.As(err, new(*LockLost)) && !errors.As(err, new(*LostAfterCommit)) && !errors.As(err, new(*Unavailable)) {
 				return err
 			}
 		} else if ctx.Err() != nil || !c.isTemporary(err) {

@@ -64,18 +64,37 @@ type Loss struct {
 	By, Reason string    // if an operator caused the loss: who, and why
 }
 
-var losses annex[LockLost, Loss]
+type lossDetails struct {
+	loss   Loss
+	commit *atomic.Value
+}
+
+var losses annex[LockLost, lossDetails]
 
 // Loss belongs to the pointer: to copy the error, use e.WithLoss(e.Loss()).
 func (e *LockLost) Loss() Loss {
-	loss, _ := losses.get(e)
-	return loss
+	details, _ := losses.get(e)
+	return details.loss
+}
+
+// Commit says what became of the lock's fenced transactions. Repeat the work only after NotCommitted.
+func (e *LockLost) Commit() Commit {
+	if details, ok := losses.get(e); ok {
+		return details.commit.Load().(Commit)
+	}
+	return CommitUnknown
 }
 
 // WithLoss returns a copy of the error that has this Loss.
-func (e *LockLost) WithLoss(loss Loss) *LockLost {
-	copied := *e
-	losses.put(&copied, loss)
+func (e *LockLost) WithLoss(loss Loss) *LockLost { return e.with(loss, e.Commit()) }
+
+// WithCommit returns a copy of the error that has this Commit.
+func (e *LockLost) WithCommit(commit Commit) *LockLost { return e.with(e.Loss(), commit) }
+
+func (e *LockLost) with(loss Loss, commit Commit) *LockLost {
+	copied, details := *e, lossDetails{loss, new(atomic.Value)}
+	details.commit.Store(commit)
+	losses.put(&copied, details)
 	return &copied
 }
 

@@ -79,7 +79,7 @@ func (s *fenceStore) send(ctx context.Context, tx *sql.Tx, claim fenceClaim) (er
 	}
 	switch {
 	case isStale || hasSQLCode(err, s.stale):
-		return lockLost("%s: the database has seen a higher token than %d", claim.resource, claim.token)
+		return lockLost("%s: the database has seen a higher token than %d", claim.resource, claim.token).WithCommit(NotCommitted)
 	case hasSQLCode(err, s.noKit):
 		return fenceError("NO_KIT", "this database has no fence: load the output of `fencelock fence "+s.name+"`", err)
 	}

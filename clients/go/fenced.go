@@ -62,7 +62,7 @@ type fencedKey struct{ db *sql.DB }
 // claims the lock's token (a shared lock: checks it), calls work, and commits. An error or a panic of work rolls back. With a
 // stale token it returns a *LockLost, and does not call work. Only statements of the *sql.Tx are protected.
 func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Context, *sql.Tx) error,
-	options ...FenceOption) error {
+	options ...FenceOption) (err error) {
 	if db == nil {
 		return invalidArgument("db", "the database is nil")
 	}
@@ -82,6 +82,24 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	if err != nil {
 		return err
 	}
+	var records []*workRecord
+	for _, each := range append(wanted.others, lock) {
+		if held, ok := each.(recorded); ok {
+			records = append(records, held.workRecord())
+		}
+	}
+	isCommitting := false
+	defer func() {
+		var failure *FenceError
+		for _, record := range records {
+			if errors.As(err, &failure) && failure.Reason == "TRANSACTION_ENDED" {
+				record.mayHaveCommitted.Store(true)
+			} else if isCommitting && err == nil {
+				record.hasCommitted.Store(true)
+			}
+			record.report(err)
+		}
+	}()
 	tx, err := beginFenced(ctx, db, &wanted.transaction)
 	if err != nil {
 		return err
@@ -97,7 +115,14 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	var isOpen atomic.Bool
 	isOpen.Store(true)
 	defer isOpen.Store(false)
-	return runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, store, claims, work)
+	if err := runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, store, claims, work); err != nil {
+		return err
+	}
+	isCommitting = true
+	for _, record := range records {
+		record.mayHaveCommitted.Store(true)
+	}
+	return tx.Commit()
 }
 
 func runFenced(ctx context.Context, tx *sql.Tx, store *fenceStore, claims []fenceClaim,
@@ -119,7 +144,7 @@ func runFenced(ctx context.Context, tx *sql.Tx, store *fenceStore, claims []fenc
 			return err
 		}
 	}
-	return tx.Commit()
+	return nil
 }
 
 // runInSavepoint proves that the work ended in the transaction of the claims: a savepoint disappears with its transaction.

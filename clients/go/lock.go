@@ -25,6 +25,7 @@ type Lock struct {
 	losing     sync.Once
 	cause      *LockLost // set before `lost` is closed
 	cancelWork atomic.Pointer[func(error)]
+	record     workRecord
 }
 
 func (l *Lock) adopt(hold backend.Hold, first wire.Part) {
@@ -64,10 +65,10 @@ func (l *Lock) loss() *LockLost {
 // run calls work, and releases the lock.
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	defer func() {
+		l.record.isCutShort.Store(err != nil)
+		l.record.report(err)
 		if loss, failure := l.settle(l.releaseByDeadline(ctx)); loss != nil {
-			withWork := loss.WithLoss(loss.Loss())
-			withWork.Work = err
-			err = withWork
+			err = l.record.atRelease(loss, err)
 		} else if err == nil {
 			err = failure
 		} else if failure != nil {
@@ -115,12 +116,12 @@ func (l *Lock) Check(need time.Duration) error {
 		return nil
 	}
 	if loss := l.loss(); loss != nil {
-		return loss
+		return l.record.refuse(loss)
 	}
 	if remaining > 0 {
-		return lockLost("%s: the lease lasts for %v only, and %v are needed", l.name, remaining, need)
+		return l.record.refuse(lockLost("%s: the lease lasts for %v only, and %v are needed", l.name, remaining, need))
 	}
-	return lockLost("%s is no longer held", l.name)
+	return l.record.refuse(lockLost("%s is no longer held", l.name))
 }
 
 // Lost returns a channel that is closed when the lock is lost. Check then returns the cause.
@@ -136,14 +137,14 @@ func (l *Lock) Contended() <-chan struct{} {
 	return l.contended
 }
 
-// Release returns a *LockLost if the lock was lost before: writes since then were not protected. After Client.Close, it has
-// nothing left to do. If the cluster does not answer within Options.Timeout, the release is retried in the background.
-// A lease stays held in both cases, and Release returns the error.
+// Release returns a *LockLost if the lock was lost before: writes since then were not protected. After a fenced commit, that
+// is a *LostAfterCommit. After Client.Close, it has nothing left to do. If the cluster does not answer within Options.Timeout,
+// the release is retried in the background. A lease stays held in both cases, and Release returns the error.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")
 	}
-	return releaseError(l.settle(l.held().StartRelease()()))
+	return l.releaseError(l.settle(l.held().StartRelease()()))
 }
 
 // ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background,
@@ -156,7 +157,7 @@ func (l *Lock) ReleaseContext(ctx context.Context) error {
 	}
 	select {
 	case err := <-l.releaseInBackground():
-		return releaseError(l.settle(err))
+		return l.releaseError(l.settle(err))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -198,9 +199,9 @@ func (l *Lock) settle(answer error) (loss *LockLost, failure error) {
 	return loss, nil
 }
 
-func releaseError(loss *LockLost, failure error) error {
+func (l *Lock) releaseError(loss *LockLost, failure error) error {
 	if loss != nil && loss.Loss().Cause != LostClientClosed {
-		return loss
+		return l.record.atRelease(loss, nil)
 	}
 	return failure
 }

@@ -44,6 +44,17 @@ class LockLost extends FencelockError {
   constructor(message, details) {
     super(message, details);
     this.loss = detailsOf(message, details).loss;
+    this.commit = detailsOf(message, details).commit ?? "unknown";
+  }
+}
+
+class LostAfterCommit extends FencelockError {
+  static defaults = { code: -24, reason: "LOST_AFTER_COMMIT" };
+
+  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
+  constructor(message, details) {
+    super(message, details);
+    this.loss = detailsOf(message, details).loss;
   }
 }
 
@@ -65,6 +76,8 @@ class InvalidArgument extends FencelockError {
   }
 }
 
-module.exports = { FencelockError, LockTimeout, Superseded, LockLost, Unavailable, PermissionDenied, InvalidArgument };
+module.exports = {
+  FencelockError, LockTimeout, Superseded, LockLost, LostAfterCommit, Unavailable, PermissionDenied, InvalidArgument,
+};
 // Not the names of the classes, which minifiers change.
 for (const [name, type] of Object.entries(module.exports)) type.prototype.name = name;

@@ -92,7 +92,7 @@ function checkLength(store, { resource }) {
 
 /** @param {Claim} claim @param {unknown} [cause] */
 function staleToken({ resource, token }, cause) {
-  return new LockLost(`${resource}: the database has seen a higher token than ${token}`, { cause });
+  return new LockLost(`${resource}: the database has seen a higher token than ${token}`, { cause, commit: "not_committed" });
 }
 
 /** @param {Store} store @param {unknown} error @param {string[]} codes */

@@ -9,13 +9,15 @@ const {
   SQLITE, FenceError, inTransaction, claimsOf, checkLength, staleToken, claimError, savepointError,
 } = require("./fence-stores");
 const { warn } = require("./notices");
+const { recordOf } = require("./work-record");
+/** @import { WorkRecord } from "./work-record" */
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
 /** @import { Claim } from "./fence-stores" */
 
 /** @typedef {(connection: any) => any} Work */
 /** @typedef {[lock: Grant | readonly Grant[], options: FenceOptions | Work, work?: Work]} Arguments */
-/** @typedef {{ claims: Claim[], isolation?: string, work: Work }} Plan */
+/** @typedef {{ claims: Claim[], records: WorkRecord[], isolation?: string, work: Work }} Plan */
 
 const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializable)$/i;
 const SQLITE_HIGHER_TOKEN =
@@ -43,7 +45,20 @@ function planOf(lock, options, work) {
   if (field) throw new InvalidArgument(`unknown option ${field}: the options are { resource, isolation }`, { field });
   if (isolation !== undefined && !ISOLATION.test(isolation))
     throw new InvalidArgument(`${isolation} is no isolation level, such as "serializable"`, { field: "isolation" });
-  return { claims: claimsOf(lock, resource), isolation, work };
+  const claims = claimsOf(lock, resource);
+  return { claims, records: [lock].flat().flatMap((each) => recordOf.get(each) ?? []), isolation, work };
+}
+
+/** @param {Plan} plan @param {import("./index").Commit} commit */
+function note({ records }, commit) {
+  for (const record of records) record.note(commit);
+}
+
+/** @param {Plan} plan @param {unknown} error */
+function failed(plan, error) {
+  if (error instanceof FenceError && error.reason === "TRANSACTION_ENDED") note(plan, "unknown");
+  for (const record of plan.records) record.report(error);
+  return error;
 }
 
 /** @param {object} database @param {Arguments} rest */
@@ -73,7 +88,7 @@ async function transactOnLink(link, plan) {
       return result;
     } catch (error) {
       isReusable = await link.connection.query("ROLLBACK").then(() => true, () => false); // the first error counts
-      throw error;
+      throw failed(plan, error);
     }
   } finally {
     if (isReusable) await link.restore?.().catch(() => { isReusable = false; });
@@ -83,7 +98,8 @@ async function transactOnLink(link, plan) {
 }
 
 /** @param {Link} link @param {Plan} plan */
-async function beginAndCommit(link, { claims, isolation, work }) {
+async function beginAndCommit(link, plan) {
+  const { claims, isolation, work } = plan;
   const { store, connection, begin, send } = link;
   /** @param {Claim} claim */
   const pass = (claim) => send(claim).catch((error) => Promise.reject(claimError(store, claim, error)));
@@ -95,7 +111,9 @@ async function beginAndCommit(link, { claims, isolation, work }) {
   await connection.query("RELEASE SAVEPOINT fencelock").catch((error) => Promise.reject(savepointError(store, error)));
   // A resource's first claim does not wait for readers, so they check again.
   for (const claim of claims) if (claim.isShared) await pass(claim);
+  note(plan, "unknown");
   await connection.query("COMMIT");
+  note(plan, "committed");
   return result;
 }
 
@@ -115,11 +133,12 @@ async function runWork(link, work) {
 }
 
 /** During an `await`, the rest of the program would use the same transaction. @param {any} database @param {Plan} plan */
-function transactInSqlite(database, { claims, work }) {
+function transactInSqlite(database, plan) {
+  const { claims, work } = plan;
   const notSynchronous = "with better-sqlite3 the work must be synchronous: statements after an await are not protected";
   if (isAsyncFunction(work)) throw new TypeError(notSynchronous);
   if (database.inTransaction) throw inTransaction();
-  return database.transaction(() => { // the claim comes first, and waits for the write lock as IMMEDIATE would
+  const transact = database.transaction(() => { // the claim comes first, and waits for the write lock as IMMEDIATE would
     for (const claim of claims) sendToSqlite(database, claim);
     database.exec("SAVEPOINT fencelock");
     const result = work(database);
@@ -129,8 +148,16 @@ function transactInSqlite(database, { claims, work }) {
     } catch (error) {
       throw savepointError(SQLITE, error);
     }
+    note(plan, "unknown");
     return result;
-  })();
+  });
+  try {
+    const result = transact();
+    note(plan, "committed");
+    return result;
+  } catch (error) {
+    throw failed(plan, error);
+  }
 }
 
 /** A reader keeps the snapshot of its check, and needs no write lock. @param {any} database @param {Claim} claim */

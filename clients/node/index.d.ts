@@ -345,7 +345,11 @@ export interface ErrorDetails {
   holder?: Holder;
   field?: string;
   loss?: Loss;
+  commit?: Commit;
 }
+
+/** What became of the fenced transactions under a lock. */
+export type Commit = "not_committed" | "unknown" | "committed";
 
 export class FencelockError extends Error {
   constructor(message?: string, details?: ErrorDetails);
@@ -372,6 +376,13 @@ export class Superseded extends FencelockError {}
 /** The lock is no longer held. Another client may hold it. */
 export class LockLost extends FencelockError {
   /** Missing if the lock was released, or its lease is only too short. */
+  readonly loss?: Loss;
+  /** Repeat the work only after "not_committed". */
+  readonly commit: Commit;
+}
+
+/** The lock was lost, but the work has finished, and its fenced transaction is committed. Do not repeat it. */
+export class LostAfterCommit extends FencelockError {
   readonly loss?: Loss;
 }
 

@@ -3,7 +3,7 @@
 const check = require("./arguments");
 const { Election } = require("./election");
 const {
-  FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
+  FencelockError, InvalidArgument, LockLost, LockTimeout, LostAfterCommit, PermissionDenied, Superseded, Unavailable,
 } = require("./errors");
 const { FenceError, fenced } = require("./fenced");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
@@ -117,5 +117,5 @@ function newLeaseId() {
 
 module.exports = {
   Client, Lock, Election, FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument,
-  Superseded, FenceError, fenced, idempotencyKey, newLeaseId,
+  Superseded, LostAfterCommit, FenceError, fenced, idempotencyKey, newLeaseId,
 };

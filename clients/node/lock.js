@@ -2,11 +2,12 @@
 /** @import { Result, Session } from "./session" */
 const { isGeneratorFunction, isGeneratorObject, isSet } = require("node:util").types;
 const check = require("./arguments");
-const { LockLost } = require("./errors");
+const { LockLost, LostAfterCommit } = require("./errors");
 const { koffi, lib } = require("./native");
 const { notify, warn, warnOnce } = require("./notices");
 const { callbacks, functions, listeners, listen, freeResult } = require("./relay");
 const { MODES, errorAt, lossOf, membersOf } = require("./values");
+const { WorkRecord, recordOf } = require("./work-record");
 
 const OPTIONS = {
   wait: check.wait, shared: check.flag, permits: check.count, fast: check.flag, maxHold: check.milliseconds,
@@ -38,6 +39,7 @@ class Lock {
   #owner = null;
   #number = 0;
   #whileHeld = new AbortController();
+  #record = new WorkRecord(this.#whileHeld.signal);
   /** @type {Promise<void> | undefined} */
   #released;
   /** The native lock must outlast them. @type {Set<Promise<unknown>>} */
@@ -48,6 +50,7 @@ class Lock {
     this.#session = session;
     this.name = name;
     this.signal = this.#whileHeld.signal;
+    recordOf.set(this, this.#record);
   }
 
   /** @param {Session} session @param {unknown} names @param {unknown} options */
@@ -114,7 +117,7 @@ class Lock {
     const detail = by ? `${by}: ${reason}` : reason;
     const message = `${this.name}: ${lib.fl_lost_cause_text(cause)}${detail ? ` (${detail})` : ""}`;
     this.#stopListening();
-    this.#whileHeld.abort(new LockLost(message, { loss: lossOf(cause, by, reason) }));
+    this.#whileHeld.abort(new LockLost(message, { loss: lossOf(cause, by, reason), commit: this.#record.commit }));
   }
 
   /** The event loop may not have run since the loss. @returns {LockLost | undefined} */
@@ -172,9 +175,9 @@ class Lock {
   check(need) {
     if (this.isValid(need)) return;
     const { name, remaining } = this;
-    if (remaining > 0) throw new LockLost(`${name}: the lease lasts for ${remaining} ms only, and ${need} ms are needed`);
+    const why = remaining > 0 ? `the lease lasts for ${remaining} ms only, and ${need} ms are needed` : "the lease expired";
     this.#held();
-    throw this.#lossError() ?? new LockLost(`${name}: the lease expired`);
+    throw this.#record.report(this.#lossError() ?? new LockLost(`${name}: ${why}`, { commit: this.#record.commit }));
   }
 
   progress() {
@@ -191,7 +194,7 @@ class Lock {
     try {
       await extension;
     } catch (error) {
-      throw this.#lossError() ?? error;
+      throw this.#record.report(this.#lossError() ?? error);
     } finally {
       this.#extensions.delete(extension);
     }
@@ -217,7 +220,7 @@ class Lock {
     try {
       await this.#session.end(lib.fl_release_async, this.#handle, callbacks.released);
     } catch (error) {
-      if (error instanceof LockLost) throw this.#lossError() ?? error;
+      if (error instanceof LockLost) throw this.#record.atRelease(this.#lossError() ?? error);
       if (!this.leaseId) return; // the library retries
       this.#released = undefined;
       canRetry = true;
@@ -232,7 +235,8 @@ class Lock {
 /** The first error counts. @param {Lock} lock */
 function releaseAfterError(lock) {
   return lock.release().catch((error) => {
-    if (!(error instanceof LockLost)) warn(`the lease on ${lock.name} stays until its deadline: ${error.message}`);
+    if (!(error instanceof LockLost || error instanceof LostAfterCommit))
+      warn(`the lease on ${lock.name} stays until its deadline: ${error.message}`);
   });
 }
 
@@ -250,16 +254,19 @@ async function runUnderLock(acquire, work) {
   if (typeof work !== "function") throw new TypeError("work must be a function: withLock(name, options, work)");
   const lock = await acquire();
   Lock.delayClose(lock);
+  const record = /** @type {WorkRecord} */ (recordOf.get(lock));
   let result;
   try {
     result = await work(lock);
     if (isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSED);
   } catch (error) {
+    record.isCutShort = true;
     await releaseAfterError(lock);
-    throw explain(error, lock.signal);
+    throw record.report(explain(error, lock.signal));
   }
+  record.isCutShort = false;
   await lock.release();
-  lock.signal.throwIfAborted(); // the client was closed during the work
+  if (lock.signal.aborted) throw record.atRelease(lock.signal.reason); // the client was closed during the work
   return result;
 }
 

@@ -15,7 +15,7 @@ from ._client import Client, idempotency_key, new_lease_id
 from ._decorator import current_lock
 from ._election import Election
 from ._errors import ClientClosed, Error, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Unavailable
-from ._errors import Superseded
+from ._errors import LostAfterCommit, Superseded
 from ._fence import FenceError, FenceWarning
 from ._fenced import fenced
 from ._lock import Lock
@@ -27,9 +27,9 @@ from . import _exit, aio, dynamodb, mongodb, postgresql, s3, testing  # noqa: F4
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",
            "InvalidArgument", "ClientClosed", "FenceError", "FenceWarning", "current_lock", "fenced", "idempotency_key",
-           "Member", "Superseded", "new_lease_id"]
+           "Member", "Superseded", "LostAfterCommit", "new_lease_id"]
 
 _exit.install()
 for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError,
-               Superseded):
+               Superseded, LostAfterCommit):
     _error.__module__ = __name__  # for tracebacks, and for task queues that store errors by name

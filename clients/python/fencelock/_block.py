@@ -34,15 +34,15 @@ class _Exit:
         self._method = method
 
     def __get__(self, lock: object, _class: object = None) -> Any:
-        def leave(self: object, kind: object, *_: object) -> Any:
-            return method(self, kind, block.user if block.lock is self else None)
+        def leave(self: object, kind: object, error: object = None, *_: object) -> Any:
+            return method(self, kind, error, block.user if block.lock is self else None)
 
         method, block = self._method, Block(lock)
         _loaded.block = weakref.ref(block)
         return leave if lock is None else MethodType(leave, lock)
 
 
-def paired(method: Callable[[Any, object, Any], T]) -> Callable[[Any, object, object, object], T]:
+def paired(method: Callable[[Any, object, object, Any], T]) -> Callable[[Any, object, object, object], T]:
     """The method gets the user of its block; None if the program calls both methods itself."""
     return cast(Callable[..., T], _Exit(method))
 

@@ -1,12 +1,13 @@
 """The package's exceptions. They are ordinary values: make them from a text, copy them, pickle them."""
 from __future__ import annotations
 
-from typing import Any, Dict, Optional, Type, Union
+from typing import Any, Dict, Literal, Optional, Type, Union
 
 from . import _native
 from ._values import Holder, LostCause
 
 Info = Union[str, _native.ErrorInfo]
+Commit = Literal["not_committed", "unknown", "committed"]  # each outweighs those before it
 CLOSED, CONFLICT, FORKED = -14, -28, -29
 
 
@@ -43,9 +44,21 @@ class Superseded(Error):
 
 
 class LockLost(Error):
-    """The lock is no longer held. Another client may hold it. `cause` says why, if that is known."""
+    """The lock is no longer held. Another client may hold it. `cause` says why, if that is known.
+    `commit` says what became of the hold's fenced transactions: repeat the work only after "not_committed"."""
 
     code, reason = -20, "LOST"
+
+    def __init__(self, info: Info = "", *, cause: Optional[LostCause] = None, commit: Commit = "unknown",
+                 **details: Any):
+        super().__init__(info, **details)
+        self.cause, self.commit = cause, commit
+
+
+class LostAfterCommit(Error):
+    """The lock was lost, but the work has finished, and its fenced transaction is committed. Do not repeat it."""
+
+    reason = "LOST_AFTER_COMMIT"
 
     def __init__(self, info: Info = "", *, cause: Optional[LostCause] = None, **details: Any):
         super().__init__(info, **details)

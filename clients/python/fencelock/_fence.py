@@ -5,7 +5,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Callable, ContextManager, Dict, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
 
-from ._errors import Error, InvalidArgument, LockLost
+from ._errors import Commit, Error, InvalidArgument, LockLost
+from ._hold import Hold
 from ._lock import Lock
 
 _SLOT_SEPARATOR = "\x1f"  # no lock name has a control character
@@ -47,13 +48,26 @@ class Claim:
     token: int
     is_shared: bool = False
 
-    def lost(self) -> LockLost:
-        return LockLost(f"{self.resource}: the database has seen a higher token than {self.token}")
+    def lost(self, commit: Commit = "unknown") -> LockLost:
+        return LockLost(f"{self.resource}: the database has seen a higher token than {self.token}", commit=commit)
+
+
+def _listed(lock: Any) -> List[Any]:
+    return list(lock) if isinstance(lock, (list, tuple)) and not hasattr(lock, "name") else [lock]
+
+
+def holds_of(lock: Union[Grant, Sequence[Grant]]) -> List[Hold]:
+    return [hold for each in _listed(lock) if isinstance(each, Lock) and (hold := each._hold())]
+
+
+def note(holds: List[Hold], commit: Commit) -> None:
+    for hold in holds:
+        hold.note(commit)
 
 
 def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> List[Claim]:
     """Sorted, so that two transactions cannot deadlock on their fence rows."""
-    locks = list(lock) if isinstance(lock, (list, tuple)) and not hasattr(lock, "name") else [lock]
+    locks = _listed(lock)
     if not locks:
         raise InvalidArgument("the list of locks is empty", field="lock")
     if resource is not None and not (isinstance(resource, str) and resource and len(locks) == 1):
@@ -133,7 +147,8 @@ class Store:
 
     def claim_errors(self, claim: Claim) -> ContextManager[None]:
         no_kit = f"this database has no fence: load the output of `fencelock fence {self.name}`"
-        return self.replacing({self.stale: claim.lost, self.no_kit: lambda: FenceError(no_kit, reason="NO_KIT")})
+        return self.replacing({self.stale: lambda: claim.lost("not_committed"),
+                               self.no_kit: lambda: FenceError(no_kit, reason="NO_KIT")})
 
     def _reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
         """Django and SQLAlchemy wrap the driver's error."""
@@ -171,13 +186,36 @@ def store_named(vendor: str) -> Store:
     return store
 
 
-@dataclass(frozen=True)
+@dataclass
 class Fence:
     """The claims of one transaction. The savepoint disappears with that transaction, so its release proves that the
     work ended in the transaction of the claims."""
 
     claims: List[Claim]
+    holds: List[Hold]
     savepoint: str
+    is_joined: bool = False  # the application commits
+    is_committing: bool = False
+
+    def begin_commit(self) -> None:
+        self.is_committing = True
+        note(self.holds, "unknown")
+
+    @contextmanager
+    def recording(self) -> Iterator[None]:
+        """Around the whole transaction. psycopg can swallow the exception that rolls back."""
+        try:
+            yield
+        except LockLost as lost:
+            for hold in self.holds:
+                hold.report(lost)
+            raise
+        except FenceError as error:
+            if error.reason == "TRANSACTION_ENDED":
+                note(self.holds, "unknown")
+            raise
+        if self.is_committing and not self.is_joined:
+            note(self.holds, "committed")
 
     @property
     def final_checks(self) -> List[Claim]:
@@ -193,7 +231,7 @@ class Fence:
                 if store is POSTGRESQL:
                     result.fetchall()  # in a pipeline, only this waits for the answer
             if store is SQLITE and claim.is_shared and result.fetchall():
-                raise claim.lost()
+                raise claim.lost("not_committed")
 
         for claim in self.claims:
             send(claim)
@@ -203,6 +241,7 @@ class Fence:
             execute(f"RELEASE SAVEPOINT {self.savepoint}")
         for claim in self.final_checks:
             send(claim)
+        self.begin_commit()
 
     @contextmanager
     def on_cursor(self, store: Store, cursor: Any, placeholder: str = "%s") -> Iterator[None]:

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any, Callable, Iterator
 
-from ._fence import MYSQL, Fence, FenceError, FenceWarning, in_transaction, store_named, transaction_ended
+from ._fence import MYSQL, Fence, FenceError, FenceWarning, in_transaction, note, store_named, transaction_ended
 
 _WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
@@ -18,6 +18,7 @@ def django_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     store = store_named(connection.vendor)
     connections = import_module("django.db").connections
     if connection.in_atomic_block:
+        fence.is_joined = True
         # PostgreSQL and SQLite refuse a claim from an outdated snapshot. MySQL would continue to read the snapshot.
         if store is MYSQL and connection.isolation_level != "read committed":
             raise in_transaction()
@@ -25,6 +26,7 @@ def django_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
         raise FenceError("Django's autocommit is off, so atomic() would not commit: call set_autocommit(True) first",
                          reason="IN_TRANSACTION")
     with import_module("django.db.transaction").atomic(using=connection.alias), ExitStack() as stack:
+        connection.on_commit(lambda: note(fence.holds, "committed"))
         stack.enter_context(connection.execute_wrapper(_mark_as_fenced))
         for other in connections.all():
             stack.enter_context(other.execute_wrapper(_warn_of_unfenced_write))

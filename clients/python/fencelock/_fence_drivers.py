@@ -60,6 +60,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
             await cursor.execute(f"RELEASE SAVEPOINT {fence.savepoint}", prepare=False)
         for claim in fence.final_checks:
             await _send_async(cursor, claim)
+        fence.begin_commit()
 
 
 async def _send_async(cursor: Any, claim: Claim) -> None:

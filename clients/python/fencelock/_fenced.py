@@ -8,7 +8,7 @@ from typing import Any, Callable, Dict, Iterator, Optional, Sequence, Tuple, Uni
 
 from . import _fence_drivers as drivers
 from . import _fence_sqlalchemy as alchemy
-from ._fence import Fence, FenceWarning, Grant, claims_of, in_transaction
+from ._fence import Fence, FenceWarning, Grant, claims_of, holds_of, in_transaction
 from ._fence_django import django_transaction
 
 Begin = Callable[[Any, Fence], Any]
@@ -99,7 +99,9 @@ class fenced:
         self._is_open = True
         _enclosing.set((*enclosing, self))
         try:
-            yield Fence(claims_of(self._lock, self._resource), savepoint=f"fencelock_{len(enclosing)}")
+            fence = Fence(claims_of(self._lock, self._resource), holds_of(self._lock), f"fencelock_{len(enclosing)}")
+            with fence.recording():
+                yield fence
         finally:
             self._is_open = False
             _enclosing.set(enclosing)

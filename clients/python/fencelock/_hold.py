@@ -4,13 +4,13 @@ from __future__ import annotations
 import contextlib
 import sys
 from ctypes import byref
-from typing import Any, List, Optional, Tuple
+from typing import Any, List, Optional, Tuple, get_args
 
 from . import _native
 from ._arguments import native_members, text
 from ._call import Call
 from ._connection import Connection
-from ._errors import LockLost, LockTimeout, error_from
+from ._errors import Commit, LockLost, LockTimeout, LostAfterCommit, error_from
 from ._listeners import Listener, Listeners, log
 from ._native import lib
 from ._schedulers import Job
@@ -35,6 +35,8 @@ class Hold(Call):
         self._is_abandoned = False
         self.is_lease = False
         self._outlasts_abandon = False
+        self.commit: Commit = "not_committed"  # of its fenced transactions
+        self.is_cut_short = False  # its work has got a LockLost, or has ended with an exception
 
     def claim_lease_id(self, requests: List[Hold]) -> None:
         """The cluster gives all requests with one ID the same lease, so a lock object admits only its first one. The
@@ -80,7 +82,13 @@ class Hold(Call):
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call.done
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
-            raise self.lost(cause, otherwise="the lock was lost before its release")
+            has_finished = not self.is_cut_short
+            lost = self.lost(cause, otherwise="the lock was lost before its release")
+            if has_finished and self.commit == "committed":
+                raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
+            if has_finished:  # it may have written without a fence
+                lost.commit = "unknown"
+            raise lost
         if self.is_lease:  # nothing retries in the background
             call.check()
 
@@ -123,14 +131,22 @@ class Hold(Call):
 
     def lost(self, cause: Optional[LostCause] = None, otherwise: str = "the lease expired") -> LockLost:
         cause = cause or self.cause
-        return LockLost(f"{self.name}: {cause or otherwise}", cause=cause)
+        return self.report(LockLost(f"{self.name}: {cause or otherwise}", cause=cause, commit=self.commit))
+
+    def report(self, lost: LockLost) -> LockLost:
+        """For each LockLost that reaches the work of this hold, also that of another lock."""
+        self.is_cut_short, lost.commit = True, max(lost.commit, self.commit, key=get_args(Commit).index)
+        return lost
+
+    def note(self, commit: Commit) -> None:
+        self.commit = max(self.commit, commit, key=get_args(Commit).index)
 
     def require(self, need: float) -> None:
         remaining = self.remaining
         if remaining == 0:
             raise self.lost()
         if not remaining > need:
-            raise LockLost(f"{self.name}: the lease lasts for {remaining:.3f} s only, and {need:g} s are needed")
+            raise self.lost(otherwise=f"the lease lasts for {remaining:.3f} s only, and {need:g} s are needed")
 
     # ---- On the library's callback thread ----
 

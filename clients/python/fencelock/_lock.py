@@ -14,7 +14,7 @@ from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
 from ._block import Interruption, Origin, pair, paired, reentry
 from ._decorator import F, decorate, refuse_template
-from ._errors import CONFLICT, Error, LockLost
+from ._errors import CONFLICT, Error, LockLost, LostAfterCommit
 from ._hold import Hold
 from ._listeners import Listener, log
 from ._native import lib
@@ -54,8 +54,9 @@ class Lock:
 
     @blocking
     def release(self) -> Steps[None]:
-        """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does not
-        answer, the release is retried in the background; a lease raises Unavailable instead."""
+        """Raises LockLost if the lock was lost before: writes since then were not protected. After a fenced commit,
+        that is LostAfterCommit. If the cluster does not answer, the release is retried in the background; a lease
+        raises Unavailable instead."""
         user = self._current(stacklevel=5)
         if user is None or user.hold is None:
             advice = f" by this caller: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
@@ -64,7 +65,7 @@ class Lock:
             raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
         try:
             yield from self._users.release(user, leaves=not user.is_inside)
-        except LockLost as lost:
+        except (LockLost, LostAfterCommit) as lost:
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
                 raise  # else the holder itself has released the lock, with close()
 
@@ -78,9 +79,10 @@ class Lock:
         return self._users.serve(user, self._enter(user, blocks=True))
 
     @paired
-    def __exit__(self, kind: object, user: Optional[User]) -> None:
+    def __exit__(self, kind: object, error: object, user: Optional[User]) -> None:
         if user := user or self._leaving():
             try:
+                _end_work(user.hold, kind, error)
                 run(self._exit(user, has_failed=kind is not None))
             except BaseException:  # a signal handler can raise before the release has begun, also at a call of serve()
                 self._users.dismiss(user)
@@ -92,8 +94,9 @@ class Lock:
         return await self._users.serve_async(user, self._enter(user, blocks=False))
 
     @paired
-    async def __aexit__(self, kind: object, user: Optional[User]) -> None:
+    async def __aexit__(self, kind: object, error: object, user: Optional[User]) -> None:
         if user := user or self._leaving():
+            _end_work(user.hold, kind, error)
             is_our_cancel = user.interruption is not None and user.interruption.end() and kind is asyncio.CancelledError
             await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
             if is_our_cancel:
@@ -310,6 +313,13 @@ class Lock:
                 raise
             if not isinstance(error, LockLost):
                 log.warning("the lease on %s stays until its deadline: %s", self.name, error)
+
+
+def _end_work(hold: Optional[Hold], kind: object, error: object) -> None:
+    if hold is not None:
+        hold.is_cut_short = kind is not None
+        if isinstance(error, LockLost):
+            hold.report(error)
 
 
 def _guard_body(user: User) -> None:

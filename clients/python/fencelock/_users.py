@@ -17,7 +17,7 @@ from typing import Callable, List, Optional, Tuple
 
 from . import _native
 from ._block import Interruption, Origin
-from ._errors import Error, LockLost
+from ._errors import Error, LockLost, LostAfterCommit
 from ._hold import Hold
 from ._listeners import log
 from ._schedulers import green_thread
@@ -141,7 +141,7 @@ class Users(_native.Finalized):
                 self._remove(user)
             if hold is not None:
                 yield from hold.release()
-        except LockLost:
+        except (LockLost, LostAfterCommit):
             user.turn.has_failed = True
             raise
         except Error:  # a lease was not released: release() can try again

@@ -12,7 +12,7 @@ from __future__ import annotations
 import warnings
 from typing import Any
 
-from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant, claims_of, members_of
+from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant, claims_of, holds_of, members_of, note
 from ._records import completed
 
 __all__ = ["claim", "check"]
@@ -49,6 +49,7 @@ def _call(cursor: Any, statement: str, lock: Grant) -> None:
             completed(cursor.execute(sql, (own.resource, own.token)),
                       "an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
             _await_pipeline(cursor)
+    note(holds_of(lock), "unknown")
 
 
 def _connection_of(cursor: Any) -> Any:

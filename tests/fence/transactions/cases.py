@@ -54,9 +54,17 @@ class Cases:
             self.database.claim(resource, token - 1)
         self.database.claim(resource, token)
 
-    def take_away(self):
-        self.cluster.tool("force-release", self.name, "--token", str(self.token), "--by", "ops", "--reason", "test",
-                          check=True)
+    def take_away(self, name=None, token=None):
+        self.cluster.tool("force-release", name or self.name, "--token", str(token or self.token), "--by", "ops",
+                          "--reason", "test", check=True)
+
+    def lose(self, key="a", name=None):
+        self.take_away(name, self.player.ask("token", key))
+        self.expect("ok", "await_loss", key)
+
+    def expect_loss(self, commit, *command):
+        self.expect("lost", *command)
+        self.expect(commit, "last_commit")
 
     @contextlib.contextmanager
     def connected_to(self, name):
@@ -82,7 +90,39 @@ class Cases:
 
     def test_a_stale_token_is_lock_lost_before_the_work(self):
         self.database.claim(self.name, self.token + 1)
-        self.expect("lost", "fenced", "a", "")
+        self.expect_loss("not_committed", "fenced", "a", "")
+
+    def test_a_loss_after_a_rollback_can_be_repeated(self):
+        self.enter()
+        self.expect("thrown", "throw")
+        self.lose()
+        self.expect_loss("not_committed", "fenced", "a", "")
+        self.expect_loss("not_committed", "release", "a")
+
+    def test_a_loss_during_work_that_commits_is_not_lock_lost(self):
+        self.enter()
+        self.insert(1)
+        self.lose()
+        self.expect("ok", "return")
+        self.expect("lost after commit", "release", "a")
+        self.assert_payments(1)
+
+    def test_a_loss_between_two_transactions_says_that_one_is_committed(self):
+        self.assertEqual(self.pay("a", 1), "ok")
+        self.database.claim(self.name, self.token + 1)
+        self.expect_loss("committed", "fenced", "a", "")
+        self.lose()
+        self.expect_loss("committed", "release", "a")
+
+    def test_a_loss_is_unknown_after_work_without_a_fence_or_with_its_own_commit(self):
+        self.lock("b", name=self.name + "/other")
+        self.lose("b", self.name + "/other")
+        self.expect_loss("unknown", "release", "b")
+        self.enter()
+        self.expect("ok", "sql", "COMMIT")
+        self.expect(ENDED, "return")
+        self.lose()
+        self.expect_loss("unknown", "fenced", "a", "")
 
     def test_a_holder_that_missed_its_loss_cannot_write_after_the_next(self):
         self.player.ask("grant", "unaware", self.name, self.token)
@@ -247,6 +287,8 @@ class PostgresqlCases:
         self.expect("ok", "sql", "CREATE TABLE once (id int UNIQUE INITIALLY DEFERRED)")
         self.expect("ok", "sql", "INSERT INTO once VALUES (1), (1)")
         self.expect("error .*duplicate key.*", "return")
+        self.database.claim(self.name, self.token + 1)
+        self.expect_loss("unknown", "fenced", "a", "")
         if isinstance(self, ConnectionCases):
             self.expect("ok", "commit")
 

@@ -10,14 +10,17 @@ A player reads lines of fields with tabs between them, and answers each with one
                                       MODE set: NAME/written exclusive, and NAME/read shared
     grant KEY NAME TOKEN              a token without a lock
     release KEY
+    token KEY | await_loss KEY
+    last_commit                       the field of the latest "lost"
     fenced KEY,... RESOURCE           answers "working" when the work starts. The work plays the next lines, until
     return | throw                    which answer the outcome of `fenced`
     sql TEXT | read TEXT              `read` answers a number
     begin | commit                    in the driver's own way
-    example NUMBER KEY JSON           runs that example of the page: compiled in, or from its text
+    example NUMBER KEY JSON           runs that example of the page: compiled in, or from its text. In the retry
+                                      loop, each function of the application is a work, and the lock's key is "held"
     habits KEY                        runs the checks that only this language needs
 
-An outcome is "ok", "thrown", "lost", "invalid FIELD", "fence REASON", or "error TEXT".
+An outcome is "ok", "thrown", "lost", "lost after commit", "invalid FIELD", "fence REASON", or "error TEXT".
 """
 import contextlib
 import json
@@ -57,6 +60,9 @@ DRIVERS = {
 }
 if sys.version_info >= (3, 12):  # the values of Connection.autocommit
     DRIVERS["python"] += [("sqlite3-true", LITE, False, [0]), ("sqlite3-false", LITE, False, [0])]
+# The drivers that play the page's last example, the retry loop.
+RETRYING = {"python": ("psycopg2", "pymysql", "sqlite3"), "node": ("pg-pool", "mysql2-pool"), "go": ("sql",),
+            "java": ("source",)}
 STORE_CASES = {"postgresql": cases.PostgresqlCases, "mysql": cases.MysqlCases, "sqlite": cases.SqliteCases}
 
 
@@ -111,14 +117,29 @@ class Examples:
             self.assertFalse(self.database.is_paid())
 
 
+class Retry:
+    def test_the_retry_loop_of_the_page_pays_once_whenever_the_lock_is_lost(self):
+        *others, loop = page.examples(self.language)
+        for moment in range(3):  # before, during and after the transaction
+            self.database.reset()
+            answer, steps = self.player.ask("example", len(others), "a", json.dumps(loop)), 0
+            while answer == "working":
+                if steps == moment:
+                    self.lose("held", "account/7")
+                answer, steps = self.player.ask("return"), steps + 1
+            self.assertGreater(steps, moment)
+            self.assertEqual((answer, self.database.payments()), ("ok", [10]), moment)
+
+
 def suite_of(language, stores, **shared):
     played = {number for *_, examples in DRIVERS[language] for number in examples}
-    assert played == set(range(len(page.examples(language)))), "each example of the page needs a driver"
+    assert played == set(range(len(page.examples(language)) - 1)), "each example of the page needs a driver"
     loader, suite = unittest.TestLoader(), unittest.TestSuite()
     loader.testNamePatterns = [f"*{os.environ.get('ONLY', '')}*"]
     for driver, names, is_connection, examples in DRIVERS[language]:
         for name in names:
             bases = [STORE_CASES[name]] + [cases.ConnectionCases] * is_connection + [Examples] * bool(examples)
+            bases += [Retry] * (driver in RETRYING[language])
             members = dict(shared, language=language, driver=driver, database=stores[name], examples=examples)
             suite.addTest(loader.loadTestsFromTestCase(type(f"{driver}_{name}", (*bases, Driver), members)))
     return suite

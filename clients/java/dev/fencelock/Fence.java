@@ -125,6 +125,10 @@ public final class Fence {
                 else
                     store.requireClaimed(connection, claim);
             }
+            note(Commit.UNKNOWN);
+        } catch (LockLost lost) {
+            locks.forEach(lock -> lock.record.report(lost));
+            throw lost;
         } catch (SQLException error) { // frameworks commit after a checked exception
             throw new FenceException("CLAIM_FAILED", "cannot claim the token: " + error.getMessage(), error);
         }
@@ -134,6 +138,13 @@ public final class Fence {
         enter(connection);
         try {
             return transact(connection, work);
+        } catch (LockLost lost) {
+            locks.forEach(lock -> lock.record.report(lost));
+            throw lost;
+        } catch (FenceException error) {
+            if (error.reason().equals("TRANSACTION_ENDED"))
+                note(Commit.UNKNOWN);
+            throw error;
         } finally {
             entered.get().remove(connection);
         }
@@ -155,7 +166,9 @@ public final class Fence {
             for (Claim claim : claims)
                 if (claim.isShared())
                     store.send(connection, claim);
+            note(Commit.UNKNOWN);
             connection.commit();
+            note(Commit.COMMITTED);
         } catch (Throwable error) {
             try {
                 store.rollBack(connection);
@@ -167,6 +180,10 @@ public final class Fence {
         }
         connection.setAutoCommit(wasAutoCommit);
         return result;
+    }
+
+    private void note(Commit commit) {
+        locks.forEach(lock -> lock.record.note(commit));
     }
 
     private static long tokenOf(Lock lock) {

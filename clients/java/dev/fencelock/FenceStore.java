@@ -28,7 +28,8 @@ enum FenceStore {
         }
 
         LockLost lost(Throwable cause) {
-            return new LockLost(resource + ": the database has seen a higher token than " + token, cause);
+            return new LockLost(resource + ": the database has seen a higher token than " + token, cause)
+                .withCommit(Commit.NOT_COMMITTED);
         }
     }
 

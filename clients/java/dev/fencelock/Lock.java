@@ -30,6 +30,7 @@ public final class Lock implements AutoCloseable {
     /** A lease often ends without a release by its object. */
     private static final Cleaner DROPPED_LEASES = Cleaner.create();
 
+    final WorkRecord record = new WorkRecord();
     private final LockRequest request;
     private final long token;
     private final long fastToken;
@@ -129,9 +130,9 @@ public final class Lock implements AutoCloseable {
             return;
         Duration remaining = remaining();
         if (!remaining.isZero())
-            throw new LockLost("%s: the lease lasts for %d ms only, and %d ms are needed".formatted(name(), remaining.toMillis(),
-                TimeUnit.MILLISECONDS.convert(need)));
-        throw loss().map(this::lost).orElseGet(() -> new LockLost(name() + ": released, or its lease expired"));
+            throw record.refuse(new LockLost("%s: the lease lasts for %d ms only, and %d ms are needed".formatted(name(),
+                remaining.toMillis(), TimeUnit.MILLISECONDS.convert(need))));
+        throw record.refuse(loss().map(this::lost).orElseGet(() -> new LockLost(name() + ": released, or its lease expired")));
     }
 
     /** Why the lock was lost; empty: it is held, or was released. */
@@ -158,8 +159,9 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. If the cluster does
-     * not answer, the release is retried in the background; a lease throws instead, and you can call this again.
+     * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. After a fenced
+     * commit, that is {@link LostAfterCommit}. If the cluster does not answer, the release is retried in the background; a
+     * lease throws instead, and you can call this again.
      */
     @Override
     public void close() {
@@ -199,7 +201,7 @@ public final class Lock implements AutoCloseable {
         Loss loss = loss().orElse(null);
         leave();
         if (failure != null)
-            throw loss != null ? lost(loss) : failure;
+            throw loss != null ? record.refuse(lost(loss)) : failure;
     }
 
     private Call startRelease() {
@@ -214,9 +216,9 @@ public final class Lock implements AutoCloseable {
         }
         free();
         if (loss == null && failure instanceof LockLost lost)
-            throw lost;
+            throw record.atRelease(lost);
         if (loss != null && !request.isCleanup(loss))
-            throw lost(loss);
+            throw record.atRelease(lost(loss));
     }
 
     private LockLost lost(Loss loss) {

@@ -6,6 +6,7 @@ import java.util.Optional;
 /** The lock is no longer held, and another client may hold it. The message names the cause. */
 public final class LockLost extends FencelockException {
     private Loss loss;
+    private Commit commit = Commit.UNKNOWN;
 
     LockLost(ErrorInfo error) {
         super(error);
@@ -28,5 +29,16 @@ public final class LockLost extends FencelockException {
     /** Empty if the lock was released, or its lease is only too short. */
     public Optional<Loss> loss() {
         return Optional.ofNullable(loss);
+    }
+
+    /** What became of the lock's fenced transactions. Repeat the work only after {@link Commit#NOT_COMMITTED}. */
+    public Commit commit() {
+        return commit;
+    }
+
+    /** Sets {@link #commit}, and returns this exception. */
+    public LockLost withCommit(Commit commit) {
+        this.commit = Arguments.required(commit, "commit");
+        return this;
     }
 }

@@ -35,8 +35,9 @@ var (
 		"shared": {fencelock.Shared()}, "counted": {fencelock.Permits(2)}, "fast": {fencelock.Fast()},
 		"several": {fencelock.Permits(4), fencelock.Take(2)},
 	}
-	db    *sql.DB
-	store string
+	db         *sql.DB
+	store      string
+	latestLoss *fencelock.LockLost
 )
 
 func main() { serve(context.Background(), nil) }
@@ -57,7 +58,10 @@ func outcome(answer string, err error) string {
 	case nil:
 		return answer
 	case *fencelock.LockLost:
+		latestLoss = failure
 		return "lost"
+	case *fencelock.LostAfterCommit:
+		return "lost after commit"
 	case *fencelock.InvalidArgument:
 		return "invalid " + failure.Field
 	case *fencelock.FenceError:
@@ -82,6 +86,15 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 		locks[fields[0]] = grant{fields[1], token}
 	case "release":
 		err = locks[fields[0]].(*fencelock.Lock).Release()
+	case "token":
+		answer = fmt.Sprint(locks[fields[0]].Token())
+	case "await_loss":
+		<-locks[fields[0]].(*fencelock.Lock).Lost()
+		if ctx.Done() != nil { // the work is cancelled next
+			<-ctx.Done()
+		}
+	case "last_commit":
+		answer = string(latestLoss.Commit())
 	case "fenced":
 		err = fenced(ctx, strings.Split(fields[0], ","), fields[1])
 	case "sql":
@@ -91,7 +104,7 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 	case "commit":
 		err = tx.Commit()
 	case "example":
-		err = example(ctx, locks[fields[1]].(*fencelock.Lock))
+		err = example(ctx, fields[0], clients[fields[1]], locks[fields[1]].(*fencelock.Lock))
 	case "habits":
 		err = habits(ctx, locks[fields[0]])
 	default:
@@ -136,14 +149,35 @@ func fenced(ctx context.Context, keys []string, resource string) error {
 	for _, key := range keys[1:] {
 		options = append(options, fencelock.AlsoUnder(locks[key]))
 	}
-	return fencelock.Fenced(ctx, db, locks[keys[0]], func(ctx context.Context, tx *sql.Tx) error {
-		fmt.Println("working")
-		return serve(ctx, tx)
-	}, options...)
+	return fencelock.Fenced(ctx, db, locks[keys[0]], work, options...)
 }
 
-func example(ctx context.Context, lock *fencelock.Lock) (err error) {
-	// EXAMPLE 0
+func work(ctx context.Context, tx *sql.Tx) error {
+	fmt.Println("working")
+	return serve(ctx, tx)
+}
+
+func prepare(lock *fencelock.Lock) {
+	locks["held"] = lock
+	notify()
+}
+
+func debit(ctx context.Context, tx *sql.Tx) error {
+	if _, err := tx.Exec("INSERT INTO payment VALUES (10)"); err != nil {
+		return err
+	}
+	return work(ctx, tx)
+}
+
+func notify() error { return work(context.Background(), nil) }
+
+func example(ctx context.Context, number string, client *fencelock.Client, lock *fencelock.Lock) (err error) {
+	switch number {
+	case "0":
+		// EXAMPLE 0
+	case "1":
+		// EXAMPLE 1
+	}
 	return err
 }
 

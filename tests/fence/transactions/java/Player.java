@@ -31,6 +31,7 @@ public class Player {
     static String driver;
     static DataSource dataSource;
     static Connection own;
+    static LockLost latestLoss;
 
     public static void main(String[] args) throws IOException {
         serve(null);
@@ -48,7 +49,10 @@ public class Player {
         try {
             return play(connection, fields);
         } catch (LockLost error) {
+            latestLoss = error;
             return "lost";
+        } catch (LostAfterCommit error) {
+            return "lost after commit";
         } catch (InvalidArgument error) {
             return "invalid " + error.field();
         } catch (FenceException error) {
@@ -66,6 +70,16 @@ public class Player {
             }
             case "grant" -> grants.put(fields[1], Fence.of(fields[2], Long.parseLong(fields[3])));
             case "release" -> locks.get(fields[1]).close();
+            case "token" -> {
+                return String.valueOf(locks.get(fields[1]).token());
+            }
+            case "await_loss" -> {
+                while (locks.get(fields[1]).isValid(Duration.ZERO))
+                    Thread.sleep(5);
+            }
+            case "last_commit" -> {
+                return latestLoss.commit().name().toLowerCase(java.util.Locale.ROOT);
+            }
             case "fenced" -> fenced(fields[1], fields[2]);
             case "sql", "read" -> {
                 return execute(connection, fields[1]);
@@ -76,7 +90,7 @@ public class Player {
                     return execute(connection, "COMMIT");
                 connection.commit();
             }
-            case "example" -> example(fields[1], locks.get(fields[2]));
+            case "example" -> example(fields[1], clients.get(fields[2]), locks.get(fields[2]));
             case "habits" -> {
                 theWorkCannotCommit();
                 workThatIgnoresItsConnectionWarns();
@@ -137,13 +151,30 @@ public class Player {
         }
     }
 
-    static void example(String number, Lock lock) throws SQLException {
+    static void prepare(Lock lock) throws IOException {
+        locks.put("held", lock);
+        sendReceipt();
+    }
+
+    static void debit(Connection connection) throws SQLException, IOException {
+        execute(connection, "INSERT INTO payment VALUES (10)");
+        sendReceipt();
+    }
+
+    static void sendReceipt() throws IOException {
+        System.out.println("working");
+        serve(null);
+    }
+
+    static void example(String number, Client client, Lock lock) throws Exception {
         var jdbc = new JdbcTemplate(dataSource);
         var transactions = new TransactionTemplate(new DataSourceTransactionManager(dataSource));
         if (number.equals("0")) {
             // EXAMPLE 0
-        } else {
+        } else if (number.equals("1")) {
             // EXAMPLE 1
+        } else {
+            // EXAMPLE 2
         }
     }
 

@@ -4,7 +4,7 @@ const fs = require("node:fs");
 const Sqlite = require("better-sqlite3");
 const mysql = require("mysql2");
 const pg = require("pg");
-const { Client, FenceError, InvalidArgument, LockLost, fenced } = require("fencelock");
+const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, fenced } = require("fencelock");
 const checkHabits = require("./habits");
 
 const MODES = {
@@ -12,7 +12,12 @@ const MODES = {
 };
 const THROWN = new Error("of the work");
 const clients = {}, locks = {};
-let driver, database;
+let driver, database, latestLoss;
+
+function work(connection) {
+  fs.writeSync(1, "working\n");
+  return serve(connection);
+}
 
 function connect(address, name) {
   const server = { host: "127.0.0.1", port: Number(address), database: name };
@@ -41,11 +46,13 @@ const commands = {
   },
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
   release: (_, key) => locks[key].release(),
+  token: (_, key) => String(locks[key].token),
+  await_loss(_, key) {
+    while (locks[key].isValid()) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  },
+  last_commit: () => latestLoss.commit,
   fenced: (_, keys, resource) => fenced(
-    database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined }, (connection) => {
-      fs.writeSync(1, "working\n");
-      return serve(connection);
-    }),
+    database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined }, work),
   sql: (connection, text) => (connection.exec ? connection.exec(text) : connection.query(text)),
   read(connection, text) {
     const first = (rows) => String(Object.values(rows[0])[0]);
@@ -56,8 +63,15 @@ const commands = {
   commit: (connection) => commands.sql(connection, "COMMIT"),
   example(_, _number, key, text) {
     const code = JSON.parse(text);
-    const run = new Function("fenced", "pool", "database", "lock", `return (async () => { ${code} })()`);
-    return run(fenced, database, database, locks[key]);
+    const names = {
+      fenced, LockLost, LostAfterCommit, database, pool: database, lock: locks[key], client: clients[key], notify: work,
+      prepare(lock) {
+        locks.held = lock;
+        return work();
+      },
+      debit: (connection) => connection.query("INSERT INTO payment VALUES (10)").then(() => work()),
+    };
+    return new Function(...Object.keys(names), `return (async () => { ${code} })()`)(...Object.values(names));
   },
   habits: (_, key) => checkHabits(driver, database, locks[key]),
 };
@@ -67,8 +81,10 @@ function answer(result) {
 }
 
 function answerError(error) {
+  if (error instanceof LockLost) latestLoss = error;
   if (error === THROWN) answer("thrown");
   else if (error instanceof LockLost) answer("lost");
+  else if (error instanceof LostAfterCommit) answer("lost after commit");
   else if (error instanceof InvalidArgument) answer(`invalid ${error.field}`);
   else if (error instanceof FenceError) answer(`fence ${error.reason}`);
   else answer(`error ${JSON.stringify(error.stack)}`);

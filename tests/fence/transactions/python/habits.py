@@ -67,6 +67,34 @@ async def wrong_arguments_are_named(_, database, lock):
 
 
 @habit("sqlite3")
+def a_loss_counts_the_commits_of_each_block_that_it_leaves(_, database, lock):
+    stale = stale_grant(database)
+    with fencelock.Client(ttl=600, timeout=60) as client:
+        with expect.assertRaises(LockLost) as caught, client.lock(f"{lock.name}/outer") as outer:
+            with fenced(database, outer):
+                pass
+            with fenced(database, stale):
+                pass
+    expect.assertEqual(caught.exception.commit, "committed")
+
+
+@habit("psycopg-async")
+async def a_task_that_a_loss_cancels_learns_what_it_has_committed(_, database, lock):
+    for commit in "not_committed", "committed":
+        client = fencelock.aio.Client(ttl=600, timeout=60)
+        with expect.assertRaises(LockLost) as caught:
+            async with client.lock(f"{lock.name}/task", wait=60) as held:
+                if commit == "committed":
+                    async with fenced(database, held):
+                        pass
+                async with fenced(database, held):
+                    closing = asyncio.create_task(client.aclose())
+                    await asyncio.sleep(600)
+        await closing
+        expect.assertEqual(caught.exception.commit, commit)
+
+
+@habit("sqlite3")
 def an_election_fences_only_while_it_leads(_, database, _lock):
     with fencelock.Client(ttl=600, timeout=60) as client, client.election("scheduler") as election:
         wait_for(election.is_leader, "the leadership")

@@ -9,6 +9,7 @@ import types
 import drivers
 import habits
 from drivers import finish
+from rig import wait_for
 
 import fencelock
 
@@ -26,8 +27,11 @@ def outcome_of(call, *arguments):
         return "ok" if result is None else result
     except Thrown:
         return "thrown"
-    except fencelock.LockLost:
+    except fencelock.LockLost as lost:
+        Player.latest_loss = lost
         return "lost"
+    except fencelock.LostAfterCommit:
+        return "lost after commit"
     except fencelock.InvalidArgument as error:
         return f"invalid {error.field}"
     except fencelock.FenceError as error:
@@ -71,6 +75,27 @@ class Player:
     def release(self, key):
         self.locks[key].release()
 
+    def token(self, key):
+        return self.locks[key].token
+
+    def await_loss(self, key):
+        wait_for(lambda: not self.locks[key].is_valid(), "the loss")
+
+    def last_commit(self):
+        return self.latest_loss.commit
+
+    def work(self):
+        print("working", flush=True)
+        self.serve()
+
+    def prepare(self, lock):
+        self.locks["held"] = lock
+        self.work()
+
+    def debit(self, connection):
+        self.driver.execute(connection, "INSERT INTO payment VALUES (10)")
+        self.work()
+
     def fenced(self, keys, resource):
         locks = [self.locks[key] for key in keys.split(",")]
         transaction = fencelock.fenced(self.driver.database, locks if locks[1:] else locks[0], resource or None)
@@ -81,8 +106,7 @@ class Player:
             else:
                 self.handles.append(stack.enter_context(transaction))
             stack.callback(self.handles.pop)
-            print("working", flush=True)
-            self.serve()
+            self.work()
 
     def sql(self, text):
         self.driver.execute(self.handles[-1], text)
@@ -100,7 +124,8 @@ class Player:
         code = compile(json.loads(text), "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
         finish(eval(code, {"fencelock": fencelock, "lock": self.locks[key], "Invoice": self.driver.Invoice,
                            "django": drivers.django, "connection": self.driver.database,
-                           "session": self.driver.database}))
+                           "session": self.driver.database, "client": self.clients[key], "prepare": self.prepare,
+                           "debit": self.debit, "notify": self.work}))
 
     def habits(self, key):
         habits.check(self.name, self.driver, self.locks[key])
