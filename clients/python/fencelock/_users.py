@@ -230,7 +230,8 @@ def enclosing_holds(owner: object) -> List[Hold]:
 
 def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
     hold = user.hold
-    if is_finalizing() or hold is None or not hold.remaining:
+    # A hold that is no handler can be in the same garbage, with its native lock already freed.
+    if is_finalizing() or hold is None or hold.number not in _native.handlers or not hold.remaining:
         return
     if user.is_statement:  # `with` refers to its lock, so a signal handler raised at the start of __exit__()
         hold.abandon()
