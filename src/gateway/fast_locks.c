@@ -582,6 +582,8 @@ static struct fl_reply pass_on(const struct call *call, const struct fl_reply *f
 {
     if (failure->status == FL_REPLY_ANSWER)
         return answer_of(call, failure->answer);
+    if (call->state == CALL_MARKING && failure->status == FL_REPLY_CHANGING)
+        return refusal_of(FL_REPLY_FAST_FAILED, "this gateway has another Redis than the cluster");
     if (call->state == CALL_MARKING && fl_reply_kind(failure) == FL_REPLY_HAS_REFUSAL)
         return refusal_of(FL_REPLY_FAST_FAILED, "the leader refuses to mark the session");
     return (struct fl_reply){.status = failure->status};

@@ -9,7 +9,7 @@ from fast.actor import LOCK, Actor
 from releases import released
 from rig import DAEMON, Bed, Proxy, Redis, wait_for
 from rig.calls import error_of
-from rig.sessions import Session
+from rig.sessions import Session, now
 
 TTL_MS = 6000
 
@@ -25,8 +25,8 @@ class Holders(unittest.TestCase):
 
     def hold(self, suffix, ways=("gateway", "", "unary")):
         """A function for each lock that checks that its holder and Redis still have it."""
-        return [self.hold_unary(f"unary/{suffix}/{i}", i) if way == "unary" else self.hold_in_library(f"{way}/{suffix}/{i}", way, i)
-                for way in ways for i in self.bed.nodes]
+        return [self.hold_unary(f"unary/{suffix}/{i}", i) if way == "unary"
+                else self.hold_in_library(f"{way}/{suffix}/{i}", way, i) for way in ways for i in self.bed.nodes]
 
     def starting_at(self, node):
         return sorted(self.bed.nodes, key=lambda i: (i - node) % 3)
@@ -127,21 +127,37 @@ class Ends(Holders):
         self.bed.lock(1).KeepAlive(session_id=former)
         wait_for(lambda: self.bed.lock(1).Describe(name="M").log_index > index, "the end of the mark")
         self.redis.kill()
-        self.assertEqual(error_of(lambda: self.bed.lock(2).KeepAlive(session_id=holder))[:2], (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED"))
+        self.assertEqual(error_of(lambda: self.bed.lock(2).KeepAlive(session_id=holder))[:2],
+                         (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED"))
         self.bed.lock(2).KeepAlive(session_id=former)
 
 
 class OneRedis(Holders):
     def test_a_gateway_with_other_servers_grants_nothing(self):
         self.enterContext(self.bed)
-        self.assertTrue(self.bed.lock(1).Acquire(session_id=self.bed.lock(1).create_session(ttl_ms=60000), name="L", tier=FAST).granted)
+        session = self.bed.lock(1).create_session(ttl_ms=60000)
+        self.assertTrue(self.bed.lock(1).Acquire(session_id=session, name="L", tier=FAST).granted)
         self.bed.own_options[3] = ["--redis", self.enterContext(Redis()).address]
         self.bed.options = []
         self.restart(3)
         session = self.bed.lock(3).create_session()
-        with self.assertRaisesRegex(grpc.RpcError, self.redis.address):
+        with self.assertRaisesRegex(grpc.RpcError, "this gateway has .*the cluster"):
             self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
-        self.assertIn(self.redis.address, self.bed.tool("status", check=False).stdout)
+        wait_for(lambda: "node 3 has Redis" in self.bed.tool("status", check=False).stdout, "status to name it")
+
+    def test_new_servers_grant_only_after_the_leases_on_the_old_ones(self):
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", self.redis.address]))
+        old = Session(bed, ttl_ms=12000)
+        self.assertTrue(old.acquire("L", tier=FAST).granted)
+        self.assertEqual(bed.terminate(1), 0)
+        bed.options = ["--redis", self.enterContext(Redis()).address]
+        bed.start(1)
+        new = Session(bed, ttl_ms=60000)
+        _, relied_on_until = old.leases[-1]
+        self.assertTrue(new.acquire("L", tier=FAST).granted)
+        self.assertGreater(now(), relied_on_until)
+        for session in old, new:
+            session.crash()
 
     def test_a_client_that_reaches_another_server_uses_the_gateway(self):
         way = self.enterContext(Proxy(self.redis.address))

@@ -45,6 +45,19 @@ static struct fl_command some_rules(struct fl_random *random, uint64_t now_ms)
                                .rules = sets[fl_random_below(random, FL_ARRAY_LEN(sets))]};
 }
 
+static struct fl_command some_mark(struct fl_random *random, struct fl_session_id session)
+{
+    uint64_t serial = fl_random_below(random, 4);
+
+    if (fl_random_chance(random, 1, 4))
+        return (struct fl_command){
+            .type = FL_CMD_SET_REDIS, .serial = serial, .redis = FL_STR("Redis r:1")};
+    return (struct fl_command){.type = fl_random_chance(random, 1, 2) ? FL_CMD_MARK_SESSION
+                                                                      : FL_CMD_UNMARK_SESSION,
+                               .session = session,
+                               .serial = serial + 1};
+}
+
 static struct fl_command some_command(struct fl_random *random, fl_token last,
                                       const struct step *step)
 {
@@ -62,6 +75,8 @@ static struct fl_command some_command(struct fl_random *random, fl_token last,
         c.session = (struct fl_session_id){0, 1 + fl_random_below(random, 5)};
     if (fl_random_chance(random, 1, 60))
         return some_rules(random, step->now_ms);
+    if (step->level >= 3 && c.session.low != 0 && fl_random_chance(random, 1, 40))
+        return some_mark(random, c.session);
     if (fl_random_chance(random, 1, 2000)) {
         uint64_t floor = fl_random_chance(random, 1, 8) ? FL_TOKEN_MAX - 50 : last;
 

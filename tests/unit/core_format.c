@@ -299,6 +299,23 @@ static struct fl_buf permits_entry(void)
     return buf;
 }
 
+/* A mark that has ended, and one that has not. */
+static struct fl_buf marks_entry(void)
+{
+    static const struct fl_command script[] = {
+        {.type = FL_CMD_SET_REDIS, .redis = {"Redis r1:6379", 13}},
+        {.type = FL_CMD_MARK_SESSION, .session = TWO},
+        {.type = FL_CMD_UNMARK_SESSION, .session = TWO, .serial = 1},
+        {.type = FL_CMD_MARK_SESSION, .session = TWO, .serial = 1},
+    };
+    struct fl_buf buf = FL_BUF_INIT;
+
+    fl_batch_begin(&buf, 3, 1100);
+    for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
+        fl_batch_add(&buf, &script[i]);
+    return buf;
+}
+
 static struct fl_buf snapshot_after(const struct fl_buf *entry)
 {
     struct fl_machine *m = rich_machine();
@@ -310,12 +327,13 @@ static struct fl_buf snapshot_after(const struct fl_buf *entry)
     return buf;
 }
 
-static void write_waits_goldens(void)
+/* Takes the entry. */
+static void write_pair(struct fl_buf entry, const char *entry_name, const char *state_name)
 {
-    struct fl_buf entry = waits_entry(), state = snapshot_after(&entry);
+    struct fl_buf state = snapshot_after(&entry);
 
-    write_golden("command-waits", &entry);
-    write_golden("machine-snapshot-waits", &state);
+    write_golden(entry_name, &entry);
+    write_golden(state_name, &state);
     fl_buf_deinit(&entry);
     fl_buf_deinit(&state);
 }
@@ -450,6 +468,11 @@ TEST(several_permits_match_their_golden_files)
     assert_golden(permits_entry(), "command-permits", "machine-snapshot-permits");
 }
 
+TEST(marks_match_their_golden_files)
+{
+    assert_golden(marks_entry(), "command-marks", "machine-snapshot-marks");
+}
+
 /* --- Damage --- */
 
 static void flip_each_bit(const char *golden)
@@ -480,6 +503,7 @@ TEST(a_flipped_bit_in_a_later_snapshot_is_refused_or_gives_a_working_state)
     flip_each_bit("machine-snapshot-kinds");
     flip_each_bit("machine-snapshot-waits");
     flip_each_bit("machine-snapshot-permits");
+    flip_each_bit("machine-snapshot-marks");
 }
 
 static void all_commands(struct fl_buf *buf)
@@ -686,7 +710,8 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[1], "--write") == 0) {
         write_goldens();
-        write_waits_goldens();
+        write_pair(waits_entry(), "command-waits", "machine-snapshot-waits");
+        write_pair(marks_entry(), "command-marks", "machine-snapshot-marks");
         return 0;
     }
     return fl_test_run("core_format");
