@@ -63,7 +63,7 @@ class Origin:
         self._calls, self._position = list(map(_call_of, _stack(acquiring))), acquiring.f_lasti
 
     def check_takeover(self, lock: Any, entering: FrameType, is_same_task: bool, is_hold: bool) -> None:
-        """These calls may end the hold by entering it. Any other `with` can be meant or a mistake."""
+        """These calls may end the hold by entering it, and so may a function that was handed it."""
         while entering.f_code.co_name in _WRAPPERS and entering.f_back and _call_of(entering) not in self._calls:
             entering = entering.f_back
         is_beside = _call_of(entering) in self._calls
@@ -72,7 +72,7 @@ class Origin:
         # At the same position, it is another call that got the same address, such as the next job of a pool.
         is_nested = any(_call_of(frame) == self._calls[0] and frame.f_lasti != self._position
                         for frame in _stack(entering))
-        if is_nested and is_same_task and not is_beside and not _is_argument(lock, entering):
+        if (not is_hold or is_nested and is_same_task) and not is_beside and not _is_argument(lock, entering):
             raise reentry(lock.name)
         warnings.warn_explicit(
             f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and releases it "
@@ -82,7 +82,8 @@ class Origin:
 
 
 def reentry(name: str) -> RuntimeError:
-    return RuntimeError(f"{name} is already acquired by this object, in this thread or task: a lock is not reentrant")
+    return RuntimeError(f"{name} is already acquired by this object, in this thread or task: a lock is not reentrant. "
+                        "Release it first, or give each job a lock object of its own")
 
 
 def _stack(frame: Optional[FrameType]) -> Iterator[FrameType]:

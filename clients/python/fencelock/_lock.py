@@ -272,6 +272,9 @@ class Lock:
         """`with` ends a hold of acquire() only if it enters that hold, or the program has dropped it."""
         acquired = self._users.acquired_by_caller()
         entered = [user for user in acquired if user is self._user] or acquired
+        if (own := self._user) is not None and own.hold is not None and not own.is_inside and own not in entered:
+            warnings.warn(f"this is a new request for {self.name}, and the hold of acquire() stays: end that with "
+                          "release()", RuntimeWarning, stacklevel=3)
         user = self._used_by(entered[0] if entered else User(self._users))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
             if user is not self._user and user.returned() is not None:

@@ -123,12 +123,24 @@ class Threads(Strict):
             pass
         self.assertEqual(self.tokens(), [])
 
-    def test_a_decorated_job_of_a_pool_ends_no_hold_of_an_earlier_job(self):
+    def test_a_job_of_a_pool_ends_no_hold_of_an_earlier_job(self):
         lock, pool = self.client.lock(self.name), self.thread()
+
+        def deploy():
+            with lock:
+                self.fail("two workers under one hold")
+
         token = pool(lambda: lock.acquire().token).result()
-        self.assertRaisesRegex(RuntimeError, "already acquired", pool(lock(self.fail)).result)
+        for job in deploy, lock(self.fail):
+            self.assertRaisesRegex(RuntimeError, "already acquired", pool(job).result)
         self.assertEqual(self.tokens(), [token])
         pool(lock.release).result()
+
+    def test_with_on_a_hold_of_another_thread_warns_of_the_second_request(self):
+        hold = self.client.lock(self.name, permits=2).acquire()
+        self.assertRaisesRegex(RuntimeWarning, "a new request", self.thread()(hold.__enter__).result)
+        self.assertEqual(self.tokens(), [hold.token])
+        hold.release()
 
     def test_with_ends_the_hold_that_it_enters(self):
         async def main():
