@@ -56,7 +56,21 @@ type Client struct {
 }
 
 // NewClient checks the options. The first lock opens the connection.
-func NewClient(options Options) (*Client, error) {
+func NewClient(options Options) (*Client, error) { return newClient(options, false) }
+
+// NewClientWithBackgroundRelease is NewClient, but the release of a valid strict lock, except a lease, does not wait for the
+// cluster. Close does.
+func NewClientWithBackgroundRelease(options Options) (*Client, error) {
+	return newClient(options, true)
+}
+
+func (o Options) forBackend(backgroundRelease bool) backend.Options {
+	return backend.Options{Endpoints: o.Endpoints, Name: o.Name, TTL: o.TTL, LockDelay: o.LockDelay, Timeout: o.Timeout,
+		CA: o.CA, Cert: o.Cert, Key: o.Key, ServerName: o.ServerName, Credential: o.Credential, CredentialFile: o.CredentialFile,
+		BackgroundRelease: backgroundRelease}
+}
+
+func newClient(options Options, backgroundRelease bool) (*Client, error) {
 	if options.TTL < 0 {
 		return nil, negativeArgument("TTL")
 	}
@@ -67,7 +81,7 @@ func NewClient(options Options) (*Client, error) {
 	client := &Client{}
 	client.noteState(backend.Idle)
 	var err error
-	if client.backend, err = newBackend(backend.Options(options), client.noteState); err != nil {
+	if client.backend, err = newBackend(options.forBackend(backgroundRelease), client.noteState); err != nil {
 		return nil, publicError(err)
 	}
 	return client, nil

@@ -18,6 +18,7 @@ const LEASE_ID_SIZE = 40;
 const OPTIONS = {
   endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: milliseconds, timeout: milliseconds, ca: file,
   cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
+  backgroundRelease: flag,
 };
 
 class Client {
@@ -31,6 +32,7 @@ class Client {
     this.#session = new Session(endpoints == null ? given.endpoints : check.endpoints(endpoints, "endpoints"), {
       name, ttl_ms: ttl, lock_delay_ms: lockDelay, timeout_ms: timeout, credential, credential_file: credentialFile,
       tls: ca || cert || key || serverName ? { ca, cert, key, server_name: serverName } : null,
+      background_release: given.backgroundRelease ?? false,
     }, given.onState);
   }
 

@@ -256,7 +256,12 @@ struct fl_client_options {
     bool release_on_disconnect; /* no effect, except for one warning on standard error */
     /* Reports changes of fl_client_state(), with its `error`. Very short states can be skipped. */
     void (*on_state)(void *ctx, enum fl_client_state state, const struct fl_error_info *error);
-    uint64_t reserved[2];
+    /* The release of a valid strict lock that is no lease succeeds at once, as does an election's
+     * resignation. The library repeats it until the cluster commits it. It precedes this session's
+     * later acquires, and closing the client waits for it. It reports no loss that the client has
+     * not heard of, and others may see the lock held for a moment (docs/locks.md). */
+    bool background_release;
+    uint64_t reserved[1];
 };
 
 /* Creates a client and starts its thread. Sends nothing yet. `endpoints` is HOST:PORT,HOST:PORT,...
@@ -394,7 +399,8 @@ FL_API FL_MUST_CHECK int fl_acquire_all(struct fl_client *client,
                                         const struct fl_set_member *members, size_t n_members,
                                         const struct fl_acquire_options *options,
                                         struct fl_lock **ret_lock, struct fl_error_info *error);
-/* Releases a lock. The caller must still call fl_lock_free().
+/* Releases a lock, and waits for the cluster unless the client has `background_release`. The caller
+ * must still call fl_lock_free().
  *   0                 released, now or by an earlier call
  *   FL_E_LOST, FL_E_STALE, FL_E_SESSION_GONE  the lock was already lost: writes since then were not
  *                     protected

@@ -169,6 +169,8 @@ static bool waits_again(struct fl_hold *hold, const struct fl_hold_event *refusa
 {
     int code = refusal->error->code;
 
+    if (hold->request.has_overtaken) /* H7 */
+        return refusal->now_ms < hold->route.give_up_ms;
     if (code == FL_E_SESSION_GONE) /* not if somebody ended the session on purpose */
         return (refusal->cause == FL_LOST_LEASE || refusal->cause == FL_LOST_EXPIRED) &&
                refusal->now_ms < hold->wait_until_ms;
@@ -303,6 +305,7 @@ static void leave(struct fl_hold *hold, const struct fl_hold_event *event)
             enter(hold, FL_HOLD_DETACHED, event->now_ms);
         hold->backend->cancel(hold);
     } else if (event->type == FL_HOLD_EV_FORGET) {
+        hold->request.is_background = hold->request.tier == FL_STRICT;
         release(hold, event);
     } else if (hold->state == FL_HOLD_HELD && event->cause != 0) {
         lose(hold, event->cause, event);
@@ -380,6 +383,13 @@ uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
     enum fl_hold_state state = hold->state;
 
     return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED ? until_ms : 0;
+}
+
+/* Nothing repeats the release of a lease, and Redis does not remember one. */
+bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_ms)
+{
+    return hold->request.tier == FL_STRICT && !hold->backend->has_deadline &&
+           now_ms < fl_hold_trusted_until_ms(hold);
 }
 
 /* ---- Members ---- */

@@ -1,5 +1,5 @@
 /* One lock of a client, from its request to its end: decides how long it waits, where it goes, and
- * why it is lost. README.md has the states and the rules H1 to H6.
+ * why it is lost. README.md has the states and the rules H1 to H7.
  *
  * No I/O, clock or threads: events carry the time. A back end talks to the servers, and the owner
  * receives the effects. Only for one thread, except what says "any thread". */
@@ -28,7 +28,7 @@ enum fl_hold_event_type {
     FL_HOLD_EV_TICK,
     FL_HOLD_EV_CANCEL, /* error; before `answered` */
     FL_HOLD_EV_RELEASE,
-    FL_HOLD_EV_FORGET, /* the application has freed the lock */
+    FL_HOLD_EV_FORGET, /* the application has freed the lock, or released it in the background */
     FL_HOLD_EV_CLOSE,  /* cause, 0: the lock counts as released. The back ends close afterwards */
     /* From the back end. */
     FL_HOLD_EV_GRANTED,
@@ -126,6 +126,8 @@ bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to);
 bool fl_hold_queues_once(const struct fl_hold *hold);
 /* After the grant; 0: the lock is no longer held. Any thread. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
+/* After the grant: whether a release can succeed now, without an answer. Any thread. */
+bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_ms);
 /* The result of a release after the end. Returns the code. Any thread, if the lock is lost. */
 int fl_hold_end_error(const struct fl_hold *hold, struct fl_error_info *error);
 

@@ -221,7 +221,7 @@ static void start_release(struct fl_op *op, struct fl_client *client)
     unref(lock);
 }
 
-static void start_free(struct fl_op *op, struct fl_client *client)
+static void start_forget(struct fl_op *op, struct fl_client *client)
 {
     (void)client;
     fl_hold__report(&op->lock->hold, FL_HOLD_EV_FORGET, NULL);
@@ -335,14 +335,25 @@ static void keep_holder_value(struct fl_error_info *error)
     error->holder.value = value;
 }
 
+/* Releases without waiting. False: the client is closed. */
+static bool forget(struct fl_lock *lock)
+{
+    lock->forget_op = (struct fl_op){.start = start_forget, .lock = lock};
+    atomic_fetch_add(&lock->refs, 1);
+    if (fl_client__post(lock->client, &lock->forget_op) == FL_OK)
+        return true;
+    atomic_fetch_sub(&lock->refs, 1); /* the caller has another */
+    return false;
+}
+
 void fl_lock_free(struct fl_lock *lock)
 {
     if (lock == NULL || !fl_client__is_usable(lock->client))
         return;
     atomic_store(&lock->has_owner, false);
-    lock->free_op = (struct fl_op){.start = start_free, .lock = lock};
-    if (lock->hold.state == FL_HOLD_ENDED || fl_client__post(lock->client, &lock->free_op) < 0)
-        unref(lock);
+    if (lock->hold.state != FL_HOLD_ENDED && lock->forget_op.lock == NULL)
+        (void)forget(lock);
+    unref(lock);
 }
 
 uint64_t fl_lock_remaining_ms(const struct fl_lock *lock)
@@ -514,6 +525,23 @@ int fl_acquire_eagerly(struct fl_client *client, const char *name,
                    error);
 }
 
+/* `job` may be NULL. */
+static int answer_at_once(struct fl_client *client, struct fl_job *job, bool is_eager,
+                          struct fl_error_info *error)
+{
+    if (error != NULL)
+        *error = (struct fl_error_info){0};
+    if (job == NULL)
+        return FL_OK;
+    if (is_eager) {
+        free(job);
+        return FL_AT_ONCE;
+    }
+    job->error = (struct fl_error_info){0};
+    fl_client__call_back(client, &job->op.callback);
+    return FL_OK;
+}
+
 static int release(struct fl_lock *lock, bool is_eager, fl_released_callback done, void *ctx,
                    struct fl_error_info *error)
 {
@@ -529,7 +557,10 @@ static int release(struct fl_lock *lock, bool is_eager, fl_released_callback don
     job = done != NULL ? new_async(&op, (struct async){.released = done}, ctx) : NULL;
     if (done != NULL && job == NULL)
         return fl_error_set_nomem(error);
-    atomic_store(&lock->has_owner, false);
+    /* In this order: a loss that its callback has reported is seen here. */
+    if (atomic_exchange(&lock->has_owner, false) && lock->client->releases_in_background &&
+        fl_hold_may_release_in_background(&lock->hold, fl_client_now_ms()) && forget(lock))
+        return answer_at_once(lock->client, job, is_eager, error);
     r = job != NULL ? fl_job__post(lock->client, job, is_eager, error)
                     : fl_client__run(lock->client, &op);
     /* That the lock was lost matters more to the caller than that its client is closed. */

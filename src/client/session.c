@@ -94,13 +94,14 @@ static void answer_and_finish(struct fl_session *s, enum fl_session_effect_type 
 }
 
 static void send_release(struct fl_session *s, uint64_t id, const char *name, uint64_t token,
-                         enum fl_lock_tier tier)
+                         enum fl_lock_tier tier, bool is_background)
 {
     emit_effect(s, &(struct fl_session_effect){.type = FL_SESSION_FX_SEND_RELEASE,
                                                .request_id = id,
                                                .name = name,
                                                .token = token,
-                                               .tier = tier});
+                                               .tier = tier,
+                                               .is_background = is_background});
 }
 
 static void send_acquire(struct fl_session *s, struct fl_client_request *request, uint64_t now_ms)
@@ -130,7 +131,8 @@ static void send(struct fl_session *s, struct fl_client_request *request, uint64
         send_acquire(s, request, now_ms);
         break;
     case FL_REQUEST_RELEASING:
-        send_release(s, request->id, request->name, request->token, request->tier);
+        send_release(s, request->id, request->name, request->token, request->tier,
+                     request->is_background);
         break;
     case FL_REQUEST_CANCELLING:
         /* A cancel has no answer. The repeated request gets one. */
@@ -173,7 +175,7 @@ static void acquire(struct fl_session *s, struct fl_client_request *request, uin
 {
     request->id = ++s->last_request_id;
     request->token = 0;
-    request->is_sent = request->was_sent = request->is_broken = false;
+    request->is_sent = request->was_sent = request->is_broken = request->has_overtaken = false;
     request->state = FL_REQUEST_WAITING;
     request->wait_until_ms = now_ms + request->wait_ms;
     fl_list_append(&s->unanswered, &request->link);
@@ -293,6 +295,28 @@ static void granted(struct fl_session *s, struct fl_client_request *request,
     emit_request_effect(s, FL_SESSION_FX_GRANTED, request, NULL);
 }
 
+/* A release that is repeated after an error falls behind later acquires, and quotas are checked
+ * before the log. Then the released lock may be the cause of these errors. */
+static bool has_overtaken(const struct fl_session *s, const struct fl_client_request *request,
+                          int code)
+{
+    if (request->tier != FL_STRICT ||
+        (code != FL_E_HELD && code != FL_E_CONFLICT && code != FL_E_LIMITED))
+        return false;
+    for (struct fl_list *link = s->unanswered.next; link != &request->link; link = link->next) {
+        if (request_of(link)->is_background)
+            return true;
+    }
+    return false;
+}
+
+static void refuse(struct fl_session *s, struct fl_client_request *request,
+                   const struct fl_error_info *error)
+{
+    request->has_overtaken = has_overtaken(s, request, error->code);
+    answer_and_finish(s, FL_SESSION_FX_REFUSED, request, error);
+}
+
 static void acquired(struct fl_session *s, const struct fl_session_event *event)
 {
     struct fl_client_request *request = find(s, event->request_id);
@@ -307,7 +331,7 @@ static void acquired(struct fl_session *s, const struct fl_session_event *event)
         finish(s, request);
     } else {
         fl_request_refusal(request, event, &error);
-        answer_and_finish(s, FL_SESSION_FX_REFUSED, request, &error);
+        refuse(s, request, &error);
     }
 }
 
@@ -444,7 +468,7 @@ static void refused_by_error(struct fl_session *s, const struct fl_session_event
         s->last_error = *event->error;
         resend_later(s, request, event->now_ms);
     } else if (request->state == FL_REQUEST_WAITING) {
-        answer_and_finish(s, FL_SESSION_FX_REFUSED, request, event->error);
+        refuse(s, request, event->error);
     } else if (request->state == FL_REQUEST_RELEASING) {
         /* Only these codes are answers to the release (C13). */
         if (code == FL_E_STALE || code == FL_E_NOT_FOUND || code == FL_E_CONFLICT)
@@ -496,7 +520,8 @@ static void mark_known(struct fl_session *s, const struct fl_session_known *know
                  known[i].request_id > s->last_request_id)
             continue;
         else if (known[i].token != 0)
-            send_release(s, known[i].request_id, known[i].name, known[i].token, known[i].tier);
+            send_release(s, known[i].request_id, known[i].name, known[i].token, known[i].tier,
+                         false);
         else
             send_cancel(s, known[i].request_id, known[i].tier);
     }

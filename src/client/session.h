@@ -52,6 +52,7 @@ struct fl_client_request {
     int mode;
     enum fl_lock_tier tier; /* requested, then granted */
     uint32_t limit, wait_ms;
+    bool is_background;    /* nobody waits for its release */
     struct fl_terms terms; /* `value` ends with a zero byte */
     /* All names in byte order; the grant sets their slots. May be empty for a lock without terms.
      */
@@ -65,6 +66,7 @@ struct fl_client_request {
     bool is_sent;           /* on the current stream */
     bool was_sent;          /* on any stream */
     bool is_repeated;       /* sent more than once */
+    bool has_overtaken;     /* refused before the answer to an earlier background release */
     uint32_t seen_in_round; /* of fl_session.resume_round */
     unsigned n_seen;        /* of its names, in that round */
     bool is_broken;         /* a set has lost a name; the others are held until its release */
@@ -132,7 +134,7 @@ enum fl_session_effect_type {
     FL_SESSION_FX_SEND_RESUME,    /* session_id */
     FL_SESSION_FX_SEND_HEARTBEAT, /* seq */
     FL_SESSION_FX_SEND_ACQUIRE,   /* request; wait_ms: the rest of its wait */
-    FL_SESSION_FX_SEND_RELEASE,   /* request_id, name, token, tier */
+    FL_SESSION_FX_SEND_RELEASE,   /* request_id, name, token, tier, is_background */
     FL_SESSION_FX_SEND_CANCEL,    /* request_id, tier, withdraws */
     FL_SESSION_FX_SEND_MORE,      /* page */
     FL_SESSION_FX_SEND_CLOSE,     /* then half-close the stream */
@@ -154,7 +156,7 @@ struct fl_session_effect {
     const char *session_id, *name, *page;
     uint64_t seq, request_id, token, until_ms;
     uint32_t wait_ms;
-    bool move_on, withdraws;
+    bool move_on, withdraws, is_background;
     enum fl_lost_cause cause;
     const char *by, *reason; /* never NULL */
     const struct fl_error_info *error;

@@ -238,6 +238,7 @@ static int pack_release(const struct fl_session_effect *effect, uint8_t **ret_me
         release.token = effect->token;
     }
     release.request_id = effect->request_id;
+    release.background = effect->is_background;
     request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_RELEASE;
     request.release = &release;
     return pack(&request, ret_message, ret_len);

@@ -31,3 +31,14 @@ bool fl_machine_hands_over(const struct fl_machine *m, const struct fl_command *
     lease = command->type == FL_CMD_RELEASE_LEASE ? fl_session_find(m, command->session) : NULL;
     return lease != NULL && any_name_has_waiter(m, fl_claim_find(m, lease, FL_LEASE_REQUEST_ID));
 }
+
+bool fl_machine_only_queues(const struct fl_machine *m, const struct fl_command *command)
+{
+    const struct session *session;
+
+    if (m->n_waits == 0 || command->type != FL_CMD_ACQUIRE || command->wait_ms == 0 ||
+        command->terms.newest_only || !has_waiter(m, fl_name_find(m, command->name)))
+        return false;
+    session = fl_session_find(m, command->session); /* a repeated request may be granted already */
+    return session == NULL || fl_claim_find(m, session, command->request_id) == 0;
+}

@@ -75,6 +75,8 @@ static void adapt_to_link(struct fl_request *request, const struct link *link)
         request->acquire.terms.wait_for_self = false;
     else if (request->type == FL_REQ_CANCEL)
         request->cancel.detaches = false;
+    else if (request->type == FL_REQ_RELEASE)
+        request->release.is_background = false;
 }
 
 static void set_frame(struct fl_router *router, struct fl_routed_request *routed,

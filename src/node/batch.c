@@ -10,6 +10,10 @@
 #define BATCH_BYTES_MAX (1024u * 1024)
 /* Upper bound for an encoded command without its strings. */
 #define COMMAND_BYTES_MAX 80
+/* How long a batch that nobody waits for can wait for a command that needs an entry. */
+#define PATIENCE_MS 5
+/* Each turn of the loop checks the commands again, and a larger batch is worth its entry. */
+#define PATIENT_COMMANDS_MAX 16
 
 static struct fl_str copy_text(struct batch *batch, struct fl_str s)
 {
@@ -44,6 +48,7 @@ static struct batch *batch_append(struct fl_node *node)
     struct batch *batch = node->spare != NULL ? node->spare : fl_xcalloc(1, sizeof *batch);
 
     fl_arena_init(&batch->texts);
+    batch->patient_until_ms = node->now_ms + PATIENCE_MS;
     node->spare = NULL;
     node->n_batches++;
     fl_list_append(&node->batches, &batch->in_node);
@@ -168,14 +173,39 @@ void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms)
     node->pace.interval_ms = ms;
 }
 
+/* By the present state: the entry before may have emptied a queue, or started one. */
+static bool is_awaited(const struct fl_node *node, const struct batch *batch)
+{
+    if (batch->n > PATIENT_COMMANDS_MAX)
+        return true;
+    for (size_t i = 0; i < batch->n; i++) {
+        const struct fl_command *command = &batch->commands[i];
+        bool is_background = batch->owners[i] != NULL && batch->owners[i]->is_background;
+
+        if (is_background ? fl_machine_hands_over(node->machine, command)
+                          : !fl_machine_only_queues(node->machine, command))
+            return true;
+    }
+    return false;
+}
+
+void fl_node__batch_end_patience(struct fl_node *node)
+{
+    if (node->n_batches != 0)
+        FL_CONTAINER_OF(node->batches.prev, struct batch, in_node)->patient_until_ms = 0;
+}
+
 /* A queue moves by one waiter per entry, so a pause before a hand-over would delay all of them. */
 uint64_t fl_node__batch_next_ms(const struct fl_node *node)
 {
     const struct batch *batch = first_batch(node);
     bool is_urgent = (batch != NULL && batch->hands_over) || node->n_batches > 1 ||
                      fl_machine_has_backlog(node->machine);
+    uint64_t at_ms = fl_pace_next_ms(&node->pace, batch != NULL ? batch->n : 0, is_urgent);
 
-    return fl_pace_next_ms(&node->pace, batch != NULL ? batch->n : 0, is_urgent);
+    if (batch == NULL || is_urgent || batch->patient_until_ms <= at_ms || is_awaited(node, batch))
+        return at_ms;
+    return batch->patient_until_ms;
 }
 
 void fl_node__batch_propose(struct fl_node *node, bool even_empty)

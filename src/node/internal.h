@@ -50,6 +50,7 @@ struct pending {
     bool is_waiter;
     bool may_read; /* for ACQUIRE: may see the holder of the name */
     bool is_set;
+    bool is_background; /* for RELEASE: its caller does not wait for the answer */
     bool is_denied; /* for ACQUIRE: the access rules no longer allowed it when the lock was free */
 
     uint64_t round;      /* answer after this confirmation round ... */
@@ -86,8 +87,9 @@ struct batch {
     size_t n, capacity, bytes;
     uint64_t index; /* 0: not proposed */
     uint64_t proposed_ms;
-    bool hands_over;        /* releases a lock that has waiters */
-    struct fl_buf reserved; /* keys of its requests and their quotas (quotas.c) */
+    uint64_t patient_until_ms; /* if nobody waits for any of its commands */
+    bool hands_over;           /* releases a lock that has waiters */
+    struct fl_buf reserved;    /* keys of its requests and their quotas (quotas.c) */
 };
 
 /* The command must be valid; its strings are copied. `owner` may be NULL. */
@@ -97,6 +99,8 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
 uint16_t fl_node__level(const struct fl_node *node);
 /* The earliest time of the next entry, while none is in flight. */
 uint64_t fl_node__batch_next_ms(const struct fl_node *node);
+/* A read has arrived: it should see the commands before it soon. */
+void fl_node__batch_end_patience(struct fl_node *node);
 /* Proposes the oldest batch if none is in flight; with `even_empty`, also an empty one. */
 void fl_node__batch_propose(struct fl_node *node, bool even_empty);
 /* The batch in flight was applied or dropped. */

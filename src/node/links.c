@@ -170,6 +170,8 @@ struct pending *fl_node__pending_new(struct fl_node *node, struct link *link,
                           .tag = request->tag,
                           .type = request->type,
                           .session = request->session,
+                          .is_background =
+                              request->type == FL_REQ_RELEASE && request->release.is_background,
                           .received_ms = node->now_ms};
     if (request->type == FL_REQ_ACQUIRE) {
         p->request_id = request->acquire.request_id;

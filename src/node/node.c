@@ -293,12 +293,13 @@ void fl_node_flush(struct fl_node *node, uint64_t now_ms)
 static uint64_t entry_at_ms(const struct fl_node *node)
 {
     uint64_t log_now = fl_node__log_now(node), due = next_due_ms(node);
-    uint64_t at = node->now_ms, next_ms = fl_node__batch_next_ms(node);
+    uint64_t at = node->now_ms, next_ms;
 
     if (node->in_flight != NULL || (fl_list_is_empty(&node->batches) && due == UINT64_MAX))
         return UINT64_MAX;
     if (fl_list_is_empty(&node->batches) && due > log_now)
         at += due - log_now;
+    next_ms = fl_node__batch_next_ms(node);
     return at > next_ms ? at : next_ms;
 }
 

@@ -29,6 +29,8 @@ void fl_node__rounds_add(struct fl_node *node, struct pending *p)
     struct rounds *rounds = &node->rounds;
     bool is_heartbeat = p->type == FL_REQ_KEEP_ALIVE;
 
+    if (!is_heartbeat)
+        fl_node__batch_end_patience(node);
     p->round = fl_node__rounds_next(node);
     fl_list_append(is_heartbeat ? &rounds->heartbeats : &rounds->reads, &p->in_place);
 }

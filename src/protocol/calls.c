@@ -301,6 +301,7 @@ READER(release_lease)
 
 READER(release)
 {
+    args->request->release.is_background = AS(ReleaseRequest)->background;
     return read_grant(args, AS(ReleaseRequest)) &&
            read_session(args, AS(ReleaseRequest)->session_id);
 }

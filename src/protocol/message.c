@@ -38,6 +38,15 @@ static void code_tail(struct fl_codec *c, struct fl_str *tail)
         c->from->failed = true;
 }
 
+static void code_tail_flag(struct fl_codec *c, bool *flag)
+{
+    if (!has_tail(c, *flag))
+        return;
+    fl_codec_bool(c, flag);
+    if (!*flag)
+        c->from->failed = true;
+}
+
 /* The encoded type of an ACQUIRE with terms beyond level 1, whose nodes refuse it by this type. */
 #define ACQUIRE_WITH_TERMS (0x80 | FL_REQ_ACQUIRE)
 
@@ -103,6 +112,7 @@ static void code_release(struct fl_codec *c, struct fl_request *q)
     fl_session_id_code(c, &q->session);
     fl_codec_str(c, &q->name, FL_MESSAGE_STR_MAX);
     fl_codec_varint(c, &q->release.token);
+    code_tail_flag(c, &q->release.is_background);
 }
 
 static void code_cancel(struct fl_codec *c, struct fl_request *q)
@@ -111,11 +121,7 @@ static void code_cancel(struct fl_codec *c, struct fl_request *q)
     fl_codec_varint(c, &q->cancel.request_id);
     fl_codec_bool(c, &q->cancel.abandon);
     fl_codec_u16(c, &q->cancel.call_id);
-    if (!has_tail(c, q->cancel.detaches))
-        return;
-    fl_codec_bool(c, &q->cancel.detaches);
-    if (!q->cancel.detaches)
-        c->from->failed = true;
+    code_tail_flag(c, &q->cancel.detaches);
 }
 
 static void code_watch(struct fl_codec *c, struct fl_request *q)

@@ -127,6 +127,7 @@ struct fl_request {
         } resume;
         struct {
             fl_token token;
+            bool is_background; /* its caller does not wait; level 3 */
         } release;
         struct {
             uint64_t request_id;

@@ -173,6 +173,10 @@
     X(NODE_LEASE_OF_ANY_NAME, "a release with one name frees another")                             \
     X(NODE_REMEMBERS_ALL_RELEASES, "releases of unknown leases fill the state")                    \
     X(NODE_LEASE_END_IS_LOSS, "leases push losses out of the history")                             \
+    X(NODE_WAITER_STARTS_ENTRY, "a hand-over takes two commits (N7)")                              \
+    X(NODE_HURRIES_BACKGROUND_RELEASE, "it gets an entry of its own (N7)")                         \
+    X(NODE_PATIENT_DESPITE_WAITER, "a background release delays a grant (N7)")                     \
+    X(NODE_PATIENT_DESPITE_READ, "reads show a released lock for 5 ms (N7)")                       \
     X(NODE_JUDGES_NOBODY, "the leader does not check the access rules (A1)")                       \
     X(NODE_ANYBODYS_SESSION, "a session is used by another identity (A3)")                         \
     X(GATEWAY_FAST_OUTLIVES_SESSION, "a lock in Redis is kept for a session that is gone (K1)")    \
@@ -221,6 +225,7 @@
     X(HOLD_MISSES_DEADLINE, "a lease runs out without a notification (H5)")                        \
     X(HOLD_RELEASES_UNANNOUNCED, "a lock without progress is released silently (H5)")              \
     X(HOLD_RELEASE_HIDES_LOSS, "the release of a lost lock succeeds (H6)")                         \
+    X(HOLD_OVERTAKES_RELEASE, "a try is refused for its own background release (H7)")              \
     X(HOLD_LEASE_FROM_RECEIPT, "a lease counts from the answer, not from the call (T1)")           \
     X(FAST_BELIEF_FROM_RECEIPT, "belief counts from the answer, not from the send (C35)")          \
     X(FAST_SCRIPT_IS_ALWAYS_KNOWN, "a server without our scripts fails the call (C33)")            \

@@ -198,6 +198,22 @@ TEST_WITH(a_node_of_level_2_is_asked_for_nothing_new, struct rig *rig)
     assert_false(is_detached_by(rig, FL_RPC_GONE_LOST));
 }
 
+TEST_WITH(an_older_leader_gets_a_background_release_as_a_plain_one, struct rig *rig)
+{
+    Fencelock__V1__ReleaseRequest q = FENCELOCK__V1__RELEASE_REQUEST__INIT;
+
+    q.session_id = (char *)SESSION_TEXT;
+    q.name = "a";
+    q.token = 7;
+    q.background = true;
+    for (uint16_t level = 3; level >= 2; level--) {
+        for (unsigned link = 0; link < 3; link++)
+            fl_gateway_set_link_level(rig->gateway, link, level);
+        call_send(call_open(rig, LOCK("Release")), &q.base);
+        assert_int_equal(rig_last(rig, FL_REQ_RELEASE)->request.release.is_background, level == 3);
+    }
+}
+
 TEST_WITH(each_name_of_a_set_counts_for_the_rate_of_its_client, struct rig *rig)
 {
     rig_restart(rig, &(struct fl_gateway_config){.rates.per_s[FL_RATE_CLIENT] = 2});

@@ -37,6 +37,7 @@ class Client(Closable):
     ca, cert, key, server_name      TLS: paths of PEM files; each has its own default: FENCELOCK_CA, ...
     credential, credential_file     the bearer token, or a file with it; default: FENCELOCK_CREDENTIAL, ...
     on_state         called with each new `state`
+    background_release              the release of a valid strict lock, except a lease, does not wait for the cluster
 
     Listeners (on_...) run on another thread, and can be coroutine functions.
     After a fork, the child's first call opens a session of its own. Locks of the parent stay with the parent.
@@ -46,13 +47,14 @@ class Client(Closable):
                  ttl: Seconds = 10, lock_delay: Seconds = 0, timeout: Seconds = 5, ca: Optional[Path] = None,
                  cert: Optional[Path] = None, key: Optional[Path] = None, server_name: Optional[str] = None,
                  credential: Optional[str] = None, credential_file: Optional[Path] = None,
-                 on_state: Optional[Callable[[str], object]] = None):
+                 on_state: Optional[Callable[[str], object]] = None, background_release: bool = False):
         check_listeners(on_state=on_state)
         options = _native.ClientOptions(
             name=optional_text(name, "name"), ttl_ms=milliseconds(ttl, "ttl"),
             lock_delay_ms=milliseconds(lock_delay, "lock_delay"), timeout_ms=milliseconds(timeout, "timeout"),
             credential=optional_text(credential, "credential"),
-            credential_file=optional_text(credential_file, "credential_file"))
+            credential_file=optional_text(credential_file, "credential_file"),
+            background_release=bool(background_release))
         tls = _native.TlsOptions(ca=optional_text(ca, "ca"), cert=optional_text(cert, "cert"),
                                  key=optional_text(key, "key"), server_name=optional_text(server_name, "server_name"))
         if ca or cert or key or server_name:

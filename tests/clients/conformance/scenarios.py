@@ -42,6 +42,25 @@ def a_silent_connection_is_kept_until_another_one_answers(s):
 
 
 @scenario
+def a_background_release_waits_for_nothing_and_keeps_its_order(s):
+    proxy, other = s.proxy(), s.client()
+    client = s.client(endpoints=proxy.endpoint, ttl=60 * MINUTE, timeout=30 * MINUTE, background_release=1)
+    first = s.acquire(client).ok()
+    proxy.is_cut = True
+    first("release").ok()
+    s.acquire(other).fails("LockTimeout")
+    second = s.acquire(client)
+    proxy.is_cut = False
+    assert second.token > first.token
+    s.force_release(second.token)
+    second.next("lost")
+    second("release").fails("LockLost")
+    s.acquire(client).ok()("release").ok()
+    client("close").ok()
+    s.acquire(other).ok()
+
+
+@scenario
 def a_stopped_process_knows_of_its_loss_when_it_continues(s):
     other = s.client()
     s.use_own_interpreter()

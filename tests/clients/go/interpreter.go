@@ -97,7 +97,11 @@ func errorFields(err error) fields {
 }
 
 func (c *command) newClient() error {
-	client, err := fencelock.NewClient(fencelock.Options{Endpoints: c.text["endpoints"], Name: c.text["name"],
+	newClient := fencelock.NewClient
+	if c.number("background_release") != 0 {
+		newClient = fencelock.NewClientWithBackgroundRelease
+	}
+	client, err := newClient(fencelock.Options{Endpoints: c.text["endpoints"], Name: c.text["name"],
 		TTL: c.time("ttl"), LockDelay: c.time("lock_delay"), Timeout: c.time("timeout"),
 		CA: c.text["ca"], Cert: c.text["cert"], Key: c.text["key"], ServerName: c.text["server_name"],
 		Credential: c.text["credential"], CredentialFile: c.text["credential_file"]})

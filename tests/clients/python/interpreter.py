@@ -13,7 +13,8 @@ import fencelock
 
 IS_ASYNC = sys.argv[1] == "asyncio"
 TIMES = {"ttl", "lock_delay", "timeout", "wait", "max_hold", "min_hold", "need", "ago", "for", "lease"}
-NUMBERS = {"permits", "take", "max", "shared", "fast", "cancelled", "listen", "slow", "newest_only"}
+NUMBERS = {"permits", "take", "max", "shared", "fast", "cancelled", "listen", "slow", "newest_only",
+           "background_release"}
 ERRORS = (fencelock.LockTimeout, fencelock.LockLost, fencelock.InvalidArgument, fencelock.Unavailable,
           fencelock.PermissionDenied, fencelock.Superseded)
 objects, cancels = {}, {}

@@ -118,6 +118,7 @@ struct gateway_host *app_gateway(const struct app *app);
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms);
 void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool newest_only);
 void app_give_back(struct app *app, unsigned worker);
+void app_release_in_background(struct app *app, unsigned worker);
 void app_write(struct app *app, unsigned worker);
 bool app_holds(const struct app *app, unsigned worker);
 

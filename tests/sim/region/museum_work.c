@@ -184,11 +184,115 @@ static void a_voter_that_lags_delays_no_election(void)
     }
 }
 
+/* --- Commands that start no entry --- */
+
+static void lock_with_background_release(unsigned number)
+{
+    asks_as(ANN, number % 2, L, FL_EXCLUSIVE, 0);
+    while (!app_holds(&region->apps[ANN], number % 2))
+        moment();
+    app_release_in_background(&region->apps[ANN], number % 2);
+}
+
+static void a_background_release_shares_the_next_entry(void)
+{
+    a_warm_region_of(3);
+    expect_work(lock_with_background_release,
+                (struct work){.syncs = 215, .packets = 1050, .wake_ups = 660});
+    the_end();
+}
+
+static void hand_over(unsigned number)
+{
+    gives_back(number % CLIENTS);
+    until_idle(number % CLIENTS);
+    asks(number % CLIENTS, 60000);
+    until_held_by((number + 1) % CLIENTS);
+    after(1);
+}
+
+static void a_queue_behind_ann(void)
+{
+    a_warm_region_of(3);
+    for (unsigned who = 0; who < CLIENTS; who++) {
+        asks(who, 60000);
+        after(20);
+    }
+}
+
+static void a_hand_over_takes_one_commit(void)
+{
+    a_queue_behind_ann();
+    expect_work(hand_over, (struct work){.syncs = 215, .packets = 1260, .wake_ups = 680});
+    the_end();
+}
+
+/* Until the leader starts its next entry. */
+static uint64_t wait_for_entry_us(void)
+{
+    uint64_t index = fl_engine_last_index(leader()->engine), start_us = now_us();
+
+    while (fl_engine_last_index(leader()->engine) == index)
+        moment();
+    return now_us() - start_us;
+}
+
+static void a_background_release_delays_no_waiter(void)
+{
+    a_warm_region_of(3);
+    asks(BOB, 0);
+    until_held_by(BOB);
+    for (unsigned i = 1; i <= 3; i++)
+        region->replicas[i].disk_hangs_until_us = now_us() + 2 * MS;
+    asks(ANN, 60000);
+    wait_for_entry_us(); /* so the release arrives before its name has a waiter */
+    app_release_in_background(&region->apps[BOB], 0);
+    assert_in_range(wait_for_entry_us(), 0, 3 * MS);
+    until_held_by(ANN);
+    the_end();
+}
+
+static void a_read_ends_the_wait_of_a_background_release(void)
+{
+    struct app *ann;
+
+    a_warm_region_of(3);
+    ann = &region->apps[ANN];
+    lock_with_background_release(0);
+    assert_in_range(wait_for_entry_us(), 4 * MS, 6 * MS);
+    until_idle(ANN);
+    lock_with_background_release(0);
+    after(1);
+    look_start(&ann->look, app_gateway(ann)->address, L);
+    assert_in_range(wait_for_entry_us(), 0, 2 * MS);
+    the_end();
+}
+
+/* H7. The leader checks quotas on arrival, when the release is not applied yet. */
+static void a_try_is_not_refused_for_a_lock_released_before(void)
+{
+    struct app *ann;
+
+    a_warm_region_of(3);
+    ann = &region->apps[ANN];
+    fl_node_set_quotas(leader()->node, &(struct fl_quotas){.client_holds = 1});
+    lock_with_background_release(0);
+    asks_as(ANN, 1, M, FL_EXCLUSIVE, 0);
+    after(500);
+    assert_true(app_holds(ann, 1));
+    the_end();
+}
+
 const struct exhibit museum_work[] = {
     EXHIBIT(a_lone_lock_is_written_to_a_majority_first, ENGINE_SENDS_TO_ALL),
     EXHIBIT(a_lone_lock_on_five_nodes_gets_no_echo, ENGINE_ECHOES),
     EXHIBIT(a_needed_voter_that_hangs_delays_one_commit, ENGINE_NEVER_LATE),
     EXHIBIT(a_voter_that_has_become_faster_is_needed_again, ENGINE_KEEPS_NEEDED_VOTERS),
     EXHIBIT(a_voter_that_lags_delays_no_election, ENGINE_WAITS_FOR_LAGGARD),
+    EXHIBIT(a_background_release_shares_the_next_entry, NODE_HURRIES_BACKGROUND_RELEASE),
+    EXHIBIT(a_hand_over_takes_one_commit, NODE_WAITER_STARTS_ENTRY),
+    EXHIBIT(a_background_release_delays_no_waiter, NODE_PATIENT_DESPITE_WAITER),
+    EXHIBIT(a_read_ends_the_wait_of_a_background_release, NODE_PATIENT_DESPITE_READ),
+    EXHIBIT(a_try_is_not_refused_for_a_lock_released_before, HOLD_OVERTAKES_RELEASE),
     {0},
 };

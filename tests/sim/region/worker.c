@@ -1,5 +1,5 @@
 /* A worker of an application: owns one real hold at a time, as client/lock.c does, and checks the
- * rules H1 to H6 of client/README.md. */
+ * rules H1 to H7 of client/README.md. */
 #include "app.h"
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -462,7 +462,7 @@ static void write_to_store(struct app_worker *worker)
 static void work_in_session(struct app_worker *worker)
 {
     if (worker->has_written) {
-        give_back(worker, one_in(worker, 8) ? FL_HOLD_EV_FORGET : FL_HOLD_EV_RELEASE);
+        give_back(worker, one_in(worker, 3) ? FL_HOLD_EV_FORGET : FL_HOLD_EV_RELEASE);
         return;
     }
     write_to_store(worker);
@@ -600,6 +600,11 @@ void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool ne
 void app_give_back(struct app *app, unsigned worker)
 {
     give_back(&app->workers[worker], FL_HOLD_EV_RELEASE);
+}
+
+void app_release_in_background(struct app *app, unsigned worker)
+{
+    give_back(&app->workers[worker], FL_HOLD_EV_FORGET);
 }
 
 void app_write(struct app *app, unsigned worker)

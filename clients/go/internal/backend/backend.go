@@ -24,12 +24,13 @@ const (
 	PageSize = 1000
 )
 
-// Options are fencelock.Options.
+// Options are fencelock.Options, and the choice of its constructor.
 type Options struct {
 	Endpoints, Name            string
 	TTL, LockDelay, Timeout    time.Duration
 	CA, Cert, Key, ServerName  string
 	Credential, CredentialFile string
+	BackgroundRelease          bool
 }
 
 // State is fencelock.State.

@@ -129,7 +129,8 @@ func (h *hold) Extend(ctx context.Context, length time.Duration) error {
 func (h *hold) StartRelease() (wait func() error) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
-	if h.left() > 0 {
+	isValid := h.left() > 0
+	if isValid {
 		h.state.Enter(state.Releasing)
 	}
 	delete(h.holds, h)
@@ -138,6 +139,10 @@ func (h *hold) StartRelease() (wait func() error) {
 		return func() error { return fault.ErrClosed }
 	case h.state == state.Ended:
 		return func() error { return result }
+	}
+	if s, ok := h.backEnd.(*inSession); ok && isValid && h.BackgroundRelease && h.grant.Token != 0 {
+		s.releaseInBackground()
+		return func() error { return nil }
 	}
 	return h.backEnd.release()
 }

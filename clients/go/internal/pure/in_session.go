@@ -125,6 +125,10 @@ func (s *inSession) release() func() error {
 	}
 }
 
+func (s *inSession) releaseInBackground() {
+	s.cluster.step(func() { s.cluster.session.ReleaseInBackground(s.request) })
+}
+
 func (s *inSession) trustedUntil() clock.Time { return s.cluster.session.LeaseEnd() }
 
 func (s *inSession) expire() { s.cluster.step(func() {}) }

@@ -155,7 +155,10 @@ func (w *wait) timeLeft() time.Duration {
 
 // outlast returns nil if the wait continues after this error.
 func (w *wait) outlast(err error) error {
+	session, isInSession := w.backEnd.(*inSession)
 	switch cause := fault.Of(err).Cause; {
+	case isInSession && isDone(session.ended) && session.request.HasOvertaken && clock.Now()-w.Timeout < w.waitEnd:
+		return nil
 	case (cause == fault.NoHeartbeat || cause == fault.Expired) && clock.Now() < w.waitEnd: // not if it was ended on purpose
 		return nil
 	case w.waitEnd == clock.Never && fault.Has(err, fault.Timeout):

@@ -39,6 +39,8 @@ type Request struct {
 	Wanted wire.AcquireRequest
 	Owner  Owner
 	Grant  wire.AcquireResponse
+	// HasOvertaken: it was refused before the answer to an earlier background release.
+	HasOvertaken bool
 
 	state     requestState
 	waitEnd   clock.Time // reconnects do not change it
@@ -84,6 +86,14 @@ func (s *Session) Release(r *Request) {
 		s.setState(r, releasing)
 		r.sendCount = 0
 		s.send(r)
+	}
+}
+
+// ReleaseInBackground tells the cluster that nobody waits for the answer.
+func (s *Session) ReleaseInBackground(r *Request) {
+	if r.is(held) {
+		s.background[r] = s.lastID
+		s.Release(r)
 	}
 }
 
@@ -133,7 +143,7 @@ func (s *Session) send(r *Request) {
 	wanted := &r.Wanted
 	if r.is(releasing) {
 		s.sendRelease(wire.KnownHold{Name: wanted.Name, RequestID: wanted.RequestID, Token: r.Grant.Token,
-			FastToken: r.Grant.FastToken})
+			FastToken: r.Grant.FastToken}, s.background[r] != 0)
 		return
 	}
 	s.stream.Send(wire.SessionRequest{Acquire: wanted.Message(clock.Max(r.waitEnd-s.now, 0))})
@@ -142,12 +152,12 @@ func (s *Session) send(r *Request) {
 	}
 }
 
-func (s *Session) sendRelease(hold wire.KnownHold) {
+func (s *Session) sendRelease(hold wire.KnownHold, isBackground bool) {
 	if hold.Token != 0 {
 		hold.FastToken = 0
 	}
 	s.stream.Send(wire.SessionRequest{Release: &wire.ReleaseRequest{Name: hold.Name, RequestID: hold.RequestID,
-		Token: hold.Token, FastToken: hold.FastToken}})
+		Token: hold.Token, FastToken: hold.FastToken, Background: isBackground}})
 }
 
 func (s *Session) sendCancel(id uint64, tier wire.Tier) {
@@ -168,7 +178,22 @@ func (s *Session) sendUnsent() {
 	s.resendAt = clock.Never
 }
 
+// A release that is repeated after an error falls behind later acquires, and quotas are checked before the log. Then the
+// released lock may be the cause of these errors.
+func (s *Session) hasOvertaken(r *Request, err error) bool {
+	if r.is(waiting) && r.Wanted.Tier != wire.Fast && fault.Has(err, fault.Held, fault.Conflict, fault.Limited) {
+		for _, lastID := range s.background {
+			if lastID < r.Wanted.RequestID {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (s *Session) finish(r *Request, err error) {
+	r.HasOvertaken = s.hasOvertaken(r, err)
+	delete(s.background, r)
 	s.setState(r, ended)
 	delete(s.requests, r.Wanted.RequestID)
 	delete(s.byToken, r.Grant.Token)
@@ -253,7 +278,7 @@ func (s *Session) reconcile(m *wire.Opened) {
 	}
 	for _, hold := range m.Holds {
 		if s.markKnown(hold.RequestID) {
-			s.sendRelease(hold)
+			s.sendRelease(hold, false)
 		}
 	}
 	for _, wait := range m.Waits {

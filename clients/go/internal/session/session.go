@@ -67,6 +67,7 @@ type Session struct {
 
 	requests        map[uint64]*Request
 	byToken         map[uint64]*Request // strict locks
+	background      map[*Request]uint64 // releases that nobody waits for, each with the last ID before it
 	unanswered      int                 // requests that are not held
 	firstID, lastID uint64              // this client uses the IDs above the first
 	resendAt        clock.Time
@@ -80,7 +81,7 @@ type Session struct {
 func New(options wire.SessionOptions, stream Stream) *Session {
 	id := clock.Random() >> 2
 	return &Session{options: options, stream: stream, requests: map[uint64]*Request{}, byToken: map[uint64]*Request{},
-		firstID: id, lastID: id, resendAt: clock.Never}
+		background: map[*Request]uint64{}, firstID: id, lastID: id, resendAt: clock.Never}
 }
 
 // Validity is how long a client trusts a lease, from sending the request that was acknowledged. Each clock may be off by

@@ -39,7 +39,7 @@ func (s *story) Probe() {
 
 func (s *story) Send(m wire.SessionRequest) {
 	for i, message := 0, reflect.ValueOf(m); i < message.NumField(); i++ {
-		if !message.Field(i).IsNil() {
+		if field := message.Field(i); field.Kind() == reflect.Pointer && !field.IsNil() {
 			s.note(message.Type().Field(i).Name)
 		}
 	}
@@ -201,6 +201,24 @@ func TestAGatewayThatAnswersAfterAllGetsAnotherHeartbeat(t *testing.T) {
 	s.at(1700, s.fromKept(grant(r)), "drop granted")
 	s.at(1700, ack(1), "Heartbeat")
 	s.at(1700, ack(2), "")
+}
+
+func TestOnlyAnAcquireAfterABackgroundReleaseCanOvertakeIt(t *testing.T) {
+	s, r := newWaiter(t)
+	earlier, later, last := &Request{Owner: s}, &Request{Owner: s}, &Request{Owner: s}
+	s.at(600, grant(r), "granted")
+	s.at(600, func() { s.Acquire(earlier); s.ReleaseInBackground(r); s.Acquire(later); s.Acquire(last) },
+		"Acquire Release Acquire Acquire")
+	refuse := func(r *Request) {
+		s.Step(s.now, func() { s.Receive(&response{Acquired: &wire.Acquired{RequestID: r.Wanted.RequestID}}) })
+	}
+	refuse(earlier)
+	refuse(later)
+	s.at(600, response{Released: &wire.ReleaseAnswer{RequestID: r.Wanted.RequestID}}, "ended:")
+	refuse(last)
+	if earlier.HasOvertaken || !later.HasOvertaken || last.HasOvertaken {
+		t.Fatal(earlier.HasOvertaken, later.HasOvertaken, last.HasOvertaken)
+	}
 }
 
 func TestOnlyARepeatedReleaseOfAFastLockMayBeStale(t *testing.T) {

@@ -25,12 +25,14 @@ type Settings struct {
 	Timeout    time.Duration
 	TLS        *Reloaded[*TLS]   // nil: no TLS
 	Credential *Reloaded[string] // empty: none
+
+	BackgroundRelease bool
 }
 
 // Read returns an error that names the wrong option.
 func Read(o backend.Options) (_ *Settings, err error) {
 	warnOfTypos()
-	s := &Settings{Timeout: 5 * time.Second}
+	s := &Settings{Timeout: 5 * time.Second, BackgroundRelease: o.BackgroundRelease}
 	if o.Timeout > 0 {
 		s.Timeout = clock.Min(o.Timeout, math.MaxUint32*time.Millisecond)
 	}

@@ -92,10 +92,11 @@ type Heartbeat struct {
 
 // ReleaseRequest has one of the two tokens.
 type ReleaseRequest struct {
-	Name      string `pb:"2"`
-	Token     uint64 `pb:"3"`
-	RequestID uint64 `pb:"4"`
-	FastToken uint64 `pb:"5"`
+	Name       string `pb:"2"`
+	Token      uint64 `pb:"3"`
+	RequestID  uint64 `pb:"4"`
+	FastToken  uint64 `pb:"5"`
+	Background bool   `pb:"20"`
 }
 
 // Cancel withdraws an acquire.

@@ -93,7 +93,7 @@ interface FencelockLibrary extends Library {
     }
 
     @FieldOrder({"name", "ttl_ms", "lock_delay_ms", "timeout_ms", "dispatch", "on_lost", "ctx", "tls", "redis", "credential",
-        "credential_file", "release_on_disconnect", "on_state", "reserved"})
+        "credential_file", "release_on_disconnect", "on_state", "background_release", "reserved"})
     class NativeClientOptions extends Structure {
         public String name;
         public int ttl_ms, lock_delay_ms, timeout_ms;
@@ -105,7 +105,8 @@ interface FencelockLibrary extends Library {
         public String credential, credential_file;
         public byte release_on_disconnect;
         public OnState on_state;
-        public long[] reserved = new long[2];
+        public byte background_release;
+        public long[] reserved = new long[1];
     }
 
     @FieldOrder({"mode", "limit", "wait_ms", "max_hold_ms", "on_lost", "ctx", "tier", "min_hold_ms", "on_waiter",
