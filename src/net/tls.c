@@ -345,6 +345,17 @@ static int use_trusted(struct creds *creds, const char *path, const struct fl_pe
                                    : fail_with(why, FL_E_NOMEM, "%s", fl_error_text(FL_E_NOMEM));
 }
 
+/* Otherwise OpenSSL builds and verifies the chain of a lone certificate in each handshake. Like
+ * that chain, this one may be incomplete: the peer decides. Peers must have the root anyway. */
+static void build_own_chain(SSL_CTX *ctx)
+{
+    const long flags = SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR |
+                       SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
+
+    if (SSL_CTX_build_cert_chain(ctx, flags) > 0)
+        SSL_CTX_set_mode(ctx, SSL_MODE_NO_AUTO_CHAIN);
+}
+
 /* Whether `pem` has a revocation list that `trusted` lacks. */
 static bool has_unused_crl(const struct fl_pem *pem, const struct fl_pem *trusted)
 {
@@ -379,6 +390,8 @@ static int load_files(struct creds *creds, char *const *files, char *why)
         r = use_certificate(creds, files, pems, why);
     if (r == FL_OK)
         r = use_trusted(creds, files[CA], &pems[CA], why);
+    if (r == FL_OK && sk_X509_num(pems[CERT].certs) == 1)
+        build_own_chain(creds->ctx);
     creds->crls = pems[CA].crls;
     pems[CA].crls = NULL;
     for (int i = 0; i < N_FILES; i++)

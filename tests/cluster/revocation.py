@@ -3,7 +3,7 @@ import time
 import unittest
 
 from cluster.typed_input import NODE, Programs
-from rig import TOOL
+from rig import TOOL, run
 
 TLS = "tls_ca = trusted\ntls_cert = node.crt\ntls_key = node.key\n"
 
@@ -60,6 +60,18 @@ class Chains(Programs):
         self.write("trusted", self.root)
         ca = self.write("own", self.root + self.listing("root", "main") + self.listing("main"))
         self.assertIn("was revoked", self.call(TOOL, "ls", code=69, ENDPOINTS=self.start(NODE + TLS)[1], CA=ca).stderr)
+
+    def test_a_lone_certificate_is_sent_with_its_chain_but_without_the_root(self):
+        end = "-----END CERTIFICATE-----\n"
+        node, main = (text + end for text in (self.dir / "node.crt").read_text().split(end)[:2])
+        self.write("node.crt", node)
+        for number, lists in enumerate(("", self.listing("main", hours=(-9, -2)))):  # which fails its own check
+            self.write("trusted", self.root + main + lists)
+            endpoint = self.start(f"{TLS}dir = {number}\ndisk_reserve = 4M\n")[1]
+            shown = run("openssl", "s_client", "-connect", endpoint, "-alpn", "h2", "-showcerts", "-CAfile", "root.crt",
+                        cwd=self.dir, input="", code=None, errors="replace").stdout
+            self.assertIn("Verification: OK", shown)
+            self.assertEqual([pem in shown for pem in (node, main, self.root)], [True, True, False])
 
     def test_every_list_of_a_ca_counts(self):
         self.expect(self.listing("main") + self.listing("main", "b"), "a", "b")
