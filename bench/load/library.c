@@ -1,11 +1,17 @@
 /* library: locks through libfencelock. LD_PRELOAD can select that of a release.
  *
- *     library strict|fast SERVERS alone DURATION_MS
- *         acquires and releases one lock. Prints the median time of an acquire in nanoseconds.
- *     library strict|fast SERVERS idle CLIENTS LOCKS
- *         prints a line when the clients hold this many locks together, and keeps them until its
- * input ends. library strict|fast SERVERS contend CLIENTS DURATION_MS the hand-overs of `make
- * compare` (tests/compare/queue.c).
+ *     library strict|background|fast SERVERS LOAD
+ *
+ * `background` is strict, with the background release. The loads:
+ *
+ *     alone MS            acquires and releases one lock. Prints the median time of an acquire in
+ *                         nanoseconds
+ *     paced RATE MS       the same, RATE times a second; 0: as often as possible. Prints a line
+ *                         after the first lock; then the number of locks, and the longest time of
+ *                         an acquire and its release in microseconds
+ *     idle CLIENTS LOCKS  prints a line when the clients hold this many locks together, and keeps
+ *                         them until its input ends
+ *     contend CLIENTS MS  the hand-overs of `make compare` (tests/compare/queue.c)
  *
  * Exit code 1: a request failed, or a lock was lost. */
 #include <inttypes.h>
@@ -25,6 +31,7 @@
 #define WAIT_MS 60000
 
 static enum fl_lock_tier tier;
+static bool releases_in_background;
 static struct fl_client *client; /* the latest */
 
 static void require_success(int code, const struct fl_error_info *error)
@@ -47,6 +54,7 @@ static void new_client(const char *servers, uint32_t ttl_ms)
 {
     const struct fl_redis_options redis = {.servers = servers};
     const struct fl_client_options options = {.ttl_ms = ttl_ms,
+                                              .background_release = releases_in_background,
                                               .redis = tier == FL_FAST ? &redis : NULL};
     struct fl_error_info error;
 
@@ -103,6 +111,34 @@ static void measure_alone(const char *servers, uint64_t duration_ms)
     printf("%" PRIu64 "\n", fl_histogram_at(&acquires, 0.5));
 }
 
+static void measure_paced(const char *servers, unsigned rate, uint64_t duration_ms)
+{
+    uint64_t first_ns, start_ns, longest_ns = 0, n = 0;
+    struct fl_lock *lock;
+    char name[32];
+
+    snprintf(name, sizeof name, "paced-%d", (int)getpid());
+    new_client(servers, TTL_MS);
+    acquire_or_exit(&lock, name);
+    release(&lock, name);
+    puts("started");
+    fflush(stdout);
+    first_ns = now_ns();
+    while ((start_ns = now_ns()) < first_ns + duration_ms * 1000000) {
+        uint64_t end_ns, next_ns = rate != 0 ? first_ns + (n + 1) * 1000000000 / rate : 0;
+
+        acquire_or_exit(&lock, name);
+        release(&lock, name);
+        n++;
+        end_ns = now_ns();
+        if (end_ns - start_ns > longest_ns)
+            longest_ns = end_ns - start_ns;
+        if (end_ns < next_ns)
+            usleep((useconds_t)((next_ns - end_ns) / 1000));
+    }
+    printf("%" PRIu64 " %" PRIu64 "\n", n, longest_ns / 1000);
+}
+
 static void count_grant(void *ctx, int code, struct fl_lock *lock,
                         const struct fl_error_info *error)
 {
@@ -154,15 +190,18 @@ int main(int argc, char **argv)
     unsigned second = argc == 6 ? (unsigned)strtoul(argv[5], NULL, 10) : 0;
 
     tier = argc > 1 && strcmp(argv[1], "fast") == 0 ? FL_FAST : FL_STRICT;
+    releases_in_background = argc > 1 && strcmp(argv[1], "background") == 0;
     if (argc == 6 && strcmp(load, "contend") == 0)
         return measure_queue(&recipe, argv[2], WAIT_MS, first, second);
     if (argc == 5 && strcmp(load, "alone") == 0) {
         measure_alone(argv[2], first);
+    } else if (argc == 6 && strcmp(load, "paced") == 0) {
+        measure_paced(argv[2], first, second);
     } else if (argc == 6 && strcmp(load, "idle") == 0) {
         hold_idle(argv[2], first, second);
     } else {
-        fprintf(stderr, "usage: library strict|fast SERVERS {alone MS | idle CLIENTS LOCKS | "
-                        "contend CLIENTS MS}\n");
+        fprintf(stderr, "usage: library strict|background|fast SERVERS {alone MS | paced RATE MS | "
+                        "idle CLIENTS LOCKS | contend CLIENTS MS}\n");
         return 64;
     }
     fflush(stdout);

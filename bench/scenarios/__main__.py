@@ -12,7 +12,8 @@ from collections.abc import Callable
 
 from rig import stolen_seconds
 
-from . import BRIEF_S, IGNORED_SIGNALS, SCENARIOS, builds, fast_tier, latency, overload, scale, state  # noqa: F401
+from . import BRIEF_S, IGNORED_SIGNALS, SCENARIOS
+from . import builds, fast_tier, latency, overload, scale, state, strict_tier  # noqa: F401
 from .generator import StreamBroke
 
 GROUPS = ("bench", "scale")

@@ -37,8 +37,9 @@
 #define TIMEOUT_MS 60000u
 
 static const struct recipe *const recipes[] = {
-    &redis_recipe,       &redlock_recipe,   &advisory_recipe, &row_recipe,    &etcd_recipe,
-    &etcd_fenced_recipe, &zookeeper_recipe, &fast_recipe,     &strict_recipe, &fenced_recipe};
+    &redis_recipe,  &redlock_recipe,     &advisory_recipe,  &row_recipe,
+    &etcd_recipe,   &etcd_fenced_recipe, &zookeeper_recipe, &fast_recipe,
+    &strict_recipe, &background_recipe,  &fenced_recipe};
 
 static const struct recipe *recipe;
 

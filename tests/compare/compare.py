@@ -29,9 +29,11 @@ WAYS = {
     "zookeeper": ("ZooKeeper", servers.ZooKeeper),
     "fast": ("Fencelock, fast", servers.Redis),
     "strict": ("Fencelock, strict", servers.Fencelock),
+    "background": ("Fencelock, background release", servers.Fencelock),
     "fenced": ("Fencelock, strict and fenced", servers.Fencelock),
 }
 UNFENCED = [recipe for recipe in WAYS if "fenced" not in recipe]  # a fence changes nothing for the lock
+IN_FAULTS = [recipe for recipe in WAYS if recipe != "background"]  # no lock is released there
 
 
 def table(head, rows):
@@ -114,12 +116,12 @@ def test_faults():
     """Tables of safety and of the times after crashes, and the cost of a fence."""
     with servers.Postgres() as store:
         os.environ["PAYMENTS"] = store.address
-        safety = {recipe: test_safety(recipe, store) for recipe in WAYS}
+        safety = {recipe: test_safety(recipe, store) for recipe in IN_FAULTS}
         plain_ms, fenced_ms = time_writes()
     return [table(["", "the holder pauses", "servers crash", "clocks jump"],
                   [[WAYS[recipe][0], *outcomes] for recipe, (outcomes, _) in safety.items()]),
             table(["", "holder crashed: lock free after", "server crashed: no new locks for"],
-                  [[WAYS[recipe][0], *safety[recipe][1]] for recipe in UNFENCED]),
+                  [[WAYS[recipe][0], *safety[recipe][1]] for recipe in UNFENCED if recipe in safety]),
             f"A write to the database took {plain_ms:.2f} ms, with the fence {fenced_ms:.2f} ms."]
 
 

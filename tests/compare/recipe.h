@@ -26,7 +26,8 @@ struct recipe {
 extern const struct recipe redis_recipe, redlock_recipe;
 extern const struct recipe advisory_recipe, row_recipe; /* PostgreSQL */
 extern const struct recipe etcd_recipe, etcd_fenced_recipe, zookeeper_recipe;
-extern const struct recipe fast_recipe, strict_recipe, fenced_recipe; /* Fencelock */
+/* Fencelock */
+extern const struct recipe fast_recipe, strict_recipe, background_recipe, fenced_recipe;
 
 /* With the recipe of the command line: waits in its queue, or tries again and again. */
 void acquire_or_exit(void *handle, const char *name);

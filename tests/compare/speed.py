@@ -64,7 +64,7 @@ def measure(contenders, rounds, duration_ms):
 # --- The plot ---
 
 WIDTH, HEIGHT, LEFT, TOP, RIGHT, BOTTOM = 860, 460, 70, 30, 250, 50
-COLOURS = ("#d62728", "#ff9896", "#8c564b", "#c49c94", "#7f7f7f", "#bcbd22", "#17becf", "#1f77b4")
+COLOURS = ("#d62728", "#ff9896", "#8c564b", "#c49c94", "#7f7f7f", "#bcbd22", "#17becf", "#1f77b4", "#2ca02c")
 
 
 def decades(values):

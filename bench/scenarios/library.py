@@ -1,0 +1,50 @@
+"""Runs bench/load/library with this libfencelock, or that of a release."""
+import os
+import statistics
+import subprocess
+from argparse import Namespace
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import rig
+from releases import released
+
+from .servers import ENDS_WITH_US, Nodes, Redis
+
+AGAINST = released.commits()[-1]
+
+
+def libraries(options: Namespace) -> dict[str, str]:
+    build = options.against
+    if not os.path.isdir(build):
+        build = released.build(build, "src/client/libfencelock.so.1.0.0")
+    if not Path(build, "src/client/libfencelock.so.1").exists():  # else this tree would be measured twice
+        raise SystemExit(f"{build} has no src/client/libfencelock.so.1: build it")
+    return {"this tree": f"{rig.BUILD}/src/client", "release": os.path.abspath(f"{build}/src/client")}
+
+
+def start(library: str, servers: Nodes | Redis, *load: object, kind: str | None = None,
+          through: list[int] | None = None) -> "subprocess.Popen[str]":
+    command = [*ENDS_WITH_US, f"{rig.BUILD}/bench/load/library", kind or servers.tier, servers.endpoints(through),
+               *map(str, load)]
+    # Not LD_LIBRARY_PATH, which the program's RPATH would override.
+    return subprocess.Popen(command, env={**os.environ, "LD_PRELOAD": f"{library}/libfencelock.so.1"}, text=True,
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+
+def figures(library: str, servers: Nodes | Redis, *load: object) -> list[int]:
+    return finish(start(library, servers, *load))
+
+
+def finish(process: "subprocess.Popen[str]") -> list[int]:
+    with process:
+        output = process.communicate()[0]
+    if process.returncode != 0:
+        raise SystemExit(f"the client failed: exit code {process.returncode}")
+    return [int(word) for word in output.split() if word.isdigit()]
+
+
+def medians(rounds: int, runs: Sequence[Callable[[], list[int]]]) -> list[list[float]]:
+    """Of each figure of each run. The runs take turns, so that a busy minute harms all."""
+    results = zip(*([run() for run in runs] for _ in range(rounds)))
+    return [[statistics.median(column) for column in zip(*rows)] for rows in results]
