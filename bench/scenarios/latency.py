@@ -1,8 +1,10 @@
 """Latency and throughput of five nodes and of Redis."""
+import math
 import os
 import statistics
 import subprocess
 import sys
+import tempfile
 from argparse import Namespace
 from pathlib import Path
 
@@ -11,13 +13,14 @@ from releases import released
 
 from . import scenario
 from .generator import Figures, Load
+from .machine import doubt, read_ticks
 from .servers import IDENTITIES, Nodes, Redis, certificates
 
 STRICT_RATE, FAST_RATE = 5400, 12600  # operations a second: half acquires, half releases
 COLUMNS = {"operations/s": ",.0f", "p50 ms": ".2f", "p99 ms": ".2f", "server cores": ".2f", "generator cores": ".2f",
            "disk writes/s": ",.0f"}
 WARM_UP_IN_FLIGHT = 16
-RUNS = {"seconds": 5, "rounds": 3}
+RUNS = {"seconds": 10, "rounds": 3}
 REGION = {**RUNS, "instances": 1200, "held": 2000000, "plain": False}
 
 Run = tuple[Load, str, int, int]  # with the arguments of Load.begin()
@@ -25,10 +28,16 @@ Run = tuple[Load, str, int, int]  # with the arguments of Load.begin()
 
 def run_together(*runs: Run) -> list[Figures]:
     writes_before = [load.servers.disk_writes() for load, *_ in runs]
+    ticks_before = read_ticks()
     for load, kind, locks, pace in runs:
         load.begin(kind, locks, pace)
     results = [load.finish() for load, *_ in runs]
+    why = doubt(ticks_before, read_ticks())
+    if why:
+        print(f"a run has no p99: {why}")
     for (load, *_), figures, before in zip(runs, results, writes_before):
+        if why:
+            figures["p99 ms"] = math.nan
         figures["disk writes/s"] = (load.servers.disk_writes() - before) / figures["seconds"]
     return results
 
@@ -46,17 +55,27 @@ def measure(options: Namespace, *turns: dict[str, Run]) -> list[Figures]:
     return print_medians(results)
 
 
+def median(values: list[float]) -> float:
+    """Of the runs that have the figure, if most do."""
+    measured = [value for value in values if not math.isnan(value)]
+    return statistics.median(measured) if 2 * len(measured) > len(values) else math.nan
+
+
+def cell(value: float, spec: str) -> str:
+    return "-" if math.isnan(value) else format(value, spec)
+
+
 def print_medians(results: dict[str, list[Figures]]) -> list[Figures]:
-    medians = [{column: statistics.median(figures[column] for figures in rounds) for column in COLUMNS}
+    medians = [{column: median([figures[column] for figures in rounds]) for column in COLUMNS}
                for rounds in results.values()]
     print_row("", list(COLUMNS))
     for title, figures in zip(results, medians):
-        print_row(title, [format(figures[column], spec) for column, spec in COLUMNS.items()])
+        print_row(title, [cell(figures[column], spec) for column, spec in COLUMNS.items()])
     return medians
 
 
 def print_ratio(first: Figures, second: Figures) -> None:
-    print_row("ratio", [f"{first[column] / second[column]:.2f}" if second[column] else "-" for column in COLUMNS])
+    print_row("ratio", [cell(first[column] / (second[column] or math.nan), ".2f") for column in COLUMNS])
 
 
 def compare(options: Namespace, runs: dict[str, Run]) -> None:
@@ -102,7 +121,11 @@ def saturation(options: Namespace) -> None:
     """closed loops over four connections; no TLS"""
     with Nodes() as nodes:
         load = Load(nodes, 4)
-        measure(options, *({f"{n:,} in flight": closed_loop(options, load, n)} for n in (1, 8, 64, 1024)))
+        lone, *_ = measure(options, *({f"{n:,} in flight": closed_loop(options, load, n)} for n in (1, 8, 64, 1024)))
+    floor_us = int(rig.output(f"{rig.BUILD}/bench/load/floor", len(nodes.nodes), round(options.seconds * 1000),
+                              cwd=tempfile.gettempdir()))
+    print(f"the floor, a bare commit on a majority: p50 {floor_us / 1000:.2f} ms; "
+          f"a lone acquire takes {lone['p50 ms'] * 1000 / floor_us:.1f} times that")
 
 
 @scenario("bench", **REGION)
