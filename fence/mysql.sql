@@ -19,7 +19,8 @@
 -- servers, but of two transactions that change one row they commit only one.
 --
 -- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. So claim or
--- check before any SELECT: otherwise you may not see what the previous holder committed.
+-- check before any SELECT: otherwise you may not see what the previous holder committed. Where that
+-- is not certain, use fencelock_join(), which fails in that case.
 --
 -- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
 -- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
@@ -78,7 +79,8 @@ BEGIN
                 -- Grants outlive DROP DATABASE, and cannot be given again without their procedure.
                 AND Routine_name IN (SELECT kit.routine_name FROM information_schema.routines kit
                     WHERE kit.routine_schema = DATABASE() AND kit.routine_name IN (
-                        'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared'));
+                        'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared',
+                        'fencelock_join'));
         CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
     END IF;
 END //
@@ -281,13 +283,16 @@ END //
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_require_one_server */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_one_server() SQL SECURITY DEFINER
 BEGIN
-    IF CONCAT(@@read_only) NOT IN ('0', 'OFF') THEN
+    DECLARE switched_on VARBINARY(255);
+
+    /*M! SELECT GROUP_CONCAT(LOWER(variable_name)) INTO switched_on FROM information_schema.global_variables
+        WHERE variable_name IN ('tx_read_only', 'transaction_read_only', 'wsrep_on') AND variable_value = 'ON' */
+    /*!80000 SET switched_on = IF(@@global.transaction_read_only, 'transaction_read_only', NULL) */;
+    IF CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only OR switched_on LIKE '%read_only%' THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32005,
             MESSAGE_TEXT = 'fencelock: a shared check cannot protect a read-only replica; use the primary';
     END IF;
-    IF @fencelock_one_server IS NOT TRUE AND (FALSE
-        /*M! OR EXISTS (SELECT 1 FROM information_schema.global_variables
-            WHERE variable_name = 'wsrep_on' AND variable_value = 'ON') */
+    IF @fencelock_one_server IS NOT TRUE AND (switched_on LIKE '%wsrep_on%'
         /*!80000 OR EXISTS (SELECT 1 FROM performance_schema.global_variables
             WHERE variable_name = 'group_replication_single_primary_mode' AND variable_value = 'OFF'
                 OR variable_name = 'wsrep_provider' AND variable_value <> 'none') */) THEN
@@ -354,6 +359,40 @@ BEGIN
     END IF;
     CALL fencelock_check_shared(the_resource, new_token);
     CALL fencelock_claim(the_key, new_token);
+END //
+
+-- A claim or shared check in a transaction that may have read. Fails if its snapshot lacks the last
+-- transaction of a holder. Each of those changes `checks`, and only a locking read is current.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
+    the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
+BEGIN
+    DECLARE latest, visible BIGINT UNSIGNED;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    IF is_shared THEN
+        CALL fencelock_check_shared(the_resource, own_token);
+    ELSEIF the_resource IS NOT NULL AND own_token > 0 THEN -- locks the row, and leaves its version
+        INSERT INTO fencelock_fence (resource, token) VALUES (the_resource, own_token)
+            ON DUPLICATE KEY UPDATE checks = checks;
+    END IF;
+    SAVEPOINT fencelock_reader;
+    SELECT checks INTO latest FROM fencelock_fence WHERE resource = the_resource LOCK IN SHARE MODE;
+    IF latest IS NULL THEN
+        BEGIN -- frees the gap, as in fencelock_share_row()
+            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END;
+            ROLLBACK TO SAVEPOINT fencelock_reader;
+        END;
+    ELSE
+        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_resource;
+    END IF;
+    IF is_shared IS NOT TRUE THEN
+        CALL fencelock_claim(the_resource, own_token);
+    END IF;
+    IF NOT latest <=> visible THEN
+        SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 32007, MESSAGE_TEXT =
+            'fencelock: a holder has committed since this transaction first read; repeat the transaction';
+    END IF;
 END //
 
 DELIMITER ;

@@ -142,6 +142,7 @@ func (c *Client) acquire(ctx context.Context, wanted lockOptions) (*Lock, error)
 
 func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Duration) (*Lock, error) {
 	lock := &Lock{name: wanted.Name, releases: &c.releases, contended: make(chan struct{}), lost: make(chan struct{})}
+	lock.record.ttl = c.ttl
 	wanted.Wait, wanted.OnLost, wanted.OnWaiter = wait, lock.lose, func() { close(lock.contended) }
 	wanted.OnError = func(err error) error {
 		err = publicError(err)

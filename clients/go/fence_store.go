@@ -3,44 +3,73 @@ package fencelock
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"errors"
+	"fmt"
+	"strconv"
 	"strings"
+	"time"
+	"unicode/utf8"
 )
 
-// fenceStore is a kit of fence/: its statements, and the codes of its errors for hasSQLCode.
+// Store names a database for Claim.
+type Store string
+
+// The stores. MySQL includes MariaDB.
+const (
+	PostgreSQL Store = "postgresql"
+	MySQL      Store = "mysql"
+	SQLite     Store = "sqlite"
+)
+
+// fenceStore is a kit of fence/: its statements, and the codes of its errors for hasSQLCode. A statement has no parameters,
+// none of the characters that drivers take for them, and no result that counts.
 type fenceStore struct {
-	name, claim, checkShared string
-	stale, noKit, ended      []string
+	name                         Store
+	claim, checkShared           string
+	setLimit, restoreLimit       string // a shorter limit of the application stays. SQLite has its busy timeout
+	limitUnit                    time.Duration
+	stale, noKit, ended, blocked []string
 }
 
 var (
 	postgresqlStore = &fenceStore{
-		name:        "postgresql",
-		claim:       "SELECT fencelock.claim($1, $2)",
-		checkShared: "SELECT fencelock.check_shared($1, $2)",
-		stale:       []string{"FL001"},
-		noKit:       []string{"3F000", "42883"},
-		ended:       []string{"25P01", "25P02", "3B001"},
+		name:        PostgreSQL,
+		claim:       "SELECT fencelock.claim(convert_from(decode('%x', 'hex'), 'UTF8'), %d)",
+		checkShared: "SELECT fencelock.check_shared(convert_from(decode('%x', 'hex'), 'UTF8'), %d)",
+		setLimit: "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) " +
+			"AS interval) NOT BETWEEN '1ms' AND '%[1]dms' THEN set_config('lock_timeout', '%[1]d', true) END",
+		restoreLimit: "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
+		limitUnit:    time.Millisecond,
+		stale:        []string{"FL001"},
+		noKit:        []string{"3F000", "42883"},
+		ended:        []string{"25P01", "25P02", "3B001"},
+		blocked:      []string{"55P03"},
 	}
 	mysqlStore = &fenceStore{
-		name:        "mysql",
-		claim:       "CALL fencelock_claim(UNHEX(?), ?)",
-		checkShared: "CALL fencelock_check_shared(UNHEX(?), ?)",
-		stale:       []string{"Error 32001"},
-		noKit:       []string{"Error 1305"},
-		ended:       []string{"Error 1305"},
+		name:        MySQL,
+		claim:       "CALL fencelock_claim(X'%x', %d)",
+		checkShared: "CALL fencelock_check_shared(X'%x', %d)",
+		setLimit: "SET @fencelock_wait = @@innodb_lock_wait_timeout, " +
+			"innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, %d)",
+		restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
+		limitUnit:    time.Second,
+		stale:        []string{"Error 32001"},
+		noKit:        []string{"Error 1305"},
+		ended:        []string{"Error 1305"},
+		blocked:      []string{"Error 1205"},
 	}
 	sqliteStore = &fenceStore{
-		name:  "sqlite",
-		claim: "INSERT INTO fencelock_claim VALUES (?, ?)",
-		// True means stale. The reader then keeps this snapshot, and needs no write lock.
-		checkShared: "SELECT EXISTS (SELECT 1 FROM fencelock_fence, (SELECT ? AS name) " +
-			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?)",
-		stale: []string{"fencelock: stale token"},
-		noKit: []string{"no such table"},
-		ended: []string{"no such savepoint"},
+		name:  SQLite,
+		claim: "INSERT INTO fencelock_claim VALUES (%s, %d)",
+		// Overflows for a higher token. The reader then keeps this snapshot, and needs no write lock.
+		checkShared: "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) " +
+			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > %d",
+		stale:   []string{"fencelock: stale token", "integer overflow"},
+		noKit:   []string{"no such table"},
+		ended:   []string{"no such savepoint"},
+		blocked: []string{"database is locked"},
 	}
+	stores = map[Store]*fenceStore{PostgreSQL: postgresqlStore, MySQL: mysqlStore, SQLite: sqliteStore}
 )
 
 // storeOf asks the database, because wrappers for tracing hide the type of the driver. The query reads no table, so MySQL and
@@ -61,29 +90,37 @@ func storeOf(ctx context.Context, tx *sql.Tx) (*fenceStore, error) {
 	return nil, invalidArgument("db", "there is no fence for "+version+": use PostgreSQL, MySQL or SQLite")
 }
 
-func (s *fenceStore) send(ctx context.Context, tx *sql.Tx, claim fenceClaim) (err error) {
-	statement, resource, isStale := s.claim, claim.resource, false
+func (s *fenceStore) statement(claim fenceClaim, mayHaveRead bool) (string, error) {
+	format, resource := s.claim, claim.resource
 	if claim.isShared {
-		statement = s.checkShared
-	}
-	if s == mysqlStore && len(resource) > 512 && strings.Contains(resource, slotSeparator) {
-		return invalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name")
-	}
-	if s == mysqlStore { // it compares bytes, which must not depend on the character set of a holder's connection
-		resource = hex.EncodeToString([]byte(resource))
-	}
-	if s == sqliteStore && claim.isShared {
-		err = tx.QueryRowContext(ctx, statement, resource, int64(claim.token)).Scan(&isStale)
-	} else {
-		_, err = tx.ExecContext(ctx, statement, resource, int64(claim.token))
+		format = s.checkShared
 	}
 	switch {
-	case isStale || hasSQLCode(err, s.stale):
-		return lockLost("%s: the database has seen a higher token than %d", claim.resource, claim.token).WithCommit(NotCommitted)
-	case hasSQLCode(err, s.noKit):
-		return fenceError("NO_KIT", "this database has no fence: load the output of `fencelock fence "+s.name+"`", err)
+	case s == mysqlStore && len(resource) > 512 && strings.Contains(resource, slotSeparator):
+		return "", invalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name")
+	case s == mysqlStore && mayHaveRead:
+		return fmt.Sprintf("CALL fencelock_join(X'%x', %d, %t)", resource, claim.token, claim.isShared), nil
+	case s == sqliteStore:
+		resource = sqliteLiteral(resource)
 	}
-	return err
+	return fmt.Sprintf(format, resource, claim.token), nil
+}
+
+// sqliteLiteral casts no text from a blob, which would depend on the encoding of the database.
+func sqliteLiteral(text string) string {
+	if !utf8.ValidString(text) {
+		return fmt.Sprintf("CAST(X'%x' AS TEXT)", text)
+	}
+	literal := "char("
+	for i, character := range []rune(text) {
+		if i%100 != 0 {
+			literal += ", "
+		} else if i > 0 { // a function takes at most 100 arguments
+			literal += ") || char("
+		}
+		literal += strconv.Itoa(int(character))
+	}
+	return literal + ")"
 }
 
 // hasSQLCode looks in the SQLSTATE of PostgreSQL's drivers, else in the text: this package imports no driver's error type.

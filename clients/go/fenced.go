@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sort"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,8 @@ type Grant interface {
 	Token() uint64
 }
 
-// FenceError says that the fence cannot protect this transaction. Reason is IN_TRANSACTION, TRANSACTION_ENDED or NO_KIT.
+// FenceError says that the fence cannot protect this transaction. Reason is IN_TRANSACTION, NO_TRANSACTION,
+// TRANSACTION_ENDED, BLOCKED or NO_KIT.
 type FenceError struct {
 	Failure
 	Driver error // the driver's error, if there is one
@@ -31,12 +31,13 @@ func fenceError(reason, message string, driver error) error {
 	return &FenceError{Failure{Reason: reason, Message: message}, driver}
 }
 
-// FenceOption is what Resource, AlsoUnder and Isolation return.
+// FenceOption is what Resource, AlsoUnder, ClaimWait and Isolation return.
 type FenceOption func(*fenceOptions)
 
 type fenceOptions struct {
 	resource    string
 	others      []Grant
+	wait        *time.Duration
 	transaction sql.TxOptions
 }
 
@@ -48,6 +49,12 @@ func Resource(name string) FenceOption {
 // AlsoUnder fences the transaction with one more lock.
 func AlsoUnder(lock Grant) FenceOption {
 	return func(o *fenceOptions) { o.others = append(o.others, lock) }
+}
+
+// ClaimWait limits the wait for another transaction that has the fence row. Default: twice the TTL in Claim, and Forever in
+// Fenced.
+func ClaimWait(limit time.Duration) FenceOption {
+	return func(o *fenceOptions) { o.wait = &limit }
 }
 
 // Isolation selects the isolation level of the transaction.
@@ -62,7 +69,7 @@ type fencedKey struct{ db *sql.DB }
 // claims the lock's token (a shared lock: checks it), calls work, and commits. An error or a panic of work rolls back. With a
 // stale token it returns a *LockLost, and does not call work. Only statements of the *sql.Tx are protected.
 func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Context, *sql.Tx) error,
-	options ...FenceOption) (err error) {
+	options ...FenceOption) error {
 	if db == nil {
 		return invalidArgument("db", "the database is nil")
 	}
@@ -74,39 +81,17 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 		return fenceError("IN_TRANSACTION",
 			"a fenced transaction is already open: use its *sql.Tx. For several locks, use AlsoUnder", nil)
 	}
-	var wanted fenceOptions
-	for _, option := range options {
-		option(&wanted)
-	}
-	claims, err := wanted.claims(lock)
+	f, err := newFence(lock, options)
 	if err != nil {
 		return err
 	}
-	var records []*workRecord
-	for _, each := range append(wanted.others, lock) {
-		if held, ok := each.(recorded); ok {
-			records = append(records, held.workRecord())
-		}
-	}
-	isCommitting := false
-	defer func() {
-		var failure *FenceError
-		for _, record := range records {
-			if errors.As(err, &failure) && failure.Reason == "TRANSACTION_ENDED" {
-				record.mayHaveCommitted.Store(true)
-			} else if isCommitting && err == nil {
-				record.hasCommitted.Store(true)
-			}
-			record.report(err)
-		}
-	}()
-	tx, err := beginFenced(ctx, db, &wanted.transaction)
+	tx, err := beginFenced(ctx, db, &f.transaction)
 	if err != nil {
 		return err
 	}
 	defer tx.close(ctx)
-	store, err := storeOf(ctx, tx.Tx)
-	if err == nil && store == mysqlStore {
+	f.store, err = storeOf(ctx, tx.Tx)
+	if err == nil && f.store == mysqlStore {
 		err = tx.suspendAutocommit(ctx)
 	}
 	if err != nil {
@@ -115,36 +100,38 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	var isOpen atomic.Bool
 	isOpen.Store(true)
 	defer isOpen.Store(false)
-	if err := runFenced(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, store, claims, work); err != nil {
-		return err
-	}
-	isCommitting = true
-	for _, record := range records {
-		record.mayHaveCommitted.Store(true)
-	}
-	return tx.Commit()
+	return f.failed(f.run(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, work))
 }
 
-func runFenced(ctx context.Context, tx *sql.Tx, store *fenceStore, claims []fenceClaim,
-	work func(context.Context, *sql.Tx) error) error {
-	for _, claim := range claims {
-		if err := store.send(ctx, tx, claim); err != nil {
-			return err
-		}
+func (f *fence) run(ctx context.Context, tx *sql.Tx, work func(context.Context, *sql.Tx) error) error {
+	f.execute = func(ctx context.Context, statement string) error {
+		_, err := tx.ExecContext(ctx, statement)
+		return err
 	}
-	if err := runInSavepoint(ctx, tx, store, work); err != nil {
+	if err := f.send(ctx, f.claims); err != nil {
+		return err
+	}
+	if err := runInSavepoint(ctx, tx, f.store, work); err != nil {
 		return err
 	}
 	// A resource's first claim does not wait for readers, so they check again.
-	for _, claim := range claims {
-		if !claim.isShared {
-			continue
+	var shared []fenceClaim
+	for _, claim := range f.claims {
+		if claim.isShared {
+			shared = append(shared, claim)
 		}
-		if err := store.send(ctx, tx, claim); err != nil {
+	}
+	if shared != nil {
+		if err := f.send(ctx, shared); err != nil {
 			return err
 		}
 	}
-	return nil
+	f.note(CommitUnknown)
+	err := tx.Commit()
+	if err == nil {
+		f.note(Committed)
+	}
+	return err
 }
 
 // runInSavepoint proves that the work ended in the transaction of the claims: a savepoint disappears with its transaction.
@@ -170,23 +157,6 @@ type fenceClaim struct {
 	resource string
 	token    uint64
 	isShared bool
-}
-
-// claims are sorted, so that two transactions cannot deadlock on their fence rows.
-func (o *fenceOptions) claims(lock Grant) ([]fenceClaim, error) {
-	claims, err := claimsOf(lock, o.resource)
-	if err != nil {
-		return nil, err
-	}
-	for _, other := range o.others {
-		more, err := claimsOf(other, "")
-		if err != nil {
-			return nil, err
-		}
-		claims = append(claims, more...)
-	}
-	sort.Slice(claims, func(i, j int) bool { return claims[i].resource < claims[j].resource })
-	return claims, nil
 }
 
 // heldGrant is a *Lock, or a type that wraps one.

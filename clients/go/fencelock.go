@@ -49,6 +49,7 @@ func Endpoints(list ...string) string {
 // Client has one session with the cluster.
 type Client struct {
 	backend      backend.Client
+	ttl          time.Duration
 	closing      sync.Once
 	stateChanged atomic.Pointer[chan struct{}]
 	wasConnected atomic.Bool
@@ -78,7 +79,7 @@ func newClient(options Options, backgroundRelease bool) (*Client, error) {
 		return nil, invalidArgument("LockDelay",
 			fmt.Sprintf("LockDelay is only %v: multiply it by a unit such as time.Second", options.LockDelay))
 	}
-	client := &Client{}
+	client := &Client{ttl: options.TTL}
 	client.noteState(backend.Idle)
 	var err error
 	if client.backend, err = newBackend(options.forBackend(backgroundRelease), client.noteState); err != nil {

@@ -3,6 +3,7 @@ package fencelock
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 )
 
 // Commit says what became of the fenced transactions under a lock.
@@ -31,6 +32,7 @@ type LostAfterCommit struct {
 
 // workRecord says how far the work under a lock has come, and so what the loss of that lock means.
 type workRecord struct {
+	ttl                            time.Duration // of the client
 	mayHaveCommitted, hasCommitted atomic.Bool
 	isCutShort                     atomic.Bool // the work has got a *LockLost, or has failed
 }
@@ -39,6 +41,13 @@ type workRecord struct {
 type recorded interface{ workRecord() *workRecord }
 
 func (l *Lock) workRecord() *workRecord { return &l.record }
+
+func (r *workRecord) note(commit Commit) {
+	if commit == Committed {
+		r.hasCommitted.Store(true)
+	}
+	r.mayHaveCommitted.Store(true)
+}
 
 func (r *workRecord) commit() Commit {
 	switch {

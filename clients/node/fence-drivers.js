@@ -1,7 +1,7 @@
 "use strict";
 // The objects of pg and mysql2 behind one interface. Known by their methods, so that no driver is a dependency.
 const { MYSQL, POSTGRESQL } = require("./fence-stores");
-/** @import { Claim, Store } from "./fence-stores" */
+/** @import { Store } from "./fence-stores" */
 
 /**
  * @typedef {object} Link One connection, for one transaction.
@@ -11,7 +11,6 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  * @property {object} identity The same for all wrappers of the connection.
  * @property {() => Promise<boolean>} isInTransaction
  * @property {(isolation?: string) => Promise<unknown>} begin
- * @property {(claim: Claim) => Promise<unknown>} send
  * @property {() => Promise<void>} [restore] Undoes the settings of begin(), after the transaction has ended.
  * @property {(onEnd: () => void) => () => void} [watchEnd] Reports the end of the transaction, until its result is called.
  * @property {(isReusable: boolean) => void} release
@@ -51,8 +50,6 @@ async function pgLink(database) {
       }
     },
     begin: (isolation) => connection.query(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"),
-    send: ({ resource, token, isShared }) => connection.query(
-      `SELECT fencelock.${isShared ? "check_shared" : "claim"}($1, $2)`, [resource, String(token)]),
     watchEnd(onEnd) { // PostgreSQL has no setting that turns autocommit off
       /** @param {{ status: string }} message */
       const onReady = ({ status }) => status === STATUS_IDLE && onEnd();
@@ -90,9 +87,6 @@ async function mysql2Link(database) {
     async restore() {
       if (wasAutocommit) await connection.query("SET autocommit = 1");
     },
-    // MySQL compares bytes, which must not depend on the character set or SQL mode of a holder's connection.
-    send: ({ resource, token, isShared }) => connection.query(
-      `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${Buffer.from(resource).toString("hex")}', ${token})`),
     release(isReusable) {
       if (!isPool) return;
       if (isReusable) connection.release();

@@ -1,28 +1,68 @@
 "use strict";
-// The claims of a fenced transaction, and what the errors of each SQL database mean.
+// The claims of a lock, what a fence sends to each SQL database, and what the errors mean. A statement has no parameters, none
+// of the characters that drivers take for them, and no result that counts.
 const { FencelockError, InvalidArgument, LockLost } = require("./errors");
 /** @import { Grant, GrantedName } from "./fenced" */
 
 /** @typedef {{ resource: string, token: bigint, isShared: boolean }} Claim */
 /**
- * A kit of fence/. The lists have the beginnings of the `field` of the driver's errors.
- * @typedef {{ name: string, field: string, stale: string[], noKit: string[], ended: string[] }} Store
+ * @typedef {object} Store A kit of fence/. The lists have what the `field` of the driver's errors contains.
+ * @property {string} name
+ * @property {(claim: Claim, mayHaveRead: boolean) => string} statement
+ * @property {(ms: number) => string} [setLimit] Keeps a shorter one of the application. SQLite has its busy timeout.
+ * @property {string} [restoreLimit]
+ * @property {string} field
+ * @property {string[]} stale
+ * @property {string[]} noKit
+ * @property {string[]} ended
+ * @property {string[]} blocked
  */
 
 const SLOT_SEPARATOR = "\x1f"; // no lock name has a control character
 const MYSQL_RESOURCE_MAX = 512;
 
+/** @param {string} text */
+const hex = (text) => Buffer.from(text).toString("hex");
+
 /** @type {Store} */
 const POSTGRESQL = {
-  name: "postgresql", field: "code", stale: ["FL001"], noKit: ["3F000", "42883"], ended: ["25P01", "25P02", "3B001"],
+  name: "postgresql",
+  statement: ({ resource, token, isShared }) =>
+    `SELECT fencelock.${isShared ? "check_shared" : "claim"}(convert_from(decode('${hex(resource)}', 'hex'), 'UTF8'), ${token})`,
+  setLimit: (ms) => "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) "
+    + `AS interval) NOT BETWEEN '1ms' AND '${ms}ms' THEN set_config('lock_timeout', '${ms}', true) END`,
+  restoreLimit: "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
+  field: "code", stale: ["FL001"], noKit: ["3F000", "42883"], ended: ["25P01", "25P02", "3B001"], blocked: ["55P03"],
 };
 /** @type {Store} */
-const MYSQL = { name: "mysql", field: "errno", stale: ["32001"], noKit: ["1305"], ended: ["1305"] };
+const MYSQL = {
+  name: "mysql",
+  statement({ resource, token, isShared }, mayHaveRead) {
+    if (resource.includes(SLOT_SEPARATOR) && Buffer.byteLength(resource) > MYSQL_RESOURCE_MAX)
+      throw new InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", { field: "lock" });
+    if (mayHaveRead) return `CALL fencelock_join(X'${hex(resource)}', ${token}, ${isShared})`;
+    return `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${hex(resource)}', ${token})`;
+  },
+  setLimit: (ms) => "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
+    + `innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, ${Math.ceil(ms / 1000)})`,
+  restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
+  field: "errno", stale: ["32001"], noKit: ["1305"], ended: ["1305"], blocked: ["1205"],
+};
 /** @type {Store} */
 const SQLITE = {
-  name: "sqlite", field: "message", stale: ["fencelock: stale token"], noKit: ["no such table"],
-  ended: ["no such savepoint"],
+  name: "sqlite",
+  statement({ resource, token, isShared }) {
+    // The cast of a blob would depend on the encoding of the database. A function takes at most 100 arguments.
+    const name = resource.match(/.{1,100}/gsu)?.map((part) => `char(${Array.from(part, (c) => c.codePointAt(0))})`).join(" || ");
+    if (!isShared) return `INSERT INTO fencelock_claim VALUES (${name}, ${token})`;
+    // Overflows for a higher token. The reader then keeps this snapshot, and needs no write lock.
+    return `SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT ${name} AS name) `
+      + `WHERE resource IN (name, CAST(name AS BLOB)) AND token > ${token}`;
+  },
+  field: "message", stale: ["fencelock: stale token", "integer overflow"], noKit: ["no such table"],
+  ended: ["no such savepoint"], blocked: ["database is locked"],
 };
+const STORES = new Map([["postgresql", POSTGRESQL], ["mysql", MYSQL], ["mariadb", MYSQL], ["sqlite", SQLITE]]);
 
 class FenceError extends FencelockError {
   name = "FenceError";
@@ -30,7 +70,7 @@ class FenceError extends FencelockError {
 
 function inTransaction() {
   return new FenceError("a transaction is already open, and its reads are older than the claim: commit or roll back "
-    + "first. For several locks, pass an array to one fenced(); for concurrent work, pass a pool",
+    + "first, or use claim(). For several locks, pass an array to one fenced(); for concurrent work, pass a pool",
   { reason: "IN_TRANSACTION" });
 }
 
@@ -84,41 +124,10 @@ function needsOwnResource(name) {
     + "this holder writes", { field: "resource" });
 }
 
-/** MySQL could cut the slot off. @param {Store} store @param {Claim} claim */
-function checkLength(store, { resource }) {
-  if (store === MYSQL && resource.includes(SLOT_SEPARATOR) && Buffer.byteLength(resource) > MYSQL_RESOURCE_MAX)
-    throw new InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", { field: "lock" });
-}
-
-/** @param {Claim} claim @param {unknown} [cause] */
-function staleToken({ resource, token }, cause) {
-  return new LockLost(`${resource}: the database has seen a higher token than ${token}`, { cause, commit: "not_committed" });
-}
-
-/** @param {Store} store @param {unknown} error @param {string[]} codes */
+/** Libraries can wrap the driver's error. @param {Store} store @param {any} error @param {string[]} codes @returns {boolean} */
 function reports(store, error, codes) {
-  return codes.some((code) => String(Object(error)[store.field]).startsWith(code));
+  if (!error) return false;
+  return codes.some((code) => String(error[store.field]).includes(code)) || reports(store, error.cause ?? error.original, codes);
 }
 
-/** What to throw for the driver's error of a claim. @param {Store} store @param {Claim} claim @param {unknown} cause */
-function claimError(store, claim, cause) {
-  if (reports(store, cause, store.stale)) return staleToken(claim, cause);
-  if (!reports(store, cause, store.noKit)) return cause;
-  return new FenceError(`this database has no fence: load the output of \`fencelock fence ${store.name}\``,
-    { reason: "NO_KIT", cause });
-}
-
-/**
- * The work runs in a savepoint, which disappears with its transaction. So its release fails unless the work ended in
- * the transaction of the claims.
- * @param {Store} store @param {unknown} cause
- */
-function savepointError(store, cause) {
-  if (!reports(store, cause, store.ended)) return cause;
-  return new FenceError("the fenced transaction ended inside the work, by a commit, a rollback or a database error that "
-    + "was caught: later statements were not protected", { reason: "TRANSACTION_ENDED", cause });
-}
-
-module.exports = {
-  POSTGRESQL, MYSQL, SQLITE, FenceError, inTransaction, claimsOf, checkLength, staleToken, claimError, savepointError,
-};
+module.exports = { POSTGRESQL, MYSQL, SQLITE, STORES, FenceError, inTransaction, claimsOf, reports };

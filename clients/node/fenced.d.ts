@@ -15,9 +15,14 @@ export interface Grant extends GrantedName {
   readonly members?: readonly GrantedName[];
 }
 
-export interface FenceOptions {
+export interface ClaimOptions {
   /** What the lock protects. Default: each of its names, and the slots of a counted one. */
   resource?: string;
+  /** For another transaction that has the fence row. Default: twice the TTL in claim(), and Infinity in fenced(). */
+  wait?: number;
+}
+
+export interface FenceOptions extends ClaimOptions {
   /** Default: that of the connection. SQLite is always serializable. */
   isolation?: "read uncommitted" | "read committed" | "repeatable read" | "serializable";
 }
@@ -45,5 +50,13 @@ export function fenced<D extends object, T>(
   database: D, lock: Grant | readonly Grant[], options: FenceOptions,
   work: (connection: FencedConnection<D>) => T): FencedResult<D, T>;
 
-/** The fence cannot protect this transaction. `reason` is IN_TRANSACTION, TRANSACTION_ENDED or NO_KIT. */
+/**
+ * Fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Let every error roll the
+ * transaction back. A stale token fails with LockLost. `execute` runs one statement without parameters in that transaction.
+ */
+export function claim<R>(
+  execute: (sql: string) => R, lock: Grant | readonly Grant[], store: "postgresql" | "mysql" | "mariadb" | "sqlite",
+  options?: ClaimOptions): R extends PromiseLike<unknown> ? Promise<void> : void;
+
+/** The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED or NO_KIT. */
 export class FenceError extends FencelockError {}

@@ -39,7 +39,7 @@ class Lock {
   #owner = null;
   #number = 0;
   #whileHeld = new AbortController();
-  #record = new WorkRecord(this.#whileHeld.signal);
+  #record;
   /** @type {Promise<void> | undefined} */
   #released;
   /** The native lock must outlast them. @type {Set<Promise<unknown>>} */
@@ -50,6 +50,7 @@ class Lock {
     this.#session = session;
     this.name = name;
     this.signal = this.#whileHeld.signal;
+    this.#record = new WorkRecord(this.signal, session.ttl);
     recordOf.set(this, this.#record);
   }
 

@@ -44,8 +44,9 @@ class Session {
   /** Leases outlast the client: what each does after close(), by its listener. @type {Map<number, () => void>} */
   leases = new Map();
 
-  /** @param {string | undefined} endpoints @param {object} options @param {Function} [onState] */
+  /** @param {string | undefined} endpoints @param {{ttl_ms: number}} options @param {Function} [onState] */
   constructor(endpoints, options, onState) {
+    this.ttl = options.ttl_ms;
     this.#number = listen({
       state: (state, error) =>
         notify(onState, STATES[state], STATES[state] === "disconnected" ? errorAt(error) : undefined),

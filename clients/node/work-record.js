@@ -16,8 +16,9 @@ class WorkRecord {
   isCutShort = false;
   #signal;
 
-  /** @param {AbortSignal} signal Its reason can be thrown after a later commit. */
-  constructor(signal) {
+  /** @param {AbortSignal} signal Its reason can be thrown after a later commit. @param {number} ttl Of the client. */
+  constructor(signal, ttl) {
+    this.ttl = ttl;
     this.#signal = signal;
   }
 

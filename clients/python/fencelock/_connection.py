@@ -26,7 +26,7 @@ class Connection:
     """Held locks, elections and watches refer to it, so it closes by itself only when none is left."""
 
     def __init__(self, endpoints: Optional[bytes], options: _native.ClientOptions, on_state: Listener):
-        self.handle = Handle()
+        self.handle, self.ttl_ms = Handle(), int(options.ttl_ms)
         self.successors: List[Connection] = []  # after a fork, the first one replaces this one
         self.closer_id = 0  # of the thread or task that waits for the close
         self.awaits_listeners = True  # at the close

@@ -1,21 +1,33 @@
-"""What a fenced transaction sends to each SQL database, and what the answers mean. Knows no driver."""
+"""The claims of a lock, and how they are sent in a transaction. Knows no driver."""
 from __future__ import annotations
 
-from contextlib import contextmanager
+import inspect
+import threading
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Callable, ContextManager, Dict, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
+from typing import Any, Awaitable, Callable, Coroutine, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
 
+from ._arguments import Seconds, wait_milliseconds
 from ._errors import Commit, Error, InvalidArgument, LockLost
+from ._fence_stores import MYSQL, MYSQL_JOIN, POSTGRESQL, SQLITE, Store, store_named
 from ._hold import Hold
+from ._listeners import log
 from ._lock import Lock
+from ._native import WAIT_FOREVER
 
+Execute = Callable[[str], Awaitable[object]]
+
+_DEFAULT_TTL_MS = 10_000
+_LIMIT_MAX_MS = 2**31 - 1  # of PostgreSQL
+_BLOCKER = ("another transaction has the fence row locked: that of a paused holder, or one that continues after its "
+            "lock was released")
 _SLOT_SEPARATOR = "\x1f"  # no lock name has a control character
 _MYSQL_RESOURCE_MAX = 512
 
 
 class FenceError(Error):
     """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED,
-    NO_KIT or NOT_A_HOLD; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
+    BLOCKED, NO_KIT or NOT_A_HOLD; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
 
 
 class FenceWarning(RuntimeWarning):
@@ -24,7 +36,8 @@ class FenceWarning(RuntimeWarning):
 
 def in_transaction() -> FenceError:
     return FenceError("a transaction is already open, and its reads are older than the claim: commit or roll back "
-                      "first. For several locks, pass a list to one fenced()", reason="IN_TRANSACTION")
+                      "first, or use fencelock.claim(). For several locks, pass a list to one fenced()",
+                      reason="IN_TRANSACTION")
 
 
 def transaction_ended() -> FenceError:
@@ -114,92 +127,60 @@ def _claims_of_name(member: Any, token: int, resource: Optional[str]) -> List[Cl
     return [Claim(name, token, is_shared=True), *(Claim(f"{name}{_SLOT_SEPARATOR}{slot:d}", token) for slot in slots)]
 
 
-@dataclass(frozen=True)
-class Store:
-    """A kit of fence/. The tuples have the beginnings of what `code_of` returns for the driver's error."""
-
-    name: str
-    claim: str
-    check_shared: str
-    code_of: Callable[[BaseException], object]
-    stale: Tuple[str, ...]
-    no_kit: Tuple[str, ...]
-    ended: Tuple[str, ...]
-
-    def statement(self, claim: Claim, placeholder: str) -> Tuple[str, str]:
-        """The SQL, and the value of its one parameter."""
-        sql = (self.check_shared if claim.is_shared else self.claim).format(resource=placeholder, token=claim.token)
-        if self is MYSQL and _SLOT_SEPARATOR in claim.resource and len(claim.resource.encode()) > _MYSQL_RESOURCE_MAX:
-            raise InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", field="lock")
-        # MySQL compares bytes, which must not depend on the character set of a holder's connection.
-        return sql, claim.resource.encode().hex() if self is MYSQL else claim.resource
-
-    @contextmanager
-    def replacing(self, errors: Dict[Tuple[str, ...], Callable[[], Error]]) -> Iterator[None]:
-        """Raises our error in place of a driver's error that has one of these codes."""
-        try:
-            yield
-        except Exception as error:
-            for codes, make in errors.items():
-                if self._reports(error, codes):
-                    raise make() from error
-            raise
-
-    def claim_errors(self, claim: Claim) -> ContextManager[None]:
-        no_kit = f"this database has no fence: load the output of `fencelock fence {self.name}`"
-        return self.replacing({self.stale: lambda: claim.lost("not_committed"),
-                               self.no_kit: lambda: FenceError(no_kit, reason="NO_KIT")})
-
-    def _reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
-        """Django and SQLAlchemy wrap the driver's error."""
-        if error is None:
-            return False
-        return str(self.code_of(error)).startswith(codes) or self._reports(error.__cause__, codes)
+@contextmanager
+def replacing(store: Store, codes: Tuple[str, ...], make: Callable[[], Error]) -> Iterator[None]:
+    """Raises our error in place of a driver's error that has one of these codes."""
+    try:
+        yield
+    except Exception as error:
+        if store.reports(error, codes):
+            raise make() from error
+        raise
 
 
-POSTGRESQL = Store(
-    "postgresql",
-    claim="SELECT fencelock.claim({resource}, {token:d})",
-    check_shared="SELECT fencelock.check_shared({resource}, {token:d})",
-    code_of=lambda error: getattr(error, "sqlstate", None) or getattr(error, "pgcode", None),
-    stale=("FL001",), no_kit=("3F000", "42883"), ended=("25P01", "25P02", "3B001"))
-MYSQL = Store(
-    "mysql",
-    claim="CALL fencelock_claim(UNHEX({resource}), {token:d})",
-    check_shared="CALL fencelock_check_shared(UNHEX({resource}), {token:d})",
-    code_of=lambda error: error.args and error.args[0],
-    stale=("32001",), no_kit=("1305",), ended=("1305",))
-SQLITE = Store(
-    "sqlite",
-    claim="INSERT INTO fencelock_claim VALUES ({resource}, {token:d})",
-    # A row means stale. The reader then keeps this snapshot, and needs no write lock.
-    check_shared="SELECT 1 FROM fencelock_fence, (SELECT {resource} AS name) "
-                 "WHERE resource IN (name, CAST(name AS BLOB)) AND token > {token:d}",
-    code_of=str,
-    stale=("fencelock: stale token",), no_kit=("no such table",), ended=("no such savepoint",))
+def completed(result: Any, advice: str) -> Any:
+    """The result of a driver's call. An asynchronous driver has none yet, and would let any token pass."""
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise TypeError(advice)
+    return result
 
 
-def store_named(vendor: str) -> Store:
-    store = {"postgresql": POSTGRESQL, "mysql": MYSQL, "mariadb": MYSQL, "sqlite": SQLITE}.get(vendor)
-    if store is None:
-        raise InvalidArgument(f"there is no fence for {vendor}: use PostgreSQL, MySQL or SQLite", field="database")
-    return store
+def _run_blocking(steps: Callable[[Execute], Coroutine[Any, Any, None]], execute: Callable[[str], object]) -> None:
+    """With a blocking driver, the steps never suspend."""
+    async def execute_at_once(sql: str) -> None:
+        completed(execute(sql), "an asynchronous driver needs `await fencelock.aio.claim(...)`")
+
+    with suppress(StopIteration):
+        steps(execute_at_once).send(None)
 
 
-@dataclass
+def claim(execute: Callable[[str], object], lock: Union[Grant, Sequence[Grant]], store: str,
+          resource: Optional[str] = None, *, wait: Optional[Seconds] = None) -> None:
+    """Fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Let every error
+    roll the transaction back. A stale token raises LockLost.
+
+    execute  runs one SQL statement without parameters in that transaction, such as cursor.execute
+    store    "postgresql", "mysql", "mariadb" or "sqlite"
+    wait     for another transaction that has the fence row; default: twice the TTL; math.inf: no limit
+
+    `lock` and `resource` are as in fenced()."""
+    _run_blocking(lambda at_once: Fence(lock, resource, wait).join(store_named(store, "store"), at_once), execute)
+
+
 class Fence:
     """The claims of one transaction. The savepoint disappears with that transaction, so its release proves that the
     work ended in the transaction of the claims."""
 
-    claims: List[Claim]
-    holds: List[Hold]
-    savepoint: str
-    is_joined: bool = False  # the application commits
-    is_committing: bool = False
-
-    def begin_commit(self) -> None:
-        self.is_committing = True
-        note(self.holds, "unknown")
+    def __init__(self, lock: Union[Grant, Sequence[Grant]], resource: Optional[str], wait: Optional[Seconds],
+                 savepoint: str = "fencelock_probe"):
+        self._claims, self.holds, self._savepoint = claims_of(lock, resource), holds_of(lock), savepoint
+        self._wait_ms = None if wait is None else wait_milliseconds(wait)
+        self._patience_ms = 2 * max([hold.connection.ttl_ms or _DEFAULT_TTL_MS for hold in self.holds]
+                                    or [_DEFAULT_TTL_MS])
+        self.is_joined = False  # the application commits
+        self._is_committing = False
 
     @contextmanager
     def recording(self) -> Iterator[None]:
@@ -214,41 +195,107 @@ class Fence:
             if error.reason == "TRANSACTION_ENDED":
                 note(self.holds, "unknown")
             raise
-        if self.is_committing and not self.is_joined:
+        if self._is_committing and not self.is_joined:
             note(self.holds, "committed")
 
-    @property
-    def final_checks(self) -> List[Claim]:
+    async def join(self, store: Store, execute: Execute) -> None:
+        outside = FenceError("a claim outside a transaction protects nothing: begin one, and execute on its connection",
+                             reason="NO_TRANSACTION")
+        self.is_joined = True
+        with self.recording():
+            if store is not SQLITE:
+                with replacing(store, store.ended, lambda: outside):
+                    await execute(f"SAVEPOINT {self._savepoint}")
+                    await execute(f"RELEASE SAVEPOINT {self._savepoint}")
+            await self._send(store, execute, self._claims, MYSQL_JOIN if store is MYSQL else "")
+            if store is SQLITE and not await _is_in_sqlite_transaction(execute):  # a driver can begin it with the claim
+                raise outside
+        note(self.holds, "unknown")
+
+    async def before_work(self, store: Store, execute: Execute) -> None:
+        await self._send(store, execute, self._claims)
+        await execute(f"SAVEPOINT {self._savepoint}")
+
+    async def after_work(self, store: Store, execute: Execute) -> None:
         """A resource's first claim does not wait for readers, so they check again."""
-        return [claim for claim in self.claims if claim.is_shared]
+        with replacing(store, store.ended, transaction_ended):
+            await execute(f"RELEASE SAVEPOINT {self._savepoint}")
+        if shared := [own for own in self._claims if own.is_shared]:
+            await self._send(store, execute, shared)
+        self._is_committing = True
+        note(self.holds, "unknown")
 
     @contextmanager
-    def around_work(self, store: Store, execute: Callable[..., Any], placeholder: str) -> Iterator[None]:
-        """`execute(sql, *parameters)` runs in the open transaction, and returns an object with fetchall()."""
-        def send(claim: Claim) -> None:
-            with store.claim_errors(claim):
-                result = execute(*store.statement(claim, placeholder))
-                if store is POSTGRESQL:
-                    result.fetchall()  # in a pipeline, only this waits for the answer
-            if store is SQLITE and claim.is_shared and result.fetchall():
-                raise claim.lost("not_committed")
-
-        for claim in self.claims:
-            send(claim)
-        execute(f"SAVEPOINT {self.savepoint}")
+    def around_work(self, store: Store, execute: Callable[[str], object]) -> Iterator[None]:
+        _run_blocking(lambda at_once: self.before_work(store, at_once), execute)
         yield
-        with store.replacing({store.ended: transaction_ended}):
-            execute(f"RELEASE SAVEPOINT {self.savepoint}")
-        for claim in self.final_checks:
-            send(claim)
-        self.begin_commit()
+        _run_blocking(lambda at_once: self.after_work(store, at_once), execute)
 
-    @contextmanager
-    def on_cursor(self, store: Store, cursor: Any, placeholder: str = "%s") -> Iterator[None]:
-        """around_work() for a DB-API cursor."""
-        def execute(sql: str, *parameters: str) -> Any:
-            cursor.execute(sql, parameters)
-            return cursor
+    async def _send(self, store: Store, execute: Execute, claims: List[Claim], template: str = "") -> None:
+        wait_ms = self._wait_ms
+        if wait_ms is None:  # an application's transaction can wait for a lock, and that circle is invisible
+            wait_ms = self._patience_ms if self.is_joined else WAIT_FOREVER
+        if store is SQLITE:  # a transaction that has read does not wait for the write lock
+            claims = sorted(claims, key=lambda own: own.is_shared)
 
-        with self.around_work(store, execute, placeholder):
-            yield
+        async def send_all(blocked: Tuple[str, ...]) -> None:
+            for own in claims:
+                await _send_claim(store, execute, own, template, blocked)
+
+        if wait_ms == WAIT_FOREVER:
+            with _logging_after(self._patience_ms / 1000, claims):
+                return await send_all(blocked=())
+        if store is SQLITE:
+            return await send_all(store.blocked)
+        await execute(store.set_limit.format(ms=min(max(wait_ms, 1), _LIMIT_MAX_MS)))
+        try:
+            await send_all(store.blocked)
+        except BaseException:
+            if store is not POSTGRESQL:  # there the rollback restores it
+                with suppress(Exception):
+                    await execute(store.restore_limit)
+            raise
+        await execute(store.restore_limit)
+
+
+async def _send_claim(store: Store, execute: Execute, own: Claim, template: str, blocked: Tuple[str, ...]) -> None:
+    if store is MYSQL and _SLOT_SEPARATOR in own.resource and len(own.resource.encode()) > _MYSQL_RESOURCE_MAX:
+        raise InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", field="lock")
+    template = template or (store.check_shared if own.is_shared else store.claim)
+    try:
+        await execute(template.format(resource=store.literal(own.resource), token=own.token, is_shared=own.is_shared))
+    except Exception as error:
+        if store.reports(error, store.stale):
+            raise own.lost("not_committed") from error
+        if store.reports(error, store.no_kit):
+            raise FenceError(f"this database has no fence, or an older one: load the output of `fencelock fence "
+                             f"{store.name}`", reason="NO_KIT") from error
+        if store.reports(error, blocked):
+            raise FenceError(f"{own.resource}: the claim cannot wait longer, and {_BLOCKER}. Repeat the transaction",
+                             reason="BLOCKED") from error
+        raise
+
+
+async def _is_in_sqlite_transaction(execute: Execute) -> bool:
+    try:
+        await execute("BEGIN")
+    except Exception as error:
+        if SQLITE.reports(error, ("cannot start a transaction within",)):
+            return True
+        raise
+    with suppress(Exception):  # a pool can use another connection
+        await execute("ROLLBACK")
+    return False
+
+
+@contextmanager
+def _logging_after(seconds: float, claims: List[Claim]) -> Iterator[None]:
+    timer = threading.Timer(seconds, log.warning, ("the claim of %s has waited for %g s, and continues: %s",
+                                                   ", ".join(own.resource for own in claims), seconds, _BLOCKER))
+    timer.daemon = True
+    with suppress(RuntimeError):  # no thread starts while the interpreter ends
+        timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()

@@ -7,7 +7,8 @@ from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any, Callable, Iterator
 
-from ._fence import MYSQL, Fence, FenceError, FenceWarning, in_transaction, note, store_named, transaction_ended
+from ._fence import Fence, FenceError, FenceWarning, in_transaction, note, transaction_ended
+from ._fence_stores import MYSQL, store_named
 
 _WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
@@ -30,7 +31,7 @@ def django_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
         stack.enter_context(connection.execute_wrapper(_mark_as_fenced))
         for other in connections.all():
             stack.enter_context(other.execute_wrapper(_warn_of_unfenced_write))
-        with connection.cursor() as cursor, fence.on_cursor(store, cursor):
+        with connection.cursor() as cursor, fence.around_work(store, cursor.execute):
             yield connection
             if connection.needs_rollback:
                 raise transaction_ended()

@@ -9,7 +9,8 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, AsyncIterator, Callable, Iterator
 
-from ._fence import MYSQL, POSTGRESQL, SQLITE, Claim, Fence, FenceError, in_transaction, transaction_ended
+from ._fence import Fence, FenceError, in_transaction
+from ._fence_stores import MYSQL, POSTGRESQL, SQLITE
 
 _PQTRANS_BUSY = (1, 2, 3)  # libpq's ACTIVE, INTRANS and INERROR
 _STATUS_READY = 1  # of psycopg 2
@@ -21,7 +22,7 @@ def psycopg2_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     _require_idle(connection)
     restore = _override(connection, "autocommit", False)
     transaction = _Psycopg2Transaction(connection)
-    with _committing(transaction, restore), fence.on_cursor(POSTGRESQL, connection.cursor()):
+    with _committing(transaction, restore), fence.around_work(POSTGRESQL, connection.cursor().execute):
         yield connection
 
 
@@ -40,34 +41,28 @@ class _Psycopg2Transaction:
 
 @contextmanager
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    def execute(sql: str, *parameters: str) -> Any:
-        return connection.execute(sql, parameters, prepare=False)
+    def execute(sql: str) -> None:
+        cursor = connection.execute(sql, prepare=False)
+        if sql.startswith("SELECT"):
+            cursor.fetchall()  # in a pipeline, only this waits for the answer
 
     _require_idle(connection)
-    with connection.transaction(), fence.around_work(POSTGRESQL, execute, "%s"):  # which forbids commit()
+    with connection.transaction(), fence.around_work(POSTGRESQL, execute):  # which forbids commit()
         yield connection
 
 
 @asynccontextmanager
 async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncIterator[Any]:
+    async def execute(sql: str) -> None:
+        cursor = await connection.execute(sql, prepare=False)
+        if sql.startswith("SELECT"):
+            await cursor.fetchall()
+
     _require_idle(connection)
-    async with connection.transaction(), connection.cursor() as cursor:
-        for claim in fence.claims:
-            await _send_async(cursor, claim)
-        await cursor.execute(f"SAVEPOINT {fence.savepoint}", prepare=False)
+    async with connection.transaction():
+        await fence.before_work(POSTGRESQL, execute)
         yield connection
-        with POSTGRESQL.replacing({POSTGRESQL.ended: transaction_ended}):
-            await cursor.execute(f"RELEASE SAVEPOINT {fence.savepoint}", prepare=False)
-        for claim in fence.final_checks:
-            await _send_async(cursor, claim)
-        fence.begin_commit()
-
-
-async def _send_async(cursor: Any, claim: Claim) -> None:
-    sql, resource = POSTGRESQL.statement(claim, "%s")
-    with POSTGRESQL.claim_errors(claim):
-        await cursor.execute(sql, (resource,), prepare=False)
-        await cursor.fetchall()
+        await fence.after_work(POSTGRESQL, execute)
 
 
 @contextmanager
@@ -79,7 +74,7 @@ def pymysql_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     connection.autocommit(False)
     with _committing(connection, restore):
         connection.begin()
-        with fence.on_cursor(MYSQL, connection.cursor()), ExitStack() as stack:
+        with fence.around_work(MYSQL, connection.cursor().execute), ExitStack() as stack:
             for method in "begin", "commit":
                 setattr(connection, method, partial(_refuse_commit, method))
                 stack.callback(delattr, connection, method)
@@ -98,7 +93,7 @@ def sqlite3_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     with _committing(connection, restore):
         if not connection.in_transaction:
             connection.execute("BEGIN")  # the claim comes first, and waits for the write lock as IMMEDIATE would
-        with fence.on_cursor(SQLITE, connection.cursor(), "?"):
+        with fence.around_work(SQLITE, connection.execute):
             yield connection
 
 

@@ -6,8 +6,8 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from importlib import import_module
 from typing import Any, AsyncIterator, Iterator
 
-from ._fence import (MYSQL, SQLITE, Fence, FenceError, FenceWarning, Store, in_transaction, store_named,
-                     transaction_ended)
+from ._fence import Fence, FenceError, FenceWarning, in_transaction, replacing, transaction_ended
+from ._fence_stores import MYSQL, SQLITE, Store, store_named
 
 _ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
 
@@ -97,12 +97,9 @@ def _begin(database: Any) -> Iterator[Any]:
 
 @contextmanager
 def _around_work(connection: Any, transaction: Any, fence: Fence) -> Iterator[None]:
-    def execute(sql: str, resource: str = "") -> Any:
-        return connection.execute(import_module("sqlalchemy").text(sql), {"resource": resource})
-
     store = store_named(connection.dialect.name)
     _begin_in_database(connection, store)
-    with fence.around_work(store, execute, ":resource"):
+    with fence.around_work(store, connection.exec_driver_sql):
         yield
         if not transaction.is_active:
             raise transaction_ended()
@@ -126,5 +123,5 @@ def _begin_in_database(connection: Any, store: Store) -> None:
 
 def _require_no_snapshot(connection: Any) -> None:
     """After a SELECT without begin(), SQLAlchemy 1.4 knows of no transaction, but MySQL keeps its snapshot."""
-    with MYSQL.replacing({(_ER_CANT_CHANGE_TX_CHARACTERISTICS,): in_transaction}):
+    with replacing(MYSQL, (_ER_CANT_CHANGE_TX_CHARACTERISTICS,), in_transaction):
         connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {connection.get_isolation_level()}")

@@ -8,7 +8,8 @@ from typing import Any, Callable, Dict, Iterator, Optional, Sequence, Tuple, Uni
 
 from . import _fence_drivers as drivers
 from . import _fence_sqlalchemy as alchemy
-from ._fence import Fence, FenceWarning, Grant, claims_of, holds_of, in_transaction
+from ._arguments import Seconds
+from ._fence import Fence, FenceWarning, Grant, in_transaction
 from ._fence_django import django_transaction
 
 Begin = Callable[[Any, Fence], Any]
@@ -50,12 +51,14 @@ class fenced:
               sessionmaker. Asynchronous objects need `async with`. `as` gives the connection or session
     lock      a lock, an election, any object with `name` and `token`, or a list of them
     resource  what the lock protects; default: each of its names, and the slots of a counted one
+    wait      for another transaction that has the fence row. Default: no limit; inside atomic(), twice the TTL
     """
 
     _is_unused = False
 
-    def __init__(self, database: Any, lock: Union[Grant, Sequence[Grant]], resource: Optional[str] = None):
-        self._database, self._lock, self._resource = database, lock, resource
+    def __init__(self, database: Any, lock: Union[Grant, Sequence[Grant]], resource: Optional[str] = None, *,
+                 wait: Optional[Seconds] = None):
+        self._database, self._lock, self._resource, self._wait = database, lock, resource, wait
         self._kind = _kind_of(database)
         self._is_unused, self._is_open = True, False
 
@@ -99,7 +102,7 @@ class fenced:
         self._is_open = True
         _enclosing.set((*enclosing, self))
         try:
-            fence = Fence(claims_of(self._lock, self._resource), holds_of(self._lock), f"fencelock_{len(enclosing)}")
+            fence = Fence(self._lock, self._resource, self._wait, f"fencelock_{len(enclosing)}")
             with fence.recording():
                 yield fence
         finally:

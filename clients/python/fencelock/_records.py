@@ -1,9 +1,9 @@
 """What the fences share that keep the token in the record itself: an object, a document or an item."""
 from __future__ import annotations
 
-import inspect
 from typing import Any, List, Mapping, Optional
 
+from . import _fence
 from ._errors import InvalidArgument
 from ._fence import Claim, FenceError, Grant, claims_of, holds_of, note
 
@@ -57,13 +57,8 @@ def unclaimed(claim: Claim) -> FenceError:
                       reason="NOT_CLAIMED")
 
 
-def completed(result: Any, advice: str = _NEEDS_THREAD) -> Any:
-    """The result of a driver's call. An asynchronous driver has none yet, and would let any token pass."""
-    if inspect.isawaitable(result):
-        if inspect.iscoroutine(result):
-            result.close()
-        raise TypeError(advice)
-    return result
+def completed(result: Any) -> Any:
+    return _fence.completed(result, _NEEDS_THREAD)
 
 
 def aws_code(error: Exception) -> str:

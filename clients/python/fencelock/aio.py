@@ -12,16 +12,24 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
-from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
+from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Sequence, Union, cast
 
 from . import _client, _lock
 from ._arguments import Seconds
 from ._decorator import F
+from ._fence import Execute, Fence, Grant
+from ._fence_stores import store_named
 from ._signatures import awaiting, names_and_options_of, parameters_of
 from ._values import Member, NameInfo
 from ._waiting import AsyncClosable, run_async
 
-__all__ = ["Client", "Lock"]
+__all__ = ["Client", "Lock", "claim"]
+
+
+async def claim(execute: Execute, lock: Union[Grant, Sequence[Grant]], store: str, resource: Optional[str] = None, *,
+                wait: Optional[Seconds] = None) -> None:
+    """fencelock.claim() for an `execute` whose result is awaited."""
+    await Fence(lock, resource, wait).join(store_named(store, "store"), execute)
 
 
 class _ClientTwins(AsyncClosable):  # a class of its own: mypy infers no type for a value that overrides a method

@@ -1,4 +1,5 @@
-"""The fence of fence/postgresql.sql in a transaction that you manage yourself. fencelock.fenced() manages it for you.
+"""The fence of fence/postgresql.sql in a transaction that you manage yourself, for an exclusive lock.
+fencelock.claim() takes every kind of lock, and limits its wait.
 
     with transaction.atomic(), connection.cursor() as cursor:  # Django
         fencelock.postgresql.claim(cursor, lock)
@@ -12,8 +13,8 @@ from __future__ import annotations
 import warnings
 from typing import Any
 
-from ._fence import POSTGRESQL, Claim, FenceError, FenceWarning, Grant, claims_of, holds_of, members_of, note
-from ._records import completed
+from ._fence import Claim, FenceError, FenceWarning, Grant, claims_of, completed, holds_of, members_of, note, replacing
+from ._fence_stores import POSTGRESQL
 
 __all__ = ["claim", "check"]
 
@@ -45,7 +46,7 @@ def _call(cursor: Any, statement: str, lock: Grant) -> None:
     """A single name is claimed in any mode: a shared check would not protect a program that writes under it."""
     for own in claims_of(lock, None) if len(members_of(lock)) > 1 else [Claim(lock.name, lock.token)]:
         sql = "SELECT fencelock.check_shared(%s, %s)" if own.is_shared else statement
-        with POSTGRESQL.replacing({POSTGRESQL.stale: own.lost}):
+        with replacing(POSTGRESQL, POSTGRESQL.stale, own.lost):
             completed(cursor.execute(sql, (own.resource, own.token)),
                       "an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
             _await_pipeline(cursor)

@@ -7,6 +7,7 @@ from releases import released
 from rig import ROOT
 
 Example = collections.namedtuple("Example", "title code")  # `title` is the heading of its section
+NEED_A_DATABASE = "Protect your writes", "In your own transaction"  # tests/fence/transactions runs these
 
 
 def examples(package, language, endpoints):

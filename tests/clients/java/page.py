@@ -32,8 +32,7 @@ def program(code):
 
 
 with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
-    # tests/fence/transactions runs the examples that need a database.
-    examples = [one for one in pages.examples("java", "java", endpoints) if one.title != "Protect your writes"]
+    examples = [one for one in pages.examples("java", "java", endpoints) if one.title not in pages.NEED_A_DATABASE]
     sources = [pathlib.Path(directory, f"example{i}", "First.java") for i in range(len(examples))]
     for source, example in zip(sources, examples):
         print(f"{source.parent.name}: {example.title}", flush=True)

@@ -23,8 +23,7 @@ const show = (kind) => kind === "caught_up" && process.exit(0);
 """
 
 with throw_away_node() as endpoints:
-    # tests/fence/transactions runs the examples that need a database.
-    examples = [one for one in pages.examples("node", "js", endpoints) if one.title != "Protect your writes"]
+    examples = [one for one in pages.examples("node", "js", endpoints) if one.title not in pages.NEED_A_DATABASE]
     for example in examples:
         print(example.title, flush=True)
         program = example.code if example.code.startswith("import") else APPLICATION + example.code

@@ -21,7 +21,7 @@ class Page(Case):
         examples = pages.examples("python", "python", self.node.endpoints)
         self.assertGreater(len(examples), 5)
         for title, code in examples:
-            if "Protect your writes" not in title:  # tests/fence has the databases
+            if not title.startswith(pages.NEED_A_DATABASE):
                 with self.subTest(title):
                     self.check(code)
 

@@ -118,6 +118,25 @@ class Transactions(MongoSuite, unittest.TestCase):
     def payments(self, name, session=None):
         return self.db.payments.count_documents({"invoice": name}, session=session)
 
+    def test_the_example_outlasts_a_paused_holder(self):
+        (example,) = texts.examples("MongoDB", "python")
+        name, claim_resource, attempts = next(invoices), fencelock.mongodb.claim_resource, []
+
+        def claim_beside_the_paused_holder(*arguments):
+            attempts.append(arguments)
+            if len(attempts) == 2:
+                paused.commit_transaction()
+            claim_resource(*arguments)
+
+        self.claim(name, 1)
+        self.addCleanup(self.db.payments.delete_many, {"invoice": "INV-55102"})
+        with self.db.client.start_session() as paused:
+            paused.start_transaction()
+            claim_resource(self.db, lock(2, name), paused)
+            with mock.patch("fencelock.mongodb.claim_resource", claim_beside_the_paused_holder):
+                exec(example, {"fencelock": fencelock, "db": self.db, "lock": lock(3, name)})
+        self.assertEqual(self.payments("INV-55102"), 1)
+
     def pay(self, holder):
         def begin(call):
             holder.before(call or "begin")

@@ -175,6 +175,18 @@ class Kit(MysqlSuite, unittest.TestCase):
         self.addCleanup(self.sql, "SET GLOBAL read_only = OFF")
         self.assert_fails(32005, "check_shared", "a", 6)
 
+    def test_a_join_refuses_only_a_snapshot_that_lacks_the_last_holder(self):
+        for resource, is_shared in ("a", False), ("b", True):
+            for token in 5, 7:  # without a row, and with one
+                self.sql("BEGIN", on=self.sides[0])
+                self.sql("SELECT * FROM payment", on=self.sides[0])
+                self.claim(resource, token)
+                join = f"CALL fencelock_join('{resource}', {token + 1}, {is_shared})"
+                with self.assertRaisesRegex(Exception, "32007|1020"):  # later servers can refuse it themselves
+                    self.sql(join, on=self.sides[0])
+                for statement in "ROLLBACK", "BEGIN", "SELECT * FROM payment", join, join, "COMMIT":
+                    self.sql(statement, on=self.sides[0])
+
     def test_the_kit_loads_over_each_release(self):
         self.sql("""CREATE USER "o'app"@localhost""")
         for earlier in (*texts.released_kits("mysql.sql"), KIT):
@@ -219,6 +231,18 @@ class SetUps(MysqlSuite, unittest.TestCase):
         self.assert_tokens_survive(lambda: self.setUp(subprocess.check_output(dump, text=True)))
         self.assert_paid_once()
         self.fence("check_shared", "a", 1)
+
+
+class Replica(unittest.TestCase):
+    def test_a_shared_check_is_refused_however_the_server_is_read_only(self):
+        replica = self.enterContext(mariadb.MariaDB())
+        replica.sql(KIT)
+        for option in "--innodb-read-only", "--transaction-read-only":
+            replica.sql("SHUTDOWN")
+            replica.process.wait()
+            replica.start(option)
+            replica.await_start()
+            self.assertIn("ERROR 32005", replica.sql("BEGIN; CALL fencelock_check_shared('a', 6)", check=False).stderr)
 
 
 class MySQL(Kit, SetUps):

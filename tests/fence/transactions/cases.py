@@ -10,7 +10,7 @@ REFUSED = "error .*"
 ENDED = "fence TRANSACTION_ENDED"
 
 
-class Cases:
+class Steps:
     """play.py adds `player`, `driver`, `database` and `cluster`."""
 
     def setUp(self):
@@ -74,6 +74,8 @@ class Cases:
         finally:
             self.player.open(self.driver, self.database)
 
+
+class Cases:
     def test_the_work_is_committed_at_its_end_and_a_holder_can_write_again(self):
         self.enter()
         self.insert(1)

@@ -31,10 +31,15 @@ foreach language, player : {
         ['fence', 'long']],
 }
     test('fenced_' + language, python,
-        args: [files('play.py'), language, player[0]],
+        args: [files('play.py'), 'fenced', language, player[0]],
         env: fenced_environment,
         depends: [player[1], fencelock_tool, fencelockd],
         suite: player[2], timeout: 300, priority: 20)
+    test('claim_' + language, python,
+        args: [files('play.py'), 'claim', language, player[0]],
+        env: fenced_environment,
+        depends: [player[1], fencelock_tool, fencelockd],
+        suite: ['fence', 'long'], timeout: 300, priority: 20)
 endforeach
 
 test('bank', python,

@@ -1,18 +1,22 @@
 """Plays cases.py and the page's examples through each driver of a language, with real databases and locks.
 
-    play.py LANGUAGE COMMAND...    the command starts the language's player; ONLY=TEXT selects tests by name
+    play.py fenced|claim LANGUAGE COMMAND...
+
+`claim` plays claim_cases.py instead. The command starts the language's player; ONLY=TEXT selects tests by name.
 
 A player reads lines of fields with tabs between them, and answers each with one line:
 
     open DRIVER STORE ADDRESS NAME    connects to a database
-    lock KEY NAME MODE                acquires a lock: exclusive, shared, counted, several (permits) or fast.
+    lock KEY NAME MODE                acquires a lock: exclusive, shared, counted, several (permits), lease or fast.
                                       Answers its token.
                                       MODE set: NAME/written exclusive, and NAME/read shared
     grant KEY NAME TOKEN              a token without a lock
     release KEY
     token KEY | await_loss KEY
     last_commit                       the field of the latest "lost"
-    fenced KEY,... RESOURCE           answers "working" when the work starts. The work plays the next lines, until
+    claim KEY,... WAIT                in milliseconds, "forever" or empty
+    transaction                       of the language's framework, with a work as in
+    fenced KEY,... RESOURCE [WAIT]    answers "working" when the work starts. The work plays the next lines, until
     return | throw                    which answer the outcome of `fenced`
     sql TEXT | read TEXT              `read` answers a number
     begin | commit                    in the driver's own way
@@ -27,9 +31,11 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import unittest
 
 import cases
+import claim_cases
 import databases
 import page
 from rig import Bed, Redis, within
@@ -55,21 +61,30 @@ DRIVERS = {
     "go": [("sql", ALL, False, [0])],
     "java": [
         ("autocommit", PG + MY, True, []), ("autocommit", LITE, False, []),
-        ("manual", PG + MY, True, []), ("manual", LITE, False, []), ("source", ALL, False, [0, 1]),
+        ("manual", PG + MY, True, []), ("manual", LITE, False, []), ("source", ALL, False, [0]),
     ],
 }
 if sys.version_info >= (3, 12):  # the values of Connection.autocommit
     DRIVERS["python"] += [("sqlite3-true", LITE, False, [0]), ("sqlite3-false", LITE, False, [0])]
-# The drivers that play the page's last example, the retry loop.
+# The drivers that play the page's retry loop.
 RETRYING = {"python": ("psycopg2", "pymysql", "sqlite3"), "node": ("pg-pool", "mysql2-pool"), "go": ("sql",),
             "java": ("source",)}
+# For claims: the driver, its stores, and the examples that it plays on PostgreSQL.
+CLAIMING = {
+    "python": [("psycopg2-autocommit", PG, []), ("pymysql-autocommit", MY, []), ("sqlite3-autocommit", LITE, []),
+               ("django", ALL, [5]), ("sqlalchemy-session", ALL, [6]), ("sqlalchemy-async", PG, [7])],
+    "node": [("pg", PG, [3]), ("mysql2", MY, []), ("better-sqlite3", LITE, [])],  # each below Knex
+    "go": [("sql", ALL, [2])],
+    "java": [("source", ALL, [2])],
+}
 STORE_CASES = {"postgresql": cases.PostgresqlCases, "mysql": cases.MysqlCases, "sqlite": cases.SqliteCases}
 
 
 class Player:
     def __init__(self, command, environment):
+        self.errors = tempfile.TemporaryFile("a+")
         self.process = subprocess.Popen(command, env=environment, encoding="utf-8", stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE)
+                                        stdout=subprocess.PIPE, stderr=self.errors)
         self.depth = 0  # of running work
 
     def tell(self, *fields):
@@ -93,13 +108,20 @@ class Player:
     def close(self):
         self.process.kill()
         self.process.communicate()
+        print(self.log(), file=sys.stderr)
+
+    def log(self):
+        self.errors.seek(0)
+        return self.errors.read()
 
 
-class Driver(cases.Cases, unittest.TestCase):
+class Driver(cases.Steps, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.player.open(cls.driver, cls.database)
 
+
+class Habits:
     def test_the_habits_of_the_language(self):
         self.expect("ok", "habits", "a")
 
@@ -119,10 +141,11 @@ class Examples:
 
 class Retry:
     def test_the_retry_loop_of_the_page_pays_once_whenever_the_lock_is_lost(self):
-        *others, loop = page.examples(self.language)
+        number = retry_example(self.language)
+        loop = page.examples(self.language)[number]
         for moment in range(3):  # before, during and after the transaction
             self.database.reset()
-            answer, steps = self.player.ask("example", len(others), "a", json.dumps(loop)), 0
+            answer, steps = self.player.ask("example", number, "a", json.dumps(loop)), 0
             while answer == "working":
                 if steps == moment:
                     self.lose("held", "account/7")
@@ -131,27 +154,47 @@ class Retry:
             self.assertEqual((answer, self.database.payments()), ("ok", [10]), moment)
 
 
-def suite_of(language, stores, **shared):
-    played = {number for *_, examples in DRIVERS[language] for number in examples}
-    assert played == set(range(len(page.examples(language)) - 1)), "each example of the page needs a driver"
-    loader, suite = unittest.TestLoader(), unittest.TestSuite()
-    loader.testNamePatterns = [f"*{os.environ.get('ONLY', '')}*"]
+def retry_example(language):
+    return next(number for number, code in enumerate(page.examples(language)) if "account/7" in code)
+
+
+def fenced_plan(language):
     for driver, names, is_connection, examples in DRIVERS[language]:
         for name in names:
-            bases = [STORE_CASES[name]] + [cases.ConnectionCases] * is_connection + [Examples] * bool(examples)
-            bases += [Retry] * (driver in RETRYING[language])
-            members = dict(shared, language=language, driver=driver, database=stores[name], examples=examples)
-            suite.addTest(loader.loadTestsFromTestCase(type(f"{driver}_{name}", (*bases, Driver), members)))
+            bases = [cases.Cases, Habits, STORE_CASES[name]] + [cases.ConnectionCases] * is_connection
+            bases += [Retry] * (driver in RETRYING[language]) + [claim_cases.WriteLockCases] * (name == "sqlite")
+            yield driver, name, bases, examples
+
+
+def claim_plan(language):
+    for driver, names, examples in CLAIMING[language]:
+        for name in names:
+            bases = [claim_cases.ClaimCases]
+            if name == "postgresql":
+                bases += [claim_cases.LimitCases] + [claim_cases.DjangoCases] * (driver == "django")
+            yield driver, name, bases, examples * (name == "postgresql")
+
+
+def suite_of(plan, language, stores, **shared):
+    played = {number for *_, examples in DRIVERS[language] + CLAIMING[language] for number in examples}
+    assert played | {retry_example(language)} == set(range(len(page.examples(language)))), "an example has no driver"
+    loader, suite = unittest.TestLoader(), unittest.TestSuite()
+    loader.testNamePatterns = [f"*{os.environ.get('ONLY', '')}*"]
+    for driver, name, bases, examples in plan(language):
+        members = dict(shared, language=language, driver=driver, database=stores[name], examples=examples)
+        case = type(f"{driver}_{name}", (*bases, *[Examples] * bool(examples), Driver), members)
+        suite.addTest(loader.loadTestsFromTestCase(case))
     return suite
 
 
-def main(language, *command):
+def main(part, language, *command):
+    plan = {"fenced": fenced_plan, "claim": claim_plan}[part]
     with contextlib.ExitStack() as stack:
         cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         stores = {name: stack.enter_context(getattr(databases, name)()) for name in ALL}
         player = Player(command, dict(cluster.environment(), FENCELOCK_REDIS=redis.address))
         stack.callback(player.close)
-        result = unittest.TextTestRunner().run(suite_of(language, stores, cluster=cluster, player=player))
+        result = unittest.TextTestRunner().run(suite_of(plan, language, stores, cluster=cluster, player=player))
     return 0 if result.testsRun and result.wasSuccessful() else 1
 
 

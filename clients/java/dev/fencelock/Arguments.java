@@ -6,7 +6,7 @@ import java.util.List;
 
 /** Checks of the application's arguments, and their forms in C. */
 final class Arguments {
-    private static final int WAIT_FOREVER = 0xFFFF_FFFF;
+    static final int WAIT_FOREVER = 0xFFFF_FFFF;
     private static final Duration TIME_MAX = Duration.ofMillis(0xFFFF_FFFEL);
     /** Long.MAX_VALUE of any unit means "no limit". */
     private static final Duration UNLIMITED = Duration.ofNanos(Long.MAX_VALUE);

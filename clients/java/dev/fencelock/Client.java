@@ -61,6 +61,7 @@ public final class Client implements AutoCloseable {
         Optional.ofNullable(clients.get(number)).ifPresent(client -> client.changed(ClientState.values()[state], error)));
 
     final Listeners listeners = new Listeners();
+    final Duration ttl;
     private final long number = NUMBERS.incrementAndGet();
     private final Handle handle;
     private final Duration timeout;
@@ -81,6 +82,7 @@ public final class Client implements AutoCloseable {
     public Client(ClientOptions options) {
         NativeClientOptions request = required(options, "options").toNative();
         timeout = options.timeout();
+        ttl = options.ttl();
         onState = options.onState;
         request.on_state = onState != null ? STATE : null;
         request.ctx = number;

@@ -15,6 +15,8 @@ import java.util.stream.Stream;
 
 /** {@code new ClientOptions().endpoints("10.0.0.1:3362,10.0.0.2:3362").ttl(Duration.ofSeconds(30))} */
 public final class ClientOptions {
+    static final Duration DEFAULT_TTL = Duration.ofSeconds(10);
+
     String endpoints;
     BiConsumer<ClientState, FencelockException> onState;
     private String name, ca, certificate, key, serverName, credential, credentialFile;
@@ -109,6 +111,10 @@ public final class ClientOptions {
     public ClientOptions onState(BiConsumer<ClientState, FencelockException> listener) {
         onState = required(listener, "onState");
         return this;
+    }
+
+    Duration ttl() {
+        return ttlMs != 0 ? Duration.ofMillis(ttlMs) : DEFAULT_TTL;
     }
 
     Duration timeout() {

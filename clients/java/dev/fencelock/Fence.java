@@ -1,13 +1,17 @@
 package dev.fencelock;
 
 import dev.fencelock.FenceStore.Claim;
+import dev.fencelock.FenceStore.Past;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
@@ -32,14 +36,31 @@ public final class Fence {
         T call(Connection connection) throws SQLException, E;
     }
 
+    /** Runs one statement without parameters in the application's transaction. */
+    @FunctionalInterface
+    public interface Executor {
+        void execute(String sql) throws SQLException;
+    }
+
+    private interface Joining {
+        void run() throws SQLException;
+    }
+
     /** The pools and connections on which this thread is in a fenced transaction. */
     private static final ThreadLocal<Set<Object>> entered =
         ThreadLocal.withInitial(() -> Collections.newSetFromMap(new IdentityHashMap<>()));
 
     private final List<Claim> claims;
     private final List<Lock> locks;
+    /** Null: the default. */
+    private final Duration wait;
 
     private Fence(List<Claim> claims, List<Lock> locks) {
+        this(claims, locks, null);
+    }
+
+    private Fence(List<Claim> claims, List<Lock> locks, Duration wait) {
+        this.wait = wait;
         this.claims = claims.stream().sorted().toList();
         this.locks = locks;
     }
@@ -73,7 +94,16 @@ public final class Fence {
     /** For a transaction under several locks. */
     public Fence and(Fence other) {
         return new Fence(Stream.concat(claims.stream(), other.claims.stream()).toList(),
-            Stream.concat(locks.stream(), other.locks.stream()).toList());
+            Stream.concat(locks.stream(), other.locks.stream()).toList(), wait != null ? wait : other.wait);
+    }
+
+    /**
+     * Limits the wait for another transaction that has the fence row. Default: twice the TTL in {@link #claim} and
+     * {@link #join}, else {@link Client#FOREVER}.
+     */
+    public Fence waitAtMost(Duration wait) {
+        Arguments.waitMilliseconds(wait);
+        return new Fence(claims, locks, wait);
     }
 
     /** Runs the work in a fenced transaction on a connection of the pool. */
@@ -94,7 +124,7 @@ public final class Fence {
             T result = transactOnce(connection, unused -> work.call(lent.view()));
             if (!lent.isUsed())
                 Listeners.warn("the fenced work did not use its connection, and other connections are not protected: with "
-                    + "JdbcTemplate or JPA, use Fence.join()");
+                    + "JdbcTemplate or JPA, use Fence.claim()");
             return result;
         } finally {
             entered.get().remove(pool);
@@ -107,24 +137,41 @@ public final class Fence {
     }
 
     /**
-     * Fences a transaction that a framework commits, as with Spring's {@code @Transactional}. Call it before the first read,
-     * and let its exceptions roll the transaction back. Later in a transaction, it accepts only tokens that are already
+     * Fences a transaction that you or your framework commit, as with Spring's {@code @Transactional}. Then read: earlier reads
+     * may be outdated. Let every exception roll the transaction back. A stale token throws {@link LockLost}.
+     */
+    public void claim(Executor executor, FenceStore store) {
+        Arguments.required(executor, "executor");
+        Arguments.required(store, "store");
+        joining(() -> {
+            if (store != FenceStore.SQLITE)
+                store.requireTransaction(executor);
+            send(store, executor, claims, Past.MAY_HAVE_READ, patience());
+            if (store == FenceStore.SQLITE)
+                store.requireTransaction(executor);
+        });
+    }
+
+    /**
+     * Like {@link #claim}, but only before the first read. Later in a transaction, it accepts only tokens that are already
      * claimed, for example by the calling method.
      */
     public void join(Connection connection) {
-        locks.forEach(lock -> lock.check(Duration.ZERO));
-        try {
+        joining(() -> {
             if (connection.getAutoCommit())
-                throw new FenceException("NO_TRANSACTION", "a fence outside a transaction protects nothing: begin a "
-                    + "transaction, or use Fence.run()", null);
+                throw FenceException.noTransaction(null);
             FenceStore store = FenceStore.of(connection);
-            boolean isIdle = store.isIdle(connection);
-            for (Claim claim : claims) {
-                if (isIdle)
-                    store.send(connection, claim);
-                else
-                    store.requireClaimed(connection, claim);
-            }
+            Past past = store.isIdle(connection) ? Past.NOTHING : Past.HAS_CLAIMED;
+            if (past == Past.HAS_CLAIMED && claims.stream().anyMatch(Claim::isShared))
+                throw FenceException.inTransaction(null);
+            send(store, sql -> FenceStore.execute(connection, sql), claims, past, patience());
+        });
+    }
+
+    private void joining(Joining steps) {
+        try {
+            locks.forEach(lock -> lock.check(Duration.ZERO));
+            steps.run();
             note(Commit.UNKNOWN);
         } catch (LockLost lost) {
             locks.forEach(lock -> lock.record.report(lost));
@@ -159,13 +206,11 @@ public final class Fence {
         connection.setAutoCommit(false);
         T result;
         try {
-            for (Claim claim : claims)
-                store.send(connection, claim);
+            Executor executor = sql -> FenceStore.execute(connection, sql);
+            send(store, executor, claims, Past.NOTHING, Client.FOREVER);
             result = store.callInSavepoint(connection, work);
             // A resource's first claim does not wait for readers, so they check again.
-            for (Claim claim : claims)
-                if (claim.isShared())
-                    store.send(connection, claim);
+            send(store, executor, claims.stream().filter(Claim::isShared).toList(), Past.NOTHING, Client.FOREVER);
             note(Commit.UNKNOWN);
             connection.commit();
             note(Commit.COMMITTED);
@@ -180,6 +225,31 @@ public final class Fence {
         }
         connection.setAutoCommit(wasAutoCommit);
         return result;
+    }
+
+    private void send(FenceStore store, Executor executor, List<Claim> some, Past past, Duration usualWait)
+        throws SQLException {
+        if (some.isEmpty())
+            return;
+        Duration limit = wait != null ? wait : usualWait;
+        boolean isLimited = Arguments.waitMilliseconds(limit) != Arguments.WAIT_FOREVER;
+        var isSent = new CompletableFuture<Boolean>();
+        if (!isLimited)
+            isSent.completeOnTimeout(false, patience().toMillis(), TimeUnit.MILLISECONDS).thenAccept(isInTime -> {
+                if (!isInTime)
+                    Listeners.warn("the claim of " + String.join(", ", some.stream().map(Claim::resource).toList())
+                        + " has waited for " + patience().toSeconds() + " s, and continues: " + FenceStore.BLOCKER);
+            });
+        try {
+            store.send(executor, some, past, isLimited ? limit : null);
+        } finally {
+            isSent.complete(true);
+        }
+    }
+
+    /** The default limit in an application's transaction. That can wait for a lock, and such a circle is invisible. */
+    private Duration patience() {
+        return locks.stream().map(Lock::ttl).max(Comparator.naturalOrder()).orElse(ClientOptions.DEFAULT_TTL).multipliedBy(2);
     }
 
     private void note(Commit commit) {

@@ -1,8 +1,8 @@
 package dev.fencelock;
 
 /**
- * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, NO_KIT,
- * or CLAIM_FAILED for an SQLException in {@link Fence#join}.
+ * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED,
+ * NO_KIT, or CLAIM_FAILED for an SQLException in {@link Fence#claim} or {@link Fence#join}.
  */
 public final class FenceException extends FencelockException {
     /** {@code cause} is the driver's error, or null. */
@@ -13,6 +13,11 @@ public final class FenceException extends FencelockException {
 
     static FenceException inTransaction(Throwable cause) {
         return new FenceException("IN_TRANSACTION", "a transaction is already in progress, and its reads are older than the "
-            + "claim: commit or roll back first. For several locks, use Fence.and()", cause);
+            + "claim: commit or roll back first, or use Fence.claim(). For several locks, use Fence.and()", cause);
+    }
+
+    static FenceException noTransaction(Throwable cause) {
+        return new FenceException("NO_TRANSACTION", "a fence outside a transaction protects nothing: begin a transaction, or "
+            + "use Fence.run()", cause);
     }
 }

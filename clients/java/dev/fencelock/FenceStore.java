@@ -4,21 +4,31 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 
-/** A kit of fence/: what a fenced transaction sends to the database, and what the answers mean. */
-enum FenceStore {
-    POSTGRESQL("SELECT fencelock.claim(?, ?)", "SELECT fencelock.check_shared(?, ?)",
-        List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001")),
-    MYSQL("CALL fencelock_claim(UNHEX(?), ?)", "CALL fencelock_check_shared(UNHEX(?), ?)",
-        List.of("32001"), List.of("1305"), List.of("1305")),
-    // A row of the shared check means stale. The reader then keeps this snapshot, and needs no write lock.
-    SQLITE("INSERT INTO fencelock_claim VALUES (?, ?)",
-        "SELECT 1 FROM fencelock_fence, (SELECT ? AS name) WHERE resource IN (name, CAST(name AS BLOB)) AND token > ?",
-        List.of("fencelock: stale token"), List.of("no such table"), List.of("no such savepoint"));
+/** A database for {@link Fence#claim}. MYSQL includes MariaDB. */
+public enum FenceStore {
+    // A statement has no parameters, none of the characters that drivers take for them, and no result that counts.
+    POSTGRESQL("SELECT fencelock.claim(%s, %s)", "SELECT fencelock.check_shared(%s, %s)",
+        List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
+    MYSQL("CALL fencelock_claim(%s, %s)", "CALL fencelock_check_shared(%s, %s)",
+        List.of("32001"), List.of("1305"), List.of("1305"), List.of("1205")),
+    // The shared check overflows for a higher token. The reader then keeps this snapshot, and needs no write lock.
+    SQLITE("INSERT INTO fencelock_claim VALUES (%s, %s)",
+        "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) "
+            + "WHERE resource IN (name, CAST(name AS BLOB)) AND token > %s",
+        List.of("fencelock: stale token", "integer overflow"), List.of("no such table"), List.of("no such savepoint"),
+        List.of("database is locked"));
+
+    /** What the transaction has done before its claims. */
+    enum Past { NOTHING, MAY_HAVE_READ, HAS_CLAIMED }
 
     record Claim(String resource, long token, boolean isShared) implements Comparable<Claim> {
         /** In byte order, as in all packages, so that two transactions cannot deadlock on their fence rows. */
@@ -33,9 +43,13 @@ enum FenceStore {
         }
     }
 
+    static final String BLOCKER = "another transaction has the fence row locked: that of a paused holder, or one that "
+        + "continues after its lock was released";
     /** Between a name and its slot. No lock name has a control character. */
     static final String SLOT_SEPARATOR = "\u001f";
     private static final int MYSQL_RESOURCE_MAX = 512;
+    private static final int SQLITE_ARGUMENTS_MAX = 100;
+    private static final Duration LIMIT_MAX = Duration.ofMillis(Integer.MAX_VALUE); // of PostgreSQL
     private static final String ACTIVE_SQL_TRANSACTION = "25001";
     private static final List<String> UNCLAIMED = List.of("FL002", "32002");
 
@@ -44,13 +58,16 @@ enum FenceStore {
     private final List<String> stale;
     private final List<String> noKit;
     private final List<String> ended;
+    private final List<String> blocked;
 
-    FenceStore(String claimSql, String checkSharedSql, List<String> stale, List<String> noKit, List<String> ended) {
+    FenceStore(String claimSql, String checkSharedSql, List<String> stale, List<String> noKit, List<String> ended,
+        List<String> blocked) {
         this.claimSql = claimSql;
         this.checkSharedSql = checkSharedSql;
         this.stale = stale;
         this.noKit = noKit;
         this.ended = ended;
+        this.blocked = blocked;
     }
 
     static FenceStore of(Connection connection) throws SQLException {
@@ -82,42 +99,92 @@ enum FenceStore {
         }
     }
 
-    /** For a transaction that is not idle: it may have read, so a first claim would come too late. */
-    void requireClaimed(Connection connection, Claim claim) throws SQLException {
-        if (claim.isShared)
-            throw FenceException.inTransaction(null);
+    /** In SQLite, call it after the claim, with which a driver can begin the transaction. */
+    void requireTransaction(Fence.Executor executor) throws SQLException {
         try {
-            send(connection, claim, this == MYSQL ? "CALL fencelock_check(UNHEX(?), ?)" : "SELECT fencelock.check(?, ?)");
-        } catch (SQLException error) {
-            if (reports(error, UNCLAIMED))
-                throw FenceException.inTransaction(error);
+            executor.execute(this == SQLITE ? "BEGIN" : "SAVEPOINT fencelock_probe");
+            executor.execute(this == SQLITE ? "ROLLBACK" : "RELEASE SAVEPOINT fencelock_probe");
+        } catch (SQLException | RuntimeException error) {
+            if (this == SQLITE && reports(error, List.of("cannot start a transaction within")))
+                return;
+            if (reports(error, this == SQLITE ? List.of("no transaction is active") : ended)) // each on its own connection
+                throw FenceException.noTransaction(error);
             throw error;
         }
+        if (this == SQLITE)
+            throw FenceException.noTransaction(null);
     }
 
-    void send(Connection connection, Claim claim) throws SQLException {
-        send(connection, claim, claim.isShared ? checkSharedSql : claimSql);
+    /** {@code limit} can be null. A shorter one of the application stays. SQLite has its busy timeout. */
+    void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
+        if (this == SQLITE) // a transaction that has read does not wait for the write lock
+            claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
+        boolean setsLimit = limit != null && this != SQLITE;
+        String restore = this == MYSQL ? "SET innodb_lock_wait_timeout = @fencelock_wait"
+            : "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)";
+        if (setsLimit)
+            executor.execute(limitSql(limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis()));
+        try {
+            for (Claim claim : claims)
+                send(executor, claim, past, limit != null);
+        } catch (SQLException | RuntimeException error) {
+            try {
+                if (setsLimit && this != POSTGRESQL) // there the rollback restores it
+                    executor.execute(restore);
+            } catch (SQLException | RuntimeException later) {
+                error.addSuppressed(later);
+            }
+            throw error;
+        }
+        if (setsLimit)
+            executor.execute(restore);
     }
 
-    private void send(Connection connection, Claim claim, String sql) throws SQLException {
+    private String limitSql(long ms) {
+        if (this == MYSQL)
+            return "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
+                + "innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, " + (ms + 999) / 1000 + ")";
+        return "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
+            + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END".formatted(ms);
+    }
+
+    private void send(Fence.Executor executor, Claim claim, Past past, boolean isLimited) throws SQLException {
         if (this == MYSQL && claim.resource.contains(SLOT_SEPARATOR)
             && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
             throw new InvalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name");
-        try (var statement = connection.prepareStatement(sql)) {
-            // MySQL compares bytes, which must not depend on the character set of a holder's connection.
-            statement.setString(1, this == MYSQL ? HexFormat.of().formatHex(claim.resource.getBytes(UTF_8)) : claim.resource);
-            statement.setLong(2, claim.token);
-            statement.execute();
-            if (this == SQLITE && claim.isShared && statement.getResultSet().next())
-                throw claim.lost(null);
-        } catch (SQLException error) {
+        String sql = claim.isShared ? checkSharedSql : claimSql;
+        if (past == Past.HAS_CLAIMED)
+            sql = this == MYSQL ? "CALL fencelock_check(%s, %s)" : "SELECT fencelock.check(%s, %s)";
+        else if (past == Past.MAY_HAVE_READ && this == MYSQL)
+            sql = "CALL fencelock_join(%s, %s, " + claim.isShared + ")";
+        try {
+            executor.execute(sql.formatted(literal(claim.resource), claim.token));
+        } catch (SQLException | RuntimeException error) {
             if (reports(error, stale))
                 throw claim.lost(error);
+            if (reports(error, UNCLAIMED))
+                throw FenceException.inTransaction(error);
             if (reports(error, noKit))
-                throw new FenceException("NO_KIT", "this database has no fence: load the output of `fencelock fence "
-                    + name().toLowerCase(Locale.ROOT) + "`", error);
+                throw new FenceException("NO_KIT", "this database has no fence, or an older one: load the output of "
+                    + "`fencelock fence " + name().toLowerCase(Locale.ROOT) + "`", error);
+            if (isLimited && reports(error, blocked))
+                throw new FenceException("BLOCKED", claim.resource + ": the claim cannot wait longer, and " + BLOCKER
+                    + ". Repeat the transaction", error);
             throw error;
         }
+    }
+
+    /** In SQLite, the cast of a blob would depend on the encoding of the database. */
+    private String literal(String text) {
+        String hex = HexFormat.of().formatHex(text.getBytes(UTF_8));
+        int[] points = text.codePoints().toArray();
+        return switch (this) {
+            case POSTGRESQL -> "convert_from(decode('" + hex + "', 'hex'), 'UTF8')";
+            case MYSQL -> "X'" + hex + "'";
+            case SQLITE -> IntStream.range(0, points.length)
+                .mapToObj(i -> (i == 0 ? "" : i % SQLITE_ARGUMENTS_MAX == 0 ? ") || char(" : ", ") + points[i])
+                .collect(Collectors.joining("", "char(", ")"));
+        };
     }
 
     /** The savepoint disappears with its transaction, so its release proves that the work ended in the one of the claims. */
@@ -142,7 +209,10 @@ enum FenceStore {
         connection.rollback();
     }
 
-    private boolean reports(SQLException error, List<String> codes) {
+    /** Frameworks wrap the driver's error. */
+    private boolean reports(Throwable given, List<String> codes) {
+        if (!(given instanceof SQLException error))
+            return given != null && reports(given.getCause(), codes);
         return switch (this) {
             case POSTGRESQL -> codes.contains(String.valueOf(error.getSQLState()));
             case MYSQL -> codes.contains(String.valueOf(error.getErrorCode()));
@@ -150,7 +220,7 @@ enum FenceStore {
         };
     }
 
-    private static void execute(Connection connection, String sql) throws SQLException {
+    static void execute(Connection connection, String sql) throws SQLException {
         try (var statement = connection.createStatement()) {
             statement.execute(sql);
         }

@@ -176,6 +176,10 @@ public final class Lock implements AutoCloseable {
         return startRelease().finishAsync(this::finishRelease);
     }
 
+    Duration ttl() {
+        return request.client.ttl;
+    }
+
     /** Releases the lock in the background, if it is still held and is not a lease. */
     void free() {
         leave();

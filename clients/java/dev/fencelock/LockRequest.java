@@ -34,7 +34,7 @@ final class LockRequest {
 
     final String name;
     final AtomicReference<Loss> loss = new AtomicReference<>();
-    private final Client client;
+    final Client client;
     private final boolean hasGivenLeaseId;
     private final Thread requester = Thread.currentThread();
     private final Consumer<String> onLost;

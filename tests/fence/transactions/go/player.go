@@ -33,7 +33,7 @@ var (
 	locks     = map[string]fencelock.Grant{}
 	modes     = map[string][]fencelock.LockOption{
 		"shared": {fencelock.Shared()}, "counted": {fencelock.Permits(2)}, "fast": {fencelock.Fast()},
-		"several": {fencelock.Permits(4), fencelock.Take(2)},
+		"several": {fencelock.Permits(4), fencelock.Take(2)}, "lease": {fencelock.Lease(10 * time.Minute)},
 	}
 	db         *sql.DB
 	store      string
@@ -96,7 +96,20 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 	case "last_commit":
 		answer = string(latestLoss.Commit())
 	case "fenced":
-		err = fenced(ctx, strings.Split(fields[0], ","), fields[1])
+		lock, options := fenceOf(fields[0], append(fields, "")[2])
+		err = fencelock.Fenced(ctx, db, lock, work, append(options, fencelock.Resource(fields[1]))...)
+	case "transaction":
+		err = transact(ctx)
+	case "claim":
+		lock, options := fenceOf(fields[0], fields[1])
+		execute := db.ExecContext
+		if tx != nil {
+			execute = tx.ExecContext
+		}
+		err = fencelock.Claim(ctx, func(ctx context.Context, statement string) error {
+			_, err := execute(ctx, statement)
+			return err
+		}, lock, fencelock.Store(store), options...)
 	case "sql":
 		_, err = tx.Exec(fields[0])
 	case "read":
@@ -130,7 +143,11 @@ func open(address, name string) (err error) {
 
 func acquire(ctx context.Context, key, name, mode string) (token string, err error) {
 	if clients[key] == nil {
-		if clients[key], err = fencelock.NewClient(fencelock.Options{TTL: 10 * time.Minute, Timeout: time.Minute}); err != nil {
+		options := fencelock.Options{TTL: 10 * time.Minute, Timeout: time.Minute}
+		if mode == "lease" {
+			options.TTL = time.Second
+		}
+		if clients[key], err = fencelock.NewClient(options); err != nil {
 			return "", err
 		}
 	}
@@ -144,12 +161,29 @@ func acquire(ctx context.Context, key, name, mode string) (token string, err err
 	return fmt.Sprint(locks[key].Token()), nil
 }
 
-func fenced(ctx context.Context, keys []string, resource string) error {
-	options := []fencelock.FenceOption{fencelock.Resource(resource)}
+func fenceOf(list, wait string) (_ fencelock.Grant, options []fencelock.FenceOption) {
+	keys := strings.Split(list, ",")
 	for _, key := range keys[1:] {
 		options = append(options, fencelock.AlsoUnder(locks[key]))
 	}
-	return fencelock.Fenced(ctx, db, locks[keys[0]], work, options...)
+	if limit, err := time.ParseDuration(wait + "ms"); err == nil {
+		options = append(options, fencelock.ClaimWait(limit))
+	} else if wait == "forever" {
+		options = append(options, fencelock.ClaimWait(fencelock.Forever))
+	}
+	return locks[keys[0]], options
+}
+
+func transact(ctx context.Context) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := work(ctx, tx); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 func work(ctx context.Context, tx *sql.Tx) error {
@@ -177,6 +211,8 @@ func example(ctx context.Context, number string, client *fencelock.Client, lock 
 		// EXAMPLE 0
 	case "1":
 		// EXAMPLE 1
+	case "2":
+		// EXAMPLE 2
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
@@ -29,6 +30,7 @@ public class Player {
     static final Map<String, Lock> locks = new HashMap<>();
     static final Map<String, Fence> grants = new HashMap<>();
     static String driver;
+    static FenceStore store;
     static DataSource dataSource;
     static Connection own;
     static LockLost latestLoss;
@@ -64,7 +66,10 @@ public class Player {
 
     static String play(Connection connection, String[] fields) throws Exception {
         switch (fields[0]) {
-            case "open" -> open(fields[1], URLS.get(fields[2]).formatted(fields[3], fields[4]));
+            case "open" -> {
+                store = FenceStore.valueOf(fields[2].toUpperCase(Locale.ROOT));
+                open(fields[1], URLS.get(fields[2]).formatted(fields[3], fields[4]));
+            }
             case "lock" -> {
                 return acquire(fields[1], fields[2], fields[3]);
             }
@@ -78,9 +83,12 @@ public class Player {
                     Thread.sleep(5);
             }
             case "last_commit" -> {
-                return latestLoss.commit().name().toLowerCase(java.util.Locale.ROOT);
+                return latestLoss.commit().name().toLowerCase(Locale.ROOT);
             }
-            case "fenced" -> fenced(fields[1], fields[2]);
+            case "fenced" -> fenced(fenceOf(fields[1], fields[2], fields.length > 3 ? fields[3] : ""));
+            case "transaction" -> transact();
+            case "claim" -> fenceOf(fields[1], "", fields[2])
+                .claim(new JdbcTemplate(dataSource)::execute, store);
             case "sql", "read" -> {
                 return execute(connection, fields[1]);
             }
@@ -115,9 +123,9 @@ public class Player {
     static String acquire(String key, String name, String mode) throws InterruptedException {
         var options = Map.of("exclusive", new LockOptions(), "shared", new LockOptions().shared(),
             "counted", new LockOptions().permits(2), "fast", new LockOptions().fast(),
-            "several", new LockOptions().permits(4).take(2));
+            "several", new LockOptions().permits(4).take(2), "lease", new LockOptions().lease(Duration.ofMinutes(10)));
         Client client = clients.computeIfAbsent(key, unused -> new Client(
-            new ClientOptions().ttl(Duration.ofMinutes(10)).timeout(Duration.ofMinutes(1))));
+            new ClientOptions().ttl(Duration.ofSeconds(mode.equals("lease") ? 1 : 600)).timeout(Duration.ofMinutes(1))));
         var set = List.of(Member.exclusive(name + "/written"), Member.shared(name + "/read"));
         locks.put(key, mode.equals("set") ? client.acquireSet(set, Duration.ofMinutes(1), new LockOptions())
             : client.acquire(name, Duration.ofMinutes(1), options.get(mode)));
@@ -130,8 +138,29 @@ public class Player {
         return resource.isEmpty() ? Fence.of(locks.get(key)) : Fence.of(locks.get(key), resource);
     }
 
-    static void fenced(String keys, String resource) throws SQLException, IOException {
+    static Fence fenceOf(String keys, String resource, String wait) {
         Fence fence = Stream.of(keys.split(",")).map(key -> fenceOf(key, resource)).reduce(Fence::and).orElseThrow();
+        if (wait.isEmpty())
+            return fence;
+        return fence.waitAtMost(wait.equals("forever") ? Client.FOREVER : Duration.ofMillis(Long.parseLong(wait)));
+    }
+
+    static void transact() throws IOException {
+        IOException failure = new TransactionTemplate(new DataSourceTransactionManager(dataSource)).execute(status -> {
+            try {
+                System.out.println("working");
+                serve(DataSourceUtils.getConnection(dataSource));
+                return null;
+            } catch (IOException error) {
+                status.setRollbackOnly();
+                return error;
+            }
+        });
+        if (failure != null)
+            throw failure;
+    }
+
+    static void fenced(Fence fence) throws SQLException, IOException {
         Fence.Work<IOException> work = connection -> {
             System.out.println("working");
             serve(connection);

@@ -2,7 +2,7 @@
 // What only the drivers of Node.js invite.
 const assert = require("node:assert/strict");
 const { promisify } = require("node:util");
-const { fenced } = require("fencelock");
+const { claim, fenced } = require("fencelock");
 
 async function wrongArgumentsAreNamed(database, lock) {
   for (const [rest, message] of [
@@ -10,6 +10,9 @@ async function wrongArgumentsAreNamed(database, lock) {
     [[{ name: "rounded", token: 2 ** 53 }, assert.fail], /BigInt/], [[lock, { resorce: "a" }, assert.fail], /resorce/],
     [[lock, assert.fail, { resource: "a" }], /before/], [[lock, { isolation: "x; --" }, assert.fail], /isolation/],
   ]) await assert.rejects(async () => fenced(database, ...rest), message);
+  assert.throws(() => claim(() => {}, lock, "postgresql"), /must return the promise/);
+  assert.throws(() => claim(() => {}, lock, "sqlite"), { reason: "NO_TRANSACTION" });
+  assert.throws(() => claim(assert.fail, lock, "oracle"), /no fence for oracle/);
   await assert.rejects(fenced(Promise.resolve(database), lock, assert.fail), /not Promise/);
 }
 

@@ -2,17 +2,19 @@
 // The player for Node.js: see ../play.py. It stays synchronous as long as the driver does.
 const fs = require("node:fs");
 const Sqlite = require("better-sqlite3");
+const makeKnex = require("knex");
 const mysql = require("mysql2");
 const pg = require("pg");
-const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, fenced } = require("fencelock");
+const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced } = require("fencelock");
 const checkHabits = require("./habits");
 
 const MODES = {
   exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true }, several: { permits: 4, take: 2 },
+  lease: { lease: 600000 },
 };
 const THROWN = new Error("of the work");
 const clients = {}, locks = {};
-let driver, database, latestLoss;
+let driver, store, database, knex, latestLoss;
 
 function work(connection) {
   fs.writeSync(1, "working\n");
@@ -32,14 +34,26 @@ function connect(address, name) {
   }[driver]();
 }
 
+function connectKnex(address, name) {
+  const server = { host: "127.0.0.1", port: Number(address), database: name, user: store === "mysql" ? "root" : "fencelock" };
+  return makeKnex({
+    client: { postgresql: "pg", mysql: "mysql2", sqlite: "better-sqlite3" }[store], useNullAsDefault: true,
+    connection: store === "sqlite" ? { filename: `${address}/${name}` } : server,
+  });
+}
+
+const waitOf = (text) => (text ? Number(text.replace("forever", "Infinity")) : undefined);
+
 const commands = {
-  async open(_, name, _store, ...where) {
+  async open(_, name, storeName, ...where) {
     await (database?.end ? database.end() : database?.close());
-    driver = name;
+    await knex?.destroy();
+    [driver, store] = [name, storeName];
+    knex = connectKnex(...where);
     database = await connect(...where);
   },
   async lock(_, key, name, mode) {
-    clients[key] ??= new Client(undefined, { ttl: 600000, timeout: 60000 });
+    clients[key] ??= new Client(undefined, { ttl: mode === "lease" ? 1000 : 600000, timeout: 60000 });
     const names = mode === "set" ? [`${name}/written`, { name: `${name}/read`, shared: true }] : name;
     locks[key] = await clients[key].acquire(names, { wait: 60000, ...MODES[mode] });
     return String(locks[key].token);
@@ -51,8 +65,13 @@ const commands = {
     while (locks[key].isValid()) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
   },
   last_commit: () => latestLoss.commit,
-  fenced: (_, keys, resource) => fenced(
-    database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined }, work),
+  transaction: async () => knex.transaction(async (transaction) => work({
+    ofKnex: transaction, query: (sql) => transaction.raw(sql).then((result) => (store === "sqlite" ? [result] : result)),
+  })),
+  claim: async ({ ofKnex = knex }, keys, wait) => claim(
+    (sql) => ofKnex.raw(sql), keys.split(",").map((key) => locks[key]), store, { wait: waitOf(wait) }),
+  fenced: (_, keys, resource, wait) => fenced(
+    database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined, wait: waitOf(wait) }, work),
   sql: (connection, text) => (connection.exec ? connection.exec(text) : connection.query(text)),
   read(connection, text) {
     const first = (rows) => String(Object.values(rows[0])[0]);
@@ -64,7 +83,8 @@ const commands = {
   example(_, _number, key, text) {
     const code = JSON.parse(text);
     const names = {
-      fenced, LockLost, LostAfterCommit, database, pool: database, lock: locks[key], client: clients[key], notify: work,
+      claim, fenced, LockLost, LostAfterCommit, knex, database, pool: database, lock: locks[key], client: clients[key],
+      notify: work,
       prepare(lock) {
         locks.held = lock;
         return work();

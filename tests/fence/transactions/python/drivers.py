@@ -5,6 +5,7 @@ import sqlite3
 
 import django
 import django.conf
+import django.core.handlers.base
 import django.db.models
 import psycopg
 import psycopg2
@@ -12,6 +13,8 @@ import pymysql
 import sqlalchemy
 import sqlalchemy.ext.asyncio
 import sqlalchemy.orm
+
+import fencelock
 
 pymysql.version_info = (2, 2, 1)  # of the mysqlclient that Django takes it for
 pymysql.install_as_MySQLdb()
@@ -60,6 +63,18 @@ class Plain:
         if self.needs_begin:
             self.execute(self.database, "BEGIN")
 
+    def transact(self, work):
+        self.begin()
+        try:
+            work()
+        except Exception:
+            self.execute(self.database, "ROLLBACK")
+            raise
+        self.execute(self.database, "COMMIT")
+
+    def claim(self, *arguments, **options):
+        fencelock.claim(self.database.cursor().execute, *arguments, **options)
+
     def commit(self, handle):
         if getattr(handle, "autocommit", None) is True and isinstance(handle, psycopg2.extensions.connection):
             self.execute(handle, "COMMIT")  # commit() would send nothing
@@ -85,6 +100,10 @@ class Django(Plain):
         django.db.connections["default"] = django.db.ConnectionHandler({"default": settings})["default"]
         self.database = django.db.connection
 
+    def transact(self, work):
+        self.database.settings_dict["ATOMIC_REQUESTS"] = True
+        django.core.handlers.base.BaseHandler().make_view_atomic(lambda _request: work())(None)
+
 
 class Alchemy:
     class Invoice(sqlalchemy.orm.declarative_base()):
@@ -109,6 +128,24 @@ class Alchemy:
 
     def begin(self):
         """The first statement does."""
+
+    def transact(self, work):
+        finish(self.database.rollback())
+        finish(self.database.begin())
+        try:
+            work()
+        except Exception:
+            finish(self.database.rollback())
+            raise
+        finish(self.database.commit())
+
+    def claim(self, *arguments, **options):
+        claim = fencelock.aio.claim if hasattr(self.database, "sync_session") else fencelock.claim
+        try:
+            finish(claim(finish(self.database.connection()).exec_driver_sql, *arguments, **options))
+        except fencelock.LockLost:
+            finish(self.database.rollback())
+            raise
 
     def commit(self, handle):
         finish(handle.commit())

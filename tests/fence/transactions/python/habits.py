@@ -144,6 +144,12 @@ def a_claim_that_refuses_other_holders_warns(_, database, lock):
 
 
 @habit("psycopg-async")
+def a_blocking_claim_refuses_an_async_driver_and_an_unknown_store(_, database, lock):
+    expect.assertRaisesRegex(TypeError, "aio.claim", fencelock.claim, database.execute, lock, "postgresql")
+    expect.assertRaisesRegex(ValueError, "no fence for oracle", fencelock.claim, print, lock, "oracle")
+
+
+@habit("psycopg-async")
 def claim_refuses_an_async_cursor(_, database, lock):
     with expect.assertRaisesRegex(TypeError, "async with"):
         postgresql.claim(database.cursor(), lock)

@@ -14,7 +14,7 @@ from rig import wait_for
 import fencelock
 
 MODES = {"exclusive": {}, "shared": {"shared": True}, "counted": {"permits": 2}, "fast": {"fast": True},
-         "several": {"permits": 4, "take": 2}}
+         "several": {"permits": 4, "take": 2}, "lease": {"lease": 600}}
 
 
 class Thrown(Exception):
@@ -40,6 +40,10 @@ def outcome_of(call, *arguments):
         return f"error {traceback.format_exc()!r}"
 
 
+def seconds(wait):
+    return float(wait.replace("forever", "inf")) / 1000 if wait else None
+
+
 class Player:
     def __init__(self):
         self.clients, self.locks, self.driver = {}, {}, None
@@ -57,11 +61,12 @@ class Player:
         if self.driver:
             self.driver.close()
         self.name, self.driver = name, drivers.connect(name, *where)
+        self.store = where[0]
         self.handles = [self.driver.database]
 
     def lock(self, key, name, mode):
         if key not in self.clients:
-            self.clients[key] = fencelock.Client(ttl=600, timeout=60)
+            self.clients[key] = fencelock.Client(ttl=1 if mode == "lease" else 600, timeout=60)
         if mode == "set":
             lock = self.clients[key].lock_all([f"{name}/written", fencelock.Member(f"{name}/read", shared=True)])
         else:
@@ -96,9 +101,16 @@ class Player:
         self.driver.execute(connection, "INSERT INTO payment VALUES (10)")
         self.work()
 
-    def fenced(self, keys, resource):
+    def transaction(self):
+        self.driver.transact(self.work)
+
+    def claim(self, keys, wait):
+        self.driver.claim([self.locks[key] for key in keys.split(",")], self.store, wait=seconds(wait))
+
+    def fenced(self, keys, resource, wait=""):
         locks = [self.locks[key] for key in keys.split(",")]
-        transaction = fencelock.fenced(self.driver.database, locks if locks[1:] else locks[0], resource or None)
+        transaction = fencelock.fenced(self.driver.database, locks if locks[1:] else locks[0], resource or None,
+                                       wait=seconds(wait))
         with contextlib.ExitStack() as stack:
             if self.name.endswith("async"):
                 self.handles.append(finish(transaction.__aenter__()))
@@ -122,10 +134,12 @@ class Player:
 
     def example(self, _number, key, text):
         code = compile(json.loads(text), "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
-        finish(eval(code, {"fencelock": fencelock, "lock": self.locks[key], "Invoice": self.driver.Invoice,
-                           "django": drivers.django, "connection": self.driver.database,
-                           "session": self.driver.database, "client": self.clients[key], "prepare": self.prepare,
-                           "debit": self.debit, "notify": self.work}))
+        names = {"fencelock": fencelock, "lock": self.locks[key], "client": self.clients[key], "django": drivers.django,
+                 "Invoice": self.driver.Invoice, "connection": self.driver.database, "session": self.driver.database,
+                 "prepare": self.prepare, "debit": self.debit, "notify": self.work}
+        finish(eval(code, names))
+        if "pay" in names:  # a view
+            self.driver.transact(lambda: names["pay"](None))
 
     def habits(self, key):
         habits.check(self.name, self.driver, self.locks[key])

@@ -1,0 +1,182 @@
+package fencelock
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log"
+	"math"
+	"sort"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+)
+
+const (
+	defaultTTL = 10 * time.Second
+	limitMax   = math.MaxInt32 * time.Millisecond // of PostgreSQL
+	blocker    = "another transaction has the fence row locked: that of a paused holder, or one that continues after its lock " +
+		"was released"
+)
+
+// Claim fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Roll back after
+// every error. A stale token returns a *LockLost. execute runs one statement without parameters in that transaction.
+func Claim(ctx context.Context, execute func(ctx context.Context, statement string) error, lock Grant, store Store,
+	options ...FenceOption) error {
+	f, err := newFence(lock, options)
+	switch {
+	case err != nil:
+		return err
+	case ctx == nil:
+		return nilArgument("ctx")
+	case execute == nil:
+		return nilArgument("execute")
+	case stores[store] == nil:
+		return invalidArgument("store", fmt.Sprintf("there is no fence for %q: use PostgreSQL, MySQL or SQLite", store))
+	case f.transaction != sql.TxOptions{}:
+		return invalidArgument("options", "Isolation is for Fenced: give the level to your own transaction")
+	}
+	f.store, f.execute, f.isJoined = stores[store], execute, true
+	if err = f.join(ctx); err == nil {
+		f.note(CommitUnknown)
+	}
+	return f.failed(err)
+}
+
+// fence has the claims of one transaction.
+type fence struct {
+	fenceOptions
+	claims   []fenceClaim // sorted, so that two transactions cannot deadlock on their fence rows
+	records  []*workRecord
+	patience time.Duration
+	store    *fenceStore
+	execute  func(context.Context, string) error
+	isJoined bool // the application commits, and may have read
+}
+
+func newFence(lock Grant, options []FenceOption) (*fence, error) {
+	f := &fence{}
+	for _, option := range options {
+		if option == nil {
+			return nil, nilArgument("options")
+		}
+		option(&f.fenceOptions)
+	}
+	if f.wait != nil && *f.wait < 0 {
+		return nil, negativeArgument("ClaimWait")
+	}
+	resource := f.resource
+	for _, each := range append([]Grant{lock}, f.others...) {
+		claims, err := claimsOf(each, resource)
+		if err != nil {
+			return nil, f.failed(err)
+		}
+		f.claims, resource = append(f.claims, claims...), ""
+		if held, ok := each.(recorded); ok {
+			f.records = append(f.records, held.workRecord())
+			f.patience = clock.Max(f.patience, 2*held.workRecord().ttl)
+		}
+	}
+	if f.patience == 0 {
+		f.patience = 2 * defaultTTL
+	}
+	sort.Slice(f.claims, func(i, j int) bool { return f.claims[i].resource < f.claims[j].resource })
+	return f, nil
+}
+
+func (f *fence) note(commit Commit) {
+	for _, record := range f.records {
+		record.note(commit)
+	}
+}
+
+// failed records the result of a transaction, and returns it.
+func (f *fence) failed(err error) error {
+	if failure := (*FenceError)(nil); errors.As(err, &failure) && failure.Reason == "TRANSACTION_ENDED" {
+		f.note(CommitUnknown)
+	}
+	for _, record := range f.records {
+		record.report(err)
+	}
+	return err
+}
+
+func (f *fence) join(ctx context.Context) error {
+	const outside = "a claim outside a transaction protects nothing: begin one, and execute on its connection"
+	if f.store != sqliteStore {
+		for _, statement := range []string{"SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"} {
+			if err := f.execute(ctx, statement); hasSQLCode(err, f.store.ended) {
+				return fenceError("NO_TRANSACTION", outside, err)
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	if err := f.send(ctx, f.claims); err != nil || f.store != sqliteStore {
+		return err
+	}
+	// After the claim, with which a driver can begin the transaction.
+	if err := f.execute(ctx, "BEGIN"); hasSQLCode(err, []string{"cannot start a transaction within"}) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return fenceError("NO_TRANSACTION", outside, f.execute(ctx, "ROLLBACK"))
+}
+
+func (f *fence) send(ctx context.Context, claims []fenceClaim) error {
+	wait := Forever
+	if f.wait != nil {
+		wait = *f.wait
+	} else if f.isJoined { // that transaction can wait for a lock, and such a circle is invisible
+		wait = f.patience
+	}
+	if f.store == sqliteStore { // a transaction that has read does not wait for the write lock
+		sort.SliceStable(claims, func(i, j int) bool { return !claims[i].isShared && claims[j].isShared })
+	}
+	if wait == Forever || f.store == sqliteStore {
+		return f.sendEach(ctx, claims, wait != Forever)
+	}
+	units := (clock.Min(clock.Max(wait, 1), limitMax) + f.store.limitUnit - 1) / f.store.limitUnit
+	if err := f.execute(ctx, fmt.Sprintf(f.store.setLimit, int64(units))); err != nil {
+		return err
+	}
+	err := f.sendEach(ctx, claims, true)
+	if err == nil {
+		return f.execute(ctx, f.store.restoreLimit)
+	} else if f.store != postgresqlStore { // there the rollback restores it
+		_ = f.execute(ctx, f.store.restoreLimit)
+	}
+	return err
+}
+
+func (f *fence) sendEach(ctx context.Context, claims []fenceClaim, isLimited bool) error {
+	for _, claim := range claims {
+		statement, err := f.store.statement(claim, f.isJoined)
+		if err != nil {
+			return err
+		}
+		resource := claim.resource
+		timer := time.AfterFunc(f.patience, func() {
+			if !isLimited {
+				log.Printf("fencelock: the claim of %s has waited for %v, and continues: %s", resource, f.patience, blocker)
+			}
+		})
+		err = f.execute(ctx, statement)
+		timer.Stop()
+		switch {
+		case hasSQLCode(err, f.store.stale):
+			return lockLost("%s: the database has seen a higher token than %d", resource, claim.token).WithCommit(NotCommitted)
+		case hasSQLCode(err, f.store.noKit):
+			return fenceError("NO_KIT", fmt.Sprintf(
+				"this database has no fence, or an older one: load the output of `fencelock fence %s`", f.store.name), err)
+		case isLimited && hasSQLCode(err, f.store.blocked):
+			return fenceError("BLOCKED",
+				fmt.Sprintf("%s: the claim cannot wait longer, and %s. Repeat the transaction", resource, blocker), err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}

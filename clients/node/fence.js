@@ -1,0 +1,175 @@
+"use strict";
+// How the claims of one transaction are sent. Each generator yields statements, and drive() throws their errors into it.
+const check = require("./arguments");
+const { InvalidArgument, LockLost } = require("./errors");
+const { POSTGRESQL, SQLITE, STORES, FenceError, claimsOf, reports } = require("./fence-stores");
+const { warn } = require("./notices");
+const { recordOf } = require("./work-record");
+/** @import { ClaimOptions, Grant } from "./fenced" */
+/** @import { Claim, Store } from "./fence-stores" */
+
+/** @typedef {Generator<string, void, void>} Statements */
+
+const DEFAULT_TTL = 10000;
+const LIMIT_MAX = 2 ** 31 - 1; // of PostgreSQL
+const BLOCKER = "another transaction has the fence row locked: that of a paused holder, or one that continues after its lock "
+  + "was released";
+
+class Fence {
+  #claims;
+  #records;
+  #wait;
+  #patience;
+
+  /** @param {Grant | readonly Grant[]} lock @param {ClaimOptions | undefined} options */
+  constructor(lock, options) {
+    const { resource, wait, ...others } = options ?? {};
+    const [field] = Object.keys(others); // no warning: with a misspelt resource, the fence would protect something else
+    if (field) throw new InvalidArgument(`unknown option ${field}: see the options of a fence, such as resource`, { field });
+    this.#wait = wait === undefined || wait === Infinity ? wait : check.milliseconds(wait, "wait");
+    this.#claims = claimsOf(lock, resource);
+    this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
+    this.#patience = 2 * (Math.max(0, ...this.#records.map(({ ttl }) => ttl)) || DEFAULT_TTL);
+  }
+
+  /** @param {import("./index").Commit} commit */
+  note(commit) {
+    for (const record of this.#records) record.note(commit);
+  }
+
+  /** @param {unknown} error */
+  failed(error) {
+    if (error instanceof FenceError && error.reason === "TRANSACTION_ENDED") this.note("unknown");
+    for (const record of this.#records) record.report(error);
+    return error;
+  }
+
+  /** The application's transaction can wait for a lock, and that circle is invisible. @param {Store} store @returns {Statements} */
+  *join(store) {
+    const outside = () => new FenceError("a claim outside a transaction protects nothing: begin one, and execute on its "
+      + "connection", { reason: "NO_TRANSACTION" });
+    try {
+      if (store !== SQLITE) yield* whileOpen(store, ["SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"], outside);
+      yield* this.#send(store, this.#claims, this.#wait ?? this.#patience, true);
+      if (store === SQLITE) yield* requireSqliteTransaction(outside); // a driver can begin it with the claim
+    } catch (error) {
+      throw this.failed(error);
+    }
+    this.note("unknown");
+  }
+
+  /** @param {Store} store @returns {Statements} */
+  *beforeWork(store) {
+    yield* this.#send(store, this.#claims, this.#wait ?? Infinity, false);
+    yield "SAVEPOINT fencelock";
+  }
+
+  /**
+   * The savepoint disappears with its transaction. So its release fails unless the work ended in that of the claims.
+   * @param {Store} store @returns {Statements}
+   */
+  *afterWork(store) {
+    yield* whileOpen(store, ["RELEASE SAVEPOINT fencelock"], (cause) => new FenceError("the fenced transaction ended inside "
+      + "the work, by a commit, a rollback or a database error that was caught: later statements were not protected",
+    { reason: "TRANSACTION_ENDED", cause }));
+    // A resource's first claim does not wait for readers, so they check again.
+    const shared = this.#claims.filter(({ isShared }) => isShared);
+    if (shared.length > 0) yield* this.#send(store, shared, this.#wait ?? Infinity, false);
+    this.note("unknown");
+  }
+
+  /** @param {Store} store @param {Claim[]} claims @param {number} wait @param {boolean} mayHaveRead @returns {Statements} */
+  *#send(store, claims, wait, mayHaveRead) {
+    const isLimited = wait !== Infinity, restore = isLimited && store.restoreLimit;
+    const timer = isLimited ? undefined : setTimeout(() => warn(`the claim of ${claims.map((each) => each.resource).join(", ")} `
+      + `has waited for ${this.#patience / 1000} s, and continues: ${BLOCKER}`), this.#patience).unref();
+    // In SQLite, a transaction that has read does not wait for the write lock.
+    const ordered = store === SQLITE ? [...claims].sort((a, b) => Number(a.isShared) - Number(b.isShared)) : claims;
+    if (isLimited && store.setLimit) yield store.setLimit(Math.min(Math.max(wait, 1), LIMIT_MAX));
+    for (const each of ordered) {
+      try {
+        yield store.statement(each, mayHaveRead);
+      } catch (error) {
+        clearTimeout(timer);
+        try {
+          if (restore && store !== POSTGRESQL) yield restore; // there the rollback restores it
+        } catch {
+          // The first error counts.
+        }
+        throw claimError(store, each, error, isLimited);
+      }
+    }
+    clearTimeout(timer);
+    if (restore) yield restore;
+  }
+}
+
+/** @param {Store} store @param {Claim} claim @param {unknown} cause @param {boolean} isLimited */
+function claimError(store, { resource, token }, cause, isLimited) {
+  if (reports(store, cause, store.stale))
+    return new LockLost(`${resource}: the database has seen a higher token than ${token}`, { cause, commit: "not_committed" });
+  if (reports(store, cause, store.noKit)) {
+    return new FenceError(`this database has no fence, or an older one: load the output of \`fencelock fence ${store.name}\``,
+      { reason: "NO_KIT", cause });
+  }
+  if (!isLimited || !reports(store, cause, store.blocked)) return cause;
+  return new FenceError(`${resource}: the claim cannot wait longer, and ${BLOCKER}. Repeat the transaction`,
+    { reason: "BLOCKED", cause });
+}
+
+/** @param {Store} store @param {string[]} statements @param {(cause: unknown) => Error} ended @returns {Statements} */
+function* whileOpen(store, statements, ended) {
+  try {
+    for (const statement of statements) yield statement;
+  } catch (error) {
+    throw reports(store, error, store.ended) ? ended(error) : error;
+  }
+}
+
+/** @param {() => Error} outside @returns {Statements} */
+function* requireSqliteTransaction(outside) {
+  try {
+    yield "BEGIN";
+  } catch (error) {
+    if (reports(SQLITE, error, ["cannot start a transaction within"])) return;
+    throw error;
+  }
+  try {
+    yield "ROLLBACK";
+  } catch {
+    // A pool can use another connection.
+  }
+  throw outside();
+}
+
+/**
+ * Stays synchronous as long as `execute` does.
+ * @param {Statements} statements @param {(sql: string) => any} execute @returns {void | Promise<void>}
+ */
+function drive(statements, execute, step = statements.next()) {
+  if (step.done) return undefined;
+  const next = () => drive(statements, execute, statements.next());
+  const fail = (/** @type {unknown} */ error) => drive(statements, execute, statements.throw(error));
+  let result;
+  try {
+    result = execute(step.value);
+  } catch (error) {
+    return fail(error);
+  }
+  return typeof result?.then === "function" ? Promise.resolve(result).then(next, fail) : next();
+}
+
+/** @param {(sql: string) => any} execute @param {Grant | readonly Grant[]} lock @param {string} name @param {ClaimOptions} [options] */
+function claim(execute, lock, name, options) {
+  const store = STORES.get(name);
+  if (typeof execute !== "function") throw new TypeError("execute must be a function that runs one statement");
+  if (!store) throw new InvalidArgument(`there is no fence for ${name}: use postgresql, mysql or sqlite`, { field: "store" });
+  return drive(new Fence(lock, options).join(store), (sql) => {
+    const result = execute(sql);
+    if (store !== SQLITE && typeof result?.then !== "function")
+      throw new TypeError("execute must return the promise of its statement: otherwise any token would pass");
+    return result;
+  });
+}
+
+module.exports = { Fence, claim, drive };

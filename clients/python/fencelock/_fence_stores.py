@@ -1,0 +1,78 @@
+"""What a fence sends to each SQL database, and what the errors mean. Knows no driver.
+
+A statement has no parameters, none of the characters that drivers take for them, and no result that counts."""
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Callable, Optional, Tuple
+
+from ._errors import InvalidArgument
+
+_SQLITE_ARGUMENTS_MAX = 100
+
+
+@dataclass(frozen=True)
+class Store:
+    """A kit of fence/. The tuples have the beginnings of what `code_of` returns for the driver's error."""
+
+    name: str
+    literal: Callable[[str], str]
+    claim: str
+    check_shared: str
+    set_limit: str  # keeps a shorter one of the application
+    restore_limit: str
+    code_of: Callable[[BaseException], object]
+    stale: Tuple[str, ...]
+    no_kit: Tuple[str, ...]
+    ended: Tuple[str, ...]
+    blocked: Tuple[str, ...]
+
+    def reports(self, error: Optional[BaseException], codes: Tuple[str, ...]) -> bool:
+        """Django and SQLAlchemy wrap the driver's error."""
+        if error is None:
+            return False
+        return str(self.code_of(error)).startswith(codes) or self.reports(error.__cause__, codes)
+
+
+def _sqlite_literal(text: str) -> str:
+    """The cast of a blob would depend on the encoding of the database."""
+    parts = (text[i:i + _SQLITE_ARGUMENTS_MAX] for i in range(0, len(text), _SQLITE_ARGUMENTS_MAX))
+    return " || ".join(f"char({', '.join(str(ord(each)) for each in part)})" for part in parts)
+
+
+POSTGRESQL = Store(
+    "postgresql", lambda text: f"convert_from(decode('{text.encode().hex()}', 'hex'), 'UTF8')",
+    claim="SELECT fencelock.claim({resource}, {token:d})",
+    check_shared="SELECT fencelock.check_shared({resource}, {token:d})",
+    set_limit="SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) "
+              "AS interval) NOT BETWEEN '1ms' AND '{ms}ms' THEN set_config('lock_timeout', '{ms}', true) END",
+    restore_limit="SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
+    code_of=lambda error: getattr(error, "sqlstate", None) or getattr(error, "pgcode", None),
+    stale=("FL001",), no_kit=("3F000", "42883"), ended=("25P01", "25P02", "3B001"), blocked=("55P03",))
+MYSQL = Store(
+    "mysql", lambda text: f"X'{text.encode().hex()}'",
+    claim="CALL fencelock_claim({resource}, {token:d})",
+    check_shared="CALL fencelock_check_shared({resource}, {token:d})",
+    set_limit="SET @fencelock_wait = @@innodb_lock_wait_timeout, "
+              "innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, CEILING({ms} / 1000) DIV 1)",
+    restore_limit="SET innodb_lock_wait_timeout = @fencelock_wait",
+    code_of=lambda error: error.args and error.args[0],
+    stale=("32001",), no_kit=("1305",), ended=("1305",), blocked=("1205",))
+MYSQL_JOIN = "CALL fencelock_join({resource}, {token:d}, {is_shared})"  # also refuses an outdated snapshot
+SQLITE = Store(
+    "sqlite", _sqlite_literal,
+    claim="INSERT INTO fencelock_claim VALUES ({resource}, {token:d})",
+    # Overflows for a higher token. The reader then keeps this snapshot, and needs no write lock.
+    check_shared="SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT {resource} AS name) "
+                 "WHERE resource IN (name, CAST(name AS BLOB)) AND token > {token:d}",
+    set_limit="", restore_limit="",  # the connection's busy timeout
+    code_of=str,
+    stale=("fencelock: stale token", "integer overflow"), no_kit=("no such table",), ended=("no such savepoint",),
+    blocked=("database is locked",))
+
+
+def store_named(vendor: str, field: str = "database") -> Store:
+    store = {"postgresql": POSTGRESQL, "mysql": MYSQL, "mariadb": MYSQL, "sqlite": SQLITE}.get(vendor)
+    if store is None:
+        raise InvalidArgument(f"there is no fence for {vendor}: use postgresql, mysql or sqlite", field=field)
+    return store

@@ -1,0 +1,155 @@
+"""What a claim in the application's transaction promises, and how long a claim waits (clients/transactions.md)."""
+import contextlib
+import time
+
+from rig import wait_for
+
+BLOCKED = "fence BLOCKED"
+
+
+class Blocking:
+    @contextlib.contextmanager
+    def paused_holder(self, name=None):
+        self.database.query("BEGIN")
+        self.database.claim(name or self.name, 1)
+        try:
+            yield
+        finally:
+            self.database.query("COMMIT")
+
+
+class ClaimCases(Blocking):
+    def transaction(self):
+        self.expect("working", "transaction")
+
+    def count(self):
+        return self.player.ask("read", "SELECT count(*) FROM payment")
+
+    def test_a_claim_after_a_read_fences_until_the_commit(self):
+        self.transaction()
+        self.assertEqual(self.count(), "0")
+        for _ in range(2):
+            self.expect("ok", "claim", "a", "")
+        self.insert(1)
+        self.lose()
+        with self.assertRaisesRegex(Exception, "timeout|locked"):
+            self.database.claim(self.name, self.token + 1)
+        self.assert_payments()
+        self.expect("ok", "return")
+        self.assert_payments(1)
+        self.assert_highest(self.name, self.token)
+        self.expect_loss("unknown", "claim", "a", "")
+
+    def test_a_stale_token_can_be_repeated(self):
+        self.database.claim(self.name, self.token + 1)
+        self.transaction()
+        self.expect_loss("not_committed", "claim", "a", "")
+
+    def test_each_kind_of_lock_is_claimed_by_its_mode(self):
+        odd = "Größe/✓🔒 '\"\\ %s :name ? $1 {0}; --" + "x" * 200
+        tokens = {mode: self.lock(mode, mode, f"{self.name}/{mode}") for mode in ("shared", "several", "set")}
+        self.player.ask("grant", "odd", odd, 7)
+        self.transaction()
+        self.expect("ok", "claim", "shared,several,set,odd", "")
+        self.expect("ok", "return")
+        self.assert_highest(f"{self.name}/several\x1f1", tokens["several"])
+        self.assert_highest(f"{self.name}/set/written", tokens["set"])
+        self.assert_highest(odd, 7)
+        self.database.claim(f"{self.name}/shared", tokens["shared"] - 1)
+        self.database.claim(f"{self.name}/shared", tokens["shared"] + 1)
+        self.transaction()
+        self.expect("lost", "claim", "shared", "")
+
+    def test_after_a_claim_that_passes_reads_are_current(self):
+        self.lock("reader", "shared", self.name + "/read")
+        writer, reader = ("a", self.name), ("reader", self.name + "/read")
+        for key, name in [writer] * 2 + [reader] * 2 * (self.database.name != "sqlite"):  # without a row, and with one
+            self.database.query("DELETE FROM payment")
+            self.transaction()
+            self.assertEqual(self.count(), "0")
+            with self.paused_holder(name):
+                self.database.query("INSERT INTO payment VALUES (1)")
+            answer = self.player.ask("claim", key, "")
+            if answer == "ok":
+                self.assertEqual(self.count(), "1")
+            else:
+                self.assertRegex(answer, BLOCKED if self.database.name == "sqlite" else "repeat the transaction")
+            self.expect("thrown", "throw")
+
+    def test_outside_a_transaction_a_claim_is_refused(self):
+        if not self.driver.startswith("sqlalchemy"):  # which begins one
+            self.expect("fence NO_TRANSACTION", "claim", "a", "")
+
+    def test_a_blocked_claim_fails_and_the_timeouts_stay(self):
+        change, show = {
+            "postgresql": ("SET LOCAL lock_timeout = 777000",
+                           "SELECT setting FROM pg_settings WHERE name = 'lock_timeout'"),
+            "mysql": ("SET innodb_lock_wait_timeout = 777", "SELECT @@innodb_lock_wait_timeout * 1000"),
+            "sqlite": ("PRAGMA busy_timeout = 50", None)}[self.database.name]
+        self.lock("b", name=self.name + "/free")
+        with self.paused_holder():
+            self.transaction()
+            self.player.ask("sql", change)
+            if show:
+                self.expect("ok", "claim", "b", 600_000)
+                self.expect("777000", "read", show)
+            self.expect(BLOCKED, "claim", "a", 50)
+            if self.database.name == "mysql":
+                self.expect("777000", "read", show)
+            self.expect("thrown", "throw")
+
+
+class LimitCases(Blocking):
+    """On PostgreSQL. The client of a lease has a TTL of a second."""
+
+    def test_by_default_a_claim_fails_and_a_fenced_call_logs_and_waits(self):
+        name = self.name + "/leased"
+        self.lock("lease", "lease", name)
+        with self.paused_holder(name):
+            self.transaction()
+            self.expect(BLOCKED, "claim", "lease", "")
+            self.expect("thrown", "throw")
+            self.expect(BLOCKED, "fenced", "lease", "", 50)
+            self.player.tell("fenced", "lease", "")
+            wait_for(lambda: f"the claim of {name} has waited for 2" in self.player.log(), "the cause in the log")
+        self.assertEqual(self.player.hear(), "working")
+        self.expect("ok", "return")
+
+    def test_a_shorter_timeout_of_the_transaction_applies(self):
+        with self.paused_holder():
+            self.transaction()
+            self.expect("ok", "sql", "SET LOCAL lock_timeout = 20")
+            self.expect(BLOCKED, "claim", "a", "")
+            self.expect("thrown", "throw")
+
+    def test_without_a_limit_a_claim_logs_and_waits(self):
+        name = self.name + "/leased"
+        self.lock("lease", "lease", name)
+        self.transaction()
+        with self.paused_holder(name):
+            self.player.tell("claim", "lease", "forever")
+            wait_for(lambda: f"the claim of {name} has waited" in self.player.log(), "the cause in the log")
+        self.assertEqual(self.player.hear(), "ok")
+
+
+class DjangoCases(Blocking):
+    def test_a_fenced_call_inside_atomic_has_the_limit_and_commits_with_it(self):
+        name = self.name + "/leased"
+        self.lock("lease", "lease", name)
+        self.transaction()
+        with self.paused_holder(name):
+            self.expect(BLOCKED, "fenced", "lease", "")
+        self.assertEqual(self.pay("a", 1), "ok")
+        self.lose()
+        self.expect_loss("unknown", "fenced", "a", "")
+        self.expect("ok", "return")
+        self.expect_loss("committed", "fenced", "a", "")
+
+
+class WriteLockCases(Blocking):
+    def test_a_counted_holder_waits_for_the_write_lock(self):
+        self.lock("permit", "counted", self.name + "/gpu")
+        with self.paused_holder():
+            self.player.tell("fenced", "permit", "")
+            time.sleep(0.2)  # SQLite does not show a waiter
+        self.assertEqual(self.player.hear(), "working")
