@@ -6,7 +6,7 @@ endforeach
 java_tests = custom_target('java-tests',
     output: 'java-tests',
     input: files('../ClientTest.java', 'Interpreter.java', 'LanguageTest.java', 'Layouts.java', 'PageExample.java',
-        'Pause.java', 'SpringTest.java'),
+        'Pause.java', 'SpringTest.java', 'ThreadLockTest.java'),
     depends: java_package,
     command: ['sh', '-ec', 'rm -rf "$0"; javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -d "$0" "$@"', '@OUTPUT@',
         '-cp', java_jars, '@INPUT@'])
@@ -16,7 +16,7 @@ java = ['java', '-XX:TieredStopAtLevel=1', '-cp', java_classes]
 java_interpreter = ['java', '-XX:+UseSerialGC', '-XX:-UseCountedLoopSafepoints', '-XX:CompileCommand=quiet',
     '-XX:CompileCommand=BackgroundCompilation,Pause::spin,false', '-cp', java_classes, 'Interpreter']
 foreach name, command : {
-    'client_java': [java, 'org.junit.runner.JUnitCore', 'ClientTest', 'LanguageTest', 'SpringTest'],
+    'client_java': [java, 'org.junit.runner.JUnitCore', 'ClientTest', 'LanguageTest', 'SpringTest', 'ThreadLockTest'],
     'layouts_java': ['/usr/bin/python3', layouts_py, java, 'Layouts'],
     'page_java': [python.full_path(), files('page.py'), java_classes],
     'virtual_threads': ['sh', '-ec', 'jdk=$("$0" openjdk=21); exec "$jdk/java" "$@"', files('../../../scripts/conda-env'),

@@ -62,6 +62,7 @@ public final class Client implements AutoCloseable {
 
     final Listeners listeners = new Listeners();
     final Duration ttl;
+    final Map<FencedLock.Owner, FencedLock.Entries> entries = new ConcurrentHashMap<>();
     private final long number = NUMBERS.incrementAndGet();
     private final Handle handle;
     private final Duration timeout;
@@ -168,6 +169,16 @@ public final class Client implements AutoCloseable {
     /** {@link #acquireSet} in the way of {@link #acquireAsync}. */
     public CompletableFuture<Lock> acquireSetAsync(Collection<Member> names, Duration wait, LockOptions options) {
         return new LockRequest(this, notEmpty(names, "names"), wait, options).future();
+    }
+
+    /** An exclusive lock as a {@link java.util.concurrent.locks.Lock}: the write lock of {@link #readWriteLock}. */
+    public FencedLock reentrantLock(String name) {
+        return new FencedLock(this, name, false);
+    }
+
+    /** Shared and exclusive locks as a {@link java.util.concurrent.locks.ReadWriteLock}. */
+    public FencedReadWriteLock readWriteLock(String name) {
+        return new FencedReadWriteLock(this, name);
     }
 
     /** Makes this process a candidate until the election is closed. */

@@ -99,6 +99,18 @@ final class LockRequest {
         }
     }
 
+    Lock awaitUninterruptibly() {
+        isAwaited = true;
+        RuntimeException failure = call.failure();
+        if (failure != null) {
+            forget();
+            throw failure;
+        }
+        var lock = new Lock(this, call.join());
+        granted.complete(lock);
+        return lock;
+    }
+
     CompletableFuture<Lock> future() {
         var answer = new CompletableFuture<Lock>();
         answer.whenComplete((lock, failure) -> {
