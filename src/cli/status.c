@@ -100,8 +100,8 @@ static void advise_on_others(const json_t *clusters)
         const json_t *cluster = json_array_get(clusters, i);
 
         if (json_string_length(json_object_get(cluster, "error")) != 0)
-            cli_error("cluster %s may grant no locks: ask it with --endpoints. If it is lost, "
-                      "restore it, then run `fencelock placement replace`",
+            cli_error("cluster %s needs an operator: ask it with --endpoints. If it is lost, "
+                      "restore it with `require_placement`, then run `fencelock placement replace`",
                       json_string_value(json_object_get(cluster, "name")));
     }
 }

@@ -26,6 +26,9 @@ struct kind {
     const char *name, *next_step;
 };
 
+/* An empty node cannot know that its cluster had a placement table. */
+#define ONE_OF_SEVERAL " If it is one of several clusters, set `require_placement` first."
+
 static const struct kind
     no_node = {"NO_LEADER",
                "Start the nodes that are down, and check the network to their peer ports. If the "
@@ -35,12 +38,12 @@ static const struct kind
                   "Ask the other nodes too, with --endpoints. If there never was a cluster, run "
                   "`fencelock init`. To join one, run `fencelock node add` there. If its data is "
                   "lost, run `fencelock restore` with a backup; without one, stop all holders of "
-                  "locks, then run `fencelock init`."},
+                  "locks, then run `fencelock init`." ONE_OF_SEVERAL},
     majority_lost = {"NO_LEADER",
                      "Check that the right disks are mounted. If the data is gone, stop all nodes, "
                      "and run `fencelock restore` with a backup, or with the directory of a node "
                      "that kept its data. Without either, stop all holders of locks, then run "
-                     "`fencelock init` on empty nodes."},
+                     "`fencelock init` on empty nodes." ONE_OF_SEVERAL},
     node_empty = {"NODE_CUT_OFF", "Check that the right disk is mounted. If the data is gone, run "
                                   "`fencelock node replace` once there is a leader."},
     no_leader =

@@ -50,7 +50,7 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
     }
     snprintf(text, text_size, "Waiting %g s, until the locks of the old cluster have expired.%s",
              ms / 1e3,
-             vouched.is_given && ms == vouched.ms
+             vouched.is_given && ms == vouched.ms && !vouched.have_leases_ended
                  ? ""
                  : " This is the longest TTL on record, which may lack some. Interrupt if clients "
                    "had a longer TTL (give --old-ttl TIME) or leases (stop their holders first).");

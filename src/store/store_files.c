@@ -152,9 +152,11 @@ static int compare_identity(const struct fl_store_files *files,
         return 0;
     format_identity(found, theirs, sizeof theirs);
     format_identity(&files->identity, ours, sizeof ours);
-    return fl_store__refuse(fault, FL_E_WRONG_PEER,
-                            "%s belongs to %s, not to %s: give each node its own directory",
-                            files->directory, theirs, ours);
+    return fl_store__refuse(fault, FL_E_WRONG_PEER, "%s belongs to %s, not to %s: %s",
+                            files->directory, theirs, ours,
+                            memcmp(found->cluster_id, files->identity.cluster_id, 16) != 0
+                                ? "it was made with another --cluster name"
+                                : "give each node its own directory");
 }
 
 int fl_store__identity_check(struct fl_store_files *files, struct fl_store_fault *fault)

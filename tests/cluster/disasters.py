@@ -147,7 +147,7 @@ class Disasters(unittest.TestCase):
         command = refusal[refusal.index("fencelock restore"):].strip()
         self.assertEqual(shlex.split(command)[-3:], ["--leases-ended", "--old-ttl", "12s"])
         done = run("sh", "-c", command.replace("fencelock", shlex.quote(TOOL), 1))
-        self.assertIn("Waiting 12 s", done.stdout)
+        self.assertRegex(done.stdout, "Waiting 12 s.*Interrupt if")
 
         secret = tool(*self.restore_words(bed, backup)[:4], "--dir", f"{bed.dir}/other", *bed.cluster_options(),
                       "--redis", "redis://:hunter2@127.0.0.1:1", code=1).stderr
