@@ -63,15 +63,17 @@ class Chains(Programs):
 
     def test_a_lone_certificate_is_sent_with_its_chain_but_without_the_root(self):
         end = "-----END CERTIFICATE-----\n"
-        node, main = (text + end for text in (self.dir / "node.crt").read_text().split(end)[:2])
-        self.write("node.crt", node)
-        for number, lists in enumerate(("", self.listing("main", hours=(-9, -2)))):  # which fails its own check
+        main = (self.dir / "main.crt").read_text().split(end)[0] + end
+        expired = self.listing("main", hours=(-9, -2))  # so the node's check of its own chain fails
+        for number, (ca, lists) in enumerate((("root", ""), ("main", ""), ("main", expired))):
+            node = self.issue("node", ca).split(end)[0] + end
+            self.write("node.crt", node)
             self.write("trusted", self.root + main + lists)
             endpoint = self.start(f"{TLS}dir = {number}\ndisk_reserve = 4M\n")[1]
             shown = run("openssl", "s_client", "-connect", endpoint, "-alpn", "h2", "-showcerts", "-CAfile", "root.crt",
                         cwd=self.dir, input="", code=None, errors="replace").stdout
             self.assertIn("Verification: OK", shown)
-            self.assertEqual([pem in shown for pem in (node, main, self.root)], [True, True, False])
+            self.assertEqual([pem in shown for pem in (node, main, self.root)], [True, ca == "main", False])
 
     def test_every_list_of_a_ca_counts(self):
         self.expect(self.listing("main") + self.listing("main", "b"), "a", "b")
