@@ -38,7 +38,7 @@ class Frozen(Case):
         site = Site(self).create()
         paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]
         client = self.client(",".join(path.endpoint for path in paths), ttl=HOUR_MS, timeout=BEFORE_IDLE_PROBE_MS)
-        first = acquire(client, "first")
+        first = acquire(client, "first").ok()
         for path in paths:
             path.is_cut = bool(path.connections)
         self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
