@@ -22,6 +22,12 @@ add_project_arguments(
     '-DFL_VERSION="@0@"'.format(meson.project_version()),
     language: 'c')
 
+is_macos = host_machine.system() == 'darwin' # only for the library, and untested
+if is_macos
+    add_project_arguments('-I' + meson.project_source_root() / 'packaging/dist/compat/macos', '-include', 'linux_api.h',
+        '-Wno-unused-command-line-argument', language: 'c')
+endif
+
 if get_option('fuzz')
     add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif

@@ -3,15 +3,23 @@
 static_openssl = run_command('pkg-config', '--static', '--libs-only-l', 'libssl', check: true).stdout().split()
 static_uv = cc.find_library('uv_a', required: false).found() ? '-luv_a' : '-luv' # Debian 13 has libuv.a
 bundled_libraries = ['-Wl,-Bstatic', static_uv, '-lnghttp2', '-lhiredis', '-lprotobuf-c', static_openssl, '-Wl,-Bdynamic']
+bundle_command = [cc.cmd_array(), '-shared', '-fPIC', '-O2', '-s', '-o', '@OUTPUT@', '@INPUT0@',
+    '-Wl,--whole-archive', '@INPUT1@', '-Wl,--no-whole-archive',
+    bundled_libraries,
+    '-Wl,--gc-sections', '-Wl,-z,defs,-z,nodelete', '-pthread',
+    '-Wl,--version-script,' + meson.project_source_root() / 'src/client/fencelock.map']
+if is_macos # binds each symbol to its library, so the installed libraries cannot mix with others
+    bundled_libraries = []
+    bundle_command = [cc.cmd_array(), '-dynamiclib', '-o', '@OUTPUT@', '-Wl,-all_load', '@INPUT1@',
+        run_command('pkg-config', '--libs', 'libuv', 'libnghttp2', 'hiredis', 'libprotobuf-c', 'openssl',
+            check: true).stdout().split()]
+endif
 fencelock_bundle = custom_target('libfencelock-bundle',
     output: 'libfencelock.so',
     input: [files('native/libc_variables.c'), fencelock_static_lib],
     depend_files: files('../src/client/fencelock.map'),
-    command: [cc.cmd_array(), '-shared', '-fPIC', '-O2', '-s', '-o', '@OUTPUT@', '@INPUT0@',
-        '-Wl,--whole-archive', '@INPUT1@', '-Wl,--no-whole-archive',
-        bundled_libraries,
-        '-Wl,--gc-sections', '-Wl,-z,defs,-z,nodelete', '-pthread',
-        '-Wl,--version-script,' + meson.project_source_root() / 'src/client/fencelock.map'])
+    command: bundle_command)
+sql_kits = files('../fence/mysql.sql', '../fence/postgresql.sql', '../fence/sqlite.sql')
 licences = [files('../LICENSE'), custom_target('licences',
     output: 'LICENSE.third-party',
     command: [files('native/licences'), bundled_libraries],

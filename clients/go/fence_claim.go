@@ -33,7 +33,7 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 	case execute == nil:
 		return nilArgument("execute")
 	case stores[store] == nil:
-		return invalidArgument("store", fmt.Sprintf("there is no fence for %q: use PostgreSQL, MySQL or SQLite", store))
+		return unknownStore(store)
 	case f.transaction != sql.TxOptions{}:
 		return invalidArgument("options", "Isolation is for Fenced: give the level to your own transaction")
 	}

@@ -1,8 +1,11 @@
 "use strict";
 // How the claims of one transaction are sent. Each generator yields statements, and drive() throws their errors into it.
+const fs = require("node:fs");
+const path = require("node:path");
 const check = require("./arguments");
 const { InvalidArgument, LockLost } = require("./errors");
 const { POSTGRESQL, SQLITE, STORES, FenceError, claimsOf, reports } = require("./fence-stores");
+const { directory } = require("./load");
 const { warn } = require("./notices");
 const { recordOf } = require("./work-record");
 /** @import { ClaimOptions, Grant } from "./fenced" */
@@ -161,9 +164,8 @@ function drive(statements, execute, step = statements.next()) {
 
 /** @param {(sql: string) => any} execute @param {Grant | readonly Grant[]} lock @param {string} name @param {ClaimOptions} [options] */
 function claim(execute, lock, name, options) {
-  const store = STORES.get(name);
+  const store = storeNamed(name);
   if (typeof execute !== "function") throw new TypeError("execute must be a function that runs one statement");
-  if (!store) throw new InvalidArgument(`there is no fence for ${name}: use postgresql, mysql or sqlite`, { field: "store" });
   return drive(new Fence(lock, options).join(store), (sql) => {
     const result = execute(sql);
     if (store !== SQLITE && typeof result?.then !== "function")
@@ -172,4 +174,17 @@ function claim(execute, lock, name, options) {
   });
 }
 
-module.exports = { Fence, claim, drive };
+/** @param {string} name */
+function kit(name) {
+  return fs.readFileSync(path.join(directory, `${storeNamed(name).name}.sql`), "utf8")
+    .replace(/^DELIMITER .*\n/gm, "").replaceAll(" //\n", ";\n");
+}
+
+/** @param {string} name */
+function storeNamed(name) {
+  const store = STORES.get(name);
+  if (!store) throw new InvalidArgument(`there is no fence for ${name}: use postgresql, mysql or sqlite`, { field: "store" });
+  return store;
+}
+
+module.exports = { Fence, claim, drive, kit };

@@ -15,6 +15,11 @@ export interface Grant extends GrantedName {
   readonly members?: readonly GrantedName[];
 }
 
+export type Store = "postgresql" | "mysql" | "mariadb" | "sqlite";
+
+/** The fence's SQL for a migration, as from `fencelock fence STORE --no-delimiter`. It has several statements. */
+export function kit(store: Store): string;
+
 export interface ClaimOptions {
   /** What the lock protects. Default: each of its names, and the slots of a counted one. */
   resource?: string;
@@ -55,7 +60,7 @@ export function fenced<D extends object, T>(
  * transaction back. A stale token fails with LockLost. `execute` runs one statement without parameters in that transaction.
  */
 export function claim<R>(
-  execute: (sql: string) => R, lock: Grant | readonly Grant[], store: "postgresql" | "mysql" | "mariadb" | "sqlite",
+  execute: (sql: string) => R, lock: Grant | readonly Grant[], store: Store,
   options?: ClaimOptions): R extends PromiseLike<unknown> ? Promise<void> : void;
 
 /** The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED or NO_KIT. */

@@ -5,7 +5,7 @@ const { Election } = require("./election");
 const {
   FencelockError, InvalidArgument, LockLost, LockTimeout, LostAfterCommit, PermissionDenied, Superseded, Unavailable,
 } = require("./errors");
-const { claim } = require("./fence");
+const { claim, kit } = require("./fence");
 const { FenceError, fenced } = require("./fenced");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
 const { lib } = require("./native");
@@ -120,5 +120,5 @@ function newLeaseId() {
 
 module.exports = {
   Client, Lock, Election, FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument,
-  Superseded, LostAfterCommit, FenceError, claim, fenced, idempotencyKey, newLeaseId,
+  Superseded, LostAfterCommit, FenceError, claim, fenced, kit, idempotencyKey, newLeaseId,
 };

@@ -41,5 +41,5 @@ function libraryFile(name) {
 }
 
 module.exports = {
-  koffi, host, library: koffi.load(libraryFile("libfencelock")), relay: koffi.load(libraryFile("librelay")),
+  koffi, host, directory, library: koffi.load(libraryFile("libfencelock")), relay: koffi.load(libraryFile("librelay")),
 };

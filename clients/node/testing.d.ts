@@ -1,6 +1,9 @@
 import type { Scoped } from "./index";
 
-/** A throw-away node for an application's tests. It runs `fencelock`, from FENCELOCK_BIN or else PATH. */
+/**
+ * A throw-away node for an application's tests. It runs `fencelock`, from FENCELOCK_BIN or else PATH. With
+ * FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
+ */
 export class TestNode {
   private constructor();
   static start(): Promise<TestNode>;

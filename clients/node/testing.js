@@ -5,6 +5,7 @@ const path = require("node:path");
 const readline = require("node:readline");
 const { text } = require("./arguments");
 const { asyncDispose } = require("./lock");
+const { RunningNode } = require("./testing-running");
 
 class TestNode {
   endpoints = "";
@@ -25,6 +26,7 @@ class TestNode {
   }
 
   static async start() {
+    if (process.env.FENCELOCK_TEST_NODE) return new RunningNode(process.env.FENCELOCK_TEST_NODE);
     const node = new TestNode();
     node.endpoints = await node.#read();
     return node;

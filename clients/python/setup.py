@@ -20,14 +20,15 @@ FILES = {
 def compile_into(package: Path) -> None:
     if not (TOP / "meson.build").exists():
         sys.exit("the sources of libfencelock are missing: install from the whole repository, with pip 21.3 or later")
-    # Some distributions have no static libraries. The package then uses their shared ones.
+    # Some distributions have no static libraries. The package then uses their shared ones, as the bundle does on macOS.
     can_bundle = subprocess.run([TOP / "scripts/check-deps", "bundle"], capture_output=True).returncode == 0
     kind = "bundle" if can_bundle else "library"
     if subprocess.run([TOP / "clients/native/compile", kind, *FILES[kind].values()]).returncode != 0:
         sys.exit("libfencelock was not built: see the messages above")
     for name, target in FILES[kind].items():
         shutil.copy(BUILD / target, package / name)
-    shutil.copy(TOP / "LICENSE", package)
+    for file in TOP / "LICENSE", *TOP.glob("fence/*.sql"):
+        shutil.copy(file, package)
 
 
 class BuildWithLibrary(build_py):  # type: ignore[misc]  # setuptools has no types

@@ -51,6 +51,13 @@ foreach language, interpreter : interpreters
         env: interpreter[1],
         depends: [interpreter[2], fencelock_tool, fencelockd],
         suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
+    if language not in ['c', 'asyncio']
+        test('running_node_' + language, python,
+            args: [files('conformance/running_node.py'), interpreter[0]],
+            env: interpreter[1],
+            depends: [interpreter[2], fencelockd],
+            suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300)
+    endif
 endforeach
 foreach name : ['settings', 'frozen']
     test(name + '_c', python,

@@ -41,6 +41,16 @@ class Dependencies(Case):
         for entry in json.loads((build / "compile_commands.json").read_text()):
             self.assertNotIn("-Werror", entry["command"].split())
 
+    def test_on_macos_it_names_homebrews_packages_and_needs_no_static_library(self):
+        folder = self.directory()
+        write_script(folder / "uname", "echo Darwin")
+        write_script(folder / "cc", "")
+        env = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "CC": "cc"}
+        output(TOP / "scripts/check-deps", "bundle", env=env)
+        env["PKG_CONFIG_LIBDIR"] = self.libraries_without("libuv", "libnghttp2")
+        self.assertRegex(run(TOP / "scripts/check-deps", "bundle", env=env, code=1).stderr,
+                         r"\(brew install libuv\)\n.*\(brew install libnghttp2\)\n$")
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

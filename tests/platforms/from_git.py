@@ -66,14 +66,17 @@ class FromGit(Case):
         origin = self.directory()
         output("git", "init", "--quiet", "--bare", origin)
         output("git", "-C", origin, "fetch", "--quiet", "--depth=1", f"file://{TOP}", "HEAD:refs/heads/release")
-        output("git", "-C", origin, "tag", "clients/go/v0.99.0", "release")
         (self.app / "main.go").write_text(GO)
         self.env |= {"CGO_ENABLED": "0", "GOPROXY": "direct", "GOSUMDB": "off", "GOFLAGS": "-modcacherw",
                      "GOMODCACHE": self.directory(), "GOTOOLCHAIN": "local", "GIT_ALLOW_PROTOCOL": "file",
                      "GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.file://{origin}.insteadOf",
                      "GIT_CONFIG_VALUE_0": f"https://{module}"}
         output("go", "mod", "init", "app", cwd=self.app, env=self.env)
-        output("go", "get", f"{module}/clients/go", cwd=self.app, env=self.env)
+        commit = output("git", "-C", TOP, "rev-parse", "HEAD")
+        output("go", "get", f"{module}/clients/go@{commit}", cwd=self.app, env=self.env)
+        self.assertIn(commit[:12], (self.app / "go.mod").read_text())
+        output("git", "-C", origin, "tag", "clients/go/v0.99.0", "release")
+        output("go", "get", f"{module}/clients/go@latest", cwd=self.app, env=self.env)
         self.assertIn("clients/go v0.99.0", (self.app / "go.mod").read_text())
         self.install_and_lock(["go", "build"], self.app / "app")
 

@@ -1,5 +1,5 @@
 // Package fencelocktest starts a throw-away node for the tests of an application. It needs the programs fencelock and
-// fencelockd, in PATH or in the directory FENCELOCK_BIN.
+// fencelockd, in PATH or in the directory FENCELOCK_BIN. With FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
 package fencelocktest
 
 import (
@@ -25,6 +25,7 @@ type Node struct {
 	process  *exec.Cmd
 	commands io.WriteCloser
 	answers  *bufio.Scanner
+	running  *running // in place of the process
 }
 
 // New starts a node that ends with the test.
@@ -40,6 +41,9 @@ func New(t testing.TB) *Node {
 
 // Start starts a node outside a test, for example in TestMain.
 func Start() (*Node, error) {
+	if endpoints := os.Getenv("FENCELOCK_TEST_NODE"); endpoints != "" {
+		return connect(endpoints)
+	}
 	process := exec.Command(filepath.Join(os.Getenv("FENCELOCK_BIN"), "fencelock"), "test-node")
 	var messages strings.Builder
 	process.Stderr = &messages
@@ -87,6 +91,10 @@ func (n *Node) Lose(name string) error { return n.send("lose", name) }
 func (n *Node) Close() {
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
+	if n.running != nil {
+		n.running.client.Close()
+		return
+	}
 	_ = n.commands.Close()
 	_ = n.process.Wait()
 }
@@ -97,6 +105,9 @@ func (n *Node) send(verb, name string) error {
 	}
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
+	if n.running != nil {
+		return n.running.send(verb, name)
+	}
 	if _, err := fmt.Fprintln(n.commands, verb, name); err != nil || !n.answers.Scan() {
 		return errors.New("the test node has stopped")
 	}

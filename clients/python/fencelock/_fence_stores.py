@@ -3,6 +3,7 @@
 A statement has no parameters, none of the characters that drivers take for them, and no result that counts."""
 from __future__ import annotations
 
+import pkgutil
 from dataclasses import dataclass
 from typing import Callable, Optional, Tuple
 
@@ -76,3 +77,9 @@ def store_named(vendor: str, field: str = "database") -> Store:
     if store is None:
         raise InvalidArgument(f"there is no fence for {vendor}: use postgresql, mysql or sqlite", field=field)
     return store
+
+
+def kit(store: str) -> str:
+    """The fence's SQL for a migration, as from `fencelock fence STORE --no-delimiter`. It has several statements."""
+    text = (pkgutil.get_data("fencelock", store_named(store, "store").name + ".sql") or b"").decode()
+    return text.replace("DELIMITER //\n", "").replace("DELIMITER ;\n", "").replace(" //\n", ";\n")

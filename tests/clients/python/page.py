@@ -14,6 +14,13 @@ def schedule(token):
     print("scheduled", token)
     sys.exit()
 """
+BILLING = """
+import fencelock
+client = fencelock.Client("127.0.0.1:1")
+@client.locked("invoice/{number}")
+def pay(number):
+    assert fencelock.current_lock().token
+"""
 
 
 class Page(Case):
@@ -28,7 +35,8 @@ class Page(Case):
     def check(self, code):
         if code.startswith("def test_"):
             with tempfile.TemporaryDirectory() as directory:
-                pathlib.Path(directory, "test_page.py").write_text("import fencelock, pytest\n" + code)
+                pathlib.Path(directory, "test_page.py").write_text("import billing, fencelock, pytest\n" + code)
+                pathlib.Path(directory, "billing.py").write_text(BILLING)
                 self.assertIn("1 passed", self.python("-m", "pytest", cwd=directory))
             return
         if code.startswith("async with"):

@@ -22,11 +22,13 @@ A player reads lines of fields with tabs between them, and answers each with one
     begin | commit                    in the driver's own way
     example NUMBER KEY JSON           runs that example of the page: compiled in, or from its text. In the retry
                                       loop, each function of the application is a work, and the lock's key is "held"
+    kit                               answers the SHA-256 of the package's kit for the store
     habits KEY                        runs the checks that only this language needs
 
 An outcome is "ok", "thrown", "lost", "lost after commit", "invalid FIELD", "fence REASON", or "error TEXT".
 """
 import contextlib
+import hashlib
 import json
 import os
 import subprocess
@@ -38,7 +40,7 @@ import cases
 import claim_cases
 import databases
 import page
-from rig import Bed, Redis, within
+from rig import Bed, Redis, tool, within
 
 PG, MY, LITE = ("postgresql",), ("mysql",), ("sqlite",)
 ALL = PG + MY + LITE
@@ -122,6 +124,10 @@ class Driver(cases.Steps, unittest.TestCase):
 
 
 class Habits:
+    def test_the_package_has_the_kit_of_the_tool(self):  # Go's is a copy in clients/go/kits
+        kit = tool("fence", self.database.name, "--no-delimiter").stdout
+        self.expect(hashlib.sha256(kit.encode()).hexdigest(), "kit")
+
     def test_the_habits_of_the_language(self):
         self.expect("ok", "habits", "a")
 

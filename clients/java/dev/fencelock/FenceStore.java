@@ -2,6 +2,8 @@ package dev.fencelock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -68,6 +70,15 @@ public enum FenceStore {
         this.noKit = noKit;
         this.ended = ended;
         this.blocked = blocked;
+    }
+
+    /** The fence's SQL for a migration, as from {@code fencelock fence STORE --no-delimiter}. It has several statements. */
+    public String kit() {
+        try (var file = FenceStore.class.getResourceAsStream(name().toLowerCase(Locale.ROOT) + ".sql")) {
+            return new String(file.readAllBytes(), UTF_8).replaceAll("(?m)^DELIMITER .*\n", "").replace(" //\n", ";\n");
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
     }
 
     static FenceStore of(Connection connection) throws SQLException {

@@ -8,19 +8,34 @@ import java.io.UncheckedIOException;
 import java.nio.file.Path;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** A throw-away node for an application's tests. It runs {@code fencelock}, from FENCELOCK_BIN or else PATH. */
+/**
+ * A throw-away node for an application's tests. It runs {@code fencelock}, from FENCELOCK_BIN or else PATH. With
+ * FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
+ */
 public final class TestNode implements AutoCloseable {
     private final ReentrantLock guard = new ReentrantLock();
+    /** One of the two is null. */
     private final Process process;
+    private final RunningNode running;
     private final String endpoints;
 
     private TestNode(Process process) throws IOException {
         this.process = process;
+        running = null;
         endpoints = readLine();
+    }
+
+    private TestNode(String endpoints) {
+        this.endpoints = endpoints;
+        process = null;
+        running = new RunningNode(endpoints);
     }
 
     /** Returns when the node grants locks. */
     public static TestNode start() {
+        String given = System.getenv().getOrDefault("FENCELOCK_TEST_NODE", "");
+        if (!given.isEmpty())
+            return new TestNode(given);
         String tool = Path.of(System.getenv().getOrDefault("FENCELOCK_BIN", ""), "fencelock").toString();
         try {
             return new TestNode(new ProcessBuilder(tool, "test-node").start());
@@ -52,6 +67,10 @@ public final class TestNode implements AutoCloseable {
     /** Stops the node and deletes its data, as the end of this process does. */
     @Override
     public void close() {
+        if (running != null) {
+            running.client.close();
+            return;
+        }
         process.destroy();
         process.onExit().join();
     }
@@ -59,6 +78,10 @@ public final class TestNode implements AutoCloseable {
     private void send(String verb, String name) {
         if (text(name, "name").contains("\n") || name.contains("\r"))
             throw new InvalidArgument("name", "name must not contain a line break");
+        if (running != null) {
+            running.send(verb, name);
+            return;
+        }
         guard.lock();
         try {
             process.outputWriter(UTF_8).append(verb + " " + name + "\n").flush();

@@ -4,6 +4,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -118,6 +119,9 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 		err = tx.Commit()
 	case "example":
 		err = example(ctx, fields[0], clients[fields[1]], locks[fields[1]].(*fencelock.Lock))
+	case "kit":
+		answer, err = fencelock.Kit(fencelock.Store(store))
+		answer = fmt.Sprintf("%x", sha256.Sum256([]byte(answer)))
 	case "habits":
 		err = habits(ctx, locks[fields[0]])
 	default:

@@ -3,11 +3,13 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.security.MessageDigest;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -99,6 +101,10 @@ public class Player {
                 connection.commit();
             }
             case "example" -> example(fields[1], clients.get(fields[2]), locks.get(fields[2]));
+            case "kit" -> {
+                byte[] kit = store.kit().getBytes(StandardCharsets.UTF_8);
+                return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(kit));
+            }
             case "habits" -> {
                 theWorkCannotCommit();
                 workThatIgnoresItsConnectionWarns();

@@ -1,11 +1,12 @@
 "use strict";
 // The player for Node.js: see ../play.py. It stays synchronous as long as the driver does.
+const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const Sqlite = require("better-sqlite3");
 const makeKnex = require("knex");
 const mysql = require("mysql2");
 const pg = require("pg");
-const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced } = require("fencelock");
+const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced, kit } = require("fencelock");
 const checkHabits = require("./habits");
 
 const MODES = {
@@ -93,6 +94,7 @@ const commands = {
     };
     return new Function(...Object.keys(names), `return (async () => { ${code} })()`)(...Object.values(names));
   },
+  kit: () => createHash("sha256").update(kit(store)).digest("hex"),
   habits: (_, key) => checkHabits(driver, database, locks[key]),
 };
 

@@ -1,6 +1,7 @@
 """The player for Python: see ../play.py."""
 import ast
 import contextlib
+import hashlib
 import json
 import sys
 import traceback
@@ -140,6 +141,9 @@ class Player:
         finish(eval(code, names))
         if "pay" in names:  # a view
             self.driver.transact(lambda: names["pay"](None))
+
+    def kit(self):
+        return hashlib.sha256(fencelock.kit(self.store).encode()).hexdigest()
 
     def habits(self, key):
         habits.check(self.name, self.driver, self.locks[key])

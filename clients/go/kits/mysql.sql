@@ -1,0 +1,402 @@
+-- Fencelock's fence for MariaDB (10.5 and later) and MySQL (8 and later), on InnoDB. The database
+-- stores the highest token that it has seen for each resource, and rejects lower ones. Load this
+-- file into each database, with the server's own client. Loading it again keeps tokens and rights:
+--
+--     fencelock fence mysql | mariadb payouts
+--
+-- In the transaction of every protected write:
+--
+--     START TRANSACTION;
+--     CALL fencelock_claim('invoice/INV-55102', 417);   -- before the first read
+--     SELECT ... FOR UPDATE;  UPDATE ... ;
+--     COMMIT;
+--
+-- fencelock_claim() stores the token before anything is read, so a stale writer is rejected even
+-- when the new holder has not written yet. Later transactions of the same holder can use
+-- fencelock_check() instead. Both lock the resource's fence row until the transaction ends, so that
+-- no newer claim can succeed between the check and the commit. With autocommit they protect
+-- nothing. Both also change the row: Galera and Group Replication do not share locks between
+-- servers, but of two transactions that change one row they commit only one.
+--
+-- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. So claim or
+-- check before any SELECT: otherwise you may not see what the previous holder committed. Where that
+-- is not certain, use fencelock_join(), which fails in that case.
+--
+-- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
+-- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
+--
+-- The procedures run with the rights of the user who loaded this file. Applications need EXECUTE on
+-- them and no right on the table, so that they cannot lower a token: GRANT EXECUTE ON PROCEDURE
+-- payouts.fencelock_claim TO app;
+
+-- A procedure keeps the mode in which it was created. In a strict mode, the trial conversions of
+-- fencelock_alias() would be errors.
+SET @fencelock_sql_mode = @@sql_mode, sql_mode = 'NO_ENGINE_SUBSTITUTION';
+
+-- Binary, so that resource names are compared byte by byte: 'a' and 'A' are different resources.
+CREATE TABLE IF NOT EXISTS fencelock_fence (
+    resource   VARBINARY(512)  NOT NULL PRIMARY KEY,
+    token      BIGINT          NOT NULL CHECK (token > 0),
+    claimed_at TIMESTAMP       NOT NULL DEFAULT CURRENT_TIMESTAMP
+) ENGINE = InnoDB;
+
+DELIMITER //
+
+-- ---- Loading over an earlier version ----
+
+-- MariaDB replaces a procedure and keeps its grants. MySQL can only drop it, and its grants with it.
+-- So only MySQL runs the comments that begin with !80000, and only MariaDB those with M!.
+-- DO 0 stands in for an empty statement, which a driver cannot send among others.
+DROP PROCEDURE IF EXISTS fencelock_restore_grants //
+CREATE PROCEDURE fencelock_restore_grants() SQL SECURITY INVOKER
+BEGIN
+    DECLARE i INT DEFAULT 0;
+
+    WHILE i < JSON_LENGTH(@fencelock_grants) DO
+        SET @fencelock_grant = JSON_UNQUOTE(JSON_EXTRACT(@fencelock_grants, CONCAT('$[', i, ']')));
+        PREPARE fencelock_grant FROM @fencelock_grant;
+        EXECUTE fencelock_grant;
+        DEALLOCATE PREPARE fencelock_grant;
+        SET i = i + 1;
+    END WHILE;
+END //
+
+DROP PROCEDURE IF EXISTS fencelock_save_grants //
+CREATE PROCEDURE fencelock_save_grants() SQL SECURITY INVOKER
+BEGIN
+    DECLARE EXIT HANDLER FOR SQLSTATE '42000' -- access denied
+        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+            'fencelock: cannot keep grants on the procedures; load as an administrator, or first SET @fencelock_drop_grants = 1';
+
+    SET @fencelock_grants = NULL;
+    IF @fencelock_drop_grants IS NOT TRUE AND EXISTS (SELECT 1 FROM information_schema.routines
+            WHERE routine_schema = DATABASE() AND routine_name = 'fencelock_claim') THEN
+        SELECT JSON_ARRAYAGG(CONCAT(
+                'GRANT ', REPLACE(Proc_priv, 'Grant', 'GRANT OPTION'), ' ON PROCEDURE ', Routine_name,
+                ' TO ', QUOTE(User), '@', QUOTE(Host)))
+            INTO @fencelock_grants FROM mysql.procs_priv
+            WHERE Db = DATABASE() AND Routine_type = 'PROCEDURE' AND Proc_priv <> ''
+                -- Grants outlive DROP DATABASE, and cannot be given again without their procedure.
+                AND Routine_name IN (SELECT kit.routine_name FROM information_schema.routines kit
+                    WHERE kit.routine_schema = DATABASE() AND kit.routine_name IN (
+                        'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared',
+                        'fencelock_join'));
+        CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
+    END IF;
+END //
+/*!80000 CALL fencelock_save_grants() */ /*M! DO 0 */ //
+DROP PROCEDURE fencelock_save_grants //
+
+DROP PROCEDURE IF EXISTS fencelock_upgrade //
+CREATE PROCEDURE fencelock_upgrade() SQL SECURITY INVOKER
+BEGIN
+    IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE()
+                   AND table_name = 'fencelock_fence' AND column_name = 'checks') THEN
+        -- Release 0.1.0 stored no aliases. Add those of latin1; a claim or check adds the others.
+        INSERT INTO fencelock_fence (resource, token)
+            SELECT CONVERT(CONVERT(earlier.resource USING latin1) USING utf8mb4), earlier.token
+            FROM fencelock_fence earlier
+            WHERE NOT CAST(CONVERT(earlier.resource USING utf8mb4) AS BINARY) <=> earlier.resource
+                AND LENGTH(CONVERT(CONVERT(earlier.resource USING latin1) USING utf8mb4)) <= 512
+            ON DUPLICATE KEY UPDATE token = GREATEST(fencelock_fence.token, earlier.token);
+        ALTER TABLE fencelock_fence ADD COLUMN checks BIGINT UNSIGNED NOT NULL DEFAULT 0;
+    END IF;
+END //
+CALL fencelock_upgrade() //
+DROP PROCEDURE fencelock_upgrade //
+
+-- ---- The fence ----
+
+-- CONVERT takes no variable, and a trigger may not run dynamic SQL.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_decode */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_decode(
+    bytes VARBINARY(512), encoding VARBINARY(64), OUT decoded TEXT CHARACTER SET utf8mb4) SQL SECURITY DEFINER
+BEGIN
+    DECLARE CONTINUE HANDLER FOR SQLWARNING SET decoded = NULL;
+
+    CASE encoding
+        WHEN 'armscii8' THEN SET decoded = CONVERT(bytes USING armscii8);
+        WHEN 'big5' THEN SET decoded = CONVERT(bytes USING big5);
+        WHEN 'cp1250' THEN SET decoded = CONVERT(bytes USING cp1250);
+        WHEN 'cp1251' THEN SET decoded = CONVERT(bytes USING cp1251);
+        WHEN 'cp1256' THEN SET decoded = CONVERT(bytes USING cp1256);
+        WHEN 'cp1257' THEN SET decoded = CONVERT(bytes USING cp1257);
+        WHEN 'cp850' THEN SET decoded = CONVERT(bytes USING cp850);
+        WHEN 'cp852' THEN SET decoded = CONVERT(bytes USING cp852);
+        WHEN 'cp866' THEN SET decoded = CONVERT(bytes USING cp866);
+        WHEN 'cp932' THEN SET decoded = CONVERT(bytes USING cp932);
+        WHEN 'dec8' THEN SET decoded = CONVERT(bytes USING dec8);
+        WHEN 'eucjpms' THEN SET decoded = CONVERT(bytes USING eucjpms);
+        WHEN 'euckr' THEN SET decoded = CONVERT(bytes USING euckr);
+        WHEN 'gb2312' THEN SET decoded = CONVERT(bytes USING gb2312);
+        WHEN 'gbk' THEN SET decoded = CONVERT(bytes USING gbk);
+        WHEN 'geostd8' THEN SET decoded = CONVERT(bytes USING geostd8);
+        WHEN 'greek' THEN SET decoded = CONVERT(bytes USING greek);
+        WHEN 'hebrew' THEN SET decoded = CONVERT(bytes USING hebrew);
+        WHEN 'hp8' THEN SET decoded = CONVERT(bytes USING hp8);
+        WHEN 'keybcs2' THEN SET decoded = CONVERT(bytes USING keybcs2);
+        WHEN 'koi8r' THEN SET decoded = CONVERT(bytes USING koi8r);
+        WHEN 'koi8u' THEN SET decoded = CONVERT(bytes USING koi8u);
+        WHEN 'latin1' THEN SET decoded = CONVERT(bytes USING latin1);
+        WHEN 'latin2' THEN SET decoded = CONVERT(bytes USING latin2);
+        WHEN 'latin5' THEN SET decoded = CONVERT(bytes USING latin5);
+        WHEN 'latin7' THEN SET decoded = CONVERT(bytes USING latin7);
+        WHEN 'macce' THEN SET decoded = CONVERT(bytes USING macce);
+        WHEN 'macroman' THEN SET decoded = CONVERT(bytes USING macroman);
+        WHEN 'sjis' THEN SET decoded = CONVERT(bytes USING sjis);
+        WHEN 'tis620' THEN SET decoded = CONVERT(bytes USING tis620);
+        WHEN 'ujis' THEN SET decoded = CONVERT(bytes USING ujis);
+        /*!80000 WHEN 'gb18030' THEN SET decoded = CONVERT(bytes USING gb18030) */ /*M! WHEN '' THEN DO 0 */;
+        ELSE SET decoded = NULL;
+    END CASE;
+END //
+
+-- A resource is bytes, such as a binary UUID, and its row has exactly that key. If the bytes are text
+-- in another character set than UTF-8, the resource has a second row, which all holders share: its
+-- alias, the same text in UTF-8. The higher token of the two counts. NULL: there is no alias.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_alias */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_alias(
+    bytes VARBINARY(512), OUT the_alias BLOB) SQL SECURITY DEFINER
+BEGIN
+    -- Of the variables that SET NAMES sets, a procedure sees only this one as its caller does.
+    DECLARE encoding VARBINARY(64) DEFAULT NULLIF(@@character_set_results, '');
+    DECLARE decoded TEXT CHARACTER SET utf8mb4;
+    DECLARE CONTINUE HANDLER FOR SQLWARNING BEGIN END;
+
+    SET decoded = CONVERT(bytes USING utf8mb4);
+    IF CAST(decoded AS BINARY) <=> bytes THEN
+        -- A client without a locale, as under cron, declares latin1 and sends UTF-8.
+        SET encoding = NULLIF(encoding, 'latin1');
+    ELSEIF encoding LIKE 'utf8%' THEN -- not the client's text, but perhaps that of a column
+        SET encoding = @@character_set_database;
+    ELSEIF encoding IS NULL OR encoding = 'binary' THEN -- some drivers convert results themselves
+        SET encoding = IF(@@character_set_database LIKE 'utf8%', 'latin1', @@character_set_database);
+    END IF;
+    IF encoding NOT LIKE 'utf8%' THEN
+        CALL fencelock_decode(bytes, encoding, decoded);
+        SET the_alias = decoded;
+    END IF;
+    -- A byte without a character becomes a question mark, which would join different resources.
+    IF the_alias = bytes OR LENGTH(the_alias) > 512
+        OR LENGTH(the_alias) - LENGTH(REPLACE(the_alias, '?', ''))
+            > LENGTH(bytes) - LENGTH(REPLACE(bytes, '?', '')) THEN
+        SET the_alias = NULL;
+    END IF;
+END //
+
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse(
+    token BIGINT, seen BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE message VARCHAR(128) DEFAULT
+        CONCAT('fencelock: token ', token, ' is stale: ', seen, ' has been seen; acquire the lock again');
+
+    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32001, MESSAGE_TEXT = message;
+END //
+
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_row(
+    the_key VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE seen BIGINT;
+
+    -- One statement inserts the row, or locks and updates it. It waits for a concurrent insert of
+    -- the same row.
+    INSERT INTO fencelock_fence (resource, token) VALUES (the_key, new_token)
+        ON DUPLICATE KEY UPDATE
+            checks = checks + (token <= new_token),
+            claimed_at = IF(token < new_token, CURRENT_TIMESTAMP, claimed_at),
+            token = GREATEST(token, new_token);
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key FOR UPDATE;
+    IF seen > new_token THEN
+        CALL fencelock_refuse(new_token, seen);
+    END IF;
+END //
+
+-- Stores `new_token` for the resource, or fails if a higher token has been seen.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
+    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+
+    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
+    END IF;
+    CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_claim_row(the_resource, new_token);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_claim_row(the_alias, new_token);
+    END IF;
+END //
+
+-- Not an error: a program may only ask whether its token is current. A savepoint lasts exactly where
+-- row locks do: in a transaction, and in a trigger.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_warn_of_autocommit */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_warn_of_autocommit() SQL SECURITY DEFINER
+BEGIN
+    DECLARE has_committed BOOLEAN DEFAULT FALSE;
+    DECLARE CONTINUE HANDLER FOR 1305 SET has_committed = TRUE;
+
+    IF @@autocommit /*M! AND NOT @@in_transaction */ THEN
+        SAVEPOINT fencelock_probe;
+        RELEASE SAVEPOINT fencelock_probe;
+    END IF;
+    IF has_committed THEN
+        SIGNAL SQLSTATE '01000' SET MYSQL_ERRNO = 32006,
+            MESSAGE_TEXT = 'fencelock: a check outside a transaction protects nothing; START TRANSACTION first';
+    END IF;
+END //
+
+-- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
+-- transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+    DECLARE seen BIGINT;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    CALL fencelock_alias(the_resource, the_alias);
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
+    IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
+        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
+    END IF;
+    IF seen > own_token THEN
+        CALL fencelock_refuse(own_token, seen);
+    END IF;
+    IF seen IS NULL OR own_token IS NULL OR seen < own_token THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
+            MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
+    END IF;
+    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_claim_row(the_alias, own_token);
+    END IF;
+    CALL fencelock_warn_of_autocommit();
+END //
+
+-- A reader's row lock stops only the claims on its own server. Fails if others can take claims,
+-- unless the session promises that all holders use this one: SET @fencelock_one_server = 1.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_one_server */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_one_server() SQL SECURITY DEFINER
+BEGIN
+    DECLARE switched_on VARBINARY(255);
+
+    /*M! SELECT GROUP_CONCAT(LOWER(variable_name)) INTO switched_on FROM information_schema.global_variables
+        WHERE variable_name IN ('tx_read_only', 'transaction_read_only', 'wsrep_on') AND variable_value = 'ON' */
+    /*!80000 SET switched_on = IF(@@global.transaction_read_only, 'transaction_read_only', NULL) */;
+    IF CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only OR switched_on LIKE '%read_only%' THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32005,
+            MESSAGE_TEXT = 'fencelock: a shared check cannot protect a read-only replica; use the primary';
+    END IF;
+    IF @fencelock_one_server IS NOT TRUE AND (switched_on LIKE '%wsrep_on%'
+        /*!80000 OR EXISTS (SELECT 1 FROM performance_schema.global_variables
+            WHERE variable_name = 'group_replication_single_primary_mode' AND variable_value = 'OFF'
+                OR variable_name = 'wsrep_provider' AND variable_value <> 'none') */) THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32005, MESSAGE_TEXT =
+            'fencelock: a shared check cannot protect with several writable servers; lock exclusively and claim';
+    END IF;
+END //
+
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
+    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE seen BIGINT;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    SAVEPOINT fencelock_reader;
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
+    -- Without a row, InnoDB has locked the gap, where first claims of other resources insert theirs.
+    -- The rollback frees the gap if the transaction used no table before. A plain SELECT would lock
+    -- no gap, but it would miss a claim that is not in its snapshot.
+    IF seen IS NULL THEN
+        BEGIN
+            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
+            ROLLBACK TO SAVEPOINT fencelock_reader;
+        END;
+    END IF;
+    IF seen > own_token THEN
+        CALL fencelock_refuse(own_token, seen);
+    END IF;
+END //
+
+-- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
+-- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+
+    IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a check needs a resource and a token above 0';
+    END IF;
+    CALL fencelock_require_one_server();
+    CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_share_row(the_resource, own_token);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_share_row(the_alias, own_token);
+    END IF;
+    CALL fencelock_warn_of_autocommit();
+END //
+
+-- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
+-- claim. No lock name has the byte between the name and the slot.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_slot */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_slot(
+    the_resource VARBINARY(512), the_slot BIGINT, new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_key BLOB DEFAULT CONCAT(the_resource, X'1F', the_slot);
+
+    IF the_key IS NULL OR the_slot < 0 OR LENGTH(the_key) > 512 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
+    END IF;
+    CALL fencelock_check_shared(the_resource, new_token);
+    CALL fencelock_claim(the_key, new_token);
+END //
+
+-- A claim or shared check in a transaction that may have read. Fails if its snapshot lacks the last
+-- transaction of a holder. Each of those changes `checks`, and only a locking read is current.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
+    the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
+BEGIN
+    DECLARE latest, visible BIGINT UNSIGNED;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    IF is_shared THEN
+        CALL fencelock_check_shared(the_resource, own_token);
+    ELSEIF the_resource IS NOT NULL AND own_token > 0 THEN -- locks the row, and leaves its version
+        INSERT INTO fencelock_fence (resource, token) VALUES (the_resource, own_token)
+            ON DUPLICATE KEY UPDATE checks = checks;
+    END IF;
+    SAVEPOINT fencelock_reader;
+    SELECT checks INTO latest FROM fencelock_fence WHERE resource = the_resource LOCK IN SHARE MODE;
+    IF latest IS NULL THEN
+        BEGIN -- frees the gap, as in fencelock_share_row()
+            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END;
+            ROLLBACK TO SAVEPOINT fencelock_reader;
+        END;
+    ELSE
+        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_resource;
+    END IF;
+    IF is_shared IS NOT TRUE THEN
+        CALL fencelock_claim(the_resource, own_token);
+    END IF;
+    IF NOT latest <=> visible THEN
+        SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 32007, MESSAGE_TEXT =
+            'fencelock: a holder has committed since this transaction first read; repeat the transaction';
+    END IF;
+END //
+
+DELIMITER ;
+
+CALL fencelock_restore_grants();
+DROP PROCEDURE fencelock_restore_grants;
+SET sql_mode = @fencelock_sql_mode;

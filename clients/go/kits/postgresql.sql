@@ -1,0 +1,331 @@
+-- Fencelock's fence for PostgreSQL (12 and later). The database stores the highest token that it
+-- has seen for each resource, and rejects lower ones. Load this file into each database. Loading it
+-- again keeps tokens and rights:
+--
+--     fencelock fence postgresql | psql -1 -v ON_ERROR_STOP=1 -f - payouts
+--
+-- In the transaction of every protected write:
+--
+--     BEGIN;
+--     SELECT fencelock.claim('invoice/INV-55102', 417);   -- before the first read
+--     SELECT ... ;  UPDATE ... ;
+--     COMMIT;
+--
+-- claim() stores the token before anything is read, so a stale writer is rejected even when the new
+-- holder has not written yet. Later transactions of the same holder can use check() instead. Both
+-- update the resource's fence row, which stays locked until the transaction ends, so that no newer
+-- claim can succeed between the check and the commit. The update, and not only the lock, makes this
+-- work at every isolation level: a claim that waited with an older snapshot fails with "could not
+-- serialize access" (SQLSTATE 40001), and its transaction must be repeated. Without the update it
+-- would continue, and not see what the previous holder committed.
+--
+-- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE FL001 and
+-- changes nothing. guard() is a trigger that rejects writes without a check.
+--
+-- The functions run with the rights of their owner. Applications need USAGE on the schema and no
+-- right on the table, so that they cannot lower a token: GRANT USAGE ON SCHEMA fencelock TO
+-- payouts;
+
+CREATE SCHEMA IF NOT EXISTS fencelock;
+
+CREATE TABLE IF NOT EXISTS fencelock.fence (
+    resource   text        PRIMARY KEY,
+    token      bigint      NOT NULL CHECK (token > 0),
+    claimed_at timestamptz NOT NULL DEFAULT now(),
+    checked_in bigint      NOT NULL DEFAULT txid_current() -- the transaction that claimed or checked last
+);
+
+-- When that transaction began. Its number alone is not enough: after a dump and restore, the new
+-- server uses the same numbers again. ADD COLUMN IF NOT EXISTS would lock the table at every load.
+DO $$
+BEGIN
+    PERFORM FROM pg_attribute WHERE attrelid = 'fencelock.fence'::regclass AND attname = 'checked_at';
+    IF NOT FOUND THEN
+        ALTER TABLE fencelock.fence ADD COLUMN checked_at timestamptz NOT NULL DEFAULT now();
+    END IF;
+END
+$$;
+
+-- Has only the rows of claim_slot(), by their name.
+DO $$
+BEGIN
+    IF to_regclass('fencelock.fence_slots') IS NULL THEN
+        CREATE INDEX fence_slots ON fencelock.fence (split_part(resource, chr(31), 1))
+            WHERE resource ~ (chr(31) || '[0-9]+$');
+    END IF;
+END
+$$;
+
+COMMENT ON TABLE fencelock.fence IS
+    'The highest fencing token seen for each resource. Never delete a row while an old holder may still write.';
+
+-- Fails with FL001.
+CREATE OR REPLACE FUNCTION fencelock.refuse(resource text, token bigint, seen bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE EXCEPTION 'fencelock: token % for "%" is stale: % has been seen', token, resource, seen
+        USING ERRCODE = 'FL001',
+              HINT = 'Another client holds the lock now. Do not repeat the write: acquire the lock again first.';
+END
+$$;
+
+-- Fails with FL001 if a slot of the resource has a higher token. Sees only committed permits.
+CREATE OR REPLACE FUNCTION fencelock.refuse_after_permit(resource text, token bigint) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = off AS $$ -- a scan would make serializable claims conflict
+BEGIN
+    IF strpos(resource, chr(31)) > 0 THEN -- a slot has no slots
+        RETURN;
+    END IF;
+    PERFORM fencelock.refuse($1, $2, f.token) FROM fencelock.fence f
+        WHERE split_part(f.resource, chr(31), 1) = $1 AND f.resource ~ (chr(31) || '[0-9]+$') AND f.token > $2;
+END
+$$;
+
+GRANT EXECUTE ON FUNCTION fencelock.refuse_after_permit TO PUBLIC; -- claim() may have another owner
+
+-- Stores `token` for the resource, or fails if a higher token has been seen. Returns the previous
+-- token (NULL: none).
+CREATE OR REPLACE FUNCTION fencelock.claim(resource text, token bigint) RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    before bigint;
+BEGIN
+    IF token IS NULL OR token <= 0 OR resource IS NULL THEN
+        RAISE EXCEPTION 'fencelock: claim() needs a resource and a token above 0'
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    -- Waits for a concurrent insert of the same row.
+    INSERT INTO fencelock.fence AS f (resource, token) VALUES (claim.resource, claim.token)
+        ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING;
+    IF FOUND THEN
+        PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
+        RETURN NULL;
+    END IF;
+    SELECT f.token INTO before FROM fencelock.fence f WHERE f.resource = claim.resource FOR UPDATE;
+    IF before IS NULL THEN -- the row was just deleted, and with it the highest token: accept nothing
+        RAISE EXCEPTION 'fencelock: the fence row of "%" was deleted concurrently', claim.resource
+            USING ERRCODE = 'serialization_failure', HINT = 'Repeat the transaction.';
+    END IF;
+    IF before > claim.token THEN
+        PERFORM fencelock.refuse(claim.resource, claim.token, before);
+    END IF;
+    PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
+    UPDATE fencelock.fence f
+        SET token = claim.token, checked_in = txid_current(), checked_at = now(),
+            claimed_at = CASE WHEN f.token < claim.token THEN now() ELSE f.claimed_at END
+        WHERE f.resource = claim.resource;
+    RETURN before;
+END
+$$;
+
+-- Fails unless `token` was claimed and is still the highest. The fence row stays locked until the
+-- transaction ends.
+CREATE OR REPLACE FUNCTION fencelock."check"(resource text, token bigint) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    UPDATE fencelock.fence f SET checked_in = txid_current(), checked_at = now()
+        WHERE f.resource = "check".resource AND f.token = "check".token;
+    IF FOUND THEN
+        PERFORM fencelock.refuse_after_permit("check".resource, "check".token);
+        RETURN;
+    END IF;
+    SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = "check".resource;
+    IF seen > "check".token THEN
+        PERFORM fencelock.refuse("check".resource, "check".token, seen);
+    END IF;
+    RAISE EXCEPTION 'fencelock: token % for "%" was not claimed', "check".token, "check".resource
+        USING ERRCODE = 'FL002', HINT = 'Call fencelock.claim(resource, token) before the first read.';
+END
+$$;
+
+-- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
+-- claims nothing, so that shared holders do not reject each other. If the resource was claimed
+-- before, new claims wait until this transaction ends.
+CREATE OR REPLACE FUNCTION fencelock.check_shared(resource text, token bigint) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    IF token IS NULL OR token <= 0 OR resource IS NULL THEN
+        RAISE EXCEPTION 'fencelock: check_shared() needs a resource and a token above 0'
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF current_setting('transaction_read_only')::boolean THEN
+        RAISE EXCEPTION 'fencelock: a shared check cannot protect a read-only transaction or a replica'
+            USING ERRCODE = 'read_only_sql_transaction',
+                  HINT = 'The check must lock the fence row: use BEGIN READ WRITE on the primary.';
+    END IF;
+    SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource FOR SHARE;
+    IF seen > check_shared.token THEN
+        PERFORM fencelock.refuse(check_shared.resource, check_shared.token, seen);
+    END IF;
+END
+$$;
+
+-- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
+-- claim. No lock name has the character between the name and the slot.
+CREATE OR REPLACE FUNCTION fencelock.claim_slot(resource text, slot bigint, token bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF slot IS NULL OR slot < 0 THEN
+        RAISE EXCEPTION 'fencelock: claim_slot() needs a slot from 0' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    PERFORM fencelock.check_shared(resource, token);
+    PERFORM fencelock.claim(resource || chr(31) || slot, token);
+END
+$$;
+
+-- Fails with FL003 unless this transaction has claimed or checked the resource.
+CREATE OR REPLACE FUNCTION fencelock.demand(resource text) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM 1 FROM fencelock.fence f
+        WHERE f.resource = demand.resource AND f.checked_in = txid_current() AND f.checked_at = now();
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'fencelock: write to "%" without a token check', demand.resource
+            USING ERRCODE = 'FL003',
+                  HINT = 'Call fencelock.check(resource, token) in the transaction of the write.';
+    END IF;
+END
+$$;
+
+-- The value of a column as text that is the same on every connection.
+CREATE OR REPLACE FUNCTION fencelock.row_key(guarded record, key_column text) RETURNS text
+LANGUAGE plpgsql SET TimeZone = 'UTC' SET DateStyle = 'ISO' SET IntervalStyle = 'postgres'
+    SET bytea_output = 'hex' SET extra_float_digits = 1 AS $$
+DECLARE
+    key text := to_jsonb(guarded) ->> key_column;
+BEGIN
+    IF key IS NULL THEN
+        RAISE EXCEPTION 'fencelock: the row has no resource: its column "%" is null or missing', key_column
+            USING ERRCODE = 'FL003';
+    END IF;
+    RETURN key;
+END
+$$;
+
+-- demand() for a row. `local_name` is the resource as this connection would write it, for example in
+-- its time zone. That name fences only holders with the same settings, so it counts only until
+-- somebody claims `resource`.
+CREATE OR REPLACE FUNCTION fencelock.demand_row(resource text, local_name text) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF local_name <> resource THEN
+        IF ARRAY(SELECT f.resource FROM fencelock.fence f
+                 WHERE f.resource IN (demand_row.resource, local_name)) = ARRAY[local_name] THEN
+            RAISE WARNING 'fencelock: the resource "%" depends on the settings of this connection', local_name
+                USING HINT = format('Claim "%s" instead.', resource);
+            resource := local_name;
+        END IF;
+    END IF;
+    PERFORM fencelock.demand(resource);
+END
+$$;
+
+-- PostgreSQL fires a statement trigger only for the table that the statement names, and passes row
+-- triggers on to partitions, but not with INHERITS. These tables lack a guard of their parent.
+CREATE OR REPLACE FUNCTION fencelock.unguarded_partitions()
+RETURNS TABLE (parent regclass, child regclass, guard oid) LANGUAGE sql STABLE AS $$
+    SELECT i.inhparent::regclass, i.inhrelid::regclass, t.oid
+    FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_trigger t ON t.tgrelid = i.inhparent
+    WHERE t.tgfoid = to_regprocedure('fencelock.guard()') AND t.tgenabled <> 'D'
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger c
+            WHERE (c.tgrelid, c.tgfoid, c.tgtype, c.tgargs) = (i.inhrelid, t.tgfoid, t.tgtype, t.tgargs))
+$$;
+
+-- A write that names the parent fires no statement trigger of `child`. Warns unless the parent or a
+-- row trigger demands the same resource.
+CREATE OR REPLACE FUNCTION fencelock.warn_of_unguarded_parent(child regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    parent regclass;
+BEGIN
+    SELECT i.inhparent INTO parent
+    FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_trigger t ON t.tgrelid = i.inhrelid
+    WHERE i.inhrelid = child AND t.tgfoid = to_regprocedure('fencelock.guard()') AND t.tgenabled <> 'D'
+        AND t.tgtype & 28 <> 0 -- INSERT, DELETE or UPDATE
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger c
+            WHERE (c.tgfoid, c.tgargs) = (t.tgfoid, t.tgargs)
+                AND (c.tgrelid = i.inhparent OR c.tgrelid = child AND c.tgtype & 1 = 1)); -- FOR EACH ROW
+    IF FOUND THEN
+        RAISE WARNING 'fencelock: writes through % bypass the guard of %', parent, child
+            USING HINT = format('Add the same guard to %s FOR EACH ROW.', child);
+    END IF;
+END
+$$;
+
+-- guard() calls these as the application, which may have been granted the other functions one by one.
+GRANT EXECUTE ON FUNCTION fencelock.row_key, fencelock.demand_row, fencelock.unguarded_partitions,
+    fencelock.warn_of_unguarded_parent TO PUBLIC;
+
+-- A trigger that rejects writes without a token check. One fence for a whole table:
+--
+--     CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON ledger
+--         FOR EACH STATEMENT EXECUTE FUNCTION fencelock.guard('ledger');
+--
+-- or one for each row, named by a prefix and a column (here invoice/INV-55102):
+--
+--     CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE ON invoice
+--         FOR EACH ROW EXECUTE FUNCTION fencelock.guard('invoice/', 'id');
+--
+-- The first form also works FOR EACH ROW, without TRUNCATE. Partitions inherit row triggers.
+CREATE OR REPLACE FUNCTION fencelock.guard() RETURNS trigger
+LANGUAGE plpgsql AS $$
+DECLARE
+    unguarded regclass;
+BEGIN
+    IF TG_LEVEL = 'STATEMENT' THEN
+        PERFORM fencelock.demand(TG_ARGV[0]);
+        PERFORM fencelock.warn_of_unguarded_parent(TG_RELID);
+        SELECT child INTO unguarded FROM fencelock.unguarded_partitions() WHERE parent = TG_RELID;
+        IF FOUND THEN
+            RAISE WARNING 'fencelock: partition % lacks the guard of %', unguarded, TG_RELID::regclass
+                USING HINT = 'Run SELECT fencelock.guard_partitions() as its owner.';
+        END IF;
+    ELSIF TG_NARGS = 1 THEN
+        PERFORM fencelock.demand(TG_ARGV[0]);
+    ELSE
+        IF TG_OP <> 'INSERT' THEN
+            PERFORM fencelock.demand_row(TG_ARGV[0] || fencelock.row_key(OLD, TG_ARGV[1]),
+                                         TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]));
+        END IF;
+        IF TG_OP <> 'DELETE' THEN
+            PERFORM fencelock.demand_row(TG_ARGV[0] || fencelock.row_key(NEW, TG_ARGV[1]),
+                                         TG_ARGV[0] || (to_jsonb(NEW) ->> TG_ARGV[1]));
+        END IF;
+    END IF;
+    IF TG_OP = 'DELETE' THEN
+        RETURN OLD;
+    END IF;
+    RETURN NEW;
+END
+$$;
+
+-- Copies each guard to all partitions and child tables, at any depth. Call it after you
+-- create a guard or a partition.
+CREATE OR REPLACE FUNCTION fencelock.guard_partitions() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    missing record;
+    failed regclass[] := '{}';
+BEGIN
+    LOOP
+        FOR missing IN SELECT * FROM fencelock.unguarded_partitions() WHERE child <> ALL (failed) LOOP
+            BEGIN
+                EXECUTE replace(pg_get_triggerdef(missing.guard),
+                                format(' ON %s ', missing.parent), format(' ON %s ', missing.child));
+            EXCEPTION WHEN insufficient_privilege OR duplicate_object OR wrong_object_type THEN
+                RAISE WARNING 'fencelock: cannot guard partition %: %', missing.child, SQLERRM;
+                failed := failed || missing.child;
+            END;
+        END LOOP;
+        EXIT WHEN NOT FOUND;
+    END LOOP;
+    PERFORM fencelock.warn_of_unguarded_parent(tgrelid) FROM pg_trigger
+        WHERE tgfoid = 'fencelock.guard()'::regprocedure GROUP BY tgrelid;
+END
+$$;
+
+DO $$ BEGIN PERFORM fencelock.guard_partitions(); END $$;
