@@ -50,7 +50,7 @@ var (
 		claim:       "CALL fencelock_claim(X'%x', %d)",
 		checkShared: "CALL fencelock_check_shared(X'%x', %d)",
 		setLimit: "SET @fencelock_wait = @@innodb_lock_wait_timeout, " +
-			"innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, %d)",
+			"innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, %d) AS UNSIGNED)",
 		restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
 		limitUnit:    time.Second,
 		stale:        []string{"Error 32001"},

@@ -44,7 +44,7 @@ const MYSQL = {
     return `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${hex(resource)}', ${token})`;
   },
   setLimit: (ms) => "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-    + `innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, ${Math.ceil(ms / 1000)})`,
+    + `innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, ${Math.ceil(ms / 1000)}) AS UNSIGNED)`,
   restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
   field: "errno", stale: ["32001"], noKit: ["1305"], ended: ["1305"], blocked: ["1205"],
 };

@@ -76,7 +76,9 @@ class FromGit(Case):
         output("go", "get", f"{module}/clients/go@{commit}", cwd=self.app, env=self.env)
         self.assertIn(commit[:12], (self.app / "go.mod").read_text())
         output("git", "-C", origin, "tag", "clients/go/v0.99.0", "release")
-        output("go", "get", f"{module}/clients/go@latest", cwd=self.app, env=self.env)
+        self.env["GOMODCACHE"] = self.directory()  # the first one has the repository without the tag
+        (self.app / "go.mod").write_text("module app\n")
+        output("go", "get", f"{module}/clients/go", cwd=self.app, env=self.env)
         self.assertIn("clients/go v0.99.0", (self.app / "go.mod").read_text())
         self.install_and_lock(["go", "build"], self.app / "app")
 

@@ -55,7 +55,7 @@ MYSQL = Store(
     claim="CALL fencelock_claim({resource}, {token:d})",
     check_shared="CALL fencelock_check_shared({resource}, {token:d})",
     set_limit="SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-              "innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, CEILING({ms} / 1000) DIV 1)",
+              "innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, CEILING({ms} / 1000)) AS UNSIGNED)",
     restore_limit="SET innodb_lock_wait_timeout = @fencelock_wait",
     code_of=lambda error: error.args and error.args[0],
     stale=("32001",), no_kit=("1305",), ended=("1305",), blocked=("1205",))

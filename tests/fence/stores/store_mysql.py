@@ -10,7 +10,7 @@ from pymysql.constants import CLIENT
 from fence import fence_mysql, mariadb
 from fence.stores import mysql_servers, texts
 from fence.stores.sql_suite import TABLES, SqlSuite
-from fence.stores.suite import NEW, OLD, invoices
+from fence.stores.suite import NEW, OLD, invoices, lock
 
 KIT = texts.kit("mysql.sql")
 LEVELS = ("READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
@@ -210,6 +210,18 @@ class Kit(MysqlSuite, unittest.TestCase):
 
 
 class SetUps(MysqlSuite, unittest.TestCase):
+    def test_the_limit_of_a_packages_claim_applies_and_is_undone(self):
+        import fencelock  # the other classes run without the package
+
+        paused, blocked = self.sides[:2]
+        for side in paused, blocked:
+            self.sql("BEGIN", on=side)
+        before = self.sql("SELECT @@innodb_lock_wait_timeout", on=blocked)
+        fencelock.claim(paused.cursor().execute, lock(5), "mysql")
+        with self.assertRaisesRegex(fencelock.FenceError, "cannot wait longer"):
+            fencelock.claim(blocked.cursor().execute, lock(6), "mysql", wait=0)
+        self.assertEqual(self.sql("SELECT @@innodb_lock_wait_timeout", on=blocked), before)
+
     dump_options = ()
 
     def test_it_holds_at_each_isolation_level(self):

@@ -154,7 +154,7 @@ public enum FenceStore {
     private String limitSql(long ms) {
         if (this == MYSQL)
             return "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-                + "innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, " + (ms + 999) / 1000 + ")";
+                + "innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, " + (ms + 999) / 1000 + ") AS UNSIGNED)";
         return "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
             + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END".formatted(ms);
     }
