@@ -82,7 +82,7 @@ async function testErrors(client, session) {
     ['a control character', 'Acquire', acquire({name: 'a\nb'}), 'name'],
     ['an unknown mode', 'Acquire', acquire({mode: 77}), 'mode'],
     ['permits without a count', 'Acquire', acquire({mode: 'COUNTED'}), 'limit'],
-    ['a wait of two days', 'Acquire', acquire({wait_ms: 172800000}), 'wait_ms'],
+    ['a wait of 31 days', 'Acquire', acquire({wait_ms: 31 * 86400000}), 'wait_ms'],
     ['a ttl of zero', 'CreateSession', {options: {ttl_ms: 0}}, 'ttl_ms'],
     ['a token of zero', 'Release', {session_id: session, name: 'x', token: 0}, 'token'],
   ];
