@@ -69,6 +69,13 @@ function count(value, name) {
   return Number(value);
 }
 
+/** The library reads 0 as no limit: a pool without permits would grant a lock.
+ * @param {unknown} value @param {string} name */
+function permits(value, name) {
+  if (count(value, name) === 0) throw new RangeError(`${name} must be at least 1: omit it for a lock without permits`);
+  return Number(value);
+}
+
 /** The library reads 0 as one permit, but refuses more than the limit. @param {unknown} value @param {string} name */
 function take(value, name) {
   return count(value, name) || 2 ** 32 - 1;
@@ -116,14 +123,15 @@ function options(given, call, checks) {
  */
 function members(names, defaults) {
   const list = [...names].map((each) => {
-    const { name, shared, permits } = typeof each === "object"
+    const { name, shared, permits: limit } = typeof each === "object"
       ? options(each, "each of names", { name: text, shared: flag, permits: count }) : { ...defaults, name: each };
-    return { name: text(name, "each of names"), shared, permits };
+    return { name: text(name, "each of names"), shared, permits: limit };
   });
   if (list.length === 0) throw new RangeError("names must not be an empty list");
   return list;
 }
 
 module.exports = {
-  text, file, endpoints, time, milliseconds, wait, lease, count, take, flag, listener, signal, options, members,
+  text, file, endpoints, time, milliseconds, wait, lease, count, permits, take, flag, listener, signal, options,
+  members,
 };

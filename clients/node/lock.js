@@ -10,7 +10,7 @@ const { MODES, errorAt, lossOf, membersOf } = require("./values");
 const { WorkRecord, recordOf } = require("./work-record");
 
 const OPTIONS = {
-  wait: check.wait, shared: check.flag, permits: check.count, fast: check.flag, maxHold: check.milliseconds,
+  wait: check.wait, shared: check.flag, permits: check.permits, fast: check.flag, maxHold: check.milliseconds,
   minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
   leaseId: check.text, newestOnly: check.flag, take: check.take,
 };

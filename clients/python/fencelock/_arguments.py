@@ -17,6 +17,13 @@ Seconds = Union[float, timedelta]
 UINT32_MAX = 2 ** 32 - 1
 
 
+class _Default(int):
+    """Equal to its number, but not the object that a caller passes."""
+
+
+NO_PERMITS: int = _Default(0)
+
+
 def wrong_type(value: object, field: str, expected: str) -> InvalidType:
     """Does not show the value, which may be a secret."""
     return InvalidType(f"{field} must be {expected}, not {type(value).__name__}", field=field)
@@ -55,6 +62,14 @@ def count(value: Any, field: str) -> int:
     if not 0 <= number <= UINT32_MAX:
         raise InvalidArgument(f"{field} must be 0 to {UINT32_MAX}, not {number}", field=field)
     return number
+
+
+def pool_size(value: int) -> int:
+    """0 is the default that the signature shows, so it is no error. But the caller may mean a pool that is drained."""
+    if count(value, "permits") == 0 and value is not NO_PERMITS:
+        warnings.warn("permits=0 does not mean an empty pool: this lock has no permits and no slot. "
+                      "Omit `permits` for such a lock", RuntimeWarning, stacklevel=3)
+    return count(value, "permits")
 
 
 def taken_permits(value: Optional[int]) -> int:

@@ -8,7 +8,7 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 
 from . import _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
-from ._arguments import lease_milliseconds, member_list, native_mode, taken_permits
+from ._arguments import NO_PERMITS, lease_milliseconds, member_list, native_mode, pool_size, taken_permits
 from ._call import Call
 from ._connection import Connection
 from ._decorator import F, decorate, name_from_arguments
@@ -79,7 +79,7 @@ class Client(Closable):
         """Why the state is "disconnected"."""
         return self._connection.error if self.state == "disconnected" else None
 
-    def lock(self, name: str, *, wait: Optional[Seconds] = 0, shared: bool = False, permits: int = 0,
+    def lock(self, name: str, *, wait: Optional[Seconds] = 0, shared: bool = False, permits: int = NO_PERMITS,
              fast: bool = False, max_hold: Seconds = 0, min_hold: Seconds = 0,
              on_lost: Optional[Callable[[LostCause], object]] = None,
              on_waiter: Optional[Callable[[], object]] = None, value: Optional[str] = None,
@@ -105,7 +105,7 @@ class Client(Closable):
         """
         check_listeners(on_lost=on_lost, on_waiter=on_waiter)
         options = _native.AcquireOptions(
-            mode=native_mode(shared, permits), limit=count(permits, "permits"), take=taken_permits(take),
+            mode=native_mode(shared, permits), limit=pool_size(permits), take=taken_permits(take),
             tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
             min_hold_ms=milliseconds(min_hold, "min_hold"), value=optional_text(value, "value"),
             lease_ms=lease_milliseconds(lease), lease_id=optional_text(lease_id, "lease_id"),

@@ -281,6 +281,14 @@ class Threads(Strict):
         with self.assertWarnsRegex(RuntimeWarning, "has_waiter has no effect"):
             self.assertFalse(self.client.lock(self.name, lease=600).has_waiter)
 
+    def test_zero_permits_warn_unless_they_are_the_default(self):
+        for request in self.client.lock, lambda name, **options: self.client.lock_all([name], **options):
+            with self.assertWarnsRegex(RuntimeWarning, "permits=0 does not mean an empty pool"):
+                request(self.name, permits=0)
+            with warnings.catch_warnings():
+                warnings.simplefilter("error")
+                request(self.name)
+
     def test_a_fast_lock_without_redis_notices_a_waiter(self):
         with self.client.lock(self.name, fast=True) as hold:
             self.assertRaises(fencelock.LockTimeout, self.client.lock(self.name, wait=0.2).acquire)
