@@ -205,6 +205,7 @@ static void keep_terms(struct fl_machine *m, const struct fl_terms *terms, const
     extra =
         fl_extra_add(m, wait, terms->value, (struct fl_str){(const char *)parts.data, parts.len});
     extra->terms_hash = hash;
+    extra->waits_for_self = plan->n > 1 && plan->waits_for_self;
     extra->permits.n = fl_part_permits(plan->parts[plan->stop]);
     fl_buf_deinit(&parts);
 }

@@ -60,12 +60,14 @@ struct extra {
     struct permits permits;
     uint64_t terms_hash;     /* recognises a repeated request; 0: name, mode and limit do */
     fl_token set_token;      /* of the holds of a set */
+    uint64_t lost_name_hash; /* of a broken set; 0: several, or lost before format level 3 */
     struct fl_list reserved; /* of a waiting set: block.in_owner, in the order of names */
     uint32_t min_hold_ms;    /* of a hold */
     uint16_t value_len, parts_len;
-    bool is_follower; /* a hold of a set, but not its first: fl_claim_find() does not find it */
-    bool is_broken;   /* an operator has released another name of its set */
-    char bytes[];     /* the value; then, of a waiting set, all parts in byte order */
+    bool is_follower;    /* a hold of a set, but not its first: fl_claim_find() does not find it */
+    bool waits_for_self; /* of a waiting set, for the names that it has not reached */
+    bool is_broken;      /* an operator has released another name of its set */
+    char bytes[];        /* the value; then, of a waiting set, all parts in byte order */
 };
 
 /* The session whose holds left blocks. It stays until the last of them ends. */

@@ -220,13 +220,25 @@ static bool release(struct fl_machine *m, struct session *lease, const struct fl
 void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *command)
 {
     struct session *lease = fl_session_find(m, command->session);
-    bool is_released;
 
     if (lease == NULL)
         lease = lease_new(m, command);
-    is_released = may_use(lease, command) && !is_later_lease(m, lease, command->token) &&
-                  release(m, lease, command);
-    fl_machine_answer(m, command, is_released ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
+    if (!may_use(lease, command))
+        fl_machine_answer(m, command, FL_ANS_LEASE_NOT_FOUND);
+    else if (is_later_lease(m, lease, command->token))
+        fl_machine_answer_token(m, command, FL_ANS_LEASE_NOT_FOUND,
+                                lease->holds != 0 ? fl_claim_token(m, lease->holds) : 0);
+    else
+        fl_machine_answer(m, command,
+                          release(m, lease, command) ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
+}
+
+static bool may_have_lost(const struct fl_machine *m, fl_handle claim, struct fl_str name)
+{
+    const struct extra *extra = fl_extra(m, claim);
+
+    return fl_claim_is_broken(m, claim) &&
+           (extra->lost_name_hash == 0 || extra->lost_name_hash == fl_name_stable_hash(name));
 }
 
 static bool is_for_name(const struct fl_machine *m, fl_handle claim, struct fl_str name)
@@ -236,7 +248,7 @@ static bool is_for_name(const struct fl_machine *m, fl_handle claim, struct fl_s
     for (struct fl_part part; fl_part_next(&parts, &part);)
         if (fl_str_equal(part.name, name))
             return true;
-    return fl_claim_is_broken(m, claim) ||
+    return may_have_lost(m, claim, name) ||
            fl_str_equal(fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, claim)->lock)), name);
 }
 

@@ -235,7 +235,7 @@ struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_ses
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
                             uint64_t request_id);
 /* Whether this lease is known to be for other names than `name`. `ret_other` is then one of them,
- * or empty if the lease has ended. A broken set does not know the names that it has lost. */
+ * or empty if the lease has ended. A set that has lost several names lacks none. */
 bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id, struct fl_str name,
                             struct fl_str *ret_other);
 /* Whether a session or a lease has this ID, also a lease that has ended. */

@@ -54,6 +54,28 @@ static void load_slots(struct fl_machine *m, struct fl_reader *r, fl_handle lock
 
 /* --- Extras --- */
 
+enum { SET_WHOLE, SET_BROKEN, SET_LOST_ONE_NAME };
+
+static void save_loss(struct fl_buf *buf, const struct extra *extra)
+{
+    if (extra->lost_name_hash == 0) {
+        fl_buf_put_u8(buf, extra->is_broken ? SET_BROKEN : SET_WHOLE);
+        return;
+    }
+    fl_buf_put_u8(buf, SET_LOST_ONE_NAME);
+    fl_buf_put_u64(buf, extra->lost_name_hash);
+}
+
+static void load_loss(const struct fl_machine *m, struct fl_reader *r, struct extra *extra)
+{
+    uint8_t state = fl_reader_u8(r);
+
+    extra->is_broken = state != SET_WHOLE;
+    if (state == SET_LOST_ONE_NAME && m->level >= 3)
+        extra->lost_name_hash = fl_reader_u64(r);
+    r->failed |= state > SET_BROKEN && extra->lost_name_hash == 0;
+}
+
 void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle handle)
 {
     const struct claim *claim = fl_claim_at(m, handle);
@@ -63,6 +85,7 @@ void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle han
         .min_hold_ms = extra->min_hold_ms,
         .take = extra->permits.n,
         .newest_only = queue != NULL && queue->newest == handle,
+        .wait_for_self = extra->waits_for_self,
         .value = fl_extra_value(extra),
         .also = fl_extra_parts(extra),
     };
@@ -75,7 +98,7 @@ void fl_extra_save(const struct fl_machine *m, struct fl_buf *buf, fl_handle han
     fl_buf_put_varint(buf, extra->set_token);
     if (extra->set_token != 0) {
         fl_buf_put_u8(buf, extra->is_follower);
-        fl_buf_put_u8(buf, extra->is_broken);
+        save_loss(buf, extra);
     }
 }
 
@@ -90,14 +113,15 @@ static bool terms_fit(const struct fl_machine *m, const struct claim *claim, str
     if (terms.take != 0 && /* of this claim, which in a set need not be the first name */
         (claim->mode != FL_MODE_COUNTED || terms.take > fl_lock_queue_at(m, lock->queue)->limit))
         return false;
+    if (terms.wait_for_self && (m->level < 3 || terms.also.len == 0))
+        return false;
     if (terms.also.len != 0 &&
         (!claim->is_wait || !fl_part_next(&terms.also, &first) || terms.also.len == 0))
         return false;
     if (terms.newest_only && (!claim->is_wait || fl_lock_queue_at(m, lock->queue)->newest != 0))
         return false;
     terms.take = first.take;
-    return terms.lease_ms == 0 && !terms.wait_for_self &&
-           fl_terms_fault(first, 0, &terms, false, &why) == NULL;
+    return terms.lease_ms == 0 && fl_terms_fault(first, 0, &terms, false, &why) == NULL;
 }
 
 int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
@@ -113,6 +137,7 @@ int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
         return FL_E_MALFORMED;
     extra = fl_extra_add(m, handle, terms.value, terms.also);
     extra->min_hold_ms = terms.min_hold_ms;
+    extra->waits_for_self = terms.wait_for_self;
     extra->permits.n = terms.take != 0 ? terms.take : 1;
     extra->terms_hash = fl_reader_varint(r);
     if (terms.newest_only)
@@ -125,7 +150,7 @@ int fl_extra_load(struct fl_machine *m, struct fl_reader *r, fl_handle handle)
     if (set_token != 0) {
         fl_claim_join_set(m, handle, set_token, false); /* requests are not indexed yet */
         fl_codec_bool(&codec, &extra->is_follower);
-        fl_codec_bool(&codec, &extra->is_broken);
+        load_loss(m, r, extra);
     }
     return fl_reader_failed(r) ? FL_E_MALFORMED : FL_OK;
 }

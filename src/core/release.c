@@ -127,6 +127,16 @@ void fl_machine__release(struct fl_machine *m, const struct fl_command *command)
     }
 }
 
+static void break_set(struct fl_machine *m, fl_handle set, struct fl_str lost)
+{
+    for (; set != 0; set = fl_claim_follower(m, set)) {
+        struct extra *extra = fl_extra(m, set);
+
+        extra->lost_name_hash = m->level >= 3 && !extra->is_broken ? fl_name_stable_hash(lost) : 0;
+        extra->is_broken = true;
+    }
+}
+
 /* The other names of a set stay held: their holder may still be writing. */
 void fl_machine__force_release(struct fl_machine *m, const struct fl_command *command)
 {
@@ -137,8 +147,7 @@ void fl_machine__force_release(struct fl_machine *m, const struct fl_command *co
     struct block *block = lock != 0 && hold == 0 ? fl_block_find(m, lock, command->token) : NULL;
 
     if (hold != 0) {
-        for (; set != 0; set = fl_claim_follower(m, set))
-            fl_extra(m, set)->is_broken = true;
+        break_set(m, set, command->name);
         done.is_lease = fl_claim_session(m, fl_claim_at(m, hold))->is_lease;
         end_hold(m, hold, FL_CAUSE_FORCED, command);
     } else if (block != NULL) {

@@ -14,7 +14,7 @@ static void read_plan(const struct fl_machine *m, fl_handle wait, struct plan *p
     struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, wait)->lock));
     struct fl_str parts = fl_extra_parts(fl_extra(m, wait));
 
-    *plan = (struct plan){0};
+    *plan = (struct plan){.waits_for_self = fl_extra(m, wait)->waits_for_self};
     for (; plan->n < FL_TERMS_PARTS_MAX && fl_part_next(&parts, &plan->parts[plan->n]); plan->n++)
         plan->first += fl_str_compare(plan->parts[plan->n].name, reached) < 0;
 }
@@ -87,8 +87,6 @@ void fl_set_advance(struct fl_machine *m, fl_handle wait)
     struct plan plan;
 
     read_plan(m, wait, &plan);
-    /* A session that took a name while its set waited has several callers. */
-    plan.waits_for_self = m->level >= 3;
     fl_machine_spend(m, plan.n - 1);
     what = fl_plan_check(m, fl_claim_session(m, fl_claim_at(m, wait)), &plan, wait);
     if (what != FL_ANS_OK) {

@@ -711,7 +711,6 @@ static void take_turn(struct model *m, struct claim *c)
     enum fl_answer what;
     uint32_t at;
 
-    c->waits_for_self = m->level >= 3;
     what = judge(m, c, &at);
     spend(m, c->wish.n - 1);
     if (what != FL_ANS_GRANTED && what != FL_ANS_HELD) {
@@ -1172,7 +1171,8 @@ static void release_lease(struct model *m, struct session *s, const struct fl_co
         remember(s, (struct past){.request = FL_LEASE_REQUEST_ID, .answer = FL_ANS_ENDED});
         set_due(m, s, m->now_ms + FL_LEASE_REMEMBERED_MS);
     }
-    answer(m, c, is_done && !was_lost ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND, 0);
+    answer(m, c, is_done && !was_lost ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND,
+           !is_meant && is_own_lease(s, c) && hold != NULL ? token : 0);
 }
 
 static void end_session(struct model *m, struct session *s, const struct fl_command *c,

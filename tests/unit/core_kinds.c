@@ -376,6 +376,24 @@ TEST_WITH(a_grant_that_nobody_fetches_is_withdrawn, struct story *s)
     assert_string_equal(state(s), "a:M");
 }
 
+static bool lease_lacks(const struct story *s, const char *name)
+{
+    struct fl_str other;
+
+    return fl_machine_lease_lacks(s->m, (struct fl_session_id){1, 'L'}, fl_str_from(name), &other);
+}
+
+TEST_WITH(a_broken_lease_knows_the_one_name_that_it_has_lost, struct story *s)
+{
+    s->level = 3;
+    ASK(s, 'L', "abc", .request_id = FL_LEASE_REQUEST_ID, .terms.lease_ms = 5000);
+    RUN(s, FORCE_RELEASE, 0, .name = FL_STR("a"), .token = 3, .reason = FL_STR("stuck"));
+    assert_false(lease_lacks(s, "a") || lease_lacks(s, "b"));
+    assert_true(lease_lacks(s, "d"));
+    RUN(s, FORCE_RELEASE, 0, .name = FL_STR("b"), .token = 3, .reason = FL_STR("stuck"));
+    assert_false(lease_lacks(s, "a") || lease_lacks(s, "b"));
+}
+
 /* --- One session in both modes --- */
 
 #define READ(s, request, ...)                                                                      \
@@ -394,11 +412,21 @@ TEST_WITH(a_session_waits_for_itself_only_if_it_asks_to, struct story *s)
     assert_string_equal(state(s), "a:A");
 }
 
-TEST_WITH(a_set_waits_for_a_name_that_its_session_took_later, struct story *s)
+TEST_WITH(a_set_fails_for_a_name_that_its_session_took_later, struct story *s)
 {
     s->level = 3;
     TRY(s, 'B', "0");
     WAIT(s, 'A', "0a");
+    READ(s, 2);
+    RELEASE(s, 'B', "0", 1);
+    assert_int_equal(s->wait_end.answer, FL_ANS_MODE_CONFLICT);
+}
+
+TEST_WITH(a_set_that_asks_to_waits_for_a_name_that_its_session_took_later, struct story *s)
+{
+    s->level = 3;
+    TRY(s, 'B', "0");
+    ASK(s, 'A', "0a", .wait_ms = 500, .terms.wait_for_self = true);
     READ(s, 2);
     RELEASE(s, 'B', "0", 1);
     assert_string_equal(state(s), "0:(A) a:A<A");

@@ -188,6 +188,7 @@ TEST_WITH(each_name_of_a_set_is_valid_while_it_waits_and_after_its_loss, struct 
     settled(rig, rig_call(rig, "", FL_REQ_FORCE_RELEASE,
                           RIG_MESSAGE(ForceReleaseRequest, force_release_request, .name = "z",
                                       .token = token + 2, .reason = "stuck")));
+    assert_refused(rig, release(rig, ID, "y"), "belongs to a lease on x, not on y");
     assert_true(has_lease(rig));
     settled(rig, release(rig, ID, "z"));
     assert_false(has_lease(rig));
