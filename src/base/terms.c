@@ -1,5 +1,6 @@
 #include "base/terms.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -74,6 +75,8 @@ unsigned fl_parts_sort(struct fl_part first, struct fl_str also,
 
 /* --- The check --- */
 
+#define NAME_TWICE "has a name twice"
+
 static const char *fault(const char *field, const char *why, const char **ret_why)
 {
     *ret_why = why;
@@ -132,7 +135,7 @@ static const char *set_fault(struct fl_part first, const struct fl_terms *terms,
         if (field != NULL)
             return field;
         if (i != 0 && fl_str_equal(parts[i - 1].name, parts[i].name))
-            return fault("locks", "has a name twice", ret_why);
+            return fault("locks", NAME_TWICE, ret_why);
         n_permits += parts[i].mode == COUNTED ? fl_part_permits(parts[i]) : 0;
     }
     if (n_permits > FL_TERMS_RANGES_MAX)
@@ -176,6 +179,23 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
     if (field == NULL)
         field = fault("value", value_fault(terms->value), ret_why);
     return field == NULL && terms->also.len != 0 ? set_fault(first, terms, ret_why) : field;
+}
+
+const char *fl_terms_explain(struct fl_str first, const struct fl_terms *terms, const char *why,
+                             char out[FL_TERMS_WHY_BYTES])
+{
+    struct fl_part parts[FL_TERMS_PARTS_MAX];
+    unsigned n = strcmp(why, NAME_TWICE) == 0
+                     ? fl_parts_sort((struct fl_part){.name = first}, terms->also, parts)
+                     : 0;
+
+    for (unsigned i = 1; i < n; i++) {
+        if (fl_str_equal(parts[i - 1].name, parts[i].name)) {
+            snprintf(out, FL_TERMS_WHY_BYTES, NAME_TWICE ": %.*s", FL_STR_ARGS(parts[i].name));
+            return out;
+        }
+    }
+    return why;
 }
 
 bool fl_terms_take_several(const struct fl_terms *terms)

@@ -63,6 +63,10 @@ const char *fl_lease_fault(uint32_t lease_ms);
  * lock.proto, and sets `ret_why` to the rest of the sentence; NULL: valid. */
 const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct fl_terms *terms,
                            bool is_fast, const char **ret_why);
+#define FL_TERMS_WHY_BYTES (FL_TERMS_NAME_MAX + 32)
+/* Returns `why` of fl_terms_fault(), or `out` with the name that it is about added. */
+const char *fl_terms_explain(struct fl_str first, const struct fl_terms *terms, const char *why,
+                             char out[FL_TERMS_WHY_BYTES]);
 /* Whether any name asks for several permits, which needs format level 3. */
 bool fl_terms_take_several(const struct fl_terms *terms);
 /* The first field that format level 1 cannot express; NULL: none. */

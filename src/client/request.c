@@ -87,9 +87,11 @@ static int check_terms(struct fl_part first, const struct fl_terms *terms,
 {
     uint32_t wait_ms = options->wait_ms != FL_WAIT_FOREVER ? options->wait_ms : 0;
     const char *why, *field = fl_terms_fault(first, wait_ms, terms, options->tier == FL_FAST, &why);
+    char explained[FL_TERMS_WHY_BYTES];
 
     if (field == NULL)
         return FL_OK;
+    why = fl_terms_explain(first.name, terms, why, explained);
     /* The libraries have no argument `locks`. */
     if (strchr(field, '.') != NULL)
         field = strchr(field, '.') + 1;

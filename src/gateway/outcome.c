@@ -62,7 +62,13 @@ void fl_outcome_set_fault(struct fl_outcome *outcome, const char *field, const c
 
 void fl_outcome_of_arguments(struct fl_outcome *outcome, const struct fl_arguments *args)
 {
-    if (args->field != NULL)
+    const struct fl_request *q = args->request;
+    char why[FL_TERMS_WHY_BYTES];
+
+    if (args->field != NULL && q->type == FL_REQ_ACQUIRE)
+        fl_outcome_set_fault(outcome, args->field,
+                             fl_terms_explain(q->name, &q->acquire.terms, args->why, why));
+    else if (args->field != NULL)
         fl_outcome_set_fault(outcome, args->field, args->why);
     else
         fl_outcome_set(outcome, FL_REASON_SESSION_NOT_FOUND);
@@ -219,13 +225,13 @@ static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_
     else if (reason == FL_REASON_MODE_CONFLICT && reply->mode == FL_MODE_COUNTED)
         fl_outcome_set_text(outcome, reason,
                             "the name is in use in mode counted with limit %u: use the same "
-                            "mode and limit, or wait until the name is free",
+                            "mode and limit. They can change only while nobody uses the name",
                             reply->limit);
     else if (reason == FL_REASON_MODE_CONFLICT)
-        fl_outcome_set_text(
-            outcome, reason,
-            "the name is in use in mode %s: use the same mode, or wait until the name is free",
-            fl_mode_text(reply->mode));
+        fl_outcome_set_text(outcome, reason,
+                            "the name is in use in mode %s: use the same mode, or repeat the "
+                            "request when nobody uses the name",
+                            fl_mode_text(reply->mode));
     else if (reason == FL_REASON_LEASE_NOT_FOUND)
         fl_outcome_set_text(outcome, reason,
                             "the wait cannot be resumed: it has ended, or never began");
@@ -240,6 +246,11 @@ static void explain_result(struct fl_outcome *outcome, fl_token current)
     if (reason == FL_REASON_STALE_TOKEN && current != 0)
         fl_outcome_set_text(outcome, reason, "%s; the current token is %llu",
                             fl_reasons[reason].sentence, (unsigned long long)current);
+    else if (reason == FL_REASON_LEASE_NOT_FOUND && current != 0)
+        fl_outcome_set_text(outcome, reason,
+                            "nothing was released: the lease with this ID is held with token "
+                            "%llu. The given token is wrong, or its lease has ended",
+                            (unsigned long long)current);
     else if (reason == FL_REASON_NAME_MOVING)
         fl_outcome_set_text(outcome, reason,
                             "names are moving to another cluster, which may grant them "

@@ -74,7 +74,7 @@ func checkParts(parts []wire.Part) error {
 		case p.Take > p.Limit:
 			return invalid("take", "must be from 1 to the limit")
 		case isListed[p.Name]:
-			return invalid("names", "has a name twice")
+			return invalid("names", "has a name twice: "+p.Name)
 		}
 		isListed[p.Name] = true
 		if permits += p.Take; p.Mode == wire.Counted && p.Take == 0 {
