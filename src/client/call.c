@@ -11,6 +11,10 @@
 #include "client/clock.h"
 #include "rpc/server.h" /* message blocks */
 
+/* The cluster keeps the place of a waiting lease for 10 s without a call. In that time, the client
+ * must notice a silent gateway, and perhaps a second one, and repeat the call at a third. */
+#define WAIT_PROBE_MS 2000
+
 const Fencelock__V1__GetPlacementRequest fl_call_get_placement =
     FENCELOCK__V1__GET_PLACEMENT_REQUEST__INIT;
 const Fencelock__V1__GetFastTierRequest fl_call_get_fast_tier =
@@ -123,12 +127,23 @@ struct fl_rpc_client_call *fl_call__begin(struct fl_cluster *cluster, const char
 
 /* ---- Calls with retries ---- */
 
-static int attempt(struct fl_client_call *unary)
+static const struct fl_rpc_call_handler *handler_of(const struct fl_client_call *unary)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
     static const struct fl_rpc_call_handler table_handler = {
         .on_message = on_message, .on_done = on_done, .reads_table = true};
+    static const struct fl_rpc_call_handler wait_handler = {
+        .on_message = on_message, .on_done = on_done, .probe_ms = WAIT_PROBE_MS};
+
+    if (unary->type == &fencelock__v1__acquire_response__descriptor &&
+        ((const Fencelock__V1__AcquireRequest *)unary->request)->wait_ms != 0)
+        return &wait_handler;
+    return unary->reads_table ? &table_handler : &handler;
+}
+
+static int attempt(struct fl_client_call *unary)
+{
     uint64_t now_ms = fl_client_now_ms();
     unsigned left_ms =
         now_ms < unary->route.give_up_ms ? (unsigned)(unary->route.give_up_ms - now_ms) : 1;
@@ -138,7 +153,7 @@ static int attempt(struct fl_client_call *unary)
     fl_unpacked_free(unary->response);
     unary->response = NULL;
     unary->rpc = fl_call__begin(unary->cluster, unary->path, left_ms, unary->request,
-                                unary->reads_table ? &table_handler : &handler, unary);
+                                handler_of(unary), unary);
     return unary->rpc != NULL ? FL_OK : FL_E_NOMEM;
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "client/clock.h"
+#include "rpc/server.h"
 
 #define SESSION_PATH "/fencelock.v1.LockService/OpenSession"
 
@@ -427,7 +428,8 @@ static int start_channels(struct fl_cluster *cluster, const char *endpoints, uin
 {
     struct fl_service *service = cluster->service;
     struct fl_rpc_channel_config config = {.endpoints = endpoints,
-                                           .user_agent = "libfencelock/" FL_VERSION " (level 2)",
+                                           .user_agent =
+                                               "libfencelock/" FL_VERSION " " FL_RPC_KEEPS_PLACES,
                                            .random_seed = seed,
                                            .tls = service->tls,
                                            .tls_name = service->server_name,

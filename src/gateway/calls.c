@@ -64,9 +64,11 @@ static struct fl_str host_of(const char *peer)
     return (struct fl_str){peer, colon != NULL ? (size_t)(colon - peer) : strlen(peer)};
 }
 
-/* By identity if there is one: more sessions must not raise the limit. */
+/* By identity if there is one: more sessions must not raise the limit. Sets `ret_name` if the rate
+ * of that name is exceeded. */
 static uint32_t check_acquire_rates(struct fl_gateway *gateway, uint64_t now_ms,
-                                    const struct fl_request *request, const char *peer)
+                                    const struct fl_request *request, const char *peer,
+                                    struct fl_str *ret_name)
 {
     struct fl_str session = {(const char *)&request->session, sizeof request->session};
     struct fl_str who = request->identity.len != 0             ? request->identity
@@ -77,8 +79,11 @@ static uint32_t check_acquire_rates(struct fl_gateway *gateway, uint64_t now_ms,
         fl_parts_sort((struct fl_part){.name = request->name}, request->acquire.terms.also, parts);
     uint32_t retry_ms = fl_rates_take_many(gateway->rates, now_ms, FL_RATE_CLIENT, who, n);
 
-    for (unsigned i = 0; i < n && retry_ms == 0; i++)
+    for (unsigned i = 0; i < n && retry_ms == 0; i++) {
         retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_NAME, parts[i].name);
+        if (retry_ms != 0)
+            *ret_name = parts[i].name;
+    }
     return retry_ms;
 }
 
@@ -86,11 +91,12 @@ static bool is_limited(struct fl_gateway *gateway, const struct fl_request *requ
                        const char *peer, struct fl_outcome *outcome)
 {
     uint64_t now_ms = fl_loop_now_ms(gateway->loop);
+    struct fl_str name = FL_STR("");
     uint32_t retry_ms = 0;
 
     switch (fl_calls[request->type].rate) {
     case FL_CALL_BY_CLIENT_AND_NAME:
-        retry_ms = check_acquire_rates(gateway, now_ms, request, peer);
+        retry_ms = check_acquire_rates(gateway, now_ms, request, peer, &name);
         break;
     case FL_CALL_BY_PEER:
         retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_PEER,
@@ -103,7 +109,8 @@ static bool is_limited(struct fl_gateway *gateway, const struct fl_request *requ
         return false;
     if (fl_gateway__redirect(gateway, request, outcome))
         return true;
-    fl_outcome_set(outcome, FL_REASON_RATE_LIMITED);
+    fl_outcome_set_text(outcome, FL_REASON_RATE_LIMITED, "%.*s%s%s", FL_STR_ARGS(name),
+                        name.len != 0 ? ": " : "", fl_reasons[FL_REASON_RATE_LIMITED].sentence);
     outcome->status.retry_after_ms = retry_ms;
     return true;
 }
@@ -265,6 +272,9 @@ static void on_gone(struct fl_rpc_call *call, enum fl_rpc_gone why)
         what = FL_UNARY_DELIVERED;
     else if (why == FL_RPC_GONE_LOST)
         what = FL_UNARY_DISCONNECTED;
+    else if (why == FL_RPC_GONE_CANCELLED && /* perhaps by a proxy, at its timeout */
+             strstr(fl_rpc_call_user_agent(call), FL_RPC_KEEPS_PLACES) != NULL)
+        what = FL_UNARY_RESET;
     if (unary != NULL)
         fl_unary_end(unary, what);
 }

@@ -29,7 +29,7 @@ struct fl_unary {
     uint16_t call_id; /* for ACQUIRE: distinguishes calls for the same request */
     uint8_t type, tier;
     struct fl_aliases aliases;
-    bool is_own_request_id, is_lease;
+    bool is_own_request_id, is_lease, may_wait;
     uint64_t started_ms;
     bool is_answered;         /* and waits for its receipt */
     struct fl_survey *survey; /* for STATUS of all nodes */
@@ -359,6 +359,7 @@ static void fill_request(struct fl_unary *unary, struct fl_request *request,
     if (request->type == FL_REQ_ACQUIRE) {
         request->acquire.call_id = unary->call_id = new_call_id(unary->gateway, request);
         unary->request_id = request->acquire.request_id;
+        unary->may_wait = request->acquire.wait_ms != 0;
     }
     unary->aliases = fl_aliases_read(unary->gateway, &unary->caller, message);
     if (fl_request_has_body(request->type)) {
@@ -458,6 +459,8 @@ void fl_unary_end(struct fl_unary *unary, enum fl_unary_end why)
     struct fl_router *router = unary->gateway->router;
     bool was_sent = unary->is_answered;
 
+    if (why == FL_UNARY_RESET && unary->is_lease && unary->may_wait)
+        why = FL_UNARY_DISCONNECTED;
     if (unary->survey != NULL)
         fl_survey_free(unary->survey);
     else if (!unary->is_answered)

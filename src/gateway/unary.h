@@ -31,6 +31,7 @@ struct fl_unary *fl_unary_start(struct fl_gateway *gateway, enum fl_request_type
 enum fl_unary_end {
     FL_UNARY_DELIVERED,    /* the client may have received the answer */
     FL_UNARY_CANCELLED,    /* the client cancelled the call, or its deadline expired */
+    FL_UNARY_RESET,        /* as CANCELLED, but DISCONNECTED for a lease that may wait */
     FL_UNARY_DISCONNECTED, /* the connection broke: the client may repeat the request */
 };
 /* The call ended. If the client did not see the answer, undoes the request (C04, C05): cancels a

@@ -71,6 +71,7 @@ struct link {
     bool is_ready; /* received the server's SETTINGS */
     enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
     bool is_probe_early;
+    unsigned idle_ms;                  /* before a probe */
     struct link *probes_for;           /* it exists only to send the probe of that link; NULL: no */
     struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
     uint64_t probe_at_ms;
@@ -235,7 +236,7 @@ static void set_request_headers(const struct link *link, const char *path, nghtt
     headers[6] = fl_h2_header("user-agent", config->user_agent, strlen(config->user_agent));
 }
 
-static void expect_answer(struct link *link);
+static void expect_answer(struct link *link, const struct fl_rpc_call_handler *handler);
 
 static int call_start(struct fl_rpc_client_call *call, struct link *link)
 {
@@ -270,7 +271,7 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     call->on = link;
     fl_list_move(&link->calls, &call->link);
     fl_conn_mark(link->conn);
-    expect_answer(link);
+    expect_answer(link, call->handler);
     return FL_OK;
 }
 
@@ -558,7 +559,7 @@ static void note_alive(struct link *link)
         end_probe_for_other(link);
     link->probe = PROBE_NONE;
     link->is_probe_early = false;
-    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + KEEPALIVE_MS;
+    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + link->idle_ms;
 }
 
 static void call_header(struct fl_rpc_client_call *call, struct fl_str name, struct fl_str value)
@@ -788,9 +789,16 @@ static void watch_alive(struct link *link, uint64_t at_ms)
         link_close(link, fl_error_text(FL_E_NOMEM));
 }
 
-static void expect_answer(struct link *link)
+static unsigned shorter_idle_ms(unsigned idle_ms, const struct fl_rpc_call_handler *handler)
 {
-    if (link->channel->endpoints.n == 1 || link->probe != PROBE_NONE || link->is_probe_early)
+    return handler->probe_ms != 0 && handler->probe_ms < idle_ms ? handler->probe_ms : idle_ms;
+}
+
+static void expect_answer(struct link *link, const struct fl_rpc_call_handler *handler)
+{
+    link->idle_ms = shorter_idle_ms(link->idle_ms, handler);
+    if ((link->channel->endpoints.n == 1 && handler->probe_ms == 0) || link->probe != PROBE_NONE ||
+        link->is_probe_early)
         return;
     link->is_probe_early = true;
     link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
@@ -866,6 +874,23 @@ static void replace_silent_link(struct link *link, uint64_t now_ms)
     fl_conn_mark(link->conn);
 }
 
+static void begin_probe(struct link *link, uint64_t now_ms)
+{
+    bool is_urgent;
+
+    link->idle_ms = KEEPALIVE_MS;
+    FL_LIST_EACH(at, &link->calls)
+    {
+        link->idle_ms = shorter_idle_ms(
+            link->idle_ms, FL_CONTAINER_OF(at, struct fl_rpc_client_call, link)->handler);
+    }
+    is_urgent = link->is_probe_early || link->idle_ms < KEEPALIVE_MS;
+    link->probe = PROBE_OPEN;
+    send_probe(link);
+    watch_alive(link, now_ms + (is_urgent ? link->channel->config.connect_timeout_ms
+                                          : KEEPALIVE_TIMEOUT_MS));
+}
+
 static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
 {
     struct link *link = FL_CONTAINER_OF(timer, struct link, alive);
@@ -883,10 +908,7 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
     } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
         watch_alive(link, now_ms + KEEPALIVE_MS);
     } else {
-        link->probe = PROBE_OPEN;
-        send_probe(link);
-        watch_alive(link, now_ms + (link->is_probe_early ? link->channel->config.connect_timeout_ms
-                                                         : KEEPALIVE_TIMEOUT_MS));
+        begin_probe(link, now_ms);
     }
 }
 
@@ -991,6 +1013,7 @@ static struct link *link_new(struct fl_rpc_channel *ch, const char *endpoint)
     link->channel = ch;
     snprintf(link->endpoint, size, "%s%s", is_own_host ? OWN_HOST : "", endpoint + is_own_host);
     link->alive = FL_TIMER_INIT(on_alive_timer);
+    link->idle_ms = KEEPALIVE_MS;
     fl_list_init(&link->calls);
     fl_list_init(&link->link);
     link->conn = fl_conn_connect(ch->loop, link->endpoint, ch->config.connect_timeout_ms,

@@ -62,6 +62,9 @@ struct fl_rpc_call_handler {
     void (*on_alive)(struct fl_rpc_client_call *call, void *ctx);
     /* The call reads the placement table: it expects no cluster, and takes the answer of any. */
     bool reads_table;
+    /* While the call is open, probes the server after this idle time, and waits for its answer only
+     * as long as for a connection. 0: leaves a silent server after 15 s. */
+    unsigned probe_ms;
 };
 
 /* Starts a call. `deadline_ms` is relative; 0: none. If no endpoint can be reached, the call fails

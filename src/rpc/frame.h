@@ -68,7 +68,7 @@ void fl_timeout_format(uint64_t ms, char out[FL_TIMEOUT_TEXT_SIZE]);
  * single byte. */
 struct fl_rpc_head {
     char *path, *authorization, *cluster; /* owned; NULL: absent */
-    char user_agent[24];                  /* its first bytes */
+    char user_agent[64];                  /* its first bytes */
     size_t bytes;                         /* of all headers */
     uint64_t timeout_ms;
     bool is_post, is_content_type_ok, is_gzip, is_encoding_bad, has_timeout, is_timeout_bad;

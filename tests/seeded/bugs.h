@@ -193,6 +193,7 @@
     X(GATEWAY_ACKS_BY_ITSELF, "a heartbeat is acknowledged without a node (T11)")                  \
     X(GATEWAY_KEEPS_ABANDONED, "a call that is gone leaves its place in the queue (C05, L11)")     \
     X(GATEWAY_LEASE_LOSES_PLACE, "a lease leaves its queue when its call breaks (L7)")             \
+    X(GATEWAY_RESET_ENDS_WAIT, "a lease leaves its queue at the timeout of a proxy (L7)")          \
     X(GATEWAY_KEEPS_SILENT_LINK, "a link that is half open is never given up (G5, C22)")           \
     X(GATEWAY_ASKS_A_FULL_LEADER, "each acquire goes to a leader that refuses them all (G9)")      \
     X(GATEWAY_STAYS_WITHOUT_LEADER, "streams stay where no leader is reached (C24)")               \
@@ -215,6 +216,7 @@
     X(CLIENT_IGNORES_PROBE_ANSWER, "all clients change their gateways in an election")             \
     X(CLIENT_PROBES_WITHOUT_END, "a waiter probes its gateway four times a second")                \
     X(CLIENT_PATIENCE_IS_FIXED, "overloaded gateways get a storm of handshakes")                   \
+    X(CLIENT_PROBES_LATE, "a lease loses its place at a frozen gateway (L7)")                      \
     X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \
     X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \

@@ -224,10 +224,19 @@ TEST_WITH(each_name_of_a_set_counts_for_the_rate_of_its_client, struct rig *rig)
 
 TEST_WITH(a_set_counts_for_the_rate_of_each_name, struct rig *rig)
 {
+    struct fl_rpc_call *refused;
+
     rig_restart(rig, &(struct fl_gateway_config){.rates.per_s[FL_RATE_NAME] = 1});
     for (unsigned i = 0; i < FL_RATES_BURST_S; i++)
         assert_false(lease_two(rig, "a", "z")->is_finished);
-    assert_ended(lease_two(rig, "b", "z"), FL_RPC_RESOURCE_EXHAUSTED, "RATE_LIMITED");
+    refused = lease_two(rig, "b", "z");
+    assert_ended(refused, FL_RPC_RESOURCE_EXHAUSTED, "RATE_LIMITED");
+    assert_memory_equal(refused->message, "z: ", 3);
+}
+
+TEST_WITH(the_refusal_of_a_name_that_a_set_has_twice_says_which, struct rig *rig)
+{
+    assert_string_equal(lease_two(rig, "b", "b")->message, "locks has a name twice: b");
 }
 
 TEST_WITH(an_unsent_call_needs_no_cancel, struct rig *rig)

@@ -1,15 +1,17 @@
-"""What a client must do when the node behind its proxy is frozen.
+"""What a client must do when the node behind its proxy is frozen, or the proxy gives up on a call.
 
     frozen.py COMMAND...
 """
 import sys
+import time
 import unittest
 
-from clients.conformance.surroundings import Case, acquire, events_until
+from clients.conformance.surroundings import Case, acquire, events_until, queue_lease
 from cluster import proxies
-from rig import Nginx, Proxy, Site, free_ports
+from rig import Haproxy, Nginx, Proxy, Site, free_ports, wait_for
 
 REQUESTS_BEFORE_GOAWAY = 5
+AFTER_EARLY_PROBE_S = 1.5
 HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
 
@@ -43,6 +45,34 @@ class Frozen(Case):
             path.is_cut = bool(path.connections)
         self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
         client("close").ok()
+
+    def test_a_waiting_lease_leaves_a_frozen_gateway_while_its_place_is_kept(self):
+        site = Site(self).create()
+        paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]
+        other, client = self.client(site.grpc), self.client(",".join(path.endpoint for path in paths))
+        holder = other("acquire", name="job", lease=HOUR_MS).ok()
+        newest = queue_lease(client, 1, newest_only=1)
+        [used] = [path for path in paths if path.connections]
+        time.sleep(AFTER_EARLY_PROBE_S)
+        used.is_cut = True
+        site.kill()
+        site.start()
+        plain = queue_lease(other, 2, newest_only=None)
+        wait_for(lambda: all(path.connections for path in paths), "the second endpoint")
+        for turn in holder, newest, plain:
+            turn.ok()("release").ok()
+
+    def test_a_waiting_lease_keeps_its_place_when_haproxy_resets_its_call(self):
+        site, [port] = Site(self).create(), free_ports(1)
+        config = ("defaults\n mode http\n timeout connect 1m\n timeout client 1h\n timeout server 2s\n"
+                  f"listen node\n bind 127.0.0.1:{port} proto h2\n server node {site.grpc} proto h2\n")
+        self.enterContext(Haproxy(f"{self.dir}/haproxy.conf", config, [port]))
+        other, client = self.client(site.grpc), self.client(f"127.0.0.1:{port}")
+        holder = other("acquire", name="job", lease=HOUR_MS).ok()
+        newest, plain = queue_lease(client, 1, newest_only=1), queue_lease(other, 2, newest_only=None)
+        time.sleep(3)  # beyond the timeout
+        for turn in holder, newest, plain:
+            turn.ok()("release").ok()
 
 
 if __name__ == "__main__":

@@ -39,9 +39,9 @@ struct fl_rpc_client_call {
     struct conn *conn;         /* NULL: none */
     uint64_t connection;
     struct fl_buf unsent; /* a word, and its data as a string */
-    struct fl_timer deadline;
+    struct fl_timer deadline, probe;
     struct gateway_host_headers headers;
-    bool waits_for_ready, has_new_headers, is_at_stranger;
+    bool waits_for_ready, has_new_headers, is_at_stranger, is_probed;
 };
 
 static struct process *process_of(const struct fl_rpc_channel *channel)
@@ -68,6 +68,7 @@ static void finish(struct fl_rpc_client_call *call, const struct fl_rpc_status *
 {
     fl_list_remove(&call->link);
     fl_timer_clear(call->channel->loop, &call->deadline);
+    fl_timer_clear(call->channel->loop, &call->probe);
     if (is_connected(call))
         conn_close(call->conn, process_of(call->channel));
     call->handler->on_done(call, call->ctx, status, call->host != NULL);
@@ -114,6 +115,30 @@ void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
     finish(call, &(struct fl_rpc_status){.code = FL_RPC_CANCELLED, .message = "cancelled"});
 }
 
+/* --- Probes: only of calls with `probe_ms` --- */
+
+static void probe_later(struct fl_rpc_client_call *call)
+{
+    struct fl_loop *loop = call->channel->loop;
+
+    call->is_probed = false;
+    (void)fl_timer_set(loop, &call->probe, fl_loop_now_ms(loop) + call->handler->probe_ms);
+}
+
+static void on_probe_due(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_rpc_client_call *call = FL_CONTAINER_OF(timer, struct fl_rpc_client_call, probe);
+
+    if (call->is_probed) {
+        fl_rpc_client_call_leave_endpoint(call);
+        fail(call, FL_RPC_UNAVAILABLE, "the server does not answer");
+        return;
+    }
+    call->is_probed = true;
+    fl_rpc_client_call_probe(call);
+    (void)fl_timer_set(call->channel->loop, timer, now_ms + CONNECT_TIMEOUT_MS);
+}
+
 /* --- Responses --- */
 
 static void check_cluster(struct fl_rpc_client_call *call)
@@ -152,7 +177,10 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
         return;
     }
     if (bytes[0] == RPC_PROBE) {
-        call->handler->on_alive(call, call->ctx);
+        if (call->is_probed)
+            probe_later(call);
+        else
+            call->handler->on_alive(call, call->ctx);
         return;
     }
     if (bytes[0] == RPC_HEADERS) {
@@ -188,6 +216,8 @@ static void start_call(struct fl_rpc_client_call *call)
     call->connection = channel->connection;
     call->conn = gateway_host_call_cluster(call->host, process_of(channel), hear, call, call->path,
                                            instance);
+    if (call->handler->probe_ms != 0)
+        probe_later(call);
     while (fl_reader_left(&unsent) != 0) {
         enum rpc_word word = fl_reader_u8(&unsent);
         struct fl_str data = fl_reader_str(&unsent, SIZE_MAX);
@@ -321,6 +351,7 @@ struct fl_rpc_client_call *fl_rpc_channel_call(struct fl_rpc_channel *channel, c
                                         .handler = handler,
                                         .ctx = ctx,
                                         .deadline = FL_TIMER_INIT(on_deadline),
+                                        .probe = FL_TIMER_INIT(on_probe_due),
                                         .waits_for_ready = wait_for_ready};
     fl_list_append(&channel->calls, &call->link);
     if (deadline_ms != 0)

@@ -59,6 +59,8 @@ void gateway_host_start(struct gateway_host *host, const struct fl_gateway_confi
 void gateway_host_stop(struct gateway_host *host);
 /* Like kill -9; with `is_silent`, like a failure of the machine. */
 void gateway_host_end(struct gateway_host *host, bool is_silent);
+/* As a proxy does at its timeout: the gateway sees a cancel, and the client a broken call. */
+void gateway_host_reset_acquires(struct gateway_host *host);
 void gateway_host_deinit(struct gateway_host *host);
 
 void gateway_host__loop_init(struct fl_loop *loop, struct process *process);

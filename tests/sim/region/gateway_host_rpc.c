@@ -310,7 +310,7 @@ void fl_rpc_call_trust(struct fl_rpc_call *call)
 const char *fl_rpc_call_user_agent(const struct fl_rpc_call *call)
 {
     (void)call;
-    return "";
+    return FL_RPC_KEEPS_PLACES;
 }
 
 const char *fl_rpc_call_cluster(const struct fl_rpc_call *call)
@@ -405,6 +405,26 @@ static void on_broken(void *ctx, uint64_t id, const void *data, size_t len)
     (void)len;
     if (call != NULL && !call->is_finished)
         call_gone(call, FL_RPC_GONE_LOST);
+}
+
+static void on_reset(void *ctx, uint64_t id, const void *data, size_t len)
+{
+    struct fl_rpc_call *call = call_of_turn(ctx, id, data);
+
+    (void)len;
+    if (call != NULL)
+        call_gone(call, FL_RPC_GONE_CANCELLED);
+}
+
+void gateway_host_reset_acquires(struct gateway_host *host)
+{
+    FL_LIST_EACH(at, &host->gateway->server->calls)
+    {
+        struct fl_rpc_call *call = FL_CONTAINER_OF(at, struct fl_rpc_call, in_server);
+
+        if (strcmp(strrchr(call->method->path, '/'), "/Acquire") == 0)
+            after_turn(call, on_reset);
+    }
 }
 
 /* Few other faults hit the short time in which a lease waits. */

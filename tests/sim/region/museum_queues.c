@@ -44,13 +44,27 @@ static void restart_gateways(void)
 }
 
 /* A wait in a session has no call that could break: the leases must stay ahead of it. */
-static void leases_keep_their_places_through_a_rolling_restart(void)
+static void two_leases_wait_before_bob(void)
 {
     ann_holds_before_lessees();
     queues_lease(0, true);
     queues_lease(1, false);
     asks(BOB, WAIT_MS);
     after(200);
+}
+
+static void all_have_their_turns(void)
+{
+    gives_back(ANN);
+    has_its_turn(lessee(0));
+    has_its_turn(lessee(1));
+    has_its_turn(&region->apps[BOB]);
+    the_end();
+}
+
+static void leases_keep_their_places_through_a_rolling_restart(void)
+{
+    two_leases_wait_before_bob();
     restart_gateways();
     for (unsigned i = 0; i < 2; i++) {
         struct replica *old = leader();
@@ -60,11 +74,30 @@ static void leases_keep_their_places_through_a_rolling_restart(void)
         replica_start(old);
         after(FL_REPEAT_WITHIN_MS);
     }
-    gives_back(ANN);
-    has_its_turn(lessee(0));
-    has_its_turn(lessee(1));
-    has_its_turn(&region->apps[BOB]);
-    the_end();
+    all_have_their_turns();
+}
+
+/* The next leader counts the time from its election, but no call breaks to tell the client. */
+static void leases_keep_their_places_when_the_leader_freezes_with_their_gateway(void)
+{
+    two_leases_wait_before_bob();
+    for (unsigned i = 0; i < region->options.gateways; i++) {
+        uint64_t until_us = region->time->now_us + 2 * FL_REPEAT_WITHIN_MS * MS;
+
+        replica_pause(leader(), until_us);
+        region->gateways[i].process.paused_until_us = until_us;
+        after(2 * FL_REPEAT_WITHIN_MS + 3000);
+    }
+    all_have_their_turns();
+}
+
+static void leases_keep_their_places_when_a_proxy_resets_their_calls(void)
+{
+    two_leases_wait_before_bob();
+    for (unsigned i = 0; i < region->options.gateways; i++)
+        gateway_host_reset_acquires(&region->gateways[i]);
+    after(2 * FL_REPEAT_WITHIN_MS);
+    all_have_their_turns();
 }
 
 /* The lease is granted while its place is kept, and the leader that has seen its call end dies. */
@@ -118,6 +151,9 @@ static void a_reader_and_a_writer_of_one_client_take_turns(void)
 const struct exhibit museum_queues[] = {
     EXHIBIT(leases_keep_their_places_through_a_rolling_restart, GATEWAY_LEASE_LOSES_PLACE),
     EXHIBIT(leases_keep_their_places_through_a_rolling_restart, KIND_REPEAT_STAYS_DETACHED),
+    EXHIBIT(leases_keep_their_places_when_the_leader_freezes_with_their_gateway,
+            CLIENT_PROBES_LATE),
+    EXHIBIT(leases_keep_their_places_when_a_proxy_resets_their_calls, GATEWAY_RESET_ENDS_WAIT),
     EXHIBIT(a_lease_whose_client_died_holds_nothing_up, KIND_UNANSWERED_GRANT_STAYS),
     EXHIBIT(a_chain_of_newer_requests_gets_its_turn, KIND_NEWEST_JOINS_END),
     EXHIBIT(a_reader_and_a_writer_of_one_client_take_turns, KIND_OWN_HOLD_CONFLICTS),

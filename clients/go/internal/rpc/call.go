@@ -41,6 +41,10 @@ func Call[T any](ctx context.Context, l *Link, method string, request any) (resp
 func Stream[T any](ctx context.Context, l *Link, method string, request any, receive func(*T) error) error {
 	l.addCalls(1)
 	defer l.addCalls(-1)
+	if method == "Acquire" {
+		l.acquires.Add(1)
+		defer l.acquires.Add(-1)
+	}
 	silence := time.AfterFunc(probeAfter, l.closeIfSilent)
 	defer silence.Stop()
 	err := l.exchange(ctx, method, request, func(data []byte) error {

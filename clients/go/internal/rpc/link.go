@@ -23,8 +23,16 @@ const (
 	probeInterval = 10 * time.Second // while calls are open
 	probeAfter    = time.Second      // without the first answer to a call
 
+	// The cluster keeps the place of a waiting lease for 10 s without a call. In that time, the client must notice a silent
+	// gateway, and perhaps a second one, and repeat the call at a third.
+	waitProbeInterval = 2 * time.Second
+
 	roundTripsToOpen = 4 // TCP, two of TLS, the probe
 )
+
+// With this prefix, a gateway sends no headers without the cluster's ID. With "keeps-places", it takes the reset of a
+// waiting lease's call for the work of a proxy.
+const userAgent = "libfencelock/go keeps-places"
 
 // Link is the connection to one address. net/http opens more if a proxy limits the calls of a connection.
 type Link struct {
@@ -36,6 +44,7 @@ type Link struct {
 	cancel            func()
 
 	calls, reads      atomic.Int32
+	acquires          atomic.Int32 // those of the calls that may wait in a queue
 	isLeft, isProbing atomic.Bool
 	isSilent          atomic.Bool // its probe is overdue
 	speaksTLS         atomic.Bool
@@ -57,12 +66,17 @@ func (l *Link) open() error {
 	if err := l.Probe(ctx); err != nil {
 		return l.explain(err)
 	}
-	go func() {
-		for clock.Sleep(l.ctx, probeInterval, nil) {
+	go l.keepProbing()
+	return nil
+}
+
+func (l *Link) keepProbing() {
+	for idle := time.Duration(0); clock.Sleep(l.ctx, waitProbeInterval, nil); {
+		if idle += waitProbeInterval; idle >= probeInterval || l.acquires.Load() != 0 {
+			idle = 0
 			l.closeIfSilent()
 		}
-	}()
-	return nil
+	}
 }
 
 func (l *Link) explain(err error) error {
@@ -147,7 +161,7 @@ func (l *Link) post(ctx context.Context, path string, header http.Header, body i
 	}
 	header.Set("Content-Type", "application/grpc")
 	header.Set("Te", "trailers")
-	header.Set("User-Agent", "libfencelock/go") // with this prefix, a gateway sends no headers without the cluster's ID
+	header.Set("User-Agent", userAgent)
 	request.URL.Scheme, request.URL.Host, request.Header = l.scheme, l.endpoint, header
 	return l.transport.RoundTrip(request)
 }
