@@ -25,6 +25,8 @@
 
 /* inotify does not report deleted files on network file systems: check this often. */
 #define POLL_MS 2000
+/* While an older request gives up the file. */
+#define RETRY_MS 250
 
 struct keeper {
     struct cli_common *common;
@@ -32,7 +34,8 @@ struct keeper {
     struct lock_request request;
     struct fl_client_options client_options;
     int file, report;
-    pid_t while_pid; /* 0: no such process */
+    bool has_held_lease; /* the file, from an earlier job */
+    pid_t while_pid;     /* 0: no such process */
     struct exit_watch process;
     struct fl_client *client;
     struct fl_lock *lock;
@@ -231,15 +234,28 @@ static int print_report(const struct keeper *k, const struct report *report, con
 /* Returns the exit code. */
 static int open_file(struct keeper *k)
 {
-    k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-    if (k->file < 0)
-        return cli_error("%s: %s", k->path, strerror(errno));
-    if (keeper_lock(k->file))
-        return cli_check_earlier_lease(k->common, &k->request, k->path, k->file);
-    if (errno != EAGAIN && errno != EACCES)
-        return cli_error("cannot lock the file %s: %s. Use a file system with file locks", k->path,
-                         strerror(errno));
-    return cli_error("the file %s already stores another lock: release that lock first", k->path);
+    uint64_t until_ms = fl_boot_ms() + k->common->timeout_ms;
+
+    for (;; close(k->file), usleep(RETRY_MS * 1000)) {
+        struct stat status;
+        bool is_locked;
+
+        k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+        if (k->file < 0)
+            return cli_error("%s: %s", k->path, strerror(errno));
+        is_locked = keeper_lock(k->file);
+        if (!is_locked && errno != EAGAIN && errno != EACCES)
+            return cli_error("cannot lock the file %s: %s. Use a file system with file locks",
+                             k->path, strerror(errno));
+        if (fl_boot_ms() < until_ms && fstat(k->file, &status) == 0 && status.st_nlink == 0)
+            continue; /* its last user has just deleted it */
+        if (is_locked)
+            return cli_check_earlier_lease(k->common, &k->request, k->path, k->file,
+                                           &k->has_held_lease);
+        if (fl_boot_ms() >= until_ms || !cli_displace_older_request(&k->request, k->file))
+            return cli_error("the file %s already stores another lock: release that lock first",
+                             k->path);
+    }
 }
 
 static int start_lease(struct keeper *k)
@@ -256,7 +272,7 @@ static int start_lease(struct keeper *k)
     k->client_options.dispatch = true;
     if (!cli_connect(k->common, &k->client_options))
         return k->common->exit_code;
-    return cli_acquire_lease(k->common, &k->request, k->path, k->file);
+    return cli_acquire_lease(k->common, &k->request, k->path, k->file, k->has_held_lease);
 }
 
 static int await_report(const struct keeper *k, int pipe)
@@ -357,7 +373,8 @@ const struct cli_command cli_acquire = {
         "is released. FILE then has FENCELOCK_LEASE_ID instead of a session. Only\n"
         "\"fencelock extend FILE\" and the release notice a loss. If no answer arrives,\n"
         "repeat the command with the same FILE, not a copy, on the same host. With\n"
-        "--newest-only, each command is a new request, which ends that of an old FILE.\n"
+        "--newest-only, each command is a new request: it ends the wait of an old FILE,\n"
+        "or waits for the end of its lease.\n"
         "SIGTERM, SIGINT and SIGHUP end the wait and delete FILE.\n"
         "\n"
         "Options:\n"

@@ -13,6 +13,7 @@
 #define FILE_BYTES   131072
 #define REQUEST      "# release requested\n"
 #define CONFIRMATION "# released\n"
+#define NEWER        "# a newer request needs this file\n"
 #define ALSO         "# also \""
 #define CLUSTER      "# cluster "
 #define ORIGIN_BYTES 320
@@ -140,11 +141,21 @@ void keeper_write_lost(int file, const char *why)
     dprintf(file, "FENCELOCK_LOST='%s'\n", why);
 }
 
+/* keeper_read() must still reach the keeper's answer after many requests. */
+static void append_request(int file, const char *line)
+{
+    if (lseek(file, 0, SEEK_END) < FILE_BYTES - 256)
+        dprintf(file, "%s", line);
+}
+
 void keeper_request_release(int file)
 {
-    /* keeper_read() must still reach the keeper's answer after many requests. */
-    if (lseek(file, 0, SEEK_END) < FILE_BYTES - 256)
-        dprintf(file, REQUEST);
+    append_request(file, REQUEST);
+}
+
+void keeper_announce_newer(int file)
+{
+    append_request(file, NEWER);
 }
 
 void keeper_confirm_release(int file)
@@ -184,6 +195,7 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         sscanf(line, CLUSTER "%16[0-9a-f]", ret_record->cluster);
         sscanf(line, "FENCELOCK_KEEPER=%ld", &ret_record->pid);
         ret_record->release_requests += strncmp(line, REQUEST, strlen(REQUEST)) == 0;
+        ret_record->newer_requests += strncmp(line, NEWER, strlen(NEWER)) == 0;
         if (strncmp(line, CONFIRMATION, strlen(CONFIRMATION)) == 0)
             ret_record->is_released = true;
         if (strncmp(line, "FENCELOCK_NAME=", 15) == 0)

@@ -21,7 +21,7 @@ struct keeper_record {
     uint64_t token, fast_token; /* 0: none */
     long pid;                   /* of the keeper; valid only in its PID namespace */
     char lost[128];             /* why the lock was lost; empty: it is held */
-    unsigned release_requests;
+    unsigned release_requests, newer_requests;
     bool is_released;              /* by the keeper, on such a request */
     bool has_text, mentions_lease; /* also set for a file that records no lock */
     bool is_original;              /* of a lease: not a copy of the file that got its ID */
@@ -43,6 +43,8 @@ void keeper_write_lost(int file, const char *why);
 /* Asks the keeper to release a strict lock through its own connection. */
 void keeper_request_release(int file);
 void keeper_confirm_release(int file);
+/* Asks the newest-only acquire that waits for a lease with this file to end. */
+void keeper_announce_newer(int file);
 /* A keeper of release a5448a7 releases only on SIGTERM. False: the file has no such keeper. */
 bool keeper_stop_earlier(int file, const struct keeper_record *record);
 /* False: no lock is recorded in the file. */

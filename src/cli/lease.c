@@ -14,6 +14,7 @@
 #include "base/lease.h"
 
 #define POLL_MS        60000
+#define FILE_POLL_MS   250 /* for a newer request that needs the file */
 #define FRESH_GRANT_MS 100
 
 void cli_lease_time(struct cli_common *common, const struct cli_option *option, char *text)
@@ -98,6 +99,35 @@ static bool repeats(const struct lock_request *request, const struct keeper_reco
            strcmp(record->name, request->members[0].name) == 0;
 }
 
+/* On a runner that reuses its workspace, the next job finds the file of the one before it. */
+static bool is_newer(const struct lock_request *request, const struct keeper_record *record)
+{
+    return request->options.newest_only && request->options.lease_ms != 0 && record->is_original &&
+           strcmp(record->name, request->members[0].name) == 0;
+}
+
+/* The older process ends its request itself: only it knows whether its job has the grant. */
+bool cli_displace_older_request(const struct lock_request *request, int file)
+{
+    struct keeper_record record;
+
+    if (!keeper_read(file, &record) || !is_newer(request, &record))
+        return false;
+    keeper_announce_newer(file);
+    return true;
+}
+
+/* The grant must prove that the file's lease has ended, because the file is overwritten then. */
+static bool may_wait_behind(const struct lock_request *request, int file,
+                            const struct keeper_record *record)
+{
+    struct keeper_names set;
+
+    keeper_read_names(file, record, &set);
+    return is_newer(request, record) && set.n == 1 && request->options.mode != FL_SHARED &&
+           request->options.mode != FL_COUNTED;
+}
+
 /* Fails if a lost set still holds a name, as far as this identity may read its names. */
 static int check_remainder(struct cli_common *common, const char *path, int file,
                            const struct keeper_record *record)
@@ -126,8 +156,9 @@ static int check_remainder(struct cli_common *common, const char *path, int file
     return 0;
 }
 
-static int check_ended(struct cli_common *common, const char *path, int file,
-                       const struct keeper_record *record)
+static int check_ended(struct cli_common *common, const struct lock_request *request,
+                       const char *path, int file, const struct keeper_record *record,
+                       bool *ret_is_held)
 {
     struct fl_error_info error;
     struct fl_lock *lock;
@@ -142,6 +173,9 @@ static int check_ended(struct cli_common *common, const char *path, int file,
     }
     if (r < 0)
         return cli_request_error(common, &error);
+    *ret_is_held = may_wait_behind(request, file, record);
+    if (*ret_is_held)
+        return 0;
     return cli_error("the file %s already stores a lease on %s: %s", path, record->name,
                      record->is_original
                          ? "extend or release that lease"
@@ -149,7 +183,7 @@ static int check_ended(struct cli_common *common, const char *path, int file,
 }
 
 int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
-                            const char *path, int file)
+                            const char *path, int file, bool *ret_is_held)
 {
     struct keeper_record record;
     bool is_lease = keeper_read(file, &record) && record.lease_id[0] != '\0';
@@ -165,15 +199,20 @@ int cli_check_earlier_lease(struct cli_common *common, const struct lock_request
         return 0;
     if (!cli_connect(common, NULL))
         return common->exit_code;
-    exit_code = check_ended(common, path, file, &record);
+    exit_code = check_ended(common, request, path, file, &record, ret_is_held);
     fl_client_free(common->client);
     common->client = NULL;
     return exit_code;
 }
 
 struct lease_wait {
+    const struct cli_common *common;
+    const struct lock_request *request;
     struct fl_client *client;
     const char *path;
+    int file;
+    bool is_behind;          /* the file keeps the lease of an earlier job until the grant */
+    unsigned newer_requests; /* that the file had before this request */
     struct keeper_record record;
     sigset_t cancelling; /* the signals that cancel a job */
     int signals;         /* a signalfd for them; -1: they are not blocked */
@@ -202,6 +241,30 @@ static bool end_request(const struct lease_wait *wait, struct fl_error_info *err
     return r == 0 || r == FL_E_LOST;
 }
 
+static void delete_file(const struct lease_wait *wait)
+{
+    if (!wait->is_behind)
+        unlink(wait->path);
+}
+
+static void exit_if_displaced(const struct lease_wait *wait)
+{
+    struct fl_error_info error = {.code = FL_E_SUPERSEDED, .reason = "SUPERSEDED"};
+    struct keeper_record record;
+    int exit_code;
+
+    if (!wait->request->options.newest_only || !keeper_read(wait->file, &record) ||
+        record.newer_requests == wait->newer_requests)
+        return;
+    (void)end_request(wait, NULL); /* the newer request overwrites the file */
+    snprintf(error.message, sizeof error.message,
+             "the wait for %.300s was superseded by a newer request with the same file",
+             wait->record.name);
+    exit_code = cli_request_error(wait->common, &error);
+    (void)fflush(stdout);
+    _exit(cli_refusal_exit_code(wait->request, &error, exit_code));
+}
+
 /* A cancelled job leaves neither a wait nor a file. A second signal ends the process at once. */
 static void exit_if_cancelled(const struct lease_wait *wait)
 {
@@ -211,7 +274,7 @@ static void exit_if_cancelled(const struct lease_wait *wait)
         return;
     sigprocmask(SIG_UNBLOCK, &wait->cancelling, NULL);
     if (end_request(wait, NULL))
-        unlink(wait->path);
+        delete_file(wait);
     raise((int)info.ssi_signo);
     _exit(CLI_EXIT_SIGNAL + (int)info.ssi_signo); /* PID 1 of a container ignores the signal */
 }
@@ -222,9 +285,11 @@ static void dispatch_until(void *ctx, uint64_t until_ms)
     struct pollfd polled[] = {{.fd = fl_client_fd(wait->client), .events = POLLIN},
                               {.fd = wait->signals, .events = POLLIN}};
     uint64_t now_ms = fl_boot_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+    uint64_t poll_ms = wait->request->options.newest_only ? FILE_POLL_MS : POLL_MS;
 
-    poll(polled, 2, left_ms < POLL_MS ? (int)left_ms : POLL_MS);
+    poll(polled, 2, (int)(left_ms < poll_ms ? left_ms : poll_ms));
     exit_if_cancelled(wait);
+    exit_if_displaced(wait);
     fl_client_dispatch(wait->client);
 }
 
@@ -268,29 +333,46 @@ static const char *advice_to_repeat(const struct lock_request *request)
 }
 
 /* The file stays while its ID may belong to a held lease. */
-static int report_refusal(const struct cli_common *common, const struct lock_request *request,
-                          const char *path, bool is_repeat, const struct fl_error_info *error)
+static int report_refusal(const struct lease_wait *wait, bool is_repeat,
+                          const struct fl_error_info *error)
 {
-    int exit_code = cli_request_error(common, error);
+    int exit_code = cli_request_error(wait->common, error);
+    bool may_be_held = exit_code == CLI_EXIT_UNREACHABLE || error->code == FL_E_INTERNAL ||
+                       (is_repeat && exit_code != CLI_EXIT_NOT_GRANTED);
 
-    if (exit_code == CLI_EXIT_UNREACHABLE || error->code == FL_E_INTERNAL ||
-        (is_repeat && exit_code != CLI_EXIT_NOT_GRANTED))
-        cli_error("the lease may be held: %srun fencelock release %s", advice_to_repeat(request),
-                  path);
+    if (!may_be_held)
+        delete_file(wait);
+    else if (wait->is_behind)
+        cli_error("the lease may be held: run fencelock release --lease-id %s --name %s",
+                  wait->record.lease_id, wait->record.name);
     else
-        unlink(path);
-    return cli_refusal_exit_code(request, error, exit_code);
+        cli_error("the lease may be held: %srun fencelock release %s",
+                  advice_to_repeat(wait->request), wait->path);
+    return cli_refusal_exit_code(wait->request, error, exit_code);
 }
 
-static int report_grant(const struct cli_common *common, const struct lock_request *request,
-                        struct lease_wait *wait, int file, const struct fl_lock *lock)
+static int report_unwritten_id(const struct lease_wait *wait)
 {
+    return cli_error("cannot write a lease ID to %s: %s", wait->path, strerror(errno));
+}
+
+static int report_grant(struct lease_wait *wait, struct fl_lock *lock)
+{
+    const struct lock_request *request = wait->request;
+
+    exit_if_displaced(wait);
+    if (wait->is_behind && !keeper_write_lease(wait->file, &wait->record, request)) {
+        int exit_code = report_unwritten_id(wait);
+
+        fl_release(lock, NULL);
+        return exit_code;
+    }
     wait->record.token = fl_lock_token(lock);
     cli_format_slots(request, lock, &wait->record.slots);
-    if (!keeper_add_grant(file, &wait->record))
+    if (!keeper_add_grant(wait->file, &wait->record))
         return cli_error("cannot write the token to %s: %s. The lease is held: %srelease it",
                          wait->path, strerror(errno), advice_to_repeat(request));
-    if (common->json)
+    if (wait->common->json)
         cli_print_json(lease_json(lock, wait->path));
     else
         printf("token %" PRIu64 "\n", wait->record.token);
@@ -298,9 +380,14 @@ static int report_grant(const struct cli_common *common, const struct lock_reque
 }
 
 int cli_acquire_lease(struct cli_common *common, struct lock_request *request, const char *path,
-                      int file)
+                      int file, bool is_held)
 {
-    struct lease_wait wait = {.client = common->client, .path = path};
+    struct lease_wait wait = {.common = common,
+                              .request = request,
+                              .client = common->client,
+                              .path = path,
+                              .file = file,
+                              .is_behind = is_held};
     bool is_repeat = keeper_read(file, &wait.record) && repeats(request, &wait.record);
     struct fl_error_info error;
     struct fl_lock *lock = NULL;
@@ -308,7 +395,8 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
 
     /* The file may be that of a killed job. With its ID, this job would count as that older one. */
     if (is_repeat && request->options.newest_only && !end_request(&wait, &error))
-        return report_refusal(common, request, path, true, &error);
+        return report_refusal(&wait, true, &error);
+    wait.newer_requests = is_held ? wait.record.newer_requests : 0;
     catch_signals(&wait);
     is_repeat = is_repeat && !request->options.newest_only &&
                 request_lease(&wait, request, &lock, &error) != FL_E_LOST;
@@ -316,13 +404,12 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
         wait.record = (struct keeper_record){0};
         snprintf(wait.record.name, sizeof wait.record.name, "%s", request->members[0].name);
         if (fl_lease_new_id(wait.record.lease_id) < 0 ||
-            !keeper_write_lease(file, &wait.record, request))
-            return cli_error("cannot write a lease ID to %s: %s", path, strerror(errno));
+            (!is_held && !keeper_write_lease(file, &wait.record, request)))
+            return report_unwritten_id(&wait);
         request_lease(&wait, request, &lock, &error);
     }
     exit_if_cancelled(&wait);
-    exit_code = lock != NULL ? report_grant(common, request, &wait, file, lock)
-                             : report_refusal(common, request, path, is_repeat, &error);
+    exit_code = lock != NULL ? report_grant(&wait, lock) : report_refusal(&wait, is_repeat, &error);
     fl_lock_free(lock);
     return exit_code;
 }

@@ -61,6 +61,8 @@ void cli_superseded_exit(struct cli_common *common, const struct cli_option *opt
 int cli_refusal_exit_code(const struct lock_request *request, const struct fl_error_info *error,
                           int usual)
 {
+    if (error->code == FL_E_SESSION_GONE && request->options.newest_only)
+        return CLI_EXIT_UNREACHABLE; /* it had no lock to lose */
     return error->code == FL_E_SUPERSEDED && request->has_superseded_exit
                ? (int)request->superseded_exit
                : usual;
@@ -104,6 +106,32 @@ static void on_answer(void *ctx, int code, struct fl_lock *lock, const struct fl
     answer->error->holder.value = answer->request->holder_value;
 }
 
+/* One holder does not explain why a pool has no room for a request. */
+static void add_state_of_pool(struct fl_client *client, const char *name,
+                              struct fl_error_info *error)
+{
+    size_t len = strlen(error->message);
+    const struct fl_holder *blocker;
+    struct fl_description *pool;
+    char queue[256] = "";
+    uint32_t taken = 0;
+
+    if (fl_describe(client, name, false, 1, &pool, NULL) < 0)
+        return;
+    for (size_t i = 0; i < pool->n_holders; i++)
+        taken += pool->holders[i].take;
+    for (size_t i = 0; (blocker = fl_description_blocker(pool, i)) != NULL; i++)
+        taken += blocker->take;
+    if (pool->n_waiters != 0)
+        snprintf(queue, sizeof queue, ", and %s is first in the queue, for %" PRIu32,
+                 pool->waiters[0].client, pool->waiters[0].take);
+    if (taken != 0 && taken <= pool->limit)
+        snprintf(error->message + len, sizeof error->message - len,
+                 "; %" PRIu32 " of %" PRIu32 " permits are free%s", pool->limit - taken,
+                 pool->limit, queue);
+    fl_description_free(pool);
+}
+
 int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
                      void (*wait)(void *ctx, uint64_t until_ms), void *ctx,
                      struct fl_lock **ret_lock, struct fl_error_info *error)
@@ -124,6 +152,9 @@ int cli_acquire_lock(struct fl_client *client, struct lock_request *request,
         while (fl_boot_ms() < until_ms)
             wait(ctx, until_ms);
     } while (pause_ms != 0);
+    if ((error->code == FL_E_HELD || error->code == FL_E_TIMEOUT) &&
+        error->holder.mode == FL_COUNTED && request->n_also == 0)
+        add_state_of_pool(client, request->members[0].name, error);
     return error->code;
 }
 

@@ -428,7 +428,7 @@ static noreturn void exit_not_granted(struct supervisor *s, const struct fl_erro
     if (exit_code == CLI_EXIT_NOT_GRANTED)
         exit_code =
             cli_refusal_exit_code(&s->options->request, error, (int)s->options->not_granted_exit);
-    else if (exit_code == CLI_EXIT_UNREACHABLE)
+    else if (cli_refusal_exit_code(&s->options->request, error, exit_code) == CLI_EXIT_UNREACHABLE)
         exit_code = s->options->unreachable_exit;
     close_session_and_exit(s, EXIT_STATUS(exit_code));
 }

@@ -147,7 +147,7 @@ class Kinds(unittest.TestCase):
         for command in "extend", "release":
             self.tool(command, self.file, code=76, saying="has ended")
         by_id = "release", "--lease-id", lease["lease_id"], "--name", self.name, "--token"
-        self.tool(*by_id, lease["token"] + 1, code=76)
+        self.tool(*by_id, lease["token"] + 1, code=76, saying=f"is held with token {lease['token']}")
         self.assertEqual(self.in_use(), [self.name])
         self.tool(*by_id, lease["token"])
 
@@ -214,6 +214,59 @@ class Kinds(unittest.TestCase):
         self.assertEqual(older.wait(PATIENCE), 3)
         self.tool("release", self.file)
         self.assertEqual(newest.wait(PATIENCE), 0)
+
+    def test_a_job_that_still_waits_with_the_file_gives_way(self):
+        self.lease()
+        older = self.deploy("b", "--client-name", "1", "--superseded-exit-code", "3")
+        self.await_waiter("1")
+        newer = self.deploy("b", "--client-name", "2")
+        self.assertEqual(older.wait(PATIENCE), 3)
+        self.await_waiter("2")
+        self.tool("release", self.file)
+        self.assertEqual(newer.wait(PATIENCE), 0)
+        self.tool("release", self.dir / "b")
+        self.assertEqual(self.in_use(), [])
+
+    def test_newer_jobs_wait_behind_the_lease_of_their_file(self):
+        token = self.lease()["token"]
+        self.lease("--newest-only", "--wait", "1ms", code=75)
+        self.refuse_acquire("--lease", "1h", "--newest-only", saying="stores a lease")
+        self.tool("acquire", self.name, "--lease", "1h", "--hold-session", self.file, "--newest-only", "--shared",
+                  code=70, saying="stores a lease")
+        cancelled = self.deploy(self.file.name, "--client-name", "1")
+        self.await_waiter("1")
+        cancelled.terminate()
+        cancelled.wait(PATIENCE)
+        older = self.deploy(self.file.name, "--client-name", "2", "--superseded-exit-code", "3")
+        self.await_waiter("2")
+        newest = self.deploy(self.file.name, "--client-name", "3")
+        self.assertEqual(older.wait(PATIENCE), 3)
+        self.await_waiter("3")
+        self.assertEqual(self.json("extend", self.file)["token"], token)
+        self.tool("release", self.file)
+        self.assertEqual(newest.wait(PATIENCE), 0)
+        self.assertGreater(self.json("extend", self.file)["token"], token)
+
+    def test_a_newest_only_wait_that_loses_its_session_has_lost_no_lock(self):
+        self.name = "near/ended"
+        self.lease()
+        options = self.name, "--newest-only", "--wait", "1h", "--ttl", "2m"
+        for job, code in ((("run", *options, "--unreachable-exit-code", "9", "--", "true"), 9),
+                          (("acquire", *options, "--hold-session", self.dir / "b"), 69)):
+            waiter = self.start(job[0], "--client-name", "ended", *job[1:])
+            self.await_waiter("ended")
+            [session] = [s["session_id"] for s in self.json("sessions")["sessions"] if s["client"] == "ended"]
+            self.tool("end-session", session, "--reason", "test")
+            self.assertEqual(waiter.wait(PATIENCE), code)
+
+    def test_the_refusal_of_a_pool_says_what_is_in_the_way(self):
+        self.lease("--limit", "8", "--take", "2")
+        pool = "run", self.name, "--limit", "8"
+        self.tool(*pool, "--take", "7", "--", "true", code=75, saying="; 6 of 8 permits are free\n")
+        self.start(*pool, "--take", "8", "--wait", "1h", "--ttl", "2m", "--client-name", "big", "--", "true")
+        self.await_waiters(1)
+        self.tool(*pool, "--", "true", code=75, saying="6 of 8 permits are free, and big is first in the queue, for 8")
+        self.tool("run", self.name, "--limit", "6", "--wait", "1h", "--", "true", code=70, saying="--wait does not help")
 
     def test_only_a_superseded_job_gets_that_exit_code(self):
         self.lease()
@@ -348,7 +401,8 @@ class Kinds(unittest.TestCase):
 
     def test_refusals_name_their_cause_and_leave_nothing(self):
         for options, saying in [(["--lease", "0"], "1s to 30d"), (["--lease", "31d"], "1s to 30d"),
-                                (["--lease", "1h", "--ttl", "5s"], "--ttl"), (["--also", self.name], "twice"),
+                                (["--lease", "1h", "--ttl", "5s"], "--ttl"),
+                                (["--also", self.name], f"twice: {self.name}"),
                                 (["--lease", "1h", "--tier", "fast"], "STRICT"), (["--also-limit", "gpu"], "NAME=N"),
                                 (["--take", "2"], "with a limit"), (["--limit", "2", "--take", "0"], "between 1"),
                                 (["--limit", "2", "--take", "3"], "1 to the limit"),
