@@ -36,8 +36,9 @@ def fields(value, path=""):
             yield from fields(inner, f"{path}.{key}")
     elif isinstance(value, list):
         yield f"{path}: list"
-        for inner in value:
-            yield from fields(inner, f"{path}[]")
+        if not path.endswith(".incomplete"):  # it has items only if the machine is slow
+            for inner in value:
+                yield from fields(inner, f"{path}[]")
     else:
         yield f"{path}: {'number' if type(value) in (int, float) else type(value).__name__}"
 

@@ -70,8 +70,9 @@ struct app_worker {
     uint64_t requested_us;        /* the last request */
     uint64_t wait_until_ms;       /* UINT64_MAX: no limit */
     struct fl_hold_event refusal; /* the last one, without its pointers; `now_ms` 0: none */
-    bool is_held;                 /* its names, as reported to the checker */
-    bool has_written;             /* so it releases next */
+    uint64_t given_up_id; /* its session cancels this request, while the hold waits for that */
+    bool is_held;         /* its names, as reported to the checker */
+    bool has_written;     /* so it releases next */
     bool repeats;    /* an earlier hold has used the ID of its lease, and may have cancelled it */
     bool may_repeat; /* its lease has a given ID, and was not released */
     uint64_t extended_us;

@@ -121,10 +121,13 @@ void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event
 
     if (!worker->app->process.is_up)
         return;
-    if (hold->state == FL_HOLD_REQUESTED && !worker->repeats)
+    if (hold->state == FL_HOLD_REQUESTED && !worker->repeats &&
+        hold->request.id != worker->given_up_id)
         checker_waited(worker->app->checker, number_of(worker), hold->request.id);
     if (event->type == FL_HOLD_EV_REFUSED)
         note_refusal(worker, event);
+    if (event->type == FL_HOLD_EV_REFUSED && !worker->app->takes_leases)
+        worker->given_up_id = hold->request.id;
     if (event->type == FL_HOLD_EV_GRANTED)
         require(worker, worker->state == WORKER_ASKS, "H4: a grant after a refusal is kept");
     if (event->type == FL_HOLD_EV_RELEASED)
