@@ -38,7 +38,10 @@ class RunningNode {
       const answer = await fetch(`http://${this.#http}/v1/AdminService/ForceRelease`, {
         method: "POST", headers: { "Content-Type": "application/json" },
         body: JSON.stringify({ name, token, by: "test-node", reason: "lost for a test" }),
-      }).then((response) => response.text());
+      }).then((response) => response.text(), (cause) => {
+        throw new Error(`cannot lose ${name}: no HTTP answer from ${this.#http}; set FENCELOCK_TEST_HTTP to the node's HTTP port`,
+          { cause });
+      });
       if ((await tokens()).includes(token)) throw new Error(`cannot lose ${name}: ${answer}`);
     }
   }

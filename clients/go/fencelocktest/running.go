@@ -73,7 +73,8 @@ func (r *running) forceRelease(name string, token uint64) error {
 	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	response, err := direct.Post("http://"+r.http+"/v1/AdminService/ForceRelease", "application/json", bytes.NewReader(body))
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot lose %s: no HTTP answer from %s; set FENCELOCK_TEST_HTTP to the node's HTTP port: %w",
+			name, r.http, err)
 	}
 	defer response.Body.Close()
 	answer, _ := io.ReadAll(response.Body)

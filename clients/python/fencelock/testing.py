@@ -39,15 +39,19 @@ class _Running:
             self._holds.pop(name).release()
 
     def lose(self, name: str) -> None:
-        from http.client import HTTPConnection  # slow to import
+        from http.client import HTTPConnection, HTTPException  # slow to import
 
         if not (holders := self._client.describe(name).holders):
             raise Error(f"nobody holds {name}")
         for holder in holders:
             body = json.dumps({"name": name, "token": holder.token, "by": "test-node", "reason": "lost for a test"})
-            with contextlib.closing(HTTPConnection(self._http, timeout=60)) as http:
-                http.request("POST", "/v1/AdminService/ForceRelease", body, {"Content-Type": "application/json"})
-                answer = http.getresponse().read().decode()
+            try:
+                with contextlib.closing(HTTPConnection(self._http, timeout=60)) as http:
+                    http.request("POST", "/v1/AdminService/ForceRelease", body, {"Content-Type": "application/json"})
+                    answer = http.getresponse().read().decode()
+            except (HTTPException, OSError) as error:
+                raise Error(f"cannot lose {name}: no HTTP answer from {self._http}; set FENCELOCK_TEST_HTTP to the "
+                            "node's HTTP port") from error
             if any(each.token == holder.token for each in self._client.describe(name).holders):
                 raise Error(f"cannot lose {name}: {answer}")
 

@@ -28,4 +28,6 @@ with tempfile.TemporaryDirectory() as directory, \
     node("hold", name=NAME).ok()
     node("close").ok()
     client("acquire", name=NAME, wait=0).ok()
+    with Interpreter(sys.argv[1:], environment(BIN=directory, TEST_NODE=endpoints, TEST_HTTP=endpoints)) as misled:
+        assert "FENCELOCK_TEST_HTTP" in misled("node").ok()("lose", name=NAME).answer()["message"]
     client("close").ok()

@@ -70,9 +70,12 @@ final class RunningNode {
             request.getOutputStream().write(body.getBytes(UTF_8));
             int status = request.getResponseCode();
             request.disconnect();
+            if (status < 0)
+                throw new IOException("the answer is not HTTP");
             return status;
         } catch (IOException error) {
-            throw new UncheckedIOException("cannot reach the test node's HTTP port, " + http, error);
+            throw new UncheckedIOException("no HTTP answer from " + http + "; set FENCELOCK_TEST_HTTP to the node's HTTP port",
+                error);
         }
     }
 }
