@@ -138,8 +138,13 @@ func (e *LockLost) Error() string {
 	return fmt.Sprintf("%s; the work returned: %v", e.Message, e.Work)
 }
 
-// Unwrap is for errors.Is and errors.As.
-func (e *LockLost) Unwrap() error { return e.Work }
+// Unwrap is for errors.Is and errors.As. They do not find an inner lock's *LostAfterCommit in Work: this work has not finished.
+func (e *LockLost) Unwrap() error {
+	if errors.As(e.Work, new(*LostAfterCommit)) {
+		return nil
+	}
+	return e.Work
+}
 
 // Unavailable says that the cluster cannot answer at present: unreachable, without a leader, full, or over a limit. Retry
 // later.

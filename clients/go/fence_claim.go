@@ -66,17 +66,21 @@ func newFence(lock Grant, options []FenceOption) (*fence, error) {
 	if f.wait != nil && *f.wait < 0 {
 		return nil, negativeArgument("ClaimWait")
 	}
+	locks := append([]Grant{lock}, f.others...)
+	for _, each := range locks {
+		if held, ok := each.(recorded); ok && each != (*Lock)(nil) {
+			f.records = append(f.records, held.workRecord())
+			f.patience = clock.Max(f.patience, 2*held.workRecord().ttl)
+		}
+	}
+	f.note(NotCommitted) // before claimsOf reports a loss
 	resource := f.resource
-	for _, each := range append([]Grant{lock}, f.others...) {
+	for _, each := range locks {
 		claims, err := claimsOf(each, resource)
 		if err != nil {
 			return nil, f.failed(err)
 		}
 		f.claims, resource = append(f.claims, claims...), ""
-		if held, ok := each.(recorded); ok {
-			f.records = append(f.records, held.workRecord())
-			f.patience = clock.Max(f.patience, 2*held.workRecord().ttl)
-		}
 	}
 	if f.patience == 0 {
 		f.patience = 2 * defaultTTL

@@ -65,11 +65,10 @@ func (l *Lock) loss() *LockLost {
 // run calls work, and releases the lock.
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	defer func() {
-		l.record.isCutShort.Store(err != nil)
 		l.record.report(err)
 		if loss, failure := l.settle(l.releaseByDeadline(ctx)); loss != nil {
-			err = l.record.atRelease(loss, err)
-		} else if err == nil {
+			err = l.record.atEnd(loss, err)
+		} else if err = l.record.cutShort(l.name, err); err == nil {
 			err = failure
 		} else if failure != nil {
 			err = fmt.Errorf("%w; the lease on %s was not released: %v", err, l.name, failure)
@@ -137,9 +136,9 @@ func (l *Lock) Contended() <-chan struct{} {
 	return l.contended
 }
 
-// Release returns a *LockLost if the lock was lost before: writes since then were not protected. After a fenced commit, that
-// is a *LostAfterCommit. After Client.Close, it has nothing left to do. If the cluster does not answer within Options.Timeout,
-// the release is retried in the background. A lease stays held in both cases, and Release returns the error.
+// Release returns a *LockLost if the lock was lost before: writes since then were not protected. After Client.Close, it has
+// nothing left to do. If the cluster does not answer within Options.Timeout, the release is retried in the background. A lease
+// stays held in both cases, and Release returns the error.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")
@@ -201,7 +200,7 @@ func (l *Lock) settle(answer error) (loss *LockLost, failure error) {
 
 func (l *Lock) releaseError(loss *LockLost, failure error) error {
 	if loss != nil && loss.Loss().Cause != LostClientClosed {
-		return l.record.atRelease(loss, nil)
+		return l.record.refuse(loss)
 	}
 	return failure
 }

@@ -32,9 +32,8 @@ type LostAfterCommit struct {
 
 // workRecord says how far the work under a lock has come, and so what the loss of that lock means.
 type workRecord struct {
-	ttl                            time.Duration // of the client
-	mayHaveCommitted, hasCommitted atomic.Bool
-	isCutShort                     atomic.Bool // the work has got a *LockLost, or has failed
+	ttl                                      time.Duration // of the client
+	isFenced, mayHaveCommitted, hasCommitted atomic.Bool
 }
 
 // recorded is a *Lock, or a type that embeds one.
@@ -46,14 +45,18 @@ func (r *workRecord) note(commit Commit) {
 	if commit == Committed {
 		r.hasCommitted.Store(true)
 	}
-	r.mayHaveCommitted.Store(true)
+	if commit != NotCommitted {
+		r.mayHaveCommitted.Store(true)
+	}
+	r.isFenced.Store(true)
 }
 
+// commit is unknown without a fence of this lock: the work then writes in a way that the lock cannot see.
 func (r *workRecord) commit() Commit {
 	switch {
 	case r.hasCommitted.Load():
 		return Committed
-	case r.mayHaveCommitted.Load():
+	case !r.isFenced.Load() || r.mayHaveCommitted.Load():
 		return CommitUnknown
 	}
 	return NotCommitted
@@ -61,7 +64,6 @@ func (r *workRecord) commit() Commit {
 
 // refuse is for a loss that the work learns of.
 func (r *workRecord) refuse(loss *LockLost) *LockLost {
-	r.isCutShort.Store(true)
 	return loss.WithCommit(r.commit())
 }
 
@@ -69,29 +71,38 @@ func (r *workRecord) refuse(loss *LockLost) *LockLost {
 func (r *workRecord) report(err error) {
 	var loss *LockLost
 	if errors.As(err, &loss) {
-		r.isCutShort.Store(true)
 		if details, ok := losses.get(loss); ok {
 			details.commit.Store(weightier(loss.Commit(), r.commit()))
 		}
 	}
 }
 
-// atRelease is the error for a loss. Work that has finished may have written without a fence.
-func (r *workRecord) atRelease(loss *LockLost, work error) error {
+// atEnd is the error for a loss, after the work has returned. Work that has finished may have written without a fence.
+func (r *workRecord) atEnd(loss *LockLost, work error) error {
 	commit := r.commit()
-	if !r.isCutShort.Load() {
+	if work == nil {
 		if commit == Committed {
 			message := loss.Message + ", but the fenced work is committed: do not repeat it"
 			return &LostAfterCommit{Failure{Reason: "LOST_AFTER_COMMIT", Message: message}, loss.Loss()}
 		}
 		commit = CommitUnknown
 	}
-	if inner := (*LockLost)(nil); errors.As(work, &inner) && inner != loss {
-		commit = weightier(commit, inner.Commit())
-	} else if errors.As(work, new(*LostAfterCommit)) {
+	if errors.As(work, new(*LostAfterCommit)) {
 		commit = Committed
+	} else if inner := (*LockLost)(nil); errors.As(work, &inner) && inner != loss {
+		commit = weightier(commit, inner.Commit())
 	}
 	loss = loss.WithCommit(commit)
 	loss.Work = work
 	return loss
+}
+
+// cutShort is the error of work whose own lock was not lost. To the caller, the *LostAfterCommit of an inner lock would say
+// that this work has finished.
+func (r *workRecord) cutShort(name string, work error) error {
+	var inner *LostAfterCommit
+	if !errors.As(work, &inner) {
+		return work
+	}
+	return r.atEnd(lockLost("%s: the work was cut short by the loss of another lock", name).WithLoss(inner.Loss), work)
 }

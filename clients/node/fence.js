@@ -30,8 +30,9 @@ class Fence {
     const [field] = Object.keys(others); // no warning: with a misspelt resource, the fence would protect something else
     if (field) throw new InvalidArgument(`unknown option ${field}: see the options of a fence, such as resource`, { field });
     this.#wait = wait === undefined || wait === Infinity ? wait : check.milliseconds(wait, "wait");
-    this.#claims = claimsOf(lock, resource);
     this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
+    this.note("not_committed"); // before claimsOf() reports a loss
+    this.#claims = claimsOf(lock, resource);
     this.#patience = 2 * (Math.max(0, ...this.#records.map(({ ttl }) => ttl)) || DEFAULT_TTL);
   }
 

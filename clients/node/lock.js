@@ -203,7 +203,7 @@ class Lock {
 
   async release() {
     try {
-      await this[asyncDispose]();
+      await (this.#released ??= this.#release());
     } catch (error) {
       // A program that cleans up may close its client first.
       if (this.loss?.cause !== "client_closed") throw error;
@@ -211,7 +211,9 @@ class Lock {
     if (this.#session.working.size === 0) await this.#session.closing; // else that may be waiting for the caller
   }
 
+  /** If the block has failed, `await using` wraps this error in a SuppressedError. */
   [asyncDispose]() {
+    this.#record.hasFinished = true;
     this.#released ??= this.#release();
     return this.#released;
   }
@@ -261,11 +263,10 @@ async function runUnderLock(acquire, work) {
     result = await work(lock);
     if (isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSED);
   } catch (error) {
-    record.isCutShort = true;
     await releaseAfterError(lock);
-    throw record.report(explain(error, lock.signal));
+    throw record.cutShort(lock.name, explain(error, lock.signal));
   }
-  record.isCutShort = false;
+  record.hasFinished = true;
   await lock.release();
   if (lock.signal.aborted) throw record.atRelease(lock.signal.reason); // the client was closed during the work
   return result;

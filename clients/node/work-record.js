@@ -10,10 +10,10 @@ const COMMITS = ["not_committed", "unknown", "committed"];
 const weightier = (a, b) => (COMMITS.indexOf(a) > COMMITS.indexOf(b) ? a : b);
 
 class WorkRecord {
-  /** Of the lock's fenced transactions. @type {Commit} */
-  commit = "not_committed";
-  /** The work has got a LockLost, or has failed. */
-  isCutShort = false;
+  /** The lock's block has ended without an error. */
+  hasFinished = false;
+  /** Of the lock's fenced transactions; undefined: no fence has got this lock. @type {Commit | undefined} */
+  #commit;
   #signal;
 
   /** @param {AbortSignal} signal Its reason can be thrown after a later commit. @param {number} ttl Of the client. */
@@ -22,26 +22,38 @@ class WorkRecord {
     this.#signal = signal;
   }
 
+  /** Without a fence of this lock, its work writes in a way that the lock cannot see. */
+  get commit() {
+    return this.#commit ?? "unknown";
+  }
+
   /** @param {Commit} commit */
   note(commit) {
-    this.commit = weightier(this.commit, commit);
+    this.#commit = weightier(this.#commit ?? commit, commit);
     if (this.#signal.aborted) this.#signal.reason.commit = this.commit;
   }
 
   /** For each error that reaches the work, also the loss of another lock. @template E @param {E} error */
   report(error) {
-    if (error instanceof LockLost) {
-      this.isCutShort = true;
-      error.commit = weightier(error.commit, this.commit);
-    }
+    if (error instanceof LockLost) error.commit = weightier(error.commit, this.commit);
     return error;
+  }
+
+  /**
+   * For the error that ends the lock's block. Outside, an inner block's LostAfterCommit would say that this one has finished.
+   * @param {string} name @param {unknown} error
+   */
+  cutShort(name, error) {
+    if (!(error instanceof LostAfterCommit)) return this.report(error);
+    return new LockLost(`${name}: the work was cut short by the loss of another lock, after a commit under that lock`,
+      { cause: error, loss: error.loss, commit: "committed" });
   }
 
   /** What a release reports. Work that has finished may have written without a fence. @param {LockLost} lost */
   atRelease(lost) {
-    if (!this.isCutShort && this.commit === "committed")
+    if (this.hasFinished && this.commit === "committed")
       return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
-    lost.commit = this.isCutShort ? this.commit : "unknown";
+    lost.commit = this.hasFinished ? "unknown" : this.commit;
     return lost;
   }
 }

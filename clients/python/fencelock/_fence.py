@@ -70,7 +70,7 @@ def _listed(lock: Any) -> List[Any]:
 
 
 def holds_of(lock: Union[Grant, Sequence[Grant]]) -> List[Hold]:
-    return [hold for each in _listed(lock) if isinstance(each, Lock) and (hold := each._hold())]
+    return [hold for each in _listed(lock) if isinstance(each, Lock) and (hold := _own(each)._hold())]
 
 
 def note(holds: List[Hold], commit: Commit) -> None:
@@ -110,10 +110,14 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
 
 def members_of(lock: Grant) -> Sequence[Any]:
     """Each has a name, and perhaps a mode and slots."""
-    if isinstance(lock, Lock) and lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
+    return _own(lock).members if isinstance(lock, Lock) else [lock]
+
+
+def _own(lock: Lock) -> Lock:
+    if lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
         raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may be that of "
                          "another: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
-    return lock.members if isinstance(lock, Lock) else [lock]
+    return lock
 
 
 def _claims_of_name(member: Any, token: int, resource: Optional[str]) -> List[Claim]:
@@ -175,7 +179,9 @@ class Fence:
 
     def __init__(self, lock: Union[Grant, Sequence[Grant]], resource: Optional[str], wait: Optional[Seconds],
                  savepoint: str = "fencelock_probe"):
-        self._claims, self.holds, self._savepoint = claims_of(lock, resource), holds_of(lock), savepoint
+        self.holds = holds_of(lock)
+        note(self.holds, "not_committed")  # before claims_of() reports a loss
+        self._claims, self._savepoint = claims_of(lock, resource), savepoint
         self._wait_ms = None if wait is None else wait_milliseconds(wait)
         self._patience_ms = 2 * max([hold.connection.ttl_ms or _DEFAULT_TTL_MS for hold in self.holds]
                                     or [_DEFAULT_TTL_MS])

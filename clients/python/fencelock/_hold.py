@@ -35,8 +35,8 @@ class Hold(Call):
         self._is_abandoned = False
         self.is_lease = False
         self._outlasts_abandon = False
-        self.commit: Commit = "not_committed"  # of its fenced transactions
-        self.is_cut_short = False  # its work has got a LockLost, or has ended with an exception
+        self._commit: Optional[Commit] = None  # of its fenced transactions; None: no fence has got this hold
+        self.has_finished = False  # its `with` block has ended without an exception
 
     def claim_lease_id(self, requests: List[Hold]) -> None:
         """The cluster gives all requests with one ID the same lease, so a lock object admits only its first one. The
@@ -82,11 +82,10 @@ class Hold(Call):
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call.done
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
-            has_finished = not self.is_cut_short
             lost = self.lost(cause, otherwise="the lock was lost before its release")
-            if has_finished and self.commit == "committed":
+            if self.has_finished and self.commit == "committed":
                 raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
-            if has_finished:  # it may have written without a fence
+            if self.has_finished:  # it may have written without a fence
                 lost.commit = "unknown"
             raise lost
         if self.is_lease:  # nothing retries in the background
@@ -135,11 +134,16 @@ class Hold(Call):
 
     def report(self, lost: LockLost) -> LockLost:
         """For each LockLost that reaches the work of this hold, also that of another lock."""
-        self.is_cut_short, lost.commit = True, max(lost.commit, self.commit, key=get_args(Commit).index)
+        lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
         return lost
 
+    @property
+    def commit(self) -> Commit:
+        """Without a fence of this hold, its work writes in a way that the hold cannot see."""
+        return self._commit or "unknown"
+
     def note(self, commit: Commit) -> None:
-        self.commit = max(self.commit, commit, key=get_args(Commit).index)
+        self._commit = max(self._commit or commit, commit, key=get_args(Commit).index)
 
     def require(self, need: float) -> None:
         remaining = self.remaining

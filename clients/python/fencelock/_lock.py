@@ -54,9 +54,8 @@ class Lock:
 
     @blocking
     def release(self) -> Steps[None]:
-        """Raises LockLost if the lock was lost before: writes since then were not protected. After a fenced commit,
-        that is LostAfterCommit. If the cluster does not answer, the release is retried in the background; a lease
-        raises Unavailable instead."""
+        """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does
+        not answer, the release is retried in the background; a lease raises Unavailable instead."""
         user = self._current(stacklevel=5)
         if user is None or user.hold is None:
             advice = f" by this caller: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
@@ -65,7 +64,7 @@ class Lock:
             raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
         try:
             yield from self._users.release(user, leaves=not user.is_inside)
-        except (LockLost, LostAfterCommit) as lost:
+        except LockLost as lost:
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
                 raise  # else the holder itself has released the lock, with close()
 
@@ -87,6 +86,7 @@ class Lock:
             except BaseException:  # a signal handler can raise before the release has begun, also at a call of serve()
                 self._users.dismiss(user)
                 raise
+            _refuse_inner_finish(self.name, error)
 
     async def __aenter__(self: L) -> L:
         user = self._entering(sys._getframe(1))
@@ -101,6 +101,7 @@ class Lock:
             await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
             if is_our_cancel:
                 raise LockLost(f"{self.name}: the lock was lost before its release")
+            _refuse_inner_finish(self.name, error)
 
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
@@ -320,9 +321,16 @@ class Lock:
 
 def _end_work(hold: Optional[Hold], kind: object, error: object) -> None:
     if hold is not None:
-        hold.is_cut_short = kind is not None
+        hold.has_finished = kind is None
         if isinstance(error, LockLost):
             hold.report(error)
+
+
+def _refuse_inner_finish(name: str, error: object) -> None:
+    """Outside this block, an inner block's LostAfterCommit would say that this one has finished."""
+    if isinstance(error, LostAfterCommit):
+        raise LockLost(f"{name}: the work was cut short by the loss of another lock, after a commit under that lock",
+                       cause=error.cause, commit="committed") from error
 
 
 def _guard_body(user: User) -> None:

@@ -133,7 +133,7 @@ public class ThreadLockTest {
             Thread.sleep(5);
         assertThrows(LockLost.class, lock::lock);
         lock.unlock();
-        assertEquals(Commit.NOT_COMMITTED, assertThrows(LockLost.class, lock::unlock).commit());
+        assertEquals(Commit.UNKNOWN, assertThrows(LockLost.class, lock::unlock).commit());
         assertFalse(lock.isHeldByCurrentThread());
         assertTrue(lock.tryLock());
         lock.unlock();

@@ -102,12 +102,21 @@ class Cases:
         self.expect_loss("not_committed", "release", "a")
 
     def test_a_loss_during_work_that_commits_is_not_lock_lost(self):
-        self.enter()
+        self.expect("working", "block", "b", self.name + "/block")
+        self.enter("b")
         self.insert(1)
-        self.lose()
+        self.lose("b", self.name + "/block")
         self.expect("ok", "return")
-        self.expect("lost after commit", "release", "a")
+        self.expect("lost after commit", "return")
         self.assert_payments(1)
+
+    def test_a_plain_release_does_not_say_that_the_work_has_finished(self):
+        self.lock("b", "plain", self.name + "/plain")
+        self.assertEqual(self.pay("b", 1), "ok")
+        self.enter("b")
+        self.lose("b", self.name + "/plain")
+        self.expect("thrown", "throw")
+        self.expect_loss("committed", "release", "b")
 
     def test_a_loss_between_two_transactions_says_that_one_is_committed(self):
         self.assertEqual(self.pay("a", 1), "ok")

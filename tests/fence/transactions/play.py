@@ -10,14 +10,17 @@ A player reads lines of fields with tabs between them, and answers each with one
     lock KEY NAME MODE                acquires a lock: exclusive, shared, counted, several (permits), lease or fast.
                                       Answers its token.
                                       MODE set: NAME/written exclusive, and NAME/read shared
+                                      MODE plain: exclusive, and in Java a FencedLock
+    block KEY NAME                    runs a work, as in `fenced`, in the language's usual block under a new lock
     grant KEY NAME TOKEN              a token without a lock
     release KEY
-    token KEY | await_loss KEY
+    token KEY | await_loss KEY | check KEY
     last_commit                       the field of the latest "lost"
     claim KEY,... WAIT                in milliseconds, "forever" or empty
     transaction                       of the language's framework, with a work as in
     fenced KEY,... RESOURCE [WAIT]    answers "working" when the work starts. The work plays the next lines, until
     return | throw                    which answer the outcome of `fenced`
+    rethrow                           ends the work with the error of the latest loss
     sql TEXT | read TEXT              `read` answers a number
     begin | commit                    in the driver's own way
     example NUMBER KEY JSON           runs that example of the page: compiled in, or from its text. In the retry
@@ -90,7 +93,7 @@ class Player:
         self.depth = 0  # of running work
 
     def tell(self, *fields):
-        self.depth -= fields[0] in ("return", "throw")
+        self.depth -= fields[0] in ("return", "throw", "rethrow")
         self.process.stdin.write("\t".join(map(str, fields)) + "\n")
         self.process.stdin.flush()
 
@@ -124,7 +127,7 @@ class Driver(cases.Steps, unittest.TestCase):
 
 
 class Habits:
-    def test_the_package_has_the_kit_of_the_tool(self):  # Go's is a copy in clients/go/kits
+    def test_the_package_has_the_kit_of_the_tool(self):
         kit = tool("fence", self.database.name, "--no-delimiter").stdout
         self.expect(hashlib.sha256(kit.encode()).hexdigest(), "kit")
 
@@ -146,18 +149,68 @@ class Examples:
 
 
 class Retry:
-    def test_the_retry_loop_of_the_page_pays_once_whenever_the_lock_is_lost(self):
+    def start_loop(self):
         number = retry_example(self.language)
-        loop = page.examples(self.language)[number]
+        return self.player.ask("example", number, "a", json.dumps(page.examples(self.language)[number]))
+
+    def enter_inner_block(self):
+        self.expect("working", "block", "inner", self.name + "/inner")
+
+    def lose_inner_lock(self):
+        self.lose("inner", self.name + "/inner")
+
+    def test_the_retry_loop_of_the_page_pays_once_whenever_the_lock_is_lost(self):
         for moment in range(3):  # before, during and after the transaction
             self.database.reset()
-            answer, steps = self.player.ask("example", number, "a", json.dumps(loop)), 0
+            answer, steps = self.start_loop(), 0
             while answer == "working":
                 if steps == moment:
                     self.lose("held", "account/7")
                 answer, steps = self.player.ask("return"), steps + 1
             self.assertGreater(steps, moment)
             self.assertEqual((answer, self.database.payments()), ("ok", [10]), moment)
+
+    def test_the_loop_does_not_repeat_its_payment_if_a_later_step_loses_its_own_lock(self):
+        self.assertEqual([self.start_loop(), self.player.ask("return"), self.player.ask("return")], ["working"] * 3)
+        self.enter_inner_block()
+        self.lose_inner_lock()
+        self.expect_loss("not_committed", "fenced", "inner", "")
+        self.expect_loss("not_committed", "rethrow")
+        self.expect_loss("committed", "rethrow")
+        self.assert_payments(10)
+
+    def test_a_pause_that_loses_both_locks_reports_the_commit_of_the_outer_block(self):
+        self.expect("working", "block", "outer", self.name + "/outer")
+        self.assertEqual(self.pay("outer", 10), "ok")
+        self.enter_inner_block()
+        self.lose_inner_lock()
+        self.lose("outer", self.name + "/outer")
+        self.expect_loss("not_committed", "fenced", "inner", "")
+        self.expect_loss("not_committed", "rethrow")
+        self.expect_loss("committed", "rethrow")
+
+    def test_the_loop_does_not_take_the_commit_of_an_earlier_step_for_its_payment(self):
+        for is_outer_lost in False, True:
+            self.database.reset()
+            self.assertEqual(self.start_loop(), "working")
+            self.enter_inner_block()
+            self.assertEqual(self.pay("inner", 1), "ok")
+            self.lose_inner_lock()
+            if is_outer_lost:
+                self.lose("held", "account/7")
+            self.expect("lost after commit", "return")
+            self.expect_loss("committed", "rethrow")
+            self.assert_payments(1)
+
+    def test_the_loop_does_not_repeat_a_payment_that_only_an_inner_lock_has_fenced(self):
+        self.assertEqual(self.start_loop(), "working")
+        self.enter_inner_block()
+        self.assertEqual(self.pay("inner", 10), "ok")
+        self.expect("ok", "return")
+        self.lose("held", "account/7")
+        self.expect_loss("unknown", "check", "held")
+        self.expect_loss("unknown", "rethrow")
+        self.assert_payments(10)
 
 
 def retry_example(language):

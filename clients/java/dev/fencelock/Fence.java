@@ -169,6 +169,7 @@ public final class Fence {
     }
 
     private void joining(Joining steps) {
+        note(Commit.NOT_COMMITTED);
         try {
             locks.forEach(lock -> lock.check(Duration.ZERO));
             steps.run();
@@ -182,6 +183,7 @@ public final class Fence {
     }
 
     private <T, E extends Exception> T transactOnce(Connection connection, Query<T, E> work) throws SQLException, E {
+        note(Commit.NOT_COMMITTED);
         enter(connection);
         try {
             return transact(connection, work);

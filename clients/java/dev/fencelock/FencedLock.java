@@ -11,8 +11,8 @@ import java.util.concurrent.locks.Condition;
  * A reentrant lock that belongs to a thread, made by {@link Client#reentrantLock} or {@link Client#readWriteLock}. All such
  * objects of one client and name are the same lock. Other threads wait as other clients do.
  *
- * <p>Unlike a lock in memory, it can be lost. A reentry and the last {@link #unlock} then throw, as {@link Lock#check} and
- * {@link Lock#close} do. So protect your writes with {@code Fence.of(lock.hold())}.
+ * <p>Unlike a lock in memory, it can be lost. A reentry and the last {@link #unlock} then throw {@link LockLost}.
+ * So protect your writes with {@code Fence.of(lock.hold())}.
  */
 public final class FencedLock implements java.util.concurrent.locks.Lock {
     record Owner(Thread thread, String name) {}
@@ -86,8 +86,10 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     public void unlock() {
         Entries entries = ownEntries();
         count(entries, -1);
-        if (entries.reads + entries.writes == 0)
-            client.entries.remove(owner()).hold.close();
+        if (entries.reads + entries.writes > 0)
+            return;
+        entries.hold.record.isCutShort = true; // a finally block runs also after an error
+        client.entries.remove(owner()).hold.close();
     }
 
     /** Not supported: a signal would not reach other processes. */
@@ -101,7 +103,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         return ownEntries().hold;
     }
 
-    /** The calling thread's fencing token. A reentry keeps it. */
+    /** The calling thread's fencing token. A reentry keeps it. Give a {@link Fence} the {@link #hold}, which records commits. */
     public long token() {
         return hold().token();
     }

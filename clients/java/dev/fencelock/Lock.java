@@ -25,6 +25,12 @@ import java.util.concurrent.atomic.AtomicInteger;
  * pass the token to every write, and let the store refuse lower tokens.
  */
 public final class Lock implements AutoCloseable {
+    /** Work under a lock. */
+    @FunctionalInterface
+    public interface Work<E extends Exception> {
+        void run(Lock lock) throws E;
+    }
+
     /** The slot of a name that is not counted, and of any name with servers of release 0.1.0. */
     public static final int NO_SLOT = -1;
     /** A lease often ends without a release by its object. */
@@ -159,9 +165,32 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
+     * Runs the work, and releases the lock. Use it in a retry loop: unlike try-with-resources, it sees the loss of a lock that
+     * the work takes, and adds what this lock has committed. {@link LostAfterCommit} means that this work has finished.
+     */
+    public <E extends Exception> void runAndClose(Work<E> work) throws E {
+        try (this) {
+            record.isCutShort = true;
+            try {
+                required(work, "work").run(this);
+            } catch (LockLost lost) {
+                record.report(lost);
+                throw lost;
+            } catch (LostAfterCommit inner) {
+                var lost = new LockLost(name() + ": the work was cut short by the loss of another lock, after a commit under "
+                    + "that lock", inner.loss().orElse(null));
+                lost.initCause(inner);
+                throw lost.withCommit(Commit.COMMITTED);
+            }
+            record.isCutShort = false;
+        }
+    }
+
+    /**
      * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. After a fenced
-     * commit, that is {@link LostAfterCommit}. If the cluster does not answer, the release is retried in the background; a
-     * lease throws instead, and you can call this again.
+     * commit, that is {@link LostAfterCommit}, so use try-with-resources: in a {@code finally} block, it would replace the
+     * error of work that has failed. If the cluster does not answer, the release is retried in the background; a lease throws
+     * instead, and you can call this again.
      */
     @Override
     public void close() {

@@ -31,9 +31,19 @@ public final class LockLost extends FencelockException {
         return Optional.ofNullable(loss);
     }
 
-    /** What became of the lock's fenced transactions. Repeat the work only after {@link Commit#NOT_COMMITTED}. */
+    /**
+     * What became of the lock's fenced transactions. Repeat the work only after {@link Commit#NOT_COMMITTED}. It includes each
+     * outer lock whose loss try-with-resources has suppressed.
+     */
     public Commit commit() {
-        return commit;
+        Commit all = commit;
+        for (Throwable outer : getSuppressed()) {
+            if (outer instanceof LockLost lost)
+                all = all.or(lost.commit);
+            else if (outer instanceof LostAfterCommit)
+                all = Commit.COMMITTED;
+        }
+        return all;
     }
 
     /** Sets {@link #commit}, and returns this exception. */

@@ -38,7 +38,7 @@ var (
 	}
 	db         *sql.DB
 	store      string
-	latestLoss *fencelock.LockLost
+	latestLoss error
 )
 
 func main() { serve(context.Background(), nil) }
@@ -47,6 +47,8 @@ func serve(ctx context.Context, tx *sql.Tx) error {
 	for input.Scan() && input.Text() != "return" {
 		if input.Text() == "throw" {
 			return errThrown
+		} else if input.Text() == "rethrow" {
+			return latestLoss
 		}
 		fields := strings.Split(input.Text(), "\t")
 		fmt.Println(outcome(play(ctx, tx, fields[0], fields[1:])))
@@ -62,6 +64,7 @@ func outcome(answer string, err error) string {
 		latestLoss = failure
 		return "lost"
 	case *fencelock.LostAfterCommit:
+		latestLoss = failure
 		return "lost after commit"
 	case *fencelock.InvalidArgument:
 		return "invalid " + failure.Field
@@ -82,6 +85,13 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 		err = open(fields[2], fields[3])
 	case "lock":
 		return acquire(ctx, fields[0], fields[1], fields[2])
+	case "block":
+		err = clients["a"].WithLock(ctx, fields[1], func(_ context.Context, lock *fencelock.Lock) error {
+			locks[fields[0]] = lock
+			return notify()
+		})
+	case "check":
+		err = locks[fields[0]].(*fencelock.Lock).Check(0)
 	case "grant":
 		token, _ := strconv.ParseUint(fields[2], 10, 64)
 		locks[fields[0]] = grant{fields[1], token}
@@ -95,7 +105,7 @@ func play(ctx context.Context, tx *sql.Tx, command string, fields []string) (ans
 			<-ctx.Done()
 		}
 	case "last_commit":
-		answer = string(latestLoss.Commit())
+		answer = string(latestLoss.(*fencelock.LockLost).Commit())
 	case "fenced":
 		lock, options := fenceOf(fields[0], append(fields, "")[2])
 		err = fencelock.Fenced(ctx, db, lock, work, append(options, fencelock.Resource(fields[1]))...)
@@ -195,9 +205,9 @@ func work(ctx context.Context, tx *sql.Tx) error {
 	return serve(ctx, tx)
 }
 
-func prepare(lock *fencelock.Lock) {
+func prepare(lock *fencelock.Lock) error {
 	locks["held"] = lock
-	notify()
+	return notify()
 }
 
 func debit(ctx context.Context, tx *sql.Tx) error {

@@ -30,12 +30,13 @@ public class Player {
         "mysql", "jdbc:mariadb://127.0.0.1:%s/%s?user=root", "sqlite", "jdbc:sqlite:%s/%s");
     static final Map<String, Client> clients = new HashMap<>();
     static final Map<String, Lock> locks = new HashMap<>();
+    static final Map<Lock, FencedLock> plainLocks = new HashMap<>();
     static final Map<String, Fence> grants = new HashMap<>();
     static String driver;
     static FenceStore store;
     static DataSource dataSource;
     static Connection own;
-    static LockLost latestLoss;
+    static FencelockException latestLoss;
 
     public static void main(String[] args) throws IOException {
         serve(null);
@@ -45,6 +46,8 @@ public class Player {
         for (String line; (line = input.readLine()) != null && !line.equals("return");) {
             if (line.equals("throw"))
                 throw THROWN;
+            if (line.equals("rethrow"))
+                throw latestLoss;
             System.out.println(outcome(ofWork != null ? ofWork : own, line.split("\t", -1)));
         }
     }
@@ -56,6 +59,7 @@ public class Player {
             latestLoss = error;
             return "lost";
         } catch (LostAfterCommit error) {
+            latestLoss = error;
             return "lost after commit";
         } catch (InvalidArgument error) {
             return "invalid " + error.field();
@@ -76,7 +80,14 @@ public class Player {
                 return acquire(fields[1], fields[2], fields[3]);
             }
             case "grant" -> grants.put(fields[1], Fence.of(fields[2], Long.parseLong(fields[3])));
-            case "release" -> locks.get(fields[1]).close();
+            case "block" -> {
+                try (Lock lock = clients.get("a").acquire(fields[2], Duration.ofMinutes(1))) {
+                    locks.put(fields[1], lock);
+                    sendReceipt();
+                }
+            }
+            case "check" -> locks.get(fields[1]).check(Duration.ZERO);
+            case "release" -> release(locks.get(fields[1]));
             case "token" -> {
                 return String.valueOf(locks.get(fields[1]).token());
             }
@@ -85,7 +96,7 @@ public class Player {
                     Thread.sleep(5);
             }
             case "last_commit" -> {
-                return latestLoss.commit().name().toLowerCase(Locale.ROOT);
+                return ((LockLost) latestLoss).commit().name().toLowerCase(Locale.ROOT);
             }
             case "fenced" -> fenced(fenceOf(fields[1], fields[2], fields.length > 3 ? fields[3] : ""));
             case "transaction" -> transact();
@@ -133,9 +144,25 @@ public class Player {
         Client client = clients.computeIfAbsent(key, unused -> new Client(
             new ClientOptions().ttl(Duration.ofSeconds(mode.equals("lease") ? 1 : 600)).timeout(Duration.ofMinutes(1))));
         var set = List.of(Member.exclusive(name + "/written"), Member.shared(name + "/read"));
-        locks.put(key, mode.equals("set") ? client.acquireSet(set, Duration.ofMinutes(1), new LockOptions())
-            : client.acquire(name, Duration.ofMinutes(1), options.get(mode)));
+        locks.put(key, switch (mode) {
+            case "set" -> client.acquireSet(set, Duration.ofMinutes(1), new LockOptions());
+            case "plain" -> holdOf(client.reentrantLock(name));
+            default -> client.acquire(name, Duration.ofMinutes(1), options.get(mode));
+        });
         return String.valueOf(locks.get(key).token());
+    }
+
+    static Lock holdOf(FencedLock plain) {
+        plain.lock();
+        plainLocks.put(plain.hold(), plain);
+        return plain.hold();
+    }
+
+    static void release(Lock lock) {
+        if (plainLocks.containsKey(lock))
+            plainLocks.remove(lock).unlock();
+        else
+            lock.close();
     }
 
     static Fence fenceOf(String key, String resource) {

@@ -11,7 +11,7 @@ const checkHabits = require("./habits");
 
 const MODES = {
   exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true }, several: { permits: 4, take: 2 },
-  lease: { lease: 600000 },
+  lease: { lease: 600000 }, plain: {},
 };
 const THROWN = new Error("of the work");
 const clients = {}, locks = {};
@@ -59,6 +59,11 @@ const commands = {
     locks[key] = await clients[key].acquire(names, { wait: 60000, ...MODES[mode] });
     return String(locks[key].token);
   },
+  block: (_, key, name) => clients.a.withLock(name, { wait: 60000 }, (lock) => {
+    locks[key] = lock;
+    return work();
+  }),
+  check: (_, key) => locks[key].check(),
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
   release: (_, key) => locks[key].release(),
   token: (_, key) => String(locks[key].token),
@@ -103,7 +108,7 @@ function answer(result) {
 }
 
 function answerError(error) {
-  if (error instanceof LockLost) latestLoss = error;
+  if (error instanceof LockLost || error instanceof LostAfterCommit) latestLoss = error;
   if (error === THROWN) answer("thrown");
   else if (error instanceof LockLost) answer("lost");
   else if (error instanceof LostAfterCommit) answer("lost after commit");
@@ -119,6 +124,7 @@ function serve(connection) {
     if (command === "") process.exit();
     if (command === "return") return undefined;
     if (command === "throw") throw THROWN;
+    if (command === "rethrow") throw latestLoss;
     try {
       const result = commands[command](connection ?? database, ...fields);
       if (result instanceof Promise) return result.then(answer, answerError).then(() => serve(connection));

@@ -15,7 +15,7 @@ from rig import wait_for
 import fencelock
 
 MODES = {"exclusive": {}, "shared": {"shared": True}, "counted": {"permits": 2}, "fast": {"fast": True},
-         "several": {"permits": 4, "take": 2}, "lease": {"lease": 600}}
+         "plain": {}, "several": {"permits": 4, "take": 2}, "lease": {"lease": 600}}
 
 
 class Thrown(Exception):
@@ -31,7 +31,8 @@ def outcome_of(call, *arguments):
     except fencelock.LockLost as lost:
         Player.latest_loss = lost
         return "lost"
-    except fencelock.LostAfterCommit:
+    except fencelock.LostAfterCommit as lost:
+        Player.latest_loss = lost
         return "lost after commit"
     except fencelock.InvalidArgument as error:
         return f"invalid {error.field}"
@@ -56,6 +57,8 @@ class Player:
                 return
             if command == "throw":
                 raise Thrown()
+            if command == "rethrow":
+                raise self.latest_loss
             print(outcome_of(getattr(self, command), *fields), flush=True)
 
     def open(self, name, *where):
@@ -74,6 +77,13 @@ class Player:
             lock = self.clients[key].lock(name, **MODES[mode])
         self.locks[key] = lock.acquire(wait=60)
         return self.locks[key].token
+
+    def block(self, key, name):
+        with self.clients["a"].lock(name, wait=60) as self.locks[key]:
+            self.work()
+
+    def check(self, key):
+        self.locks[key].check()
 
     def grant(self, key, name, token):
         self.locks[key] = types.SimpleNamespace(name=name, token=int(token))
