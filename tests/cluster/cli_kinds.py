@@ -266,7 +266,8 @@ class Kinds(unittest.TestCase):
         self.start(*pool, "--take", "8", "--wait", "1h", "--ttl", "2m", "--client-name", "big", "--", "true")
         self.await_waiters(1)
         self.tool(*pool, "--", "true", code=75, saying="6 of 8 permits are free, and big is first in the queue, for 8")
-        self.tool("run", self.name, "--limit", "6", "--wait", "1h", "--", "true", code=70, saying="--wait does not help")
+        self.tool("run", self.name, "--limit", "6", "--wait", "1h", "--", "true", code=70,
+                  saying="--wait does not help")
 
     def test_only_a_superseded_job_gets_that_exit_code(self):
         self.lease()
