@@ -72,6 +72,8 @@ static const struct elsewhere {
     ELSEWHERE(CLIENT_RELEASE_FORGOTTEN, "unit/test_client_session_bugs", "heartbeats fail first"),
     ELSEWHERE(CLIENT_WAIT_STAYS, "sim/region/museum", "it only delays a grant"),
     ELSEWHERE(CLIENT_NEVER_PROBES, "sim/region/museum", "it only delays a grant"),
+    ELSEWHERE(CLIENT_PROBES_LATE, "sim/region/museum", "no lease waits long enough here"),
+    ELSEWHERE(GATEWAY_RESET_ENDS_WAIT, "sim/region/museum", "no proxy runs here"),
     ELSEWHERE(CLIENT_IGNORES_PROBE_ANSWER, "sim/region/museum", "it only adds work"),
     ELSEWHERE(CLIENT_PROBES_WITHOUT_END, "sim/region/museum", "it only adds work"),
     ELSEWHERE(CLIENT_PATIENCE_IS_FIXED, "sim/region/museum", "it only adds work"),
