@@ -17,20 +17,10 @@ void fl_machine__mark(struct fl_machine *m, const struct fl_command *command)
     fl_machine_answer_token(m, command, FL_ANS_OK, session->mark);
 }
 
-/* The marks are about lists in the old Redis. */
-static void unmark_all(struct fl_machine *m)
-{
-    FL_LIST_EACH(at, &m->live)
-    {
-        FL_CONTAINER_OF(at, struct session, in_list)->mark = 0;
-    }
-}
-
+/* Marks stay: the new Redis lacks their lists, so their sessions learn of the loss (K9). */
 void fl_machine__set_redis(struct fl_machine *m, const struct fl_command *command)
 {
     if (command->serial == m->fast.changes) {
-        if (m->fast.redis.len != 0)
-            unmark_all(m);
         m->fast.changes++;
         fl_buf_clear(&m->fast.redis);
         fl_buf_put(&m->fast.redis, command->redis.data, command->redis.len);

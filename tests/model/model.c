@@ -98,7 +98,6 @@ struct closing {
 
 struct model {
     uint64_t marks, redis_changes;
-    bool has_redis;
     struct session sessions[SESSIONS_MAX];
     struct claim claims[CLAIMS_MAX];
     struct closing closings[CLOSINGS_MAX];
@@ -1218,12 +1217,8 @@ static void apply_mark(struct model *m, struct session *s, const struct fl_comma
 
 static void apply_redis(struct model *m, const struct fl_command *c)
 {
-    if (c->serial == m->redis_changes) {
-        EACH(s, m->sessions)
-        s->mark = m->has_redis ? 0 : s->mark;
+    if (c->serial == m->redis_changes)
         m->redis_changes++;
-        m->has_redis = c->redis.len != 0;
-    }
     answer(m, c, FL_ANS_OK, 0);
 }
 
