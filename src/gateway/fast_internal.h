@@ -13,8 +13,10 @@
 #define RELEASED_TOKENS 16
 
 struct fl_fast_sessions {
-    struct fl_map sessions;         /* by ID */
-    struct fl_map holds, acquires;  /* by session and name */
+    struct fl_map sessions;        /* by ID */
+    struct fl_map holds, acquires; /* by session and name */
+    struct fl_map releases;        /* K10 */
+    size_t n_releases;
     struct fl_heap timers;          /* of sessions */
     struct fl_list effects, orders; /* not taken yet; without a result yet */
     struct fl_fast_effect *notice;  /* that was taken last; owned */
@@ -75,7 +77,7 @@ struct fast_session {
     bool is_marking;
     bool is_upgrading; /* K8 */
 
-    struct fl_list calls, holds, beats; /* in their order of arrival */
+    struct fl_list calls, holds, beats, releases; /* in their order of arrival */
     size_t n_own_holds, n_orders;
     uint64_t last_place, beat_ms;
     struct round round;
@@ -178,6 +180,7 @@ void fl_fast__stop_order(struct fast_session *session, struct fl_fast_effect *or
 /* A `done` for orders whose failure only costs time. */
 void fl_fast__ignore_result(void *subject, const struct fl_fast_event *result);
 void fl_fast__identify(struct fast_session *session);
+/* Opens the list, then asks the leader for the mark (K9). */
 void fl_fast__mark(struct fast_session *session);
 void fl_fast__note_mark(struct fast_session *session, uint64_t mark);
 /* Redis refuses the entries of this mark. */
@@ -230,9 +233,12 @@ void fl_fast__request(struct fast_session *session, const struct fl_fast_event *
  * the calls in this state. `failure` may be NULL; else they get it. */
 void fl_fast__continue_calls(struct fast_session *session, enum call_state state,
                              const struct fl_reply *failure);
+struct fl_reply fl_fast__failure_of_redis(const struct fl_fast_event *result);
 void fl_fast__acquire_waits(struct acquire *acquire);
 /* Ends the acquires of the session's stream: all, or only those of the hold's request. */
 void fl_fast__end_stream_calls(struct fast_session *session, const struct hold *hold);
+/* A release that nobody waits for. */
+void fl_fast__release_hold(struct hold *hold);
 /* The session has ended. */
 void fl_fast__end_calls(struct fast_session *session);
 void fl_fast__free_calls(struct fast_session *session);
@@ -244,6 +250,13 @@ void fl_fast__beat(struct fast_session *session, struct fl_fast_beat *beat);
 uint64_t fl_fast__want_round(struct fast_session *session, enum round_kind kind);
 /* Gives each beat its verdict, if it has waited long enough. */
 void fl_fast__judge_beats(struct fast_session *session);
+
+/* --- fast_releases.c --- */
+
+void fl_fast__remember_release(struct fast_session *session, struct fl_str name, fl_token token);
+bool fl_fast__was_released(const struct fast_session *session, struct fl_str name, fl_token token);
+/* Forgets those whose keys had expired on each replica when the list was read. UINT64_MAX: all. */
+void fl_fast__forget_releases(struct fast_session *session, uint64_t read_ms);
 
 /* --- fast_cleanup.c --- */
 

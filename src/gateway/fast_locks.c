@@ -51,7 +51,7 @@ static struct fl_reply answer_of(const struct call *call, enum fl_answer answer)
     return reply;
 }
 
-static struct fl_reply failure_of_redis(const struct fl_fast_event *result)
+struct fl_reply fl_fast__failure_of_redis(const struct fl_fast_event *result)
 {
     if (result->code == FL_E_NOMEM)
         return refusal_of(FL_REPLY_BUSY, "");
@@ -105,8 +105,7 @@ static void finish(struct call *call, struct fl_reply reply)
     free(call);
 }
 
-/* A release that nobody waits for. */
-static void release_hold(struct hold *hold)
+void fl_fast__release_hold(struct hold *hold)
 {
     struct call *call = new_call(hold->session, FL_REQ_RELEASE, fl_str_from(hold->name));
 
@@ -123,7 +122,7 @@ static void leave_grant(struct call *call)
         return;
     if (call->end == END_WITHDRAWN ||
         (session->state == SESSION_ENDED && session->lock_delay_ms == 0))
-        release_hold(call->hold);
+        fl_fast__release_hold(call->hold);
     else if (call->call_id != 0)
         fl_fast__order_entry(call->hold, FL_FAST_FX_UNDO, call->call_id);
 }
@@ -186,7 +185,7 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
     if (call->end >= END_UNDONE || session->state == SESSION_ENDED)
         refuse_as_ended(call);
     else if (result->code != FL_OK)
-        refuse(call, failure_of_redis(result));
+        refuse(call, fl_fast__failure_of_redis(result));
     else if (result->number == ENTRY_WAS_REMOVED || call->hold->state == HOLD_RELEASED)
         refuse(call, answer_of(call, FL_ANS_ENDED));
     else if (!is_late && !is_sealed)
@@ -267,7 +266,7 @@ static void continue_after_acquire(struct call *call, const struct fl_fast_event
     else if (result->code == FL_E_HELD)
         refuse_as_held(call, result);
     else
-        refuse(call, failure_of_redis(result));
+        refuse(call, fl_fast__failure_of_redis(result));
 }
 
 static void free_acquire(struct acquire *acquire)
@@ -394,7 +393,8 @@ static void on_deleted(void *subject, const struct fl_fast_event *result)
     }
     /* Without an answer, the release continues. */
     session->released[session->n_released++ % RELEASED_TOKENS] = call->token;
-    finish(call, result->code == FL_OK ? answer_of(call, FL_ANS_OK) : failure_of_redis(result));
+    finish(call,
+           result->code == FL_OK ? answer_of(call, FL_ANS_OK) : fl_fast__failure_of_redis(result));
 }
 
 static void on_unlisted(void *subject, const struct fl_fast_event *result)
@@ -402,7 +402,7 @@ static void on_unlisted(void *subject, const struct fl_fast_event *result)
     struct call *call = subject;
 
     if (result->code != FL_OK) {
-        finish(call, failure_of_redis(result));
+        finish(call, fl_fast__failure_of_redis(result));
         return;
     }
     call->state = CALL_DELETING;
@@ -432,9 +432,13 @@ static void unlist(struct call *call)
 
 static void begin_release(struct call *call)
 {
+    struct fl_str name = fl_str_from(call->name);
+    const struct hold *hold = fl_fast__find_hold(call->session, name, call->token, 0);
+
+    if (hold == NULL || !hold->is_told) /* a stream gets `opened` if the lock returns */
+        fl_fast__remember_release(call->session, name, call->token);
     for (unsigned i = 0; i < RELEASED_TOKENS; i++) {
-        if (call->session->released[i] == call->token &&
-            fl_fast__find_hold(call->session, fl_str_from(call->name), call->token, 0) == NULL) {
+        if (call->session->released[i] == call->token && hold == NULL) {
             finish(call, answer_of(call, FL_ANS_OK));
             return;
         }
@@ -494,7 +498,7 @@ static bool take_back(struct fast_session *session, const struct fl_request *can
         if (hold->request_id != cancel->cancel.request_id || hold->state != HOLD_HELD)
             continue;
         if (cancel->cancel.call_id == 0) {
-            release_hold(hold);
+            fl_fast__release_hold(hold);
             return true;
         }
         if (fl_fast__drop_own_call(hold, cancel->cancel.call_id)) {
@@ -582,6 +586,8 @@ static struct fl_reply pass_on(const struct call *call, const struct fl_reply *f
 {
     if (failure->status == FL_REPLY_ANSWER)
         return answer_of(call, failure->answer);
+    if (failure->status == FL_REPLY_FAST_FAILED)
+        return *failure;
     if (call->state == CALL_MARKING && failure->status == FL_REPLY_CHANGING)
         return refusal_of(FL_REPLY_FAST_FAILED, "this gateway has another Redis than the cluster");
     if (call->state == CALL_MARKING && fl_reply_kind(failure) == FL_REPLY_HAS_REFUSAL)

@@ -171,7 +171,8 @@ static int start_errand(struct fl_fast *fast, struct fl_fast_hold *hold,
         [FL_FAST_FX_READ] = "read", [FL_FAST_FX_READ_ALL] = "read-all",
         [FL_FAST_FX_ADD] = "add",   [FL_FAST_FX_UNDO] = "undo",
         [FL_FAST_FX_FIND] = "find", [FL_FAST_FX_REMOVE] = "remove",
-        [FL_FAST_FX_SEAL] = "seal", [FL_FAST_FX_CLEAR] = "clear"};
+        [FL_FAST_FX_SEAL] = "seal", [FL_FAST_FX_CLEAR] = "clear",
+        [FL_FAST_FX_OPEN] = "open", [FL_FAST_FX_CHECK] = "check"};
 
     if (type == FL_FAST_FX_DELETE)
         return fl_fast_release_by_token(fast, hold);

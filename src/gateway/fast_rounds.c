@@ -3,7 +3,8 @@
  *     idle -> reading: a page of the list, then its renewals -> restoring -> idle
  *
  * Redis can lose an entry together with its key. So the gateway that granted a lock restores an
- * entry that is missing without a note, and the renewal then shows whether the lock is lost. */
+ * entry that is missing without a note, and the renewal then shows whether the lock is lost. Redis
+ * can also lose the whole list (K9), or a release (K10). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,8 @@
 #define NO_ANSWER "Redis did not answer in time"
 #define WAS_UNLISTED                                                                               \
     "the session has released the lock through another gateway, or Redis has lost it"
+#define LIST_IS_LOST                                                                               \
+    "Redis has lost the session's list: release all its fast locks, or open a new session"
 
 static void advance(struct fast_session *session);
 
@@ -233,6 +236,20 @@ static void note_entry(struct fast_session *session, const struct entry *entry)
         hold->seen_ms = round->began_ms;
 }
 
+/* K10. False: the client has not released the lock here, or has got it again. */
+static bool release_again(struct fast_session *session, const struct entry *entry)
+{
+    struct hold *hold;
+
+    if (!fl_fast__was_released(session, entry->name, entry->token))
+        return false;
+    hold = fl_fast__get_hold(session, entry);
+    if (hold->call_ids.len != 0 || hold->n_calls != 0)
+        return false;
+    fl_fast__release_hold(hold);
+    return true;
+}
+
 static void on_page(void *subject, const struct fl_fast_event *result)
 {
     struct fast_session *session = subject;
@@ -244,7 +261,7 @@ static void on_page(void *subject, const struct fl_fast_event *result)
     if (session->all->refusal != NULL) /* its list says nothing about the session's locks */
         set_verdict(&session->round, FL_FAST_UNKNOWN, session->all->refusal);
     for (size_t i = 0; i < result->n_entries && session->state != SESSION_ENDED; i++)
-        if (fl_fast__read_entry(result->entries[i], &entry))
+        if (fl_fast__read_entry(result->entries[i], &entry) && !release_again(session, &entry))
             note_entry(session, &entry);
     order_done(session);
 }
@@ -288,6 +305,27 @@ static void restore_entries(struct fast_session *session)
         else if (hold->state != HOLD_UNCONFIRMED)
             fl_fast__lose_hold(hold, HOLD_UNCONFIRMED, WAS_UNLISTED);
     }
+}
+
+static void on_checked(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+
+    if (result->code != FL_OK)
+        set_verdict(&session->round, FL_FAST_UNKNOWN, result->why);
+    else if (result->number == 0)
+        set_verdict(&session->round, FL_FAST_LOST, LIST_IS_LOST);
+    order_done(session);
+}
+
+/* K9. A stream needs no check: its client compares `opened` with its own locks. */
+static void check_list(struct fast_session *session)
+{
+    if (session->round.kind != ROUND_CALL || session->mark == 0)
+        return;
+    session->round.n_orders++;
+    fl_fast__emit(session, (struct fl_fast_effect){
+                               .type = FL_FAST_FX_CHECK, .subject = session, .done = on_checked});
 }
 
 /* --- The end of a round --- */
@@ -389,6 +427,8 @@ static void advance(struct fast_session *session)
     } else if (round->state == ROUND_READING && !round->has_failed) {
         round->state = ROUND_RESTORING;
         restore_entries(session);
+        check_list(session);
+        fl_fast__forget_releases(session, round->began_ms);
     }
     if (round->n_orders == 0)
         end_round(session);

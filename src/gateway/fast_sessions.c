@@ -140,6 +140,7 @@ static struct fast_session *get_session(struct fl_fast_sessions *all, struct fl_
     fl_list_init(&session->calls);
     fl_list_init(&session->holds);
     fl_list_init(&session->beats);
+    fl_list_init(&session->releases);
     fl_map_insert(&all->sessions, hash_of_id(all, id), session);
     return session;
 }
@@ -148,6 +149,7 @@ static struct fast_session *get_session(struct fl_fast_sessions *all, struct fl_
 static void free_session(struct fast_session *session)
 {
     fl_fast__free_calls(session);
+    fl_fast__forget_releases(session, UINT64_MAX);
     FL_LIST_EACH(at, &session->holds)
     {
         fl_fast__free_hold(FL_CONTAINER_OF(at, struct hold, in_session));
@@ -268,7 +270,27 @@ static void on_marked(void *subject, const struct fl_fast_event *result)
         fl_fast__note_mark(session, 0);
         failure = NULL;
     }
+    /* The leader knows nothing of a list that was opened as its session ended. */
+    if (session->state == SESSION_ENDED && session->lock_delay_ms == 0)
+        fl_fast__clean_up(session, 0);
     fl_fast__continue_calls(session, CALL_MARKING, failure);
+}
+
+static void on_list_opened(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+
+    if (result->code != FL_OK) {
+        const struct fl_reply failure = fl_fast__failure_of_redis(result);
+
+        session->is_marking = false;
+        fl_fast__continue_calls(session, CALL_MARKING, &failure);
+        return;
+    }
+    fl_fast__emit(session, (struct fl_fast_effect){.type = FL_FAST_FX_MARK,
+                                                   .number = session->sealed_mark,
+                                                   .subject = session,
+                                                   .done = on_marked});
 }
 
 void fl_fast__mark(struct fast_session *session)
@@ -276,28 +298,32 @@ void fl_fast__mark(struct fast_session *session)
     if (session->is_marking)
         return;
     session->is_marking = true;
-    fl_fast__emit(session, (struct fl_fast_effect){.type = FL_FAST_FX_MARK,
-                                                   .number = session->sealed_mark,
+    fl_fast__emit(session, (struct fl_fast_effect){.type = FL_FAST_FX_OPEN,
                                                    .subject = session,
-                                                   .done = on_marked});
+                                                   .done = on_list_opened});
 }
 
 /* --- Time --- */
 
-/* Without heartbeats here, the holds of this gateway are compared with the list each half TTL.
- * Others are forgotten when their keys may have expired. */
+static bool watches_list(const struct fast_session *session)
+{
+    return session->n_own_holds != 0 || !fl_list_is_empty(&session->releases);
+}
+
+/* Without heartbeats here, the grants and releases of this gateway are compared with the list each
+ * half TTL. Other holds are forgotten when their keys may have expired. */
 static uint64_t idle_at_ms(const struct fast_session *session)
 {
     if (session->round.state != ROUND_IDLE || session->state == SESSION_ENDED)
         return UINT64_MAX;
-    if (session->n_own_holds != 0)
+    if (watches_list(session))
         return session->round.began_ms + session->ttl_ms / 2;
     return session->beat_ms != 0 ? session->beat_ms + 2 * (uint64_t)session->ttl_ms : UINT64_MAX;
 }
 
 static void on_idle(struct fast_session *session)
 {
-    if (session->n_own_holds != 0) {
+    if (watches_list(session)) {
         fl_fast__want_round(session, ROUND_LOOK);
         return;
     }
@@ -360,7 +386,7 @@ static void note_setting(struct fl_fast_sessions *all, const struct fl_fast_even
     all->is_mixed = event->is_mixed;
     for (struct fast_session *session; (session = fl_map_next(&all->sessions, &cursor)) != NULL;) {
         session->is_upgrading |= all->is_mixed;
-        if (all->refusal != NULL) /* its marks end when another Redis counts */
+        if (all->refusal != NULL) /* its lists and rounds are in a Redis that does not count */
             session->mark_until_ms = session->round.good_until_ms = 0;
     }
 }
@@ -470,6 +496,7 @@ void fl_fast_sessions_free(struct fl_fast_sessions *all)
     fl_map_deinit(&all->sessions);
     fl_map_deinit(&all->holds);
     fl_map_deinit(&all->acquires);
+    fl_map_deinit(&all->releases);
     fl_map_deinit(&all->usage);
     fl_heap_deinit(&all->timers);
     free(all);

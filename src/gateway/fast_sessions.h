@@ -2,6 +2,10 @@
  * queued for the driver (fast_link.h). The truth is in Redis: each session has a list there, with
  * one entry for each grant. This memory is only a cache, for waits, quotas and notifications.
  *
+ *   mark  A number that the log gives a session that may have fast locks. Each new one is higher.
+ *   seal  The last mark that has ended, stored in the list. Redis refuses entries with that mark.
+ *   note  A removed entry that stays in the list for a while, so that no gateway adds it again.
+ *
  *   K1  A key is deleted only for its client's Release or withdrawing Cancel, or on the leader's
  *       word that the session has ended. After anything else it expires.
  *   K2  Each grant and each renewal gives the key two TTLs, and the session's lock delay.
@@ -17,6 +21,10 @@
  *       (calls.c), and by the session's owner. Quotas count the grants of this gateway.
  *   K8  Older nodes write no marks, and older gateways run no rounds. Until all are upgraded, the
  *       gateway that granted a lock to a unary call also renews it without heartbeats.
+ *   K9  A list is opened before its session is marked, and exists also without entries. So a marked
+ *       session without a list has lost it. Its unary heartbeats then fail, until its next Release.
+ *   K10 A failover can bring back a released lock. The gateway that got the Release watches the
+ * list until that key must have expired, and repeats the release if the entry returns.
  *
  * So at each acknowledgement, a key has a TTL left: either a round has renewed it, or it was listed
  * after that round began, and set at most a quarter of the TTL before. */
@@ -50,6 +58,8 @@ enum fl_fast_effect_type {
     FL_FAST_FX_RENEW,   /* the token */
     FL_FAST_FX_DELETE,  /* the token */
     /* On the session's list: see fast/lua/list.lua. */
+    FL_FAST_FX_OPEN,
+    FL_FAST_FX_CHECK,
     FL_FAST_FX_READ,
     FL_FAST_FX_READ_ALL,
     FL_FAST_FX_ADD,
@@ -88,16 +98,16 @@ struct fl_fast_effect {
  * owner. */
 struct fl_fast_beat {
     enum fl_fast_beat_kind {
-        FL_FAST_BEAT_STREAM,
-        FL_FAST_BEAT_RESUME, /* these two wait for a round that begins after them */
-        FL_FAST_BEAT_CALL,
+        FL_FAST_BEAT_STREAM, /* a recent good round is enough */
+        FL_FAST_BEAT_RESUME, /* waits for a round that begins after it */
+        FL_FAST_BEAT_CALL,   /* a unary KeepAlive; waits like a resume */
     } kind;
     enum fl_fast_verdict {
         FL_FAST_RENEWED,
         FL_FAST_UNKNOWN, /* no recent round is good; a stream has got `lost` for its fast locks */
-        FL_FAST_LOST,    /* only for a call: a listed key is gone */
+        FL_FAST_LOST,    /* only for a call: a listed key, or the list, is gone */
     } verdict;
-    char *why; /* of the last two; owned */
+    char *why; /* of FL_FAST_UNKNOWN and FL_FAST_LOST; owned */
     void (*done)(struct fl_fast_beat *beat);
 
     /* Private. */

@@ -6,6 +6,7 @@ gateway_pure = files(
     'fast_holds.c',
     'fast_locks.c',
     'fast_quotas.c',
+    'fast_releases.c',
     'fast_rounds.c',
     'fast_sessions.c',
     'meter.c',

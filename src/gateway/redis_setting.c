@@ -58,7 +58,10 @@ static void judge_setting(struct fl_gateway *gateway)
         fl_warn("redis", "refusing fast locks: %s. Give all gateways the same setting",
                 redis->refusal);
     if (!differs && redis->state == FL_REDIS_DIFFERS)
-        fl_info("redis", "serving fast locks: this gateway's setting counts now");
+        fl_info(
+            "redis",
+            "serving fast locks: this gateway's setting counts now. If the old servers still run, "
+            "stop them: direct clients can still hold locks there");
     redis->state = differs ? FL_REDIS_DIFFERS : FL_REDIS_COUNTS;
     tell_fast_tier(gateway);
 }

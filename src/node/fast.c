@@ -6,7 +6,8 @@
 #include "node/internal.h"
 #include "protocol/feature.h"
 
-/* Time for gateways to return after a restart, and for direct clients with the usual TTL. */
+/* Time for gateways to return after a restart. Direct clients are not covered: they use the old
+ * servers for as long as these run. */
 #define CHANGE_WAIT_MS_MIN 10000
 #define REVIEW_EVERY_MS    1000
 

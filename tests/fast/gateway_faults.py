@@ -184,7 +184,7 @@ class Faults(unittest.TestCase):
         self.assertGreater(self.acquire(self.session(2), wait_ms=60000), first)
 
     def test_many_waiters_with_a_lost_notification(self):
-        holder = self.session(1)
+        holder = Session(self.bed, [1], ttl_ms=60000)
         token = self.acquire(holder)
         sessions = {i: [Session(self.bed, [i], ttl_ms=60000) for _ in range(4)] for i in self.ways}
         calls = [(session, self.bed.lock(i).future("Acquire", session_id=session.id, name="L", tier=FAST, wait_ms=60000,
@@ -204,7 +204,7 @@ class Faults(unittest.TestCase):
             self.assertGreater(call.result().fast_token, token)
             token = call.result().fast_token
             self.assertEqual(self.release(session, token)[0], grpc.StatusCode.OK)
-        for session in sessions[1] + sessions[2]:
+        for session in [holder] + sessions[1] + sessions[2]:  # also an empty list lasts until then
             session.close()
         wait_for(lambda: sorted(self.redis("KEYS", "*")) == ["fencelock:strict", "fencelock:token"], "what they got to be given back")
         wait_for(lambda: self.redis("PUBSUB", "CHANNELS", "fencelock:free:*") == [], "the last listener to go")

@@ -118,6 +118,16 @@ class Ends(Holders):
         error_of(lambda: self.bed.lock(3).Release(session_id=session, name="L", fast_token=token))
         self.bed.lock(1).KeepAlive(session_id=session)
 
+    def test_a_unary_heartbeat_reports_a_lost_list_although_the_granting_gateway_has_restarted(self):
+        self.enterContext(self.bed)
+        session, token = self.acquire(1, "L", ttl_ms=60000)
+        self.restart(1)
+        self.redis("FLUSHALL")
+        for node in 1, 2:
+            self.assertEqual(error_of(lambda: self.bed.lock(node).KeepAlive(session_id=session))[1], "FAST_LOCK_LOST")
+        error_of(lambda: self.bed.lock(3).Release(session_id=session, name="L", fast_token=token))
+        self.bed.lock(1).KeepAlive(session_id=session)
+
     def test_heartbeats_need_redis_only_while_the_session_has_fast_locks(self):
         self.enterContext(self.bed)
         holder, _ = self.acquire(1, "L", ttl_ms=60000)
@@ -156,6 +166,7 @@ class OneRedis(Holders):
         _, relied_on_until = old.leases[-1]
         self.assertTrue(new.acquire("L", tier=FAST).granted)
         self.assertGreater(now(), relied_on_until)
+        self.assertEqual(error_of(lambda: bed.lock(1).KeepAlive(session_id=old.id))[1], "FAST_LOCK_LOST")
         for session in old, new:
             session.crash()
 

@@ -84,8 +84,10 @@ static void grant(fl_token token, bool is_first)
 
     assert_int_equal(order->ttl_ms + order->outlast_ms, 2 * TTL_MS + 500);
     answer(order, FL_OK, token);
-    if (is_first)
+    if (is_first) {
+        answer(expect(FL_FAST_FX_OPEN), FL_OK, 0);
         answer_as_leader(FL_FAST_FX_MARK, (struct fl_reply){.result.token = 1});
+    }
     answer(expect(FL_FAST_FX_ADD), FL_OK, 1);
     assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.acquire.token, token);
 }
@@ -121,6 +123,17 @@ TEST(a_session_is_not_marked_while_redis_is_down)
     assert_null(fl_fast_sessions_take_effect(gateway));
 }
 
+TEST(a_session_is_not_marked_without_its_list)
+{
+    acquire(1, "a", "");
+    identify("resizer", "");
+    answer(expect(FL_FAST_FX_ACQUIRE), FL_OK, 7);
+    answer(expect(FL_FAST_FX_OPEN), FL_E_UNREACHABLE, 0);
+    expect(FL_FAST_FX_UNDO);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_FAST_FAILED);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+}
+
 TEST(a_release_removes_the_entry_before_the_key_and_can_be_repeated)
 {
     hold();
@@ -132,12 +145,43 @@ TEST(a_release_removes_the_entry_before_the_key_and_can_be_repeated)
     assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.answer, FL_ANS_OK);
 }
 
+static void read_list_after(uint64_t ms, int code, const char *entry)
+{
+    const struct fl_str text = fl_str_from(entry);
+
+    now_ms += ms;
+    step((struct fl_fast_event){.type = FL_FAST_EV_TICK});
+    step((struct fl_fast_event){.type = FL_FAST_EV_RESULT,
+                                .order = expect(FL_FAST_FX_READ),
+                                .code = code,
+                                .why = "",
+                                .entries = &text,
+                                .n_entries = entry != NULL});
+}
+
+TEST(a_release_is_watched_until_its_key_has_expired_and_redis_has_answered)
+{
+    hold();
+    release(7);
+    answer(expect(FL_FAST_FX_REMOVE), FL_OK, 1);
+    answer(expect(FL_FAST_FX_DELETE), FL_OK, 0);
+    expect(FL_FAST_FX_ANSWER);
+    read_list_after(TTL_MS, FL_OK, "7 2 2 b"); /* another server's lock, with the same token */
+    read_list_after(3 * TTL_MS, FL_E_UNREACHABLE, NULL);
+    read_list_after(TTL_MS, FL_OK, "7 1 1 a");
+    answer(expect(FL_FAST_FX_REMOVE), FL_OK, 1);
+    answer(expect(FL_FAST_FX_DELETE), FL_OK, 0);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+    assert_int_equal(fl_fast_sessions_next_ms(gateway), UINT64_MAX);
+}
+
 TEST(a_sealed_list_needs_a_new_mark)
 {
     hold();
     acquire(1, "b", "");
     answer(expect(FL_FAST_FX_ACQUIRE), FL_OK, 8);
     answer(expect(FL_FAST_FX_ADD), FL_OK, 2);
+    answer(expect(FL_FAST_FX_OPEN), FL_OK, 0);
     assert_int_equal(expect(FL_FAST_FX_MARK)->number, 1);
 }
 

@@ -1,7 +1,8 @@
 -- The grants of a session through gateways (gateway/fast_sessions.h). KEYS: its list. ARGV: operation, number, text,
 -- how long a note lasts. The members of the sorted set are, by their scores:
 --
---   0                  the seal: the last mark that may add no entries
+--   0                  the seal: the last mark that may add no entries, or -1. Without it, Redis has lost the list;
+--                      'lost' from the check that finds this until the next removal
 --   a time in ms       notes until then: entries that were removed, and must not return
 --   ENTRIES + TOKEN    entries, "TOKEN REQUEST CALL NAME"
 --
@@ -29,7 +30,7 @@ local function drop_old_notes()
 end
 
 local function sealed_mark()
-    return tonumber(members_at(0)[1] or -1)
+    return tonumber(members_at(0)[1] or -1) or -1
 end
 
 -- Returns the cursor of the next page, or '0', and the members. Equal scores stay on one page.
@@ -48,7 +49,19 @@ local function is_of_name(entry)
     return string.match(entry, '^%d+ %d+ %d+ (.*)$') == text
 end
 
-if operation == 'read' then -- number: a cursor
+if operation == 'open' then
+    if not members_at(0)[1] then
+        put(0, '-1')
+    end
+    redis.call('PEXPIRE', list, DAY_MS)
+    return 0
+elseif operation == 'check' then -- 0: the list was lost
+    local seal = members_at(0)[1]
+    if not seal then
+        put(0, 'lost')
+    end
+    return seal and seal ~= 'lost' and 1 or 0
+elseif operation == 'read' then -- number: a cursor
     if number == 0 and redis.call('PEXPIRE', list, DAY_MS) == 1 then
         drop_old_notes()
     end
@@ -77,6 +90,10 @@ elseif operation == 'find' or operation == 'remove' then -- number: a token; tex
     local entries, is_found = members_at(ENTRIES + number), false
     for _, entry in ipairs(entries) do
         is_found = is_found or is_of_name(entry)
+    end
+    if operation == 'remove' and members_at(0)[1] == 'lost' then
+        redis.call('ZREMRANGEBYSCORE', list, 0, 0)
+        put(0, '-1')
     end
     if is_found and operation == 'remove' then
         redis.call('ZREMRANGEBYSCORE', list, exact(ENTRIES + number), exact(ENTRIES + number))

@@ -84,8 +84,8 @@ static void check_belief(struct fast_tier *tier, const struct belief *belief)
 
     if (until_us <= time->now_us)
         return;
-    /* After a loss of data, a client must learn of its loss. A unary one cannot, if the entry is
-     * lost too. */
+    /* After a loss of data, a client must learn of its loss. A unary one cannot, if its list has
+     * lost only the entry, and the granting gateway is gone. */
     if (belief->asked_us < tier->lost_us &&
         (belief->how == BY_CALLS || until_us < tier->lost_us + 2 * ttl_us(tier)))
         return;
@@ -231,6 +231,76 @@ static void check_rolling_restart(struct fast_tier *tier)
         timeline_fail(g->time, "K1: a rolling restart has cost a fast lock");
 }
 
+static bool is_believed(const struct fast_tier *tier, const struct belief *belief)
+{
+    struct belief all[BELIEFS_MAX];
+    size_t n = collect_beliefs(tier, all);
+
+    for (size_t i = 0; i < n; i++)
+        if (all[i].process == belief->process && all[i].token == belief->token &&
+            process_when_us(belief->process, all[i].until_ms) > tier->region->time->now_us)
+            return true;
+    return false;
+}
+
+static void fail_over_all(struct fast_tier *tier)
+{
+    tier->lost_us = tier->region->time->now_us;
+    for (unsigned i = 0; i < tier->n_servers; i++)
+        redis_fail_over(&tier->servers[i], false);
+}
+
+/* The replicas fall behind. Returns the locks that clients have given up since then. */
+static size_t release_unreplicated(struct fast_tier *tier, struct belief *all)
+{
+    size_t n = collect_beliefs(tier, all), n_released = 0;
+
+    for (unsigned i = 0; i < tier->n_servers; i++)
+        redis_replicate(&tier->servers[i]);
+    region_run(tier->region, between(tier, 0, ttl_us(tier)));
+    for (size_t i = 0; i < n; i++)
+        if (!is_believed(tier, &all[i]))
+            all[n_released++] = all[i];
+    return n_released;
+}
+
+static void check_lost_releases(struct fast_tier *tier)
+{
+    struct region *g = tier->region;
+    struct belief all[BELIEFS_MAX];
+    size_t n_released = 0;
+
+    region_enter(g, "a failover loses releases");
+    /* Unary clients come last in `all`, and release least often. */
+    for (int i = 0; i < 10 && (n_released == 0 || all[n_released - 1].how != BY_CALLS); i++)
+        n_released = release_unreplicated(tier, all);
+    fail_over_all(tier);
+    region_run(g, 3 * ttl_us(tier) + delay_us(tier));
+    for (size_t i = 0; i < n_released; i++)
+        if (key_until_us(tier, &all[i]) != 0)
+            timeline_fail(g->time, "K10: %s has released %s, which stays held",
+                          all[i].process->name, all[i].name);
+}
+
+static void check_lost_lists(struct fast_tier *tier)
+{
+    struct region *g = tier->region;
+    struct belief all[BELIEFS_MAX];
+    size_t n = collect_beliefs(tier, all);
+
+    region_enter(g, "the gateways restart, then an empty Redis");
+    for (unsigned i = 0; i < g->options.gateways; i++)
+        drain(tier, &g->gateways[i]);
+    for (unsigned i = 0; i < tier->n_servers; i++)
+        redis_empty_replica(&tier->servers[i]);
+    fail_over_all(tier);
+    region_run(g, 2 * ttl_us(tier));
+    for (size_t i = 0; i < n; i++)
+        if (is_believed(tier, &all[i]))
+            timeline_fail(g->time, "K9: %s does not learn that Redis has lost %s",
+                          all[i].process->name, all[i].name);
+}
+
 static void check_crash(struct fast_tier *tier)
 {
     struct region *g = tier->region;
@@ -314,6 +384,10 @@ void fast_tier_play(struct world *world)
         check_rolling_restart(tier);
     if (!timeline_has_failed(&world->time))
         fast_tier_check_queue(tier);
+    if (!timeline_has_failed(&world->time))
+        check_lost_releases(tier);
+    if (!timeline_has_failed(&world->time))
+        check_lost_lists(tier);
     if (!timeline_has_failed(&world->time))
         check_crash(tier);
 }

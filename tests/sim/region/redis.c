@@ -408,6 +408,11 @@ void redis_replicate(struct redis *redis)
     copy(&redis->replica, &redis->data);
 }
 
+void redis_empty_replica(struct redis *redis)
+{
+    clear(&redis->replica);
+}
+
 void redis_fail_over(struct redis *redis, bool is_silent)
 {
     timeline_tell(redis->process.time, "%s fails over", redis->process.name);

@@ -44,6 +44,8 @@ void redis_deinit(struct redis *redis);
 struct redis *redis_find(const char *address);
 /* The replica catches up. */
 void redis_replicate(struct redis *redis);
+/* The next failover loses everything, like a restart without persistence. */
+void redis_empty_replica(struct redis *redis);
 /* The replica takes over with its older data. Connections break. */
 void redis_fail_over(struct redis *redis, bool is_silent);
 /* NULL: it does not exist, or has expired. */
