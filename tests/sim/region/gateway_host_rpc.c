@@ -261,10 +261,14 @@ void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving)
     (void)is_serving;
 }
 
+/* As in the real server, a response that has left counts as delivered. */
 static void lose_calls(struct fl_rpc_server *server)
 {
-    for (struct fl_list *at; (at = fl_list_first(&server->calls)) != NULL;)
-        call_gone(FL_CONTAINER_OF(at, struct fl_rpc_call, in_server), FL_RPC_GONE_LOST);
+    for (struct fl_list *at; (at = fl_list_first(&server->calls)) != NULL;) {
+        struct fl_rpc_call *call = FL_CONTAINER_OF(at, struct fl_rpc_call, in_server);
+
+        call_gone(call, call->is_finished ? FL_RPC_GONE_DONE : FL_RPC_GONE_LOST);
+    }
 }
 
 /* As at the end of the grace period. */
