@@ -22,7 +22,8 @@ struct fl_fast_sessions {
     struct fl_fast_effect *notice;  /* that was taken last; owned */
     struct fl_list beats;           /* with a verdict */
     uint64_t now_ms, leaderless_ms; /* of the last event */
-    char *refusal;                  /* why this gateway's Redis does not count; NULL: it does */
+    uint64_t n_disconnects;
+    char *refusal; /* why this gateway's Redis does not count; NULL: it does */
     bool is_mixed;
     struct fl_hash_key key;
     uint32_t random;

@@ -188,12 +188,12 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
         refuse(call, fl_fast__failure_of_redis(result));
     else if (result->number == ENTRY_WAS_REMOVED || call->hold->state == HOLD_RELEASED)
         refuse(call, answer_of(call, FL_ANS_ENDED));
-    else if (!is_late && !is_sealed)
+    else if (!is_late && !is_sealed && session->mark_until_ms != 0)
         grant(call);
     else if (result->now_ms > call->wait_until_ms + REPEAT_MS)
         refuse(call, refusal_of(FL_REPLY_FAST_FAILED,
                                 "Redis or the leader answers too slowly for the session's TTL"));
-    else if (is_sealed)
+    else if (is_sealed || !is_late)
         list_entry(call);
     else
         acquire_key(call);

@@ -162,6 +162,12 @@ static void on_looked_up(void *subject, const struct fl_fast_event *result)
 
     if (is_listed && hold->state == HOLD_HELD && is_recent(hold))
         fl_fast__count_fault(session, hold->fault);
+    if (!is_listed && result->order->type == FL_FAST_FX_FIND && hold->call_ids.len != 0 &&
+        session->round.state == ROUND_READING) {
+        hold->round = 0; /* Redis may have failed over since the page: restore the entry */
+        order_done(session);
+        return;
+    }
     if (stays_listed && hold->state != HOLD_RELEASED) {
         snprintf(text, sizeof text, "%s, fast_token %" PRIu64 ": %s", hold->name, hold->token, why);
         set_verdict(&session->round, FL_FAST_LOST, text);

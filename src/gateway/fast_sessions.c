@@ -391,6 +391,18 @@ static void note_setting(struct fl_fast_sessions *all, const struct fl_fast_even
     }
 }
 
+/* A failover may have lost a seal, so the leader must confirm each mark again (K6). */
+static void note_disconnects(struct fl_fast_sessions *all, uint64_t n_disconnects)
+{
+    size_t cursor = 0;
+
+    if (n_disconnects == all->n_disconnects)
+        return;
+    all->n_disconnects = n_disconnects;
+    for (struct fast_session *session; (session = fl_map_next(&all->sessions, &cursor)) != NULL;)
+        session->mark_until_ms = 0;
+}
+
 static void note_beat(struct fast_session *session, const struct fl_fast_event *event)
 {
     const struct fl_session_reply *reply = &event->reply->session;
@@ -446,6 +458,7 @@ void fl_fast_sessions_step(struct fl_fast_sessions *all, const struct fl_fast_ev
 
     all->now_ms = event->now_ms;
     all->leaderless_ms = event->leaderless_ms;
+    note_disconnects(all, event->n_disconnects);
     if (event->type == FL_FAST_EV_TICK)
         tick(all);
     else if (event->type == FL_FAST_EV_SETTING)

@@ -130,6 +130,7 @@ enum fl_fast_event_type {
 struct fl_fast_event {
     enum fl_fast_event_type type;
     uint64_t now_ms, leaderless_ms;
+    uint64_t n_disconnects;       /* from Redis, so far */
     struct fl_session_id session; /* BEAT, STREAM_ENDED, SESSION_ENDED */
 
     const struct fl_request *request;
