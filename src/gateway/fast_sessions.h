@@ -24,7 +24,7 @@
  *   K9  A list is opened before its session is marked, and exists also without entries. So a marked
  *       session without a list has lost it. Its unary heartbeats then fail, until its next Release.
  *   K10 A failover can bring back a released lock. The gateway that got the Release watches the
- * list until that key must have expired, and repeats the release if the entry returns.
+ *       list until that key must have expired, and repeats the release if its entry returns.
  *
  * So at each acknowledgement, a key has a TTL left: either a round has renewed it, or it was listed
  * after that round began, and set at most a quarter of the TTL before. */
@@ -53,8 +53,7 @@ enum fl_fast_effect_type {
     FL_FAST_FX_MARK, /* a mark that has ended */
     /* On the key of `name`. FL_E_NOT_FOUND: it is gone. FL_E_HELD: another client has it.
      * FL_E_CONFLICT: the name allows only strict locks. */
-    FL_FAST_FX_ACQUIRE, /* `request_id`, `wait_ms`, the client's name. Comes again if `is_stopped`
-                         */
+    FL_FAST_FX_ACQUIRE, /* `request_id`, `wait_ms`, the client's name; again if `is_stopped` */
     FL_FAST_FX_RENEW,   /* the token */
     FL_FAST_FX_DELETE,  /* the token */
     /* On the session's list: see fast/lua/list.lua. */
