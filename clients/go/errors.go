@@ -77,7 +77,7 @@ func (e *LockLost) Loss() Loss {
 	return details.loss
 }
 
-// Commit says what became of the lock's fenced transactions. Repeat the work only after NotCommitted.
+// Commit says what became of the lock's fenced transactions.
 func (e *LockLost) Commit() Commit {
 	if details, ok := losses.get(e); ok {
 		return details.commit.Load().(Commit)

@@ -38,17 +38,20 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 		return invalidArgument("options", "Isolation is for Fenced: give the level to your own transaction")
 	}
 	f.store, f.execute, f.isJoined = stores[store], execute, true
-	if err = f.join(ctx); err == nil {
-		f.note(CommitUnknown)
-	}
-	return f.failed(err)
+	return f.whileOpen(func() error {
+		err := f.join(ctx)
+		if err == nil {
+			f.note(CommitUnknown)
+		}
+		return err
+	})
 }
 
 // fence has the claims of one transaction.
 type fence struct {
 	fenceOptions
 	claims   []fenceClaim // sorted, so that two transactions cannot deadlock on their fence rows
-	records  []*workRecord
+	holds    []recorded
 	patience time.Duration
 	store    *fenceStore
 	execute  func(context.Context, string) error
@@ -69,7 +72,7 @@ func newFence(lock Grant, options []FenceOption) (*fence, error) {
 	locks := append([]Grant{lock}, f.others...)
 	for _, each := range locks {
 		if held, ok := each.(recorded); ok && each != (*Lock)(nil) {
-			f.records = append(f.records, held.workRecord())
+			f.holds = append(f.holds, held)
 			f.patience = clock.Max(f.patience, 2*held.workRecord().ttl)
 		}
 	}
@@ -90,18 +93,32 @@ func newFence(lock Grant, options []FenceOption) (*fence, error) {
 }
 
 func (f *fence) note(commit Commit) {
-	for _, record := range f.records {
-		record.note(commit)
+	for _, hold := range f.holds {
+		hold.workRecord().note(commit)
 	}
 }
 
-// failed records the result of a transaction, and returns it.
-func (f *fence) failed(err error) error {
+// whileOpen runs a transaction, which can commit after another goroutine has reported a loss.
+func (f *fence) whileOpen(transact func() error) (err error) {
+	defer func() { err = f.failed(err) }()
+	for _, hold := range f.holds {
+		hold.workRecord().openFences.Add(1)
+		defer hold.workRecord().openFences.Add(-1)
+		if err := hold.Check(0); err != nil { // that report may have come since the first check
+			return err
+		}
+	}
+	err = transact()
 	if failure := (*FenceError)(nil); errors.As(err, &failure) && failure.Reason == "TRANSACTION_ENDED" {
 		f.note(CommitUnknown)
 	}
-	for _, record := range f.records {
-		record.report(err)
+	return err
+}
+
+// failed adds the commits of the locks to an error, and returns it.
+func (f *fence) failed(err error) error {
+	for _, hold := range f.holds {
+		hold.workRecord().report(err)
 	}
 	return err
 }

@@ -85,6 +85,10 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	if err != nil {
 		return err
 	}
+	return f.whileOpen(func() error { return f.transact(ctx, db, work) })
+}
+
+func (f *fence) transact(ctx context.Context, db *sql.DB, work func(context.Context, *sql.Tx) error) error {
 	tx, err := beginFenced(ctx, db, &f.transaction)
 	if err != nil {
 		return err
@@ -100,7 +104,7 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	var isOpen atomic.Bool
 	isOpen.Store(true)
 	defer isOpen.Store(false)
-	return f.failed(f.run(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, work))
+	return f.run(context.WithValue(ctx, fencedKey{db}, &isOpen), tx.Tx, work)
 }
 
 func (f *fence) run(ctx context.Context, tx *sql.Tx, work func(context.Context, *sql.Tx) error) error {

@@ -9,7 +9,7 @@ import (
 // Commit says what became of the fenced transactions under a lock.
 type Commit string
 
-// Repeat the work only after NotCommitted.
+// Work that cannot read whether it was done may be repeated only after NotCommitted.
 const (
 	NotCommitted  Commit = "not_committed"
 	CommitUnknown Commit = "unknown"
@@ -34,10 +34,15 @@ type LostAfterCommit struct {
 type workRecord struct {
 	ttl                                      time.Duration // of the client
 	isFenced, mayHaveCommitted, hasCommitted atomic.Bool
+	hasRefused                               atomic.Bool  // the work has got a *LockLost, and may have dropped it
+	openFences                               atomic.Int32 // each can still commit
 }
 
 // recorded is a *Lock, or a type that embeds one.
-type recorded interface{ workRecord() *workRecord }
+type recorded interface {
+	workRecord() *workRecord
+	Check(need time.Duration) error
+}
 
 func (l *Lock) workRecord() *workRecord { return &l.record }
 
@@ -53,10 +58,11 @@ func (r *workRecord) note(commit Commit) {
 
 // commit is unknown without a fence of this lock: the work then writes in a way that the lock cannot see.
 func (r *workRecord) commit() Commit {
+	isOpen := r.openFences.Load() > 0 // first: a fence notes its commit before it closes
 	switch {
 	case r.hasCommitted.Load():
 		return Committed
-	case !r.isFenced.Load() || r.mayHaveCommitted.Load():
+	case isOpen || !r.isFenced.Load() || r.mayHaveCommitted.Load():
 		return CommitUnknown
 	}
 	return NotCommitted
@@ -64,6 +70,7 @@ func (r *workRecord) commit() Commit {
 
 // refuse is for a loss that the work learns of.
 func (r *workRecord) refuse(loss *LockLost) *LockLost {
+	r.hasRefused.Store(true)
 	return loss.WithCommit(r.commit())
 }
 
@@ -71,6 +78,7 @@ func (r *workRecord) refuse(loss *LockLost) *LockLost {
 func (r *workRecord) report(err error) {
 	var loss *LockLost
 	if errors.As(err, &loss) {
+		r.hasRefused.Store(true)
 		if details, ok := losses.get(loss); ok {
 			details.commit.Store(weightier(loss.Commit(), r.commit()))
 		}
@@ -79,13 +87,14 @@ func (r *workRecord) report(err error) {
 
 // atEnd is the error for a loss, after the work has returned. Work that has finished may have written without a fence.
 func (r *workRecord) atEnd(loss *LockLost, work error) error {
+	isWhole := r.openFences.Load() == 0 && !r.hasRefused.Load()
 	commit := r.commit()
 	if work == nil {
-		if commit == Committed {
+		if isWhole && commit == Committed {
 			message := loss.Message + ", but the fenced work is committed: do not repeat it"
 			return &LostAfterCommit{Failure{Reason: "LOST_AFTER_COMMIT", Message: message}, loss.Loss()}
 		}
-		commit = CommitUnknown
+		commit = weightier(commit, CommitUnknown)
 	}
 	if errors.As(work, new(*LostAfterCommit)) {
 		commit = Committed

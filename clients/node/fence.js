@@ -41,8 +41,18 @@ class Fence {
     for (const record of this.#records) record.note(commit);
   }
 
+  /** Until close() or failed(), the transaction can commit after any report of a loss. */
+  open() {
+    for (const record of this.#records) record.open(this);
+  }
+
+  close() {
+    for (const record of this.#records) record.close(this);
+  }
+
   /** @param {unknown} error */
   failed(error) {
+    this.close();
     if (error instanceof FenceError && error.reason === "TRANSACTION_ENDED") this.note("unknown");
     for (const record of this.#records) record.report(error);
     return error;
@@ -52,6 +62,7 @@ class Fence {
   *join(store) {
     const outside = () => new FenceError("a claim outside a transaction protects nothing: begin one, and execute on its "
       + "connection", { reason: "NO_TRANSACTION" });
+    this.open();
     try {
       if (store !== SQLITE) yield* whileOpen(store, ["SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"], outside);
       yield* this.#send(store, this.#claims, this.#wait ?? this.#patience, true);
@@ -60,6 +71,7 @@ class Fence {
       throw this.failed(error);
     }
     this.note("unknown");
+    this.close();
   }
 
   /** @param {Store} store @returns {Statements} */

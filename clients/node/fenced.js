@@ -46,9 +46,15 @@ async function transactOnServer(database, rest) {
   const outer = (enclosing.getStore() ?? []).filter((each) => each.isOpen); // a timer can outlive their work
   // A pool would give the inner work another connection, whose claim waits for the outer work without end.
   if (outer.some((each) => each.database === database)) throw inTransaction();
-  const link = await linkTo(database), own = { database, isOpen: true };
+  const own = { database, isOpen: true };
+  plan.fence.open();
   try {
-    return await enclosing.run([...outer, own], transactOnLink, link, plan);
+    const link = await linkTo(database);
+    const result = await enclosing.run([...outer, own], transactOnLink, link, plan);
+    plan.fence.close();
+    return result;
+  } catch (error) {
+    throw plan.fence.failed(error);
   } finally {
     own.isOpen = false;
   }
@@ -67,7 +73,7 @@ async function transactOnLink(link, plan) {
       return result;
     } catch (error) {
       isReusable = await link.connection.query("ROLLBACK").then(() => true, () => false); // the first error counts
-      throw plan.fence.failed(error);
+      throw error;
     }
   } finally {
     if (isReusable) await link.restore?.().catch(() => { isReusable = false; });
@@ -116,9 +122,11 @@ function transactInSqlite(database, { fence, work }) {
     drive(fence.afterWork(SQLITE), execute);
     return result;
   });
+  fence.open();
   try {
     const result = transact();
     fence.note("committed");
+    fence.close();
     return result;
   } catch (error) {
     throw fence.failed(error);

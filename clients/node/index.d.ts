@@ -379,7 +379,7 @@ export class Superseded extends FencelockError {}
 export class LockLost extends FencelockError {
   /** Missing if the lock was released, or its lease is only too short. */
   readonly loss?: Loss;
-  /** Repeat the work only after "not_committed". */
+  /** What became of the lock's fenced transactions. */
   readonly commit: Commit;
 }
 

@@ -14,6 +14,10 @@ class WorkRecord {
   hasFinished = false;
   /** Of the lock's fenced transactions; undefined: no fence has got this lock. @type {Commit | undefined} */
   #commit;
+  /** Each can still commit. @type {Set<object>} */
+  #openFences = new Set();
+  /** The work has got a LockLost, and may have swallowed it. */
+  #hasRefused = false;
   #signal;
 
   /** @param {AbortSignal} signal Its reason can be thrown after a later commit. @param {number} ttl Of the client. */
@@ -24,7 +28,7 @@ class WorkRecord {
 
   /** Without a fence of this lock, its work writes in a way that the lock cannot see. */
   get commit() {
-    return this.#commit ?? "unknown";
+    return weightier(this.#commit ?? "unknown", this.#openFences.size > 0 ? "unknown" : "not_committed");
   }
 
   /** @param {Commit} commit */
@@ -33,9 +37,22 @@ class WorkRecord {
     if (this.#signal.aborted) this.#signal.reason.commit = this.commit;
   }
 
+  /** @param {object} fence */
+  open(fence) {
+    this.#openFences.add(fence);
+  }
+
+  /** @param {object} fence */
+  close(fence) {
+    this.#openFences.delete(fence);
+    this.note("not_committed"); // updates the signal's reason
+  }
+
   /** For each error that reaches the work, also the loss of another lock. @template E @param {E} error */
   report(error) {
-    if (error instanceof LockLost) error.commit = weightier(error.commit, this.commit);
+    if (!(error instanceof LockLost)) return error;
+    this.#hasRefused = true;
+    error.commit = weightier(error.commit, this.commit);
     return error;
   }
 
@@ -51,9 +68,9 @@ class WorkRecord {
 
   /** What a release reports. Work that has finished may have written without a fence. @param {LockLost} lost */
   atRelease(lost) {
-    if (this.hasFinished && this.commit === "committed")
+    if (this.hasFinished && !this.#hasRefused && this.#openFences.size === 0 && this.commit === "committed")
       return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
-    lost.commit = this.hasFinished ? "unknown" : this.commit;
+    lost.commit = weightier(this.commit, this.hasFinished ? "unknown" : "not_committed");
     return lost;
   }
 }

@@ -45,7 +45,7 @@ class Superseded(Error):
 
 class LockLost(Error):
     """The lock is no longer held. Another client may hold it. `cause` says why, if that is known.
-    `commit` says what became of the hold's fenced transactions: repeat the work only after "not_committed"."""
+    `commit` says what became of the hold's fenced transactions."""
 
     code, reason = -20, "LOST"
 

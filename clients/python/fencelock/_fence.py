@@ -190,19 +190,33 @@ class Fence:
 
     @contextmanager
     def recording(self) -> Iterator[None]:
-        """Around the whole transaction. psycopg can swallow the exception that rolls back."""
+        """Around the whole transaction."""
         try:
-            yield
+            with self._counted_as_open():
+                yield
         except LockLost as lost:
             for hold in self.holds:
                 hold.report(lost)
             raise
+
+    @contextmanager
+    def _counted_as_open(self) -> Iterator[None]:
+        try:
+            for hold in self.holds:
+                hold.open_fences.add(self)
+                hold.require(0)  # another thread may have reported a loss since the first check
+            yield
+            if self.is_joined:
+                note(self.holds, "unknown")
+            elif self._is_committing:  # psycopg can swallow the exception that rolls back
+                note(self.holds, "committed")
         except FenceError as error:
             if error.reason == "TRANSACTION_ENDED":
                 note(self.holds, "unknown")
             raise
-        if self._is_committing and not self.is_joined:
-            note(self.holds, "committed")
+        finally:
+            for hold in self.holds:
+                hold.open_fences.discard(self)
 
     async def join(self, store: Store, execute: Execute) -> None:
         outside = FenceError("a claim outside a transaction protects nothing: begin one, and execute on its connection",
@@ -216,7 +230,6 @@ class Fence:
             await self._send(store, execute, self._claims, MYSQL_JOIN if store is MYSQL else "")
             if store is SQLITE and not await _is_in_sqlite_transaction(execute):  # a driver can begin it with the claim
                 raise outside
-        note(self.holds, "unknown")
 
     async def before_work(self, store: Store, execute: Execute) -> None:
         await self._send(store, execute, self._claims)

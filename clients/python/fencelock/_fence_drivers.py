@@ -31,6 +31,7 @@ class _Psycopg2Transaction:
 
     def __init__(self, connection: Any):
         self._connection, self.commit, self.Error = connection, connection.tpc_commit, connection.Error
+        self.close = connection.close
         connection.tpc_begin("fencelock")
 
     def rollback(self) -> None:
@@ -47,8 +48,13 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
             cursor.fetchall()  # in a pipeline, only this waits for the answer
 
     _require_idle(connection)
-    with connection.transaction(), fence.around_work(POSTGRESQL, execute):  # which forbids commit()
-        yield connection
+    try:
+        with connection.transaction(), fence.around_work(POSTGRESQL, execute):  # which forbids commit()
+            yield connection
+    except BaseException:
+        if _is_busy(connection):  # the rollback has failed
+            connection.close()
+        raise
 
 
 @asynccontextmanager
@@ -59,10 +65,15 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
             await cursor.fetchall()
 
     _require_idle(connection)
-    async with connection.transaction():
-        await fence.before_work(POSTGRESQL, execute)
-        yield connection
-        await fence.after_work(POSTGRESQL, execute)
+    try:
+        async with connection.transaction():
+            await fence.before_work(POSTGRESQL, execute)
+            yield connection
+            await fence.after_work(POSTGRESQL, execute)
+    except BaseException:
+        if _is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
+            await connection.close()
+        raise
 
 
 @contextmanager
@@ -102,8 +113,12 @@ def _refuse_commit(method: str) -> None:
                      reason="IN_TRANSACTION")
 
 
+def _is_busy(connection: Any) -> bool:
+    return connection.info.transaction_status in _PQTRANS_BUSY
+
+
 def _require_idle(connection: Any) -> None:
-    if connection.info.transaction_status in _PQTRANS_BUSY:
+    if _is_busy(connection):
         raise in_transaction()
 
 
@@ -121,7 +136,11 @@ def _committing(connection: Any, restore: Callable[[], None]) -> Iterator[None]:
         connection.commit()
     except BaseException:
         with suppress(connection.Error):  # a broken connection must not hide the first error
-            connection.rollback()
-            restore()  # not after a failed rollback: turning autocommit on commits
+            try:
+                connection.rollback()
+            except connection.Error:
+                connection.close()  # else the fence row may stay locked
+            else:
+                restore()  # not after a failed rollback: turning autocommit on commits
         raise
     restore()

@@ -4,7 +4,7 @@ from __future__ import annotations
 import contextlib
 import sys
 from ctypes import byref
-from typing import Any, List, Optional, Tuple, get_args
+from typing import Any, List, Optional, Set, Tuple, get_args
 
 from . import _native
 from ._arguments import native_members, text
@@ -37,6 +37,8 @@ class Hold(Call):
         self._outlasts_abandon = False
         self._commit: Optional[Commit] = None  # of its fenced transactions; None: no fence has got this hold
         self.has_finished = False  # its `with` block has ended without an exception
+        self._has_refused = False  # the work has got a LockLost, and may have swallowed it
+        self.open_fences: Set[object] = set()  # each can still commit
 
     def claim_lease_id(self, requests: List[Hold]) -> None:
         """The cluster gives all requests with one ID the same lease, so a lock object admits only its first one. The
@@ -82,11 +84,12 @@ class Hold(Call):
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call.done
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
+            is_whole = self.has_finished and not self.open_fences and not self._has_refused
             lost = self.lost(cause, otherwise="the lock was lost before its release")
-            if self.has_finished and self.commit == "committed":
+            if is_whole and self.commit == "committed":
                 raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
             if self.has_finished:  # it may have written without a fence
-                lost.commit = "unknown"
+                lost.commit = "committed" if self.commit == "committed" else "unknown"
             raise lost
         if self.is_lease:  # nothing retries in the background
             call.check()
@@ -134,12 +137,15 @@ class Hold(Call):
 
     def report(self, lost: LockLost) -> LockLost:
         """For each LockLost that reaches the work of this hold, also that of another lock."""
+        self._has_refused = True
         lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
         return lost
 
     @property
     def commit(self) -> Commit:
         """Without a fence of this hold, its work writes in a way that the hold cannot see."""
+        if self.open_fences and self._commit != "committed":
+            return "unknown"
         return self._commit or "unknown"
 
     def note(self, commit: Commit) -> None:

@@ -11,7 +11,8 @@ A player reads lines of fields with tabs between them, and answers each with one
                                       Answers its token.
                                       MODE set: NAME/written exclusive, and NAME/read shared
                                       MODE plain: exclusive, and in Java a FencedLock
-    block KEY NAME                    runs a work, as in `fenced`, in the language's usual block under a new lock
+    block KEY NAME [retried]          runs a work, as in `fenced`, in the language's usual block under a new lock, or
+                                      in the block of its retry loop
     grant KEY NAME TOKEN              a token without a lock
     release KEY
     token KEY | await_loss KEY | check KEY
@@ -153,6 +154,15 @@ class Retry:
         number = retry_example(self.language)
         return self.player.ask("example", number, "a", json.dumps(page.examples(self.language)[number]))
 
+    def enter_block(self):
+        self.expect("working", "block", "held", "account/7", "retried")
+
+    def finish_loop(self, answer):
+        self.assertEqual(answer, "working", "the loop does not repeat")
+        while answer == "working":
+            answer = self.player.ask("return")
+        self.assertEqual(answer, "ok")
+
     def enter_inner_block(self):
         self.expect("working", "block", "inner", self.name + "/inner")
 
@@ -170,8 +180,47 @@ class Retry:
             self.assertGreater(steps, moment)
             self.assertEqual((answer, self.database.payments()), ("ok", [10]), moment)
 
-    def test_the_loop_does_not_repeat_its_payment_if_a_later_step_loses_its_own_lock(self):
-        self.assertEqual([self.start_loop(), self.player.ask("return"), self.player.ask("return")], ["working"] * 3)
+    def test_the_loop_of_the_page_repeats_after_unknown_and_after_committed(self):
+        for commit, steps in ("unknown", 0), ("committed", 2):
+            self.database.reset()
+            self.assertEqual([self.start_loop()] + [self.player.ask("return") for _ in range(steps)],
+                             ["working"] * (steps + 1))
+            self.lose("held", "account/7")
+            self.expect_loss(commit, "check", "held")
+            self.finish_loop(self.player.ask("rethrow"))
+            self.assert_payments(10)
+
+    def test_work_that_cannot_read_pays_once_if_it_repeats_only_after_not_committed(self):
+        self.enter_block()
+        self.lose("held", "account/7")
+        self.assertEqual(self.pay("held", 10), "lost")
+        self.expect_loss("not_committed", "rethrow")
+        self.enter_block()
+        self.assertEqual(self.pay("held", 10), "ok")
+        self.lose("held", "account/7")
+        self.expect("lost after commit", "return")
+        self.assert_payments(10)
+
+    def test_a_loss_is_unknown_while_another_transaction_of_the_hold_is_open(self):
+        self.enter()
+        self.insert(10)
+        self.lose()
+        self.expect_loss("unknown", "claim", "a", "")
+        self.expect_loss("unknown", "release", "a")
+        self.expect("ok", "return")
+        self.assert_payments(10)
+
+    def test_a_block_that_swallows_a_refusal_has_not_finished(self):
+        for refused in ("fenced", "held", ""), ("check", "held"):
+            self.enter_block()
+            self.assertEqual(self.pay("held", 1), "ok")
+            self.lose("held", "account/7")
+            self.expect("lost", *refused)
+            self.expect_loss("committed", "return")
+
+    def test_a_block_reports_its_payment_if_a_later_step_loses_its_own_lock(self):
+        self.enter_block()
+        self.assertEqual(self.pay("held", 10), "ok")
         self.enter_inner_block()
         self.lose_inner_lock()
         self.expect_loss("not_committed", "fenced", "inner", "")
@@ -199,11 +248,19 @@ class Retry:
             if is_outer_lost:
                 self.lose("held", "account/7")
             self.expect("lost after commit", "return")
-            self.expect_loss("committed", "rethrow")
-            self.assert_payments(1)
+            self.finish_loop(self.player.ask("rethrow"))
+            self.assert_payments(1, 10)
 
-    def test_the_loop_does_not_repeat_a_payment_that_only_an_inner_lock_has_fenced(self):
-        self.assertEqual(self.start_loop(), "working")
+    def test_the_commit_of_an_inner_block_is_a_commit_of_the_outer_one(self):
+        self.enter_block()
+        self.enter_inner_block()
+        self.assertEqual(self.pay("inner", 1), "ok")
+        self.lose_inner_lock()
+        self.expect("lost after commit", "return")
+        self.expect_loss("committed", "rethrow")
+
+    def test_a_payment_that_only_an_inner_lock_has_fenced_is_unknown(self):
+        self.enter_block()
         self.enter_inner_block()
         self.assertEqual(self.pay("inner", 10), "ok")
         self.expect("ok", "return")

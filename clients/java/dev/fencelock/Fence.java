@@ -46,6 +46,10 @@ public final class Fence {
         void run() throws SQLException;
     }
 
+    private interface Transaction<T, E extends Exception> {
+        T run() throws SQLException, E;
+    }
+
     /** The pools and connections on which this thread is in a fenced transaction. */
     private static final ThreadLocal<Set<Object>> entered =
         ThreadLocal.withInitial(() -> Collections.newSetFromMap(new IdentityHashMap<>()));
@@ -169,38 +173,49 @@ public final class Fence {
     }
 
     private void joining(Joining steps) {
-        note(Commit.NOT_COMMITTED);
         try {
-            locks.forEach(lock -> lock.check(Duration.ZERO));
-            steps.run();
-            note(Commit.UNKNOWN);
-        } catch (LockLost lost) {
-            locks.forEach(lock -> lock.record.report(lost));
-            throw lost;
+            whileOpen(() -> {
+                steps.run();
+                note(Commit.UNKNOWN);
+                return null;
+            });
         } catch (SQLException error) { // frameworks commit after a checked exception
             throw new FenceException("CLAIM_FAILED", "cannot claim the token: " + error.getMessage(), error);
         }
     }
 
     private <T, E extends Exception> T transactOnce(Connection connection, Query<T, E> work) throws SQLException, E {
-        note(Commit.NOT_COMMITTED);
         enter(connection);
         try {
-            return transact(connection, work);
-        } catch (LockLost lost) {
-            locks.forEach(lock -> lock.record.report(lost));
-            throw lost;
-        } catch (FenceException error) {
-            if (error.reason().equals("TRANSACTION_ENDED"))
-                note(Commit.UNKNOWN);
-            throw error;
+            return this.<T, E>whileOpen(() -> transact(connection, work));
         } finally {
             entered.get().remove(connection);
         }
     }
 
+    /** The transaction can commit after another thread has reported a loss. */
+    private <T, E extends Exception> T whileOpen(Transaction<T, E> transaction) throws SQLException, E {
+        note(Commit.NOT_COMMITTED);
+        try {
+            locks.forEach(lock -> lock.check(Duration.ZERO));
+            locks.forEach(lock -> lock.record.openFences.incrementAndGet());
+            try {
+                locks.forEach(lock -> lock.check(Duration.ZERO)); // that report may have come since the first check
+                return transaction.run();
+            } catch (FenceException error) {
+                if (error.reason().equals("TRANSACTION_ENDED"))
+                    note(Commit.UNKNOWN);
+                throw error;
+            } finally {
+                locks.forEach(lock -> lock.record.openFences.decrementAndGet());
+            }
+        } catch (LockLost lost) {
+            locks.forEach(lock -> lock.record.report(lost));
+            throw lost;
+        }
+    }
+
     private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
-        locks.forEach(lock -> lock.check(Duration.ZERO));
         FenceStore store = FenceStore.of(connection);
         if (!store.isIdle(connection))
             throw FenceException.inTransaction(null);

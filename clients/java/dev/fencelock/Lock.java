@@ -165,24 +165,27 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Runs the work, and releases the lock. Use it in a retry loop: unlike try-with-resources, it sees the loss of a lock that
+     * Runs the work, and releases the lock. Unlike try-with-resources, it sees the loss of a lock that
      * the work takes, and adds what this lock has committed. {@link LostAfterCommit} means that this work has finished.
      */
     public <E extends Exception> void runAndClose(Work<E> work) throws E {
         try (this) {
-            record.isCutShort = true;
             try {
                 required(work, "work").run(this);
             } catch (LockLost lost) {
                 record.report(lost);
                 throw lost;
             } catch (LostAfterCommit inner) {
+                record.isCutShort = true;
                 var lost = new LockLost(name() + ": the work was cut short by the loss of another lock, after a commit under "
                     + "that lock", inner.loss().orElse(null));
                 lost.initCause(inner);
                 throw lost.withCommit(Commit.COMMITTED);
+            } catch (Throwable error) {
+                record.isCutShort = true;
+                throw error;
             }
-            record.isCutShort = false;
+            record.note(Commit.UNKNOWN); // work that has finished may have written without a fence
         }
     }
 

@@ -32,8 +32,8 @@ public final class LockLost extends FencelockException {
     }
 
     /**
-     * What became of the lock's fenced transactions. Repeat the work only after {@link Commit#NOT_COMMITTED}. It includes each
-     * outer lock whose loss try-with-resources has suppressed.
+     * What became of the lock's fenced transactions. It includes each outer lock whose loss try-with-resources has
+     * suppressed.
      */
     public Commit commit() {
         Commit all = commit;

@@ -1,6 +1,7 @@
 package dev.fencelock;
 
 import java.util.Objects;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** How far the work under a lock has come, and so what the loss of that lock means. */
@@ -9,6 +10,8 @@ final class WorkRecord {
     private final AtomicReference<Commit> commit = new AtomicReference<>();
     /** The release must not say that the work has finished: the work has got a LockLost, or may have failed. */
     volatile boolean isCutShort;
+    /** Each can still commit. */
+    final AtomicInteger openFences = new AtomicInteger();
 
     void note(Commit later) {
         commit.updateAndGet(earlier -> earlier == null ? later : earlier.or(later));
@@ -16,7 +19,8 @@ final class WorkRecord {
 
     /** Without a fence of this lock, its work writes in a way that the lock cannot see. */
     private Commit commit() {
-        return Objects.requireNonNullElse(commit.get(), Commit.UNKNOWN);
+        Commit least = openFences.get() > 0 ? Commit.UNKNOWN : Commit.NOT_COMMITTED; // first: a fence notes, then closes
+        return least.or(Objects.requireNonNullElse(commit.get(), Commit.UNKNOWN));
     }
 
     /** For a loss of this lock that the work learns of. */
@@ -33,7 +37,7 @@ final class WorkRecord {
 
     /** Work that has finished may have written without a fence. */
     FencelockException atRelease(LockLost lost) {
-        if (isCutShort)
+        if (openFences.get() > 0 || isCutShort)
             return lost.withCommit(commit());
         if (commit() != Commit.COMMITTED)
             return lost.withCommit(Commit.UNKNOWN);

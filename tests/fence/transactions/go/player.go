@@ -210,6 +210,11 @@ func prepare(lock *fencelock.Lock) error {
 	return notify()
 }
 
+func isPaid(ctx context.Context, tx *sql.Tx) (paid bool, err error) {
+	err = tx.QueryRowContext(ctx, "SELECT count(*) > 0 FROM payment WHERE amount = 10").Scan(&paid)
+	return paid, err
+}
+
 func debit(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.Exec("INSERT INTO payment VALUES (10)"); err != nil {
 		return err

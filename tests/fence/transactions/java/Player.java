@@ -81,9 +81,14 @@ public class Player {
             }
             case "grant" -> grants.put(fields[1], Fence.of(fields[2], Long.parseLong(fields[3])));
             case "block" -> {
-                try (Lock lock = clients.get("a").acquire(fields[2], Duration.ofMinutes(1))) {
-                    locks.put(fields[1], lock);
-                    sendReceipt();
+                Lock lock = clients.get("a").acquire(fields[2], Duration.ofMinutes(1));
+                locks.put(fields[1], lock);
+                if (fields.length > 3) {
+                    lock.runAndClose(unused -> sendReceipt());
+                } else {
+                    try (lock) {
+                        sendReceipt();
+                    }
                 }
             }
             case "check" -> locks.get(fields[1]).check(Duration.ZERO);
@@ -216,6 +221,10 @@ public class Player {
     static void prepare(Lock lock) throws IOException {
         locks.put("held", lock);
         sendReceipt();
+    }
+
+    static boolean isPaid(Connection connection) throws SQLException {
+        return !execute(connection, "SELECT count(*) FROM payment WHERE amount = 10").equals("0");
     }
 
     static void debit(Connection connection) throws SQLException, IOException {

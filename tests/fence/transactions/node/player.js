@@ -95,6 +95,7 @@ const commands = {
         locks.held = lock;
         return work();
       },
+      isPaid: async (connection) => await commands.read(connection, "SELECT count(*) FROM payment WHERE amount = 10") !== "0",
       debit: (connection) => connection.query("INSERT INTO payment VALUES (10)").then(() => work()),
     };
     return new Function(...Object.keys(names), `return (async () => { ${code} })()`)(...Object.values(names));

@@ -94,6 +94,19 @@ async def a_task_that_a_loss_cancels_learns_what_it_has_committed(_, database, l
         expect.assertEqual(caught.exception.commit, commit)
 
 
+@habit("psycopg-async")
+async def a_cancel_during_a_statement_leaves_no_transaction_open(_, database, lock):
+    other = await type(database).connect(database.info.dsn)
+    with expect.assertRaises(asyncio.TimeoutError):
+        await database.execute("SELECT pg_advisory_xact_lock(7)")
+        async with fenced(other, lock):
+            await asyncio.wait_for(other.execute("SELECT pg_advisory_xact_lock(7)"), 0.05)
+    await database.rollback()
+    async with fenced(database, lock, wait=10):
+        pass
+    await other.close()
+
+
 @habit("sqlite3")
 def an_election_fences_only_while_it_leads(_, database, _lock):
     with fencelock.Client(ttl=600, timeout=60) as client, client.election("scheduler") as election:

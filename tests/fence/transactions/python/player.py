@@ -78,7 +78,7 @@ class Player:
         self.locks[key] = lock.acquire(wait=60)
         return self.locks[key].token
 
-    def block(self, key, name):
+    def block(self, key, name, _retried=""):
         with self.clients["a"].lock(name, wait=60) as self.locks[key]:
             self.work()
 
@@ -107,6 +107,9 @@ class Player:
     def prepare(self, lock):
         self.locks["held"] = lock
         self.work()
+
+    def is_paid(self, connection):
+        return self.driver.execute(connection, "SELECT count(*) FROM payment WHERE amount = 10").fetchall()[0][0]
 
     def debit(self, connection):
         self.driver.execute(connection, "INSERT INTO payment VALUES (10)")
@@ -147,7 +150,7 @@ class Player:
         code = compile(json.loads(text), "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
         names = {"fencelock": fencelock, "lock": self.locks[key], "client": self.clients[key], "django": drivers.django,
                  "Invoice": self.driver.Invoice, "connection": self.driver.database, "session": self.driver.database,
-                 "prepare": self.prepare, "debit": self.debit, "notify": self.work}
+                 "prepare": self.prepare, "is_paid": self.is_paid, "debit": self.debit, "notify": self.work}
         finish(eval(code, names))
         if "pay" in names:  # a view
             self.driver.transact(lambda: names["pay"](None))
