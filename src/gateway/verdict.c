@@ -80,7 +80,8 @@ static const struct kind
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
     redis_differs = {"REDIS_DIFFERS",
                      "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. "
-                     "If two addresses lead to one server, write NAME=HOST:PORT."},
+                     "If two addresses lead to one server, write NAME=HOST:PORT. After a "
+                     "change of the servers, this ends when the old locks have expired."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
                    "Renew the certificate and replace its file. No restart is needed."},
