@@ -171,6 +171,10 @@ class Outages(Rig):
         self.expect("redis-gone", 1, "3 of 3 voters", f"{redis.address} grants no fast locks",
                     (SURVIVES, "Redis is down"), age="s old")
 
+    def next_table(self):
+        table = self.bed.lock(1).GetPlacement().table
+        return re.sub(r"(?m)^version (\d+)$", lambda line: f"version {int(line[1]) + 1}", table)
+
     def test_a_move_stays_open(self):
         self.start(Bed(3))
         other = self.enterContext(Bed(1))
@@ -178,7 +182,7 @@ class Outages(Rig):
             table.write(f"version 0\ncoordinator eu\ncluster eu {self.bed.endpoints()}\n"
                         f"cluster us {other.endpoints()}\nprefix * eu\nprefix us/ us\n")
         self.bed.tool("placement", "apply", table.name)
-        moving = self.bed.lock(1).GetPlacement().table.replace("version 1", "version 2") + "next prefix * eu\n"
+        moving = self.next_table() + "next prefix * eu\n"
         for bed in self.bed, other:
             bed.lock(1).SetPlacement(table=moving)
         self.open(1, "sessions")
@@ -188,8 +192,7 @@ class Outages(Rig):
             self.assertIn("lacks cluster us", self.bed.tool(command).stderr)
             self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
         self.bed.tool("placement", "sync")
-        table = self.bed.lock(1).GetPlacement().table
-        self.bed.lock(1).SetPlacement(table=table.replace("version 3", "version 4") + "next prefix * us\n")
+        self.bed.lock(1).SetPlacement(table=self.next_table() + "next prefix * us\n")
         self.open(1, "names")
         self.sees("names-moving", main="settler.*lacks other clusters: us")
         self.bed.tool("placement", "sync")
