@@ -227,7 +227,8 @@ void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *co
         fl_machine_answer(m, command, FL_ANS_LEASE_NOT_FOUND);
     else if (is_later_lease(m, lease, command->token))
         fl_machine_answer_token(m, command, FL_ANS_LEASE_NOT_FOUND,
-                                lease->holds != 0 ? fl_claim_token(m, lease->holds) : 0);
+                                m->level >= 3 && lease->holds != 0 ? fl_claim_token(m, lease->holds)
+                                                                   : 0);
     else
         fl_machine_answer(m, command,
                           release(m, lease, command) ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
