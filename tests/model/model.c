@@ -1171,7 +1171,7 @@ static void release_lease(struct model *m, struct session *s, const struct fl_co
         set_due(m, s, m->now_ms + FL_LEASE_REMEMBERED_MS);
     }
     answer(m, c, is_done && !was_lost ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND,
-           !is_meant && is_own_lease(s, c) && hold != NULL ? token : 0);
+           m->level >= 3 && !is_meant && is_own_lease(s, c) && hold != NULL ? token : 0);
 }
 
 static void end_session(struct model *m, struct session *s, const struct fl_command *c,
