@@ -61,7 +61,7 @@ class DiskFaults(unittest.TestCase):
                     node = bed.nodes[victim]
                     bed.disks[victim].ask(f"fail {call}")
                     tries = 0
-                    while node.process.poll() is None and tries < 200:
+                    while node.process.poll() is None and tries < 5000:  # a follower may write 64 entries at once
                         tries += 1
                         self.assertTrue(session.acquire(f"{number}/{call}/{tries}").granted)
                     self.assertNotEqual(node.process.wait(30), 0)
