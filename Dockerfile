@@ -1,4 +1,4 @@
-# Builds fencelockd and fencelock, and copies them with their libraries into an empty image (docs/containers.md).
+# Builds fencelockd and fencelock, and copies them with their libraries into an empty image (docs/operations/containers.md).
 # BASE is Debian 13 or 12.
 ARG BASE=debian:13-slim
 FROM $BASE AS build

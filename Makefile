@@ -55,7 +55,7 @@ clients:
 	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD) -Dtests=false -Dprograms=false
 	@ninja -C $(BUILD) $(CLIENTS:%=clients/%/package)
 
-# In build/dist: static programs for any Linux, and the library and its packages for each platform (docs/install.md).
+# In build/dist: static programs for any Linux, and the library and its packages for each platform (docs/operations/install.md).
 dist:
 	$(install)
 	@packaging/dist/build $(BUILD)
@@ -67,7 +67,7 @@ packages:
 	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
 	@scripts/packages $(ARCH)
 
-# What must hold before a release, after `make test-all` (as root; docs/versions.md). CHECKS: only these.
+# What must hold before a release, after `make test-all` (as root; docs/operations/versions.md). CHECKS: only these.
 release-check:
 	$(install)
 	@scripts/release-check $(CHECKS)
@@ -91,14 +91,14 @@ bench:
 	$(build_alias)
 	@bench/run $(ARGS)
 
-# Very many sessions, waiters and locks, and overload: the section "Scale" of docs/performance.md.
+# Very many sessions, waiters and locks, and overload: the section "Scale" of docs/reference/performance.md.
 # ARGS: only these scenarios, or options for all (ARGS="queue --waiters 1000", ARGS=--brief).
 scale:
 	$(install)
 	$(build_alias)
 	@bench/run $(if $(filter -%,$(firstword $(ARGS) -)),scale) $(ARGS)
 
-# A whole region in one process on one seed (ARGS="42 --trace"; docs/simulator.md).
+# A whole region in one process on one seed (ARGS="42 --trace"; docs/internals/simulator.md).
 sim:
 	$(install)
 	$(build_alias)

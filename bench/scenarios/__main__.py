@@ -1,4 +1,4 @@
-"""Measures Fencelock on this machine, with nodes of its own (docs/performance.md). Nothing else should run.
+"""Measures Fencelock on this machine, with nodes of its own (docs/reference/performance.md). Nothing else should run.
 
 Fails if a request fails, a lock or a session is lost, or a waiter is not served. Only `static` also judges a figure."""
 import argparse

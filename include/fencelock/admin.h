@@ -49,8 +49,8 @@ struct fl_cluster_status {
 FL_API int fl_cluster_status(struct fl_client *client, bool all_nodes,
                              struct fl_cluster_status **ret, struct fl_error_info *error);
 FL_API void fl_cluster_status_free(struct fl_cluster_status *status);
-/* Whether the cluster supports a feature of docs/api.md through the present endpoint. Release 0.1.0
- * supports none. */
+/* Whether the cluster supports a feature of docs/reference/api.md through the present endpoint.
+ * Release 0.1.0 supports none. */
 FL_API int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
                                struct fl_error_info *error);
 
@@ -147,8 +147,9 @@ FL_API int fl_promote_node(struct fl_client *client, uint64_t node_id, struct fl
 /* Removes a node for good: its ID cannot be reused. A leader transfers its leadership first. */
 FL_API int fl_remove_node(struct fl_client *client, uint64_t node_id, struct fl_error_info *error);
 
-/* The placement table says which cluster of a service grants which names (docs/placement.md). Each
- * cluster has a copy. These calls concern only the cluster of `client`. */
+/* The placement table says which cluster of a service grants which names
+ * (docs/operations/placement.md). Each cluster has a copy. These calls concern only the cluster of
+ * `client`. */
 struct fl_placement_info {
     const char *table;      /* as text; empty: no table, and this cluster grants every name */
     const char *cluster_id; /* the instance ID of this cluster, 16 hexadecimal digits */

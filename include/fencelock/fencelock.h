@@ -28,9 +28,9 @@
  * When the session ends, all its locks are lost. Each lock's lost callback runs once, and calls on
  * the lock fail. The next fl_acquire() opens a new session.
  *
- * Several clusters can form one service (docs/placement.md). Give the client the endpoints of one
- * cluster. It finds the cluster that grants a name, and opens a session there with the same
- * options. When one session ends, only the locks of its cluster are lost.
+ * Several clusters can form one service (docs/operations/placement.md). Give the client the
+ * endpoints of one cluster. It finds the cluster that grants a name, and opens a session there with
+ * the same options. When one session ends, only the locks of its cluster are lost.
  *
  * Errors: functions that can fail return 0 or a negative FL_E_*. They also fill the `struct
  * fl_error_info` if the caller passes one: code 0 after success. `ret_*` arguments are always set:
@@ -220,8 +220,8 @@ struct fl_client_tls {
     uint64_t reserved[4];
 };
 
-/* For applications that connect to the fast tier's Redis servers directly (docs/fast-tier.md). All
- * clients of a region must name the same servers. */
+/* For applications that connect to the fast tier's Redis servers directly
+ * (docs/guide/fast-tier.md). All clients of a region must name the same servers. */
 struct fl_redis_options {
     const char *servers;   /* HOST:PORT,...; default: FENCELOCK_REDIS in the environment */
     const char *sentinels; /* HOST:PORT,...; `servers` then lists the master names that Sentinel
@@ -259,7 +259,7 @@ struct fl_client_options {
     /* The release of a valid strict lock that is no lease succeeds at once, as does an election's
      * resignation. The library repeats it until the cluster commits it. It precedes this session's
      * later acquires, and closing the client waits for it. It reports no loss that the client has
-     * not heard of, and others may see the lock held for a moment (docs/locks.md). */
+     * not heard of, and others may see the lock held for a moment (docs/guide/locks.md). */
     bool background_release;
     uint64_t reserved[1];
 };
@@ -337,8 +337,8 @@ struct fl_acquire_options {
      * when the error code changes. NULL: FL_WAIT_FOREVER writes the error to standard error. */
     void (*on_wait_error)(void *ctx, const struct fl_error_info *error);
 
-    /* The rest is for FL_STRICT only (docs/locks.md). A cluster with a node or gateway of release
-     * 0.1.0 refuses it: FL_E_UNSUPPORTED or FL_E_INVALID. */
+    /* The rest is for FL_STRICT only (docs/guide/locks.md). A cluster with a node or gateway of
+     * release 0.1.0 refuses it: FL_E_UNSUPPORTED or FL_E_INVALID. */
 
     /* Up to 1,024 bytes of UTF-8, which others see with the hold. NULL or "": none. */
     const char *value;

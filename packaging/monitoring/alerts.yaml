@@ -1,4 +1,4 @@
-# Alerts for Prometheus. How to load them: docs/monitoring.md. Adjust the numbers to your load.
+# Alerts for Prometheus. How to load them: docs/operations/monitoring.md. Adjust the numbers to your load.
 #
 # One Prometheus can watch several clusters. Give each its own `job`, or its own label `cluster` or `namespace`.
 #

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* Counts from the sending of the request that was acknowledged; for clocks within 1 % of true time
- * (T1 in docs/testing.md). */
+ * (T1 in docs/internals/testing.md). */
 uint64_t fl_lease_validity_ms(uint32_t ttl_ms);
 
 #endif

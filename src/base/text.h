@@ -1,4 +1,4 @@
-/* The reader of all text files that people write (docs/configuration.md has the rules):
+/* The reader of all text files that people write (docs/reference/configuration.md has the rules):
  *
  *     fl_text_init(&text, content, warnings);
  *     while (fl_text_next_line(&text))

@@ -80,10 +80,11 @@ static int fence(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "unknown store \"%s\": use " STORES, argv[optind]);
     kit = find_kit(store);
     if (kit == NULL)
-        return cli_usage_error(common,
-                               "%s needs no kit: follow its recipe in docs/fences.md, or use the "
-                               "Python module fencelock.%s",
-                               store->name, store->name);
+        return cli_usage_error(
+            common,
+            "%s needs no kit: follow its recipe in docs/guide/fences.md, or use the "
+            "Python module fencelock.%s",
+            store->name, store->name);
     if (no_delimiter)
         print_without_delimiter(kit);
     else

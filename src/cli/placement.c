@@ -1,5 +1,5 @@
-/* `fencelock placement`: the table that says which cluster grants which names (docs/placement.md).
- * placement/driver.h decides each step. */
+/* `fencelock placement`: the table that says which cluster grants which names
+ * (docs/operations/placement.md). placement/driver.h decides each step. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>

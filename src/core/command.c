@@ -10,7 +10,7 @@
 #include "core/rules.h"
 #include "placement/placement.h"
 
-/* docs/log-format.md describes these bytes; tests/golden pins them. */
+/* docs/internals/log-format.md describes these bytes; tests/golden pins them. */
 
 #define ACQUIRE_WITH_TERMS 13
 

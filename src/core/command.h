@@ -1,9 +1,9 @@
 /* Commands: the content of the log. One log entry is one batch (group commit).
  *
- * The encoding is little-endian, described in docs/log-format.md and pinned by golden files. Each
- * entry starts with its format level, so that nodes of two releases can run together. The decoder
- * checks every value against the ranges of core/types.h, and accepts a batch as a whole or not at
- * all. */
+ * The encoding is little-endian, described in docs/internals/log-format.md and pinned by golden
+ * files. Each entry starts with its format level, so that nodes of two releases can run together.
+ * The decoder checks every value against the ranges of core/types.h, and accepts a batch as a whole
+ * or not at all. */
 #ifndef FL_CORE_COMMAND_H
 #define FL_CORE_COMMAND_H
 

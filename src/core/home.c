@@ -1,5 +1,6 @@
-/* The placement table in the state: decides which names this cluster grants (docs/placement.md).
- * With it, a name in use has its home here (I9), and at most one cluster grants a name at a time.
+/* The placement table in the state: decides which names this cluster grants
+ * (docs/operations/placement.md). With it, a name in use has its home here (I9), and at most one
+ * cluster grants a name at a time.
  */
 #include "core/internal.h"
 

@@ -1,5 +1,5 @@
-/* The parts of a snapshot for extras, blocks and leases (docs/log-format.md). Loading returns FL_OK
- * or FL_E_MALFORMED. */
+/* The parts of a snapshot for extras, blocks and leases (docs/internals/log-format.md). Loading
+ * returns FL_OK or FL_E_MALFORMED. */
 #ifndef FL_CORE_RECORDS_H
 #define FL_CORE_RECORDS_H
 

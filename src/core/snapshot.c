@@ -1,5 +1,5 @@
 /* Writes and reads the state as bytes. The order of records follows from the state (IDs, names,
- * tokens, order of arrival), so equal states give equal bytes; see docs/log-format.md.
+ * tokens, order of arrival), so equal states give equal bytes; see docs/internals/log-format.md.
  *
  * The state is written and read in pieces, so that two million locks are never in memory twice. */
 #include "core/internal.h"

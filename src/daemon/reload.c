@@ -76,8 +76,8 @@ static void apply_next(struct fl_reload *reload)
     }
     n_changes = fl_options_compare(&reload->now->options, &reload->next->options, log_change);
     if (reload->now->rules != NULL && reload->next->rules == NULL)
-        fl_warn("daemon",
-                "the cluster keeps its access rules: to turn them off, see docs/security.md");
+        fl_warn("daemon", "the cluster keeps its access rules: to turn them off, see "
+                          "docs/operations/security.md");
     fl_settings_unref(reload->now);
     reload->now = reload->next;
     reload->next = NULL;

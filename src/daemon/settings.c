@@ -146,15 +146,16 @@ void fl_settings_warn(const struct fl_settings *settings)
     if (o->rules == NULL && (is_served || o->credentials != NULL))
         fl_warn("daemon",
                 "no access rules in these settings: unless the cluster already has rules, %s; see "
-                "\"rules\" in docs/security.md",
+                "\"rules\" in docs/operations/security.md",
                 is_served ? "any client on the network has full access"
                           : "any client has full access, even without a credential");
     if (o->tls_cert == NULL && !o->gateway && is_reachable(o->peer_listen))
-        fl_warn("daemon", "no TLS on the peer port: anyone on the network can act as a node and "
-                          "bypass the access rules; see \"tls_cert\" in docs/security.md");
+        fl_warn("daemon",
+                "no TLS on the peer port: anyone on the network can act as a node and "
+                "bypass the access rules; see \"tls_cert\" in docs/operations/security.md");
     else if (o->tls_cert == NULL && o->credentials != NULL && is_served)
         fl_warn("daemon", "no TLS: clients send their credentials unencrypted; see \"tls_cert\" in "
-                          "docs/security.md");
+                          "docs/operations/security.md");
 }
 
 static void print_trusted(const char *whom, struct fl_tls *tls)

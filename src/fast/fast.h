@@ -1,6 +1,6 @@
 /* The fast tier on Redis, for one event loop: locks that take about a millisecond, but that can
- * have two holders after a failover of Redis (docs/fast-tier.md). Used by libfencelock and the
- * gateway.
+ * have two holders after a failover of Redis (docs/guide/fast-tier.md). Used by libfencelock and
+ * the gateway.
  *
  *     struct fl_fast *fast;
  *     fl_fast_new(loop, &(struct fl_fast_config){.servers = "10.0.0.1:6379,10.0.0.2:6379"}, &fast,

@@ -16,8 +16,9 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
     [FL_FAST_CAUSE_LOGIN] =
         {"login", FL_FAST_REFUSE, FL_E_DENIED,
          "check the Redis user and its password (redis_password, FENCELOCK_REDIS_PASSWORD)"},
-    [FL_FAST_CAUSE_PERMISSION] = {"permission", FL_FAST_REFUSE, FL_E_DENIED,
-                                  "the Redis user needs more permissions (docs/security.md)"},
+    [FL_FAST_CAUSE_PERMISSION] =
+        {"permission", FL_FAST_REFUSE, FL_E_DENIED,
+         "the Redis user needs more permissions (docs/operations/security.md)"},
     [FL_FAST_CAUSE_SENTINEL_LOGIN] =
         {"sentinel_login", FL_FAST_REFUSE, FL_E_DENIED,
          "check the user and password for Sentinel (redis_sentinel_password, "

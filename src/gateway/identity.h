@@ -1,5 +1,5 @@
 /* Which cluster a gateway serves. A request can name the cluster that it expects, because an
- * address may meanwhile belong to another one (docs/api.md). */
+ * address may meanwhile belong to another one (docs/reference/api.md). */
 #ifndef FL_GATEWAY_IDENTITY_H
 #define FL_GATEWAY_IDENTITY_H
 

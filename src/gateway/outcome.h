@@ -1,5 +1,5 @@
 /* One table of all error reasons: each has a gRPC code and a message that says what to do. The
- * names are stable and part of the API; docs/api.md lists them. */
+ * names are stable and part of the API; docs/reference/api.md lists them. */
 #ifndef FL_GATEWAY_OUTCOME_H
 #define FL_GATEWAY_OUTCOME_H
 

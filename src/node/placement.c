@@ -1,4 +1,4 @@
-/* Calls about the placement table (docs/placement.md). */
+/* Calls about the placement table (docs/operations/placement.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The placement table: which cluster grants which names (docs/placement.md).
+/* The placement table: which cluster grants which names (docs/operations/placement.md).
  *
  *     table       5f0c1b2a99d04e17         # random, made by the first `apply`
  *     version     7

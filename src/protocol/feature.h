@@ -1,5 +1,6 @@
 /* What a cluster supports beyond release 4a3fb76. A feature is available when the cluster writes
- * its format level, and both the leader and the client's gateway know it (docs/api.md). */
+ * its format level, and both the leader and the client's gateway know it (docs/reference/api.md).
+ */
 #ifndef FL_PROTOCOL_FEATURE_H
 #define FL_PROTOCOL_FEATURE_H
 

@@ -1,6 +1,7 @@
 /* A majority first: the leader sends a small entry at once only to the voters that its last commit
  * needed. The others get their entries later and together, which costs each one message and one
- * write. To libraft, this is only a slow network. docs/consensus.md says when they get them. */
+ * write. To libraft, this is only a slow network. docs/internals/consensus.md says when they get
+ * them. */
 #include "raft/engine_state.h"
 
 /* A larger entry has many commands already, so deferring it saves little. */

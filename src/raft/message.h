@@ -1,5 +1,5 @@
-/* Messages between engines, and their encoding (docs/peer-protocol.md). The connection's handshake
- * identifies the sender, so messages do not contain it. */
+/* Messages between engines, and their encoding (docs/internals/peer-protocol.md). The connection's
+ * handshake identifies the sender, so messages do not contain it. */
 #ifndef FL_RAFT_MESSAGE_H
 #define FL_RAFT_MESSAGE_H
 

@@ -1,6 +1,7 @@
 /* A backup: the state of the cluster at one entry, in one self-contained file
- * (docs/storage-format.md). Checksums bind each chunk to the header, and the header to the cluster,
- * the node and the entry. So a chunk from another backup or another position is rejected. */
+ * (docs/internals/storage-format.md). Checksums bind each chunk to the header, and the header to
+ * the cluster, the node and the entry. So a chunk from another backup or another position is
+ * rejected. */
 #ifndef FL_STORE_BACKUP_H
 #define FL_STORE_BACKUP_H
 

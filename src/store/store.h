@@ -1,4 +1,5 @@
-/* A node's data directory: term and vote, log segments, snapshots. Formats: docs/storage-format.md.
+/* A node's data directory: term and vote, log segments, snapshots. Formats:
+ * docs/internals/storage-format.md.
  *
  * A thread of the store does all writes, so that a hung disk does not stop the node from receiving
  * messages. The store reports completed writes in order, and wakes its owner for them. All appends

@@ -1,4 +1,4 @@
-/* Encodes and checks the contents of the store's files (docs/storage-format.md). No I/O.
+/* Encodes and checks the contents of the store's files (docs/internals/storage-format.md). No I/O.
  *
  * Every checksum includes the node's identity and the position of the data, so that blocks from
  * another node or another position are detected. */

@@ -11,7 +11,7 @@ import unittest
 
 from rig import BIN, PATIENCE, ROOT, TOOL, Bed, Dev, free_address, wait_for
 
-PAGE = pathlib.Path(ROOT, "docs/locks.md")
+PAGE = pathlib.Path(ROOT, "docs/guide/locks.md")
 SLOTS = ["--", "sh", "-c", "echo ${FENCELOCK_SLOT-none}/${FENCELOCK_SLOTS-none}"]
 
 

@@ -47,7 +47,7 @@ class Under(unittest.TestCase):
     def test_the_lines_of_the_page_work(self):
         (self.dir / "hotfix").write_text("#!/bin/sh\necho fixed under $FENCELOCK_NAME\n")
         (self.dir / "hotfix").chmod(0o755)
-        page = pathlib.Path(ROOT, "docs/run.md").read_text().partition("## Under a lease")[2]
+        page = pathlib.Path(ROOT, "docs/guide/run.md").read_text().partition("## Under a lease")[2]
         script = re.search(r"```sh\n(.*?)```", page, re.S)[1] + re.search(r"`(fencelock run hotfix .*?)`\.", page)[1]
         env = dict(self.cluster.environment(), PATH=f"{BIN}:{os.environ['PATH']}")
         said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)

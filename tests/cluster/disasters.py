@@ -1,4 +1,4 @@
-"""One way back from each disaster, as docs/recovery.md lists them, and the tool names it."""
+"""One way back from each disaster, as docs/operations/recovery.md lists them, and the tool names it."""
 import gzip
 import os
 import shlex

@@ -25,7 +25,7 @@ to the last sign that its client believed in it, or to the asking of a release t
 
     faults = check(read(lines))      # sentences; none: all is explained
 
-Each rule bears its id of docs/testing.md. history_test.py breaks each on purpose.
+Each rule bears its id of docs/internals/testing.md. history_test.py breaks each on purpose.
 """
 import bisect
 import collections

@@ -1,4 +1,4 @@
-"""The HTTP port of a real cluster: the transcript of docs/http-api.md, what strangers send, and who may ask."""
+"""The HTTP port of a real cluster: the transcript of docs/reference/http-api.md, what strangers send, and who may ask."""
 import http.client
 import json
 import os
@@ -69,7 +69,7 @@ class Http(unittest.TestCase):
         return self.call("LockService/OpenSession", {"client": client, "ttl_ms": ttl_ms}, address)["session_id"]
 
     def test_the_documentation_s_transcript_is_what_happens(self):
-        self.follow(os.path.join("docs", "http-api.md"), 12)
+        self.follow(os.path.join("docs", "reference", "http-api.md"), 12)
 
     def test_the_readme_takes_keeps_and_releases_a_lock_with_curl(self):
         self.follow("README.md", 7)
@@ -398,7 +398,7 @@ class Http(unittest.TestCase):
         self.assertLessEqual(sum("top" in key[0] for key in after), 60)
 
     def test_every_family_is_documented(self):
-        with open(os.path.join(ROOT, "docs", "monitoring.md")) as page:
+        with open(os.path.join(ROOT, "docs", "operations", "monitoring.md")) as page:
             known = set(re.findall(r"`([a-z_]+)`", page.read()))
         for family in self.families(self.cluster.leader()):
             self.assertTrue({family.name, family.name + "_total"} & known, family.name)

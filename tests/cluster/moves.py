@@ -36,7 +36,7 @@ class Moves(unittest.TestCase):
         self.clients.finish()
         # No session ends here. load.c suspects it whenever another cluster grants a lock.
         names = history.read(line for line in self.lines if "-earlier " not in line)
-        # The waiters of a name that moves queue again, in any order (docs/placement.md).
+        # The waiters of a name that moves queue again, in any order (docs/operations/placement.md).
         rules = [rule for rule in history.RULES if rule is not history.first_come_first_served]
         for name in names.values():
             self.assertEqual([fault for rule in rules for fault in rule(name)] + list(linear.search(name)), [])

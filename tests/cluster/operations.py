@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md and recovery.md as they are written, and the mistakes that lie next to them.
+"""The commands of docs/operations/cluster.md and recovery.md as they are written, and the mistakes that lie next to them.
 
 Each machine 10.0.0.N of the page is a directory and two loopback ports."""
 import json
@@ -17,8 +17,8 @@ from rig import BIN, PATIENCE, Certs, free_ports, wait_for
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
-def commands(heading, name="operations.md"):
-    page = (ROOT / "docs" / name).read_text().replace("\\\n", "")
+def commands(heading, name="cluster.md"):
+    page = (ROOT / "docs/operations" / name).read_text().replace("\\\n", "")
     section = re.search(rf"^#+ {heading}\n(.*?)^#", page, re.M | re.S)[1]
     return re.findall(r"^ {4,}(\S.*)", section, re.M)
 

@@ -1,4 +1,4 @@
-"""The commands of docs/placement.md as they are written, and what an operator can get wrong in them."""
+"""The commands of docs/operations/placement.md as they are written, and what an operator can get wrong in them."""
 import configparser
 import os
 import pathlib
@@ -16,7 +16,7 @@ from rig.calls import error_of
 from rig.sessions import Session
 
 ROOT = pathlib.Path(__file__).parents[2]
-PAGE = (ROOT / "docs/placement.md").read_text()
+PAGE = (ROOT / "docs/operations/placement.md").read_text()
 
 
 def section(title):

@@ -1,4 +1,4 @@
-"""The configurations of docs/proxies.md in real proxies, while nodes and proxies fail."""
+"""The configurations of docs/operations/proxies.md in real proxies, while nodes and proxies fail."""
 import json
 import pathlib
 import re
@@ -15,7 +15,7 @@ RUN = ["run", "--ttl", f"{TTL_S}s", "--grace", "100ms"]
 
 
 def from_page(language):
-    return re.search(f"```{language}\n(.*?)```", pathlib.Path(ROOT, "docs/proxies.md").read_text(), re.S)[1]
+    return re.search(f"```{language}\n(.*?)```", pathlib.Path(ROOT, "docs/operations/proxies.md").read_text(), re.S)[1]
 
 
 class Clients:

@@ -1,4 +1,4 @@
-"""docs/security.md makes a secured cluster of its own words: every command of "A secured cluster" runs here as it stands
+"""docs/operations/security.md makes a secured cluster of its own words: every command of "A secured cluster" runs here as it stands
 there, on three nodes that have addresses of their own. Then somebody who should not be there tries all doors."""
 import os
 import random
@@ -14,7 +14,7 @@ NODES = (1, 2, 3)
 
 def blocks():
     """[(language, text), ...] of the page's section."""
-    with open(os.path.join(ROOT, "docs", "security.md")) as page:
+    with open(os.path.join(ROOT, "docs", "operations", "security.md")) as page:
         section = page.read().split("## A secured cluster\n")[1].split("\n## ")[0]
     return re.findall(r"^```(\w+)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 

@@ -284,7 +284,7 @@ class Certificates(Programs):
         self.write("certs/rules", "serial 1\nops all *\n")
         self.write("certs/ops.secret", self.call(TOOL, "credential", "ops", "--add", "certs/credentials").stdout)
         root = pathlib.Path(ROOT)
-        pages = [root / "README.md", *root.glob("docs/*.md"), *root.glob("clients/*/README.md")]
+        pages = [root / "README.md", *root.glob("docs/**/*.md"), *root.glob("clients/*/README.md")]
         examples = [block for page in pages for block in re.findall(r"```ini\n(.*?)```", page.read_text(), re.S)
                     if not re.search(r"\[(Service|Unit|uwsgi|mysqld)\]", block)]
         examples += [path.read_text() for path in root.glob("packaging/**/*.conf") if " = " in path.read_text()]

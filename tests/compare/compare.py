@@ -1,4 +1,4 @@
-"""Compares the usual ways to lock: is an invoice paid twice when something fails, and how fast is each (docs/comparison.md)?"""
+"""Compares the usual ways to lock: is an invoice paid twice when something fails, and how fast is each (docs/reference/comparison.md)?"""
 import argparse
 import contextlib
 import os

@@ -162,7 +162,7 @@ class Gateway(unittest.TestCase):
 
     def test_the_redis_user_in_the_docs_has_all_permissions(self):
         redis = self.enterContext(Redis())
-        with open(os.path.join(ROOT, "docs", "security.md")) as manual:
+        with open(os.path.join(ROOT, "docs", "operations", "security.md")) as manual:
             redis("ACL", *re.search("^ACL (SETUSER gateways .*)$", manual.read(), re.M).group(1).split())
         redis("CONFIG", "SET", "requirepass", "secret")
         options = ["--redis", redis.address, "--redis-user", "gateways", "--redis-password", "PASSWORD", "--strict-prefix", "pay/"]

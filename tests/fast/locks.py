@@ -276,8 +276,8 @@ class Troubles(unittest.TestCase):
 
     @staticmethod
     def make_users(redis):
-        """From docs/security.md."""
-        with open(os.path.join(os.path.dirname(__file__), "..", "..", "docs", "security.md")) as page:
+        """From docs/operations/security.md."""
+        with open(os.path.join(os.path.dirname(__file__), "..", "..", "docs", "operations", "security.md")) as page:
             for line in re.findall("^ACL SETUSER .*", page.read(), re.MULTILINE):
                 redis(*line.split())
 

@@ -119,7 +119,7 @@ class Slots(Case):
         self.assertIn("cluster mode", message)
 
     def test_the_documented_user_has_enough_rights(self):
-        with open(os.path.join(ROOT, "docs", "security.md")) as page:
+        with open(os.path.join(ROOT, "docs", "operations", "security.md")) as page:
             text = page.read()
         user = re.search("^ACL SETUSER thumbnails .*", text, re.M)[0].replace("fencelock:", "fencelock:{??}:")
         for node in self.cluster.nodes:

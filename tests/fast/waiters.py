@@ -16,7 +16,7 @@ NAME = "thumbnail/1"
 
 
 def add_documented_users(server, is_cluster=False):
-    with open(os.path.join(ROOT, "docs", "security.md")) as page:
+    with open(os.path.join(ROOT, "docs", "operations", "security.md")) as page:
         text = page.read()
     for user in re.findall("^ACL SETUSER .*", text, re.M):
         if is_cluster:

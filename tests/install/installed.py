@@ -113,7 +113,7 @@ class Installed(unittest.TestCase):
         self.assertIn("libfencelock.so.1", output_of("ldd", self.compile("uninstalled", flags)))
 
     def test_the_page_for_c_leads_to_a_fenced_write(self):
-        with open(os.path.join(ROOT, "docs", "c.md")) as file:
+        with open(os.path.join(ROOT, "docs", "reference", "c.md")) as file:
             exports, program, commands = re.findall(r"(?ms)^```\w+\n(.*?)^```$", file.read())
         work = tempfile.mkdtemp(dir=self.dir)
         os.symlink(os.path.abspath(BUILD), os.path.join(work, "build"))

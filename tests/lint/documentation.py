@@ -1,19 +1,31 @@
-"""The documentation's links lead somewhere, and docs/testing.md explains the ids that the tree names."""
+"""The documentation's links lead somewhere, and docs/internals/testing.md explains the ids that the tree names."""
 import os
 import re
 import unittest
 
 import tree
 
-LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]+)(?:#[^)\s]*)?\)")
+LINK = re.compile(r"\]\(([^)#\s]*)(#[^)\s]*)?\)")
 # R, L, T, F, V: properties; C: failures. Two digits and a capital between other letters are something else.
 ID = re.compile(r"(?<![\w-])(?:[RLTFV]\d{1,2}|C\d{2})(?![\w.-])")
 
 
+def prose(text):
+    return re.sub(r"^ *```.*?^ *```", "", text, flags=re.MULTILINE | re.DOTALL)
+
+
+def anchors(text):
+    headings = re.findall(r"^#+ (.*)$", prose(text), re.MULTILINE)
+    return {"#" + re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
 def broken_links(path, text):
-    base = os.path.dirname(path)
-    return [f"{path}: {target}" for target in LINK.findall(text)
-            if "://" not in target and not os.path.exists(os.path.join(tree.ROOT, base, target))]
+    def leads_somewhere(target, anchor):
+        file = os.path.join(tree.ROOT, os.path.dirname(path), target)
+        return os.path.exists(file) and (not anchor or anchor in anchors(tree.read(file) if target else text))
+
+    return [f"{path}: {target}{anchor}" for target, anchor in LINK.findall(prose(text))
+            if "://" not in target and not leads_somewhere(target, anchor)]
 
 
 def explained(text):
@@ -75,7 +87,7 @@ class Documentation(unittest.TestCase):
         self.assertEqual(found, [], "\n".join(found))
 
     def test_every_id_is_explained(self):
-        known = explained(tree.read("docs/testing.md"))
+        known = explained(tree.read("docs/internals/testing.md"))
         self.assertGreater(len(known), 50)
         found = [f"{path}: {id}" for path in tree.tracked(".c", ".h", ".py", ".proto", ".sql", ".md")
                  if path != "tests/lint/documentation.py" for id in sorted(named(tree.read(path)) - known)]
@@ -85,13 +97,13 @@ class Documentation(unittest.TestCase):
         tests = {os.path.basename(path): set(re.findall(r"\w+", tree.read(path)))
                  for path in tree.tracked(".c", ".py") if path.startswith("tests/")}
         bugs = set(re.findall(r"X\((\w+),", tree.read("tests/seeded/bugs.h")))
-        found = untrue_rows(tree.read("docs/testing.md"), tests, bugs)
+        found = untrue_rows(tree.read("docs/internals/testing.md"), tests, bugs)
         self.assertEqual(found, [], "\n".join(found))
 
     def test_every_option_is_explained(self):
         table = tree.read("src/daemon/options.c")
         self.assertEqual(len(options(table)), len(re.findall(r'^    \{"', table, re.MULTILINE)))
-        found = untrue_options(table, tree.read("docs/configuration.md"))
+        found = untrue_options(table, tree.read("docs/reference/configuration.md"))
         self.assertEqual(found, [], "\n".join(found))
 
     def test_the_runbook_quotes_the_log_as_it_is(self):
@@ -109,8 +121,9 @@ class Documentation(unittest.TestCase):
                          ["c is not there", "a_b: ('6', True), is ('5', True)"])
         self.assertEqual(untrue_rows("| C01 | x | `a.c:b`, `a.c`, `a.c:z`, `n.c` | `CORE_X`, `CORE_Y` |",
                                      {"a.c": {"b"}}, {"CORE_X"}), ["C01: a.c:z", "C01: n.c", "C01: CORE_Y"])
-        self.assertEqual(broken_links("docs/a.md", "[x](no-such.md) [y](http://else.where/) [z](testing.md#r)"),
-                         ["docs/a.md: no-such.md"])
+        page = "# A b\n[x](no-such.md) [y](http://else.where/) [z](runbook.md#no-leader) [z](runbook.md#r) [a](#a-b) [c](#c)"
+        self.assertEqual(broken_links("docs/a.md", page),
+                         ["docs/a.md: no-such.md", "docs/a.md: runbook.md#r", "docs/a.md: #c"])
         self.assertEqual(named("/* T2, C03 (L10): not C0, UTF8, FL_E_R1 or x-T1 */"), {"T2", "C03", "L10"})
         self.assertEqual(explained("| T2 | a |\n| C03 | b |\nT3\n"), {"T2", "C03"})
 

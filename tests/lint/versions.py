@@ -14,7 +14,7 @@ VERSIONS = {
     "clients/python/pyproject.toml": r'^version = "(.+)"$',
     "debian/changelog": r"\Afencelock \((.+)\)",
     "Dockerfile": r'image\.version="(.+)"',
-    "docs/kubernetes.md": r"/fencelock:([\d.]+)",
+    "docs/operations/kubernetes.md": r"/fencelock:([\d.]+)",
     "package.json": r'"version": "(.+)"',
     "packaging/kubernetes/fencelock/Chart.yaml": r"^(?:version|appVersion): (.+)$",
     "tests/clients/go/build": r"\$module@v([\d.]+)",
@@ -35,7 +35,7 @@ class Versions(unittest.TestCase):
 
     def test_it_can_fail(self):
         self.assertEqual(versions_in("debian/changelog", "fencelock (0.2.0) unstable\nfencelock (0.1.0) unstable"), {"0.2.0"})
-        self.assertEqual(versions_in("docs/kubernetes.md", "a/fencelock:0.1.0 b/fencelock:0.2.0"), {"0.1.0", "0.2.0"})
+        self.assertEqual(versions_in("docs/operations/kubernetes.md", "a/fencelock:0.1.0 b/fencelock:0.2.0"), {"0.1.0", "0.2.0"})
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-# Other processors, kernels, compilers and distributions (docs/install.md).
+# Other processors, kernels, compilers and distributions (docs/operations/install.md).
 
 old_kernel = executable('old_kernel', 'old_kernel.c')
 other_root = shared_module('other_root', 'other_root.c')

@@ -127,7 +127,7 @@ int main(void)
                count_kinds(answers, FL_ARRAY_LEN(answers)));
     else
         printf("log %u does not reach the state that it reached in the release. A changed effect "
-               "needs a new format level: see docs/extending.md\n",
+               "needs a new format level: see docs/internals/extending.md\n",
                logs);
     fl_buf_deinit(&input);
     return is_same ? 0 : 1;

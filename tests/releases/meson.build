@@ -1,4 +1,4 @@
-# Programs and data of the released commits (docs/versions.md).
+# Programs and data of the released commits (docs/operations/versions.md).
 
 earlier_names = executable('earlier_names', 'earlier_names.c', dependencies: fencelock_dep)
 log_replay = executable('log_replay', 'log_replay.c', '../model/trace.c', dependencies: core_dep)
@@ -6,6 +6,7 @@ all_clients = [fencelock_lib, packages, python_installed, node_installed]
 # By name: suites, seconds, and what it needs beside tool and daemon.
 foreach name, needs : {
     'golden_files': [['releases'], 1, []],
+    'named_pages': [['releases'], 1, []],
     'recorded_logs': [['releases'], 2, log_replay],
     'aliases': [['releases'], 5, earlier_names],
     'stored_data': [['releases'], 5, []],

@@ -1,6 +1,6 @@
-/* The bytes of the log and of snapshots are a promise between releases (docs/log-format.md): what
- * is written is what the golden files hold, what they hold is read back, and bytes that were cut or
- * damaged are refused or give values in range.
+/* The bytes of the log and of snapshots are a promise between releases
+ * (docs/internals/log-format.md): what is written is what the golden files hold, what they hold is
+ * read back, and bytes that were cut or damaged are refused or give values in range.
  *
  *     test_core_format --write     writes the golden files anew, to be looked at with git diff */
 #include "test.h"

@@ -190,7 +190,7 @@ TEST(table_is_in_snapshots_and_in_the_digest)
 
 /* --- Moves --- */
 
-/* The steps of docs/placement.md. */
+/* The steps of docs/operations/placement.md. */
 TEST(move_keeps_names_in_use_and_pauses_idle_ones)
 {
     static const char during[] = "prefix * eu\nnext prefix * eu\nnext prefix job/ us\n";

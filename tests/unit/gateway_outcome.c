@@ -341,7 +341,7 @@ TEST(reasons_are_distinct_and_their_sentences_fit_a_trailer)
     }
 }
 
-/* Users find the reasons in docs/api.md. */
+/* Users find the reasons in docs/reference/api.md. */
 TEST(every_reason_is_documented_with_its_code)
 {
     FILE *file = fopen(API_DOCUMENTATION, "r");
@@ -358,7 +358,7 @@ TEST(every_reason_is_documented_with_its_code)
         snprintf(row, sizeof row, "| `%s` | %s |", fl_reasons[i].name,
                  code_names[fl_reasons[i].code]);
         if (strstr(text, row) == NULL)
-            fail_msg("docs/api.md lacks: %s", row);
+            fail_msg("docs/reference/api.md lacks: %s", row);
     }
 }
 

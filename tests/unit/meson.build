@@ -5,7 +5,7 @@ foreach name : ['malloc', 'calloc', 'realloc', 'free', 'strdup']
 endforeach
 client_wrapped = declare_dependency(link_args: client_wraps, compile_args: '-fno-builtin')
 unit_args = [
-    '-DAPI_DOCUMENTATION="@0@"'.format(meson.project_source_root() / 'docs' / 'api.md'),
+    '-DAPI_DOCUMENTATION="@0@"'.format(meson.project_source_root() / 'docs' / 'reference' / 'api.md'),
     '-DGOLDEN_DIRECTORY="@0@"'.format(meson.project_source_root() / 'tests' / 'golden'),
 ]
 

@@ -89,7 +89,7 @@ static uint8_t snapshot_level(const struct rig *rig)
     uint8_t level;
 
     assert_int_equal(fl_machine_save(fl_node_machine(rig->node), keep, &snapshot), FL_OK);
-    level = snapshot.data[4]; /* docs/log-format.md */
+    level = snapshot.data[4]; /* docs/internals/log-format.md */
     fl_buf_deinit(&snapshot);
     return level;
 }

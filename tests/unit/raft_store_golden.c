@@ -1,5 +1,6 @@
 /* The bytes on disk are a promise: what this program writes is what the golden files hold, and what
- * they hold is read back. A change here is a new version of the format (docs/storage-format.md).
+ * they hold is read back. A change here is a new version of the format
+ * (docs/internals/storage-format.md).
  *
  *     test_raft_store_golden --write     writes the golden files anew, to be looked at with git
  * diff

@@ -33,6 +33,6 @@ redisSecret:
 # the credential of Prometheus.
 serviceMonitor: false
 
-# More options of fencelockd: docs/configuration.md.
+# More options of fencelockd: docs/reference/configuration.md.
 config:
   auto_replace: 30000 # milliseconds until a node that lost its volume is replaced

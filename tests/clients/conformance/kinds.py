@@ -1,4 +1,4 @@
-"""The scenarios for sets, leases, values, permits and newest-only (docs/locks.md). scenarios.py runs them."""
+"""The scenarios for sets, leases, values, permits and newest-only (docs/guide/locks.md). scenarios.py runs them."""
 import time
 
 from clients.conformance.runner import MINUTE

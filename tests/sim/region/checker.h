@@ -1,6 +1,6 @@
-/* Checks the properties T, L and V of docs/testing.md during a run. Gets the requests, answers and
- * leases of clients, and the effects of the log, in true time. The first violation ends the run.
- * Independent of how the cluster is built. */
+/* Checks the properties T, L and V of docs/internals/testing.md during a run. Gets the requests,
+ * answers and leases of clients, and the effects of the log, in true time. The first violation ends
+ * the run. Independent of how the cluster is built. */
 #ifndef FL_TESTS_SIM_CHECKER_H
 #define FL_TESTS_SIM_CHECKER_H
 

@@ -1,6 +1,7 @@
 /* A region with Redis. Its clients take fast locks: on streams, directly, and with unary calls.
- * Checks the promise of docs/fast-tier.md: while a client relies on a lock, Redis has its key, and
- * keeps it for the rest of the lease and the lock delay. So nobody else can have the lock. */
+ * Checks the promise of docs/guide/fast-tier.md: while a client relies on a lock, Redis has its
+ * key, and keeps it for the rest of the lease and the lock delay. So nobody else can have the lock.
+ */
 #ifndef FL_TESTS_SIM_FAST_TIER_H
 #define FL_TESTS_SIM_FAST_TIER_H
 

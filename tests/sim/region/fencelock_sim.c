@@ -1,5 +1,5 @@
-/* A whole region in one process on one seed: docs/simulator.md tells what is simulated and what is
- * asked of it.
+/* A whole region in one process on one seed: docs/internals/simulator.md tells what is simulated
+ * and what is asked of it.
  *
  *     fencelock-sim SEED [--seeds N | --seconds N | --hours N]   SEED: a number, or "fresh"
  *     fencelock-sim SEED --kinds       only seeds that draw more than plain locks

@@ -1,6 +1,6 @@
 /* The museum: published failures of other systems, repeated with this one. museum_words.c has the
- * helper functions of its stories. The checker checks all properties (docs/testing.md) in each of
- * them. Clients do only what the story says; time is virtual. */
+ * helper functions of its stories. The checker checks all properties (docs/internals/testing.md) in
+ * each of them. Clients do only what the story says; time is virtual. */
 #ifndef FL_TESTS_SIM_MUSEUM_H
 #define FL_TESTS_SIM_MUSEUM_H
 

@@ -131,7 +131,7 @@ void operator_change_table(struct operator_desk *desk);
 void operator_replace(struct operator_desk *desk);
 /* Names the cluster of this region as lost, which it is not. */
 void operator_replace_line(struct operator_desk *desk, const struct region *old);
-/* As docs/placement.md says: `replace`, then `sync`. */
+/* As docs/operations/placement.md says: `replace`, then `sync`. */
 void operator_repair_table(struct operator_desk *desk);
 /* P5: each name is served somewhere. */
 void operator_check_homes(struct operator_desk *desk);

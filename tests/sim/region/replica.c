@@ -1027,7 +1027,7 @@ void replica_rot(struct replica *r)
 {
     static const char *const kinds[] = {"log-", "snapshot-", "vote"};
     /* Without a later marker, nothing shows that the last write was durable: damage to it looks
-     * like an unfinished write (docs/storage-format.md), and no store can do better. */
+     * like an unfinished write (docs/internals/storage-format.md), and no store can do better. */
     unsigned first = r->log_was_marked ? 0 : 1;
     const char *kind = kinds[timeline_between(r->process.time, first, 2)], *name, *chosen = NULL;
     uint8_t *bytes;
