@@ -116,8 +116,10 @@ static void warn_before_expiry(struct fl_certificates *c, int use, const char *p
         !expires_soon(state.cert_from_s, state.cert_until_s))
         return;
     c->warned_of_s[use] = state.cert_until_s;
-    fl_warn("tls", "the certificate %s expires on %s: replace the file; no restart is needed", path,
-            format_time(state.cert_until_s, text));
+    fl_warn("tls",
+            "the certificate %s expires on %s: replace the file; no restart is needed. The "
+            "earliest date in the file counts, also that of an intermediate CA",
+            path, format_time(state.cert_until_s, text));
 }
 
 static void warn_before_list_expiry(struct fl_certificates *c, int use, const char *path)

@@ -84,7 +84,8 @@ static const struct kind
                      "change of the servers, this ends when the old locks have expired."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
-                   "Renew the certificate and replace its file. No restart is needed."},
+                   "Renew the certificate, or the intermediate CA in its file, and replace the "
+                   "file. No restart is needed."},
     revocation = {
         "REVOCATION_LIST_EXPIRES",
         "Put a new list into the file: an expired list refuses all certificates of its CA."};

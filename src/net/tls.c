@@ -274,6 +274,20 @@ static int64_t unix_time(const ASN1_TIME *time)
     return ASN1_TIME_to_tm(time, &broken) == 1 ? (int64_t)timegm(&broken) : 0;
 }
 
+/* A chain is invalid as soon as one of its certificates is. */
+static void note_first_expiry(struct fl_tls_state *dates, const STACK_OF(X509) * chain)
+{
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        const X509 *cert = sk_X509_value(chain, i);
+        int64_t until_s = unix_time(X509_get0_notAfter(cert));
+
+        if (i != 0 && until_s >= dates->cert_until_s)
+            continue;
+        dates->cert_from_s = unix_time(X509_get0_notBefore(cert));
+        dates->cert_until_s = until_s;
+    }
+}
+
 static int use_certificate(struct creds *creds, char *const *files, const struct fl_pem *pems,
                            char *why)
 {
@@ -297,8 +311,7 @@ static int use_certificate(struct creds *creds, char *const *files, const struct
         return fail_with(why, FL_E_INVALID,
                          "the private key in %.90s does not match the certificate in %.90s",
                          files[KEY], files[CERT]);
-    creds->dates.cert_from_s = unix_time(X509_get0_notBefore(cert));
-    creds->dates.cert_until_s = unix_time(X509_get0_notAfter(cert));
+    note_first_expiry(&creds->dates, pems[CERT].certs);
     return FL_OK;
 }
 

@@ -38,7 +38,7 @@ void fl_tls_refresh_in_background(struct fl_tls *tls);
 void fl_tls_replace_files(struct fl_tls *tls, struct fl_tls *other);
 
 struct fl_tls_state {
-    int64_t cert_from_s, cert_until_s; /* of our certificate, Unix time; 0: none */
+    int64_t cert_from_s, cert_until_s; /* of the first to expire in our chain, Unix time; 0: none */
     int64_t ca_until_s;                /* of the first CA to expire; 0: the system's CAs */
     int64_t list_from_s, list_until_s; /* of the first revocation list to expire; 0: none */
     int n_cas, n_revocation_lists;     /* in the CA file */

@@ -531,6 +531,25 @@ TEST(invalid_files_leave_the_old_ones_in_use)
     fl_tls_free(tls);
 }
 
+TEST(the_earliest_date_of_a_chain_counts)
+{
+    char command[256];
+    struct fl_tls_state leaf, chain;
+    struct fl_tls *tls = load(dir, "server", ca);
+
+    fl_tls_state(tls, &leaf);
+    fl_tls_free(tls);
+    make(dir, "middle", -500, 100);
+    snprintf(command, sizeof command, "cd %s && cat server.crt middle.crt ca.crt > chain.crt", dir);
+    assert_int_equal(system(command), 0);
+    copy("server.key", "chain.key", SIZE_MAX);
+    tls = load(dir, "chain", ca);
+    fl_tls_state(tls, &chain);
+    assert_true(chain.cert_until_s < leaf.cert_until_s);
+    assert_int_equal((chain.cert_until_s - chain.cert_from_s) / 10, 60);
+    fl_tls_free(tls);
+}
+
 int main(void)
 {
     int failed;
