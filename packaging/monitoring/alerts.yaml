@@ -2,6 +2,8 @@
 #
 # One Prometheus can watch several clusters. Give each its own `job`, or its own label `cluster` or `namespace`.
 #
+# The annotation `verdict` names the problems of `fencelock status --json` that an alert reports.
+#
 # The links lead to the runbook that the package fencelockd installs. To use a copy on your own web server:
 #   sed -i 's|file:///usr/share/doc/fencelockd|https://wiki.example.com/fencelock|' fencelock.yaml
 groups:
@@ -20,6 +22,7 @@ groups:
           description: >-
             Nobody can acquire or release locks. Fewer than a majority of the nodes work together, or Prometheus
             reaches no node.
+          verdict: NO_LEADER NOT_FORMED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#no-leader
 
       - alert: FencelockLocksRefused
@@ -29,6 +32,7 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} grants no new locks
           description: It has a leader, which refuses them. `fencelock status` says why.
+          verdict: NOT_PLACED UNCONFIRMED REPLACED DISK_FULL MEMORY_FULL STATES_DIFFER
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#the-leader-refuses-locks
 
       # A rolling restart changes the leader a few times, but not for 15 minutes.
@@ -56,7 +60,66 @@ groups:
           description: >-
             {{ if $labels.peer }}No other node reaches it.{{ else }}Prometheus cannot scrape it.{{ end }}
             The cluster works as long as a majority of the nodes is up.
+          verdict: NODE_DOWN
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-down
+
+      # The leader's view counts: other nodes may still reach this one.
+      - alert: FencelockNodeCutOff
+        expr: |
+          max by (cluster, namespace, job, peer) (fencelock_node_peer_reachable) == 1
+          and on (cluster, namespace, job, peer)
+          (fencelock_node_peer_reachable == 0 and on (cluster, namespace, job, instance) fencelock_node_is_leader == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.peer }} of cluster {{ $labels.job }} runs without the leader
+          description: The leader cannot reach it, so it does not count for the majority.
+          verdict: NODE_CUT_OFF
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-cut-off
+
+      # Nodes that are down for all have their own alert.
+      - alert: FencelockGatewayCutOff
+        expr: |
+          fencelock_gateway_nodes_unreachable
+          > on (cluster, namespace, job) group_left min by (cluster, namespace, job) (fencelock_gateway_nodes_unreachable)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach all nodes that others reach'
+          description: It serves no clients while one of these nodes leads.
+          verdict: NODE_CUT_OFF
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-cut-off
+
+      - alert: FencelockNotReady
+        expr: fencelock_ready == 0 and fencelock_gateway_has_leader == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is not ready'
+          description: It reaches the leader, but does not count for the majority. Its /readyz says why.
+          verdict: NODE_CUT_OFF
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-cut-off
+
+      - alert: FencelockTwoClusters
+        expr: group by (cluster, namespace, job) (max_over_time(fencelock_node_meets_other_cluster[5m]) == 1)
+        labels: {severity: critical}
+        annotations:
+          summary: Two clusters with the name of {{ $labels.job }} run
+          description: Both may grant the same locks. Stop the older one.
+          verdict: TWO_CLUSTERS
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#two-clusters-run
+
+      - alert: FencelockMixedVersions
+        expr: |
+          count by (cluster, namespace, job) (group by (cluster, namespace, job, version)
+          (fencelock_build_info and on (cluster, namespace, job, instance) fencelock_node_term)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes of cluster {{ $labels.job }} run different versions
+          description: An upgrade has stopped half-way. Locks are safe.
+          verdict: MIXED_VERSIONS
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#an-upgrade-stopped-half-way
 
       - alert: FencelockNodeLostData
         expr: sum by (cluster, namespace, job) (increase(fencelock_greetings_refused_total{reason="lost_data"}[10m])) > 0
@@ -89,6 +152,7 @@ groups:
           description: >-
             No new locks are granted: two nodes disagree, and a third node that could decide is down. Clients keep the
             locks that they hold.
+          verdict: STATES_DIFFER
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#states-differ
 
       - alert: FencelockDiskFull
@@ -98,6 +162,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full
           description: When a majority of the disks is full, no new locks are granted.
+          verdict: DISK_FULL
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-full
 
       - alert: FencelockDiskSlow
@@ -121,6 +186,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} hangs
           description: When a majority of the disks hangs, no locks are granted.
+          verdict: DISK_HANGS
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
 
       - alert: FencelockMemoryFull
@@ -130,6 +196,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has too little memory'
           description: When the leader or a majority has too little memory, no new locks are granted.
+          verdict: MEMORY_FULL
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#memory-is-full
 
       - alert: FencelockSessionsExpire
@@ -150,6 +217,7 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} may not survive the loss of a zone
           description: Too many nodes are in one zone, or a node has no zone. `fencelock status` says which.
+          verdict: ZONES
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#too-many-nodes-in-one-zone
 
       # Only for prefixes that you set with `metrics_prefix`. Others may have locks that are held for months, as for
@@ -199,6 +267,18 @@ groups:
         annotations:
           summary: Redis server {{ $labels.server }} does not serve fast locks
           description: Clients cannot get fast locks from this server. Strict locks are not affected.
+          verdict: REDIS_DOWN
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
+
+      # Wait: a change of the servers reaches one gateway after the other.
+      - alert: FencelockRedisDiffers
+        expr: max by (cluster, namespace, job) (fencelock_gateways_with_other_redis) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Gateways of cluster {{ $labels.job }} have different Redis settings
+          description: '{{ $value }} gateways refuse fast locks. `fencelock status` names them.'
+          verdict: REDIS_DIFFERS
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 
       - alert: FencelockMoveOpen
@@ -208,6 +288,7 @@ groups:
         annotations:
           summary: A move of names between clusters stays open
           description: Clients cannot acquire the idle names of this move. Run `fencelock placement sync`.
+          verdict: MOVE_OPEN
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-move-stays-open
 
       # "unless" spares short-lived certificates, as the verdict does. Release 0.1.0 lacks that metric.
@@ -221,6 +302,19 @@ groups:
           description: >-
             The certificate "{{ $labels.of }}" expires in {{ $value | humanizeDuration }}. After that, clients and other
             nodes refuse this node.
+          verdict: CERTIFICATE_EXPIRES
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon
+
+      # On its last day, the next alert takes over.
+      - alert: FencelockRevocationListOld
+        expr: |
+          fencelock_revocation_list_expiry_timestamp_seconds - time() >= 86400
+          and fencelock_revocation_list_expires_soon == 1
+        labels: {severity: warning}
+        annotations:
+          summary: A revocation list of {{ $labels.instance }} needs renewal
+          description: A list in "{{ $labels.of }}" expires in {{ $value | humanizeDuration }}.
+          verdict: REVOCATION_LIST_EXPIRES
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon
 
       - alert: FencelockRevocationListExpires
@@ -233,4 +327,5 @@ groups:
           description: >-
             A list in "{{ $labels.of }}" expires in {{ $value | humanizeDuration }}. After that, this node refuses all
             certificates of that CA.
+          verdict: REVOCATION_LIST_EXPIRES
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-certificate-expires-soon

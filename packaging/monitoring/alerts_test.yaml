@@ -38,6 +38,12 @@ tests:
       - {series: 'fencelock_connections_evicted_total{job="fencelock", instance="1", port="clients"}', values: '0x40'}
       - {series: 'fencelock_fast_server_ready{job="fencelock", instance="1", server="a"}', values: '1x40'}
       - {series: 'fencelock_certificate_expiry_timestamp_seconds{job="fencelock", instance="1", of="node"}', values: '7776000x40'}
+      - {series: 'fencelock_node_is_leader{job="fencelock", instance="1"}', values: '0x9 stale 1x30'}
+      - {series: 'fencelock_ready{job="fencelock", instance="1"}', values: '1x9 stale 0 0 1x28'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="fencelock", instance="1"}', values: '0x9 stale 0 1 0 1 0x26'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="fencelock", instance="2"}', values: '0x9 1 0 stale 0 1 0x26'}
+      - {series: 'fencelock_node_meets_other_cluster{job="fencelock", instance="1"}', values: '0x40'}
+      - {series: 'fencelock_gateways_with_other_redis{job="fencelock", instance="1"}', values: '0x9 1x5 0x25'}
     promql_expr_test:
       - {expr: 'max_over_time(ALERTS{alertstate="firing"}[40m])', eval_time: 40m, exp_samples: []}
 
@@ -118,6 +124,21 @@ tests:
       - {series: 'fencelock_placement_moving{job="short move"}', values: '0x28 1x2'}
       - {series: 'fencelock_fast_server_ready{job="redis", server="a"}', values: '1x25 0x5'}
       - {series: 'fencelock_certificate_expiry_timestamp_seconds{job="certificate", of="node"}', values: '864000x30'}
+      - {series: 'fencelock_node_is_leader{job="cut off", instance="1"}', values: '1x30'}
+      - {series: 'fencelock_node_peer_reachable{job="cut off", instance="1", peer="3"}', values: '1x20 0x10'}
+      - {series: 'fencelock_node_peer_reachable{job="cut off", instance="2", peer="3"}', values: '1x30'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="gateway", instance="1"}', values: '0x30'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="gateway", instance="2"}', values: '0x20 1x10'}
+      - {series: 'fencelock_node_is_leader{job="down", instance="1"}', values: '1x30'}
+      - {series: 'fencelock_node_peer_reachable{job="down", instance="1", peer="3"}', values: '0x30'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="down", instance="1"}', values: '1x30'}
+      - {series: 'fencelock_gateway_nodes_unreachable{job="down", instance="2"}', values: '1x30'}
+      - {series: 'fencelock_ready{job="unready"}', values: '0x30'}
+      - {series: 'fencelock_gateway_has_leader{job="unready"}', values: '1x30'}
+      - {series: 'fencelock_node_meets_other_cluster{job="two"}', values: '0x27 1 0x2'}
+      - {series: 'fencelock_gateways_with_other_redis{job="other redis"}', values: '1x30'}
+      - {series: 'fencelock_revocation_list_expiry_timestamp_seconds{job="old list"}', values: '400000x30'}
+      - {series: 'fencelock_revocation_list_expires_soon{job="old list"}', values: '1x30'}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -140,6 +161,29 @@ tests:
           - {labels: '{alertname="FencelockMoveOpen", job="open move"}', value: 1}
           - {labels: '{alertname="FencelockRedisDown", job="redis"}', value: 1}
           - {labels: '{alertname="FencelockCertificateExpires", job="certificate"}', value: 1}
+          - {labels: '{alertname="FencelockNodeCutOff", job="cut off"}', value: 1}
+          - {labels: '{alertname="FencelockGatewayCutOff", job="gateway"}', value: 1}
+          - {labels: '{alertname="FencelockNodeDown", job="down"}', value: 1}
+          - {labels: '{alertname="FencelockNotReady", job="unready"}', value: 1}
+          - {labels: '{alertname="FencelockTwoClusters", job="two"}', value: 1}
+          - {labels: '{alertname="FencelockRedisDiffers", job="other redis"}', value: 1}
+          - {labels: '{alertname="FencelockRevocationListOld", job="old list"}', value: 1}
+
+  - name: an upgrade stops half-way; a gateway without a node may have another version
+    interval: 1m
+    input_series:
+      - {series: 'fencelock_build_info{job="nodes", instance="1", version="0.2.0"}', values: '1x70'}
+      - {series: 'fencelock_build_info{job="nodes", instance="2", version="0.3.0"}', values: '1x70'}
+      - {series: 'fencelock_node_term{job="nodes", instance="1"}', values: '2x70'}
+      - {series: 'fencelock_node_term{job="nodes", instance="2"}', values: '2x70'}
+      - {series: 'fencelock_gateway_has_leader{job="nodes", instance="1"}', values: '1x70'}
+      - {series: 'fencelock_build_info{job="gateway", instance="1", version="0.2.0"}', values: '1x70'}
+      - {series: 'fencelock_build_info{job="gateway", instance="2", version="0.3.0"}', values: '1x70'}
+      - {series: 'fencelock_node_term{job="gateway", instance="2"}', values: '2x70'}
+      - {series: 'fencelock_gateway_has_leader{job="gateway", instance="1"}', values: '1x70'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 50m, exp_samples: []}
+      - {expr: *firing, eval_time: 70m, exp_samples: [{labels: '{alertname="FencelockMixedVersions", job="nodes"}', value: 1}]}
 
   - name: a revocation list has a day left
     interval: 1m

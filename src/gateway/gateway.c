@@ -352,11 +352,21 @@ void fl_gateway_set_credentials(struct fl_gateway *gateway,
     check_callers(gateway, fl_loop_now_ms(gateway->loop));
 }
 
+static unsigned count_unreachable(const struct fl_router *router)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < fl_router_links(router); i++)
+        n += fl_router_link_node(router, i) != 0 && !fl_router_is_link_up(router, i);
+    return n;
+}
+
 void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats *ret_stats)
 {
     *ret_stats = (struct fl_gateway_stats){
         .streams = gateway->n_streams,
         .watches = gateway->n_watches,
+        .nodes_unreachable = count_unreachable(gateway->router),
         .unknown_credentials = gateway->n_unknown_credentials,
         .unanswered = fl_router_pending(gateway->router),
         .leader_id = fl_router_leader(gateway->router),

@@ -109,6 +109,7 @@ const struct fl_rules *fl_gateway_rules(const struct fl_gateway *gateway);
 
 struct fl_gateway_stats {
     size_t streams, watches, unanswered;
+    unsigned nodes_unreachable;
     uint64_t unknown_credentials;
     uint64_t leader_id;
     bool has_leader;

@@ -223,6 +223,10 @@ static void put_gateway(struct fl_buf *out, const struct fl_metrics *metrics)
     fl_http_server_stats(metrics->server, &http);
     put_metric(out, "fencelock_gateway_has_leader", "gauge",
                "1 while this gateway can reach the leader.", stats.has_leader);
+    put_metric(out, "fencelock_ready", "gauge", "1 while /readyz of this process answers 200.",
+               metrics->is_ready);
+    put_metric(out, "fencelock_gateway_nodes_unreachable", "gauge",
+               "Nodes to which this gateway has no connection.", stats.nodes_unreachable);
     put_metric(out, "fencelock_gateway_streams", "gauge", "Open session streams.",
                (double)stats.streams);
     put_metric(out, "fencelock_gateway_watches", "gauge", "Open watches.", (double)stats.watches);
@@ -353,6 +357,13 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                "1 on the leader while one zone has too many voters, or a voter has no zone. "
                "`fencelock status` says which.",
                s->zone_warning[0] != '\0');
+    put_metric(out, "fencelock_node_meets_other_cluster", "gauge",
+               "1 while this node meets nodes of another cluster with the same name.",
+               s->rival[0] != '\0');
+    put_metric(out, "fencelock_gateways_with_other_redis", "gauge",
+               "Gateways that refuse fast locks because their Redis is not the cluster's. Leader "
+               "only.",
+               (double)s->n_other_redis);
     put_metric(out, "fencelock_placement_version", "gauge",
                "Version of the placement table; 0: this cluster has none.",
                (double)f->placement_version);

@@ -17,6 +17,7 @@ struct fl_metrics {
     struct fl_http_server *server;
     struct fl_tls *tls, *peer_tls;    /* of the client and the peer port; NULL: no TLS */
     const struct fl_figures *figures; /* NULL: this process has no node */
+    bool is_ready;                    /* as /readyz says */
     bool with_names;                  /* include the names of the busiest locks */
 };
 

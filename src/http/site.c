@@ -555,40 +555,52 @@ static const struct fl_figures *figures_of(struct fl_site *site)
     return site->figures;
 }
 
-static void serve_readyz(struct fl_site *site, struct fl_http_exchange *x)
+/* NULL: it is ready. Whether the cluster may grant does not count: other clusters and operators
+ * must reach it to change that. */
+static const char *why_not_ready(const struct fl_site *site, const struct fl_figures *figures)
 {
-    const struct fl_figures *figures = figures_of(site);
     struct fl_gateway_stats stats;
-    char text[64];
 
     fl_gateway_stats(site->gateway, &stats);
-    if (site->is_draining) {
-        reply_text(x, 503, "stopping\n");
-    } else if (!stats.has_leader) {
-        reply_text(x, 503, "no leader can be reached\n");
-    } else if (figures == NULL && site->figures != NULL) {
-        reply_text(x, 503, "the event loop of this node hangs\n");
-    } else if (figures != NULL && figures->is_renewed) {
-        reply_text(x, 503, "this node lost its data and cannot vote yet\n");
-    } else if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up)) {
-        reply_text(x, 503, "this node has not caught up with the leader yet\n");
-    } else {
-        snprintf(text, sizeof text, "node %llu leads\n", (unsigned long long)stats.leader_id);
-        reply_text(x, 200, text);
-    }
+    if (site->is_draining)
+        return "stopping\n";
+    if (!stats.has_leader)
+        return "no leader can be reached\n";
+    if (figures == NULL && site->figures != NULL)
+        return "the event loop of this node hangs\n";
+    if (figures != NULL && figures->is_renewed)
+        return "this node lost its data and cannot vote yet\n";
+    if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up))
+        return "this node has not caught up with the leader yet: if this lasts, check that the "
+               "leader reaches its peer port\n";
+    return NULL;
+}
+
+static void serve_readyz(struct fl_site *site, struct fl_http_exchange *x)
+{
+    const char *why = why_not_ready(site, figures_of(site));
+    struct fl_gateway_stats stats;
+    char leader[64];
+
+    fl_gateway_stats(site->gateway, &stats);
+    snprintf(leader, sizeof leader, "node %llu leads\n", (unsigned long long)stats.leader_id);
+    reply_text(x, why != NULL ? 503 : 200, why != NULL ? why : leader);
 }
 
 /* --- Metrics --- */
 
 static struct fl_metrics collect_metrics(struct fl_site *site, bool with_names)
 {
+    const struct fl_figures *figures = figures_of(site);
+
     return (struct fl_metrics){
         .version = site->version,
         .gateway = site->gateway,
         .server = site->server,
         .tls = site->tls.tls,
         .peer_tls = site->peer_tls,
-        .figures = figures_of(site),
+        .figures = figures,
+        .is_ready = why_not_ready(site, figures) == NULL,
         .with_names = with_names,
     };
 }

@@ -23,7 +23,7 @@ struct fl_figures {
     uint64_t taken_ms; /* by the clock of the event loops */
     bool is_disk_full, is_memory_full;
     bool is_renewed; /* its directory is empty, or replaces a lost one and does not vote yet */
-    /* Since its start, or since it last needed a snapshot, it was once up to date with the leader.
+    /* Since it started, needed a snapshot or was cut off from the leader, it was once up to date.
      * Later it may be behind under load. */
     bool has_caught_up;
     uint64_t placement_version; /* 0: no placement table */

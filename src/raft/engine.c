@@ -1114,6 +1114,11 @@ uint64_t fl_engine_leader_commit(const struct fl_engine *e)
     return fl_engine__leads(e) ? e->commit : e->leader_commit;
 }
 
+uint64_t fl_engine_leader_heard_ms(const struct fl_engine *e)
+{
+    return e->leader_heard_ms;
+}
+
 bool fl_engine_term_is_applied(const struct fl_engine *e)
 {
     return fl_engine__term_at(e, e->applied) == fl_engine_term(e);

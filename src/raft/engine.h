@@ -157,6 +157,8 @@ uint64_t fl_engine_leader(const struct fl_engine *engine); /* 0: unknown */
 uint64_t fl_engine_commit_index(const struct fl_engine *engine);
 /* As far as this server knows. 0: it has not heard from a leader since its start. */
 uint64_t fl_engine_leader_commit(const struct fl_engine *engine);
+/* When another server last sent entries, a heartbeat or a snapshot as leader; 0: never. */
+uint64_t fl_engine_leader_heard_ms(const struct fl_engine *engine);
 /* Whether it has applied an entry of the current term, and so everything from earlier terms. */
 bool fl_engine_term_is_applied(const struct fl_engine *engine);
 uint64_t fl_engine_applied_index(const struct fl_engine *engine);

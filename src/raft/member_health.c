@@ -200,6 +200,16 @@ bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *
     return member->id == m->server || (m->ops->is_reachable(m->ctx, member->id) && !is_silent);
 }
 
+/* The same silence from the other side. A gateway may still reach a leader that cannot reach its
+ * node. */
+bool fl_member__is_cut_off(const struct fl_member *m)
+{
+    uint64_t timeout_ms = m->membership.election_timeout_ms;
+
+    return !leads(m) && m->now_ms >= fl_engine_leader_heard_ms(m->engine) +
+                                         (timeout_ms > SILENT_MS ? timeout_ms : SILENT_MS);
+}
+
 void fl_member__report_health(const struct fl_member *m,
                               Fencelock__V1__StatusResponse__Node *status)
 {

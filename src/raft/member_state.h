@@ -128,6 +128,7 @@ void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
 void fl_member__load_disk_states(struct fl_member *m);
 /* For the status. */
 bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member);
+bool fl_member__is_cut_off(const struct fl_member *m); /* from every leader */
 void fl_member__report_health(const struct fl_member *m,
                               Fencelock__V1__StatusResponse__Node *status);
 

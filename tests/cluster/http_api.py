@@ -97,6 +97,14 @@ class Http(unittest.TestCase):
             status, document, _ = self.ask("POST", "/v1/LockService/OpenSession", {}, address)
             self.assertEqual((status, document["error"]["reason"]), (503, "NO_LEADER"))
 
+    def test_a_cluster_that_may_not_grant_stays_ready_and_fails_its_verdict(self):
+        with Bed(nodes=1, http=True, options=["--require-placement"]) as other:
+            wait_for(lambda: self.ask("GET", "/readyz", address=other.http[1])[0] == 200, "a node that is ready")
+            self.assertEqual(other.tool("status", "--check", check=False).returncode, 2)
+            figures = self.ask("GET", "/metrics", address=other.http[1])[1]
+            self.assertIn("\nfencelock_ready 1\n", figures)
+            self.assertIn("\nfencelock_node_grants_locks 0\n", figures)
+
     def test_bad_arguments_are_told_by_their_field(self):
         session = self.open()
         acquire = {"session_id": session, "name": "L"}

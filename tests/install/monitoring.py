@@ -33,6 +33,11 @@ class Files(unittest.TestCase):
         self.assertEqual(len(links), alerts.count("- alert:"))
         self.assertEqual(set(links) - anchors, set())
 
+    def test_each_problem_of_the_verdict_has_an_alert(self):
+        kinds = set(re.findall(r'= *{\s*"([A-Z_]+)",', re.sub(r"=\s+", "= ", read(ROOT, "src", "gateway", "verdict.c"))))
+        reported = " ".join(re.findall(r"^ +verdict: (.*)$", read(FILES, "alerts.yaml"), re.MULTILINE)).split()
+        self.assertEqual(set(reported), kinds - {"NO_RULES"})  # only a notice
+
     def test_the_panels_do_not_overlap(self):
         taken, ids = set(), set()
         for panel in json.loads(read(FILES, "dashboard.json"))["panels"]:

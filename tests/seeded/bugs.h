@@ -255,6 +255,7 @@
     X(MEMBER_TRUSTS_OLD_COPIES, "a directory that was put back from an old copy votes (R4)")       \
     X(MEMBER_FORGETS_DISK_STATES, "after a restart nobody knows an old copy (R4)")                 \
     X(MEMBER_REPLACES_AGAIN, "a node that loses its disk all the time is replaced all the time")   \
+    X(MEMBER_READY_WHEN_CUT_OFF, "a voter that the leader cannot reach stays ready")               \
     X(INIT_STARTS_AT_ONE, "a new cluster gets the tokens of a lost one (L20)")                     \
     X(INIT_IGNORES_MEMBERS, "init forms a second cluster beside a living one")                     \
     X(INIT_DOES_NOT_LISTEN, "init is faster than the greetings of a living cluster")               \

@@ -620,6 +620,25 @@ static void a_restarted_node_has_caught_up_when_it_has_all_entries(void)
     the_end();
 }
 
+/* Else a rolling restart would count on a voter that has no part in the majority. */
+static void a_node_without_the_leader_has_not_caught_up(void)
+{
+    struct replica *away;
+
+    a_region_of(3);
+    after(1000);
+    away = follower();
+    assert_true(away->has_caught_up);
+    cut_off(away);
+    after(4000);
+    assert_false(away->has_caught_up);
+    assert_true(leader()->has_caught_up);
+    region_heal(region);
+    after(4000);
+    assert_true(away->has_caught_up);
+    the_end();
+}
+
 /* A node is away while another joins, and leads: it is answered, though nobody has told of it. */
 static void a_leader_that_joined_meanwhile_is_followed(void)
 {
@@ -728,6 +747,7 @@ const struct exhibit museum_cluster[] = {
     EXHIBIT(a_restart_of_all_forgets_no_directory, MEMBER_FORGETS_DISK_STATES),
     EXHIBIT(a_node_catches_up_while_snapshots_go_on, NONE),
     EXHIBIT(a_restarted_node_has_caught_up_when_it_has_all_entries, NONE),
+    EXHIBIT(a_node_without_the_leader_has_not_caught_up, MEMBER_READY_WHEN_CUT_OFF),
     EXHIBIT(a_leader_that_joined_meanwhile_is_followed, NONE),
     EXHIBIT(tokens_rise_over_a_restore, RESTORE_KEEPS_TOKEN),
     EXHIBIT(a_lease_keeps_its_length_over_restarts, NONE),
