@@ -86,6 +86,7 @@ cluster_tests = {
     'terminal': [15],
     'tls': [25],
     'torture': [10],
+    'tutorial': [15],
     'typed_input': [20],
     'upgrade': [5, fencelockd_next],
     'zones': [20],
