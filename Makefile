@@ -67,7 +67,7 @@ packages:
 	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
 	@scripts/packages $(ARCH)
 
-# What must hold before a release, after `make test-all` (as root; docs/operations/versions.md). CHECKS: only these.
+# What must hold before a release, after `make test-all` (as root; docs/internals/extending.md). CHECKS: only these.
 release-check:
 	$(install)
 	@scripts/release-check $(CHECKS)

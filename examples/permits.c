@@ -3,7 +3,7 @@
  *     permits NAME N      holds a permit until standard input is closed
  *
  * A permit is a counted lock. Each holder has its own token. For several writers, the store needs a
- * rule that accepts several tokens (docs/guide/fences.md). */
+ * rule that accepts several tokens (docs/reference/stores.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -82,7 +82,7 @@ static int fence(struct cli_common *common, int argc, char **argv)
     if (kit == NULL)
         return cli_usage_error(
             common,
-            "%s needs no kit: follow its recipe in docs/guide/fences.md, or use the "
+            "%s needs no kit: follow its recipe in docs/reference/stores.md, or use the "
             "Python module fencelock.%s",
             store->name, store->name);
     if (no_delimiter)

@@ -1,5 +1,5 @@
 /* The names of keys and channels: [PREFIX]fencelock:[{BUCKET}:]KIND[NAME], with the bucket only in
- * a Redis Cluster. Different releases must share them (docs/guide/fast-tier.md). */
+ * a Redis Cluster. Different releases must share them (docs/operations/redis.md). */
 #ifndef FL_FAST_KEYS_H
 #define FL_FAST_KEYS_H
 

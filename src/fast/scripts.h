@@ -1,5 +1,5 @@
 /* The Lua scripts that run on Redis, to read and write a lock in one atomic step.
- * docs/guide/fast-tier.md describes the keys and values, which different releases must share. */
+ * docs/operations/redis.md describes the keys and values, which different releases must share. */
 #ifndef FL_FAST_SCRIPTS_H
 #define FL_FAST_SCRIPTS_H
 

@@ -19,7 +19,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 def commands(heading, name="cluster.md"):
     page = (ROOT / "docs/operations" / name).read_text().replace("\\\n", "")
-    section = re.search(rf"^#+ {heading}\n(.*?)^#", page, re.M | re.S)[1]
+    section = re.search(rf"^#+ {heading}\n(.*?)(?:^#|\Z)", page, re.M | re.S)[1]
     return re.findall(r"^ {4,}(\S.*)", section, re.M)
 
 
@@ -31,7 +31,7 @@ BACK_UP, CHECK_BACKUP, _ = commands("Back up and restore")  # disasters.py has t
 RESTORE, START_RESTORED, _ = commands("From a backup", "recovery.md")
 START_ALONE = START_RESTORED.replace("...", "--listen 10.0.0.1:3362 --peer-listen 10.0.0.1:3363")
 KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("From a surviving node", "recovery.md")
-CONVERT, = commands("Convert a cluster of a5448a7")
+CONVERT, = commands("Convert a cluster", "versions.md")
 
 
 def for_node(command, written, node):

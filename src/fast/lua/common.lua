@@ -1,5 +1,5 @@
 -- Included in each script. The value of a lock is "1 OWNER REQUEST TOKEN TTL_MS SINCE_MS CLIENT",
--- where 1 is the version (docs/guide/fast-tier.md). Responses start with 0: not locked, 1: held by the
+-- where 1 is the version (docs/operations/redis.md). Responses start with 0: not locked, 1: held by the
 -- caller, 2: held by another client, 3: the name is reserved for the strict tier. A bare number
 -- stands for {1, number}: Redis takes much longer to send a table.
 local function parse(value)

@@ -37,7 +37,7 @@ class DynamoSuite(RecordSuite):
 
 
 class Recipe(DynamoSuite, unittest.TestCase):
-    """The requests of docs/guide/fences.md."""
+    """The requests of docs/reference/stores.md."""
 
     number_types = (int, float)
 

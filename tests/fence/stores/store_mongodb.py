@@ -52,7 +52,7 @@ class MongoSuite(RecordSuite):
 
 
 class Recipe(MongoSuite, unittest.TestCase):
-    """The commands of docs/guide/fences.md."""
+    """The commands of docs/reference/stores.md."""
 
     replication, number_types = [], (int, float)
 

@@ -14,7 +14,8 @@ from fence.stores.sql_suite import TABLES, SqlSuite
 from rig import free_port
 
 KIT = texts.kit("postgresql.sql")
-GRANT, PAYMENT, ROW_GUARD, TABLE_GUARD = texts.examples("PostgreSQL", "sql")
+GRANT, ROW_GUARD, TABLE_GUARD = texts.examples("PostgreSQL", "sql")
+(PAYMENT,) = texts.examples("The same in SQL", "sql", "docs/guide/fences.md")
 LEDGER = """
     CREATE TABLE ledger (year int, month int) PARTITION BY LIST (year);
     CREATE TABLE ledger_2026 PARTITION OF ledger FOR VALUES IN (2026) PARTITION BY LIST (month);

@@ -57,7 +57,7 @@ class S3Suite(RecordSuite):
 
 
 class Recipe(S3Suite, unittest.TestCase):
-    """The steps of docs/guide/fences.md in plain HTTP. boto3 only signs the addresses."""
+    """The steps of docs/reference/stores.md in plain HTTP. boto3 only signs the addresses."""
 
     def request(self, method, name, *more):
         pause(method)

@@ -16,7 +16,7 @@ def released_kits(name):
     return [pathlib.Path(released.source(commit), "fence", name).read_text() for commit in released.commits()]
 
 
-def examples(heading, language, page="docs/guide/fences.md"):
+def examples(heading, language, page="docs/reference/stores.md"):
     section = pathlib.Path(ROOT, page).read_text().split(f"## {heading}\n")[1].split("\n##")[0]
     found = re.findall(rf"^```{language}\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
     assert found, f"{page} has no {language} under {heading}"
