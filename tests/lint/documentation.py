@@ -87,7 +87,7 @@ class Documentation(unittest.TestCase):
         self.assertEqual(found, [], "\n".join(found))
 
     def test_every_id_is_explained(self):
-        known = explained(tree.read("docs/internals/testing.md"))
+        known = explained(tree.read("docs/internals/testing.md") + tree.read("tests/FAILURES.md"))
         self.assertGreater(len(known), 50)
         found = [f"{path}: {id}" for path in tree.tracked(".c", ".h", ".py", ".proto", ".sql", ".md")
                  if path != "tests/lint/documentation.py" for id in sorted(named(tree.read(path)) - known)]
@@ -97,7 +97,9 @@ class Documentation(unittest.TestCase):
         tests = {os.path.basename(path): set(re.findall(r"\w+", tree.read(path)))
                  for path in tree.tracked(".c", ".py") if path.startswith("tests/")}
         bugs = set(re.findall(r"X\((\w+),", tree.read("tests/seeded/bugs.h")))
-        found = untrue_rows(tree.read("docs/internals/testing.md"), tests, bugs)
+        failures = tree.read("tests/FAILURES.md")
+        self.assertGreater(len(explained(failures)), 50)
+        found = untrue_rows(failures, tests, bugs)
         self.assertEqual(found, [], "\n".join(found))
 
     def test_every_option_is_explained(self):
