@@ -131,6 +131,8 @@ static void cancel(struct fl_hold *hold, const struct fl_hold_event *event)
 
     if (has_request)
         hold->backend->connection_error(hold, &error);
+    else if (hold->state == FL_HOLD_ROUTING)
+        hold->routing->effects->connection_error(hold->routing->source, &error);
     error = fl_error_with_last(event->error, &error);
     answer(hold, has_request ? FL_HOLD_CANCELLING : FL_HOLD_ENDED, event->now_ms, &error);
     if (has_request)

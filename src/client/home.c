@@ -99,6 +99,15 @@ void fl_home__init(struct fl_service *service)
     service->routing_timer = FL_TIMER_INIT(on_timer);
 }
 
+static void connection_error(struct fl_target *target, struct fl_error_info *error)
+{
+    const struct fl_cluster *cluster = fl_cluster__of(target);
+
+    if (cluster->connect_error != FL_OK)
+        error->code = FL_E_UNREACHABLE;
+    fl_cluster__add_connect_error(cluster, error);
+}
+
 int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t seed,
                    struct fl_error_info *error)
 {
@@ -106,7 +115,8 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
                                                       .set_endpoints = set_endpoints,
                                                       .read_table = read_table,
                                                       .set_timer = set_timer,
-                                                      .reconnect = fl_cluster__reconnect};
+                                                      .reconnect = fl_cluster__reconnect,
+                                                      .connection_error = connection_error};
     int r;
 
     fl_random_init(&service->random, seed);

@@ -455,6 +455,8 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
 void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
                            uint64_t now_ms, uint64_t until_ms)
 {
+    if (until_ms < now_ms + routing->timeout_ms / 4) /* a short wait needs its home, too */
+        until_ms = now_ms + routing->timeout_ms / 4;
     if (until_ms > now_ms + routing->timeout_ms)
         until_ms = now_ms + routing->timeout_ms;
     fl_list_append(&routing->waiting, &route->link);

@@ -78,6 +78,8 @@ struct fl_routing_effects {
     void (*set_timer)(void *ctx, uint64_t at_ms);
     /* The target is another cluster from now on: close its connections. */
     void (*reconnect)(void *ctx, struct fl_target *target);
+    /* Why no endpoint of the target can be reached. Leaves `error` unchanged if one can. */
+    void (*connection_error)(struct fl_target *target, struct fl_error_info *error);
 };
 
 struct fl_routing {
@@ -139,7 +141,8 @@ bool fl_routing_leaves_endpoint(const struct fl_error_info *error);
 /* True: route->send() follows. False: the error is final. */
 bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
                       const struct fl_route_failure *failure);
-/* route->send() follows a read of the table; without an answer, the timeout or `until_ms`. */
+/* route->send() follows a read of the table; without an answer, the timeout or `until_ms`, but at
+ * least a quarter of the timeout. */
 void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
                            uint64_t now_ms, uint64_t until_ms);
 void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms);

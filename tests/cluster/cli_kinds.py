@@ -229,7 +229,7 @@ class Kinds(unittest.TestCase):
 
     def test_newer_jobs_wait_behind_the_lease_of_their_file(self):
         token = self.lease()["token"]
-        self.lease("--newest-only", "--wait", "3s", code=75)  # it also needs time to find its cluster
+        self.lease("--newest-only", "--wait", "1ms", code=75)
         self.refuse_acquire("--lease", "1h", "--newest-only", saying="stores a lease")
         self.tool("acquire", self.name, "--lease", "1h", "--hold-session", self.file, "--newest-only", "--shared",
                   code=70, saying="stores a lease")

@@ -66,7 +66,7 @@ static void send_again(struct fl_client_route *route, struct fl_target *target)
 static struct fl_routing *set_up(void)
 {
     static const struct fl_routing_effects effects = {add_target, set_endpoints, read_table,
-                                                      set_timer, reconnect};
+                                                      set_timer,  reconnect,     NULL};
 
     memset(&rig, 0, sizeof rig);
     rig.timer_ms = UINT64_MAX;

@@ -63,7 +63,8 @@ func (w *wait) acquire(ctx context.Context) error {
 	if w.queuesOnce() {
 		// WRONG_HOME does not say whether the request has waited there, so this one cannot follow it.
 		w.enter(state.Routing)
-		if err := w.readTable(ctx, clock.Min(w.timeLeft(), w.Timeout), w.tableSource); ctx.Err() != nil {
+		patience := clock.Max(clock.Min(w.timeLeft(), w.Timeout), w.Timeout/4) // a short wait needs its home, too
+		if err := w.readTable(ctx, patience, w.tableSource); ctx.Err() != nil {
 			return fault.Interrupted(ctx, err)
 		}
 	}
