@@ -1,6 +1,7 @@
 """Disks that lose power, hang, fail, lie and fill up, under real nodes (diskbox.c)."""
 import itertools
 import os
+import re
 import unittest
 
 import grpc
@@ -11,6 +12,7 @@ from rig.sessions import Session
 from torture import OPTIONS, ROUNDS, SEED, Rounds
 
 REQUESTS = itertools.count(1000)
+SNAPSHOT_FAILED = re.compile(r"cannot (start a|write a|save the|remove the old) snapshot")
 
 
 @unittest.skipUnless(can_have_disks(), "needs to make file systems")
@@ -53,18 +55,27 @@ class DiskFaults(unittest.TestCase):
             self.assertFalse(session.is_lost())
             session.close()
 
+    def fail_once(self, bed, session, victim, call):
+        """True: the node has ended. False: the failure has hit a snapshot, which the node only reports."""
+        node, log_start = bed.nodes[victim].process, len(bed.log(victim))
+        bed.disks[victim].ask(f"fail {call}")
+        for _ in range(1000):  # a follower may write 64 entries at once
+            if node.poll() is not None:
+                break
+            if SNAPSHOT_FAILED.search(bed.log(victim), log_start):
+                print(f"{call} has hit a snapshot of node {victim}")
+                return False
+            self.assertTrue(session.acquire(f"name/{next(REQUESTS)}").granted)
+        self.assertNotEqual(node.wait(30), 0)
+        return True
+
     def test_a_disk_that_fails_a_sync_ends_its_node_alone(self):
-        with DiskBed(nodes=3) as bed:  # no snapshots: a node survives their failed writes
+        with DiskBed(nodes=3, options=["--snapshot-every", "64"]) as bed:
             session = Session(bed, ttl_ms=60000)
-            for number, victim in enumerate([bed.leader(), 1, 2, 3]):
+            for victim in bed.leader(), 1, 2, 3:
                 for call in ("sync 1", "sync 3", "write 1", "write 2"):
-                    node = bed.nodes[victim]
-                    bed.disks[victim].ask(f"fail {call}")
-                    tries = 0
-                    while node.process.poll() is None and tries < 5000:  # a follower may write 64 entries at once
-                        tries += 1
-                        self.assertTrue(session.acquire(f"{number}/{call}/{tries}").granted)
-                    self.assertNotEqual(node.process.wait(30), 0)
+                    # A failed snapshot is repeated only after a pause, so the next failure hits the log.
+                    self.assertTrue(any(self.fail_once(bed, session, victim, call) for _ in range(3)))
                     self.assertIn("stopping this node", bed.log(victim)[-2000:])
                     bed.start(victim)
                     bed.converged()
