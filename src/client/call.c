@@ -231,7 +231,7 @@ int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
     if (call->cluster == NULL)
         call->cluster = fl_cluster__of(fl_routing_home(&service->routing, call->route.name));
     fl_list_init(&call->link);
-    r = service->is_stopping ? FL_E_CLOSED : attempt(call);
+    r = service->is_stopping && !call->delays_close ? FL_E_CLOSED : attempt(call);
     if (r == FL_OK)
         fl_list_append(&service->calls, &call->link);
     return r;
@@ -251,9 +251,18 @@ void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *er
 void fl_call__stop_all(struct fl_service *service)
 {
     struct fl_error_info error;
+    struct fl_list left;
 
     service->is_stopping = true;
     fl_error_set_closed(&error);
-    while (!fl_list_is_empty(&service->calls))
-        fl_call__cancel(FL_CONTAINER_OF(service->calls.next, struct fl_client_call, link), &error);
+    fl_list_init(&left);
+    fl_list_move_all(&left, &service->calls);
+    while (!fl_list_is_empty(&left)) { /* one call may cancel others */
+        struct fl_client_call *call = FL_CONTAINER_OF(left.next, struct fl_client_call, link);
+
+        if (call->delays_close)
+            fl_list_move(&service->calls, &call->link);
+        else
+            fl_call__cancel(call, &error);
+    }
 }

@@ -10,6 +10,7 @@ struct fl_client_call {
     const ProtobufCMessage *request; /* borrowed until `done`; its type selects the method */
     bool is_sent_once;               /* repeated only if no server can have received it */
     bool has_one_attempt;
+    bool delays_close;   /* also starts in a closing client, which waits for it */
     bool reads_table;    /* any cluster may answer, and the routing learns its table */
     uint32_t timeout_ms; /* 0: the client's; then a read of the table also tries other clusters */
     /* Runs before each attempt, and may change the request and `route.name`. May be NULL. */
@@ -36,7 +37,7 @@ void fl_call__start(struct fl_service *service, struct fl_client_call *call);
 int fl_call__try_start(struct fl_service *service, struct fl_client_call *call);
 /* Calls `done` with this error. */
 void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error);
-/* Cancels all calls of the service, and refuses later ones. */
+/* Cancels the calls of the service, and refuses later ones, except those with `delays_close`. */
 void fl_call__stop_all(struct fl_service *service);
 
 /* For `request`. */

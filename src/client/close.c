@@ -30,6 +30,8 @@ static void end_if_closed(struct fl_timer *timer, uint64_t now_ms)
     struct fl_client *client = FL_CONTAINER_OF(timer, struct fl_client, close_timer);
 
     (void)now_ms;
+    if (!fl_list_is_empty(&client->service.calls))
+        return;
     FL_LIST_EACH(link, &client->service.clusters)
     {
         const struct fl_cluster *cluster = FL_CONTAINER_OF(link, struct fl_cluster, link);

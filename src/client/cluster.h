@@ -33,7 +33,7 @@ struct fl_service {
     struct fl_routing routing;
     struct fl_timer routing_timer;
     struct fl_list calls; /* of fl_client_call.link */
-    bool is_stopping;     /* no call starts any more */
+    bool is_stopping;     /* see fl_call__stop_all() */
 };
 
 struct fl_cluster {

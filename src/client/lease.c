@@ -18,7 +18,7 @@
 
 struct fl_lease_call {
     struct fl_client_call call;
-    struct fl_hold *hold; /* NULL: it no longer waits for this call */
+    struct fl_hold *hold; /* invalid once the hold has left the call to end by itself */
     uint64_t sent_ms;     /* of the last attempt */
     unsigned attempts;
     struct fl_error_info breach; /* which has ended the attempt before a `resume` */
@@ -84,15 +84,12 @@ static void send_extension(struct fl_lease_call *c, uint32_t lease_ms, call_done
                       .request = &c->extend.base, .prepare = note_attempt, .done = done});
 }
 
-/* `cluster` NULL: the home of the name. */
-static void send_release(struct fl_lease_call *c, struct fl_cluster *cluster, call_done *done)
+static void prepare_release(struct fl_lease_call *c)
 {
     fencelock__v1__release_lease_request__init(&c->release);
     c->release.lease_id = c->id;
     c->release.name = c->name;
     c->release.token = c->hold->request.token;
-    start_call(
-        c, (struct fl_client_call){.cluster = cluster, .request = &c->release.base, .done = done});
 }
 
 static void free_call(struct fl_client_call *call, void *response,
@@ -113,13 +110,30 @@ static void trust_for(const struct fl_lease_call *c, uint32_t ms)
 
 /* ---- Acquire ---- */
 
-/* Ends a lease that may have been granted, if nobody else knows its ID. */
+static void on_abandoned(struct fl_client_call *call, void *response,
+                         const struct fl_error_info *error)
+{
+    struct fl_service *service = call->service;
+
+    free_call(call, response, error);
+    service->on_change(service); /* a closing client may wait for it */
+}
+
+/* Ends a lease that may wait, or have been granted. Another process may use an ID that the
+ * application gave: the cluster knows whether one does. */
 static void abandon(struct fl_hold *hold)
 {
-    struct fl_lease_call *c = lease_of(hold)->has_given_id ? NULL : new_call(hold, NULL);
+    struct fl_cluster *cluster = fl_cluster__of(hold->target);
+    struct fl_lease_call *c = new_call(hold, NULL);
 
-    if (c != NULL)
-        send_release(c, fl_cluster__of(hold->target), free_call);
+    if (c == NULL)
+        return;
+    prepare_release(c);
+    c->release.if_abandoned = lease_of(hold)->has_given_id;
+    start_call(c, (struct fl_client_call){.cluster = cluster,
+                                          .request = &c->release.base,
+                                          .delays_close = cluster->connect_error == FL_OK,
+                                          .done = on_abandoned});
 }
 
 static bool may_be_granted(const struct fl_lease_call *c, int code)
@@ -132,8 +146,8 @@ static bool may_be_granted(const struct fl_lease_call *c, int code)
 static void end_acquire(struct fl_lease_call *c, void *response, const struct fl_error_info *error)
 {
     lease_of(c->hold)->call = NULL;
-    if (error != NULL && may_be_granted(c, error->code))
-        abandon(c->hold);
+    if (error != NULL && may_be_granted(c, error->code) && !lease_of(c->hold)->has_given_id)
+        abandon(c->hold); /* else the application may repeat the request */
     if (error != NULL)
         fl_hold__refuse(c->hold, error);
     else
@@ -274,7 +288,8 @@ static void cancel(struct fl_hold *hold)
         c->call.done = free_call;
     if (c != NULL && hold->request.token == 0) {
         fl_call__cancel(&c->call, NULL);
-        abandon(hold);
+        if (hold->request.terms.lease_ms != 0) /* else it only tried to find a lease */
+            abandon(hold);
     }
     fl_hold__report(hold, FL_HOLD_EV_DONE, NULL);
 }
@@ -323,10 +338,13 @@ static void release(struct fl_hold *hold)
     if (lease->call != NULL)
         return; /* its answer serves both releases */
     lease->call = new_call(hold, &error);
-    if (lease->call != NULL)
-        send_release(lease->call, NULL, on_released);
-    else
+    if (lease->call == NULL) {
         fl_hold__report(hold, FL_HOLD_EV_UNRELEASED, &error);
+        return;
+    }
+    prepare_release(lease->call);
+    start_call(lease->call,
+               (struct fl_client_call){.request = &lease->call->release.base, .done = on_released});
 }
 
 /* A lock that was invalid for a moment stays lost. True: `error` is set. */

@@ -144,7 +144,7 @@ static bool has_session(enum fl_command_type type)
 {
     return type < FL_CMD_FORCE_RELEASE || type == FL_CMD_EXTEND_LEASE ||
            type == FL_CMD_RELEASE_LEASE || type == FL_CMD_DETACH || type == FL_CMD_MARK_SESSION ||
-           type == FL_CMD_UNMARK_SESSION;
+           type == FL_CMD_UNMARK_SESSION || type == FL_CMD_WITHDRAW_LEASE;
 }
 
 const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
@@ -178,6 +178,7 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
         return placement_fault(c, ret_why);
     case FL_CMD_EXTEND_LEASE:
     case FL_CMD_RELEASE_LEASE:
+    case FL_CMD_WITHDRAW_LEASE:
     case FL_CMD_SET_LEASE_MAX:
         return lease_fault(c, ret_why);
     case FL_CMD_SET_REDIS:
@@ -202,6 +203,8 @@ const char *fl_command_beyond_level_1(const struct fl_command *c)
 
 const char *fl_command_beyond_level_2(const struct fl_command *c)
 {
+    if (c->type == FL_CMD_WITHDRAW_LEASE)
+        return "if_abandoned";
     return c->wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX ? "wait_ms" : fl_terms_beyond_level_2(&c->terms);
 }
 
@@ -295,6 +298,9 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
         break;
     case FL_CMD_SET_LEASE_MAX:
         fl_codec_varint32(codec, &c->terms.lease_ms);
+        break;
+    case FL_CMD_WITHDRAW_LEASE:
+        fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
         break;
     case FL_CMD_DETACH:
         fl_codec_u16(codec, &c->call_id);

@@ -36,8 +36,9 @@ enum fl_command_type {
     FL_CMD_MARK_SESSION = 18, /* it may have fast locks through a gateway */
     FL_CMD_UNMARK_SESSION = 19,
     FL_CMD_SET_REDIS = 20,
+    FL_CMD_WITHDRAW_LEASE = 21, /* if it is detached: its client will not repeat the request */
 };
-#define FL_CMD_LAST FL_CMD_SET_REDIS
+#define FL_CMD_LAST FL_CMD_WITHDRAW_LEASE
 
 /* The newest format level that this program supports. A release that changes the content of entries
  * or snapshots raises it. A leader writes a level only once all members support it

@@ -571,6 +571,7 @@ bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cau
                   const struct fl_command *command);
 bool fl_lease_is_valid(const struct fl_machine *m, const struct session *lease); /* I13, I14 */
 void fl_machine__detach_call(struct fl_machine *m, const struct fl_command *command);
+void fl_machine__withdraw_lease(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__extend_lease(struct fl_machine *m, const struct fl_command *command);
 void fl_machine__release_lease(struct fl_machine *m, const struct fl_command *command);
 

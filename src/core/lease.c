@@ -140,6 +140,16 @@ void fl_lease_withdraw(struct fl_machine *m, struct session *lease)
     fl_lock_grant_waiters(m, fl_machine__withdraw(m, claim_of(lease), NULL));
 }
 
+void fl_machine__withdraw_lease(struct fl_machine *m, const struct fl_command *command)
+{
+    struct session *lease = fl_session_find(m, command->session);
+    bool is_abandoned = may_use(lease, command) && lease->detached != NULL;
+
+    if (is_abandoned)
+        fl_lease_withdraw(m, lease);
+    fl_machine_answer(m, command, is_abandoned ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND);
+}
+
 bool fl_lease_end(struct fl_machine *m, struct session *lease, enum fl_cause cause,
                   const struct fl_command *command)
 {

@@ -138,6 +138,9 @@ static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_c
     case FL_CMD_RELEASE_LEASE:
         fl_machine__release_lease(m, command);
         break;
+    case FL_CMD_WITHDRAW_LEASE:
+        fl_machine__withdraw_lease(m, command);
+        break;
     case FL_CMD_DETACH:
         fl_machine__detach_call(m, command);
         break;

@@ -426,10 +426,12 @@ FL_SERVE(extend_lease)
  * within their quota. */
 FL_SERVE(release_lease)
 {
-    struct fl_command command = {.type = FL_CMD_RELEASE_LEASE,
+    const Fencelock__V1__ReleaseLeaseRequest *q = FL_MESSAGE(request, ReleaseLeaseRequest);
+    struct fl_command command = {.type =
+                                     q->if_abandoned ? FL_CMD_WITHDRAW_LEASE : FL_CMD_RELEASE_LEASE,
                                  .session = request->session,
                                  .name = request->name,
-                                 .token = FL_MESSAGE(request, ReleaseLeaseRequest)->token,
+                                 .token = q->token,
                                  .owner = request->identity};
     struct fl_reply unknown = {
         .tag = request->tag, .request_type = request->type, .answer = FL_ANS_LEASE_NOT_FOUND};

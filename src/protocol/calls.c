@@ -295,6 +295,8 @@ READER(release_lease)
 {
     const Fencelock__V1__ReleaseLeaseRequest *q = AS(ReleaseLeaseRequest);
 
+    if (q->if_abandoned && q->token != 0)
+        return fault(args, "token", "cannot go with if_abandoned: nobody knows that token");
     return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name) &&
            (q->token == 0 || check_token(args, "token", q->token));
 }

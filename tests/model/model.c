@@ -1156,6 +1156,18 @@ static void extend_lease(struct model *m, struct session *s, const struct fl_com
     }
 }
 
+static void withdraw_lease(struct model *m, struct session *s, const struct fl_command *c)
+{
+    bool is_abandoned = is_own_lease(s, c) && s->repeat_order != 0;
+
+    if (is_abandoned) {
+        struct text name = withdraw(m, claim_of(m, s, FL_LEASE_REQUEST_ID));
+
+        hand_on(m, str(&name));
+    }
+    answer(m, c, is_abandoned ? FL_ANS_OK : FL_ANS_LEASE_NOT_FOUND, 0);
+}
+
 static void release_lease(struct model *m, struct session *s, const struct fl_command *c)
 {
     const struct past *past = past_of(s, &(struct fl_command){.request_id = FL_LEASE_REQUEST_ID});
@@ -1285,6 +1297,8 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
     } else if (c->type == FL_CMD_SET_LEASE_MAX) {
         m->lease_max_ms = c->terms.lease_ms;
         answer(m, c, FL_ANS_OK, 0);
+    } else if (c->type == FL_CMD_WITHDRAW_LEASE) {
+        withdraw_lease(m, s, c);
     } else if (c->type == FL_CMD_DETACH) {
         detach(m, s, c);
     } else if (c->type == FL_CMD_EXTEND_LEASE) {

@@ -229,6 +229,9 @@ static void add_level_3(struct fl_random *random, struct fl_command *c)
         *c = (struct fl_command){.type = FL_CMD_DETACH,
                                  .session = c->session,
                                  .call_id = (uint16_t)fl_random_below(random, 3)};
+    } else if (c->type == FL_CMD_RELEASE_LEASE && fl_random_chance(random, 1, 3)) {
+        *c = (struct fl_command){
+            .type = FL_CMD_WITHDRAW_LEASE, .session = c->session, .owner = c->owner};
     }
 }
 

@@ -48,7 +48,11 @@ static const char *const commands[] = {"",
                                        "extend-lease",
                                        "release-lease",
                                        "set-lease-max",
-                                       "detach"};
+                                       "detach",
+                                       "mark-session",
+                                       "unmark-session",
+                                       "set-redis",
+                                       "withdraw-lease"};
 
 typedef unsigned long long number;
 

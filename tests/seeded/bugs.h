@@ -79,6 +79,7 @@
     X(KIND_OWN_HOLD_CONFLICTS, "a reader and a writer of one client fail")                         \
     X(KIND_REPEAT_STAYS_DETACHED, "a repeated lease still ends after 10 s (I14)")                  \
     X(KIND_UNANSWERED_GRANT_STAYS, "a lease stays granted to nobody (I14)")                        \
+    X(KIND_CANCEL_ENDS_USED_LEASE, "a cancel ends the lease of another process with that ID")      \
     X(KIND_RESUME_QUEUES, "a wait that has ended comes back as the newest")                        \
     X(KIND_QUOTA_OF_FIRST_NAME, "a set passes a quota with its first name")                        \
     X(KIND_WAITING_SET_COUNTS_ONCE, "a waiting set counts as one name")                            \

@@ -151,6 +151,23 @@ def a_waiting_lease_ends_with_its_client(s):
 
 
 @scenario
+def a_cancel_keeps_no_place_for_a_lease_with_a_given_id(s):
+    other = s.client()
+    holder = s.acquire(other).ok()
+    for way in "cancel", "close":
+        client, lease_id = s.client(), s.interpreter("lease_id").ok().result["lease_id"]
+        wait = s.acquire(client, lease=HOUR, wait=HOUR, lease_id=lease_id)
+        s.await_waiters(other, 1)
+        behind = s.acquire(other, wait=9900)  # it would give up before a kept place ends
+        s.await_waiters(other, 2)
+        if way == "close" or wait("cancel").answer().get("type") == "Unsupported":
+            client("close").ok()
+        s.await_waiters(other, 1)
+        holder("release").ok()
+        holder = behind.ok()
+
+
+@scenario
 def waiting_leases_keep_their_places_when_their_calls_break(s):
     proxy, other = s.proxy(), s.client()
     client, turns = s.client(endpoints=proxy.endpoint), [s.acquire(other).ok()]

@@ -244,6 +244,9 @@ static void free_client(struct app *app)
 {
     fake_system_enter(&app->process);
     fl_call__stop_all(&app->service);
+    while (!fl_list_is_empty(&app->service.calls)) /* it has crashed */
+        fl_call__cancel(FL_CONTAINER_OF(app->service.calls.next, struct fl_client_call, link),
+                        &(struct fl_error_info){.code = FL_E_CLOSED});
     fl_home__disconnect(&app->service);
     if (app->fast != NULL) { /* it has crashed */
         app->service.timeout_ms = 0;
@@ -262,6 +265,8 @@ static void reopen_if_closed(void *ctx)
 {
     struct app *app = ctx;
 
+    if (!fl_list_is_empty(&app->service.calls))
+        return;
     for (unsigned i = 0; i < app->n_sessions; i++)
         if (!fl_session_is_closed(&app->sessions[i].cluster->session))
             return;

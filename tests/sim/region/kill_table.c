@@ -48,6 +48,7 @@ static const struct elsewhere {
     ELSEWHERE(KIND_MOVE_SPLITS_WHOLE_SET, "unit/test_core_kinds", "one move in very many"),
     ELSEWHERE(KIND_IDLE_TIME_UNWRITTEN, "unit/test_node_stories", "no region is idle"),
     ELSEWHERE(KIND_UNANSWERED_GRANT_STAYS, "unit/test_core_kinds", "most leases are short here"),
+    ELSEWHERE(KIND_CANCEL_ENDS_USED_LEASE, "unit/test_core_kinds", "no two workers share an ID"),
     ELSEWHERE(KIND_RESUME_QUEUES, "unit/test_core_kinds", "one outage in very many"),
     ELSEWHERE(NODE_FORGETS_LOST_CALLS, "unit/test_node_leases", "most waits are short here"),
     ELSEWHERE(NODE_LOSES_REPEATED_CALL, "unit/test_node_leases", "most waits are short here"),

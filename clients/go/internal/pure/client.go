@@ -40,7 +40,7 @@ type client struct {
 	source   *cluster         // where to read the table
 	newHomes chan struct{}    // closed and replaced when homes may have changed
 
-	unownedLeases int // requests with an ID that the application does not know
+	requestedLeases int // neither granted nor ended yet
 }
 
 // New connects to nothing yet. onState must neither block nor call the client.
@@ -166,5 +166,5 @@ func (c *client) hasLocks() bool {
 			return true
 		}
 	}
-	return c.unownedLeases > 0
+	return c.requestedLeases > 0
 }

@@ -22,6 +22,7 @@ type lease struct {
 	request      wire.AcquireRequest
 	found        wire.AcquireResponse
 	mayBeGranted bool // a request was sent, and no refusal is known
+	wasCancelled bool
 	until        clock.Time
 }
 
@@ -29,8 +30,8 @@ func (w *wait) newLease() *lease {
 	l := &lease{wait: w, request: w.wanted.AcquireRequest}
 	if l.request.Client = w.Session.Client; l.hasOwnID() {
 		l.request.LeaseID = backend.NewLeaseID()
-		w.unownedLeases++
 	}
+	w.requestedLeases++
 	return l
 }
 
@@ -44,6 +45,7 @@ func (l *lease) acquire(ctx context.Context, r *route) (k *cluster, err error) {
 	if err == nil && l.until == 0 {
 		err = l.find(ctx)
 	}
+	l.wasCancelled = ctx.Err() != nil
 	if k == nil {
 		k = r.home()
 	}
@@ -54,7 +56,7 @@ func (l *lease) acquire(ctx context.Context, r *route) (k *cluster, err error) {
 		l.found.LeaseID = l.request.LeaseID
 		l.locked(func() {
 			l.take(l.found)
-			l.settle()
+			l.requestedLeases--
 		})
 	}
 	return k, err
@@ -92,22 +94,26 @@ func (l *lease) sendAcquire(ctx context.Context, r route) (last *cluster, _ erro
 	return last, err
 }
 
-// cancel ends a lease that nobody else can. A closing client waits for that.
+// cancel ends a lease that nobody waits for. A closing client waits for that.
 func (l *lease) cancel() {
 	go func() {
 		if l.hasOwnID() && l.mayBeGranted {
 			_ = l.sendRelease(l.connections)
+		} else if l.wasCancelled && l.mayBeGranted { // after a failure, the application may repeat the request
+			l.withdraw()
 		}
 		l.locked(func() {
-			l.settle()
+			l.requestedLeases--
 			l.end(l, nil)
 		})
 	}()
 }
 
-func (l *lease) settle() {
-	if l.hasOwnID() {
-		l.unownedLeases--
+// withdraw spares another process that uses the application's ID: the cluster knows whether one does.
+func (l *lease) withdraw() {
+	request := wire.ReleaseLease{LeaseID: l.request.LeaseID, Name: l.wanted.Name, IfAbandoned: true}
+	if err := l.ReleaseLease(l.connections, request); fault.Has(err, fault.Lost) {
+		_ = l.ReleaseLease(l.connections, request) // net/http resets a call in the background, so the first may overtake that
 	}
 }
 

@@ -138,4 +138,6 @@ type ReleaseLease struct {
 	LeaseID string `pb:"1"`
 	Name    string `pb:"2"`
 	Token   uint64 `pb:"3"` // 0: any
+
+	IfAbandoned bool `pb:"4"` // only if its last Acquire call ended without an answer
 }
