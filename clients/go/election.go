@@ -19,7 +19,8 @@ var (
 )
 
 // Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
-// stays a candidate after a loss and during an outage, and reports errors to OnError, else to the log.
+// stays a candidate after a loss and during an outage, and reports errors to OnError, else to the log. So work runs again
+// also after *LostAfterCommit: use WithLock for work that must happen once.
 //
 // Lead returns when ctx ends, the client is closed, or work has another result than a loss or *Unavailable. It also
 // returns the errors of wrong settings: an invalid argument, a missing right, a credential or TLS that never worked.

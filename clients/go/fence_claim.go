@@ -150,7 +150,7 @@ func (f *fence) send(ctx context.Context, claims []fenceClaim) error {
 	wait := Forever
 	if f.wait != nil {
 		wait = *f.wait
-	} else if f.isJoined { // that transaction can wait for a lock, and such a circle is invisible
+	} else if f.isJoined { // that transaction can wait for a lock, and nothing detects that deadlock
 		wait = f.patience
 	}
 	if f.store == sqliteStore { // a transaction that has read does not wait for the write lock

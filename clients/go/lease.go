@@ -53,7 +53,7 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 		err = l.hold.(backend.Lease).Extend(ctx, length)
 	}
 	if l.noticeEnd() {
-		return l.cause
+		return l.record.refuse(l.cause)
 	}
 	return callError(err)
 }

@@ -124,7 +124,7 @@ function options(given, call, checks) {
 function members(names, defaults) {
   const list = [...names].map((each) => {
     const { name, shared, permits: limit } = typeof each === "object"
-      ? options(each, "each of names", { name: text, shared: flag, permits: count }) : { ...defaults, name: each };
+      ? options(each, "each of names", { name: text, shared: flag, permits }) : { ...defaults, name: each };
     return { name: text(name, "each of names"), shared, permits: limit };
   });
   if (list.length === 0) throw new RangeError("names must not be an empty list");

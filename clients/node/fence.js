@@ -58,7 +58,10 @@ class Fence {
     return error;
   }
 
-  /** The application's transaction can wait for a lock, and that circle is invisible. @param {Store} store @returns {Statements} */
+  /**
+   * The application's transaction can wait for a lock. Neither the database nor the cluster detects that deadlock.
+   * @param {Store} store @returns {Statements}
+   */
   *join(store) {
     const outside = () => new FenceError("a claim outside a transaction protects nothing: begin one, and execute on its "
       + "connection", { reason: "NO_TRANSACTION" });

@@ -27,6 +27,11 @@ bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to)
     return (transitions[from] >> to & 1) != 0;
 }
 
+static uint64_t progress_deadline_ms(const struct fl_hold *hold)
+{
+    return hold->max_hold_ms != 0 ? hold->progress_ms + hold->max_hold_ms : UINT64_MAX;
+}
+
 static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
 {
     enum fl_hold_state state = hold->state;
@@ -39,7 +44,11 @@ static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
     case FL_HOLD_HELD:
         if (hold->backend->has_deadline)
             return hold->backend->trusted_until_ms(hold);
-        return hold->max_hold_ms != 0 ? hold->progress_ms + hold->max_hold_ms : UINT64_MAX;
+        return progress_deadline_ms(hold);
+    case FL_HOLD_LOST: /* heartbeats keep the other names of a set */
+        return hold->request.n_members > 1 && hold->lost_cause != FL_LOST_NO_PROGRESS
+                   ? progress_deadline_ms(hold)
+                   : UINT64_MAX;
     default:
         return UINT64_MAX;
     }
@@ -271,11 +280,12 @@ static void lose(struct fl_hold *hold, enum fl_lost_cause cause, const struct fl
 
 static void check_deadline(struct fl_hold *hold, const struct fl_hold_event *event)
 {
-    if (hold->backend->has_deadline && event->now_ms >= hold->backend->trusted_until_ms(hold))
+    if (hold->state == FL_HOLD_HELD && hold->backend->has_deadline &&
+        event->now_ms >= hold->backend->trusted_until_ms(hold))
         lose(hold, FL_LOST_LEASE_ENDED, event);
 }
 
-static void tick_held(struct fl_hold *hold, const struct fl_hold_event *event)
+static void tick_granted(struct fl_hold *hold, const struct fl_hold_event *event)
 {
     uint64_t due_ms = next_tick_ms(hold, event->now_ms);
 
@@ -320,8 +330,7 @@ static void step_granted(struct fl_hold *hold, const struct fl_hold_event *event
 {
     switch (event->type) {
     case FL_HOLD_EV_TICK:
-        if (hold->state == FL_HOLD_HELD)
-            tick_held(hold, event);
+        tick_granted(hold, event);
         break;
     case FL_HOLD_EV_RELEASE:
         release(hold, event);

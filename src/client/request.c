@@ -113,7 +113,6 @@ void fl_request__warn(const struct fl_lock *lock)
         const char *option, *lock;
     } rows[] = {
         {is_fast && lock->warns_of_waiter, "on_waiter", "a fast lock"},
-        {is_fast && has_delay, "lock_delay_ms", "a fast lock"},
         {has_deadline && lock->warns_of_waiter, "on_waiter", "a lease"},
         {has_deadline && has_delay, "lock_delay_ms", "a lease"},
         {only_finds && terms->value.len != 0, "value", "an existing lease"},

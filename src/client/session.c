@@ -701,7 +701,7 @@ static void drop_kept(struct fl_session *s, bool move_on)
     s->kept = FL_STREAM_DOWN;
 }
 
-/* Of two silent streams, the older one has more of its way behind it. */
+/* Keeps the older of two silent streams: it is likely to answer first. */
 static void leave_silent_stream(struct fl_session *s, uint64_t now_ms, uint64_t silent_ms)
 {
     fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT",

@@ -140,6 +140,15 @@ def another_client_releases_the_rest_of_a_lost_lease(s):
 
 
 @scenario
+def the_rest_of_a_lost_set_is_released_without_progress(s):
+    client = s.client()
+    lock = acquire_set(s, client, "exclusive:", "exclusive:/b", max_hold=6000).ok()
+    s.force_release(lock.token)
+    lock.next("lost").has(cause="forced")
+    s.acquire(client, name=f"{s.name}/b", wait=MINUTE).ok()
+
+
+@scenario
 def a_waiting_lease_ends_with_its_client(s):
     client, other = s.client(), s.client()
     s.acquire(other).ok()

@@ -45,7 +45,7 @@ func (c *client) Acquire(ctx context.Context, request backend.Request) (backend.
 }
 
 func (c *client) warnOfUnusedOptions(r *backend.Request, token uint64) {
-	if c.Session.LockDelay != 0 {
+	if c.Session.LockDelay != 0 && r.IsLease() {
 		r.KindOf(token).WarnOfUnused("LockDelay")
 	}
 	if !r.IsLease() || r.Lease != 0 {

@@ -303,7 +303,7 @@ func (s *Session) probeOrLeave() {
 	s.silence.switched()
 }
 
-// Of two silent streams, the older one has more of its way behind it.
+// Keeps the older of two silent streams: it is likely to answer first.
 func (s *Session) leaveSilentStream(silent time.Duration) {
 	if s.kept.state == down && s.stream.Keep() {
 		s.kept, s.progress, s.leftSeq = s.progress, progress{}, s.seq

@@ -264,7 +264,7 @@ public final class Fence {
         }
     }
 
-    /** The default limit in an application's transaction. That can wait for a lock, and such a circle is invisible. */
+    /** The default limit in an application's transaction. That can wait for a lock, and nothing detects that deadlock. */
     private Duration patience() {
         return locks.stream().map(Lock::ttl).max(Comparator.naturalOrder()).orElse(ClientOptions.DEFAULT_TTL).multipliedBy(2);
     }
