@@ -144,7 +144,7 @@ def the_rest_of_a_lost_set_is_released_without_progress(s):
     client = s.client()
     lock = acquire_set(s, client, "exclusive:", "exclusive:/b", max_hold=6000).ok()
     s.force_release(lock.token)
-    lock.next("lost").has(cause="forced")
+    lock.next("lost").has(cause="force_release")
     s.acquire(client, name=f"{s.name}/b", wait=MINUTE).ok()
 
 

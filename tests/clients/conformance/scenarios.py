@@ -242,15 +242,15 @@ def an_option_without_effect_warns_once(s):
     for _ in range(2):
         s.acquire(client, lease=MINUTE).ok()("release").ok()
     lease_id = s.acquire(client, lease=MINUTE).ok().result["lease_id"]
+    s.acquire(client, name=f"{s.name}/fast", fast=1).ok()  # the delay has its effect there
     s.acquire(client, lease_id=lease_id, value="new").ok()
 
     def warnings(option):
         return [line for line in s.interpreter.log if re.search(f"(?i){option}.* no effect", line)]
 
     s.wait_for(lambda: warnings("value"), "the log")
-    assert len(warnings("lock_?delay")) == 1, s.interpreter.log
-    s.acquire(client, name=f"{s.name}/fast", fast=1).ok()
-    s.wait_for(lambda: "a fast lock" in warnings("lock_?delay")[-1], "the log")
+    [warning] = warnings("lock_?delay")
+    assert "a lease" in warning
 
 
 @scenario
