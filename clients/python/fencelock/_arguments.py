@@ -31,7 +31,7 @@ def wrong_type(value: object, field: str, expected: str) -> InvalidType:
 
 def text(value: Any, field: str) -> bytes:
     try:
-        data: bytes = os.fsencode(value) if isinstance(value, os.PathLike) else value.encode()
+        data: bytes = os.fsencode(value) if hasattr(value, "__fspath__") else value.encode()
     except AttributeError:
         raise wrong_type(value, field, "a string") from None
     except UnicodeError:

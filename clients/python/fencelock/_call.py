@@ -11,13 +11,14 @@ from ._native import ErrorInfo, Handle, lib
 from ._waiting import Flag
 
 
-class Call:
-    """Keeps `target`, the native object of the call, alive until the answer. `free` frees the result."""
+class Call(Flag):
+    """Is set by its answer. Keeps `target`, the native object of the call, alive until then."""
 
-    def __init__(self, target: Handle, free: Any = None):
-        self.number, self.done, self.result = next(_native.numbers), Flag(), Handle()
-        self.result.free_with(free)
-        self.target, self.info = target, ErrorInfo()
+    info = ErrorInfo()  # a failure replaces it
+
+    def __init__(self, target: Handle):
+        super().__init__()
+        self.number, self.target = next(_native.numbers), target
 
     def start(self, function: Any, *arguments: object, callback: object = _native.on_done) -> None:
         """For functions that end with `done, ctx, error`. They call back only if they return 0."""
@@ -50,7 +51,7 @@ class Call:
 
     def cancel(self) -> None:
         """For calls whose target is the client."""
-        if not self.done.is_set:
+        if not self.is_set:
             lib.fl_cancel(self.target, self.number)
 
     def check(self) -> None:
@@ -59,10 +60,9 @@ class Call:
 
     def finish(self) -> None:
         _native.handlers.pop(self.number, None)
-        self.done.set()
+        self.set()
 
-    def on_done(self, code: int, result: Optional[int], error: Any) -> None:
-        self.result.pointer.value = result
+    def on_done(self, code: int, _result: Optional[int], error: Any) -> None:
         if code < 0:
             self.info = ErrorInfo.from_buffer_copy(error.contents)
             self.info.holder.value = error.contents.holder.value  # C keeps it only during the callback
@@ -70,3 +70,16 @@ class Call:
 
     def on_released(self, _lock: int, code: int, error: Any) -> None:
         self.on_done(code, None, error)
+
+
+class Query(Call):
+    """A call with a native result, which `free` frees."""
+
+    def __init__(self, target: Handle, free: Any):
+        super().__init__(target)
+        self.result = Handle()
+        self.result.free_with(free)
+
+    def on_done(self, code: int, result: Optional[int], error: Any) -> None:
+        self.result.pointer.value = result
+        super().on_done(code, result, error)

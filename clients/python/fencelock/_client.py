@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import ctypes
+import functools
 import sys
 import weakref
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Union
@@ -24,6 +25,9 @@ from ._waiting import Closable, Steps, run
 from ._watch import Watch
 
 _PAGE_SIZE = 1000
+_acquire_options = functools.partial(_native.AcquireOptions, on_lost=_native.on_lost, on_waiter=_native.on_waiter,
+                                     on_wait_error=_native.on_wait_error)
+_PLAIN_OPTIONS = [_acquire_options(mode=native_mode(False, 0), tier=fast, is_waiter_optional=True) for fast in (0, 1)]
 
 
 class Client(Closable):
@@ -54,7 +58,7 @@ class Client(Closable):
             lock_delay_ms=milliseconds(lock_delay, "lock_delay"), timeout_ms=milliseconds(timeout, "timeout"),
             credential=optional_text(credential, "credential"),
             credential_file=optional_text(credential_file, "credential_file"),
-            background_release=bool(background_release))
+            background_release=flag(background_release, "background_release"))
         tls = _native.TlsOptions(ca=optional_text(ca, "ca"), cert=optional_text(cert, "cert"),
                                  key=optional_text(key, "key"), server_name=optional_text(server_name, "server_name"))
         if ca or cert or key or server_name:
@@ -72,7 +76,7 @@ class Client(Closable):
     def state(self) -> str:
         """One of "idle" (no session), "connected", "disconnected" (reconnecting) and "closed". Sends nothing."""
         state = self._connection.state
-        return "closed" if self._is_closed else "idle" if state == "forked" else state
+        return "closed" if self._closed_by is not None else "idle" if state == "forked" else state
 
     @property
     def connection_error(self) -> Optional[Error]:
@@ -103,13 +107,16 @@ class Client(Closable):
                    new_lease_id(), so that another process can repeat the call
         newest_only  earlier waits with this option raise Superseded
         """
+        if (permits is NO_PERMITS and (shared, newest_only, max_hold, min_hold) == (False, False, 0, 0)
+                and (on_lost, on_waiter, value, lease, lease_id, take) == (None,) * 6):  # nothing to convert
+            return Lock(self, name, wait, _PLAIN_OPTIONS[flag(fast, "fast")], None)
         check_listeners(on_lost=on_lost, on_waiter=on_waiter)
-        options = _native.AcquireOptions(
+        options = _acquire_options(
             mode=native_mode(shared, permits), limit=pool_size(permits), take=taken_permits(take),
             tier=flag(fast, "fast"), max_hold_ms=milliseconds(max_hold, "max_hold"),
             min_hold_ms=milliseconds(min_hold, "min_hold"), value=optional_text(value, "value"),
             lease_ms=lease_milliseconds(lease), lease_id=optional_text(lease_id, "lease_id"),
-            newest_only=flag(newest_only, "newest_only"))
+            newest_only=flag(newest_only, "newest_only"), is_waiter_optional=on_waiter is None)
         return Lock(self, name, wait, options, on_lost, on_waiter)
 
     @names_and_options_of(lock)
@@ -146,7 +153,7 @@ class Client(Closable):
         """Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before."""
         call = Call(self._connect().handle)
         call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
-        yield call.done
+        yield call
         call.check()
 
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
@@ -191,16 +198,12 @@ class Client(Closable):
         """The leader of an election, now and after each change; None: there is no leader."""
         return Watch(self._connect(), lib.fl_observe_leader_async, text(name, "name"), _native.on_leader)
 
-    @property
-    def _is_closed(self) -> bool:
-        return self._closed_by is not None
-
     def _connect(self) -> Connection:
-        while (inherited := self._connection).is_forked and not self._is_closed:
+        while (inherited := self._connection).is_forked and self._closed_by is None:
             inherited.successors.append(Connection(*self._settings))
             self._connection = inherited.successors[0]
             del inherited.successors[1:]
-        if self._is_closed:
+        if self._closed_by is not None:
             raise ClientClosed("the client is closed")
         return self._connection
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import Any, Callable, Dict, List, Optional, Set
 
 from . import _native
-from ._call import Call
+from ._call import Call, Query
 from ._errors import Error, error_from
 from ._listeners import Listener, Listeners
 from ._native import ErrorInfo, Handle, lib
@@ -18,6 +18,7 @@ from ._schedulers import Job, Scheduler
 from ._waiting import Flag, Steps, T
 
 _STATES = ("idle", "connected", "disconnected", "closed", "forked")
+_FORKED = _STATES.index("forked")
 _SLEEP_MAX = 1  # seconds; unlike a lease, a sleep does not count the time in which the machine is suspended
 connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
@@ -56,7 +57,7 @@ class Connection:
     @property
     def is_forked(self) -> bool:
         """The library notices each fork. Python's hooks miss those of C programs such as uWSGI."""
-        return self.state == "forked"
+        return bool(lib.fl_client_state(self.handle, None) == _FORKED)
 
     @property
     def error(self) -> Optional[Error]:
@@ -65,10 +66,10 @@ class Connection:
         return error_from(info) if info.code < 0 else None
 
     def query(self, function: Any, *arguments: object, read: Callable[[int], T], free: Any) -> Steps[T]:
-        call = Call(self.handle, free)
+        call = Query(self.handle, free)
         try:
             call.start(function, *arguments)
-            yield call.done
+            yield call
         finally:
             call.cancel()
         call.check()
@@ -78,7 +79,7 @@ class Connection:
     def start_close(self) -> Flag:
         call = Closing(self.handle, self.after_close)
         call.start_plain(lib.fl_client_close_async)
-        return call.done
+        return call
 
 
 class Closing(Call):

@@ -143,14 +143,14 @@ class _Candidate(Call):
         if not self._closers:
             self._latest.end()
             call.start_plain(lib.fl_election_resign_async)
-            yield call.done
+            yield call
             call.check()
 
     def close(self) -> Steps[None]:
         # Only the first closer waits: a second one can be a signal handler that interrupted it.
         if self.start_close() and not sys.is_finalizing():
             self._latest.end()
-            yield self.done
+            yield self
 
     def start_close(self) -> bool:
         self._closers.append(closer := object())

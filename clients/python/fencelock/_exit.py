@@ -33,12 +33,12 @@ class _StopCallbacks:
             return
         for handler in _native.handlers.copy().values():
             if isinstance(handler, Closing) and handler.pid == os.getpid():
-                handler.done.wait(Scheduler())
+                handler.wait(Scheduler())
         for connection in list(connections):
             parking = _Parking(connection.handle)
             parking.start(lib.fl_describe_async, b"exit", 0, 0)  # any call will do
             parking.cancel()
-            parking.done.wait(Scheduler())
+            parking.wait(Scheduler())
 
 
 class _ReleaseLocks:

@@ -8,7 +8,7 @@ from typing import Any, List, Optional, Set, Tuple, get_args
 
 from . import _native
 from ._arguments import native_members, text
-from ._call import Call
+from ._call import Call, Query
 from ._connection import Connection
 from ._errors import Commit, LockLost, LockTimeout, LostAfterCommit, error_from
 from ._listeners import Listener, Listeners, log
@@ -18,11 +18,12 @@ from ._values import LostCause, Member, decode, lost_cause
 from ._waiting import Steps, may_block
 
 
-class Hold(Call):
+class Hold(Query):
     """`result` is the native lock. The hold stays a handler until it is released or lost: garbage collection ends no
     lock."""
 
-    def __init__(self, connection: Connection, name: str, on_lost: Listener, on_waiter: Listener):
+    def __init__(self, connection: Connection, name: str, options: _native.AcquireOptions, on_lost: Listener,
+                 on_waiter: Listener):
         super().__init__(connection.handle, lib.fl_lock_free)
         self.connection, self.name = connection, name
         self.has_waiter = False
@@ -30,11 +31,11 @@ class Hold(Call):
         self.worker_ids: Tuple[int, ...] = ()  # of the task and the thread inside `with`
         self.interrupt: Optional[Job] = None
         self.lost_listener, self._waiter_listener = on_lost, on_waiter
-        self._losses, self._notices = Listeners(name), Listeners(name)  # a slow on_waiter does not delay on_lost
+        self._listeners = Listeners(name)
         self._cause: Optional[LostCause] = None
         self._is_abandoned = False
-        self.is_lease = False
-        self._outlasts_abandon = False
+        self.is_lease = options.is_lease
+        self.has_lease_id = bool(options.lease_id)  # another process may be working under that lease
         self._commit: Optional[Commit] = None  # of its fenced transactions; None: no fence has got this hold
         self.has_finished = False  # its `with` block has ended without an exception
         self._has_refused = False  # the work has got a LockLost, and may have swallowed it
@@ -45,7 +46,7 @@ class Hold(Call):
         others need not wait: that ID is used up with the release."""
         requests.append(self)
         while (first := requests[0]) is not self:
-            if not first._is_abandoned and (not first.done.is_set or first.remaining):
+            if not first._is_abandoned and (not first.is_set or first.remaining):
                 requests.remove(self)
                 raise LockTimeout(f"{self.name}: another thread or task uses this lease, through the same lock object")
             with contextlib.suppress(ValueError):
@@ -53,23 +54,22 @@ class Hold(Call):
 
     def acquire(self, members: Tuple[Member, ...], options: _native.AcquireOptions) -> Steps[None]:
         """`members` is empty for a single name."""
-        self.is_lease = bool(options.lease_ms or options.lease_id)
-        self._outlasts_abandon = bool(options.lease_id)  # another process may be working under that lease
-        options.ctx, options.on_lost, options.on_wait_error = self.number, _native.on_lost, _native.on_wait_error
-        options.on_waiter, options.is_waiter_optional = _native.on_waiter, self._waiter_listener is None
+        options.ctx = self.number
         if members:
             self.start(lib.fl_acquire_all_async, native_members(members), len(members), byref(options))
         elif may_block():
             self.start(lib.fl_acquire_eagerly, text(self.name, "name"), byref(options), byref(self.result.pointer))
+            if self.is_set and self.info.code == 0:
+                return
         else:
             self.start(lib.fl_acquire_async, text(self.name, "name"), byref(options))
-        yield self.done
+        yield self
         self.check()
 
     def extend(self, lease_ms: int) -> Steps[None]:
         call = Call(self.result)
         call.start(lib.fl_extend_async, lease_ms)
-        yield call.done
+        yield call
         if call.info.code < 0 and self.cause is not None:
             raise self.lost()
         call.check()
@@ -79,10 +79,13 @@ class Hold(Call):
             lib.fl_release(self.result, None)
             return
         cause = self.cause
-        call = self._start_release(is_eager=cause is None and may_block())
+        is_eager = cause is None and may_block()
+        call = self._start_release(is_eager)
+        if is_eager and call.is_set and call.info.code == 0:
+            return
         # After other losses, no answer frees a name sooner.
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
-            yield call.done
+            yield call
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
             is_whole = self.has_finished and not self.open_fences and not self._has_refused
             lost = self.lost(cause, otherwise="the lock was lost before its release")
@@ -103,7 +106,7 @@ class Hold(Call):
         self._is_abandoned = True
         if not self.result.pointer:
             self.cancel()
-        elif self._outlasts_abandon:
+        elif self.has_lease_id:
             self.forget()
         elif self.number in _native.handlers:
             self._start_release()
@@ -167,7 +170,7 @@ class Hold(Call):
             self.abandon()
         elif self.is_lease:
             self.connection.leases[self.number] = self
-        self.done.set()
+        self.set()
 
     def on_lost(self, _lock: int, cause: int, by: bytes, reason: bytes) -> None:
         has_worker = self.worker_ids and self.connection.closer_id not in self.worker_ids
@@ -181,11 +184,11 @@ class Hold(Call):
             self.interrupt()
         is_awaited = self._cause.name == "client_closed" and self.connection.awaits_listeners and not has_worker
         if is_awaited and self.lost_listener is not None:
-            self._losses.call(self._losses.run_then, self.lost_listener, self._cause, self._start_release,
-                              self.connection.closer_id)
+            self._listeners.call_beside(self._listeners.run_then, self.lost_listener, self._cause, self._start_release,
+                                        self.connection.closer_id)
             lib.fl_lock_delay_close(self.result)
         else:
-            self._losses.call(self.lost_listener, self._cause)
+            self._listeners.call_beside(self.lost_listener, self._cause)
 
     def on_deadline(self) -> None:
         if self._cause is None and (cause := lib.fl_lock_lost_cause(self.result)):  # else it was reported or released
@@ -193,7 +196,7 @@ class Hold(Call):
 
     def on_waiter(self, _lock: int) -> None:
         self.has_waiter = True
-        self._notices.call(self._waiter_listener)
+        self._listeners.call(self._waiter_listener)
 
     def on_wait_error(self, error: Any) -> None:
-        self._notices.call(log.warning, "still waiting for %s: %s", self.name, error_from(error.contents))
+        self._listeners.call(log.warning, "still waiting for %s: %s", self.name, error_from(error.contents))

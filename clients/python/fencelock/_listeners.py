@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import logging
 import threading
@@ -46,6 +47,11 @@ class Listeners:
         if listener is not None:
             self._pending.append((listener, arguments))
             self._start()
+
+    def call_beside(self, listener: Listener, *arguments: object) -> None:
+        """On a thread of its own, so that no slow listener delays it."""
+        if listener is not None:
+            self._scheduler.spawn(functools.partial(self.run, listener, arguments))
 
     def _start(self) -> None:
         if self._pending and self._idle.pop("turn", False):

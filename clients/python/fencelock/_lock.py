@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import asyncio
-import copy
 import inspect
 import sys
 import warnings
@@ -173,7 +172,7 @@ class Lock:
         """Whether another request has waited for this lock: a hint to finish early."""
         hold = self._hold()
         is_fast = hold is not None and lib.fl_lock_token(hold.result) == 0  # without Redis, a fast lock is strict
-        if is_fast or self._options.lease_ms or self._options.lease_id:
+        if is_fast or self._options.is_lease:
             warnings.warn("has_waiter has no effect on a fast lock or a lease", RuntimeWarning, stacklevel=2)
         return hold is not None and hold.has_waiter
 
@@ -214,12 +213,13 @@ class Lock:
     def _hold_of(self: L, user: User) -> L:
         if user is self._user:
             return self
-        hold = copy.copy(self)
+        hold = object.__new__(type(self))
+        hold.__dict__ = self.__dict__.copy()  # several times faster than copy.copy()
         hold._user, user.returned = user, weakref.ref(hold)
         return hold
 
     def _acquiring(self, acquire: FrameType) -> User:
-        return self._used_by(User(self._users, Origin(acquire.f_back or acquire)))
+        return self._used_by(User(self._users, caller(), Origin(acquire.f_back or acquire)))
 
     def _used_by(self, user: User) -> User:
         """A hold that gets another request is a lock object from then on: a refused caller must not release it."""
@@ -237,28 +237,28 @@ class Lock:
             if is_same and (other.hold is not None or user.is_inside):
                 raise reentry(self.name)
 
-    def _refuse_other_mode(self, user: User) -> None:
+    def _refuse_other_mode(self, hold: Hold) -> None:
         """The cluster would let the request wait for the caller's own block."""
-        for hold in enclosing_holds(user.owner):
-            is_strict = lib.fl_lock_token(hold.result) and not self._options.tier
-            is_lease = hold.is_lease or self._options.lease_ms or self._options.lease_id
-            if hold.connection is not self._client._connect() or not is_strict or is_lease or not hold.remaining:
-                continue
-            held = {member.name: member.mode for member in members_of(hold.result)}
-            for member in self._wanted():
-                if held.get(member.name, member.mode) != member.mode:
-                    raise Error(f"{member.name}: this thread or task holds the lock in mode {held[member.name]}, and "
-                                "would wait for itself: leave that `with` block first",
-                                code=CONFLICT, reason="MODE_CONFLICT")
+        is_strict = lib.fl_lock_token(hold.result) and not self._options.tier
+        is_lease = hold.is_lease or self._options.is_lease
+        if hold.connection is not self._client._connect() or not is_strict or is_lease or not hold.remaining:
+            return
+        held = {member.name: member.mode for member in members_of(hold.result)}
+        for member in self._wanted():
+            if held.get(member.name, member.mode) != member.mode:
+                raise Error(f"{member.name}: this thread or task holds the lock in mode {held[member.name]}, and would "
+                            "wait for itself: leave that `with` block first", code=CONFLICT, reason="MODE_CONFLICT")
 
     def _acquire(self: L, user: User, wait: Optional[Seconds], blocks: bool) -> Steps[L]:
         self._refuse_reentry(user, blocks)
-        self._refuse_other_mode(user)
+        for enclosing in enclosing_holds(user.owner):
+            self._refuse_other_mode(enclosing)
         options = _native.AcquireOptions.from_buffer_copy(self._options)
-        options.wait_ms = wait_milliseconds(self._wait if wait is None else wait)
-        hold = user.hold = Hold(self._client._connect(), self.name, self._on_lost, self._on_waiter)
-        hold.is_released_at_exit = not (options.lease_ms or options.lease_id or getattr(user.thread, "daemon", False))
-        if options.lease_id:
+        if (wait := self._wait if wait is None else wait) != 0:
+            options.wait_ms = wait_milliseconds(wait)
+        hold = user.hold = Hold(self._client._connect(), self.name, options, self._on_lost, self._on_waiter)
+        hold.is_released_at_exit = not (hold.is_lease or getattr(user.thread, "daemon", False))
+        if hold.has_lease_id:
             hold.claim_lease_id(self._users.lease_requests)
         yield from hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
@@ -270,20 +270,25 @@ class Lock:
         return self._hold_of(user)
 
     def _entering(self, frame: FrameType) -> User:
+        me = caller()
+        user = self._taking_over(frame, me) if self._user or self._users.all else User(self._users, me)
+        user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
+        pair(self, user)
+        user.owner, user.is_inside = me, True
+        return user
+
+    def _taking_over(self, frame: FrameType, me: object) -> User:
         """`with` ends a hold of acquire() only if it enters that hold, or the program has dropped it."""
         acquired = self._users.acquired_by_caller()
         entered = [user for user in acquired if user is self._user] or acquired
         if (own := self._user) is not None and own.hold is not None and not own.is_inside and own not in entered:
             warnings.warn(f"this is a new request for {self.name}, and the hold of acquire() stays: end that with "
-                          "release()", RuntimeWarning, stacklevel=3)
-        user = self._used_by(entered[0] if entered else User(self._users))
+                          "release()", RuntimeWarning, stacklevel=4)
+        user = self._used_by(entered[0] if entered else User(self._users, me))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
             if user is not self._user and user.returned() is not None:
                 raise reentry(self.name)
-            user.origin.check_takeover(self, frame, user.owner is caller(), is_hold=user is self._user)
-        user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
-        pair(self, user)
-        user.owner, user.is_inside = caller(), True
+            user.origin.check_takeover(self, frame, user.owner is me, is_hold=user is self._user)
         return user
 
     def _for_call(self, /, *_: object, **__: object) -> Lock:

@@ -46,6 +46,10 @@ class AcquireOptions(Structure):
                 ("lease_ms", c_uint32), ("newest_only", c_bool), ("is_waiter_optional", c_bool),
                 ("take", c_uint32), ("reserved", c_uint32 * 3)]
 
+    @property
+    def is_lease(self) -> bool:
+        return bool(self.lease_ms or self.lease_id)
+
 
 class SetMember(Structure):
     _fields_ = [("name", c_char_p), ("mode", c_int), ("limit", c_uint32), ("slot", c_int), ("take", c_uint32),
@@ -169,8 +173,8 @@ numbers = itertools.count(1)
 handlers: Dict[int, object] = {}
 
 
-def _callback(method: str, *types: Any) -> c_void_p:
-    """A function for C that calls a method of the handler, on the library's callback thread."""
+def _callback(method: str, *types: Any) -> object:
+    """The address of a function for C that calls a method of the handler, on the library's callback thread."""
     def call(number: int, *arguments: object) -> None:
         handler = handlers.get(number)
         if handler is not None:
@@ -178,7 +182,7 @@ def _callback(method: str, *types: Any) -> c_void_p:
 
     function = ctypes.CFUNCTYPE(None, c_void_p, *types)(call)
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(function))  # C can call it while Python deletes its modules
-    return ctypes.cast(function, c_void_p)
+    return ctypes.cast(function, c_void_p).value
 
 
 on_done = _callback("on_done", c_int, _HANDLE, _ERROR)

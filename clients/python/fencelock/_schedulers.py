@@ -102,7 +102,8 @@ _eventlets: Dict[Tuple[int, object], _Eventlet] = {}
 
 def green_thread() -> Any:
     """The running greenlet; None if it is the one that its system thread began with."""
-    running = getattr(sys.modules.get("greenlet"), "getcurrent", lambda: None)()
+    getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
+    running = getcurrent and getcurrent()
     return running if running is not None and running.parent is not None else None
 
 

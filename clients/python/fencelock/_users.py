@@ -6,14 +6,13 @@ once: with a semaphore, or after a loss.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
 import sys
 import threading
 import warnings
 import weakref
 from contextvars import ContextVar
-from typing import Callable, List, Optional, Tuple
+from typing import Any, Callable, Iterator, List, Literal, Optional, Tuple
 
 from . import _native
 from ._block import Interruption, Origin
@@ -66,8 +65,8 @@ class Turn:
 class User:
     """The caller, from its request until it has released the lock and left `with`."""
 
-    def __init__(self, users: Users, origin: Optional[Origin] = None):
-        self.owner, self.thread = caller(), thread()
+    def __init__(self, users: Users, owner: object, origin: Optional[Origin] = None):
+        self.owner, self.thread = owner, owner.thread if isinstance(owner, Errand) else thread()
         self.origin = origin  # of acquire()
         self.hold: Optional[Hold] = None
         self.returned: Callable[[], object] = lambda: None  # its hold, while the program has that
@@ -76,7 +75,7 @@ class User:
         self.is_paired = False  # that block's __exit__() knows this user
         self.is_statement = False  # a real `with`, not an ExitStack
         self.interruption: Optional[Interruption] = None
-        self.turn = users.begin_turn(self.owner)
+        self.turn = users.begin_turn(owner)
 
     @property
     def is_forked(self) -> bool:
@@ -95,9 +94,11 @@ class Users(_native.Finalized):
         self.has_had_rivals = self.has_had_several = False  # callers that made a request; that got a grant
         self._first_caller: Optional[Turn] = None
         self._first_holder: Optional[Turn] = None
-        self._left_at: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
-        self._helped: weakref.WeakKeyDictionary[object, Turn] = weakref.WeakKeyDictionary()
         self._finalize = functools.partial(list, map(_report_dropped, self.all))
+
+    def _by_caller(self, table: Literal["left_at", "helped"]) -> weakref.WeakKeyDictionary[object, Any]:
+        """Made on demand: most lock objects have one caller."""
+        return vars(self).setdefault(table, weakref.WeakKeyDictionary())  # type: ignore[no-any-return]
 
     def begin_turn(self, owner: object) -> Turn:
         turns = _turns.get()
@@ -162,17 +163,22 @@ class Users(_native.Finalized):
         self._remove(user)
 
     def _remove(self, user: User) -> None:
-        if user not in self.all and isinstance(user.owner, Errand):  # refused: the pool's next call may be its release
-            self._left_at[user.thread] = next(_native.numbers)
-        for users in self.all, self.unpaired:
-            with contextlib.suppress(ValueError):
-                users.remove(user)
-        self._left_at[user.owner] = next(_native.numbers)
+        was_refused = not _discard(self.all, user)
+        if self.unpaired:
+            _discard(self.unpaired, user)
+        if self.all or self.has_had_rivals:
+            left_at = self._by_caller("left_at")
+            left_at[user.owner] = next(_native.numbers)
+            if was_refused and isinstance(user.owner, Errand):  # the pool's next call may be its release
+                left_at[user.thread] = left_at[user.owner]
         if self.of(user.owner) is None:
-            _turns.set(tuple(turn for turn in _turns.get() if not turn.is_of(self, user.owner)))
+            _turns.set(tuple([turn for turn in _turns.get() if not turn.is_of(self, user.owner)]))
 
     def of(self, owner: object) -> Optional[User]:
-        return next((user for user in self.all.copy() if user.owner is owner), None)
+        for user in self.all.copy():
+            if user.owner is owner:
+                return user
+        return None
 
     def current(self) -> Optional[User]:
         """The caller, or the user for which it works: the one that started its task, else the oldest. A caller that
@@ -181,10 +187,11 @@ class Users(_native.Finalized):
         own = self.of(me)
         if own is not None:
             return own
-        turn, left_at = self._inherited_by(me), self._left_at.get(me, 0)
+        turn, left_at = self._inherited_by(me), self._by_caller("left_at")
+        since = left_at.get(me, 0)
         if turn is None and isinstance(me, Errand):
-            left_at = max(left_at, self._left_at.get(me.thread, 0))
-        others = [user for user in self.all.copy() if (hold := user.hold) is None or hold.number > left_at]
+            since = max(since, left_at.get(me.thread, 0))
+        others = [user for user in self.all.copy() if (hold := user.hold) is None or hold.number > since]
         if turn is not None:
             return next((user for user in others if not turn.has_failed and
                          (user.turn is turn or user.owner is turn.owner())), None)
@@ -199,7 +206,8 @@ class Users(_native.Finalized):
 
     def _help(self, helper: object, user: User) -> User:
         """Nothing says whether a thread of a pool has begun a new job, or continues that of an earlier holder."""
-        earlier, self._helped[helper] = self._helped.get(helper, user.turn), user.turn
+        helped = self._by_caller("helped")
+        earlier, helped[helper] = helped.get(helper, user.turn), user.turn
         if earlier is not user.turn and earlier.has_failed and (hold := user.hold) is not None:
             log.warning("a thread that worked for a failed holder of %s now sees the next holder's token: give it the "
                         "hold that `with` or acquire() returns", hold.name)
@@ -221,11 +229,20 @@ class Users(_native.Finalized):
         return ended[0] if ended else None
 
 
-def enclosing_holds(owner: object) -> List[Hold]:
+def enclosing_holds(owner: object) -> Iterator[Hold]:
     """Those of the `with` blocks that this caller is inside: they cannot end while it waits."""
-    users = (turn.users() for turn in _turns.get())
-    return [hold for each in users if each is not None and (user := each.of(owner)) is not None
-            and user.is_inside and not user.is_in_generator and (hold := user.hold) is not None]
+    for turn in _turns.get():
+        user = users.of(owner) if (users := turn.users()) else None
+        if user is not None and user.is_inside and not user.is_in_generator and (hold := user.hold) is not None:
+            yield hold
+
+
+def _discard(users: List[User], user: User) -> bool:
+    try:
+        users.remove(user)
+    except ValueError:
+        return False
+    return True
 
 
 def _report_dropped(user: User, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:

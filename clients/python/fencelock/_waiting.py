@@ -13,7 +13,7 @@ import contextlib
 import functools
 import queue
 import sys
-from typing import Any, Callable, Coroutine, Generator, List, Optional, TypeVar, cast
+from typing import Any, Callable, Coroutine, Generator, List, Optional, TypeVar
 
 from . import _schedulers
 from ._schedulers import Job
@@ -22,6 +22,7 @@ T = TypeVar("T")
 Steps = Generator["Flag", None, T]
 # Without a timer, gevent takes a wait for a deadlock. A signal that another thread receives ends no wait either.
 _WAKE_SECONDS = 1
+running_loop = asyncio._get_running_loop  # exported; get_running_loop() would raise, which is slow
 
 
 class Flag:
@@ -69,7 +70,7 @@ def run(steps: Steps[T]) -> T:
         while True:
             next(steps).wait()
     except StopIteration as end:
-        return cast(T, end.value)
+        return end.value  # type: ignore[no-any-return]
     finally:
         steps.close()
 
@@ -79,7 +80,7 @@ async def run_async(steps: Steps[T]) -> T:
         while True:
             await next(steps).wait_async()
     except StopIteration as end:
-        return cast(T, end.value)
+        return end.value  # type: ignore[no-any-return]
     finally:
         steps.close()
 
@@ -106,13 +107,9 @@ class AsyncClosable(Closable):
         await self.aclose()
 
 
-def running_loop() -> Optional[asyncio.AbstractEventLoop]:
-    return asyncio._get_running_loop()  # exported; get_running_loop() would raise, which is slow
-
-
 def may_block() -> bool:
-    """Whether a wait inside the library stops nothing but the caller."""
-    return running_loop() is None and type(_schedulers.current()) is _schedulers.Scheduler
+    """Whether a wait inside the library stops nothing but the caller, and a callback can follow it."""
+    return running_loop() is None and type(_schedulers.current()) is _schedulers.Scheduler and not sys.is_finalizing()
 
 
 def call_in_loop(loop: asyncio.AbstractEventLoop, job: Job) -> None:

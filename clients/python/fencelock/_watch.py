@@ -66,7 +66,7 @@ class _Stream(Call):
         if self._connection.is_forked:
             raise forked("the watch")
         while not self._is_closed:
-            changed, has_ended = self._changed, self.done.is_set  # first, so that no later item is missed
+            changed, has_ended = self._changed, self.is_set  # first, so that no later item is missed
             try:
                 return [self._items.popleft()]
             except IndexError:

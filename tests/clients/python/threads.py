@@ -239,6 +239,26 @@ class Lifetime(Case):
         self.client.close()
 
 
+class Cost(Case):
+    def test_a_plain_with_makes_few_python_calls(self):
+        """Release 0.2.0 made 114. The wait for a slow answer does not count."""
+        calls = self.output("""
+            import traceback
+            def note(frame, event, _):
+                if event == "call" and all(outer.f_code.co_name != "wait" for outer, _ in traceback.walk_stack(frame)):
+                    frames.add(frame)
+            frames = set()
+            client.lock(name).acquire().release()
+            sys.setprofile(note)
+            with client.lock(name):
+                pass
+            sys.setprofile(None)
+            print(*(frame.f_code.co_name for frame in frames))
+            """).split()
+        self.assertIn("__exit__", calls)
+        self.assertLessEqual(len(calls), 74, sorted(calls))
+
+
 class Decorator(Case):
     def test_the_name_comes_from_the_arguments(self):
         @self.client.locked("{kind}/{number.real}")
@@ -308,7 +328,9 @@ class Values(Case):
                  for call in (acquire, client.election, client.describe, client.history, client.watch, client.observe)]
         cases += [(acquire, "wait", [-1, math.nan, "soon", 2 ** 32, 10 ** 400]), (acquire, "shared", ["false"]),
                   (acquire, "permits", ["4", 1.5, None, -1, 2 ** 32 + 1]), (acquire, "on_lost", [1]),
-                  (fencelock.Client, "endpoints", [3362, [], [None]]), (fencelock.Client, "ttl", [None, math.inf])]
+                  (fencelock.Client, "endpoints", [3362, [], [None]]), (fencelock.Client, "ttl", [None, math.inf]),
+                  (acquire, "fast", ["false"]), (acquire, "max_hold", [None, -1]), (acquire, "newest_only", ["false"]),
+                  (fencelock.Client, "background_release", ["false"])]
         for call, field, values in cases:
             for value in values:
                 with self.subTest(call=call, value=value):
