@@ -366,22 +366,27 @@ static bool is_any_peer(const struct fl_transport *t, const struct fl_conn *c)
     return false;
 }
 
-/* Nodes that are not among our peers: this node itself, and while it has no cluster, those that
- * `fencelock init` lists. */
-static bool is_listed_node(const struct fl_transport *t, const struct fl_conn *c,
-                           const struct fl_handshake *theirs)
+static bool is_node_of(const struct fl_transport *t, const struct fl_conn *c, const char *members)
 {
     char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
-    struct fl_handshake ours = {0};
-    const char *at;
     uint64_t server;
 
-    introduce(t, theirs->role, theirs->from, &ours);
-    at = ours.instance == 0 ? theirs->members : ours.members;
-    while (fl_handshake_next_member(&at, &server, address))
+    while (fl_handshake_next_member(&members, &server, address))
         if (fl_peer_tls_is_node(t->config.tls, c, fl_server_node(server), address))
             return true;
     return false;
+}
+
+/* Nodes that are not among our peers: this node itself, and while it has no cluster, those of its
+ * --peer options and those that `fencelock init` lists. */
+static bool is_listed_node(const struct fl_transport *t, const struct fl_conn *c,
+                           const struct fl_handshake *theirs)
+{
+    struct fl_handshake ours = {0};
+
+    introduce(t, theirs->role, theirs->from, &ours);
+    return is_node_of(t, c, ours.members) ||
+           (ours.instance == 0 && is_node_of(t, c, theirs->members));
 }
 
 /* Checks whether the certificate proves the claimed identity; NULL, or what is wrong. */

@@ -77,7 +77,7 @@ cluster_tests = {
     'proxy_answers': [15],
     'revocation': [40],
     'rights': [20],
-    'secured': [10],
+    'secured': [25],
     'settings': [10],
     'several_clusters': [15],
     'slow_peer': [20],

@@ -3,8 +3,10 @@ there, on three nodes that have addresses of their own. Then somebody who should
 import os
 import random
 import re
+import shutil
 import ssl
 import tempfile
+import textwrap
 import unittest
 
 from rig import BIN, ROOT, Daemon, ask_http, environment, output, tool, wait_for
@@ -19,7 +21,7 @@ def blocks():
     return re.findall(r"^```(\w+)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
-class Secured(unittest.TestCase):
+class ThreeHosts(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.dir = cls.enterClassContext(tempfile.TemporaryDirectory())
@@ -30,6 +32,7 @@ class Secured(unittest.TestCase):
         cls.run_page(make)
         with open(os.path.join(ROOT, "packaging", "fencelockd.conf")) as file:
             example = file.read()
+        cls.daemons = {}
         for i in NODES:
             os.makedirs(os.path.join(cls.dir, f"host{i}", "etc"))
             os.makedirs(os.path.join(cls.dir, f"host{i}", "log"))
@@ -58,7 +61,8 @@ class Secured(unittest.TestCase):
     @classmethod
     def start(cls, i):
         host = os.path.join(cls.dir, f"host{i}")
-        cls.enterClassContext(Daemon("--config", f"{host}/etc/fencelockd.conf", env=cls.env, log=f"{host}/stderr"))
+        cls.daemons[i] = cls.enterClassContext(
+            Daemon("--config", f"{host}/etc/fencelockd.conf", env=cls.env, log=f"{host}/stderr"))
 
     def tool(self, *args, who=None, ca="certs/ca.crt"):
         """Exit code and what is said."""
@@ -75,6 +79,8 @@ class Secured(unittest.TestCase):
         context = ssl.create_default_context(cafile=os.path.join(self.dir, "certs", "ca.crt"))
         return ask_http(f"{self.net}1:3364", path, headers=headers, tls=context).status
 
+
+class Secured(ThreeHosts):
     def test_no_good_certificate_is_blamed(self):
         self.assertNotIn("certificate", self.init_said)
         for i in NODES:
@@ -106,6 +112,41 @@ class Secured(unittest.TestCase):
         self.assertEqual(self.get("/metrics", "ops"), 200)
         with open(os.path.join(self.dir, "host1", "log", "audit.log")) as audit:
             self.assertIn('what=TransferLeader who="reports"', audit.read())
+
+
+class WayBack(ThreeHosts):
+    """The runbook's commands, with the test in the role of systemd."""
+
+    def token(self):
+        code, said = self.tool("run", "payout/1", "--wait", "1m", "--", "printenv", "FENCELOCK_TOKEN", who="payments")
+        self.assertEqual(code, 0, said)
+        return int(said.split()[0])
+
+    def test_two_lost_disks_cost_no_rule_and_no_token(self):
+        with open(os.path.join(ROOT, "docs", "runbook.md")) as page:
+            section = page.read().split("## Restore a backup\n")[1]
+        put_away, restore, add = map(textwrap.dedent, re.findall(r"```sh\n(.*?) *```", section, re.DOTALL))
+        as_root = "systemctl() { :; }; chown() { :; }\n"
+        wait_for(lambda: self.tool("status", who="ops")[0] == 0, "the cluster")
+        before = self.token()
+        for i in 2, 3:
+            self.daemons[i].close()
+            shutil.rmtree(os.path.join(self.dir, f"host{i}", "data"))
+            self.start(i)
+        wait_for(lambda: "the majority is lost" in self.tool("status", who="ops")[1], "the verdict")
+
+        for i in NODES:
+            self.daemons[i].close()
+            self.run_page(as_root + put_away, i)
+        self.run_page(as_root + restore.replace("fencelock.flb", "/var/lib/fencelock.lost"), 1)
+        for i in NODES:
+            self.start(i)
+            self.daemons[i].await_ready()
+        self.run_page("export FENCELOCK_CA=certs/ca.crt FENCELOCK_CREDENTIAL_FILE=ops.secret\n" + add)
+
+        wait_for(lambda: "3 of 3 voters" in self.tool("status", who="ops")[1], "three voters")
+        self.assertGreater(self.token(), before)
+        self.assertEqual(self.tool("run", "payout/1", "--", "true", who="reports")[0], 77)
 
 
 if __name__ == "__main__":
