@@ -60,7 +60,7 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
     return fl_driver__fail(d, FL_E_EXISTS,
                            "an old cluster, which was replaced, is back at %.*s: stop it, and lead "
                            "the endpoints to its successor. If that is lost for good, give "
-                           "--old-cluster-stopped; nothing was changed",
+                           "--old-is-stopped; nothing was changed",
                            FL_STR_ARGS(heir->endpoints));
 }
 
