@@ -10,7 +10,7 @@ import (
 type HolderDetails struct {
 	Holder
 	Value    string
-	Slot     int    // see Lock.Slot
+	Slot     int    // see Lock.Slot; InspectSlots has those of several permits
 	Kind     string // "session" or "lease"; of a blocker: "min_hold", "lock_delay" or "reserved"
 	WaitsFor string // "reserved": the name that its set waits for
 }
@@ -33,18 +33,39 @@ func (c *Client) Inspect(ctx context.Context, name string) (*Inspection, error) 
 	return c.inspect(ctx, name, wire.Strict)
 }
 
+// InspectSlots returns each holder and blocker of a name with the slots of all its permits (see Take).
+func (c *Client) InspectSlots(ctx context.Context, name string) (map[HolderDetails][]int, error) {
+	found, err := c.askAbout(ctx, name, wire.Strict)
+	if err != nil {
+		return nil, err
+	}
+	slots := map[HolderDetails][]int{}
+	for _, h := range found.Holders {
+		slots[newHolder(h)] = slotsOf(wire.Part{Limit: found.Limit, Slot: h.Slot, Slots: h.Slots})
+	}
+	for _, b := range found.Blocks {
+		slots[newBlocker(b)] = slotsOf(wire.Part{Limit: found.Limit, Slot: b.Slot, Slots: b.Slots})
+	}
+	return slots, nil
+}
+
 // InspectNames is Names with values and kinds.
 func (c *Client) InspectNames(ctx context.Context, prefix string) ([]NameDetails, error) {
 	return c.inspectNames(ctx, prefix, wire.Strict)
 }
 
-func (c *Client) inspect(ctx context.Context, name string, tier wire.Tier) (*Inspection, error) {
+func (c *Client) askAbout(ctx context.Context, name string, tier wire.Tier) (*wire.DescribeResponse, error) {
 	if err := c.check(ctx); err != nil {
 		return nil, err
 	}
 	found, err := c.backend.Describe(ctx, wire.DescribeRequest{Name: name, Tier: tier})
+	return found, callError(err)
+}
+
+func (c *Client) inspect(ctx context.Context, name string, tier wire.Tier) (*Inspection, error) {
+	found, err := c.askAbout(ctx, name, tier)
 	if err != nil {
-		return nil, callError(err)
+		return nil, err
 	}
 	d := &Inspection{Description: Description{
 		WaiterCount: int(found.WaiterCount), Limit: int(found.Limit), LockDelayLeft: found.LockDelayLeft}}

@@ -130,6 +130,8 @@ export interface Holder {
   value?: string;
   /** Of a counted lock. */
   slot?: number;
+  /** Only from describe(): one for each permit; `slot` is the first. */
+  slots?: readonly number[];
   kind?: HoldKind;
   /** "reserved": the name for which its set waits. */
   waitsFor?: string;

@@ -25,11 +25,11 @@ function readNumbers(pointer, length) {
 }
 
 /** @param {Function} itemAt takes `owner` and an index, and returns null after the last item
- * @param {bigint} owner @param {TypeObject} type */
-function readEach(itemAt, owner, type) {
-  const items = [];
-  for (let pointer; (pointer = itemAt(owner, items.length));) items.push(read(pointer, type));
-  return items;
+ * @param {bigint} owner @returns {bigint[]} */
+function pointersOf(itemAt, owner) {
+  const pointers = [];
+  for (let pointer; (pointer = itemAt(owner, pointers.length));) pointers.push(pointer);
+  return pointers;
 }
 
 /**
@@ -72,4 +72,4 @@ function withStructures(call, parameters) {
   };
 }
 
-module.exports = { read, readArray, readEach, readNumbers, withStructures };
+module.exports = { read, readArray, pointersOf, readNumbers, withStructures };

@@ -102,6 +102,7 @@ const FUNCTIONS = {
   fl_idempotency_key: ["int", ["str", "str", "void *", "size_t"]],
   fl_describe_async: ["int", ["void *", "str", "int", "uint32_t", ...DONE, ERROR]],
   fl_description_blocker: ["void *", ["void *", "size_t"]],
+  fl_description_slots: ["bool", ["void *", "void *", "size_t", RESULT, RESULT]],
   fl_list_names_async: ["int", ["void *", "str", "int", "str", "uint32_t", ...DONE, ERROR]],
   fl_history_async: ["int", ["void *", "str", "uint64_t", "uint32_t", ...DONE, ERROR]],
   fl_watch_async: ["int", ["void *", "str", "bool", "void *", ...DONE, ERROR]],
@@ -126,7 +127,7 @@ function allocate(type) {
   return block;
 }
 
-/** Room for the last arguments of most functions: `ret_...` and `error`. */
-const memory = { result: allocate("void *"), error: allocate(ErrorInfo) };
+/** Room for the last arguments of most functions: `ret_...` and `error`. A result has eight bytes. */
+const memory = { result: allocate("uint64_t"), error: allocate(ErrorInfo) };
 
 module.exports = { koffi, lib, structs, memory };

@@ -4,8 +4,8 @@
 const {
   FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
 } = require("./errors");
-const { read, readArray, readEach, readNumbers } = require("./marshal");
-const { lib, structs } = require("./native");
+const { read, readArray, pointersOf, readNumbers } = require("./marshal");
+const { lib, memory, structs } = require("./native");
 
 const MODES = /** @type {api.Mode[]} */ (["", "exclusive", "shared", "counted"]);
 /** @type {api.WatchEvent["kind"][]} */
@@ -36,9 +36,20 @@ function holderFrom(holder) {
   };
 }
 
+/** @param {bigint} description @param {bigint} pointer @returns {api.Holder} */
+function describedHolder(description, pointer) {
+  const slots = [];
+  for (let i = 0; lib.fl_description_slots(description, pointer, i, memory.result, memory.result + 4n); i++) {
+    const [first, last] = readNumbers(memory.result, 2);
+    for (let slot = first; slot <= last; slot++) slots.push(slot);
+  }
+  return { ...holderFrom(read(pointer, structs.fl_holder)), ...(slots.length > 0 && { slots }) };
+}
+
 /** @param {bigint} lock @returns {api.Member[]} */
 function membersOf(lock) {
-  return readEach(lib.fl_lock_member, lock, structs.fl_set_member).map(({ name, mode, limit, slot, take, slots }) => ({
+  const members = pointersOf(lib.fl_lock_member, lock).map((member) => read(member, structs.fl_set_member));
+  return members.map(({ name, mode, limit, slot, take, slots }) => ({
     name, mode: MODES[mode], permits: limit, slot: slotFrom(slot),
     ...(slot >= 0 && { slots: readNumbers(slots, take) }),
   }));
@@ -78,8 +89,9 @@ function eventAt(pointer) {
 /** @param {bigint} pointer @returns {api.Description} */
 function descriptionAt(pointer) {
   const found = read(pointer, structs.fl_description);
-  const holders = readArray(found.holders, structs.fl_holder, found.n_holders).map(holderFrom);
-  const blockers = readEach(lib.fl_description_blocker, pointer, structs.fl_holder).map(holderFrom);
+  const holders = Array.from({ length: found.n_holders },
+    (_, i) => describedHolder(pointer, found.holders + BigInt(i * structs.fl_holder.size)));
+  const blockers = pointersOf(lib.fl_description_blocker, pointer).map((blocker) => describedHolder(pointer, blocker));
   const waiters = readArray(found.waiters, structs.fl_waiter, found.n_waiters).map((waiter) => (
     { client: waiter.client, waitingFor: waiter.waiting_for_ms, mode: MODES[waiter.mode] }));
   return {

@@ -136,6 +136,7 @@ _FUNCTIONS = {
     "fl_idempotency_key": (c_int, [c_char_p, c_char_p, c_char_p, c_size_t]),
     "fl_describe_async": (c_int, [_HANDLE, c_char_p, c_int, c_uint32, *_DONE, _ERROR]),
     "fl_description_blocker": (POINTER(Holder), [_HANDLE, c_size_t]),
+    "fl_description_slots": (c_bool, [_HANDLE, POINTER(Holder), c_size_t, POINTER(c_int), POINTER(c_int)]),
     "fl_hold_kind_name": (c_char_p, [c_int]),
     "fl_description_free": (None, [_HANDLE]),
     "fl_list_names_async": (c_int, [_HANDLE, c_char_p, c_int, c_char_p, c_uint32, *_DONE, _ERROR]),

@@ -4,7 +4,7 @@ from __future__ import annotations
 import itertools
 from ctypes import POINTER, byref, c_int
 from dataclasses import dataclass, field
-from typing import Any, List, Optional, Tuple
+from typing import Any, Iterator, List, Optional, Tuple
 
 from . import _native
 from ._native import lib
@@ -38,12 +38,13 @@ class Holder:
     slot: Optional[int] = None  # of a counted lock
     kind: str = "session"  # or "lease"; of a blocker: "reserved", "min_hold" or "lock_delay"
     waits_for: str = ""  # "reserved": the name for which its set waits
+    slots: Tuple[int, ...] = field(default=(), compare=False, repr=False)  # only from describe(): one for each permit
 
     @staticmethod
-    def _from(h: _native.Holder) -> Holder:
+    def _from(h: _native.Holder, description: Optional[int] = None) -> Holder:
         return Holder(decode(h.client), h.token or h.fast_token.value, h.held_for_ms / 1000, h.lease_left_ms / 1000,
                       MODES[h.mode], decode(h.value), slot_from(h.slot), decode(lib.fl_hold_kind_name(h.kind)),
-                      decode(h.waits_for))
+                      decode(h.waits_for), tuple(_described_slots(description, h)))
 
 
 @dataclass(frozen=True)
@@ -160,6 +161,12 @@ def slots_of(lock: _native.Handle) -> Tuple[int, ...]:
     return tuple(slots[:n_slots])
 
 
+def _described_slots(description: Optional[int], holder: _native.Holder) -> Iterator[int]:
+    index, first, last = itertools.count(), c_int(), c_int()
+    while lib.fl_description_slots(description, holder, next(index), first, last):
+        yield from range(first.value, last.value + 1)
+
+
 def leader_from(leader: _native.Leader) -> Leader:
     return Leader(decode(leader.client), leader.token, decode(leader.value))
 
@@ -177,10 +184,10 @@ def event_from(e: _native.WatchEvent) -> Event:
 
 def description_at(address: int) -> Description:
     d = _native.Description.from_address(address)
+    holders = [Holder._from(d.holders[i], address) for i in range(d.n_holders)]
+    blockers = [Holder._from(h, address) for h in _items(lib.fl_description_blocker, address)]
     waiters = [Waiter(decode(w.client), w.waiting_for_ms / 1000, MODES[w.mode]) for w in d.waiters[:d.n_waiters]]
-    return Description([Holder._from(h) for h in d.holders[:d.n_holders]], waiters, d.waiter_count, d.limit,
-                       d.lock_delay_left_ms / 1000,
-                       [Holder._from(h) for h in _items(lib.fl_description_blocker, address)])
+    return Description(holders, waiters, d.waiter_count, d.limit, d.lock_delay_left_ms / 1000, blockers)
 
 
 def listing_at(address: int) -> Tuple[List[NameInfo], Optional[bytes]]:

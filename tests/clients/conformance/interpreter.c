@@ -349,14 +349,34 @@ static int do_key(struct command *c)
 
 /* ---- Queries ---- */
 
-static void say_holder(const struct command *c, const char *event, const struct fl_holder *h)
+static char *described_slots(const struct fl_description *d, const struct fl_holder *h)
 {
+    int32_t *numbers = calloc(h->take + 1, sizeof *numbers), slot, last;
+    size_t n = 0;
+    char *text;
+
+    if (numbers == NULL)
+        abort();
+    for (size_t i = 0; fl_description_slots(d, h, i, &slot, &last); i++)
+        while (slot <= last && n <= h->take)
+            numbers[n++] = slot++;
+    text = spaced(numbers, n);
+    free(numbers);
+    return text;
+}
+
+static void say_holder(const struct command *c, const char *event, const struct fl_description *d,
+                       const struct fl_holder *h)
+{
+    char *slots = described_slots(d, h);
+
     say(c,
         "%s\tclient=%s\ttoken=" U64 "\tmode=%s\theld_for=" U64 "\tlease_left=" U64
-        "\tvalue=%s\tslot=%d\tkind=%s\twaits_for=%s",
+        "\tvalue=%s\tslot=%d\tslots=%s\tkind=%s\twaits_for=%s",
         event, h->client, either(h->token, h->fast_token), modes[h->mode], h->held_for_ms,
-        h->lease_left_ms, or_empty(h->value), h->slot, fl_hold_kind_name(h->kind),
+        h->lease_left_ms, or_empty(h->value), h->slot, slots, fl_hold_kind_name(h->kind),
         or_empty(h->waits_for));
+    free(slots);
 }
 
 static void on_described(void *ctx, int code, void *result, const struct fl_error_info *e)
@@ -366,9 +386,9 @@ static void on_described(void *ctx, int code, void *result, const struct fl_erro
     if (failed(ctx, code, e))
         return;
     for (const struct fl_holder *h = d->holders; h < d->holders + d->n_holders; h++)
-        say_holder(ctx, "holder", h);
+        say_holder(ctx, "holder", d, h);
     for (size_t i = 0; fl_description_blocker(d, i) != NULL; i++)
-        say_holder(ctx, "blocker", fl_description_blocker(d, i));
+        say_holder(ctx, "blocker", d, fl_description_blocker(d, i));
     for (const struct fl_waiter *w = d->waiters; w < d->waiters + d->n_waiters; w++)
         say(ctx, "waiter\tclient=%s\tmode=%s\twaiting_for=" U64, w->client, modes[w->mode],
             w->waiting_for_ms);

@@ -317,6 +317,21 @@ def several_permits_are_granted_all_or_none_in_the_order_of_arrival(s):
 
 
 @scenario
+def a_description_has_all_slots_of_holders_and_blockers(s):
+    client = s.client()
+    first, _ = s.acquire(client, permits=8, take=2).ok(), s.acquire(client, permits=8).ok()
+    first("release").ok()
+    s.acquire(client, permits=8, take=3, lease=HOUR).ok()
+    blockers = [s.acquire(client, permits=8, take=2, min_hold=DAY).ok() for _ in range(2)]
+    found = client("describe", name=s.name).ok()
+    assert [holder["slots"] for holder in found.received("holder")] == ["2", "0 1 3", "4 5", "6 7"]
+    for lock in blockers:
+        lock("release").ok()
+    found = client("describe", name=s.name).ok()
+    assert [blocker["slots"] for blocker in found.received("blocker")] == ["4 5", "6 7"]
+
+
+@scenario
 def a_lease_can_take_the_whole_pool(s):
     client, slots = s.client(), " ".join(map(str, range(5000)))
     lease_id = s.acquire(client, permits=5000, take=5000, lease=HOUR).ok(slots=slots).result["lease_id"]

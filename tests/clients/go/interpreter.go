@@ -209,10 +209,20 @@ func (c *command) describe(client *fencelock.Client) (fields, error) {
 	if err != nil {
 		return nil, err
 	}
+	byFirstSlot := map[int][]int{}
+	if d.Limit != 0 {
+		found, err := client.InspectSlots(context.Background(), c.text["name"])
+		if err != nil {
+			return nil, err
+		}
+		for h, slots := range found {
+			byFirstSlot[h.Slot] = slots
+		}
+	}
 	for i, h := range append(d.Holders, d.Blockers...) {
 		c.say(choose(i < len(d.Holders), "holder", "blocker"), fields{"client": h.Client, "token": h.Token, "mode": h.Mode,
 			"held_for": h.HeldFor, "lease_left": h.LeaseLeft, "value": h.Value, "slot": h.Slot, "kind": h.Kind,
-			"waits_for": h.WaitsFor})
+			"waits_for": h.WaitsFor, "slots": spaced(byFirstSlot[h.Slot])})
 	}
 	for _, w := range d.Waiters {
 		c.say("waiter", fields{"client": w.Client, "mode": w.Mode, "waiting_for": w.WaitingFor})

@@ -7,6 +7,7 @@ import java.io.PrintStream;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
@@ -155,8 +156,13 @@ public class Interpreter extends Thread {
             sayEach("holder", found.holders());
         } else {
             Inspection details = client.inspect(name);
-            sayEach("holder", details.holders());
-            sayEach("blocker", details.blockers());
+            var byFirstSlot = new HashMap<Integer, String>();
+            if (details.permits() != 0)
+                client.inspectSlots(name).forEach((each, slots) -> byFirstSlot.put(each.slot(), spaced(slots)));
+            for (HolderDetails each : details.holders())
+                sayRecord("holder", each, "slots", byFirstSlot.get(each.slot()));
+            for (HolderDetails each : details.blockers())
+                sayRecord("blocker", each, "slots", byFirstSlot.get(each.slot()));
         }
         sayEach("waiter", found.waiters());
         answer("waiter_count", found.waiterCount(), "limit", found.permits(), "lock_delay_left", found.lockDelayLeft());
@@ -240,8 +246,8 @@ public class Interpreter extends Thread {
             sayRecord(word, record);
     }
 
-    void sayRecord(String word, Record record) throws ReflectiveOperationException {
-        var fields = new ArrayList<Object>();
+    void sayRecord(String word, Record record, Object... more) throws ReflectiveOperationException {
+        var fields = new ArrayList<Object>(Arrays.asList(more));
         for (var component : record.getClass().getRecordComponents()) {
             fields.add(component.getName().replaceAll("[A-Z]", "_$0").toLowerCase(Locale.ROOT));
             fields.add(component.getAccessor().invoke(record));

@@ -38,6 +38,8 @@ def spaced(numbers):
 def encode(value):
     if value is None:
         return -1
+    if isinstance(value, tuple):
+        return spaced(value)
     return round(value * 1000) if isinstance(value, float) else int(value) if isinstance(value, bool) else value
 
 

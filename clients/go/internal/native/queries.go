@@ -26,17 +26,30 @@ func (c *client) Describe(ctx context.Context, r wire.DescribeRequest) (*wire.De
 	defer C.fl_description_free(found)
 	d := &wire.DescribeResponse{WaiterCount: uint32(found.waiter_count), Limit: uint32(found.limit),
 		LockDelayLeft: duration(C.lock_delay_left_ms(found))}
-	for _, h := range unsafe.Slice(found.holders, found.n_holders) {
-		d.Holders = append(d.Holders, newHolder(&h))
+	holders := unsafe.Slice(found.holders, found.n_holders)
+	for i := range holders {
+		holder := newHolder(&holders[i])
+		holder.Slots = describedRanges(found, &holders[i])
+		d.Holders = append(d.Holders, holder)
 	}
 	for _, w := range unsafe.Slice(found.waiters, found.n_waiters) {
 		d.Waiters = append(d.Waiters, wire.Waiter{Client: C.GoString(&w.client[0]), WaitingFor: duration(w.waiting_for_ms),
 			Mode: wire.Mode(w.mode)})
 	}
 	for i := C.size_t(0); C.fl_description_blocker(found, i) != nil; i++ {
-		d.Blocks = append(d.Blocks, newBlock(C.fl_description_blocker(found, i)))
+		block := newBlock(C.fl_description_blocker(found, i))
+		block.Slots = describedRanges(found, C.fl_description_blocker(found, i))
+		d.Blocks = append(d.Blocks, block)
 	}
 	return d, nil
+}
+
+func describedRanges(d *C.struct_fl_description, h *C.struct_fl_holder) (ranges []wire.SlotRange) {
+	var first, last C.int32_t
+	for C.fl_description_slots(d, h, C.size_t(len(ranges)), &first, &last) {
+		ranges = append(ranges, wire.SlotRange{First: uint32(first), Last: uint32(last)})
+	}
+	return ranges
 }
 
 func (c *client) List(ctx context.Context, r wire.ListRequest) (items []wire.ListItem, _ error) {

@@ -117,6 +117,7 @@ type Block struct {
 	Left     time.Duration `pb:"5"`
 	Slot     *uint32       `pb:"6"`
 	WaitsFor string        `pb:"7"`
+	Slots    []SlotRange   `pb:"9"`
 }
 
 // ExtendLease without a time only asks what is left.

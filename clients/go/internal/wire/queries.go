@@ -13,6 +13,7 @@ type Holder struct {
 	Value     string        `pb:"8"`
 	Slot      *uint32       `pb:"9"`
 	IsLease   bool          `pb:"10"`
+	Slots     []SlotRange   `pb:"12"`
 }
 
 // Waiter waits for a lock.

@@ -211,6 +211,11 @@ public final class Client implements AutoCloseable {
         return inspect(name, Tier.STRICT);
     }
 
+    /** Each holder and blocker of a name, with the slots of all its permits ({@link LockOptions#take}). */
+    public Map<HolderDetails, List<Integer>> inspectSlots(String name) {
+        return describe(name, Tier.STRICT, Inspection::slotsOf);
+    }
+
     /** {@link #names} with values and kinds. */
     public Stream<NameDetails> inspectNames(String prefix) {
         return inspectNames(prefix, Tier.STRICT);
@@ -312,7 +317,11 @@ public final class Client implements AutoCloseable {
     }
 
     private Inspection inspect(String name, Tier tier) {
-        return query(NativeDescription.class, C::fl_description_free, Inspection::of,
+        return describe(name, tier, Inspection::of);
+    }
+
+    private <T> T describe(String name, Tier tier, Function<NativeDescription, T> read) {
+        return query(NativeDescription.class, C::fl_description_free, read,
             (client, n, error) -> C.fl_describe_async(client, text(name, "name"), tier.ordinal(), 100, Call.DONE, n, error));
     }
 

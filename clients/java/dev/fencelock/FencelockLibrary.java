@@ -332,6 +332,8 @@ interface FencelockLibrary extends Library {
 
     Pointer fl_description_blocker(Pointer description, long index);
 
+    byte fl_description_slots(Pointer description, Pointer holder, long index, int[] first, int[] last);
+
     void fl_description_free(Pointer description);
 
     int fl_list_names_async(Pointer client, String prefix, int tier, String page, int pageSize, OnDone done, long ctx,

@@ -12,7 +12,7 @@ import java.util.Objects;
  *
  * @param client    its name, as the client chose it
  * @param leaseLeft until its session expires without a heartbeat, or its lease or delay ends; zero: unknown
- * @param slot      of a counted lock; else {@link Lock#NO_SLOT}
+ * @param slot      of a counted lock; else {@link Lock#NO_SLOT}. {@link Client#inspectSlots} has those of several permits
  * @param waitsFor  RESERVED: the name for which its set waits
  */
 public record HolderDetails(String client, long token, Duration heldFor, Duration leaseLeft, Mode mode, String value,

@@ -10,7 +10,13 @@ import dev.fencelock.FencelockLibrary.NativeDescription;
 import dev.fencelock.FencelockLibrary.NativeHolder;
 import dev.fencelock.FencelockLibrary.NativeWaiter;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * A {@link Description} with details.
@@ -29,10 +35,32 @@ public record Inspection(List<HolderDetails> holders, List<Waiter> waiters, int 
 
     static Inspection of(NativeDescription d) {
         return new Inspection(
-            copy(NativeHolder.class, d.holders, d.n_holders).stream().map(HolderDetails::of).toList(),
+            holdersOf(d).map(HolderDetails::of).toList(),
             copy(NativeWaiter.class, d.waiters, d.n_waiters).stream()
                 .map(w -> new Waiter(text(w.client), Duration.ofMillis(w.waiting_for_ms), Mode.of(w.mode))).toList(),
             d.waiter_count, d.limit, Duration.ofMillis(d.lock_delay_left_ms),
-            copyEach(NativeHolder.class, i -> C.fl_description_blocker(d.getPointer(), i)).map(HolderDetails::of).toList());
+            blockersOf(d).map(HolderDetails::of).toList());
+    }
+
+    static Map<HolderDetails, List<Integer>> slotsOf(NativeDescription d) {
+        var found = new LinkedHashMap<HolderDetails, List<Integer>>();
+        Stream.concat(holdersOf(d), blockersOf(d)).forEach(each -> found.put(HolderDetails.of(each), slotsOf(d, each)));
+        return Collections.unmodifiableMap(found);
+    }
+
+    private static List<Integer> slotsOf(NativeDescription d, NativeHolder holder) {
+        var slots = new ArrayList<Integer>();
+        int[] first = {0}, last = {0};
+        for (long i = 0; C.fl_description_slots(d.getPointer(), holder.getPointer(), i, first, last) != 0; i++)
+            IntStream.rangeClosed(first[0], last[0]).forEach(slots::add);
+        return List.copyOf(slots);
+    }
+
+    private static Stream<NativeHolder> holdersOf(NativeDescription d) {
+        return copy(NativeHolder.class, d.holders, d.n_holders).stream();
+    }
+
+    private static Stream<NativeHolder> blockersOf(NativeDescription d) {
+        return copyEach(NativeHolder.class, i -> C.fl_description_blocker(d.getPointer(), i));
     }
 }
