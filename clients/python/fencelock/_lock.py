@@ -11,12 +11,14 @@ from typing import TYPE_CHECKING, Optional, Tuple, TypeVar
 
 from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
-from ._block import Interruption, Origin, pair, paired, reentry
+from ._block import pair, paired
 from ._decorator import F, decorate, refuse_template
 from ._errors import CONFLICT, Error, LockLost, LostAfterCommit
 from ._hold import Hold
+from ._interruption import Interruption
 from ._listeners import Listener, log
 from ._native import lib
+from ._origin import Origin, reentry
 from ._signatures import blocking
 from ._users import Errand, User, Users, caller, enclosing_holds, thread
 from ._values import MODES, LostCause, Member, decode, members_of, slots_of

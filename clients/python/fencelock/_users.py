@@ -15,10 +15,11 @@ from contextvars import ContextVar
 from typing import Any, Callable, Iterator, List, Literal, Optional, Tuple
 
 from . import _native
-from ._block import Interruption, Origin
 from ._errors import Error, LockLost, LostAfterCommit
 from ._hold import Hold
+from ._interruption import Interruption
 from ._listeners import log
+from ._origin import Origin
 from ._schedulers import green_thread
 from ._values import LostCause
 from ._waiting import Steps, T, run, run_async, running_loop

@@ -1,0 +1,80 @@
+"""Stops a task whose lock is lost."""
+from __future__ import annotations
+
+import asyncio
+import gc
+import inspect
+from types import FrameType
+from typing import Any, Optional
+
+from ._listeners import log
+from ._origin import WRAPPERS
+from ._waiting import call_in_loop
+
+_POLL_SECONDS = 0.02  # nothing reports that a generator continues
+
+
+class Interruption:
+    """Cancels the body of `async with` when its lock is lost.
+
+    While an asynchronous generator rests at `yield`, its reader runs outside the `async with`. A cancellation there
+    would never become LockLost. So a generator is cancelled only while it awaits something."""
+
+    def __init__(self, name: str, entering: Optional[FrameType]):
+        self._name, self._loop, self._task = name, asyncio.get_running_loop(), asyncio.current_task()
+        self._generator = _generator_of_body(entering)
+        self._cancelled: Optional[asyncio.Task[Any]] = None
+        self._earlier_cancels = getattr(self._task, "cancelling", int)()  # its clean-up can take a lock, too
+        self._has_ended = False
+
+    def request(self) -> None:
+        """From any thread."""
+        call_in_loop(self._loop, self._cancel)
+
+    def end(self) -> bool:
+        """Takes our cancellation back. Returns whether it was the only one; tasks count them since Python 3.11."""
+        self._has_ended = True
+        if self._cancelled is None:
+            return False
+        return bool(getattr(self._cancelled, "uncancel", int)() <= self._earlier_cancels)
+
+    def _cancel(self, is_first: bool = True) -> None:
+        if self._has_ended or self._cancelled is not None:
+            return
+        task = self._task
+        if self._generator:
+            task = next((task for task in asyncio.all_tasks() if _awaits_in(task, self._generator)), None)
+        if task is not None:
+            self._cancelled = task
+            task.cancel()
+            return
+        if is_first:
+            log.warning("the lock on %s was lost while its generator was suspended", self._name)
+        self._loop.call_later(_POLL_SECONDS, self._cancel, False)
+
+
+def _generator_of_body(frame: Optional[FrameType]) -> int:
+    """The ID of the frame that has the body, if it is a generator's; else 0. Looks through context managers that wrap
+    the lock: they receive the exceptions of their bodies."""
+    while frame is not None:
+        if frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR:
+            if frame.f_back is None or frame.f_back.f_code.co_name not in WRAPPERS:
+                return id(frame)
+        elif frame.f_code.co_name not in WRAPPERS:
+            break
+        frame = frame.f_back
+    return 0
+
+
+def _awaits_in(task: asyncio.Task[Any], generator: int) -> bool:
+    awaited: Any = task.get_coro()
+    while awaited is not None:
+        if inspect.iscoroutine(awaited):
+            awaited = awaited.cr_await
+        elif not inspect.isasyncgen(awaited):  # the result of __anext__() has no attribute for its generator
+            awaited = next(filter(inspect.isasyncgen, gc.get_referents(awaited)), None)
+        elif id(awaited.ag_frame) == generator:
+            return True
+        else:
+            awaited = awaited.ag_await
+    return False

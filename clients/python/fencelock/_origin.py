@@ -1,0 +1,56 @@
+"""Whether `with` may take over a hold of acquire(). Stack frames can refuse that, but never choose a hold."""
+from __future__ import annotations
+
+import inspect
+import warnings
+from types import CodeType, FrameType
+from typing import Any, Iterator, Optional, Tuple
+
+WRAPPERS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
+
+
+class Origin:
+    """The calls that ran during acquire(). Refers to no frame, which would keep its variables alive.
+
+    Only they tell `with lock.acquire():` from a `with` that would release the lock under the caller of acquire()."""
+
+    def __init__(self, acquiring: FrameType):
+        self._calls, self._position = list(map(_call_of, _stack(acquiring))), acquiring.f_lasti
+
+    def check_takeover(self, lock: Any, entering: FrameType, is_same_task: bool, is_hold: bool) -> None:
+        """These calls may end the hold by entering it, and so may a function that was handed it."""
+        while entering.f_code.co_name in WRAPPERS and entering.f_back and _call_of(entering) not in self._calls:
+            entering = entering.f_back
+        is_beside = _call_of(entering) in self._calls
+        if is_beside and is_hold:
+            return
+        # At the same position, it is another call that got the same address, such as the next job of a pool.
+        is_nested = any(_call_of(frame) == self._calls[0] and frame.f_lasti != self._position
+                        for frame in _stack(entering))
+        if (not is_hold or is_nested and is_same_task) and not is_beside and not _is_argument(lock, entering):
+            raise reentry(lock.name)
+        warnings.warn_explicit(
+            f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and releases it "
+            "at its end: if that is intended, call release() on the hold instead",
+            RuntimeWarning, entering.f_code.co_filename, entering.f_lineno,
+            registry=entering.f_globals.setdefault("__warningregistry__", {}))
+
+
+def reentry(name: str) -> RuntimeError:
+    return RuntimeError(f"{name} is already acquired by this object, in this thread or task: a lock is not reentrant. "
+                        "Release it first, or give each job a lock object of its own")
+
+
+def _stack(frame: Optional[FrameType]) -> Iterator[FrameType]:
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def _call_of(frame: FrameType) -> Tuple[int, CodeType]:
+    return id(frame), frame.f_code
+
+
+def _is_argument(value: object, frame: FrameType) -> bool:
+    found = inspect.getargvalues(frame)
+    return any(found.locals.get(name) is value for name in found.args)
