@@ -2,11 +2,11 @@
 from __future__ import annotations
 
 import inspect
-import threading
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Awaitable, Callable, Coroutine, Iterator, List, Optional, Protocol, Sequence, Tuple, Union
 
+from ._alarms import alarm
 from ._arguments import Seconds, wait_milliseconds
 from ._errors import Commit, Error, InvalidArgument, LockLost
 from ._fence_stores import MYSQL, MYSQL_JOIN, POSTGRESQL, SQLITE, Store, store_named
@@ -252,7 +252,8 @@ class Fence:
 
     async def _send(self, store: Store, execute: Execute, claims: List[Claim], template: str = "") -> None:
         wait_ms = self._wait_ms
-        if wait_ms is None:  # an application's transaction can wait for a lock, and that circle is invisible
+        # An application's transaction can wait for a lock. Neither the database nor the cluster detects that deadlock.
+        if wait_ms is None:
             wait_ms = self._patience_ms if self.is_joined else WAIT_FOREVER
         if store is SQLITE:  # a transaction that has read does not wait for the write lock
             claims = sorted(claims, key=lambda own: own.is_shared)
@@ -262,7 +263,9 @@ class Fence:
                 await _send_claim(store, execute, own, template, blocked)
 
         if wait_ms == WAIT_FOREVER:
-            with _logging_after(self._patience_ms / 1000, claims):
+            seconds, resources = self._patience_ms / 1000, ", ".join(own.resource for own in claims)
+            with alarm(seconds, lambda: log.warning("the claim of %s has waited for %g s, and continues: %s",
+                                                    resources, seconds, _BLOCKER)):
                 return await send_all(blocked=())
         if store is SQLITE:
             return await send_all(store.blocked)
@@ -305,16 +308,3 @@ async def _is_in_sqlite_transaction(execute: Execute) -> bool:
     with suppress(Exception):  # a pool can use another connection
         await execute("ROLLBACK")
     return False
-
-
-@contextmanager
-def _logging_after(seconds: float, claims: List[Claim]) -> Iterator[None]:
-    timer = threading.Timer(seconds, log.warning, ("the claim of %s has waited for %g s, and continues: %s",
-                                                   ", ".join(own.resource for own in claims), seconds, _BLOCKER))
-    timer.daemon = True
-    with suppress(RuntimeError):  # no thread starts while the interpreter ends
-        timer.start()
-    try:
-        yield
-    finally:
-        timer.cancel()

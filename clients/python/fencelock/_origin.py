@@ -4,7 +4,7 @@ from __future__ import annotations
 import inspect
 import warnings
 from types import CodeType, FrameType
-from typing import Any, Iterator, Optional, Tuple
+from typing import Any, List, Optional, Tuple
 
 WRAPPERS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
 
@@ -15,7 +15,8 @@ class Origin:
     Only they tell `with lock.acquire():` from a `with` that would release the lock under the caller of acquire()."""
 
     def __init__(self, acquiring: FrameType):
-        self._calls, self._position = list(map(_call_of, _stack(acquiring))), acquiring.f_lasti
+        self._calls = [(id(frame), frame.f_code) for frame in _stack(acquiring)]
+        self._position = acquiring.f_lasti
 
     def check_takeover(self, lock: Any, entering: FrameType, is_same_task: bool, is_hold: bool) -> None:
         """These calls may end the hold by entering it, and so may a function that was handed it."""
@@ -41,10 +42,12 @@ def reentry(name: str) -> RuntimeError:
                         "Release it first, or give each job a lock object of its own")
 
 
-def _stack(frame: Optional[FrameType]) -> Iterator[FrameType]:
+def _stack(frame: Optional[FrameType]) -> List[FrameType]:
+    frames = []
     while frame is not None:
-        yield frame
+        frames.append(frame)
         frame = frame.f_back
+    return frames
 
 
 def _call_of(frame: FrameType) -> Tuple[int, CodeType]:

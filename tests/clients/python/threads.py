@@ -258,6 +258,18 @@ class Cost(Case):
         self.assertIn("__exit__", calls)
         self.assertLessEqual(len(calls), 74, sorted(calls))
 
+    def test_fenced_transactions_share_one_timer(self):
+        self.assertEqual(self.output("""
+            import sqlite3, unittest.mock
+            database = sqlite3.connect(":memory:")
+            database.executescript(fencelock.kit("sqlite"))
+            with unittest.mock.patch("threading.Timer") as timer, client.lock(name) as lock:
+                for _ in range(3):
+                    with fencelock.fenced(database, lock):
+                        pass
+            print(timer.call_count)
+            """), "1")
+
 
 class Decorator(Case):
     def test_the_name_comes_from_the_arguments(self):
