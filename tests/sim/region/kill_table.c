@@ -103,6 +103,7 @@ static const struct elsewhere {
     ELSEWHERE(MEMBER_FORGETS_DISK_STATES, "sim/region/museum",
               "no disk is restored from a copy by chance"),
     ELSEWHERE(MEMBER_REPLACES_AGAIN, "sim/region/museum", "affects fairness, not safety"),
+    ELSEWHERE(MEMBER_READY_WHEN_CUT_OFF, "sim/region/museum", "nobody asks for readiness here"),
     ELSEWHERE(MEMBER_KEEPS_WRONG_STATE, "sim/region/museum", "no bit of a memory changes here"),
     /* That test cuts the power between any two steps of the store; here this happens only by
      * chance. */
