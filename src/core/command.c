@@ -144,7 +144,8 @@ static bool has_session(enum fl_command_type type)
 {
     return type < FL_CMD_FORCE_RELEASE || type == FL_CMD_EXTEND_LEASE ||
            type == FL_CMD_RELEASE_LEASE || type == FL_CMD_DETACH || type == FL_CMD_MARK_SESSION ||
-           type == FL_CMD_UNMARK_SESSION || type == FL_CMD_WITHDRAW_LEASE;
+           type == FL_CMD_UNMARK_SESSION || type == FL_CMD_WITHDRAW_LEASE ||
+           type == FL_CMD_SET_CALLER;
 }
 
 const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
@@ -183,6 +184,8 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
         return lease_fault(c, ret_why);
     case FL_CMD_SET_REDIS:
         return text_fault("redis", c->redis, FL_REDIS_SETTING_MAX, ret_why);
+    case FL_CMD_SET_CALLER:
+        return text_fault("owner", c->owner, FL_IDENTITY_MAX, ret_why);
     case FL_CMD_MARK_SESSION:
     case FL_CMD_UNMARK_SESSION:
     case FL_CMD_CLOSE_SESSION:
@@ -312,6 +315,9 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
     case FL_CMD_SET_REDIS:
         fl_codec_varint(codec, &c->serial);
         fl_codec_str(codec, &c->redis, FL_REDIS_SETTING_MAX);
+        break;
+    case FL_CMD_SET_CALLER:
+        fl_codec_str(codec, &c->owner, FL_IDENTITY_MAX);
         break;
     }
 }

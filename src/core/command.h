@@ -37,8 +37,9 @@ enum fl_command_type {
     FL_CMD_UNMARK_SESSION = 19,
     FL_CMD_SET_REDIS = 20,
     FL_CMD_WITHDRAW_LEASE = 21, /* if it is detached: its client will not repeat the request */
+    FL_CMD_SET_CALLER = 22,     /* who acquires in a session without an owner, from now on */
 };
-#define FL_CMD_LAST FL_CMD_WITHDRAW_LEASE
+#define FL_CMD_LAST FL_CMD_SET_CALLER
 
 /* The newest format level that this program supports. A release that changes the content of entries
  * or snapshots raises it. A leader writes a level only once all members support it
@@ -68,8 +69,9 @@ struct fl_command {
      * with the last of its calls. */
     uint16_t call_id; /* ACQUIRE, CANCEL with abandon, DETACH (0: all calls) */
 
-    struct fl_str client;   /* OPEN_SESSION, ACQUIRE of a lease */
-    struct fl_str owner;    /* OPEN_SESSION, leases: the identity that may use it; empty: any */
+    struct fl_str client; /* OPEN_SESSION, ACQUIRE of a lease */
+    /* OPEN_SESSION, leases: the identity that may use it; empty: any. SET_CALLER: the caller. */
+    struct fl_str owner;
     uint32_t ttl_ms;        /* OPEN_SESSION */
     uint32_t lock_delay_ms; /* OPEN_SESSION; 0: none */
 

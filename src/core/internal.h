@@ -169,8 +169,8 @@ struct prefix_usage {
 struct session {
     struct fl_session_id id;
     uint32_t place; /* index in machine.sessions */
-    char *client;   /* owned, not terminated; followed by the identity that owns the session */
-    uint8_t client_len, owner_len;
+    char *client;   /* owned, not terminated; followed by the owner, or by the caller */
+    uint8_t client_len, owner_len, caller_len; /* only a session without an owner has a caller */
     bool is_dead, is_lease;
     uint8_t cause; /* why it died */
     uint32_t ttl_ms, lock_delay_ms, silence_ms;
@@ -582,8 +582,12 @@ struct session *fl_session_add(struct fl_machine *m, struct fl_session_id id, st
                                struct fl_str owner, bool is_lease);
 struct fl_str fl_session_client(const struct session *session);
 struct fl_str fl_session_owner(const struct session *session);
-/* Whether the access rules allow the session's owner to take the name. For a session without an
- * owner only the leader's node checks the client, when the request arrives. */
+/* See fl_machine_session_caller(). */
+struct fl_str fl_session_caller(const struct session *session);
+/* Only for a session without an owner. */
+void fl_session_set_caller(struct fl_machine *m, struct session *session, struct fl_str caller);
+/* Whether the access rules allow the session's caller to take the name. Before level 3, the state
+ * does not know the caller of a session without an owner, and allows it. */
 bool fl_session_may_take(const struct fl_machine *m, const struct session *session,
                          struct fl_str name);
 /* Invalidates all claims of the session. fl_sessions_reap() then removes them and grants the locks

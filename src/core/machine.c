@@ -66,6 +66,15 @@ static void apply_note_silence(struct fl_machine *m, const struct fl_command *co
     fl_machine_answer(m, command, session != NULL ? FL_ANS_OK : FL_ANS_SESSION_NOT_FOUND);
 }
 
+static void apply_set_caller(struct fl_machine *m, const struct fl_command *command)
+{
+    struct session *session = fl_session_find(m, command->session);
+
+    if (session != NULL && !session->is_lease && session->owner_len == 0)
+        fl_session_set_caller(m, session, command->owner);
+    fl_machine_answer(m, command, session != NULL ? FL_ANS_OK : FL_ANS_SESSION_NOT_FOUND);
+}
+
 /* --- Rules --- */
 
 /* New rules apply to all later grants. Locks that are held stay held; waiters are checked when
@@ -150,6 +159,9 @@ static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_c
         break;
     case FL_CMD_SET_REDIS:
         fl_machine__set_redis(m, command);
+        break;
+    case FL_CMD_SET_CALLER:
+        apply_set_caller(m, command);
         break;
     case FL_CMD_SET_LEASE_MAX:
         m->lease_max_ms = command->terms.lease_ms;

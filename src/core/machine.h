@@ -60,7 +60,7 @@ enum fl_answer {
     FL_ANS_REQUEST_REUSED,   /* ACQUIRE: an earlier request with other arguments had this ID */
     FL_ANS_STALE_TERM,       /* EXPIRE_SESSION was decided in an earlier term: ignored */
     FL_ANS_TOKENS_EXHAUSTED, /* ACQUIRE: the token counter reached FL_TOKEN_MAX */
-    FL_ANS_DENIED,           /* ACQUIRE: no access rule allows it to the session's owner */
+    FL_ANS_DENIED,           /* ACQUIRE: no access rule allows it to the session's caller */
     FL_ANS_OLD_RULES,        /* SET_RULES: the serial is not above that of the current rules */
     FL_ANS_WRONG_HOME,       /* ACQUIRE: another cluster grants this name */
     FL_ANS_NAME_MOVING,      /* the name is moving to another cluster; not remembered, so
@@ -231,6 +231,9 @@ bool fl_machine_session(const struct fl_machine *m, struct fl_session_id id,
 /* Also of a lease that has just ended. Empty: none. */
 struct fl_str fl_machine_session_client(const struct fl_machine *m, struct fl_session_id id);
 struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_session_id id);
+/* The identity whose rights count for the session's requests: its owner, or without one, that of
+ * its last acquire. Empty: anonymous, or no such session. */
+struct fl_str fl_machine_session_caller(const struct fl_machine *m, struct fl_session_id id);
 /* Whether that request of a live session holds or waits. */
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
                             uint64_t request_id);

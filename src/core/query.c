@@ -57,6 +57,13 @@ struct fl_str fl_machine_session_owner(const struct fl_machine *m, struct fl_ses
     return session != NULL ? fl_session_owner(session) : FL_STR("");
 }
 
+struct fl_str fl_machine_session_caller(const struct fl_machine *m, struct fl_session_id id)
+{
+    const struct session *session = fl_session_find(m, id);
+
+    return session != NULL ? fl_session_caller(session) : FL_STR("");
+}
+
 bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
                             uint64_t request_id)
 {

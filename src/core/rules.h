@@ -21,6 +21,10 @@ enum fl_right {
     FL_RIGHTS_ALL = 31, /* in a request: any of these rights */
 };
 
+/* With any of these, a client can learn whether a name is in use. */
+#define FL_RIGHTS_ON_NAME                                                                          \
+    ((enum fl_right)(FL_RIGHT_ACQUIRE | FL_RIGHT_READ | FL_RIGHT_WATCH | FL_RIGHT_FORCE))
+
 /* All rules must fit into one log entry. */
 #define FL_RULES_BYTES_MAX (4u * 1024 * 1024)
 /* Nodes and gateways of format level 1 accept no more. */

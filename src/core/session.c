@@ -39,7 +39,7 @@ static uint32_t take_place(struct fl_machine *m)
 
 static size_t memory_of(const struct session *session)
 {
-    return sizeof *session + session->client_len + session->owner_len + 48u +
+    return sizeof *session + session->client_len + session->owner_len + session->caller_len + 48u +
            session->finished_capacity * sizeof *session->finished +
            session->further_capacity * sizeof *session->further;
 }
@@ -80,11 +80,28 @@ struct fl_str fl_session_owner(const struct session *session)
     return (struct fl_str){session->client + session->client_len, session->owner_len};
 }
 
+struct fl_str fl_session_caller(const struct session *session)
+{
+    return (struct fl_str){session->client + session->client_len,
+                           (size_t)session->owner_len + session->caller_len};
+}
+
+void fl_session_set_caller(struct fl_machine *m, struct session *session, struct fl_str caller)
+{
+    FL_REQUIRE(session->owner_len == 0 && caller.len <= FL_IDENTITY_MAX);
+    if (caller.len != 0) {
+        session->client = fl_xrealloc(session->client, session->client_len + caller.len);
+        memcpy(session->client + session->client_len, caller.data, caller.len);
+    }
+    m->other_memory = m->other_memory - session->caller_len + caller.len;
+    session->caller_len = (uint8_t)caller.len;
+}
+
 bool fl_session_may_take(const struct fl_machine *m, const struct session *session,
                          struct fl_str name)
 {
-    return m->rules == NULL || session->owner_len == 0 ||
-           fl_rules_allow(m->rules, fl_session_owner(session), FL_RIGHT_ACQUIRE, name);
+    return m->rules == NULL || (session->owner_len == 0 && m->level < 3) ||
+           fl_rules_allow(m->rules, fl_session_caller(session), FL_RIGHT_ACQUIRE, name);
 }
 
 static void free_session(struct fl_machine *m, struct session *session)

@@ -44,6 +44,7 @@ enum session_flag {
     SESSION_IS_LEASE = 2,
     SESSION_HAS_DUE = 4,
     SESSION_IS_MARKED = 8,
+    SESSION_HAS_CALLER = 16,
     SESSION_IS_DETACHED = 64
 };
 enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
@@ -103,6 +104,7 @@ static void save_session(struct saver *s, const struct session *session)
                                      (session->is_lease ? SESSION_IS_LEASE : 0) |
                                      (session->due != NULL ? SESSION_HAS_DUE : 0) |
                                      (session->mark != 0 ? SESSION_IS_MARKED : 0) |
+                                     (session->caller_len != 0 ? SESSION_HAS_CALLER : 0) |
                                      (session->detached != NULL ? SESSION_IS_DETACHED : 0)));
     fl_buf_put_u8(&s->buf, session->cause);
     fl_buf_put_varint(&s->buf, session->ttl_ms);
@@ -115,6 +117,8 @@ static void save_session(struct saver *s, const struct session *session)
     save_further_calls(s, session);
     if (session->mark != 0)
         fl_buf_put_varint(&s->buf, session->mark);
+    if (session->caller_len != 0)
+        fl_buf_put_str(&s->buf, fl_session_caller(session));
     if (session->due != NULL)
         fl_due_save(&s->buf, session->due);
     if (session->detached != NULL)
@@ -530,8 +534,17 @@ static bool are_session_flags(unsigned flags, uint16_t level)
     if ((flags & (SESSION_IS_DEAD | SESSION_IS_LEASE)) == SESSION_IS_LEASE)
         allowed |= SESSION_HAS_DUE | (level >= 3 ? SESSION_IS_DETACHED : 0);
     if ((flags & SESSION_IS_LEASE) == 0 && level >= 3)
-        allowed |= SESSION_IS_MARKED;
+        allowed |= SESSION_IS_MARKED | SESSION_HAS_CALLER;
     return (flags & ~allowed) == 0;
+}
+
+static void load_caller(struct loader *l, struct fl_reader *r, struct session *session)
+{
+    struct fl_str caller = fl_reader_str(r, FL_IDENTITY_MAX);
+
+    r->failed |= caller.len == 0 || session->owner_len != 0 || fl_client_name_fault(caller) != NULL;
+    if (!fl_reader_failed(r))
+        fl_session_set_caller(l->m, session, caller);
 }
 
 static int load_session(struct loader *l, struct fl_reader *r)
@@ -566,6 +579,8 @@ static int load_session(struct loader *l, struct fl_reader *r)
         session->mark = fl_reader_varint(r);
         r->failed |= session->mark == 0 || session->mark > l->m->fast.last_mark;
     }
+    if (flags & SESSION_HAS_CALLER)
+        load_caller(l, r, session);
     if (flags & SESSION_HAS_DUE)
         session->due = fl_due_load(l->m, r, session->place, DUE_LEASE);
     if (flags & SESSION_IS_DETACHED)

@@ -79,6 +79,10 @@ static uint32_t check_acquire_rates(struct fl_gateway *gateway, uint64_t now_ms,
         fl_parts_sort((struct fl_part){.name = request->name}, request->acquire.terms.also, parts);
     uint32_t retry_ms = fl_rates_take_many(gateway->rates, now_ms, FL_RATE_CLIENT, who, n);
 
+    /* The leader will refuse it. It must not use up, or reveal, the rate of another's name (A4). */
+    if (!fl_rates_are_on(gateway->rates, FL_RATE_NAME) ||
+        !fl_call_is_allowed(fl_gateway_rules(gateway), request))
+        return retry_ms;
     for (unsigned i = 0; i < n && retry_ms == 0; i++) {
         retry_ms = fl_rates_take(gateway->rates, now_ms, FL_RATE_NAME, parts[i].name);
         if (retry_ms != 0)

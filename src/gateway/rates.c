@@ -80,6 +80,11 @@ static struct bucket *bucket_of(struct fl_rates *rates, uint64_t now_ms, uint64_
     return bucket;
 }
 
+bool fl_rates_are_on(const struct fl_rates *rates, enum fl_rate_kind kind)
+{
+    return rates->config.per_s[kind] != 0;
+}
+
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                        struct fl_str who)
 {

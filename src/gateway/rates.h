@@ -5,6 +5,7 @@
 #ifndef FL_GATEWAY_RATES_H
 #define FL_GATEWAY_RATES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/str.h"
@@ -33,6 +34,7 @@ struct fl_rates *fl_rates_new(const struct fl_rates_config *config, const uint64
 void fl_rates_configure(struct fl_rates *rates, const struct fl_rates_config *config);
 void fl_rates_free(struct fl_rates *rates);
 
+bool fl_rates_are_on(const struct fl_rates *rates, enum fl_rate_kind kind);
 /* Returns 0: allowed, and counted. Otherwise refused: retry after this time in ms. */
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                        struct fl_str who);

@@ -107,6 +107,7 @@ struct details {
     struct fl_reply *reply;
     Fencelock__V1__AcquireResponse response;
     uint32_t lease_left_ms; /* add_held() sets it for a lease */
+    bool may_read;          /* the busy name */
     struct fl_arena arena;
 };
 
@@ -188,7 +189,7 @@ static void set_holder(void *ctx, const struct fl_request_info *info)
     struct details *d = ctx;
     struct fl_request_info seen = *info;
 
-    if (!d->p->may_read)
+    if (!d->may_read)
         seen.client = seen.value = FL_STR("");
     d->reply->acquire.mode = info->mode;
     d->reply->acquire.limit = info->limit;
@@ -206,12 +207,19 @@ void fl_node__answer_busy(struct fl_node *node, struct pending *p, struct fl_rep
     struct details d;
     size_t n;
 
+    if (!fl_node__caller_may(node, p->session, FL_RIGHTS_ON_NAME, name)) { /* A4 */
+        reply->acquire.mode = FL_MODE_NONE;
+        reply->acquire.limit = 0;
+        fl_node__answer(node, p, reply);
+        return;
+    }
     details_begin(&d, node, p, reply);
+    d.may_read = fl_node__caller_may(node, p->session, FL_RIGHT_READ, name);
     fl_machine_page_claims(node->machine, name, FL_HOLDERS, 1, NULL, set_holder, &d);
     blocks = fl_node__blocks(node, &d.arena, name, 1, NULL, &n);
     if (n != 0)
         d.response.block = blocks[0];
-    if (n != 0 && !p->may_read)
+    if (n != 0 && !d.may_read)
         blocks[0]->client = (char *)"";
     if (p->is_set)
         d.response.busy_name = fl_arena_text(&d.arena, name);

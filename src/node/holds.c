@@ -2,7 +2,8 @@
  *
  * A session keeps its holds in the order of their grants. So the search for the oldest ones needs
  * no index and no walk through all locks: it leaves each session at the first hold that is too
- * young. */
+ * young. For a caller that may read only some names, it walks these names instead: the holds of
+ * others must not delay or shape its pages. */
 #include <stdlib.h>
 
 #include "base/alloc.h"
@@ -64,6 +65,7 @@ struct search {
     fl_token token_max;
     uint64_t since_ms_max;
     bool is_session_done;
+    struct fl_str after; /* the last visited name, in a walk through names */
 };
 
 static int compare_tokens(const void *a, const void *b)
@@ -107,26 +109,72 @@ static void search_session(void *ctx, const struct fl_session_info *session)
         search->visits++;
 }
 
-/* True: more sessions follow after `place`. */
-static bool list_oldest(struct listing *listing, size_t max, struct fl_request_place *place)
+/* Returns the token of the next page; NULL: there is none. */
+static char *search_sessions(struct search *search, struct fl_arena *arena,
+                             struct fl_request_place place)
+{
+    uint32_t next = (uint32_t)place.key;
+    bool has_more = true;
+
+    for (; has_more && search->visits < VISITS_MAX; search->visits++)
+        has_more = fl_machine_page_sessions(search->machine, 1, &next, search_session, search);
+    place.key = next;
+    return has_more ? fl_page_of_place(arena, place) : NULL;
+}
+
+static bool search_name(void *ctx, const struct fl_name_info *info)
+{
+    struct search *search = ctx;
+
+    fl_machine_page_claims(search->machine, info->name, FL_HOLDERS, search->max, NULL, search_hold,
+                           search);
+    search->visits += 1 + (info->holders < search->max ? info->holders : search->max);
+    search->after = info->name;
+    return search->visits < VISITS_MAX;
+}
+
+static bool search_prefix(void *ctx, struct fl_str prefix)
+{
+    struct search *search = ctx;
+
+    fl_machine_list(search->machine, prefix, search->after, search_name, search);
+    return search->visits < VISITS_MAX;
+}
+
+/* As search_sessions(). */
+static char *search_names(struct search *search, struct listing *listing, const char *page_token)
+{
+    char after[FL_NAME_MAX];
+    char *next_page_token = NULL;
+
+    (void)fl_page_parse(page_token, after, &search->after); /* already checked */
+    fl_rules_each_prefix(fl_machine_rules(search->machine), listing->identity, FL_RIGHT_READ,
+                         FL_STR(""), search_prefix, search);
+    if (search->visits >= VISITS_MAX)
+        next_page_token = fl_page_token(&listing->arena, search->after);
+    search->after = FL_STR("");
+    return next_page_token;
+}
+
+/* `place` NULL: of some names. */
+static void list_oldest(struct listing *listing, size_t max, const char *page_token,
+                        const struct fl_request_place *place)
 {
     struct search search = {.machine = listing->node->machine,
                             .found = fl_xcalloc(2 * max, sizeof *search.found),
                             .max = max,
                             .token_max = FL_TOKEN_MAX,
                             .since_ms_max = UINT64_MAX};
-    uint32_t next = (uint32_t)place->key;
-    bool has_more = true;
+    char *next_page_token = place != NULL ? search_sessions(&search, &listing->arena, *place)
+                                          : search_names(&search, listing, page_token);
 
-    for (; has_more && search.visits < VISITS_MAX; search.visits++)
-        has_more = fl_machine_page_sessions(search.machine, 1, &next, search_session, &search);
-    place->key = next;
+    if (next_page_token != NULL)
+        listing->response.next_page_token = next_page_token;
     fl_node__spend(listing->node, search.visits);
     keep_oldest(&search);
     for (size_t i = 0; i < search.n; i++)
         add_item(listing, &search.found[i]);
     free(search.found);
-    return has_more;
 }
 
 FL_SERVE(list_holds)
@@ -137,9 +185,14 @@ FL_SERVE(list_holds)
                               .response = FENCELOCK__V1__LIST_HOLDS_RESPONSE__INIT};
     size_t max = q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT;
     bool is_of_session = q->session_id[0] != '\0';
+    bool has_place = is_of_session || fl_node__may_read(node, request->identity, FL_STR(""));
     struct fl_request_place place = {0};
     struct fl_session_info session;
 
+    if (has_place && q->page_token[0] != '\0' && fl_page_parse_place(q->page_token, &place) < 0) {
+        fl_node__refuse_invalid(node, link, request, "page_token", "is not a token from this list");
+        return;
+    }
     if (is_of_session && !fl_machine_session(node->machine, request->session, &session)) {
         struct fl_reply reply = {
             .tag = request->tag, .request_type = request->type, .answer = FL_ANS_SESSION_NOT_FOUND};
@@ -148,11 +201,10 @@ FL_SERVE(list_holds)
         return;
     }
     fl_arena_init(&listing.arena);
-    if (q->page_token[0] != '\0')
-        (void)fl_page_parse_place(q->page_token, &place); /* already checked */
-    if (is_of_session ? fl_machine_page_requests(node->machine, request->session, max, &place,
-                                                 add_item, &listing)
-                      : list_oldest(&listing, max, &place))
+    if (!is_of_session)
+        list_oldest(&listing, max, q->page_token, has_place ? &place : NULL);
+    else if (fl_machine_page_requests(node->machine, request->session, max, &place, add_item,
+                                      &listing))
         listing.response.next_page_token = fl_page_of_place(&listing.arena, place);
     if (!is_of_session)
         listing.response.other_homes =

@@ -48,7 +48,6 @@ struct pending {
     struct batch *batch; /* with `slot`; may be NULL */
     uint32_t slot;
     bool is_waiter;
-    bool may_read; /* for ACQUIRE: may see the holder of the name */
     bool is_set;
     bool is_background; /* for RELEASE: its caller does not wait for the answer */
     bool is_denied; /* for ACQUIRE: the access rules no longer allowed it when the lock was free */
@@ -483,6 +482,9 @@ bool fl_node__authorize(struct fl_node *node, struct link *link, const struct fl
 /* For a heartbeat that arrived before the state was known. False: refused, and freed. */
 bool fl_node__authorize_late(struct fl_node *node, struct pending *p);
 bool fl_node__may_read(const struct fl_node *node, struct fl_str identity, struct fl_str name);
+/* Whether the session's caller has one of the rights now. For answers that come from the log. */
+bool fl_node__caller_may(const struct fl_node *node, struct fl_session_id session,
+                         enum fl_right rights, struct fl_str name);
 /* Refuses the request, and names the missing right. */
 void fl_node__deny(struct fl_node *node, struct link *link, const struct fl_request *request,
                    enum fl_right right);

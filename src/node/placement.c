@@ -18,9 +18,7 @@ static bool may_see(void *ctx, struct fl_str name)
 {
     const struct viewer *viewer = ctx;
 
-    return fl_rules_allow(
-        viewer->rules, viewer->identity,
-        (enum fl_right)(FL_RIGHT_ACQUIRE | FL_RIGHT_READ | FL_RIGHT_WATCH | FL_RIGHT_FORCE), name);
+    return fl_rules_allow(viewer->rules, viewer->identity, FL_RIGHTS_ON_NAME, name);
 }
 
 char *fl_call_placement(struct fl_arena *arena, const struct fl_placement *table,

@@ -451,7 +451,9 @@ static void answer_command(struct fl_node *node, const struct fl_effect *effect)
     } else {
         struct fl_reply reply = fl_node__reply_to(node, p, effect->answer);
 
-        reply.result.token = effect->token;
+        if (p->type != FL_REQ_RELEASE || effect->token == 0 || /* A4 */
+            fl_node__caller_may(node, p->session, FL_RIGHTS_ON_NAME, command->name))
+            reply.result.token = effect->token;
         if (p->type == FL_REQ_FORCE_RELEASE)
             fl_node__answer_forced(node, p, &reply, effect->is_lease);
         else if (p->type == FL_REQ_EXTEND_LEASE && effect->answer == FL_ANS_GRANTED)
@@ -612,7 +614,7 @@ static void answer_denied(struct fl_node *node, struct pending *p)
         .type = p->type,
         .tag = p->tag,
         .name = {(const char *)p->message, p->message_len},
-        .identity = fl_machine_session_owner(node->machine, p->session),
+        .identity = fl_machine_session_caller(node->machine, p->session),
     };
 
     fl_node__deny(node, p->link, &request, FL_RIGHT_ACQUIRE);

@@ -128,6 +128,15 @@ bool fl_node__may_read(const struct fl_node *node, struct fl_str identity, struc
     return fl_rules_allow(fl_machine_rules(node->machine), identity, FL_RIGHT_READ, name);
 }
 
+bool fl_node__caller_may(const struct fl_node *node, struct fl_session_id session,
+                         enum fl_right rights, struct fl_str name)
+{
+    const struct fl_rules *rules = fl_machine_rules(node->machine);
+
+    return rules == NULL ||
+           fl_rules_allow(rules, fl_machine_session_caller(node->machine, session), rights, name);
+}
+
 /* --- Before the log of earlier leaders is applied --- */
 
 static void keep_frame(struct pending *p, const struct fl_request *request)
@@ -287,6 +296,39 @@ static bool is_refused(struct fl_node *node, struct link *link, const struct fl_
     return false;
 }
 
+/* The state checks the rights again at the grant (A2). A client that got its credential after it
+ * had opened its session must not count as anonymous there. */
+static void note_caller(struct fl_node *node, const struct fl_request *request)
+{
+    struct fl_command command = {
+        .type = FL_CMD_SET_CALLER, .session = request->session, .owner = request->identity};
+    bool has_identity = request->identity.len != 0;
+
+    if (fl_node__level(node) >= 3 &&
+        (has_identity ? fl_machine_session_owner(node->machine, request->session).len == 0
+                      : fl_machine_session_caller(node->machine, request->session).len != 0))
+        fl_node__batch_add(node, &command, NULL);
+}
+
+/* Releases and checks need no right, so that locks outlast their rules. But a client that has no
+ * session, and cannot get one, must not make the cluster write (A6). True: it is answered. */
+static bool is_stranger(struct fl_node *node, struct link *link, const struct fl_request *request)
+{
+    struct fl_reply unknown = {.tag = request->tag,
+                               .request_type = request->type,
+                               .index = node->applied_index,
+                               .answer = request->type == FL_REQ_EXTEND_LEASE
+                                             ? FL_ANS_LEASE_NOT_FOUND
+                                             : FL_ANS_SESSION_NOT_FOUND};
+
+    if (fl_calls[request->type].right != 0 || !fl_call_has(request->type, FL_CALL_USES_SESSION) ||
+        fl_rules_know(fl_machine_rules(node->machine), request->identity, FL_RIGHT_ACQUIRE) ||
+        fl_machine_knows_id(node->machine, request->session))
+        return false;
+    fl_node__send_reply(node, link, &unknown);
+    return true;
+}
+
 void fl_node__submit_command(struct fl_node *node, struct link *link,
                              const struct fl_request *request, const struct fl_command *command)
 {
@@ -314,12 +356,12 @@ void fl_node__submit_command(struct fl_node *node, struct link *link,
         fl_node__refuse_home(node, link, request, fl_machine_home(node->machine, request->name));
         return;
     }
-    if (fl_node__lacks_permit(node, link, request) || is_refused(node, link, request))
+    if (fl_node__lacks_permit(node, link, request) || is_refused(node, link, request) ||
+        is_stranger(node, link, request))
         return;
     p = fl_node__pending_new(node, link, request);
-    p->may_read =
-        request->type == FL_REQ_ACQUIRE &&
-        fl_call_denied_name(fl_machine_rules(node->machine), request, FL_RIGHT_READ).len == 0;
+    if (request->type == FL_REQ_ACQUIRE && command->terms.lease_ms == 0)
+        note_caller(node, request);
     fl_node__batch_add(node, command, p);
     if (fl_call_has(request->type, FL_CALL_GRANTS) || request->type == FL_REQ_RELEASE_LEASE)
         fl_node__quotas_reserve(node, p->batch);
@@ -401,7 +443,8 @@ static bool names_other_lock(struct fl_node *node, struct link *link,
     if (request->name.len == 0 ||
         !fl_machine_lease_lacks(node->machine, request->session, request->name, &other))
         return false;
-    if (other.len == 0)
+    if (other.len == 0 || !fl_rules_allow(fl_machine_rules(node->machine), request->identity,
+                                          FL_RIGHTS_ON_NAME, other))
         other = FL_STR("another name");
     snprintf(why, sizeof why, "belongs to a lease on %.*s, not on %.*s", FL_STR_ARGS(other),
              FL_STR_ARGS(request->name));

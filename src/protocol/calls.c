@@ -387,10 +387,13 @@ READER(list_holds)
 {
     const Fencelock__V1__ListHoldsRequest *q = AS(ListHoldsRequest);
     bool is_of_session = q->session_id[0] != '\0';
+    char after[FL_NAME_MAX];
 
-    args->request->is_prefix = is_of_session; /* then the right on some names is enough */
+    args->request->is_prefix = true; /* of all names */
+    if (!is_of_session)              /* its token is a name, unless the caller may read all names */
+        return read_page(args, q->page_size, q->page_token, after, &(struct fl_str){0});
     return read_page_size(args, q->page_size) && read_place(args, q->page_token) &&
-           (!is_of_session || read_session(args, q->session_id));
+           read_session(args, q->session_id);
 }
 
 READER(list_waits)

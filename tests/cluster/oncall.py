@@ -250,7 +250,7 @@ class StuckJobs(Case):
         self.assertEqual((list(found.sessions), found.only_own), ([], True))
         self.assertEqual([item.session_id for item in stubs["reader"].ListHolds().items], ["", ""])
         self.assertEqual([item.name for item in stubs["team"].ListHolds(session_id=unowned).items], ["team/a"])
-        self.assertRaisesRegex(grpc.RpcError, "PERMISSION_DENIED", stubs["team"].ListHolds)
+        self.assertEqual([item.name for item in stubs["team"].ListHolds().items], ["team/a"])
 
 
 if __name__ == "__main__":

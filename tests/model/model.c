@@ -50,7 +50,7 @@ struct session {
     uint64_t due_ms, due_order;          /* of a lease; order 0: none */
     uint64_t repeat_by_ms, repeat_order; /* the same, while it has no call */
     struct fl_session_id id;
-    struct text client, owner;
+    struct text client, owner, caller;
     uint32_t ttl_ms, delay_ms, silence_ms;
     uint64_t mark;
     uint64_t opened_ms, died; /* died: the how-manieth */
@@ -278,21 +278,22 @@ static struct closing *closing_of(const struct model *m, struct fl_str name)
     return NULL;
 }
 
-/* Whether the session's owner may acquire the name. Sessions without an owner always may. */
+/* Whether the session's owner, or else its caller, may acquire the name. Below level 3, sessions
+ * without an owner always may. */
 static bool may_take(const struct model *m, const struct session *s, struct fl_str name)
 {
     struct fl_reader r = fl_reader_from(m->rules.data, m->rules.len);
-    struct fl_str owner = str(&s->owner);
+    struct fl_str owner = str(s->owner.len != 0 ? &s->owner : &s->caller);
 
     while (fl_reader_left(&r) != 0) {
         struct fl_access_rule rule = fl_access_rule_read(&r);
-        bool is_his =
-            rule.is_who_prefix ? fl_str_has_prefix(owner, rule.who) : fl_str_equal(owner, rule.who);
+        bool is_his = rule.is_who_prefix ? owner.len != 0 && fl_str_has_prefix(owner, rule.who)
+                                         : fl_str_equal(owner, rule.who);
 
         if (is_his && (rule.rights & FL_RIGHT_ACQUIRE) && fl_str_has_prefix(name, rule.prefix))
             return true;
     }
-    return m->rules.len == 0 || owner.len == 0;
+    return m->rules.len == 0 || (s->owner.len == 0 && m->level < 3);
 }
 
 static bool anyone_dead(const struct model *m)
@@ -1249,6 +1250,11 @@ static void apply_in_session(struct model *m, struct session *s, const struct fl
     case FL_CMD_MARK_SESSION:
     case FL_CMD_UNMARK_SESSION:
         apply_mark(m, s, c);
+        break;
+    case FL_CMD_SET_CALLER:
+        if (!s->is_lease)
+            s->caller = text_of(c->owner);
+        answer(m, c, FL_ANS_OK, 0);
         break;
     case FL_CMD_CLOSE_SESSION:
         end_session(m, s, c, FL_CAUSE_CLOSED);

@@ -31,6 +31,10 @@ static struct fl_command some_rules(struct fl_random *random, uint64_t now_ms)
 {
     static const struct fl_str sets[] = {
         {"\x01\x01\x01o\x00", 5},
+        {"\x01\x01\x00\x01"
+         "b\x01\x00\x00\x01"
+         "a",
+         10}, /* all identities, and anonymous */
         {"\x01\x00\x02o1\x01"
          "a\x01\x00\x02o2\x01"
          "b",
@@ -77,6 +81,11 @@ static struct fl_command some_command(struct fl_random *random, fl_token last,
         return some_rules(random, step->now_ms);
     if (step->level >= 3 && c.session.low != 0 && fl_random_chance(random, 1, 40))
         return some_mark(random, c.session);
+    if (step->level >= 3 && c.session.low != 0 && fl_random_chance(random, 1, 30))
+        return (struct fl_command){.type = FL_CMD_SET_CALLER,
+                                   .session = c.session,
+                                   .owner =
+                                       fl_random_chance(random, 1, 4) ? FL_STR("") : FL_STR("o1")};
     if (fl_random_chance(random, 1, 2000)) {
         uint64_t floor = fl_random_chance(random, 1, 8) ? FL_TOKEN_MAX - 50 : last;
 

@@ -52,7 +52,8 @@ static const char *const commands[] = {"",
                                        "mark-session",
                                        "unmark-session",
                                        "set-redis",
-                                       "withdraw-lease"};
+                                       "withdraw-lease",
+                                       "set-caller"};
 
 typedef unsigned long long number;
 
@@ -144,6 +145,8 @@ void trace_command(struct fl_buf *text, const struct fl_command *c)
     if (c->type == FL_CMD_OPEN_SESSION)
         fl_buf_printf(text, " ttl %u lock-delay %u owner \"%.*s\"", c->ttl_ms, c->lock_delay_ms,
                       FL_STR_ARGS(c->owner));
+    if (c->type == FL_CMD_SET_CALLER)
+        fl_buf_printf(text, " \"%.*s\"", FL_STR_ARGS(c->owner));
     if (c->type == FL_CMD_SET_RULES)
         fl_buf_printf(text, " serial %llu, %zu bytes", (number)c->serial, c->rules.len);
 }

@@ -39,6 +39,7 @@
     X(CORE_HAND_ON_STOPS, "grants that did not fit into one entry never continue (L6, V3)")        \
     X(CORE_HAND_ON_UNBOUNDED, "a long queue is granted in one entry (C06)")                        \
     X(CORE_EXPIRY_OF_ANY_TERM, "an expiry decided by a deposed leader is obeyed (T4, C07)")        \
+    X(CORE_TRUSTS_ANONYMOUS, "a waiter without an identity outlives its rule (A2)")                \
     X(CORE_IGNORES_RULES, "a waiter is granted what no rule allows any more (A2)")                 \
     X(CORE_RIGHT_ON_ANY_NAME, "a right on one prefix is one on all names (C68)")                   \
     X(CORE_DIGEST_OF_COUNTERS, "a bit that changed in a replica's memory is not found (R2)")       \
@@ -179,6 +180,9 @@
     X(NODE_PATIENT_DESPITE_WAITER, "a background release delays a grant (N7)")                     \
     X(NODE_PATIENT_DESPITE_READ, "reads show a released lock for 5 ms (N7)")                       \
     X(NODE_JUDGES_NOBODY, "the leader does not check the access rules (A1)")                       \
+    X(NODE_HIDES_CALLER, "a client with a new credential counts as anonymous (A2)")                \
+    X(NODE_ANSWERS_ANYBODY, "an answer shows the holder of another's name (A4)")                   \
+    X(NODE_WRITES_FOR_STRANGERS, "a client without rights makes the log grow (A6)")                \
     X(NODE_ANYBODYS_SESSION, "a session is used by another identity (A3)")                         \
     X(GATEWAY_FAST_OUTLIVES_SESSION, "a lock in Redis is kept for a session that is gone (K1)")    \
     X(GATEWAY_FAST_DELETES_WITH_STREAM, "the end of a stream deletes its session's keys (K1)")     \

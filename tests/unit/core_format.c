@@ -269,6 +269,9 @@ static struct fl_buf waits_entry(void)
         script[i].call_id = 7;
     }
     fl_batch_begin(&buf, 3, 1100);
+    fl_batch_add(&buf, &(struct fl_command){.type = FL_CMD_SET_RULES, /* anonymous acquire * */
+                                            .serial = 301,
+                                            .rules = FL_STR("\1\0\0\0")});
     for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
         fl_batch_add(&buf, &script[i]);
     return buf;
@@ -299,7 +302,7 @@ static struct fl_buf permits_entry(void)
     return buf;
 }
 
-/* A mark that has ended, and one that has not. */
+/* A mark that has ended, one that has not, and a caller. */
 static struct fl_buf marks_entry(void)
 {
     static const struct fl_command script[] = {
@@ -307,6 +310,8 @@ static struct fl_buf marks_entry(void)
         {.type = FL_CMD_MARK_SESSION, .session = TWO},
         {.type = FL_CMD_UNMARK_SESSION, .session = TWO, .serial = 1},
         {.type = FL_CMD_MARK_SESSION, .session = TWO, .serial = 1},
+        {.type = FL_CMD_OPEN_SESSION, .session = {3, 3}, .ttl_ms = 10000},
+        {.type = FL_CMD_SET_CALLER, .session = {3, 3}, .owner = {"ada", 3}},
     };
     struct fl_buf buf = FL_BUF_INIT;
 

@@ -170,6 +170,7 @@ TEST(invalid_rules_are_refused)
 struct story {
     struct fl_machine *m;
     uint64_t index;
+    uint16_t level;
     enum fl_answer answer;  /* the last one */
     enum fl_cause wait_end; /* of the last wait that ended */
     uint64_t granted;       /* the session that was granted last */
@@ -194,7 +195,7 @@ static enum fl_answer run(struct story *s, struct fl_command command)
 {
     struct fl_buf buf = FL_BUF_INIT;
 
-    fl_batch_begin(&buf, fl_format_level, 1000);
+    fl_batch_begin(&buf, s->level, 1000);
     fl_batch_add(&buf, &command);
     assert_int_equal(fl_machine_apply(s->m, ++s->index, 1, buf.data, buf.len, note, s), FL_OK);
     fl_buf_deinit(&buf);
@@ -242,15 +243,27 @@ static enum fl_answer set_rule(struct story *s, uint64_t serial, const char *who
     return answer;
 }
 
-static struct story *begin(void)
+static enum fl_answer set_caller(struct story *s, uint64_t session, const char *who)
+{
+    return run(s, (struct fl_command){.type = FL_CMD_SET_CALLER,
+                                      .session = {1, session},
+                                      .owner = fl_str_from(who)});
+}
+
+static struct story *begin_at(uint16_t level)
 {
     static struct story s;
 
-    s = (struct story){.m = fl_machine_new(key)};
+    s = (struct story){.m = fl_machine_new(key), .level = level};
     open_session(&s, 1, payments);
     open_session(&s, 2, "billing");
     open_session(&s, 3, "");
     return &s;
+}
+
+static struct story *begin(void)
+{
+    return begin_at(fl_format_level);
 }
 
 static void end(struct story *s)
@@ -289,8 +302,40 @@ TEST_WITH(waiters_are_authorized_again_before_the_grant, struct story *s)
     assert_int_equal(set_rule(s, 1, payments, "payout/"), FL_ANS_OK);
     assert_int_equal(release(s, 1, "payout/1", 1), FL_ANS_OK);
     assert_int_equal(s->wait_end, FL_CAUSE_DENIED);
-    assert_int_equal(s->granted, 3); /* a session without an owner: the node authorizes its users */
+    assert_int_equal(s->granted, 1);
     assert_int_equal(acquire(s, 2, 1, "payout/1"), FL_ANS_DENIED);
+    assert_int_equal(acquire(s, 3, 1, "payout/1"), FL_ANS_DENIED);
+}
+
+TEST_WITH(a_log_of_level_2_grants_to_anonymous_waiters_as_it_did, struct story *s)
+{
+    end(s);
+    s = begin_at(2);
+    assert_int_equal(acquire(s, 1, 1, "payout/1"), FL_ANS_GRANTED);
+    assert_int_equal(acquire(s, 3, 1, "payout/1"), FL_ANS_QUEUED);
+    assert_int_equal(set_rule(s, 1, payments, "payout/"), FL_ANS_OK);
+    assert_int_equal(release(s, 1, "payout/1", 1), FL_ANS_OK);
+    assert_int_equal(s->granted, 3);
+}
+
+TEST_WITH(a_session_without_an_owner_has_the_rights_of_its_caller, struct story *s)
+{
+    struct fl_machine *loaded;
+
+    assert_int_equal(set_rule(s, 1, payments, "payout/"), FL_ANS_OK);
+    assert_int_equal(acquire(s, 1, 1, "payout/1"), FL_ANS_GRANTED);
+    assert_int_equal(set_caller(s, 3, payments), FL_ANS_OK);
+    assert_int_equal(acquire(s, 3, 1, "payout/1"), FL_ANS_QUEUED);
+    loaded = reload(s->m, key);
+    assert_non_null(loaded);
+    fl_machine_free(s->m);
+    s->m = loaded;
+    assert_int_equal(release(s, 1, "payout/1", 1), FL_ANS_OK);
+    assert_int_equal(s->granted, 3);
+    assert_int_equal(set_caller(s, 3, ""), FL_ANS_OK);
+    assert_int_equal(acquire(s, 3, 2, "payout/2"), FL_ANS_DENIED);
+    assert_int_equal(set_caller(s, 2, payments), FL_ANS_OK); /* its owner counts */
+    assert_int_equal(acquire(s, 2, 1, "payout/2"), FL_ANS_DENIED);
 }
 
 TEST_WITH(rules_with_the_higher_serial_apply, struct story *s)
@@ -330,4 +375,4 @@ TEST_WITH(rules_and_owners_survive_a_snapshot, struct story *s)
     assert_int_equal(acquire(s, 1, 1, "payout/1"), FL_ANS_GRANTED);
 }
 
-SEEDED_BUGS(FL_BUG_CORE_IGNORES_RULES, FL_BUG_CORE_RIGHT_ON_ANY_NAME)
+SEEDED_BUGS(FL_BUG_CORE_IGNORES_RULES, FL_BUG_CORE_TRUSTS_ANONYMOUS, FL_BUG_CORE_RIGHT_ON_ANY_NAME)

@@ -424,6 +424,108 @@ TEST_WITH(a_revoked_right_stops_new_requests, struct rig *rig)
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
 
+TEST_WITH(a_client_that_got_a_credential_keeps_using_its_session, struct rig *rig)
+{
+    fl_node_set_level(rig->node, fl_format_level);
+    open_session(rig, "", 1);
+    set_usual_rules(rig);
+    assert_true(rig_has_reply(rig, acquire(rig, "payments", 1, 1, "pay/1"), FL_ANS_GRANTED));
+}
+
+static fl_token told_token(struct rig *rig, const char *who, uint64_t session, const char *name)
+{
+    uint64_t tag = ask(rig, who,
+                       (struct fl_request){.type = FL_REQ_RELEASE,
+                                           .session = rig_session(session),
+                                           .name = fl_str_from(name),
+                                           .release.token = 99});
+
+    assert_true(rig_has_reply(rig, tag, FL_ANS_STALE_TOKEN));
+    return rig_reply(rig, tag)->result.token;
+}
+
+TEST_WITH(a_wrong_release_tells_the_token_only_of_own_names, struct rig *rig)
+{
+    set_usual_rules(rig);
+    open_session(rig, "payments", 1);
+    open_session(rig, "billing", 2);
+    acquire(rig, "payments", 1, 1, "pay/1");
+    assert_int_equal(told_token(rig, "payments", 1, "pay/1"), 1);
+    assert_int_equal(told_token(rig, "billing", 2, "pay/1"), 0);
+}
+
+/* A request that seems to be repeated reaches the log, whatever its name is. */
+TEST_WITH(a_reused_request_id_reveals_no_holder, struct rig *rig)
+{
+    struct fl_request request = {.type = FL_REQ_CANCEL,
+                                 .identity = FL_STR("billing"),
+                                 .session = rig_session(2),
+                                 .cancel.request_id = 1};
+    const struct fl_reply *reply;
+
+    set_usual_rules(rig);
+    open_session(rig, "payments", 1);
+    open_session(rig, "billing", 2);
+    acquire(rig, "payments", 1, 1, "pay/1");
+    ask(rig, "billing", request);
+    request.type = FL_REQ_ACQUIRE;
+    request.acquire = (struct fl_acquire_request){.request_id = 1, .mode = FL_MODE_EXCLUSIVE};
+    request.name = FL_STR("bill/1");
+    rig_ask(rig, 1, request);
+    reply = rig_reply(rig, acquire(rig, "billing", 2, 1, "pay/1"));
+    assert_int_equal(reply->answer, FL_ANS_CANCELLED);
+    assert_int_equal(reply->acquire.holder.token, 0);
+    assert_int_equal(reply->acquire.mode, FL_MODE_NONE);
+}
+
+TEST_WITH(a_client_without_rights_writes_nothing, struct rig *rig)
+{
+    static const enum fl_request_type types[] = {FL_REQ_CLOSE_SESSION, FL_REQ_RELEASE,
+                                                 FL_REQ_CANCEL};
+    uint64_t last, tag;
+
+    fl_node_set_level(rig->node, fl_format_level);
+    set_usual_rules(rig);
+    last = rig->last;
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+        struct fl_request request = {
+            .type = types[i], .session = rig_session(1), .name = FL_STR("x")};
+
+        if (types[i] == FL_REQ_RELEASE)
+            request.release.token = 1;
+        assert_true(rig_has_reply(rig, ask(rig, "", request), FL_ANS_SESSION_NOT_FOUND));
+    }
+    tag = call(rig, "stranger", FL_REQ_EXTEND_LEASE,
+               RIG_MESSAGE(ExtendLeaseRequest, extend_lease_request,
+                           .lease_id = "s_00000000000000010000000000005e55"));
+    assert_true(rig_has_reply(rig, tag, FL_ANS_LEASE_NOT_FOUND));
+    assert_int_equal(rig->last, last);
+}
+
+TEST_WITH(the_oldest_holds_of_a_team_are_found_behind_those_of_others, struct rig *rig)
+{
+    static const char *const names[] = {"bill/1", "bill/2", "shared/1", "pay/2", "pay/1"};
+    const Fencelock__V1__ListHoldsResponse *page;
+
+    set_usual_rules(rig);
+    open_session(rig, "ops", 1);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        acquire(rig, "ops", 1, i + 1, names[i]);
+    page =
+        rig_response(rig, call(rig, "payments", FL_REQ_LIST_HOLDS,
+                               RIG_MESSAGE(ListHoldsRequest, list_holds_request, .page_size = 2)));
+    assert_int_equal(page->n_items, 2);
+    assert_string_equal(page->items[0]->name, "shared/1");
+    assert_string_equal(page->items[1]->name, "pay/2");
+    assert_string_equal(page->next_page_token, "");
+    /* The page after "pay/2". */
+    page = rig_response(
+        rig, call(rig, "payments", FL_REQ_LIST_HOLDS,
+                  RIG_MESSAGE(ListHoldsRequest, list_holds_request, .page_token = "a7061792f32")));
+    assert_int_equal(page->n_items, 1);
+    assert_string_equal(page->items[0]->name, "shared/1");
+}
+
 TEST_WITH(a_watch_shows_only_watchable_names, struct rig *rig)
 {
     struct fl_request request = {.type = FL_REQ_WATCH, .is_prefix = true};
@@ -492,4 +594,5 @@ TEST_WITH(gateways_get_the_rules, struct rig *rig)
     fl_node_link_down(rig->node, rig->now_ms, 7);
 }
 
-SEEDED_BUGS(FL_BUG_NODE_JUDGES_NOBODY, FL_BUG_NODE_ANYBODYS_SESSION)
+SEEDED_BUGS(FL_BUG_NODE_JUDGES_NOBODY, FL_BUG_NODE_ANYBODYS_SESSION, FL_BUG_NODE_HIDES_CALLER,
+            FL_BUG_NODE_ANSWERS_ANYBODY, FL_BUG_NODE_WRITES_FOR_STRANGERS)
