@@ -92,17 +92,33 @@ void fl_audit_tick(struct fl_audit *audit, uint64_t now_ms)
     end(audit, &line);
 }
 
+static bool may_log_refusal(struct fl_audit *audit, uint64_t now_ms)
+{
+    if (audit->write == NULL)
+        return false;
+    fl_audit_tick(audit, now_ms);
+    return fl_log_limit_take(&audit->refusals);
+}
+
+void fl_audit_refused_order(struct fl_audit *audit, uint64_t now_ms, const char *begun,
+                            const struct fl_rpc_status *error)
+{
+    if (may_log_refusal(audit, now_ms))
+        fl_audit_order(audit, begun, error);
+}
+
+bool fl_audit_is_refusal(const struct fl_rpc_status *error)
+{
+    return error->code == FL_RPC_PERMISSION_DENIED || error->code == FL_RPC_UNAUTHENTICATED;
+}
+
 void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_caller *caller,
                       const char *what, const struct fl_rpc_status *error)
 {
     struct fl_buf line = FL_BUF_INIT;
 
     /* Without an address, the refused credential is already logged. */
-    if (audit->write == NULL || caller->peer == NULL ||
-        (error->code != FL_RPC_PERMISSION_DENIED && error->code != FL_RPC_UNAUTHENTICATED))
-        return;
-    fl_audit_tick(audit, now_ms);
-    if (!fl_log_limit_take(&audit->refusals))
+    if (caller->peer == NULL || !fl_audit_is_refusal(error) || !may_log_refusal(audit, now_ms))
         return;
     begin(&line, what != NULL ? what : "Call", caller);
     fl_buf_printf(&line, " outcome=%s", error->reason);

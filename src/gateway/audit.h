@@ -26,6 +26,10 @@ char *fl_audit_begin(const struct fl_audit *audit, const struct fl_caller *calle
 /* `error` NULL: success. */
 void fl_audit_order(const struct fl_audit *audit, const char *begun,
                     const struct fl_rpc_status *error);
+/* The same for a caller without the right: it counts as a refusal, whatever the error is. */
+void fl_audit_refused_order(struct fl_audit *audit, uint64_t now_ms, const char *begun,
+                            const struct fl_rpc_status *error);
+bool fl_audit_is_refusal(const struct fl_rpc_status *error);
 /* Ignores errors that are not refused access. */
 void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_caller *caller,
                       const char *what, const struct fl_rpc_status *error);

@@ -155,8 +155,7 @@ struct call {
     uint32_t wait_ms;
     uint64_t wait_until_ms;
     fl_token token; /* of a release */
-    bool may_read;
-    bool was_held; /* a release: its key must exist */
+    bool was_held;  /* a release: its key must exist */
     struct acquire *acquire;
     struct hold *hold;
     uint64_t sent_ms, mark, round; /* of its grant; of its entry; that it waits for */

@@ -16,6 +16,7 @@ void fl_fast_link_step(struct fl_fast_link *link, struct fl_fast_event event)
 {
     event.now_ms = now_ms(link);
     event.leaderless_ms = fl_router_leaderless_ms(link->gateway->router, event.now_ms);
+    event.rules = link->gateway->rules;
     event.n_disconnects = fl_fast_counts(link->fast)->disconnects;
     fl_fast_sessions_step(link->sessions, &event);
     fl_turn_hook_mark(link->gateway->loop, &link->turn);
@@ -34,9 +35,6 @@ void fl_fast_link_send(struct fl_fast_link *link, const void *data, size_t len)
         return;
     }
     event.session = request.session;
-    event.may_read =
-        request.type == FL_REQ_ACQUIRE &&
-        fl_rules_allow(link->gateway->rules, request.identity, FL_RIGHT_READ, request.name);
     fl_fast_link_step(link, event);
 }
 

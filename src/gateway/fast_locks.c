@@ -222,6 +222,22 @@ static void list_entry(struct call *call)
 
 /* --- An acquire's key --- */
 
+static bool may(const struct call *call, const struct fl_fast_event *event, enum fl_right right)
+{
+    return fl_rules_allow(event->rules, fl_str_from(call->identity), right,
+                          fl_str_from(call->name));
+}
+
+/* The rules have changed during the wait. A key that Redis has granted expires (K1). */
+static void refuse_as_denied(struct call *call)
+{
+    struct fl_str identity = fl_str_from(call->identity);
+    char text[FL_MISSING_RULE_BYTES];
+
+    fl_missing_rule(identity, FL_RIGHT_ACQUIRE, fl_str_from(call->name), text);
+    refuse(call, refusal_of(identity.len != 0 ? FL_REPLY_DENIED : FL_REPLY_UNAUTHENTICATED, text));
+}
+
 static void take_grant(struct call *call, const struct fl_fast_event *result)
 {
     const struct entry entry = {result->number, call->request_id, call->call_id,
@@ -244,7 +260,8 @@ static void refuse_as_held(struct call *call, const struct fl_fast_event *result
     struct fl_reply reply = answer_of(call, call->wait_ms == 0 ? FL_ANS_HELD : FL_ANS_TIMED_OUT);
     uint64_t held_for_ms = result->holder.held_for_ms;
 
-    reply.acquire.holder.client = call->may_read ? result->holder.client : FL_STR("");
+    reply.acquire.holder.client =
+        may(call, result, FL_RIGHT_READ) ? result->holder.client : FL_STR("");
     reply.acquire.holder.token = result->holder.token;
     reply.acquire.holder.held_for_ms =
         held_for_ms < UINT32_MAX ? (uint32_t)held_for_ms : UINT32_MAX;
@@ -254,7 +271,9 @@ static void refuse_as_held(struct call *call, const struct fl_fast_event *result
 static void continue_after_acquire(struct call *call, const struct fl_fast_event *result,
                                    const struct fl_quota_refusal *refusal)
 {
-    if (result->code == FL_OK)
+    if (call->end == END_NONE && !may(call, result, FL_RIGHT_ACQUIRE))
+        refuse_as_denied(call);
+    else if (result->code == FL_OK)
         take_grant(call, result);
     else if (call->end != END_NONE)
         refuse_as_ended(call);
@@ -568,7 +587,6 @@ void fl_fast__request(struct fast_session *session, const struct fl_fast_event *
     }
     call = new_call(session, request->type, request->name);
     call->tag = request->tag;
-    call->may_read = event->may_read;
     snprintf(call->identity, sizeof call->identity, "%.*s", FL_STR_ARGS(request->identity));
     if (request->type == FL_REQ_ACQUIRE) {
         call->request_id = request->acquire.request_id;

@@ -18,7 +18,8 @@
  *       TTL ago. Otherwise a stream first loses its fast locks, and a unary call fails.
  *   K6  A mark ends only after its empty list was sealed, so that Redis refuses its entries.
  *   K7  The leader does not see these requests, so the gateway authorizes them: by the access rules
- *       (calls.c), and by the session's owner. Quotas count the grants of this gateway.
+ *       (calls.c, and again when Redis grants), and by the session's owner. Quotas count the grants
+ *       of this gateway.
  *   K8  Older nodes write no marks, and older gateways run no rounds. Until all are upgraded, the
  *       gateway that granted a lock to a unary call also renews it without heartbeats.
  *   K9  A list is opened before its session is marked, and exists also without entries. So a marked
@@ -33,6 +34,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "core/rules.h"
 #include "node/quotas.h"
 #include "protocol/message.h"
 
@@ -130,10 +132,10 @@ struct fl_fast_event {
     enum fl_fast_event_type type;
     uint64_t now_ms, leaderless_ms;
     uint64_t n_disconnects;       /* from Redis, so far */
+    const struct fl_rules *rules; /* NULL: none */
     struct fl_session_id session; /* BEAT, STREAM_ENDED, SESSION_ENDED */
 
     const struct fl_request *request;
-    bool may_read; /* its caller may see the holder of the name */
 
     struct fl_fast_beat *beat;
     uint32_t delay_ms; /* SESSION_ENDED: the rest of its lock delay */

@@ -75,11 +75,15 @@ static void unary_free(struct fl_unary *unary)
 static void unary_fail(struct fl_unary *unary, const struct fl_rpc_status *status)
 {
     struct fl_gateway *gateway = unary->gateway;
+    const struct fl_call *call = &fl_calls[unary->type];
 
-    fl_audit_order(&gateway->audit, unary->order, status);
     if (unary->order == NULL)
-        fl_audit_refusal(&gateway->audit, now_ms(unary), &unary->caller, fl_calls[unary->type].name,
-                         status);
+        fl_audit_refusal(&gateway->audit, now_ms(unary), &unary->caller, call->name, status);
+    else if (fl_audit_is_refusal(status) || /* or there was no leader to refuse it */
+             !fl_rules_know(fl_gateway_rules(gateway), unary->caller.identity, call->right))
+        fl_audit_refused_order(&gateway->audit, now_ms(unary), unary->order, status);
+    else
+        fl_audit_order(&gateway->audit, unary->order, status);
     unary->sink->fail(unary->ctx, status);
 }
 

@@ -483,25 +483,40 @@ static void put_counts(struct fl_buf *out, const struct fl_figures *f)
                f->wait_ends);
     put_causes(out, "fencelock_sessions_ended_total", "Sessions that ended, by cause.",
                f->session_ends);
+}
+
+/* The empty prefix is the sum of all other names. */
+static bool shows_prefix(const struct fl_metrics *metrics, unsigned i)
+{
+    struct fl_str prefix = fl_str_from(metrics->figures->prefixes[i].prefix);
+
+    return prefix.len == 0 || fl_rules_allow(fl_gateway_rules(metrics->gateway), metrics->identity,
+                                             FL_RIGHT_READ, prefix);
+}
+
+static void put_prefixes(struct fl_buf *out, const struct fl_metrics *metrics)
+{
+    const struct fl_figures *f = metrics->figures;
+
     put_family(out, "fencelock_wait_seconds", "histogram",
                "Time that granted requests spent in the queue, by name prefix.");
     for (unsigned i = 0; i < f->n_prefixes; i++)
-        put_histogram(out, "fencelock_wait_seconds", LABELS("prefix", f->prefixes[i].prefix),
-                      &f->prefixes[i].wait);
+        if (shows_prefix(metrics, i))
+            put_histogram(out, "fencelock_wait_seconds", LABELS("prefix", f->prefixes[i].prefix),
+                          &f->prefixes[i].wait);
     put_family(out, "fencelock_hold_seconds", "histogram",
                "Time that locks were held, by name prefix.");
     for (unsigned i = 0; i < f->n_prefixes; i++)
-        put_histogram(out, "fencelock_hold_seconds", LABELS("prefix", f->prefixes[i].prefix),
-                      &f->prefixes[i].hold);
-}
-
-static void put_oldest_holds(struct fl_buf *out, const struct fl_figures *f)
-{
+        if (shows_prefix(metrics, i))
+            put_histogram(out, "fencelock_hold_seconds", LABELS("prefix", f->prefixes[i].prefix),
+                          &f->prefixes[i].hold);
     put_family(out, "fencelock_oldest_hold_seconds", "gauge",
                "Age of the oldest current hold, by name prefix.");
     for (unsigned i = 0; i < f->n_prefixes; i++)
-        put_sample(out, "fencelock_oldest_hold_seconds", LABELS("prefix", f->prefixes[i].prefix),
-                   (double)f->prefixes[i].oldest_hold_ms / 1000);
+        if (shows_prefix(metrics, i))
+            put_sample(out, "fencelock_oldest_hold_seconds",
+                       LABELS("prefix", f->prefixes[i].prefix),
+                       (double)f->prefixes[i].oldest_hold_ms / 1000);
 }
 
 static void put_names(struct fl_buf *out, const char *name, const char *help,
@@ -545,7 +560,7 @@ void fl_metrics_put_text(const struct fl_metrics *metrics, struct fl_buf *out)
     put_peers(out, status->nodes[0]);
     put_state(out, status->nodes[0]);
     put_counts(out, figures);
-    put_oldest_holds(out, figures);
+    put_prefixes(out, metrics);
     if (metrics->with_names)
         put_top_names(out, figures, is_leader(status->nodes[0]));
     fencelock__v1__status_response__free_unpacked(status, NULL);
@@ -629,42 +644,47 @@ static json_t *names_of(const struct fl_figures_name *names, unsigned n)
     return list;
 }
 
-static json_t *prefixes_of(const struct fl_figures *f)
+static json_t *prefixes_of(const struct fl_metrics *metrics)
 {
+    const struct fl_figures *f = metrics->figures;
     json_t *list = json_array();
 
     for (unsigned i = 0; i < f->n_prefixes; i++)
-        json_array_append_new(list, json_pack("{s:o, s:o, s:o}", "prefix",
-                                              fl_json_text(f->prefixes[i].prefix), "wait",
-                                              timing_of(&f->prefixes[i].wait), "hold",
-                                              timing_of(&f->prefixes[i].hold)));
+        if (shows_prefix(metrics, i))
+            json_array_append_new(list, json_pack("{s:o, s:o, s:o}", "prefix",
+                                                  fl_json_text(f->prefixes[i].prefix), "wait",
+                                                  timing_of(&f->prefixes[i].wait), "hold",
+                                                  timing_of(&f->prefixes[i].hold)));
     return list;
 }
 
-static json_t *node_of(const struct fl_figures *f, bool with_names)
+static json_t *node_of(const struct fl_metrics *metrics)
 {
+    const struct fl_figures *f = metrics->figures;
+    bool with_names = metrics->with_names;
     Status *status = status_of(f);
     const Fencelock__V1__StatusResponse__Node *s = status->nodes[0];
-    json_t *node = json_pack(
-        "{s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "node_id",
-        fl_json_number(s->node_id), "is_leader", is_leader(s), "is_disk_full", f->is_disk_full,
-        "sessions", fl_json_number(s->sessions), "names", fl_json_number(s->names), "holds",
-        fl_json_number(s->holds), "waits", fl_json_number(s->waits), "grants",
-        fl_json_number(s->grants), "commit", timing_of(&f->commit), "write", timing_of(&f->write),
-        "prefixes", prefixes_of(f), "busiest", names_of(f->busiest, with_names ? f->n_busiest : 0),
-        "contended", names_of(f->contended, with_names ? f->n_contended : 0));
+    json_t *node = json_pack("{s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+                             "node_id", fl_json_number(s->node_id), "is_leader", is_leader(s),
+                             "is_disk_full", f->is_disk_full, "sessions",
+                             fl_json_number(s->sessions), "names", fl_json_number(s->names),
+                             "holds", fl_json_number(s->holds), "waits", fl_json_number(s->waits),
+                             "grants", fl_json_number(s->grants), "commit", timing_of(&f->commit),
+                             "write", timing_of(&f->write), "prefixes", prefixes_of(metrics),
+                             "busiest", names_of(f->busiest, with_names ? f->n_busiest : 0),
+                             "contended", names_of(f->contended, with_names ? f->n_contended : 0));
 
     fencelock__v1__status_response__free_unpacked(status, NULL);
     return node;
 }
 
-json_t *fl_metrics_to_json(const struct fl_metrics *metrics, struct fl_str identity)
+json_t *fl_metrics_to_json(const struct fl_metrics *metrics)
 {
-    const struct fl_figures *figures = metrics->figures;
+    struct fl_str identity = metrics->identity;
 
     return json_pack("{s:s, s:s%, s:I, s:o, s:o, s:o}", "version", metrics->version, "identity",
                      identity.len != 0 ? identity.data : "", identity.len, "now_ms",
                      (json_int_t)fl_wall_ms(), "bounds_us",
                      list_of(fl_timing_bounds_us, FL_TIMING_BOUNDS), "gateway", gateway_of(metrics),
-                     "node", figures != NULL ? node_of(figures, metrics->with_names) : json_null());
+                     "node", metrics->figures != NULL ? node_of(metrics) : json_null());
 }

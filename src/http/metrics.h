@@ -17,6 +17,7 @@ struct fl_metrics {
     struct fl_http_server *server;
     struct fl_tls *tls, *peer_tls;    /* of the client and the peer port; NULL: no TLS */
     const struct fl_figures *figures; /* NULL: this process has no node */
+    struct fl_str identity;           /* of the reader, who sees the prefixes that it may read */
     bool is_ready;                    /* as /readyz says */
     bool with_names;                  /* include the names of the busiest locks */
 };
@@ -25,6 +26,6 @@ struct fl_metrics {
 void fl_metrics_put_text(const struct fl_metrics *metrics, struct fl_buf *out);
 /* The same for the dashboard, with the user's identity. Counts start with the process. Owned by the
  * caller. */
-json_t *fl_metrics_to_json(const struct fl_metrics *metrics, struct fl_str identity);
+json_t *fl_metrics_to_json(const struct fl_metrics *metrics);
 
 #endif

@@ -589,7 +589,8 @@ static void serve_readyz(struct fl_site *site, struct fl_http_exchange *x)
 
 /* --- Metrics --- */
 
-static struct fl_metrics collect_metrics(struct fl_site *site, bool with_names)
+static struct fl_metrics collect_metrics(struct fl_site *site, const struct fl_caller *caller,
+                                         bool with_names)
 {
     const struct fl_figures *figures = figures_of(site);
 
@@ -600,6 +601,7 @@ static struct fl_metrics collect_metrics(struct fl_site *site, bool with_names)
         .tls = site->tls.tls,
         .peer_tls = site->peer_tls,
         .figures = figures,
+        .identity = caller->identity,
         .is_ready = why_not_ready(site, figures) == NULL,
         .with_names = with_names,
     };
@@ -608,13 +610,12 @@ static struct fl_metrics collect_metrics(struct fl_site *site, bool with_names)
 static void serve_metrics(struct fl_site *site, struct fl_http_exchange *x,
                           const struct fl_caller *caller, bool with_names)
 {
-    struct fl_metrics metrics = collect_metrics(site, with_names);
+    struct fl_metrics metrics = collect_metrics(site, caller, with_names);
     struct fl_http_answer answer = {.status = 200,
                                     .type = "text/plain; version=0.0.4; charset=utf-8",
                                     .headers = "Cache-Control: no-store\r\n"};
     struct fl_buf text = FL_BUF_INIT;
 
-    (void)caller;
     fl_metrics_put_text(&metrics, &text);
     answer.body = (struct fl_str){(const char *)text.data, text.len};
     fl_http_reply(x, &answer);
@@ -624,9 +625,9 @@ static void serve_metrics(struct fl_site *site, struct fl_http_exchange *x,
 static void serve_monitor(struct fl_site *site, struct fl_http_exchange *x,
                           const struct fl_caller *caller, bool with_names)
 {
-    struct fl_metrics metrics = collect_metrics(site, with_names);
+    struct fl_metrics metrics = collect_metrics(site, caller, with_names);
 
-    reply_json(x, fl_metrics_to_json(&metrics, caller->identity));
+    reply_json(x, fl_metrics_to_json(&metrics));
 }
 
 /* --- Requests from foreign web pages ---

@@ -135,6 +135,15 @@ static void note_refusal(struct fl_transport *t, const char *address,
             text != NULL ? text : fl_peer_verdict_text(verdict), clusters);
 }
 
+/* A connection without a valid greeting. */
+static void note_stranger(struct fl_transport *t, const char *address, const char *why)
+{
+    if (was_logged(t, address, fl_crc32c(0, why, strlen(why)), FL_PEER_VERDICTS))
+        return;
+    t->n_refused++;
+    fl_warn("transport", "refused a connection from %s: %s", address, why);
+}
+
 const uint64_t *fl_transport_refused(const struct fl_transport *t)
 {
     return t->refused;
@@ -446,8 +455,7 @@ static int greet_inbound(struct inbound *inbound, const uint8_t *data, size_t le
     int r = fl_handshake_decode(data, len, &theirs);
 
     if (r < 0) {
-        fl_warn("transport", "refused a connection from %s: %s", fl_framed_peer(c),
-                fl_handshake_refusal(data, len));
+        note_stranger(t, fl_framed_peer(c), fl_handshake_refusal(data, len));
         return r;
     }
     verdict = fl_handshake_check(&theirs, t->config.cluster_id, t->config.server, 0);

@@ -73,6 +73,7 @@ cluster_tests = {
     'oncall': [15],
     'operations': [60],
     'partitions': [90, [netbox, daemon_bugs]],
+    'other_team': [10],
     'placement_procedures': [300],
     'proxy_answers': [15],
     'revocation': [40],

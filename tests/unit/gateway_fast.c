@@ -9,6 +9,7 @@
 
 static struct fl_fast_sessions *gateway;
 static uint64_t now_ms;
+static struct fl_rules *rules;
 
 static void *begin(void)
 {
@@ -21,6 +22,7 @@ FIXTURE(begin, fl_fast_sessions_free)
 static void step(struct fl_fast_event event)
 {
     event.now_ms = now_ms;
+    event.rules = rules;
     fl_fast_sessions_step(gateway, &event);
 }
 
@@ -104,6 +106,24 @@ static void release(fl_token token)
 {
     send_request(1, (struct fl_request){
                         .type = FL_REQ_RELEASE, .name = FL_STR("a"), .release.token = token});
+}
+
+TEST(a_waiter_is_authorized_again_before_the_grant)
+{
+    struct fl_buf bytes = FL_BUF_INIT;
+    struct fl_fast_effect *order;
+
+    acquire(1, "a", "payments");
+    identify("resizer", "payments");
+    order = expect(FL_FAST_FX_ACQUIRE);
+    fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR("ops"), FL_STR(""), FL_RIGHTS_ALL});
+    assert_int_equal(fl_rules_new(1, fl_buf_str(&bytes), &rules), FL_OK);
+    answer(order, FL_OK, 7);
+    fl_rules_free(rules);
+    rules = NULL;
+    fl_buf_deinit(&bytes);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_DENIED);
+    assert_null(fl_fast_sessions_take_effect(gateway)); /* nobody lists or renews the key */
 }
 
 TEST(the_leader_is_asked_once_for_many_grants)
