@@ -246,8 +246,11 @@ static void check_sessions(struct checker *c)
                              : fl_session_find(m, session->id) != session)
             broken(c, "I7: a dead session without claims was not deleted, or a live session is "
                       "missing in the index");
-        if (session->is_lease ? !fl_lease_is_valid(m, session) : session->due != NULL)
+        if (session->is_lease && !fl_lease_is_valid(m, session))
             broken(c, "I13, I14: a lease lacks its deadline, or has the wrong number of requests");
+        if ((session->is_dead || !session->is_lease) &&
+            (session->due != NULL || session->detached != NULL))
+            broken(c, "I13, I14: a session that is no live lease has a deadline");
         c->n_due += session->due != NULL;
         c->n_due += session->detached != NULL;
         n_holds += session->n_holds;

@@ -123,6 +123,13 @@ void fl_session_forget_if_done(struct fl_machine *m, struct session *session)
     free_session(m, session);
 }
 
+static void clear_due(struct fl_machine *m, struct due **due)
+{
+    if (*due != NULL)
+        fl_due_free(m, *due);
+    *due = NULL;
+}
+
 void fl_session_mark_dead(struct fl_machine *m, struct session *session, enum fl_cause cause)
 {
     session->is_dead = true;
@@ -130,9 +137,8 @@ void fl_session_mark_dead(struct fl_machine *m, struct session *session, enum fl
     fl_map_remove(&m->by_session, hash_of_id(m, session->id), session);
     m->n_sessions--;
     m->n_leases -= session->is_lease;
-    if (session->due != NULL)
-        fl_due_free(m, session->due);
-    session->due = NULL;
+    clear_due(m, &session->due);
+    clear_due(m, &session->detached);
     fl_usage_ended(m, session);
     fl_list_remove(&session->in_list);
     fl_list_append(&m->dead, &session->in_list);

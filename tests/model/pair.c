@@ -120,3 +120,50 @@ void pair_step(struct pair *p, uint64_t index, const struct step *step)
     if (step->look && p->why[0] == '\0')
         pair_look(p);
 }
+
+/* --- Without the model --- */
+
+#define TABLE(version, id_of_us, lines)                                                            \
+    FL_STR("table 00000000000000aa\nversion " version "\ncoordinator us\n"                         \
+           "cluster eu eu:1 id=00000000000000e1\ncluster us us:1 id=" id_of_us "\n"                \
+           "prefix * eu\n" lines)
+
+static void ignore(void *ctx, const struct fl_effect *effect)
+{
+    (void)ctx, (void)effect;
+}
+
+/* `table` may be empty. */
+static void apply_alone(struct pair *p, uint32_t after_ms, struct fl_str table)
+{
+    struct fl_machine *m = p->machine;
+    struct fl_buf bytes = FL_BUF_INIT;
+
+    if (p->why[0] != '\0')
+        return;
+    fl_batch_begin(&bytes, fl_format_level, fl_machine_now_ms(m) + after_ms);
+    if (table.len != 0)
+        fl_batch_add(&bytes, &(struct fl_command){.type = FL_CMD_SET_PLACEMENT,
+                                                  .instance = 0xe1,
+                                                  .placement = table});
+    if (fl_machine_apply(m, fl_machine_index(m) + 1, 1, bytes.data, bytes.len, ignore, NULL) < 0)
+        snprintf(p->why, sizeof p->why, "the machine refuses a valid batch");
+    else if (table.len != 0 && fl_machine_placement(m) == NULL)
+        snprintf(p->why, sizeof p->why, "the machine refuses the placement table");
+    else
+        fl_machine_check(m, p->why, sizeof p->why);
+    if (p->why[0] == '\0')
+        pair_reload(p);
+    fl_buf_deinit(&bytes);
+}
+
+void pair_displace(struct pair *p)
+{
+    apply_alone(p, 0, TABLE("1", "00000000000000e2", ""));
+    apply_alone(p, 0, TABLE("2", "00000000000000e3", "prefix a us\n"));
+    if (p->why[0] == '\0' && !fl_machine_is_elsewhere(p->machine, FL_STR("a")))
+        snprintf(p->why, sizeof p->why, "the machine refuses the replacement");
+    do
+        apply_alone(p, FL_REPEAT_WITHIN_MS, FL_STR(""));
+    while (p->why[0] == '\0' && fl_machine_has_backlog(p->machine));
+}

@@ -42,5 +42,8 @@ void pair_step(struct pair *p, uint64_t index, const struct step *step);
 void pair_reload(struct pair *p);
 /* Compares all queries, and checks the invariants. */
 void pair_look(struct pair *p);
+/* Ends a run with what the model lacks: a replacement gives the names that begin with "a" to
+ * another cluster, and time passes. Checks the machine's invariants and snapshots meanwhile. */
+void pair_displace(struct pair *p);
 
 #endif

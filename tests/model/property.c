@@ -1,6 +1,7 @@
 /* Random commands, applied by core/ and by the model side by side: every effect, every query and
  * the invariants are compared, the effects are held against the rules (history.h), and now and then
- * the machine is saved and read back. A failure is cut down and told as a story.
+ * the machine is saved and read back. Each run ends with a replacement that takes names away.
+ * A failure is cut down and told as a story.
  *
  *     property [FIRST_SEED [SECONDS]]      SEEDS seeds, or as many as fit
  *
@@ -315,6 +316,7 @@ static bool explore(uint64_t seed, struct run *run, uint64_t *ret_commands)
         *ret_commands += step->n;
         before = *step;
     }
+    pair_displace(&p);
     is_good = p.why[0] == '\0';
     pair_deinit(&p);
     return is_good;
@@ -330,6 +332,7 @@ static bool still_fails(const struct run *run)
     pair_init(&p, run->work, run->holder_scan_max);
     for (size_t i = 0; i < run->n && p.why[0] == '\0'; i++)
         pair_step(&p, i + 1, &run->steps[i]);
+    pair_displace(&p);
     fails = p.why[0] != '\0';
     pair_deinit(&p);
     return fails;
@@ -381,6 +384,9 @@ static void tell(const struct run *run)
         fl_buf_deinit(&text);
         pair_step(&p, i + 1, step);
     }
+    if (p.why[0] == '\0')
+        printf("then a replacement takes the names that begin with a\n");
+    pair_displace(&p);
     printf("%s\n--- the machine:\n%.*s--- the model:\n%.*s", p.why, (int)p.left.len,
            (const char *)p.left.data, (int)p.right.len, (const char *)p.right.data);
     pair_deinit(&p);
