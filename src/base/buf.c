@@ -114,57 +114,7 @@ void fl_buf_printf(struct fl_buf *buf, const char *format, ...)
     }
 }
 
-struct fl_reader fl_reader_from(const void *data, size_t len)
-{
-    return (struct fl_reader){data, len, 0, false};
-}
-
-const uint8_t *fl_reader_bytes(struct fl_reader *r, size_t len)
-{
-    const uint8_t *p;
-
-    if (r->failed || len > r->len - r->at) {
-        r->failed = true;
-        return NULL;
-    }
-    p = r->data + r->at;
-    r->at += len;
-    return p;
-}
-
-static uint64_t read_le(struct fl_reader *r, size_t bytes)
-{
-    const uint8_t *p = fl_reader_bytes(r, bytes);
-    uint64_t value = 0;
-
-    if (p == NULL)
-        return 0;
-    for (size_t i = 0; i < bytes; i++)
-        value |= (uint64_t)p[i] << (8 * i);
-    return value;
-}
-
-uint8_t fl_reader_u8(struct fl_reader *r)
-{
-    return (uint8_t)read_le(r, 1);
-}
-
-uint16_t fl_reader_u16(struct fl_reader *r)
-{
-    return (uint16_t)read_le(r, 2);
-}
-
-uint32_t fl_reader_u32(struct fl_reader *r)
-{
-    return (uint32_t)read_le(r, 4);
-}
-
-uint64_t fl_reader_u64(struct fl_reader *r)
-{
-    return read_le(r, 8);
-}
-
-uint64_t fl_reader_varint(struct fl_reader *r)
+uint64_t fl_reader_long_varint(struct fl_reader *r)
 {
     uint64_t value = 0;
 
@@ -190,11 +140,6 @@ struct fl_str fl_reader_str(struct fl_reader *r, size_t max)
         r->failed = true;
     p = fl_reader_bytes(r, (size_t)len);
     return (struct fl_str){(const char *)p, p != NULL ? (size_t)len : 0};
-}
-
-size_t fl_reader_left(const struct fl_reader *r)
-{
-    return r->failed ? 0 : r->len - r->at;
 }
 
 int fl_reader_end(const struct fl_reader *r)

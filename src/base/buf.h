@@ -100,18 +100,81 @@ struct fl_reader {
     bool failed;
 };
 
-struct fl_reader fl_reader_from(const void *data, size_t len);
-uint8_t fl_reader_u8(struct fl_reader *r);
-uint16_t fl_reader_u16(struct fl_reader *r);
-uint32_t fl_reader_u32(struct fl_reader *r);
-uint64_t fl_reader_u64(struct fl_reader *r);
+static inline struct fl_reader fl_reader_from(const void *data, size_t len)
+{
+    return (struct fl_reader){data, len, 0, false};
+}
+
+static inline size_t fl_reader_left(const struct fl_reader *r)
+{
+    return r->failed ? 0 : r->len - r->at;
+}
+
+/* Borrows `len` bytes; NULL when the input is shorter. */
+static inline const uint8_t *fl_reader_bytes(struct fl_reader *r, size_t len)
+{
+    size_t at = r->at;
+
+    if (r->failed || len > r->len - at) {
+        r->failed = true;
+        return NULL;
+    }
+    r->at += len;
+    return r->data + at;
+}
+
+/* Leaves `out` unchanged when the input is shorter. */
+static inline void fl_reader_copy(struct fl_reader *r, void *out, size_t len)
+{
+    const uint8_t *bytes = fl_reader_bytes(r, len);
+
+    if (bytes != NULL)
+        memcpy(out, bytes, len);
+}
+
+static inline uint8_t fl_reader_u8(struct fl_reader *r)
+{
+    uint8_t value = 0;
+
+    fl_reader_copy(r, &value, sizeof value);
+    return value;
+}
+
+static inline uint16_t fl_reader_u16(struct fl_reader *r)
+{
+    uint16_t value = 0;
+
+    fl_reader_copy(r, &value, sizeof value);
+    return le16toh(value);
+}
+
+static inline uint32_t fl_reader_u32(struct fl_reader *r)
+{
+    uint32_t value = 0;
+
+    fl_reader_copy(r, &value, sizeof value);
+    return le32toh(value);
+}
+
+static inline uint64_t fl_reader_u64(struct fl_reader *r)
+{
+    uint64_t value = 0;
+
+    fl_reader_copy(r, &value, sizeof value);
+    return le64toh(value);
+}
+
+uint64_t fl_reader_long_varint(struct fl_reader *r); /* for fl_reader_varint() */
 /* Fails for a longer encoding than necessary, so that equal values have equal bytes. */
-uint64_t fl_reader_varint(struct fl_reader *r);
+static inline uint64_t fl_reader_varint(struct fl_reader *r)
+{
+    if (fl_reader_left(r) != 0 && r->data[r->at] < 0x80)
+        return r->data[r->at++];
+    return fl_reader_long_varint(r);
+}
+
 /* Borrows from the input. Fails when longer than `max`. */
 struct fl_str fl_reader_str(struct fl_reader *r, size_t max);
-/* Borrows `len` bytes; NULL when the input is shorter. */
-const uint8_t *fl_reader_bytes(struct fl_reader *r, size_t len);
-size_t fl_reader_left(const struct fl_reader *r);
 static inline bool fl_reader_failed(const struct fl_reader *r)
 {
     return r->failed;

@@ -61,22 +61,30 @@ static size_t utf8_sequence(const uint8_t *p, size_t left)
     return len;
 }
 
-/* The number of bytes at the start that are certainly printable ASCII, in steps of eight. Nearly
- * all names are ASCII only. */
-static size_t plain_part(struct fl_str s)
+/* Whether these eight bytes are printable ASCII. */
+static bool is_plain_word(const char *bytes)
 {
     const uint64_t each = 0x0101010101010101;
+    uint64_t word;
+
+    memcpy(&word, bytes, sizeof word);
+    /* Sets the high bit of each byte that is not ASCII, below a space, or above '~'. */
+    return ((word | (word - 0x20 * each) | (word + each)) & (0x80 * each)) == 0;
+}
+
+/* The number of bytes at the start that are certainly printable ASCII, in steps of eight; the last
+ * step overlaps. Nearly all names are ASCII only. */
+static size_t plain_part(struct fl_str s)
+{
     size_t n = 0;
 
-    for (; n + sizeof(uint64_t) <= s.len; n += sizeof(uint64_t)) {
-        uint64_t word;
-
-        memcpy(&word, s.data + n, sizeof word);
-        /* Sets the high bit of each byte that is not ASCII, below a space, or above '~'. */
-        if (((word | (word - 0x20 * each) | (word + each)) & (0x80 * each)) != 0)
-            break;
+    if (s.len < sizeof(uint64_t))
+        return 0;
+    for (; n < s.len - sizeof(uint64_t); n += sizeof(uint64_t)) {
+        if (!is_plain_word(s.data + n))
+            return n;
     }
-    return n;
+    return is_plain_word(s.data + s.len - sizeof(uint64_t)) ? s.len : n;
 }
 
 bool fl_str_is_utf8(struct fl_str s)

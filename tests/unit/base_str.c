@@ -45,6 +45,24 @@ TEST(control_characters_are_found)
     assert_false(fl_str_has_control(FL_STR("a b")));
 }
 
+/* The checks take steps of eight bytes. */
+TEST(a_bad_byte_is_found_at_each_place_of_each_length)
+{
+    char text[26];
+
+    for (size_t len = 1; len < sizeof text; len++) {
+        struct fl_str s = {text, len};
+
+        for (size_t at = 0; at <= len; at++) {
+            memset(text, 'a', sizeof text);
+            text[at] = '\n';
+            assert_int_equal(fl_str_has_control(s), at < len);
+            text[at] = '\xff';
+            assert_int_equal(fl_str_is_utf8(s), at == len);
+        }
+    }
+}
+
 /* Logs and the tool escape whole lines, parts of which may be escaped already. */
 TEST(escaping_leaves_nothing_harmful_changes_nothing_twice_and_never_overruns)
 {
