@@ -5,6 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Up to this size, malloc() of glibc 2.36 uses a cache of the thread, and calloc() does not. */
+#define CACHED_BYTES_MAX 1024
+
 static void *checked(void *memory, size_t size)
 {
     if (memory == NULL) {
@@ -23,6 +26,11 @@ void *fl_xcalloc(size_t count, size_t size)
 {
     if (count == 0 || size == 0)
         return fl_xalloc(0);
+    if (count == 1 && size <= CACHED_BYTES_MAX) {
+        void *volatile memory = fl_xalloc(size); /* or the compiler makes a calloc() of this */
+
+        return memset(memory, 0, size);
+    }
     return checked(calloc(count, size), size);
 }
 
