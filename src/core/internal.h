@@ -187,6 +187,7 @@ struct session {
     struct finished *finished; /* owned */
     uint32_t finished_capacity, n_finished,
         finished_at;              /* `at`: the oldest, when the ring is full */
+    uint64_t finished_id_max;     /* no request in the ring has a higher ID */
     struct further_call *further; /* owned */
     uint32_t n_further, further_capacity;
 };

@@ -185,6 +185,8 @@ const struct finished *fl_session_finished_at(const struct session *session, uin
 const struct finished *fl_session_finished(const struct session *session, uint64_t request_id,
                                            uint16_t call_id)
 {
+    if (request_id > session->finished_id_max) /* most clients count their requests */
+        return NULL;
     /* Start with the newest: late retries are usually recent. */
     for (uint32_t i = session->n_finished; i-- > 0;) {
         const struct finished *finished = fl_session_finished_at(session, i);
@@ -199,6 +201,8 @@ const struct finished *fl_session_finished(const struct session *session, uint64
 void fl_session_remember(struct fl_machine *m, struct session *session,
                          const struct finished *finished)
 {
+    if (finished->request_id > session->finished_id_max)
+        session->finished_id_max = finished->request_id;
     if (session->n_finished < FL_REQUESTS_REMEMBERED) {
         if (session->n_finished == session->finished_capacity) {
             uint32_t capacity =
