@@ -333,9 +333,7 @@ void fl_batch_add(struct fl_buf *buf, const struct fl_command *command)
     struct fl_codec codec = {.to = buf};
     struct fl_command c = *command;
     uint8_t type = encoded_type(command);
-    const char *why;
 
-    FL_REQUIRE(fl_command_fault(&c, &why) == NULL);
     fl_buf_put_u8(buf, type);
     code_command(&codec, &c, type);
 }

@@ -96,7 +96,10 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
 {
     struct batch *batch = open_batch(node, size_of(command));
     struct fl_command *copy;
+    const char *why;
 
+    /* The command of a request has just passed this check. */
+    FL_REQUIRE(owner != NULL || fl_command_fault(command, &why) == NULL);
     reserve_command(batch);
     copy = &batch->commands[batch->n];
     *copy = *command;
