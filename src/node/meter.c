@@ -16,10 +16,12 @@
 #define FADE_FACTOR   0.8
 /* Counts are in thousandths, so that a single event fades slowly. */
 #define UNIT 1000u
-/* Above this number of events between two ticks, count only every sixteenth, with weight sixteen: a
- * sample gives the same result with less work. */
-#define SAMPLE_ALL  1000u
-#define SAMPLE_EACH 16u
+/* Above these numbers of events between two ticks, count only every sixteenth, with weight sixteen:
+ * a sample gives the same result with less work. A grant matters only if its name has many; a
+ * single waiter should be seen. */
+#define SAMPLE_ALL_GRANTS 64u
+#define SAMPLE_ALL_OTHERS 1000u
+#define SAMPLE_EACH       16u
 /* Names visited for the oldest holds between two ticks: less than a millisecond's work. */
 #define NAMES_PER_LOOK 1000u
 /* The least share of a prefix. Prefixes for which nothing is left come first at the next tick. */
@@ -36,7 +38,7 @@ struct walk {
 struct fl_meter {
     struct fl_top *busiest, *contended;
     uint64_t faded_ms;
-    uint32_t n_seen; /* since the last tick */
+    uint32_t n_grants, n_others; /* of acquires since the last tick */
     bool is_leader;
     struct walk *walks; /* owned; one per prefix */
     unsigned next_walk;
@@ -96,11 +98,13 @@ void fl_meter_role(struct fl_meter *meter, bool is_leader)
 /* --- Names --- */
 
 /* The weight of this event; 0: ignored. */
-static uint64_t weight_of(struct fl_meter *meter)
+static uint64_t weight_of(struct fl_meter *meter, bool is_grant)
 {
-    if (++meter->n_seen <= SAMPLE_ALL)
+    uint32_t nth = is_grant ? ++meter->n_grants : ++meter->n_others;
+
+    if (nth <= (is_grant ? SAMPLE_ALL_GRANTS : SAMPLE_ALL_OTHERS))
         return UNIT;
-    return meter->n_seen % SAMPLE_EACH == 0 ? UNIT * SAMPLE_EACH : 0;
+    return nth % SAMPLE_EACH == 0 ? UNIT * SAMPLE_EACH : 0;
 }
 
 static void count_acquire(struct fl_meter *meter, const struct fl_effect *effect)
@@ -109,7 +113,10 @@ static void count_acquire(struct fl_meter *meter, const struct fl_effect *effect
                       effect->answer == FL_ANS_HELD;
     uint64_t weight;
 
-    if (!is_acquire || effect->name.len == 0 || (weight = weight_of(meter)) == 0)
+    if (!is_acquire || effect->name.len == 0)
+        return;
+    weight = weight_of(meter, effect->answer == FL_ANS_GRANTED);
+    if (weight == 0)
         return;
     fl_top_add(meter->busiest, effect->name, weight);
     if (effect->answer != FL_ANS_GRANTED)
@@ -240,7 +247,7 @@ void fl_meter_look(struct fl_meter *meter, const struct fl_node *node)
 
 void fl_meter_tick(struct fl_meter *meter, uint64_t now_ms)
 {
-    meter->n_seen = 0;
+    meter->n_grants = meter->n_others = 0;
     if (now_ms - meter->faded_ms < FADE_EVERY_MS)
         return;
     meter->faded_ms = now_ms;

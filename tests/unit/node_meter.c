@@ -85,10 +85,25 @@ TEST(a_queue_is_reported_from_its_first_waiter_to_its_last)
     fl_meter_free(meter);
 }
 
+TEST(a_single_waiter_is_seen_among_many_grants)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_figures *figures;
+
+    for (unsigned i = 0; i < 5000; i++)
+        acquire(meter, "busy", FL_ANS_GRANTED);
+    acquire(meter, "rare", FL_ANS_QUEUED);
+    figures = figures_of(meter);
+    assert_int_equal(figures->n_contended, 1);
+    assert_string_equal(figures->contended[0].name, "rare");
+    free(figures);
+    fl_meter_free(meter);
+}
+
 /* Rates are also correct when only a sample is counted. */
 TEST(a_steady_rate_is_correct_with_and_without_sampling)
 {
-    static const unsigned rates[] = {100, 50000};
+    static const unsigned rates[] = {100, 1000, 50000};
 
     for (size_t r = 0; r < FL_ARRAY_LEN(rates); r++) {
         struct fl_meter *meter = fl_meter_new(NULL, 0, key);
