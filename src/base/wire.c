@@ -94,6 +94,31 @@ void fl_wire_put_varint(struct fl_buf *buf, unsigned number, uint64_t value)
     fl_buf_put_varint(buf, value);
 }
 
+void fl_wire_put_nonzero(struct fl_buf *buf, unsigned number, uint64_t value)
+{
+    if (value != 0)
+        fl_wire_put_varint(buf, number, value);
+}
+
+size_t fl_wire_begin(struct fl_buf *buf, unsigned number)
+{
+    fl_buf_put_varint(buf, number << 3 | BYTES);
+    return buf->len;
+}
+
+/* Writes the length after the message, and then lets the two change places. */
+void fl_wire_end(struct fl_buf *buf, size_t begin)
+{
+    size_t len = buf->len - begin, n;
+    uint8_t varint[10];
+
+    fl_buf_put_varint(buf, len);
+    n = buf->len - begin - len;
+    memcpy(varint, buf->data + begin + len, n);
+    memmove(buf->data + begin + n, buf->data + begin, len);
+    memcpy(buf->data + begin, varint, n);
+}
+
 void fl_wire_put_bytes(struct fl_buf *buf, unsigned number, struct fl_str bytes)
 {
     fl_buf_put_varint(buf, number << 3 | BYTES);

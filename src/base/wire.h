@@ -25,6 +25,11 @@ uint64_t fl_wire_number(struct fl_str message, unsigned number);
 bool fl_wire_is_only(struct fl_str message, unsigned number, struct fl_str *ret_inner);
 
 void fl_wire_put_varint(struct fl_buf *buf, unsigned number, uint64_t value);
+/* Leaves out a 0, as proto3 does for a field that is not optional. */
+void fl_wire_put_nonzero(struct fl_buf *buf, unsigned number, uint64_t value);
+/* Starts a field that is a message. After its fields, pass the result to fl_wire_end(). */
+size_t fl_wire_begin(struct fl_buf *buf, unsigned number);
+void fl_wire_end(struct fl_buf *buf, size_t begin);
 void fl_wire_put_bytes(struct fl_buf *buf, unsigned number, struct fl_str bytes);
 
 #endif

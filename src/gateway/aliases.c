@@ -75,10 +75,7 @@ const ProtobufCMessage *fl_aliases_remove(struct fl_arena *arena, const Protobuf
 
 static void add_fast_tokens(ProtobufCMessage *response)
 {
-    if (IS(response, acquire_response)) {
-        COPY_TOKEN((Fencelock__V1__AcquireResponse *)response, ACQUIRE_RESPONSE);
-        COPY_TOKEN(AS(response, AcquireResponse)->holder, HOLDER);
-    } else if (IS(response, describe_response)) {
+    if (IS(response, describe_response)) {
         for (size_t i = 0; i < AS(response, DescribeResponse)->n_holders; i++)
             COPY_TOKEN(AS(response, DescribeResponse)->holders[i], HOLDER);
     } else if (IS(response, list_response)) {

@@ -22,6 +22,7 @@ struct fl_aliases fl_aliases_read(struct fl_gateway *gateway, const struct fl_ca
                                   const ProtobufCMessage *request);
 /* The request without aliases: itself, or a copy in the arena. */
 const ProtobufCMessage *fl_aliases_remove(struct fl_arena *arena, const ProtobufCMessage *request);
+/* Not for the answer to an acquire, which gateway/answers.c writes with its alias. */
 void fl_aliases_add(struct fl_aliases aliases, ProtobufCMessage *response);
 
 /* Whether this client adds `token` and `fast_token`, and so must get only one of them. */

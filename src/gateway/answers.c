@@ -1,5 +1,6 @@
 #include "gateway/answers.h"
 
+#include "base/wire.h"
 #include "protocol/page.h"
 #include "protocol/wire.h"
 
@@ -90,6 +91,20 @@ fl_answer_opened(struct fl_arena *arena, struct fl_request_place page, const str
 
 /* --- Locks --- */
 
+/* Field numbers of AcquireResponse and ReleaseResponse. */
+enum {
+    ACQUIRE_GRANTED = 1,
+    ACQUIRE_TOKEN = 2,
+    ACQUIRE_LEASE_MS = 3,
+    ACQUIRE_LEASE_UNTIL_MS = 4,
+    ACQUIRE_REQUEST_ID = 5,
+    ACQUIRE_LOG_INDEX = 8,
+    ACQUIRE_TIER = 9,
+    ACQUIRE_FAST_TOKEN = 10,
+    ACQUIRE_WAITED_MS = 12,
+    RELEASE_LOG_INDEX = 1,
+};
+
 static Fencelock__V1__Holder *present_holder(struct fl_arena *arena, const struct fl_reply *reply)
 {
     if (reply->acquire.holder.token == 0) /* closed by a lock-delay */
@@ -117,27 +132,57 @@ static Fencelock__V1__AcquireResponse *begin_acquired(struct fl_arena *arena, st
     return response;
 }
 
-ProtobufCMessage *fl_answer_acquire(struct fl_arena *arena, const struct fl_reply *reply,
-                                    uint64_t request_id, uint64_t wall_ms)
+/* A message may come in parts, so the node's fields follow ours as the node has packed them. Of two
+ * values for a field, the last one counts. */
+static void put_grant(struct fl_buf *out, const struct fl_reply *reply,
+                      const struct fl_acquire_call *call)
 {
-    Fencelock__V1__AcquireResponse *response = begin_acquired(arena, reply->acquire.details);
+    const struct fl_acquire_reply *grant = &reply->acquire;
 
-    response->request_id = request_id;
+    fl_wire_put_varint(out, ACQUIRE_GRANTED, true);
+    fl_wire_put_nonzero(out, ACQUIRE_TOKEN, reply->tier == FL_TIER_STRICT ? grant->token : 0);
+    fl_wire_put_nonzero(out, ACQUIRE_LEASE_MS, grant->lease_ms);
+    fl_wire_put_nonzero(out, ACQUIRE_LEASE_UNTIL_MS, call->wall_ms + grant->lease_ms);
+    fl_wire_put_nonzero(out, ACQUIRE_REQUEST_ID, call->request_id);
+    fl_wire_put_nonzero(out, ACQUIRE_LOG_INDEX, reply->index);
+    fl_wire_put_nonzero(out, ACQUIRE_TIER, (uint64_t)tier_of(reply->tier));
+    if (reply->tier == FL_TIER_FAST || call->wants_fast_token)
+        fl_wire_put_varint(out, ACQUIRE_FAST_TOKEN, grant->token);
+    fl_buf_put(out, grant->details.data, grant->details.len);
+    if (call->waited_ms != 0)
+        fl_wire_put_varint(out, ACQUIRE_WAITED_MS,
+                           call->waited_ms + fl_wire_number(grant->details, ACQUIRE_WAITED_MS));
+}
+
+/* Unpacks the node's fields, because the holder may need a fast_token. */
+static void put_refusal(struct fl_buf *out, const struct fl_reply *reply,
+                        const struct fl_acquire_call *call)
+{
+    Fencelock__V1__AcquireResponse *response;
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    response = begin_acquired(&arena, reply->acquire.details);
+    response->request_id = call->request_id;
     response->log_index = reply->index;
-    if (reply->answer == FL_ANS_GRANTED) {
-        response->granted = true;
-        response->tier = tier_of(reply->tier);
-        PUT_TOKEN(response, ACQUIRE_RESPONSE, reply->tier, reply->acquire.token);
-        response->lease_ms = reply->acquire.lease_ms;
-        response->lease_until_ms = wall_ms + reply->acquire.lease_ms;
-        return &response->base;
-    }
     response->cause = reply->answer == FL_ANS_CANCELLED    ? FENCELOCK__V1__CAUSE__CANCELLED
                       : reply->answer == FL_ANS_SUPERSEDED ? FENCELOCK__V1__CAUSE__SUPERSEDED
                                                            : FENCELOCK__V1__CAUSE__TIMED_OUT;
     if (response->holder == NULL)
-        response->holder = present_holder(arena, reply);
-    return &response->base;
+        response->holder = present_holder(&arena, reply);
+    if (call->wants_fast_token && response->holder != NULL && response->holder->token != 0)
+        PUT_TOKEN(response->holder, HOLDER, FL_TIER_FAST, response->holder->token);
+    fl_wire_put_fields(out, &response->base);
+    fl_arena_deinit(&arena);
+}
+
+void fl_answer_acquire(struct fl_buf *out, const struct fl_reply *reply,
+                       const struct fl_acquire_call *call)
+{
+    if (reply->answer == FL_ANS_GRANTED)
+        put_grant(out, reply, call);
+    else
+        put_refusal(out, reply, call);
 }
 
 Fencelock__V1__OpenSessionResponse__Lost *fl_answer_lost(struct fl_arena *arena,
@@ -165,10 +210,7 @@ Fencelock__V1__OpenSessionResponse__Contended *fl_answer_contended(struct fl_are
     return contended;
 }
 
-ProtobufCMessage *fl_answer_release(struct fl_arena *arena, const struct fl_reply *reply)
+void fl_answer_release(struct fl_buf *out, const struct fl_reply *reply)
 {
-    FL_WIRE_NEW(arena, response, ReleaseResponse, RELEASE_RESPONSE);
-
-    response->log_index = reply->index;
-    return &response->base;
+    fl_wire_put_nonzero(out, RELEASE_LOG_INDEX, reply->index);
 }

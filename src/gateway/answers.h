@@ -9,10 +9,20 @@
 
 ProtobufCMessage *fl_answer_create_session(struct fl_arena *arena, const struct fl_reply *reply);
 ProtobufCMessage *fl_answer_keep_alive(struct fl_arena *arena, const struct fl_reply *reply);
-ProtobufCMessage *fl_answer_release(struct fl_arena *arena, const struct fl_reply *reply);
-/* `wall_ms`: the present wall-clock time. */
-ProtobufCMessage *fl_answer_acquire(struct fl_arena *arena, const struct fl_reply *reply,
-                                    uint64_t request_id, uint64_t wall_ms);
+
+/* What the gateway adds to the answer to an acquire. */
+struct fl_acquire_call {
+    uint64_t request_id;
+    uint64_t wall_ms;      /* the present wall-clock time */
+    uint32_t waited_ms;    /* of a lease: before it was sent to this leader */
+    bool wants_fast_token; /* gateway/aliases.h */
+};
+
+/* The most frequent answers are appended to `out` as bytes: protobuf-c needs several times as long,
+ * because it visits each field of a message twice, also the empty ones. */
+void fl_answer_acquire(struct fl_buf *out, const struct fl_reply *reply,
+                       const struct fl_acquire_call *call);
+void fl_answer_release(struct fl_buf *out, const struct fl_reply *reply);
 
 /* For the session stream, after `open` (`reply` has no list) or `resume`. `page`: the requested
  * page. */

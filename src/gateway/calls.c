@@ -196,6 +196,16 @@ int fl_gateway__send(struct fl_rpc_call *call, const ProtobufCMessage *message)
     return fl_rpc_call_send(call, bytes, size) ? FL_OK : FL_E_BUSY;
 }
 
+int fl_gateway__send_packed(struct fl_rpc_call *call, struct fl_str packed)
+{
+    uint8_t *bytes = fl_rpc_message_new(packed.len);
+
+    if (bytes == NULL)
+        return FL_E_NOMEM;
+    memcpy(bytes, packed.data, packed.len);
+    return fl_rpc_call_send(call, bytes, packed.len) ? FL_OK : FL_E_BUSY;
+}
+
 /* --- Unary calls: the call's data is its fl_unary, while it exists --- */
 
 static void call_undo(struct fl_rpc_call *call)

@@ -99,6 +99,7 @@ ProtobufCMessage *fl_gateway__unpack(struct fl_arena *arena, const ProtobufCMess
 /* Packs and sends the message. FL_E_BUSY: sent, but send nothing more until on_writable.
  * FL_E_NOMEM: finish the call. */
 int fl_gateway__send(struct fl_rpc_call *call, const ProtobufCMessage *message);
+int fl_gateway__send_packed(struct fl_rpc_call *call, struct fl_str packed); /* not empty */
 /* Converts a client's message to a request, whose type is set (in a stream, also the session).
  * False: invalid; `outcome` has the error. */
 bool fl_gateway__read(struct fl_gateway *gateway, const ProtobufCMessage *message, bool in_stream,

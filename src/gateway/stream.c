@@ -38,6 +38,9 @@
 /* Field numbers of AcquireRequest. */
 #define ACQUIRE_NAME 2
 #define ACQUIRE_TIER 5
+/* Field numbers of Acquired and Released. */
+#define ANSWER_REQUEST_ID 1
+#define ANSWER_RESPONSE   2
 
 #define PART(name) FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_##name
 
@@ -213,21 +216,16 @@ static void update_pause(struct stream *stream)
         fl_rpc_call_resume(stream->call);
 }
 
-/* Sends a response with this part, and frees its arena. False: the stream ended. */
-static bool send_part(struct stream *stream, struct fl_arena *arena,
-                      Fencelock__V1__OpenSessionResponse__MessageCase name, void *part)
+/* Sends a packed response, and frees it. False: the stream ended. */
+static bool send_packed(struct stream *stream, struct fl_buf *packed)
 {
-    Fencelock__V1__OpenSessionResponse response = FENCELOCK__V1__OPEN_SESSION_RESPONSE__INIT;
     enum fl_reason fault = FL_REASON_COUNT;
 
-    fl_aliases_add(stream->aliases, part);
-    response.message_case = name;
-    response.opened = part; /* or another pointer of the same union */
     if (fl_rpc_call_queued(stream->call) > STREAM_BACKLOG_MAX)
         fault = FL_REASON_SLOW_READER;
-    else if (fl_gateway__send(stream->call, &response.base) == FL_E_NOMEM)
+    else if (fl_gateway__send_packed(stream->call, fl_buf_str(packed)) == FL_E_NOMEM)
         fault = FL_REASON_OUT_OF_MEMORY;
-    fl_arena_deinit(arena);
+    fl_buf_deinit(packed);
     if (fault != FL_REASON_COUNT) {
         stream_fail(stream, fault);
         return false;
@@ -238,6 +236,20 @@ static bool send_part(struct stream *stream, struct fl_arena *arena,
         update_pause(stream);
     }
     return true;
+}
+
+/* Sends a response with this part, and frees its arena. False: the stream ended. */
+static bool send_part(struct stream *stream, struct fl_arena *arena,
+                      Fencelock__V1__OpenSessionResponse__MessageCase name, void *part)
+{
+    struct fl_buf out = FL_BUF_INIT;
+    size_t begin = fl_wire_begin(&out, name);
+
+    fl_aliases_add(stream->aliases, part);
+    fl_wire_put_fields(&out, part);
+    fl_wire_end(&out, begin);
+    fl_arena_deinit(arena);
+    return send_packed(stream, &out);
 }
 
 static bool send_lost(struct stream *stream, const struct fl_push *push)
@@ -523,29 +535,25 @@ static bool refuse_if_overloaded(struct stream *stream, const uint8_t *data, siz
 
 /* --- Acquires, releases, cancels --- */
 
-static bool send_acquired(struct stream *stream, uint64_t request_id, struct fl_aliases aliases,
-                          const struct fl_reply *reply)
+static bool send_answer(struct stream *stream, uint64_t request_id, struct fl_aliases aliases,
+                        const struct fl_reply *reply)
 {
-    struct fl_arena arena;
+    bool is_acquire = reply->request_type == FL_REQ_ACQUIRE;
+    struct fl_buf out = FL_BUF_INIT;
+    size_t part = fl_wire_begin(&out, is_acquire ? PART(ACQUIRED) : PART(RELEASED)), response;
 
-    fl_arena_init(&arena);
-    FL_WIRE_NEW(&arena, acquired, OpenSessionResponse__Acquired, OPEN_SESSION_RESPONSE__ACQUIRED);
-    acquired->request_id = request_id;
-    acquired->response = (Fencelock__V1__AcquireResponse *)fl_answer_acquire(
-        &arena, reply, request_id, fl_wall_ms());
-    fl_aliases_add(aliases, &acquired->response->base);
-    return send_part(stream, &arena, PART(ACQUIRED), acquired);
-}
-
-static bool send_released(struct stream *stream, uint64_t request_id, const struct fl_reply *reply)
-{
-    struct fl_arena arena;
-
-    fl_arena_init(&arena);
-    FL_WIRE_NEW(&arena, released, OpenSessionResponse__Released, OPEN_SESSION_RESPONSE__RELEASED);
-    released->request_id = request_id;
-    released->response = (Fencelock__V1__ReleaseResponse *)fl_answer_release(&arena, reply);
-    return send_part(stream, &arena, PART(RELEASED), released);
+    fl_wire_put_nonzero(&out, ANSWER_REQUEST_ID, request_id);
+    response = fl_wire_begin(&out, ANSWER_RESPONSE);
+    if (is_acquire)
+        fl_answer_acquire(&out, reply,
+                          &(struct fl_acquire_call){.request_id = request_id,
+                                                    .wall_ms = fl_wall_ms(),
+                                                    .wants_fast_token = aliases.wants_fast_token});
+    else
+        fl_answer_release(&out, reply);
+    fl_wire_end(&out, response);
+    fl_wire_end(&out, part);
+    return send_packed(stream, &out);
 }
 
 static void on_request_done(struct fl_routed_request *routed, enum fl_routed_result how,
@@ -568,10 +576,8 @@ static void on_request_done(struct fl_routed_request *routed, enum fl_routed_res
     }
     if (!fl_outcome_of(&outcome, how, reply))
         is_open = send_error(stream, request_id, &outcome.status);
-    else if (is_acquire)
-        is_open = send_acquired(stream, request_id, aliases, reply);
     else
-        is_open = send_released(stream, request_id, reply);
+        is_open = send_answer(stream, request_id, aliases, reply);
     if (is_open)
         update_pause(stream);
 }

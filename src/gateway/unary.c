@@ -150,15 +150,17 @@ static ProtobufCMessage *add_cycles(struct fl_arena *arena, ProtobufCMessage *re
     return response;
 }
 
-static ProtobufCMessage *acquired(struct fl_arena *arena, const struct fl_unary *unary,
-                                  const struct fl_reply *reply)
+static void put_acquired(struct fl_buf *out, const struct fl_unary *unary,
+                         const struct fl_reply *reply)
 {
-    Fencelock__V1__AcquireResponse *response = (Fencelock__V1__AcquireResponse *)fl_answer_acquire(
-        arena, reply, unary->is_lease ? 0 : unary->request_id, fl_wall_ms());
+    struct fl_acquire_call call = {.wall_ms = fl_wall_ms(),
+                                   .wants_fast_token = unary->aliases.wants_fast_token};
 
-    if (unary->is_lease && response->granted) /* it also waited for or at earlier leaders */
-        response->waited_ms += (uint32_t)(unary->routed.sent_ms - unary->started_ms);
-    return &response->base;
+    if (unary->is_lease) /* it also waited for or at earlier leaders */
+        call.waited_ms = (uint32_t)(unary->routed.sent_ms - unary->started_ms);
+    else
+        call.request_id = unary->request_id;
+    fl_answer_acquire(out, reply, &call);
 }
 
 /* NULL: the node already sent the packed response. */
@@ -170,10 +172,6 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
         return fl_answer_create_session(arena, reply);
     case FL_REQ_KEEP_ALIVE:
         return fl_answer_keep_alive(arena, reply);
-    case FL_REQ_ACQUIRE:
-        return acquired(arena, unary, reply);
-    case FL_REQ_RELEASE:
-        return fl_answer_release(arena, reply);
     case FL_REQ_LIST_WAITS:
         return add_cycles(arena, unpack_reply(arena, unary, reply));
     case FL_REQ_GET_FEATURES:
@@ -187,20 +185,36 @@ static ProtobufCMessage *response_of(struct fl_arena *arena, const struct fl_una
     }
 }
 
+/* The result is in `out`, or part of the reply. */
+static struct fl_str pack_response(struct fl_buf *out, struct fl_arena *arena,
+                                   const struct fl_unary *unary, const struct fl_reply *reply)
+{
+    ProtobufCMessage *response;
+
+    if (unary->type == FL_REQ_ACQUIRE) {
+        put_acquired(out, unary, reply);
+    } else if (unary->type == FL_REQ_RELEASE) {
+        fl_answer_release(out, reply);
+    } else {
+        response = response_of(arena, unary, reply);
+        if (response == NULL)
+            return reply->result.body;
+        fl_aliases_add(unary->aliases, response);
+        fl_wire_put_fields(out, response);
+    }
+    return fl_buf_str(out);
+}
+
 static void respond(struct fl_unary *unary, const struct fl_reply *reply)
 {
+    struct fl_buf out = FL_BUF_INIT;
     struct fl_arena arena;
-    ProtobufCMessage *response;
 
     fl_audit_order(&unary->gateway->audit, unary->order, NULL);
     fl_arena_init(&arena);
-    response = response_of(&arena, unary, reply);
-    if (response != NULL)
-        fl_aliases_add(unary->aliases, response);
-    unary->sink->reply(unary->ctx,
-                       response != NULL ? fl_wire_packed(&arena, response) : reply->result.body,
-                       unary->is_answered);
+    unary->sink->reply(unary->ctx, pack_response(&out, &arena, unary, reply), unary->is_answered);
     fl_arena_deinit(&arena);
+    fl_buf_deinit(&out);
 }
 
 /* Whether this answer must be undone if the client does not receive it. */

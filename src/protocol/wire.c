@@ -71,6 +71,13 @@ struct fl_str fl_wire_packed(struct fl_arena *arena, const ProtobufCMessage *mes
     return (struct fl_str){(const char *)bytes, len};
 }
 
+void fl_wire_put_fields(struct fl_buf *buf, const ProtobufCMessage *message)
+{
+    uint8_t *room = fl_buf_reserve(buf, protobuf_c_message_get_packed_size(message));
+
+    fl_buf_commit(buf, protobuf_c_message_pack(message, room));
+}
+
 char *fl_wire_session(struct fl_arena *arena, struct fl_session_id id)
 {
     char *text = fl_arena_alloc(arena, FL_SESSION_ID_TEXT_SIZE);

@@ -22,6 +22,8 @@
 ProtobufCMessage *fl_wire_unpack(struct fl_arena *arena, const ProtobufCMessageDescriptor *type,
                                  const void *data, size_t len, const char **ret_field);
 struct fl_str fl_wire_packed(struct fl_arena *arena, const ProtobufCMessage *message);
+/* Appends the packed message. */
+void fl_wire_put_fields(struct fl_buf *buf, const ProtobufCMessage *message);
 
 /* Allocates a message of TYPE in the arena, and initializes it. */
 #define FL_WIRE_NEW(arena, var, TYPE, INIT)                                                        \

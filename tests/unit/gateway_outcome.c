@@ -362,6 +362,21 @@ TEST(every_reason_is_documented_with_its_code)
     }
 }
 
+static const Fencelock__V1__AcquireResponse *
+answer_acquire(struct fl_arena *arena, const struct fl_reply *reply, struct fl_acquire_call call)
+{
+    struct fl_buf out = FL_BUF_INIT;
+    ProtobufCMessage *response;
+    const char *field;
+
+    fl_answer_acquire(&out, reply, &call);
+    response = fl_wire_unpack(arena, &fencelock__v1__acquire_response__descriptor, out.data,
+                              out.len, &field);
+    fl_buf_deinit(&out);
+    assert_non_null(response);
+    return (const Fencelock__V1__AcquireResponse *)response;
+}
+
 TEST(a_grant_has_both_lease_fields_and_a_refusal_the_holder)
 {
     struct fl_reply granted = {
@@ -375,20 +390,90 @@ TEST(a_grant_has_both_lease_fields_and_a_refusal_the_holder)
     struct fl_arena arena;
 
     fl_arena_init(&arena);
-    response =
-        (const Fencelock__V1__AcquireResponse *)fl_answer_acquire(&arena, &granted, 3, 1000000);
+    response = answer_acquire(&arena, &granted, (struct fl_acquire_call){3, 1000000});
     assert_true(response->granted);
     assert_int_equal(response->token, 9);
     assert_int_equal(response->lease_ms, 10000);
     assert_int_equal(response->lease_until_ms, 1010000);
     assert_int_equal(response->request_id, 3);
-    response = (const Fencelock__V1__AcquireResponse *)fl_answer_acquire(&arena, &held, 3, 1000000);
+    response = answer_acquire(&arena, &held, (struct fl_acquire_call){3, 1000000});
     assert_false(response->granted);
     assert_int_equal(response->cause, FENCELOCK__V1__CAUSE__TIMED_OUT);
     assert_string_equal(response->holder->client, "payouts");
     assert_int_equal(response->holder->token, 8);
     assert_int_equal(response->holder->held_for_ms, 1500);
+    assert_int_equal(response->holder->fast_token, 0);
+    response = answer_acquire(&arena, &held, (struct fl_acquire_call){.wants_fast_token = true});
+    assert_int_equal(response->holder->token, 8);
+    assert_int_equal(response->holder->fast_token, 8);
     fl_arena_deinit(&arena);
+}
+
+TEST(a_grant_keeps_the_fields_of_the_node_and_adds_the_earlier_wait)
+{
+    Fencelock__V1__AcquireResponse details = FENCELOCK__V1__ACQUIRE_RESPONSE__INIT;
+    struct fl_reply granted = {.answer = FL_ANS_GRANTED, .index = 77, .acquire.token = 9};
+    const Fencelock__V1__AcquireResponse *response;
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    details.lease_id = (char *)SESSION;
+    details.waited_ms = 200;
+    granted.acquire.details = fl_wire_packed(&arena, &details.base);
+    response = answer_acquire(&arena, &granted, (struct fl_acquire_call){0});
+    assert_string_equal(response->lease_id, SESSION);
+    assert_int_equal(response->log_index, 77);
+    assert_int_equal(response->waited_ms, 200);
+    response = answer_acquire(&arena, &granted, (struct fl_acquire_call){.waited_ms = 30});
+    assert_int_equal(response->waited_ms, 230);
+    fl_arena_deinit(&arena);
+}
+
+TEST(a_grant_has_its_token_in_the_field_of_its_tier)
+{
+    static const struct {
+        enum fl_request_tier tier;
+        bool wants_fast_token;
+        uint64_t token, fast_token;
+    } cases[] = {
+        {FL_TIER_STRICT, false, 9, 0}, {FL_TIER_STRICT, true, 9, 9}, {FL_TIER_FAST, false, 0, 9}};
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
+        struct fl_reply granted = {
+            .answer = FL_ANS_GRANTED, .tier = cases[i].tier, .acquire.token = 9};
+        struct fl_acquire_call call = {.wants_fast_token = cases[i].wants_fast_token};
+        const Fencelock__V1__AcquireResponse *response = answer_acquire(&arena, &granted, call);
+
+        assert_int_equal(response->token, cases[i].token);
+        assert_int_equal(response->fast_token, cases[i].fast_token);
+        assert_int_equal(response->has_fast_token_case != 0, cases[i].fast_token != 0);
+        assert_int_equal(response->tier == FENCELOCK__V1__TIER__FAST,
+                         cases[i].tier == FL_TIER_FAST);
+    }
+    fl_arena_deinit(&arena);
+}
+
+/* Around the lengths that need one, two and three bytes. */
+TEST(a_nested_message_gets_its_length)
+{
+    static const size_t lengths[] = {0, 1, 127, 128, 16383, 16384};
+    static char content[16384];
+
+    for (size_t i = 0; i < sizeof content; i++)
+        content[i] = (char)(i % 251);
+    for (size_t i = 0; i < FL_ARRAY_LEN(lengths); i++) {
+        struct fl_buf nested = FL_BUF_INIT, expected = FL_BUF_INIT;
+        size_t begin = fl_wire_begin(&nested, 3);
+
+        fl_buf_put(&nested, content, lengths[i]);
+        fl_wire_end(&nested, begin);
+        fl_wire_put_bytes(&expected, 3, (struct fl_str){content, lengths[i]});
+        assert_true(fl_str_equal(fl_buf_str(&nested), fl_buf_str(&expected)));
+        fl_buf_deinit(&nested);
+        fl_buf_deinit(&expected);
+    }
 }
 
 /* --- Page tokens, strings --- */
