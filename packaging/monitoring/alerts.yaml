@@ -281,6 +281,17 @@ groups:
           verdict: REDIS_DIFFERS
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 
+      # A node forgets its last backup when it restarts. A cluster that is younger than 26 hours is spared.
+      - alert: FencelockBackupOld
+        expr: |
+          max by (cluster, namespace, job) (max_over_time(fencelock_last_backup_timestamp_seconds[26h])) < time() - 26 * 3600
+          and on (cluster, namespace, job) last_over_time(fencelock_last_backup_timestamp_seconds[1d] offset 26h)
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.job }} has no recent backup
+          description: No backup has succeeded for 26 hours. The log of the timer or the CronJob says why.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#no-recent-backup
+
       - alert: FencelockMoveOpen
         expr: max by (cluster, namespace, job) (fencelock_placement_moving) == 1
         for: 5m

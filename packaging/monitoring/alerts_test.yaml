@@ -194,3 +194,18 @@ tests:
       - expr: *firing
         eval_time: 11m
         exp_samples: [{labels: '{alertname="FencelockRevocationListExpires", job="fencelock", instance="1"}', value: 1}]
+
+  - name: backups fail, or were never set up; a restart or a new cluster is no failure
+    interval: 1h
+    input_series:
+      - {series: 'fencelock_last_backup_timestamp_seconds{job="fails"}', values: '0 3600x27'}
+      - {series: 'fencelock_last_backup_timestamp_seconds{job="never"}', values: '0x28'}
+      - {series: 'fencelock_last_backup_timestamp_seconds{job="restarted", instance="1"}', values: '0x9 36000x5 0x12'}
+      - {series: 'fencelock_last_backup_timestamp_seconds{job="restarted", instance="2"}', values: '0x28'}
+      - {series: 'fencelock_last_backup_timestamp_seconds{job="new"}', values: '_x10 0x18'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="FencelockBackupOld", job="fails"}', value: 1}
+          - {labels: '{alertname="FencelockBackupOld", job="never"}', value: 1}

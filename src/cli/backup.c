@@ -11,6 +11,8 @@
 
 #include "base/alloc.h"
 #include "base/buf.h"
+#include "base/clock.h"
+#include "cli/backup_series.h"
 #include "cli/cli.h"
 
 /* At most this many bytes are being written to the disk. */
@@ -21,7 +23,10 @@ struct writing {
     struct fl_backup_info info;
     uint64_t done, writeback_bytes; /* bytes written, and of these, bytes handed to the disk */
     int file, error;                /* errno of a local failure */
-    bool has_line;
+    const char *path;               /* NULL: the standard output */
+    const char *temporary_path;
+    uint32_t keep; /* 0: the file is no part of a series */
+    bool is_stored, is_damaged, has_line;
 };
 
 static void show_progress(struct writing *w)
@@ -47,6 +52,43 @@ static void start_writeback(struct writing *w)
     w->writeback_bytes = w->done;
 }
 
+/* A file with the final name is complete. */
+static int sync_and_rename(struct writing *w)
+{
+    char *directory = fl_xstrdup(w->path), *slash = strrchr(directory, '/');
+    int file;
+
+    if (fsync(w->file) != 0 || rename(w->temporary_path, w->path) != 0) {
+        w->error = errno;
+        free(directory);
+        return -1;
+    }
+    if (slash != NULL)
+        slash[slash == directory ? 1 : 0] = '\0';
+    file = open(slash != NULL ? directory : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (file >= 0) {
+        fsync(file);
+        close(file);
+    }
+    free(directory);
+    return 0;
+}
+
+/* Runs before the last request, which tells the cluster that this backup is good. */
+static int store(struct writing *w)
+{
+    /* A backup of a series displaces an older one, and nobody else looks at it. */
+    w->is_damaged = w->keep != 0 && !cli_backup_is_valid(w->temporary_path);
+    if (w->is_damaged)
+        return -1;
+    if (w->path != NULL)
+        sync_and_rename(w);
+    else if (fsync(w->file) != 0 && errno != EINVAL) /* EINVAL: a pipe */
+        w->error = errno;
+    w->is_stored = w->error == 0;
+    return w->is_stored ? 0 : -1;
+}
+
 static int write_chunk(void *ctx, const void *data, size_t len)
 {
     struct writing *w = ctx;
@@ -67,29 +109,7 @@ static int write_chunk(void *ctx, const void *data, size_t len)
     }
     start_writeback(w);
     show_progress(w);
-    return 0;
-}
-
-/* A file with the final name is complete. */
-static int sync_and_rename(struct writing *w, const char *temporary_path, const char *path)
-{
-    char *directory = fl_xstrdup(path), *slash = strrchr(directory, '/');
-    int file;
-
-    if (fsync(w->file) != 0 || rename(temporary_path, path) != 0) {
-        w->error = errno;
-        free(directory);
-        return -1;
-    }
-    if (slash != NULL)
-        slash[slash == directory ? 1 : 0] = '\0';
-    file = open(slash != NULL ? directory : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (file >= 0) {
-        fsync(file);
-        close(file);
-    }
-    free(directory);
-    return 0;
+    return w->done == w->info.size ? store(w) : 0;
 }
 
 static int print_done(const struct writing *w, const char *path)
@@ -114,95 +134,137 @@ static int report_write_error(const struct writing *w, const char *path)
     return cli_request_error(w->common, &error);
 }
 
-static int receive_backup(struct writing *w, struct fl_error_info *error)
+static int report_cluster_error(const struct writing *w, struct fl_error_info *error,
+                                uint64_t waited_ms)
 {
-    int r = fl_backup(w->common->client, write_chunk, w, &w->info, error);
+    int code;
+
+    if (strncmp(error->field, "backup", 6) == 0) /* no fault of an argument that the user gave */
+        error->code = FL_E_INTERNAL;
+    code = cli_request_error(w->common, error);
+    if (error->code == FL_E_UNREACHABLE && w->info.size == 0 && waited_ms >= w->common->timeout_ms)
+        fputs("If it runs, the leader may need longer to write a snapshot: raise --timeout.\n",
+              stderr);
+    return code;
+}
+
+static int receive_backup(struct writing *w)
+{
+    uint64_t began_ms = fl_boot_ms();
+    struct fl_error_info error;
+    int r = fl_backup(w->common->client, write_chunk, w, &w->info, &error);
 
     if (w->has_line)
         fputs("\r\033[K", stderr);
-    return r;
+    if (w->is_stored && r < 0)
+        cli_error("warning: the backup is complete, but the cluster's metric misses it: %s",
+                  error.message);
+    if (w->is_stored)
+        return print_done(w, w->path != NULL ? w->path : "-");
+    if (w->is_damaged)
+        return cli_error("the new backup failed its check, and was deleted; older ones are kept");
+    if (w->error != 0)
+        return report_write_error(w, w->path != NULL ? w->path : "to the standard output");
+    return report_cluster_error(w, &error, fl_boot_ms() - began_ms);
 }
 
 /* All other output goes to standard error. */
 static int write_to_output(struct writing *w)
 {
-    struct fl_error_info error;
-    int r;
-
     if (isatty(STDOUT_FILENO))
         return cli_error("a backup is binary: redirect the output to a file or a program. With "
                          "`kubectl exec` or `docker run`, do not give -t");
     w->file = dup(STDOUT_FILENO);
     if (w->file < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
         return cli_error("cannot use the standard output: %s", strerror(errno));
-    r = receive_backup(w, &error);
-    if (r == 0 && fsync(w->file) != 0 && errno != EINVAL) /* EINVAL: a pipe */
-        w->error = errno;
-    if (w->error != 0)
-        return report_write_error(w, "to the standard output");
-    return r == 0 ? print_done(w, "-") : cli_request_error(w->common, &error);
+    return receive_backup(w);
 }
 
-static int run_backup(struct writing *w, const char *path, const char *temporary_path)
+static int write_and_rename(struct writing *w)
 {
     struct stat status;
-    struct fl_error_info error;
-    int r;
+    int code;
 
-    if (stat(path, &status) == 0 && !S_ISREG(status.st_mode)) {
+    if (stat(w->path, &status) == 0 && !S_ISREG(status.st_mode)) {
         w->error = S_ISDIR(status.st_mode) ? EISDIR : EEXIST; /* rename() would replace it */
-        return report_write_error(w, path);
+        return report_write_error(w, w->path);
     }
-    w->file = open(temporary_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    w->file = open(w->temporary_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (w->file < 0) {
         w->error = errno;
-        return report_write_error(w, temporary_path);
+        return report_write_error(w, w->temporary_path);
     }
-    r = receive_backup(w, &error);
-    if (r == 0)
-        sync_and_rename(w, temporary_path, path);
+    code = receive_backup(w);
     close(w->file);
-    if (r == 0 && w->error == 0)
-        return print_done(w, path);
-    unlink(temporary_path);
-    return w->error != 0 ? report_write_error(w, path) : cli_request_error(w->common, &error);
+    if (!w->is_stored)
+        unlink(w->temporary_path);
+    return code;
+}
+
+static int write_to_file(struct writing *w, const char *path)
+{
+    char *temporary_path = fl_xcalloc(1, strlen(path) + sizeof CLI_BACKUP_UNFINISHED);
+    int code;
+
+    sprintf(temporary_path, "%s" CLI_BACKUP_UNFINISHED, path);
+    w->path = path;
+    w->temporary_path = temporary_path;
+    code = write_and_rename(w);
+    free(temporary_path);
+    return code;
+}
+
+static int write_to_series(struct writing *w, const char *directory)
+{
+    char *path = cli_series_next(directory, fl_wall_ms());
+    int code = write_to_file(w, path);
+
+    if (code == 0)
+        code = cli_series_prune(directory, path, w->keep);
+    free(path);
+    return code;
 }
 
 static int backup(struct cli_common *common, int argc, char **argv)
 {
-    static const struct cli_option none = {0};
     struct writing w = {.common = common, .file = -1};
-    char *temporary_path;
+    const struct cli_option options[] = {{"keep", cli_u32, &w.keep, 1, 100000}, {0}};
+    bool is_output;
     int code;
 
-    if (!cli_parse_and_connect(common, argc, argv, &none, 1, "FILE"))
+    if (!cli_parse_and_connect(common, argc, argv, options, 1, "FILE"))
         return common->exit_code;
+    is_output = strcmp(argv[optind], "-") == 0 || strcmp(argv[optind], "/dev/stdout") == 0;
+    if (w.keep != 0 && (is_output || argv[optind][0] == '\0'))
+        return cli_usage_error(common, "--keep needs a directory");
     code = cli_check_one_cluster(common);
     if (code != 0)
         return code;
-    if (strcmp(argv[optind], "-") == 0 || strcmp(argv[optind], "/dev/stdout") == 0)
-        return write_to_output(&w);
-    temporary_path = fl_xcalloc(1, strlen(argv[optind]) + 6);
-    sprintf(temporary_path, "%s.part", argv[optind]);
-    code = run_backup(&w, argv[optind], temporary_path);
-    free(temporary_path);
-    return code;
+    if (w.keep != 0)
+        return write_to_series(&w, argv[optind]);
+    return is_output ? write_to_output(&w) : write_to_file(&w, argv[optind]);
 }
 
 const struct cli_command cli_backup = {
     .name = "backup",
     .summary = "write a backup of the cluster to a file",
-    .help = "Usage: fencelock backup FILE [OPTIONS]\n"
-            "\n"
-            "Writes the current state of the cluster to FILE. The cluster keeps running. FILE\n"
-            "appears only when it is complete. With - as FILE, the backup goes to the standard\n"
-            "output: it is complete if the exit code is 0.\n"
-            "\n"
-            "Check a backup with \"fencelockd --check-backup FILE\". Restore it with \"fencelock\n"
-            "restore\".\n"
-            "\n"
-            "Options:\n" CLI_COMMON_HELP "\n"
-            "Example:\n"
-            "  fencelock backup /backup/fencelock-$(date +%F).flb\n",
+    .help =
+        "Usage: fencelock backup FILE [OPTIONS]\n"
+        "       fencelock backup DIRECTORY --keep N [OPTIONS]\n"
+        "\n"
+        "Writes the current state of the cluster to FILE. The cluster keeps running. FILE\n"
+        "appears only when it is complete. With - as FILE, the backup goes to the standard\n"
+        "output: it is complete if the exit code is 0.\n"
+        "\n"
+        "Check a backup with \"fencelockd --check-backup FILE\". Restore it with \"fencelock\n"
+        "restore\".\n"
+        "\n"
+        "Options:\n"
+        "  --keep N                   write and check DIRECTORY/fencelock-TIME.flb, then\n"
+        "                             delete all but the newest N of these files\n" CLI_COMMON_HELP
+        "\n"
+        "Examples:\n"
+        "  fencelock backup /backup/fencelock-$(date +%F).flb\n"
+        "  fencelock backup /backup --keep 28\n",
     .run = backup,
 };

@@ -1,5 +1,6 @@
 #include "cli/settings.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -275,6 +276,11 @@ int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char 
 
     if (set == NULL)
         unsetenv("FENCELOCK_ENDPOINTS");
+    /* Otherwise a service would only say that nobody answers at the default address. */
+    if (reader.path == NULL && set == NULL && endpoints == NULL && access(SYSTEM_FILE, R_OK) != 0 &&
+        errno == EACCES)
+        fl_warnings_add(warnings, "cannot read " SYSTEM_FILE
+                                  ": permission denied; using the default endpoint");
     if (reader.path != NULL && (set == NULL || is_inherited)) {
         r = read_file(&reader);
         name_implied_ca(&reader);

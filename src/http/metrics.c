@@ -347,6 +347,10 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                (double)s->last_index);
     put_metric(out, "fencelock_node_snapshot_index", "gauge",
                "Index of the last log entry in the newest snapshot.", (double)s->snapshot_index);
+    put_metric(
+        out, "fencelock_last_backup_timestamp_seconds", "gauge",
+        "When a client last stored a complete backup from this node; 0: not since its start.",
+        (double)(f->backup_at_ms / 1000));
     put_metric(out, "fencelock_node_disk_full", "gauge",
                "1 while new locks are refused because the disk is nearly full.", f->is_disk_full);
     put_metric(out, "fencelock_node_disk_hangs", "gauge",

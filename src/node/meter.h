@@ -40,6 +40,7 @@ struct fl_figures {
     struct fl_timing commit; /* from the proposal of an entry until it is applied */
     struct fl_timing write;  /* time to write a group of entries durably */
     uint64_t written_bytes;
+    uint64_t backup_at_ms; /* wall time of the last good backup from this process; 0: none */
 
     unsigned n_prefixes;
     struct fl_figures_prefix {

@@ -1,5 +1,6 @@
 #include "raft/backups.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,6 +97,24 @@ void fl_backups_drop(struct fl_backups *b)
     fl_snapshot_unref(taking->snapshot);
     fl_buf_deinit(&taking->piece);
     free(taking);
+}
+
+void fl_backups_fail(struct fl_backups *b, const char *step, const char *cause)
+{
+    struct fl_reply reply = {.request_type = FL_REQ_BEGIN_BACKUP, .status = FL_REPLY_INVALID};
+    char text[200];
+
+    if (b->taking == NULL || b->taking->link == 0)
+        return;
+    snprintf(text, sizeof text, "failed: node %llu cannot %s a snapshot: %.140s",
+             (unsigned long long)b->node_id, step, cause);
+    fl_error("member", "a backup %s", text);
+    reply.tag = b->taking->tag;
+    reply.refusal.field = FL_STR("backup");
+    reply.refusal.text = fl_str_from(text);
+    backup_send_reply(b, b->taking->link, &reply);
+    b->taking->link = 0;
+    fl_backups_drop(b);
 }
 
 void fl_backups_link_down(struct fl_backups *b, uint64_t link)
@@ -198,8 +217,7 @@ static void open_snapshot(struct fl_backups *b, struct fl_snapshot *newest)
     struct fl_store_fault fault;
 
     if (fl_snapshot_reader_new_unchecked(b->store, content->path, &b->taking->reader, &fault) < 0) {
-        fl_error("member", "cannot take a backup: %s", fault.text);
-        fl_backups_drop(b);
+        fl_backups_fail(b, "read", fault.text);
         return;
     }
     b->taking->snapshot = fl_snapshot_ref(newest);
@@ -263,7 +281,9 @@ static void backup_read(struct fl_backups *b, uint64_t now_ms, uint64_t link,
     if (!fl_node_authorize(b->node, link, request))
         return;
     if (taking == NULL || taking->snapshot == NULL || taking->id != q->backup_id) {
-        backup_refuse_read(b, link, request, "is unknown or has expired: start a new backup");
+        backup_refuse_read(b, link, request,
+                           "is unknown: another backup began, the node restarted, or the client "
+                           "paused for a minute. Start a new backup");
         return;
     }
     taking->touched_ms = now_ms;
@@ -278,6 +298,8 @@ static void backup_read(struct fl_backups *b, uint64_t now_ms, uint64_t link,
         backup_refuse_read(b, link, request, "must be read in order, without gaps");
         return;
     }
+    if (taking->piece.len == 0)
+        b->done_at_ms = b->wall_ms(b->ctx);
     response.data = (ProtobufCBinaryData){taking->piece.len, taking->piece.data};
     backup_respond(b, link, request->tag, FL_REQ_READ_BACKUP, &response.base);
 }

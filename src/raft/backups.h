@@ -1,6 +1,6 @@
 /* Backups of a running cluster (store/backup.h). A client requests a backup from the leader, and
  * then reads the snapshot in pieces. Only one backup runs at a time; it is dropped when the client
- * stops reading. */
+ * stops reading. A read at the end of the file confirms that the client has stored it. */
 #ifndef FL_RAFT_BACKUPS_H
 #define FL_RAFT_BACKUPS_H
 
@@ -25,6 +25,7 @@ struct fl_backups {
 
     struct fl_backup_taking *taking; /* NULL: no backup is running */
     uint64_t last_id;
+    uint64_t done_at_ms; /* wall time at which a client last confirmed a backup; 0: never */
 };
 
 /* Handles BEGIN_BACKUP and READ_BACKUP; false: another type of request. */
@@ -36,6 +37,8 @@ void fl_backups_step(struct fl_backups *backups, uint64_t now_ms, struct fl_snap
 bool fl_backups_want_snapshot(const struct fl_backups *backups, uint64_t index);
 /* The link is closed: its client gets no answer. */
 void fl_backups_link_down(struct fl_backups *backups, uint64_t link);
+/* No snapshot is to be had: a client that waits for the start of a backup gets this cause. */
+void fl_backups_fail(struct fl_backups *backups, const char *step, const char *cause);
 /* Drops the backup; a client that waits for its start gets an error. */
 void fl_backups_drop(struct fl_backups *backups);
 

@@ -270,20 +270,20 @@ __attribute__((noreturn)) static void run_child(const struct fl_member *m, pid_t
                                                 const struct fl_snapshot *snapshot, int out)
 {
     char path[FL_STORE_PATH_MAX] = {0};
+    int r;
 
     /* Closes inherited sockets and files: if the node is killed and restarted, its ports and its
      * directory must be free. */
     fl_close_other_descriptors(&out, 1);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent)
-        _exit(EXIT_FAILURE);
+        _exit(-FL_E_CLOSED);
     lower_priority(NICE_BACKGROUND);
-    if (fl_stored_state_write(fl_member_store(m), fl_node_machine(fl_member_node(m)), snapshot,
-                              path) < 0)
-        _exit(EXIT_FAILURE);
-    if (write(out, path, strlen(path)) != (ssize_t)strlen(path))
-        _exit(EXIT_FAILURE);
-    _exit(EXIT_SUCCESS);
+    r = fl_stored_state_write(fl_member_store(m), fl_node_machine(fl_member_node(m)), snapshot,
+                              path);
+    if (r == FL_OK && write(out, path, strlen(path)) != (ssize_t)strlen(path))
+        r = FL_E_IO;
+    _exit(-r);
 }
 
 static void on_pipe_closed(uv_handle_t *handle)
@@ -307,9 +307,13 @@ static void on_child_done(struct taking *taking)
         ;
     is_written = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SUCCESS && taking->path_len != 0;
     d->taking = NULL;
-    if (!d->is_closing)
-        fl_member_snapshot_written(d->member, fl_loop_now_ms(d->loop),
-                                   is_written ? taking->path : NULL);
+    if (!d->is_closing && is_written)
+        fl_member_snapshot_written(d->member, fl_loop_now_ms(d->loop), taking->path);
+    else if (!d->is_closing)
+        fl_member_snapshot_unwritten(d->member, fl_loop_now_ms(d->loop),
+                                     WIFEXITED(status)
+                                         ? fl_error_text(-WEXITSTATUS(status))
+                                         : "its process was killed, perhaps for lack of memory");
     wake(d);
     uv_close((uv_handle_t *)&taking->pipe, on_pipe_closed);
 }

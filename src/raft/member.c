@@ -443,6 +443,7 @@ static void publish_figures(struct fl_member *m)
     figures->placement_version = placement != NULL ? placement->version : 0;
     figures->is_placement_moving = placement != NULL && fl_placement_is_moving(placement);
     figures->commit = m->commit_time;
+    figures->backup_at_ms = m->backups.done_at_ms;
     fl_store_written(m->store, &figures->write, &figures->written_bytes);
     m->ops->publish(m->ctx, figures);
 }

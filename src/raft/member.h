@@ -38,8 +38,8 @@ struct fl_member_ops {
     bool (*is_reachable)(void *ctx, uint64_t peer);
 
     /* Start fl_stored_state_write() with the current machine, in the background. Pass its result to
-     * fl_member_snapshot_written(). `snapshot` is borrowed until then. Returns a negative code if
-     * it cannot start. */
+     * fl_member_snapshot_written() or _unwritten(). `snapshot` is borrowed until then. Returns a
+     * negative code if it cannot start. */
     int (*write_snapshot)(void *ctx, const struct fl_snapshot *snapshot);
     /* Send the header and the data of `reader` (taken) to a peer, whose driver calls
      * fl_member_snapshot_begins() and the functions after it. Call fl_member_snapshot_sent() when
@@ -163,8 +163,9 @@ void fl_member_link_down(struct fl_member *member, uint64_t now_ms, uint64_t lin
 
 /* --- Inputs about snapshots --- */
 
-/* The snapshot is durable, in a temporary file at `path`. NULL: it could not be written. */
+/* The snapshot is durable, in a temporary file at `path`. */
 void fl_member_snapshot_written(struct fl_member *member, uint64_t now_ms, const char *path);
+void fl_member_snapshot_unwritten(struct fl_member *member, uint64_t now_ms, const char *cause);
 void fl_member_snapshot_sent(struct fl_member *member, uint64_t to, bool is_ok, const char *why);
 
 /* Whether the member can receive a snapshot now. False: another one is being received or

@@ -106,6 +106,7 @@ void fl_member__maybe_take_snapshot(struct fl_member *m)
     r = m->ops->write_snapshot(m->ctx, m->taking);
     if (r < 0) {
         fl_warn("member", "cannot start a snapshot (%s); trying again", fl_error_text(r));
+        fl_backups_fail(&m->backups, "start", fl_error_text(r));
         m->snapshot_retry_ms = m->now_ms + SNAPSHOT_RETRY_MS;
         fl_engine_snapshot_abort(m->engine);
         end_taking(m);
@@ -120,6 +121,7 @@ static void commit_taken(struct fl_member *m)
     if (r < 0) {
         fl_error("member", "cannot save the snapshot up to entry %llu: %s; trying again",
                  (ull)m->taking->index, fl_error_text(r));
+        fl_backups_fail(&m->backups, "save", fl_error_text(r));
         fl_engine_snapshot_abort(m->engine);
         return;
     }
@@ -141,11 +143,14 @@ void fl_member__maybe_commit_taken(struct fl_member *m)
 void fl_member_snapshot_written(struct fl_member *m, uint64_t now_ms, const char *path)
 {
     m->now_ms = now_ms;
-    if (path != NULL) {
-        snprintf(m->taken_path, sizeof m->taken_path, "%s", path);
-        return;
-    }
-    fl_warn("member", "cannot write a snapshot (disk full?); keeping the log and trying again");
+    snprintf(m->taken_path, sizeof m->taken_path, "%s", path);
+}
+
+void fl_member_snapshot_unwritten(struct fl_member *m, uint64_t now_ms, const char *cause)
+{
+    m->now_ms = now_ms;
+    fl_warn("member", "cannot write a snapshot (%s); keeping the log and trying again", cause);
+    fl_backups_fail(&m->backups, "write", cause);
     m->snapshot_retry_ms = now_ms + SNAPSHOT_RETRY_MS;
     fl_engine_snapshot_abort(m->engine);
     end_taking(m);

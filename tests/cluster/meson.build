@@ -46,6 +46,7 @@ diskbox = executable('diskbox', 'diskbox.c', '../crash/mem_disk.c',
 # NAME.py: its seconds, and what else it needs.
 cluster_tests = {
     'backup': [35],
+    'scheduled_backups': [5, diskbox],
     'cli_cluster': [20],
     'cli_kinds': [10],
     'cli_run': [20],

@@ -167,7 +167,10 @@ static void do_written(struct replica *r, const void *data, size_t len)
 {
     (void)data;
     (void)len;
-    fl_member_snapshot_written(r->member, now_ms(r), r->taken[0] != '\0' ? r->taken : NULL);
+    if (r->taken[0] != '\0')
+        fl_member_snapshot_written(r->member, now_ms(r), r->taken);
+    else
+        fl_member_snapshot_unwritten(r->member, now_ms(r), "simulated");
 }
 
 /* Uses the present state; writing it takes time. */

@@ -1,0 +1,23 @@
+/* A directory of backups that are named by their time: fencelock-20260131T060000Z.flb. Other files
+ * in it are left alone. */
+#ifndef FL_CLI_BACKUP_SERIES_H
+#define FL_CLI_BACKUP_SERIES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Added to the name of a backup while it is written. */
+#define CLI_BACKUP_UNFINISHED ".part"
+
+/* Loads the file as a restore does. False: the standard error says why. */
+bool cli_backup_is_valid(const char *path);
+
+/* The path of a new backup. The caller frees it. */
+char *cli_series_next(const char *directory, uint64_t wall_ms);
+/* The path of the newest backup. The caller frees it. NULL: there is none, which was reported. */
+char *cli_series_newest(const char *directory);
+/* Keeps `keep` backups: the one at `path`, even if the clock went back, and the newest others. Also
+ * deletes what earlier, interrupted backups left. Returns the exit code. */
+int cli_series_prune(const char *directory, const char *path, uint32_t keep);
+
+#endif

@@ -1,0 +1,105 @@
+"""Backups that nobody watches: the systemd units, retention, the metric, and errors that name their cause."""
+import configparser
+import os
+import pathlib
+import re
+import shutil
+import tempfile
+import time
+import unittest
+
+from rig import BIN, DAEMON, ROOT, TOOL, Bed, DiskBed, can_have_disks, metrics, run, wait_for
+
+UNITS = pathlib.Path(ROOT, "packaging/systemd")
+METRIC = "fencelock_last_backup_timestamp_seconds"
+
+
+def service(name):
+    unit = configparser.ConfigParser(strict=False, interpolation=None)
+    unit.read(UNITS / f"{name}.service.in")
+    return unit["Service"]
+
+
+class Series(unittest.TestCase):
+    def setUp(self):
+        self.bed = self.enterContext(Bed(nodes=1, http=True))
+        self.directory = pathlib.Path(self.bed.dir, "backups")
+        self.directory.mkdir()
+
+    def create(self, *names):
+        for name in names:
+            (self.directory / name).write_text("")
+        return set(names)
+
+    def back_up(self, keep, program=TOOL, code=0):
+        """As the service does."""
+        command = service("fencelock-backup")["ExecStart"].replace("@bindir@/fencelock", str(program))
+        return run("sh", "-c", command, code=code,
+                   env=self.bed.environment() | {"KEEP": str(keep), "STATE_DIRECTORY": str(self.directory)})
+
+    def last_backup(self):
+        return metrics(self.bed.http[1])[METRIC]
+
+    def test_the_newest_are_kept_and_other_files_are_left_alone(self):
+        self.create("fencelock-20200101T000000Z.flb", "fencelock-20200103T000000Z.flb.part")
+        kept = self.create("fencelock-20200102T000000Z.flb", "fencelock-2020-01-01.flb",
+                           "fencelock-20200101T000000Z.flb.gz")
+        began = int(time.time())
+        self.back_up(keep=2)
+        [new] = set(os.listdir(self.directory)) - kept
+        self.assertEqual(set(os.listdir(self.directory)), kept | {new})
+        self.assertIn("is valid", run(DAEMON, "--check-backup", self.directory / new).stdout)
+        self.assertLessEqual(began, wait_for(self.last_backup, "the metric"))
+
+    def test_the_new_backup_is_kept_although_the_clock_went_back(self):
+        future = self.create("fencelock-29990101T000000Z.flb")
+        self.back_up(keep=1)
+        [left] = os.listdir(self.directory)
+        self.assertNotIn(left, future)
+
+    def test_a_backup_that_fails_its_check_displaces_none_and_does_not_count(self):
+        old = self.create("fencelock-20200101T000000Z.flb")
+        tool, daemon = shutil.copy(TOOL, self.bed.dir), pathlib.Path(self.bed.dir, "fencelockd")
+        daemon.write_text(f'#!/bin/sh\ntruncate -s -1 "$2"\nexec {DAEMON} "$@"\n')
+        daemon.chmod(0o755)
+        self.assertRegex(self.back_up(1, tool, code=70).stderr, r"(?s)(offset|truncated).*failed its check")
+        self.assertEqual(set(os.listdir(self.directory)), old)
+        self.bed.tool("run", "later", "--", "true")
+        wait_for(lambda: metrics(self.bed.http[1])["fencelock_grants_total"], "newer metrics")
+        self.assertEqual(self.last_backup(), 0)
+
+    def test_a_missing_directory_is_named(self):
+        self.directory.rmdir()
+        self.assertRegex(self.back_up(1, code=70).stderr, f"cannot write {self.directory}/.*: No such file")
+
+
+class Causes(unittest.TestCase):
+    @unittest.skipUnless(can_have_disks(), "needs to make file systems")
+    def test_a_leader_without_space_for_a_snapshot_says_so(self):
+        with DiskBed(nodes=1) as bed:
+            bed.tool("run", "a", "--", "true")
+            bed.disks[1].ask(f"full {bed.disks[1].ask('stats')['used']}")
+            done = bed.tool("backup", f"{bed.dir}/backup", "--timeout", "30s", check=False)
+            self.assertEqual((done.returncode, done.stderr),
+                             (70, "fencelock backup: backup failed: node 1 cannot write a snapshot: no space left\n"))
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_settings_that_the_service_may_not_read_are_named(self):
+        script = f"""mount -t tmpfs none /etc; mkdir -m 700 /etc/fencelock; exec 3<{TOOL}
+                     exec setpriv --reuid 65534 /proc/self/fd/3 backup /tmp --keep 1 --timeout 100ms"""
+        done = run("unshare", "--mount", "--net", "sh", "-ec", script, code=69, env={"PATH": os.environ["PATH"]})
+        self.assertIn("cannot read /etc/fencelock/client.conf: permission denied", done.stderr)
+
+    @unittest.skipUnless(shutil.which("systemd-analyze"), "needs systemd")
+    def test_the_errors_of_each_service_reach_the_journal(self):
+        with tempfile.TemporaryDirectory() as directory:
+            for template in UNITS.glob("*.service.in"):
+                unit = pathlib.Path(directory, template.stem)
+                unit.write_text(template.read_text().replace("@bindir@", str(BIN)))
+                done = run("env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", "--man=no", unit)
+                read = dict(re.findall(r"^\s*Standard(Output|Error): (\S+)", done.stdout + done.stderr, re.MULTILINE))
+                self.assertEqual(read["Output" if read["Error"] == "inherit" else "Error"], "journal", template.name)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
