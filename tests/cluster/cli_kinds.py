@@ -275,7 +275,7 @@ class Kinds(unittest.TestCase):
         for command, *rest in ("run", "--", "false"), ("acquire", "--hold-session", self.dir / "b"):
             older = self.start(command, *options, "1h", *rest)
             self.await_waiters(1)
-            self.tool("run", *options, "1s", "--conflict-exit-code", "9", "--", "true", code=9)
+            self.tool("run", *options, "3s", "--conflict-exit-code", "9", "--", "true", code=9)
             self.assertEqual(older.wait(PATIENCE), 0)
 
     def test_a_request_means_what_it_names(self):

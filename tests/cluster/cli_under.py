@@ -83,7 +83,7 @@ class Under(unittest.TestCase):
     def test_the_command_gets_term_while_the_lease_is_held(self):
         token = self.lease(time="1m")
         script = "trap 'echo term; read x; exit' TERM; echo up; sleep 600 & wait"
-        process = self.start("--grace", "54s", "--", "sh", "-c", script)
+        process = self.start("--grace", "48s", "--", "sh", "-c", script)
         self.assertEqual(within(process.stdout.readline, "the signal"), "term\n")
         self.assertEqual(self.holders(), [token])
         self.assertIn("about to end", process.communicate("\n", timeout=PATIENCE)[1])
@@ -91,13 +91,13 @@ class Under(unittest.TestCase):
 
     def test_an_extension_lets_the_command_continue(self):
         self.lease(time="1m")
-        process = self.start("--grace", "52s", "--", "sh", "-c", "echo up; sleep 6")
+        process = self.start("--grace", "46s", "--", "sh", "-c", "echo up; sleep 14")
         self.tool("extend", self.file, "--lease", "1h")
         self.assertEqual((process.communicate(timeout=PATIENCE)[1], process.returncode), ("", 0))
 
     def test_without_the_cluster_the_command_continues_until_the_lease_ends(self):
         with Bed(nodes=1) as self.cluster:
-            self.lease(time="6s")
+            self.lease(time="12s")
             process = self.start("--timeout", "1s", "--", *STUBBORN)
             self.cluster.kill(1)
             self.assertRegex(process.communicate(timeout=PATIENCE)[1], "(?s)cannot check the lease.*about to end")

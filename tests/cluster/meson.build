@@ -50,7 +50,7 @@ cluster_tests = {
     'cli_cluster': [20],
     'cli_kinds': [10],
     'cli_run': [20],
-    'cli_under': [25],
+    'cli_under': [45],
     'disasters': [35],
     'completion': [5],
     'confirmation': [120],

@@ -199,6 +199,20 @@ class Settings(Case):
         self.assertIn(f'fencelock_fast_server_fault{{server="{redis.address}",cause="eviction"}} 1', self.metrics())
         wait_for(lambda: "1 with cause eviction" in bed.log(1), "the log line")
 
+    def test_a_release_through_another_gateway_is_no_fault(self):
+        redis = self.redis()
+        bed = self.bed(redis.address, nodes=2)
+        first, second = bed.lock(1), bed.lock(2)
+        session = first.create_session(ttl_ms=LONG_MS)
+        token = first.Acquire(session_id=session, name="a", tier=FAST).fast_token
+        second.Release(session_id=session, name="a", fast_token=token)
+        self.assertFalse(first.Describe(name="a", tier=FAST).held)
+        self.actor(redis.address).acquire("a")
+        first.KeepAlive(session_id=session)
+        second.Release(session_id=session, name="a", fast_token=token)  # a retry
+        self.assertLessEqual({"fencelock_fast_overlaps_total 0", "fencelock_fast_vanished_total 0"},
+                             set(self.metrics()))
+
     def check_unannounced_failover(self, rights, silence):
         """The old primary goes on granting locks, so only the Sentinel can tell."""
         old, new = self.redis(), self.redis()

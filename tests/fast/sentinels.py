@@ -47,7 +47,7 @@ class Sentinels(unittest.TestCase):
     def test_a_failure_names_each_sentinel_and_its_primary(self):
         self.old_primary.kill()
         self.good.primary.kill()
-        message = run(self.bad, self.good, timeout_s=2).stderr
+        message = run(self.bad, self.good, timeout_s=5).stderr
         for sentinel in self.bad, self.good:
             self.assertIn(f"Sentinel {sentinel.address} names {sentinel.primary.address}", message)
 

@@ -377,6 +377,32 @@ TEST_WITH(the_gateway_authorizes_fast_locks, struct rights *r)
     assert_ended(call, FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
 }
 
+TEST_WITH(fast_locks_are_in_the_redis_of_the_names_home, struct rights *r)
+{
+    static const struct fl_fast_config redis = {.servers = "127.0.0.1:1"};
+    static const struct fl_gateway_config with_redis = {.redis = &redis};
+    struct fl_push push = {.type = FL_PUSH_PLACEMENT,
+                           .placement.cluster_id = 0xe1,
+                           .placement.table = FL_STR("version 1\ncoordinator eu\n"
+                                                     "cluster eu eu:1 id=00000000000000e1\n"
+                                                     "cluster us us:1 id=00000000000000e2\n"
+                                                     "prefix * eu\nprefix payout/us/ us\n")};
+    struct rig *rig = &r->rig;
+    struct fl_rpc_call *call;
+
+    rig_authorization = NULL;
+    rig_certificate = "payments";
+    rig_restart(rig, &with_redis);
+    rig_push(rig, 0, &push);
+    push_rules(rig, "serial 1\npayments acquire payout/");
+    call = acquire_fast(rig, "payout/us/1");
+    rig_wait(rig, is_finished, call);
+    assert_ended(call, FL_RPC_FAILED_PRECONDITION, "WRONG_HOME");
+    assert_int_equal(rig->n_requests, 0);
+    acquire_fast(rig, "payout/1");
+    rig_wait(rig, has_request, rig);
+}
+
 /* --- The audit log --- */
 
 TEST_WITH(admin_operations_are_logged_with_their_outcome, struct rights *r)

@@ -75,7 +75,7 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
             unit_programs += {name: executable('test_' + name, noun + '.c', group[1],
                 include_directories: [src_inc, include_directories('../../bench')],
                 c_args: unit_args,
-                override_options: noun in repetitive or noun.endswith('_sim') ? [] : ['optimization=0'],
+                override_options: noun in repetitive ? [] : ['optimization=0'],
                 dependencies: group[2] + [cmocka])}
             test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode', timeout: 120,
                 priority: noun == 'client_threads' ? 35 : 0)

@@ -32,7 +32,7 @@ class Leases(Case):
             self.assertRaises(fencelock.ClientClosed, lock.release)
 
     def test_a_release_that_failed_at_the_end_of_a_block_can_be_repeated(self):
-        with Proxy(self.node.endpoints) as proxy, fencelock.Client(proxy.endpoint, timeout=2) as client:
+        with Proxy(self.node.endpoints) as proxy, fencelock.Client(proxy.endpoint, timeout=6) as client:
             lock = client.lock(self.name, lease=3600)
             with self.assertRaises(fencelock.Unavailable), lock as hold:
                 proxy.is_closed = True

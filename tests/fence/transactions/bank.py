@@ -26,7 +26,6 @@ class Bank(unittest.TestCase):
         server.sql(f"CREATE TABLE account AS SELECT generate_series(0, {ACCOUNTS - 1}) AS id, {BALANCE} AS balance;"
                    "CREATE TABLE transfer (worker int, source int, target int, amount int)")
         database = f"host=127.0.0.1 port={server.port} user=fencelock dbname=postgres"
-        # The package and the bed's gRPC stubs are both named `fencelock`.
         env = self.bed.environment()
         self.connection = self.enterContext(contextlib.closing(psycopg2.connect(database)))
         self.connection.set_session(isolation_level="REPEATABLE READ")

@@ -87,7 +87,7 @@ static const struct elsewhere {
     ELSEWHERE(FAST_LEAVES_WITH_LOCK, "unit/test_fast_tier_bugs", "it only costs time"),
     ELSEWHERE(FAST_RENEWS_ALONE, "unit/test_fast_tier_bugs", "it only costs time"),
     ELSEWHERE(FAST_TRUSTS_STALE_SENTINEL, "unit/test_fast_sentinels_bugs", "there is no Sentinel"),
-    ELSEWHERE(FAST_OVERLAP_UNSEEN, "unit/test_fast_tier_bugs", "it only costs time"),
+    ELSEWHERE(FAST_OVERLAP_UNSEEN, "unit/test_fast_tier_bugs", "no check reads the metrics"),
     ELSEWHERE(CORE_DIGEST_OF_COUNTERS, "sim/region/museum", "no bit of a memory changes here"),
     ELSEWHERE(GATEWAY_CREDENTIALS_LAST, "unit/test_gateway_rights_bugs", "no credentials"),
     ELSEWHERE(CORE_TRUSTS_ANONYMOUS, "unit/test_core_rights", "anonymous keeps its rights here"),

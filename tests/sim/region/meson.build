@@ -49,9 +49,15 @@ test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '24', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
+foreach plot : ['operator', 'placement']
+    test('fencelock_sim_' + plot, fencelock_sim, args: ['1', '--plot', plot, '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600)
+endforeach
+foreach plot : ['operator', 'placement', 'fast']
+    test('fencelock_sim_' + plot + '_long', fencelock_sim, args: ['fresh', '--plot', plot, '--seeds', '300', '--quiet'], suite: ['sim', 'long'], timeout: 1200, priority: 50)
+endforeach
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762']
-    test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--quiet'], suite: 'sim', timeout: 120)
+    test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--plot', 'faults', '--quiet'], suite: 'sim', timeout: 120)
 endforeach
 # The table of seeded bugs: which seed finds each, or which other test.
 bug_finders = [crash_bugs, explore, museum]
@@ -59,8 +65,9 @@ foreach name, program : unit_programs
     bug_finders += program
 endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
-# Those of operators that no story has, and that the first seeds find.
-foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS']
+# Those of operators and of fast locks that no story has, and that the first seeds find.
+foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS',
+        'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT']
     test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
 endforeach
 
