@@ -85,7 +85,8 @@ static void apply_set_rules(struct fl_machine *m, const struct fl_command *comma
     int r = fl_rules_new(command->serial, command->rules, &rules);
 
     if (r == FL_OK)
-        r = fl_rules_compare(m->rules, rules);
+        r = m->level >= 3 && fl_rules_continue(m->rules, rules) ? 1
+                                                                : fl_rules_compare(m->rules, rules);
     if (r > 0) {
         struct fl_rules *old = m->rules;
 

@@ -210,6 +210,60 @@ int fl_rules_compare(const struct fl_rules *present, const struct fl_rules *rule
     return 0;
 }
 
+/* The position of the first rule that is not before this one. */
+static size_t find_rule(const struct fl_rules *rules, const struct fl_access_rule *rule)
+{
+    size_t low = 0, high = rules->n;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (compare_rules(&rules->rules[middle], rule) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+bool fl_rules_contain(const struct fl_rules *rules, const struct fl_access_rule *rule)
+{
+    size_t at = find_rule(rules, rule);
+
+    return at < rules->n && compare_rules(&rules->rules[at], rule) == 0;
+}
+
+/* Whether `rules` have this rule with a longer prefix. */
+static bool finishes_prefix(const struct fl_rules *rules, const struct fl_access_rule *cut)
+{
+    for (size_t at = find_rule(rules, cut); at < rules->n; at++) {
+        const struct fl_access_rule *rule = &rules->rules[at];
+
+        if (rule->is_who_prefix != cut->is_who_prefix || !fl_str_equal(rule->who, cut->who) ||
+            !fl_str_has_prefix(rule->prefix, cut->prefix))
+            break;
+        if (rule->rights == cut->rights)
+            return true;
+    }
+    return false;
+}
+
+bool fl_rules_continue(const struct fl_rules *present, const struct fl_rules *rules)
+{
+    const struct fl_str *cut = NULL;
+
+    if (rules->serial != fl_rules_serial(present) || rules->bytes.len <= present->bytes.len)
+        return false;
+    for (const struct fl_access_rule *at = present->rules; at < present->rules + present->n; at++) {
+        if (fl_rules_contain(rules, at))
+            continue;
+        if ((cut != NULL && !fl_str_equal(*cut, at->prefix)) || !finishes_prefix(rules, at))
+            return false;
+        cut = &at->prefix;
+    }
+    return true;
+}
+
 struct fl_str fl_rules_bytes(const struct fl_rules *rules)
 {
     return (struct fl_str){(const char *)rules->bytes.data, rules->bytes.len};

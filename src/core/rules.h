@@ -61,6 +61,13 @@ const struct fl_access_rule *fl_rules_at(const struct fl_rules *rules, size_t i)
  * older, or differ with the same serial. */
 int fl_rules_compare(const struct fl_rules *present, const struct fl_rules *rules);
 
+/* Whether `present` (NULL: none) may be the beginning of the file of `rules`, read while it was
+ * being written: the serial is the same, and `rules` only add rules, or finish one prefix. From
+ * format level 3, such rules replace the present ones. They are longer, so this cannot go on in a
+ * circle. */
+bool fl_rules_continue(const struct fl_rules *present, const struct fl_rules *rules);
+bool fl_rules_contain(const struct fl_rules *rules, const struct fl_access_rule *rule);
+
 /* These functions accept NULL: no rules. */
 bool fl_rules_allow(const struct fl_rules *rules, struct fl_str identity, enum fl_right right,
                     struct fl_str name);

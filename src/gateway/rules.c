@@ -9,12 +9,20 @@
 /* Retry interval without an answer from the leader. */
 #define OFFER_AGAIN_MS 2000
 
+/* A node that is behind reports earlier rules. Those that continue others are longer. */
+static bool is_later(const struct fl_rules *present, uint64_t serial, struct fl_str bytes)
+{
+    if (present == NULL || serial != fl_rules_serial(present))
+        return serial > fl_rules_serial(present);
+    return bytes.len > fl_rules_bytes(present).len;
+}
+
 void fl_gateway__rules_received(void *ctx, uint64_t serial, struct fl_str bytes)
 {
     struct fl_gateway *gateway = ctx;
     struct fl_rules *rules;
 
-    if (serial <= fl_rules_serial(gateway->rules) || fl_rules_new(serial, bytes, &rules) < 0)
+    if (!is_later(gateway->rules, serial, bytes) || fl_rules_new(serial, bytes, &rules) < 0)
         return;
     fl_rules_free(gateway->rules);
     gateway->rules = rules;

@@ -534,6 +534,7 @@ struct fl_node {
     struct history history;
     struct fl_list held;        /* pending.in_place */
     uint64_t rules_serial;      /* as last sent to gateways */
+    size_t rules_len;           /* the same; rules that keep their serial get longer */
     uint64_t placement_version; /* the same */
     struct fl_tenure tenure;
     uint64_t instance;       /* the ID of this cluster; 0: not known yet */

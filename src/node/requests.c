@@ -178,9 +178,11 @@ void fl_node__process_held(struct fl_node *node)
 void fl_node__changes_check(struct fl_node *node)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
-    uint64_t serial = fl_rules_serial(fl_machine_rules(node->machine));
+    const struct fl_rules *rules = fl_machine_rules(node->machine);
+    uint64_t serial = fl_rules_serial(rules);
+    size_t rules_len = rules != NULL ? fl_rules_bytes(rules).len : 0;
     uint64_t version = table != NULL ? table->version : 0;
-    bool has_new_rules = serial != node->rules_serial;
+    bool has_new_rules = serial != node->rules_serial || rules_len != node->rules_len;
     bool has_new_table = version != node->placement_version;
     size_t cursor = 0;
     struct link *link;
@@ -188,6 +190,7 @@ void fl_node__changes_check(struct fl_node *node)
     if (!has_new_rules && !has_new_table)
         return;
     node->rules_serial = serial;
+    node->rules_len = rules_len;
     node->placement_version = version;
     while ((link = fl_map_next(&node->links, &cursor)) != NULL) {
         if (has_new_rules)
@@ -520,11 +523,14 @@ FL_SERVE(set_rules)
         .tag = request->tag, .request_type = request->type, .index = node->applied_index};
     struct fl_command command = {
         .type = FL_CMD_SET_RULES, .serial = request->rules.serial, .rules = request->rules.bytes};
+    const struct fl_rules *present = fl_machine_rules(node->machine);
     struct fl_rules *rules;
     int r = fl_rules_new(request->rules.serial, request->rules.bytes, &rules);
 
     if (r == FL_OK) {
-        r = fl_rules_compare(fl_machine_rules(node->machine), rules);
+        r = fl_node__level(node) >= 3 && fl_rules_continue(present, rules)
+                ? 1
+                : fl_rules_compare(present, rules);
         fl_rules_free(rules);
     }
     if (r == 1 && request->rules.bytes.len > FL_RULES_LEVEL_1_BYTES_MAX &&

@@ -1269,11 +1269,48 @@ static void apply_in_session(struct model *m, struct session *s, const struct fl
     }
 }
 
+/* Whether `rules` have this rule; with `may_grow` also with a longer prefix. */
+static bool has_rule(struct fl_str rules, struct fl_access_rule wanted, bool may_grow)
+{
+    struct fl_reader r = fl_reader_from(rules.data, rules.len);
+
+    while (fl_reader_left(&r) != 0) {
+        struct fl_access_rule rule = fl_access_rule_read(&r);
+
+        if (rule.rights == wanted.rights && rule.is_who_prefix == wanted.is_who_prefix &&
+            fl_str_equal(rule.who, wanted.who) && fl_str_has_prefix(rule.prefix, wanted.prefix) &&
+            (may_grow || rule.prefix.len == wanted.prefix.len))
+            return true;
+    }
+    return false;
+}
+
+/* All present rules stay, but one prefix may have been cut. */
+static bool continues_rules(const struct model *m, const struct fl_command *c)
+{
+    struct fl_reader r = fl_reader_from(m->rules.data, m->rules.len);
+    struct fl_str cut = {0};
+    unsigned n_cut = 0;
+
+    while (fl_reader_left(&r) != 0) {
+        struct fl_access_rule rule = fl_access_rule_read(&r);
+
+        if (!has_rule(c->rules, rule, true))
+            return false;
+        if (!has_rule(c->rules, rule, false) && (n_cut == 0 || !fl_str_equal(cut, rule.prefix))) {
+            cut = rule.prefix;
+            n_cut++;
+        }
+    }
+    return m->level >= 3 && c->serial == m->rules_serial && c->rules.len > m->rules.len &&
+           n_cut <= 1;
+}
+
 static void apply_rules(struct model *m, const struct fl_command *c)
 {
     bool is_same = c->serial == m->rules_serial && fl_str_equal(c->rules, m->rules);
 
-    if (c->serial > m->rules_serial) {
+    if (c->serial > m->rules_serial || continues_rules(m, c)) {
         m->rules_serial = c->serial;
         m->rules = c->rules;
         is_same = true;

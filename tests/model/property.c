@@ -32,6 +32,9 @@ static struct fl_command some_rules(struct fl_random *random, uint64_t now_ms)
 {
     static const struct fl_str sets[] = {
         {"\x01\x01\x01o\x00", 5},
+        {"\x01\x00\x02o1\x01"
+         "a",
+         7}, /* the beginning of two others */
         {"\x01\x01\x00\x01"
          "b\x01\x00\x00\x01"
          "a",

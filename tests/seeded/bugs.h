@@ -40,6 +40,7 @@
     X(CORE_HAND_ON_UNBOUNDED, "a long queue is granted in one entry (C06)")                        \
     X(CORE_EXPIRY_OF_ANY_TERM, "an expiry decided by a deposed leader is obeyed (T4, C07)")        \
     X(CORE_TRUSTS_ANONYMOUS, "a waiter without an identity outlives its rule (A2)")                \
+    X(CORE_KEEPS_HALF_OF_RULES, "the beginning of a rules file keeps out the whole file (A2)")     \
     X(CORE_IGNORES_RULES, "a waiter is granted what no rule allows any more (A2)")                 \
     X(CORE_RIGHT_ON_ANY_NAME, "a right on one prefix is one on all names (C68)")                   \
     X(CORE_DIGEST_OF_COUNTERS, "a bit that changed in a replica's memory is not found (R2)")       \

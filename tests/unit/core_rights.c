@@ -349,6 +349,39 @@ TEST_WITH(rules_with_the_higher_serial_apply, struct story *s)
     assert_int_equal(acquire(s, 2, 2, "payout/1"), FL_ANS_GRANTED);
 }
 
+/* As set_rule(), and billing may acquire names with `other`. */
+static enum fl_answer set_two_rules(struct story *s, const char *prefix, const char *other)
+{
+    struct fl_buf buf = FL_BUF_INIT;
+    enum fl_answer answer;
+
+    put(&buf, payments, false, FL_RIGHT_ACQUIRE, prefix);
+    put(&buf, "billing", false, FL_RIGHT_ACQUIRE, other);
+    answer =
+        run(s, (struct fl_command){.type = FL_CMD_SET_RULES, .serial = 5, .rules = text_of(&buf)});
+    fl_buf_deinit(&buf);
+    return answer;
+}
+
+TEST_WITH(a_finished_file_replaces_its_beginning, struct story *s)
+{
+    assert_int_equal(set_rule(s, 5, payments, "pay"), FL_ANS_OK);
+    assert_int_equal(set_two_rules(s, "other/", "bill/"), FL_ANS_OLD_RULES);
+    assert_int_equal(set_two_rules(s, "payout/", "bill/"), FL_ANS_OK);
+    assert_int_equal(acquire(s, 2, 1, "bill/1"), FL_ANS_GRANTED);
+    assert_int_equal(acquire(s, 1, 1, "payroll"), FL_ANS_DENIED);
+    assert_int_equal(set_rule(s, 5, payments, "pay"), FL_ANS_OLD_RULES); /* of a slower node */
+    assert_int_equal(set_two_rules(s, "payout/eu/", "bill/eu/"), FL_ANS_OLD_RULES);
+}
+
+TEST_WITH(a_log_of_level_2_keeps_the_first_rules_of_a_serial, struct story *s)
+{
+    end(s);
+    s = begin_at(2);
+    assert_int_equal(set_rule(s, 5, payments, "payout/"), FL_ANS_OK);
+    assert_int_equal(set_two_rules(s, "payout/", "bill/"), FL_ANS_OLD_RULES);
+}
+
 TEST_WITH(another_identity_cannot_reopen_a_session, struct story *s)
 {
     assert_int_equal(open_session(s, 1, payments), FL_ANS_OK);
@@ -375,4 +408,5 @@ TEST_WITH(rules_and_owners_survive_a_snapshot, struct story *s)
     assert_int_equal(acquire(s, 1, 1, "payout/1"), FL_ANS_GRANTED);
 }
 
-SEEDED_BUGS(FL_BUG_CORE_IGNORES_RULES, FL_BUG_CORE_TRUSTS_ANONYMOUS, FL_BUG_CORE_RIGHT_ON_ANY_NAME)
+SEEDED_BUGS(FL_BUG_CORE_IGNORES_RULES, FL_BUG_CORE_TRUSTS_ANONYMOUS,
+            FL_BUG_CORE_KEEPS_HALF_OF_RULES, FL_BUG_CORE_RIGHT_ON_ANY_NAME)

@@ -94,6 +94,7 @@ static const struct elsewhere {
     ELSEWHERE(NODE_HIDES_CALLER, "unit/test_node_rights", "nobody changes its identity here"),
     ELSEWHERE(NODE_ANSWERS_ANYBODY, "unit/test_node_rights", "nobody checks what answers reveal"),
     ELSEWHERE(NODE_WRITES_FOR_STRANGERS, "unit/test_node_rights", "everybody has some right here"),
+    ELSEWHERE(CORE_KEEPS_HALF_OF_RULES, "unit/test_core_rights", "rules files are whole here"),
     ELSEWHERE(GATEWAY_FAST_FOR_ALL, "unit/test_gateway_rights_bugs", "no rules with Redis"),
     ELSEWHERE(ENGINE_WAITS_FOR_TRANSFER, "sim/region/museum", "one transfer in very many"),
     ELSEWHERE(ENGINE_SENDS_TO_ALL, "sim/region/museum", "it only adds work"),
