@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/hash.h"
 
 #define MIB               ((size_t)1024 * 1024)
 #define CREDENTIAL_PREFIX "fencelock_"
@@ -54,6 +55,20 @@ int fl_file_read(const char *path, size_t bytes_max, struct fl_buf *ret_content,
     }
     snprintf(why, FL_FILE_WHY_BYTES, "cannot read %s: %s", name, strerror(error));
     return fl_error_from_errno(error);
+}
+
+uint64_t fl_file_stamp(uint64_t stamp, const char *path)
+{
+    struct stat file;
+
+    if (path == NULL || stat(path, &file) < 0)
+        return fl_hash_mix64(stamp + 1);
+    const uint64_t facts[] = {(uint64_t)file.st_dev,          (uint64_t)file.st_ino,
+                              (uint64_t)file.st_size,         (uint64_t)file.st_mtim.tv_sec,
+                              (uint64_t)file.st_mtim.tv_nsec, (uint64_t)file.st_ctim.tv_sec,
+                              (uint64_t)file.st_ctim.tv_nsec};
+
+    return fl_hash_siphash((struct fl_hash_key){stamp, 0}, facts, sizeof facts);
 }
 
 /* The digits of the first credential; empty: none. */

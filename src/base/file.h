@@ -12,6 +12,10 @@
  * failure `why` names the file and the cause. */
 int fl_file_read(const char *path, size_t bytes_max, struct fl_buf *ret_content, char *why);
 
+/* Adds a file to `stamp`, which starts with 0. The result differs after the file was written,
+ * replaced or removed, also behind a symbolic link. `path` may be NULL. */
+uint64_t fl_file_stamp(uint64_t stamp, const char *path);
+
 /* A path for a message. Shortens it, so that the cause still fits. Hides a credential or key that
  * was given in place of its file. */
 const char *fl_path_shown(const char *path, char out[FL_PATH_SHOWN_BYTES]);

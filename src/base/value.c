@@ -250,6 +250,10 @@ const char *fl_value_prefix_doubt(struct fl_str prefix)
         return "has a star that matches only a star: a wildcard is last, and not in quotes";
     if (contains(prefix, "/;") || contains(prefix, "/#"))
         return "has # or ; as a part of a prefix: a comment needs a blank before it";
+    if (prefix.len != 0 && prefix.data[0] == '!')
+        return "has a !, which excludes nothing: it is the first byte of the prefix";
+    if (contains(prefix, "${") || contains(prefix, "{{"))
+        return "has a variable that nothing replaces: it is compared byte by byte";
     if ((prefix.len != 0 && strchr("^[{$`\"'", prefix.data[0]) != NULL) || contains(prefix, "/%") ||
         (ends_in(prefix, '.') && contains(prefix, "/.")))
         return "has a prefix that looks like a pattern or list: it is compared byte by byte";

@@ -8,6 +8,8 @@
 #include "base/value.h"
 #include "daemon/option_row.h"
 
+#define SWITCHES "on off yes no true false none null nil enabled disabled"
+
 static void warn_about(struct fl_options *o, const struct fl_option_value *value, const char *doubt)
 {
     if (doubt != NULL)
@@ -46,8 +48,28 @@ static const char *put_prefix(struct fl_options *o, const struct fl_option_value
         return "cannot be * for all names: list their prefixes";
     fault = fl_value_prefix(&prefix);
     warn_about(o, value, fl_value_prefix_doubt(prefix));
+    if (fl_value_is(prefix, "all any " SWITCHES) && !value->is_quoted)
+        warn_about(o, value, "is taken literally: it matches names that begin with this word");
     fl_buf_printf(plain, "%.*s%s", FL_STR_ARGS(prefix), equals != NULL ? equals : "");
     return fault;
+}
+
+/* For a path or a name that looks like an instruction. */
+static const char *word_doubt(const struct row *row, struct fl_str text)
+{
+    bool is_path = (row->traits & PATH) != 0;
+
+    if ((row->traits & (FLAG | KEYWORD | SECRET)) != 0 || text.len == 0)
+        return NULL;
+    if (strcmp(row->name, "audit-log") == 0 && !fl_value_is(text, "none") &&
+        fl_value_is(text, "- stdout stderr console syslog journal journald " SWITCHES))
+        return "is taken literally, as the name of a file: write log for the normal log, or none";
+    if (is_path &&
+        (text.data[0] == '~' || text.data[0] == '$' || fl_str_contains(text, FL_STR("${"))))
+        return "has ~ or $, which only a shell replaces: it is a part of the path";
+    if (fl_value_is(text, SWITCHES) && !(is_path && fl_value_is(text, "none")))
+        return "is taken literally, as a name: to turn the option off, remove it";
+    return NULL;
 }
 
 /* Returns the fault. Leaves other invalid values to the setter. */
@@ -71,6 +93,7 @@ static const char *put_plain(struct fl_options *o, const struct fl_option_value 
         return NULL;
     }
     text = (traits & (PATH | NAME | SECRET)) != 0 ? fl_value_chomp(text) : fl_value_trim(text);
+    warn_about(o, value, word_doubt(value->row, text));
     if ((traits & PATH) != 0 && fl_value_is(text, "log none system"))
         traits |= KEYWORD;
     if ((traits & PATH) != 0)
@@ -81,7 +104,7 @@ static const char *put_plain(struct fl_options *o, const struct fl_option_value 
     return NULL;
 }
 
-/* Whether the list has the item's KEY= with another value. */
+/* Whether the list first has the item's KEY= with another value. */
 static bool contradicts_list(const char *list, const char *item)
 {
     const char *equals = strrchr(item, '=');
@@ -91,9 +114,8 @@ static bool contradicts_list(const char *list, const char *item)
     while (equals != NULL && list != NULL && *list != '\0') {
         struct fl_str earlier = {list, strcspn(list, ",")};
 
-        if (fl_str_has_prefix(earlier, (struct fl_str){item, (size_t)(equals - item) + 1}) &&
-            !fl_str_equal(earlier, fl_str_from(item)))
-            return true;
+        if (fl_str_has_prefix(earlier, (struct fl_str){item, (size_t)(equals - item) + 1}))
+            return !fl_str_equal(earlier, fl_str_from(item));
         list += earlier.len + (list[earlier.len] == ',');
     }
     return false;

@@ -71,15 +71,31 @@ static bool set_flag(struct fl_options *o, const struct row *row, const char *va
     return fl_value_bool(fl_str_from(value), field_of(o, row));
 }
 
-/* Appends to a comma-separated list. */
-static void join(char **list, const char *value)
+/* The size of a list's memory. It doubles, so that a long list is copied only a few times. */
+static size_t room_for(size_t len)
 {
-    size_t len = *list != NULL ? strlen(*list) + 1 : 0;
-    char *joined = fl_xalloc(len + strlen(value) + 1);
+    size_t room = 16;
 
-    sprintf(joined, "%s%s%s", len > 0 ? *list : "", len > 0 ? "," : "", value);
-    free(*list);
-    *list = joined;
+    while (room <= len)
+        room *= 2;
+    return room;
+}
+
+/* Appends to a comma-separated list of `*len` bytes. */
+static void join(char **list, size_t *len, const char *value)
+{
+    const char *comma = *list != NULL ? "," : "";
+    size_t end = *len + strlen(comma) + strlen(value);
+
+    if (*list == NULL || room_for(end) > room_for(*len))
+        *list = fl_xrealloc(*list, room_for(end));
+    sprintf(*list + *len, "%s%s", comma, value);
+    *len = end;
+}
+
+static void join_field(struct fl_options *o, const struct row *row, const char *value)
+{
+    join(field_of(o, row), &o->field_lens[fl_option_row_index(row)], value);
 }
 
 /* For char * fields. */
@@ -167,7 +183,7 @@ static bool add_peer(struct fl_options *o, const struct row *row, const char *va
     }
     if (o->n_peers == FL_PEERS_MAX)
         return false;
-    join(&o->http_hosts, address);
+    join_field(o, fl_option_row_find(FL_STR("http-host")), address);
     o->peers[o->n_peers].id = id;
     o->peers[o->n_peers++].address = fl_xstrdup(address);
     return true;
@@ -247,7 +263,7 @@ static bool add_strict_prefix(struct fl_options *o, const struct row *row, const
 {
     if (!is_text(value, 64) || strchr(value, ',') != NULL)
         return false;
-    join(field_of(o, row), value);
+    join_field(o, row, value);
     return true;
 }
 
@@ -255,16 +271,16 @@ static bool add_http_host(struct fl_options *o, const struct row *row, const cha
 {
     if (!is_text(value, 250) || strpbrk(value, "/*@") != NULL)
         return false;
-    join(field_of(o, row), value);
+    join_field(o, row, value);
     return true;
 }
 
 /* check_redis() checks the whole list. */
 static bool add_redis(struct fl_options *o, const struct row *row, const char *value)
 {
-    if (!is_text(value, 2000))
+    if (!is_text(value, 2000) || o->field_lens[fl_option_row_index(row)] > (size_t)64 * 2001)
         return false;
-    join(field_of(o, row), value);
+    join_field(o, row, value);
     return true;
 }
 
@@ -309,7 +325,7 @@ static bool set_prefix_quota(struct fl_options *o, const struct row *row, const 
 #define PEERS           "ID=HOST:PORT (node ID and peer address), for at most 16 nodes"
 #define PREFIXES        "1 to 64 bytes of text, for at most 2048 prefixes"
 #define HTTP_HOST       "NAME or NAME:PORT"
-#define REDIS           "a list of servers, each with at most 2,000 bytes"
+#define REDIS           "a list of at most 64 servers, each with at most 2,000 bytes"
 #define STRICT_PREFIXES "1 to 64 bytes of text without a comma"
 #define A_PATH          "a path of 1 to 4000 bytes"
 #define PEER_NAME       "ID=NAME, with a node ID and a DNS name, IP address or URI, at most 64"
@@ -530,7 +546,7 @@ bool fl_option_row_set(struct fl_options *o, const struct row *row, const char *
     if ((row->traits & LIST) == 0)
         replace(text, value);
     else
-        join(text, value);
+        join(text, &o->text_lens[fl_option_row_index(row)], value);
     return true;
 }
 

@@ -63,7 +63,8 @@ struct fl_options {
     bool bootstrap, join, init, gateway, check_config;
     bool help, version; /* if set, all other options are ignored */
 
-    char *texts[FL_OPTIONS_MAX];   /* the plain value of each row of the table; NULL: none */
+    char *texts[FL_OPTIONS_MAX]; /* the plain value of each row of the table; NULL: none */
+    size_t text_lens[FL_OPTIONS_MAX], field_lens[FL_OPTIONS_MAX]; /* of lists, while they grow */
     char *origins[FL_OPTIONS_MAX]; /* where each was set; NULL: the default */
     struct fl_warnings warnings;
 };
@@ -80,6 +81,9 @@ void fl_options_deinit(struct fl_options *options);
 /* Reads all three sources and checks the result. FL_E_INVALID: `why` (512 bytes) has one sentence
  * that names the option and its source. */
 int fl_options_read(struct fl_options *options, const struct fl_option_sources *sources, char *why);
+
+/* The stamp (base/file.h) of the configuration files. */
+uint64_t fl_options_stamp_files(const struct fl_option_sources *sources);
 
 /* Parses "ID=HOST:PORT,..." into the peers. False: invalid. */
 bool fl_options_parse_peers(struct fl_options *options, const char *text);

@@ -220,6 +220,19 @@ static int collect_argument(struct collector *c, const struct fl_option_sources 
     return FL_OK;
 }
 
+uint64_t fl_options_stamp_files(const struct fl_option_sources *sources)
+{
+    uint64_t stamp = 0;
+
+    for (int i = 1; i < sources->argc; i++) {
+        const char *word = sources->argv[i], *end = word + strcspn(word, "=");
+
+        if (fl_value_is((struct fl_str){word, (size_t)(end - word)}, "--config"))
+            stamp = fl_file_stamp(stamp, *end == '=' ? end + 1 : sources->argv[i + 1]);
+    }
+    return stamp;
+}
+
 /* --- Data that was stored when quotes and # comments were a part of a value --- */
 
 static bool belongs_to_cluster(const char *directory, const char *cluster)
@@ -287,29 +300,29 @@ static int check_given(struct collector *c, const struct given *given, const str
     return FL_E_INVALID;
 }
 
-static void note_origin(char **origin, const struct given *given, const struct given *earlier)
+static void note_origin(struct fl_buf *origin, const struct given *given,
+                        const struct given *earlier)
 {
     bool is_added = earlier != NULL && (given->value.row->traits & LIST) != 0;
-    struct fl_buf text = FL_BUF_INIT;
 
     if (is_added && given->source != COMMAND_LINE)
-        fl_buf_printf(&text, "%s, ", *origin);
+        fl_buf_printf(origin, ", ");
+    else
+        fl_buf_clear(origin);
     if (given->source != FILES)
-        fl_buf_printf(&text, "%s",
+        fl_buf_printf(origin, "%s",
                       given->source == ENVIRONMENT ? given->value.place : "the command line");
     else if (is_added && earlier->path == given->path)
-        fl_buf_printf(&text, "%u", given->line);
+        fl_buf_printf(origin, "%u", given->line);
     else
-        fl_buf_printf(&text, "%s, line %u", FL_PATH_SHOWN(given->path), given->line);
-    free(*origin);
-    *origin = fl_xstr(fl_buf_str(&text));
-    fl_buf_deinit(&text);
+        fl_buf_printf(origin, "%s, line %u", FL_PATH_SHOWN(given->path), given->line);
 }
 
 static int apply_all(struct collector *c)
 {
     struct fl_options *o = c->options, overridden = {0};
     const struct given *winner[FL_OPTIONS_MAX] = {0}, *last[FL_OPTIONS_MAX] = {0};
+    struct fl_buf origins[FL_OPTIONS_MAX] = {0};
     int r = FL_OK;
 
     for (size_t i = 0; i < c->n; i++) {
@@ -334,8 +347,13 @@ static int apply_all(struct collector *c)
         r = check_given(c, given, last[option]);
         if (r == FL_OK)
             r = fl_option_value_read(o, &given->value, c->why);
-        note_origin(&o->origins[option], given, last[option]);
+        note_origin(&origins[option], given, last[option]);
         last[option] = given;
+    }
+    for (size_t i = 0; i < FL_OPTIONS_MAX; i++) {
+        if (last[i] != NULL)
+            o->origins[i] = fl_xstr(fl_buf_str(&origins[i]));
+        fl_buf_deinit(&origins[i]);
     }
     keep_stored_names(o, last);
     return r;

@@ -42,7 +42,10 @@ static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool
 {
     if (!is_quoted)
         fl_text_refuse(text, fl_value_prefix(&word));
-    if (!is_quoted && memchr(word.data, ',', word.len) != NULL)
+    if (!is_quoted && fl_value_is(word, "all any everyone everybody everything none"))
+        fl_text_warn(text, "has a word that is taken literally, as a name: for all names or "
+                           "identities, write *; else quote the word");
+    else if (!is_quoted && memchr(word.data, ',', word.len) != NULL)
         fl_text_warn(text, "has a comma as a part of a name: for a list, put a blank after the "
                            "comma; else quote the name");
     else if (!is_quoted || (word.len != 0 && word.data[word.len - 1] == '*'))
@@ -130,6 +133,9 @@ static void add_prefixes(struct parser *parser, const struct fl_text_word *word)
 {
     struct fl_str part = {word->text.data, 0};
 
+    if (word->text.len == 0) /* as a template leaves an unset variable */
+        fl_text_warn(&parser->text, "has an empty prefix, which matches all names: if you mean "
+                                    "that, write *");
     for (size_t i = 0; i < word->text.len; i++) {
         if (!word->is_quoted && word->text.data[i] == ',' && i + 1 < word->text.len &&
             ends_like_prefix(part)) {

@@ -110,6 +110,14 @@ TEST(files_of_the_first_releases_keep_their_meaning)
         {NODE "redis_password=;a", TEXT(redis_password), ";a", 0},
         {NODE "redis_password = a # b", TEXT(redis_password), "a # b", 1},
         {NODE "redis_password = \"a\"", TEXT(redis_password), "\"a\"", 1},
+        {NODE "audit_log = stdout", TEXT(audit_log), "stdout", 1},
+        {NODE "audit_log = off", TEXT(audit_log), "off", 1},
+        {NODE "audit_log = None", TEXT(audit_log), "none", 0},
+        {NODE "audit_log = ~/audit", TEXT(audit_log), "~/audit", 1},
+        {NODE "zone = none", TEXT(zone), "none", 1},
+        {NODE "redis = off", TEXT(redis), "off", 1},
+        {NODE "strict_prefix = all", TEXT(strict_prefixes), "all", 1},
+        {NODE "strict_prefixes = a/, !a/b/", TEXT(strict_prefixes), "a/,!a/b/", 1},
         {NODE "zone = rack #1", TEXT(zone), "rack #1", 1},
         {NODE "zone = a\nzone: b", TEXT(zone), "b", 1},
         {NODE "strict_prefix = #chat/\n  it's;a/\n  cluster:", TEXT(strict_prefixes),
@@ -132,6 +140,26 @@ TEST(files_of_the_first_releases_keep_their_meaning)
         assert_int_equal(options.warnings.n, cases[i].n_warnings);
         fl_options_deinit(&options);
     }
+}
+
+TEST(a_long_list_keeps_all_its_items)
+{
+    struct fl_buf file = FL_BUF_INIT, list = FL_BUF_INIT;
+    struct fl_options options;
+    char why[512] = "";
+
+    fl_buf_printf(&file, NODE);
+    for (unsigned i = 0; i < 3000; i++) {
+        fl_buf_printf(&file, "strict_prefix = t%u/\n", i);
+        fl_buf_printf(&list, "%st%u/", i != 0 ? "," : "", i);
+    }
+    fl_buf_put_u8(&file, 0);
+    fl_buf_put_u8(&list, 0);
+    assert_int_equal(read_all(&options, (const char *)file.data, NULL, NULL, why), 0);
+    assert_string_equal(options.strict_prefixes, (const char *)list.data);
+    fl_options_deinit(&options);
+    fl_buf_deinit(&file);
+    fl_buf_deinit(&list);
 }
 
 TEST(a_password_loses_only_its_final_newline)

@@ -1,6 +1,7 @@
 /* The operator's files about who may what: what stands in them, and how a fault is told. */
 #include "test.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
@@ -69,6 +70,29 @@ TEST(a_doubtful_rule_allows_no_more_than_its_text_and_gets_a_warning)
     assert_non_null(strstr(warnings.lines[3], "rules: line 5 "));
     fl_warnings_deinit(&warnings);
     fl_rules_free(rules);
+}
+
+TEST(a_rule_that_may_mean_something_else_gets_a_warning)
+{
+    static const char *const doubtful[] = {"a all \"\"",      "a acquire x/, !x/admin/",
+                                           "a read all",      "everyone read x/",
+                                           "!intern read x/", "a read users/${user}/"};
+    static const char plain[] = "serial 1\na read \"all\", \"!x/\"\nb all *\n";
+    struct fl_warnings warnings = {.path = "rules"};
+    struct fl_rules *rules;
+    char text[80], why[256];
+
+    assert_int_equal(fl_rules_parse_and_warn(FL_STR(plain), &warnings, &rules, why), 0);
+    assert_int_equal(warnings.n, 0);
+    fl_rules_free(rules);
+    for (size_t i = 0; i < sizeof doubtful / sizeof *doubtful; i++) {
+        snprintf(text, sizeof text, "serial 1\n%s\n", doubtful[i]);
+        assert_int_equal(fl_rules_parse_and_warn(fl_str_from(text), &warnings, &rules, why), 0);
+        if (warnings.n != 1)
+            fail_msg("%zu warnings for %s", warnings.n, doubtful[i]);
+        fl_warnings_deinit(&warnings);
+        fl_rules_free(rules);
+    }
 }
 
 #define TEN_WORDS "x x x x x x x x x x "
