@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 
-#define CHECK_EVERY_MS 2000
+#define CHECK_EVERY_MS 1000
 #define LOG_EVERY_US   10000000
 /* Warn when a tenth of a certificate's lifetime is left: its automatic renewal has failed. */
 #define WARN_LIFETIME_PART 10
@@ -200,24 +200,40 @@ void fl_certificates_warn(struct fl_certificates *c)
     warn_before_all_expiries(c);
 }
 
-static void log_results(struct fl_certificates *c)
+/* Of the last reload of these files. */
+static void log_change(const struct fl_certificates *c, int use)
 {
+    static const char *const others[N_USES] = {"clients", "nodes", "Redis servers"};
     struct fl_tls_state state;
     char text[32];
 
+    fl_tls_state(tls_of(c, use), &state);
+    if (state.change.has_new_cert && use != PEERS) /* they see the same as clients */
+        fl_info("tls", "loaded a new certificate%s; it expires on %s",
+                use == REDIS ? " for Redis servers" : "", format_time(state.cert_until_s, text));
+    if (state.change.cas_added != 0 || state.change.cas_removed != 0)
+        fl_info("tls", "the CAs for %s changed: %d added, %d removed", others[use],
+                state.change.cas_added, state.change.cas_removed);
+    if (state.change.cas_removed != 0)
+        fl_warn("tls", "%s with a certificate of a removed CA can no longer connect", others[use]);
+    if (state.change.has_new_lists)
+        fl_info("tls", "the revocation lists for %s changed: there are %d now", others[use],
+                state.n_revocation_lists);
+}
+
+static void log_results(struct fl_certificates *c)
+{
     for (size_t i = 0; i < FL_ARRAY_LEN(c->results); i++) {
         const struct fl_certificates_result *result = &c->results[i];
 
         if (result->code < 0 && (i == 0 || strcmp(result->why, c->results[0].why) != 0))
             fl_error("tls", "cannot load the new certificates, keeping the old ones: %s",
                      result->why);
+        if (result->code > 0)
+            log_change(c, (int)i);
     }
-    if (c->results[CLIENTS].code > 0 || c->results[PEERS].code > 0) {
-        fl_tls_state(c->clients.tls, &state);
-        fl_info("tls", "loaded new certificates; ours expires on %s",
-                format_time(state.cert_until_s, text));
+    if (c->results[CLIENTS].code > 0 || c->results[PEERS].code > 0)
         warn_if_untrusted(c);
-    }
     if (c->results[REDIS].code > 0)
         fl_info("tls", "loaded new certificates for connections to Redis servers");
     warn_before_all_expiries(c);
@@ -228,9 +244,17 @@ static void reload_files(uv_work_t *work)
 {
     struct fl_certificates *c = work->data;
 
-    for (int use = 0; use < N_USES; use++)
-        if (tls_of(c, use) != NULL)
-            c->results[use].code = fl_tls_refresh(tls_of(c, use), c->results[use].why);
+    for (int use = 0; use < N_USES; use++) {
+        struct fl_certificates_result *result = &c->results[use];
+        struct fl_tls *tls = tls_of(c, use);
+        uint64_t before = result->stamp;
+
+        if (tls == NULL)
+            continue;
+        /* Half a CA file is valid, too, but lacks CAs or revocation lists. */
+        result->stamp = fl_tls_stamp(tls);
+        result->code = result->stamp == before ? fl_tls_refresh(tls, result->why) : 0;
+    }
 }
 
 static void on_files_reloaded(uv_work_t *work, int status)
@@ -273,20 +297,25 @@ void fl_certificates_stop(struct fl_certificates *c)
         uv_close((uv_handle_t *)&c->timer, NULL);
 }
 
-static void replace_tls(struct fl_tls *now, struct fl_tls *next, const char *who)
+static void replace_tls(const struct fl_certificates *c, int use, struct fl_tls *next,
+                        const char *who)
 {
-    if ((now != NULL) != (next != NULL))
+    struct fl_tls *now = tls_of(c, use);
+
+    if ((now != NULL) != (next != NULL)) {
         fl_warn("tls", "the TLS setting for %s changed: restart to apply it", who);
-    else if (now != NULL)
+    } else if (now != NULL) {
         fl_tls_replace_files(now, next);
+        log_change(c, use);
+    }
 }
 
 void fl_certificates_apply(struct fl_certificates *c, const struct fl_settings *settings)
 {
     if (settings == c->settings)
         return;
-    replace_tls(c->clients.tls, settings->tls_clients, "clients");
-    replace_tls(c->peers.terms.tls, settings->tls_peers, "peers");
-    replace_tls(c->redis, settings->tls_redis, "Redis");
+    replace_tls(c, CLIENTS, settings->tls_clients, "clients");
+    replace_tls(c, PEERS, settings->tls_peers, "peers");
+    replace_tls(c, REDIS, settings->tls_redis, "Redis");
     warn_if_untrusted(c);
 }

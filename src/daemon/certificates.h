@@ -1,6 +1,6 @@
-/* Reloads the certificates of a running process: checks the files every two seconds. Independent of
- * the other settings, so that an error in the configuration file does not keep an expiring
- * certificate in use. */
+/* Reloads the certificates of a running process: reads the files once they are the same at two
+ * checks. Independent of the other settings, so that an error in the configuration file does not
+ * keep an expiring certificate in use. */
 #ifndef FL_DAEMON_CERTIFICATES_H
 #define FL_DAEMON_CERTIFICATES_H
 
@@ -27,6 +27,7 @@ struct fl_certificates {
     uv_timer_t timer;
     uv_work_t work;
     struct fl_certificates_result {
+        uint64_t stamp; /* at the last check */
         int code;
         char why[FL_TLS_WHY_BYTES];
     } results[3];

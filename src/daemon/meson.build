@@ -1,6 +1,7 @@
 daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
+    'changes.c',
     'notify.c',
     'option_value.c',
     'options.c',

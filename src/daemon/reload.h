@@ -1,10 +1,9 @@
-/* Reloads the settings on SIGHUP, and when the credentials or rules file changes. Reads them
- * outside the event loop, because a disk may hang. Logs what changed. After an error, the old
- * settings stay in use. */
+/* Reloads the settings on SIGHUP, and when the credentials or rules file changes. It first waits
+ * until no file of the settings has changed for a second, because another program may be writing
+ * it. Reads outside the event loop, because a disk may hang. Logs what changed. After an error, the
+ * old settings stay in use, until any of the files changes again. */
 #ifndef FL_DAEMON_RELOAD_H
 #define FL_DAEMON_RELOAD_H
-
-#include <limits.h>
 
 #include "daemon/settings.h"
 #include "net/loop.h"
@@ -19,14 +18,20 @@ struct fl_reload {
 
     /* Private. */
     uv_signal_t signal;
-    struct fl_reload_watch {
-        uv_fs_poll_t poll;
-        char path[PATH_MAX]; /* empty: none */
-    } watches[2];            /* credentials and rules */
+    uv_timer_t timer;
     uv_work_t work;
-    struct fl_settings *next; /* loaded; NULL: an error, see `why` */
-    char why[512];
-    bool is_loading, is_requested_again;
+    bool is_looking; /* the worker has `look` */
+    bool has_signal; /* since the last look began */
+    struct fl_reload_look {
+        bool is_due;
+        uint64_t tried;   /* the stamp of credentials and rules at the last attempt */
+        uint64_t failed;  /* the stamp of all files, if that attempt failed; else 0 */
+        uint64_t seen;    /* the stamp of all files */
+        uint64_t seen_ms; /* since when */
+        enum { FL_RELOAD_NOTHING, FL_RELOAD_LOADED, FL_RELOAD_FAILED } result;
+        struct fl_settings *next; /* LOADED */
+        char why[512];            /* FAILED */
+    } look;
 };
 
 /* Set the first four fields first. */

@@ -20,12 +20,32 @@
 
 /* --- Files that options name --- */
 
+/* Rules give these words a meaning, but here they are plain names. */
+static void warn_of_patterns(struct fl_settings *settings)
+{
+    const struct fl_credential *at;
+    size_t cursor = 0;
+
+    while ((at = fl_credentials_next(settings->credentials, &cursor)) != NULL)
+        if (at->identity.data[at->identity.len - 1] == '*' ||
+            fl_str_equal(at->identity, FL_STR("anonymous")))
+            fl_warnings_add(&settings->options.warnings,
+                            "%s: the identity \"%.*s\" is taken literally: a credential has one "
+                            "plain name, and only rules know * and anonymous",
+                            FL_PATH_SHOWN(settings->options.credentials),
+                            FL_STR_ARGS(at->identity));
+}
+
 static int parse_credentials(struct fl_settings *settings, struct fl_str text, char *why)
 {
     uint64_t hash_key[2];
+    int r;
 
     FL_REQUIRE(getrandom(hash_key, sizeof hash_key, 0) == (ssize_t)sizeof hash_key);
-    return fl_credentials_parse(text, hash_key, &settings->credentials, why);
+    r = fl_credentials_parse(text, hash_key, &settings->credentials, why);
+    if (r == FL_OK)
+        warn_of_patterns(settings);
+    return r;
 }
 
 static int parse_rules(struct fl_settings *settings, struct fl_str text, char *why)
@@ -90,6 +110,11 @@ static void log_warnings(const struct fl_warnings *warnings)
         fl_warn("daemon", "%s", warnings->lines[i]);
 }
 
+uint64_t fl_settings_stamp_access(const struct fl_options *options)
+{
+    return fl_file_stamp(fl_file_stamp(0, options->credentials), options->rules);
+}
+
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why)
 {
@@ -99,6 +124,7 @@ int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings
     atomic_init(&settings->n_refs, 1);
     fl_options_init(&settings->options);
     r = fl_options_read(&settings->options, sources, why);
+    settings->access_stamp = fl_settings_stamp_access(&settings->options);
     if (r == FL_OK)
         r = load_certificates(settings, why);
     if (r == FL_OK)

@@ -18,12 +18,15 @@ struct fl_settings {
     struct fl_tls *tls_clients, *tls_peers, *tls_redis; /* NULL: without TLS */
     struct fl_credentials *credentials;                 /* NULL: no such file */
     struct fl_rules *rules;                             /* NULL: no such file */
+    uint64_t access_stamp; /* of these two files, before they were read */
     atomic_uint n_refs;
 };
 
 /* On failure `why` (512 bytes) names the error and its place. Any thread; may block on a disk. */
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why);
+/* The stamp (base/file.h) of the files of credentials and rules. */
+uint64_t fl_settings_stamp_access(const struct fl_options *options);
 /* Logs warnings about doubtful input, and about access that may be wider than intended. */
 void fl_settings_warn(const struct fl_settings *settings);
 /* For --check-config: prints the options, and what was found in their files. */

@@ -168,6 +168,12 @@ size_t fl_credentials_count(const struct fl_credentials *credentials)
     return credentials != NULL ? credentials->by_digest.len : 0;
 }
 
+const struct fl_credential *fl_credentials_next(const struct fl_credentials *credentials,
+                                                size_t *cursor)
+{
+    return credentials != NULL ? fl_map_next(&credentials->by_digest, cursor) : NULL;
+}
+
 void fl_credential_digest(struct fl_str secret, uint8_t ret_digest[FL_DIGEST_BYTES])
 {
     SHA256((const unsigned char *)secret.data, secret.len, ret_digest);

@@ -32,6 +32,9 @@ int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
                          struct fl_credentials **ret_credentials, char *why);
 void fl_credentials_free(struct fl_credentials *credentials);
 size_t fl_credentials_count(const struct fl_credentials *credentials); /* NULL: 0 */
+/* In any order; start with a cursor of 0. NULL: no more, or `credentials` is NULL. */
+const struct fl_credential *fl_credentials_next(const struct fl_credentials *credentials,
+                                                size_t *cursor);
 
 void fl_credential_digest(struct fl_str secret, uint8_t ret_digest[FL_DIGEST_BYTES]);
 /* Takes the same time for wrong digests. NULL: unknown. */

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 
 #include "base/alloc.h"
@@ -30,20 +29,13 @@
 
 enum { CERT, KEY, CA, N_FILES };
 
-/* Detects changes of a file, also behind a symbolic link. */
-struct stamp {
-    dev_t device;
-    ino_t inode;
-    off_t size;
-    struct timespec modified, changed;
-};
-
 /* The loaded certificates. Connections keep a reference. */
 struct creds {
     atomic_uint refs;
     SSL_CTX *ctx;
     BIO_METHOD *bio;           /* reads and writes the buffers of a connection */
     STACK_OF(X509_CRL) * crls; /* owned; those of the CA file */
+    STACK_OF(X509) * cas;      /* the same */
     struct fl_tls_state dates;
 };
 
@@ -54,11 +46,11 @@ struct fl_tls {
     struct creds *creds;
     atomic_ullong refused;
 
-    pthread_mutex_t reading;        /* for the following; held while reading files */
-    char *files[N_FILES];           /* owned; NULL: none */
-    struct stamp read[N_FILES];     /* of the files in use */
-    struct stamp rejected[N_FILES]; /* of the last invalid files */
-    bool was_reported;              /* reported that they are invalid */
+    pthread_mutex_t reading; /* for the following; held while reading files */
+    char *files[N_FILES];    /* owned; NULL: none */
+    uint64_t read;           /* the stamp of the files in use */
+    uint64_t rejected;       /* of the last invalid files */
+    bool was_reported;       /* reported that they are invalid */
 };
 
 /* Reloads the files in the background. */
@@ -369,15 +361,14 @@ static void build_own_chain(SSL_CTX *ctx)
         SSL_CTX_set_mode(ctx, SSL_MODE_NO_AUTO_CHAIN);
 }
 
-/* Whether `pem` has a revocation list that `trusted` lacks. */
-static bool has_unused_crl(const struct fl_pem *pem, const struct fl_pem *trusted)
+/* Whether `crls` has a revocation list that `known` lacks. */
+static bool has_other_crl(const STACK_OF(X509_CRL) * crls, const STACK_OF(X509_CRL) * known)
 {
-    for (int i = 0; i < sk_X509_CRL_num(pem->crls); i++) {
+    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
         bool is_used = false;
 
-        for (int k = 0; k < sk_X509_CRL_num(trusted->crls) && !is_used; k++)
-            is_used = X509_CRL_match(sk_X509_CRL_value(pem->crls, i),
-                                     sk_X509_CRL_value(trusted->crls, k)) == 0;
+        for (int k = 0; k < sk_X509_CRL_num(known) && !is_used; k++)
+            is_used = X509_CRL_match(sk_X509_CRL_value(crls, i), sk_X509_CRL_value(known, k)) == 0;
         if (!is_used)
             return true;
     }
@@ -394,7 +385,7 @@ static int load_files(struct creds *creds, char *const *files, char *why)
     if (r < 0 && is_out_of_memory())
         r = fail_with(why, FL_E_NOMEM, "%s", fl_error_text(FL_E_NOMEM));
     for (int i = CERT; i <= KEY && r == FL_OK; i++) {
-        if (has_unused_crl(&pems[i], &pems[CA]))
+        if (has_other_crl(pems[i].crls, pems[CA].crls))
             r = fail_with(why, FL_E_INVALID,
                           "the revocation list in %s has no effect: move it to the CA file",
                           FL_PATH_SHOWN(files[i]));
@@ -406,7 +397,9 @@ static int load_files(struct creds *creds, char *const *files, char *why)
     if (r == FL_OK && sk_X509_num(pems[CERT].certs) == 1)
         build_own_chain(creds->ctx);
     creds->crls = pems[CA].crls;
+    creds->cas = pems[CA].certs;
     pems[CA].crls = NULL;
+    pems[CA].certs = NULL;
     for (int i = 0; i < N_FILES; i++)
         fl_pem_deinit(&pems[i]);
     return r;
@@ -430,21 +423,13 @@ static bool set_up(SSL_CTX *ctx)
            X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx), X509_V_FLAG_PARTIAL_CHAIN) == 1;
 }
 
-/* Also clears the padding, so that the result can be compared with memcmp(). */
-static void take_stamps(char *const *files, struct stamp *ret_stamps)
+static uint64_t stamp_of(char *const *files)
 {
-    memset(ret_stamps, 0, N_FILES * sizeof *ret_stamps);
-    for (int i = 0; i < N_FILES; i++) {
-        struct stat file;
+    uint64_t stamp = 0;
 
-        if (files[i] == NULL || stat(files[i], &file) < 0)
-            continue;
-        ret_stamps[i].device = file.st_dev;
-        ret_stamps[i].inode = file.st_ino;
-        ret_stamps[i].size = file.st_size;
-        ret_stamps[i].modified = file.st_mtim;
-        ret_stamps[i].changed = file.st_ctim;
-    }
+    for (int i = 0; i < N_FILES; i++)
+        stamp = fl_file_stamp(stamp, files[i]);
+    return stamp;
 }
 
 static void creds_unref(struct creds *creds)
@@ -453,6 +438,7 @@ static void creds_unref(struct creds *creds)
         return;
     SSL_CTX_free(creds->ctx);
     sk_X509_CRL_pop_free(creds->crls, X509_CRL_free);
+    sk_X509_pop_free(creds->cas, X509_free);
     BIO_meth_free(creds->bio);
     free(creds);
 }
@@ -524,7 +510,7 @@ int fl_tls_new(const struct fl_tls_files *files, struct fl_tls **ret_tls, char *
     if (r < 0) {
         fail_with(why, r, "%s", fl_error_text(r));
     } else {
-        take_stamps(tls->files, tls->read);
+        tls->read = stamp_of(tls->files);
         r = read_files(tls->files, &tls->creds, why);
     }
     if (r < 0)
@@ -563,12 +549,43 @@ void fl_tls_free(struct fl_tls *tls)
 
 /* --- Changes --- */
 
+static int count_other_cas(const STACK_OF(X509) * cas, const STACK_OF(X509) * known)
+{
+    int n = 0;
+
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        bool is_known = false;
+
+        for (int k = 0; k < sk_X509_num(known) && !is_known; k++)
+            is_known = X509_cmp(sk_X509_value(cas, i), sk_X509_value(known, k)) == 0;
+        n += !is_known;
+    }
+    return n;
+}
+
+static struct fl_tls_change change_of(const struct creds *old, const struct creds *next)
+{
+    USING_OPENSSL;
+    const X509 *old_cert = SSL_CTX_get0_certificate(old->ctx);
+    const X509 *cert = SSL_CTX_get0_certificate(next->ctx);
+    bool has_both = old_cert != NULL && cert != NULL;
+
+    return (struct fl_tls_change){
+        .has_new_cert = (has_both ? X509_cmp(old_cert, cert) != 0 : old_cert != cert) ||
+                        old->dates.cert_until_s != next->dates.cert_until_s,
+        .has_new_lists =
+            has_other_crl(next->crls, old->crls) || has_other_crl(old->crls, next->crls),
+        .cas_added = count_other_cas(next->cas, old->cas),
+        .cas_removed = count_other_cas(old->cas, next->cas)};
+}
+
+/* With `reading` locked, so that nobody else replaces them. */
 static void take_creds(struct fl_tls *tls, struct creds *creds)
 {
-    struct creds *old;
+    struct creds *old = tls->creds;
 
+    creds->dates.change = change_of(old, creds);
     pthread_mutex_lock(&tls->mutex);
-    old = tls->creds;
     tls->creds = creds;
     pthread_mutex_unlock(&tls->mutex);
     creds_unref(old);
@@ -576,23 +593,21 @@ static void take_creds(struct fl_tls *tls, struct creds *creds)
 
 static int refresh(struct fl_tls *tls, char *why)
 {
-    struct stamp now[N_FILES];
+    uint64_t now = stamp_of(tls->files);
+    bool is_second_look = now == tls->rejected;
     struct creds *creds;
-    bool is_second_look;
     int r;
 
-    take_stamps(tls->files, now);
-    is_second_look = memcmp(now, tls->rejected, sizeof now) == 0;
-    if (memcmp(now, tls->read, sizeof now) == 0 || (is_second_look && tls->was_reported))
+    if (now == tls->read || (is_second_look && tls->was_reported))
         return 0;
     r = read_files(tls->files, &creds, why);
     if (r == FL_OK) {
-        memcpy(tls->read, now, sizeof now);
+        tls->read = now;
         take_creds(tls, creds);
         return 1;
     }
     /* The files may be half written: report them only if they are unchanged at the next check. */
-    memcpy(tls->rejected, now, sizeof now);
+    tls->rejected = now;
     tls->was_reported = is_second_look;
     return is_second_look ? r : 0;
 }
@@ -605,6 +620,16 @@ int fl_tls_refresh(struct fl_tls *tls, char *why)
     r = refresh(tls, why);
     pthread_mutex_unlock(&tls->reading);
     return r;
+}
+
+uint64_t fl_tls_stamp(struct fl_tls *tls)
+{
+    uint64_t stamp;
+
+    pthread_mutex_lock(&tls->reading);
+    stamp = stamp_of(tls->files);
+    pthread_mutex_unlock(&tls->reading);
+    return stamp;
 }
 
 static void refresh_work(struct fl_background_task *task)
@@ -646,7 +671,7 @@ void fl_tls_replace_files(struct fl_tls *tls, struct fl_tls *other)
         tls->files[i] = other->files[i];
         other->files[i] = old;
     }
-    memcpy(tls->read, other->read, sizeof tls->read);
+    tls->read = other->read;
     take_creds(tls, current_creds(other));
     pthread_mutex_unlock(&tls->reading);
 }

@@ -33,11 +33,19 @@ void fl_tls_free(struct fl_tls *tls); /* NULL is fine; open connections continue
 int fl_tls_refresh(struct fl_tls *tls, char *why);
 /* The same without blocking. Always call it from the same thread. */
 void fl_tls_refresh_in_background(struct fl_tls *tls);
+/* The present stamp (base/file.h) of the files. Blocks. */
+uint64_t fl_tls_stamp(struct fl_tls *tls);
 /* Replaces the files and certificates of `tls` with those of `other`, which nobody else may use.
  * Free `other` afterwards. */
 void fl_tls_replace_files(struct fl_tls *tls, struct fl_tls *other);
 
+struct fl_tls_change {
+    bool has_new_cert, has_new_lists;
+    int cas_added, cas_removed;
+};
+
 struct fl_tls_state {
+    struct fl_tls_change change;       /* from the files that were in use before */
     int64_t cert_from_s, cert_until_s; /* of the first to expire in our chain, Unix time; 0: none */
     int64_t ca_until_s;                /* of the first CA to expire; 0: the system's CAs */
     int64_t list_from_s, list_until_s; /* of the first revocation list to expire; 0: none */

@@ -1,17 +1,19 @@
 """A running node takes new settings on SIGHUP, and keeps the old ones when the new ones are wrong."""
+import hashlib
 import json
 import os
 import signal
 import socket
 import subprocess
 import tempfile
+import time
 import unittest
 import unittest.mock
 
 import grpc
 
-from rig import DAEMON, PATIENCE, Bed, Daemon, free_port, replace_file, wait_for
-from rig.calls import error_of
+from rig import DAEMON, PATIENCE, Bed, Certs, Daemon, free_port, replace_file, wait_for
+from rig.calls import Stub, error_of
 
 
 def await_init(test, **more):
@@ -167,6 +169,65 @@ class Settings(unittest.TestCase):
         self.write(*usual, f"credentials = {credentials}", f"rules = {rules}")
         done = self.check()
         self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 0))
+
+
+class Files(unittest.TestCase):
+    """Credentials, rules and certificates, which a node reads without a signal."""
+
+    def setUp(self):
+        self.dir = self.enterContext(tempfile.TemporaryDirectory())
+        self.credentials, self.rules = (os.path.join(self.dir, name) for name in ("credentials", "rules"))
+        replace_file(self.rules, "serial 1", "ops all *", "old acquire old/")
+
+    def write_credentials(self, *names):
+        replace_file(self.credentials, *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in names))
+
+    def start(self):
+        self.write_credentials("ops", "old", "late")
+        bed = Bed(nodes=1, options=["--credentials", self.credentials, "--rules", self.rules])
+        bed.credential = "ops"
+        return self.enterContext(bed)
+
+    def test_a_file_is_read_when_it_has_stopped_changing(self):
+        bed, times = self.start(), [time.monotonic()]
+        with open(self.rules, "w") as file:
+            for line in "serial 2", "ops all *", *(f"team-{i} acquire {i}/" for i in range(40)):
+                print(line, file=file, flush=True)
+                bed.nodes[1].process.send_signal(signal.SIGHUP)
+                time.sleep(0.05)
+                times.append(time.monotonic())
+        if any(b - a > 0.5 for a, b in zip(times, times[1:])):
+            self.skipTest("this process was paused, so the file had stopped changing")
+        wait_for(lambda: "reloaded the settings" in bed.log(1), "the reload")
+        self.assertIn("the rules file changed to serial 2: 40 rules added, 1 removed\n", bed.log(1))
+        self.assertIn("the new rules take rights from old: ", bed.log(1))
+
+        self.write_credentials("ops", "new")
+        wait_for(lambda: "no valid credential is left for late, old: " in bed.log(1), "the warning")
+        self.assertIn("the credentials changed: 1 added, 2 removed\n", bed.log(1))
+
+    def test_the_finished_file_counts_after_its_writer_has_paused(self):
+        bed = self.start()
+        late = Stub(bed.endpoints(), "late")
+        self.addCleanup(late.close)
+        with open(self.rules, "w") as file:
+            print("serial 2\nops all *\nlate read la", end="", file=file, flush=True)
+            wait_for(lambda: error_of(lambda: late.Describe(name="lake"))[1] is None, "the beginning of the file")
+            print("te/\nlate read more/", file=file)
+        wait_for(lambda: error_of(lambda: late.Describe(name="more/1"))[1] is None, "the whole file")
+        self.assertEqual(error_of(lambda: late.Describe(name="lake"))[1], "PERMISSION_DENIED")
+        wait_for(lambda: bed.log(1).count("using the access rules with serial 2") == 2, "the gateway to have it")
+
+    def test_the_log_says_which_certificates_changed(self):
+        certs = Certs(self.dir)
+        bed = self.enterContext(Bed(nodes=1, certs=certs))
+        certs.begin_new_ca()
+        wait_for(lambda: "the CAs for clients changed: 1 added, 0 removed" in bed.log(1), "the new CA")
+        self.assertNotIn("can no longer connect", bed.log(1))
+        certs.make("node-1", renew=True)
+        certs.drop_old_cas()
+        wait_for(lambda: "clients with a certificate of a removed CA can no longer connect" in bed.log(1), "the warning")
+        self.assertIn("loaded a new certificate; it expires on ", bed.log(1))
 
 
 if __name__ == "__main__":
