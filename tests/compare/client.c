@@ -183,6 +183,8 @@ int main(int argc, char **argv)
         load.n_threads = (unsigned)atoi(argv[4]);
         load.rate = (unsigned)atoi(argv[5]);
         status = measure((uint64_t)atoi(argv[6]));
+        if (recipe->finish != NULL)
+            recipe->finish();
     } else {
         status = obey_commands();
     }

@@ -21,6 +21,8 @@ struct recipe {
     void (*release)(void *handle, const char *name);
     /* A write that the lock protects: `payer` pays the invoice `name`. False: refused. */
     bool (*pay)(void *handle, const char *name, const char *payer);
+    /* Before the process of a load ends: completes releases that are under way. May be NULL. */
+    void (*finish)(void);
 };
 
 extern const struct recipe redis_recipe, redlock_recipe;
