@@ -7,6 +7,7 @@ import subprocess
 from typing import Any
 
 import rig
+from rig.machine import Ticks, doubt, read_ticks
 
 from .servers import ENDS_WITH_US, IDENTITIES, Nodes, Redis
 
@@ -16,7 +17,17 @@ SPARE_DESCRIPTORS = 200
 ENDLESS = 10**12  # locks
 PATIENCE_S = 1800  # whatever happens, a scenario ends
 
-Figures = dict[str, float]
+Figures = dict[str, Any]  # numbers, and "doubt"
+
+
+def judged(figures: Figures, since: list[Ticks]) -> Figures:
+    """If the machine has disturbed the run, "doubt" says how, and each p99 and p99.9 is NaN."""
+    why = doubt(since, read_ticks())
+    return {name: math.nan if why and "p99" in name else value for name, value in figures.items()} | {"doubt": why}
+
+
+def p99(figures: Figures) -> str:
+    return f"no p99 ({figures['doubt']})" if figures["doubt"] else f"p99 {figures['p99 ms']:.2f} ms"
 
 
 class StreamBroke(Exception):
@@ -39,7 +50,7 @@ class Load:
         self.run("closed", sessions, CONNECTING_AT_ONCE_TLS if servers.certs else CONNECTING_AT_ONCE)
 
     def begin(self, kind: str, count: int, pace: int) -> None:
-        self.cpu_before = self.cpu_seconds()
+        self.cpu_before, self.ticks_before = self.cpu_seconds(), read_ticks()
         self.send(f"{kind} {count} {pace}")
 
     def report(self) -> Figures:
@@ -76,15 +87,17 @@ class Load:
         line = rig.within(self.process.stdout.readline, f"the load generator to {command}", PATIENCE_S)
         if not line:
             raise self.failure()
-        figures: Figures = json.loads(line)
+        figures = judged(json.loads(line), self.ticks_before)
         cpu, seconds = self.cpu_seconds(), figures["seconds"]
         servers, generator = ((now - before) / seconds for now, before in zip(cpu, self.cpu_before))
-        self.cpu_before = cpu
+        self.cpu_before, self.ticks_before = cpu, read_ticks()
         return figures | {"operations/s": 2 * figures["grants"] / seconds, "p50 ms": figures["grants p50 ms"],
                           "p99 ms": figures["grants p99 ms"], "server cores": servers, "generator cores": generator}
 
 
 def latencies(figures: Figures, what: str = "grants") -> str:
+    if figures["doubt"]:
+        return f"p50 {figures[f'{what} p50 ms']:.2f} ms, {p99(figures)}, max {figures[f'{what} max ms']:.2f} ms"
     return ", ".join(f"{part} {figures[f'{what} {part} ms']:.2f} ms" for part in ("p50", "p99", "p99.9", "max"))
 
 
@@ -93,6 +106,7 @@ class ToolLoad:
 
     def __init__(self, nodes: Nodes, seconds: float, *options: object, **more: Any) -> None:
         self.nodes, self.seconds, self.cpu_before = nodes, math.ceil(seconds), nodes.cpu_seconds()
+        self.ticks_before = read_ticks()
         self.process = nodes.start_beside("bench", "--json", "--seconds", self.seconds, *options, **more)
 
     def finish(self) -> Figures:
@@ -101,12 +115,13 @@ class ToolLoad:
             raise SystemExit(f"fencelock bench failed: exit code {self.process.wait()}")
         rate = result["operations_per_second"]
         operations = max(1, rate * (self.seconds + 1))  # the rate excludes a second of warm-up
-        return {"operations/s": rate, "errors": result["errors"], "not granted": result["not_granted"],
-                "CPU us": (self.nodes.cpu_seconds() - self.cpu_before) * 1e6 / operations,
-                **{f"{part} ms": result["acquire"][f"{part}_us"] / 1000 for part in ("p50", "p99", "max")}}
+        figures = {"operations/s": rate, "errors": result["errors"], "not granted": result["not_granted"],
+                   "CPU us": (self.nodes.cpu_seconds() - self.cpu_before) * 1e6 / operations,
+                   **{f"{part} ms": result["acquire"][f"{part}_us"] / 1000 for part in ("p50", "p99", "max")}}
+        return judged(figures, self.ticks_before)
 
 
 def summary(figures: Figures) -> str:
     """Of a ToolLoad."""
-    return ("{operations/s:,.0f} operations/s, p50 {p50 ms:.2f} ms, p99 {p99 ms:.2f} ms, max {max ms:.1f} ms, "
-            "{errors} refused or late, {not granted} not granted").format_map(figures)
+    return ("{operations/s:,.0f} operations/s, p50 {p50 ms:.2f} ms, {p99}, max {max ms:.1f} ms, "
+            "{errors} refused or late, {not granted} not granted").format(**figures, p99=p99(figures))

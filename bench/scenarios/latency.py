@@ -1,7 +1,6 @@
 """Latency and throughput of five nodes and of Redis."""
 import math
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -10,10 +9,10 @@ from pathlib import Path
 
 import rig
 from releases import released
+from rig.machine import median_of_measured
 
 from . import scenario
 from .generator import Figures, Load
-from .machine import doubt, read_ticks
 from .servers import IDENTITIES, Nodes, Redis, certificates
 
 STRICT_RATE, FAST_RATE = 5400, 12600  # operations a second: half acquires, half releases
@@ -28,16 +27,12 @@ Run = tuple[Load, str, int, int]  # with the arguments of Load.begin()
 
 def run_together(*runs: Run) -> list[Figures]:
     writes_before = [load.servers.disk_writes() for load, *_ in runs]
-    ticks_before = read_ticks()
     for load, kind, locks, pace in runs:
         load.begin(kind, locks, pace)
     results = [load.finish() for load, *_ in runs]
-    why = doubt(ticks_before, read_ticks())
-    if why:
+    if why := next((figures["doubt"] for figures in results if figures["doubt"]), ""):
         print(f"a run has no p99: {why}")
     for (load, *_), figures, before in zip(runs, results, writes_before):
-        if why:
-            figures["p99 ms"] = math.nan
         figures["disk writes/s"] = (load.servers.disk_writes() - before) / figures["seconds"]
     return results
 
@@ -55,18 +50,12 @@ def measure(options: Namespace, *turns: dict[str, Run]) -> list[Figures]:
     return print_medians(results)
 
 
-def median(values: list[float]) -> float:
-    """Of the runs that have the figure, if most do."""
-    measured = [value for value in values if not math.isnan(value)]
-    return statistics.median(measured) if 2 * len(measured) > len(values) else math.nan
-
-
 def cell(value: float, spec: str) -> str:
     return "-" if math.isnan(value) else format(value, spec)
 
 
 def print_medians(results: dict[str, list[Figures]]) -> list[Figures]:
-    medians = [{column: median([figures[column] for figures in rounds]) for column in COLUMNS}
+    medians = [{column: median_of_measured([figures[column] for figures in rounds]) for column in COLUMNS}
                for rounds in results.values()]
     print_row("", list(COLUMNS))
     for title, figures in zip(results, medians):

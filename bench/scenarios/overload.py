@@ -11,7 +11,7 @@ from typing import Any
 import rig
 
 from . import scenario
-from .generator import ENDLESS, Figures, Load, StreamBroke, ToolLoad, summary
+from .generator import ENDLESS, Figures, Load, StreamBroke, ToolLoad, p99, summary
 from .servers import Nodes
 
 LOUD, QUIET = 32, 8  # clients
@@ -22,7 +22,7 @@ FLOODS = {"polite-flood": "clients that wait before a retry", "flood": "clients 
 
 
 def has_recovered(nodes: Nodes) -> bool:
-    return ToolLoad(nodes, 1, "--rate", 100, "--connections", 4).finish()["errors"] == 0
+    return not ToolLoad(nodes, 1, "--rate", 100, "--connections", 4).finish()["errors"]
 
 
 @contextmanager
@@ -53,9 +53,9 @@ def share(part: float, whole: float) -> float:
 def print_flood(title: str, loud: Figures, quiet: Figures) -> None:
     """If requests were sent late by more than a few milliseconds, the generator was the bottleneck."""
     rates = ", ".join(f"{what} {loud[what] / loud['seconds']:,.0f}/s" for what in ("in time", "sent", "refused"))
-    print(f"{title}: {rates}, p50 {loud['p50 ms']:.0f} ms, p99 {loud['p99 ms']:.0f} ms; "
-          f"quiet clients {min(1, share(quiet['in time'], quiet['due'])):.0%} in time, p99 {quiet['p99 ms']:.0f} ms; "
-          f"heartbeats p99 {loud['heartbeats p99 ms']:.0f} ms; sent late by {loud['late ms']:.0f} ms at most; "
+    print(f"{title}: {rates}, p50 {loud['p50 ms']:.0f} ms, {p99(loud)}; "
+          f"quiet clients {min(1, share(quiet['in time'], quiet['due'])):.0%} in time, {p99(quiet)}; "
+          f"heartbeats max {loud['heartbeats max ms']:.0f} ms; sent late by {loud['late ms']:.0f} ms at most; "
           f"cores: nodes {loud['server cores']:.2f}, generator {loud['generator cores']:.2f}")
 
 
@@ -78,7 +78,7 @@ def goodput(options: Namespace, nodes: Nodes, apart: dict[str, Any], kind: str, 
         # The locks of killed sessions must not affect the next run.
         rig.wait_for(lambda: nodes.metric(1, "fencelock_holds") <= options.holders, "the load's sessions to expire")
     print_flood(f"{pace:,}/s, {FLOODS[kind]}" if kind in FLOODS else "peak", *figures)
-    return figures[0]["in time"] / figures[0]["seconds"]
+    return share(figures[0]["in time"], figures[0]["seconds"])
 
 
 @scenario("scale", times=10, seconds=5, rounds=3, holders=20, ttl_ms=10000)

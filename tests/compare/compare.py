@@ -1,6 +1,7 @@
 """Compares the usual ways to lock: is an invoice paid twice when something fails, and how fast is each (docs/reference/comparison.md)?"""
 import argparse
 import contextlib
+import math
 import os
 import signal
 import statistics
@@ -61,6 +62,17 @@ def test_safety(recipe, store):
                                                      "until it restarts" if outage_s is None else f"{outage_s:.2f} s"]
 
 
+def remarks(contenders):
+    """Below the table of speed."""
+    most = {contender.recipe: contender.most()[0] for contender in contenders}
+    for contender in contenders:
+        if contender.doubts:
+            yield f"{contender.title}: no p99 in {len(contender.doubts)} of the runs; {contender.doubts[0]}."
+    for recipe in "strict", "background":
+        if recipe in most and most.get("redis"):
+            yield f"{WAYS[recipe][0]}: {most[recipe] / most['redis']:.2f} times the most locks/s of one Redis key."
+
+
 def test_speed(options):
     """Tables of speed and of waiting, and the plot."""
     with contextlib.ExitStack() as stack:
@@ -74,12 +86,13 @@ def test_speed(options):
         most, *_, client_share = contender.most()
         hand_overs, longest_ms = contender.median(speed.WAITERS)
         speeds.append([contender.title, f"{contender.median((1, 0))[1]:.2f} ms",
-                       "overloaded" if most < speed.EQUAL_LOAD[1] else f"{p99_ms:.1f} ms", f"{cpu_us:,.0f} us",
-                       f"{most:,.0f}",
+                       "overloaded" if most < speed.EQUAL_LOAD[1] else "-" if math.isnan(p99_ms) else f"{p99_ms:.1f} ms",
+                       f"{cpu_us:,.0f} us", f"{most:,.0f}",
                        f"{client_share * 100:.0f} %" + (": it limits" if client_share > LIMITING_SHARE else "")])
         waits.append([contender.title, f"{hand_overs:,.0f}", f"{longest_ms:,.0f} ms"])
     return [table(["", "acquire, alone", f"p99 at {speed.EQUAL_LOAD[1]} locks/s", "CPU time per lock at this rate",
                    "most locks/s", "client's share of CPU time then"], speeds),
+            *remarks(contenders),
             table([f"{speed.WAITERS} clients, one name", "hand-overs/s", "longest wait"], waits)], speed.plot(contenders)
 
 

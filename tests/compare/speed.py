@@ -1,8 +1,9 @@
 """How fast each way to lock is, from the same client program and on the same machine, and a plot of it."""
 import math
 import resource
-import statistics
 import subprocess
+
+from rig.machine import doubt, median_of_measured, read_ticks
 
 THREADS = (1, 8, 64, 256)
 CONNECTIONS_MAX = 90  # of PostgreSQL, which Debian limits to 100
@@ -22,6 +23,7 @@ class Contender:
         self.program, self.title, self.recipe, self.servers = program, title, recipe, servers
         self.loads = [(n, 0) for n in THREADS if n <= CONNECTIONS_MAX or recipe not in ("advisory", "row")]
         self.results = {load: [] for load in [*self.loads, EQUAL_LOAD, WAITERS]}
+        self.doubts = []  # why runs at the equal load have no p99
 
     def client(self, *arguments):
         return map(int, subprocess.check_output([self.program, self.recipe, self.servers.address, "60000",
@@ -29,9 +31,13 @@ class Contender:
 
     def run(self, load, duration_ms):
         """Pairs per second; p50 and p99 of the acquires in ms; the servers' processor time per pair in us; the client's
-        share of all processor time."""
+        share of all processor time. The p99 is NaN if the machine has disturbed the run."""
+        ticks_before = read_ticks()
         servers_before, client_before = self.servers.cpu_seconds(), children_seconds()
         pairs, p50, p99, total = self.client(*load, duration_ms)
+        if why := doubt(ticks_before, read_ticks()):
+            p99 = math.nan
+            self.doubts += [why] * (load == EQUAL_LOAD)
         client_s, servers_s = children_seconds() - client_before, self.servers.cpu_seconds() - servers_before
         return pairs / duration_ms * 1000, p50 / 1000, p99 / 1000, servers_s / total * 1e6, client_s / (client_s + servers_s)
 
@@ -45,7 +51,7 @@ class Contender:
             results.append(self.wait(duration_ms) if load == WAITERS else self.run(load, duration_ms))
 
     def median(self, load):
-        return [statistics.median(column) for column in zip(*self.results[load])]
+        return [median_of_measured(column) for column in zip(*self.results[load])]
 
     def most(self):
         """The figures of the load with the most pairs per second."""
