@@ -40,7 +40,7 @@ static bool has_counting_redis(const struct fl_node *node, const struct link *li
 void fl_node__add_mark(const struct link *link, const struct fl_session_info *info,
                        struct fl_session_reply *reply)
 {
-    if (!link->knows_level_3 || info->mark == 0)
+    if (link->level < 3 || info->mark == 0)
         return;
     reply->mark = info->mark;
     reply->lock_delay_ms = info->lock_delay_ms;
@@ -195,7 +195,7 @@ void fl_node__push_redis(struct fl_node *node, struct link *link)
                                      .setting = fl_machine_redis(node->machine),
                                      .is_mixed = node->fast.is_mixed}};
 
-    if (node->is_ready && link->knows_level_3 && fl_machine_redis_changes(node->machine) != 0)
+    if (node->is_ready && link->level >= 3 && fl_machine_redis_changes(node->machine) != 0)
         fl_node__send_push(node, link, &push);
 }
 
@@ -217,7 +217,7 @@ static void note_mixed(struct fl_node *node)
 
 void fl_node__note_old_gateway(struct fl_node *node, struct link *link)
 {
-    if (link->knows_level_3 || link->gateway == GATEWAY_OLD)
+    if (link->level >= 3 || link->gateway == GATEWAY_OLD)
         return;
     link->gateway = GATEWAY_OLD;
     note_mixed(node);

@@ -24,10 +24,10 @@
 
 struct link {
     uint64_t id;
-    bool knows_level_2, knows_level_3; /* its gateway does */
-    struct fl_list pendings;           /* pending.in_link */
-    struct fl_list streams;            /* live.in_stream_link */
-    struct fl_list watches;            /* watch.in_link */
+    uint16_t level;          /* the highest format level that its gateway and this node know */
+    struct fl_list pendings; /* pending.in_link */
+    struct fl_list streams;  /* live.in_stream_link */
+    struct fl_list watches;  /* watch.in_link */
 
     /* For fast.c. */
     struct fl_list in_node;
@@ -422,7 +422,8 @@ FL_SERVE(close_session);
 FL_SERVE(acquire);
 FL_SERVE(release);
 FL_SERVE(cancel);
-FL_SERVE(extend_lease); /* adds a command to the next entry */
+FL_SERVE(extend_lease);
+/* Adds a command to the next entry. */
 void fl_node__submit_command(struct fl_node *node, struct link *link,
                              const struct fl_request *request, const struct fl_command *command);
 FL_SERVE(force_release);

@@ -94,7 +94,7 @@ static void acknowledge(struct fl_node *node, const struct live_session *live, s
         fl_node__add_mark(p->link, &info, &reply.session);
     reply.session.ttl_ms = live->ttl_ms;
     reply.session.must_resume =
-        p->link->knows_level_2 && (live->is_stream_behind || live->stream_link != p->link);
+        p->link->level >= 2 && (live->is_stream_behind || live->stream_link != p->link);
     fl_node__answer(node, p, &reply);
 }
 

@@ -271,8 +271,7 @@ FL_SERVE(get_session)
         .info = {.ttl_ms = info.ttl_ms, .client = info.client, .owner = info.owner},
     };
 
-    if (link->knows_level_3 &&
-        fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
+    if (link->level >= 3 && fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
         reply.info.lock_delay_ms = info.lock_delay_ms;
     fl_node__send_reply(node, link, &reply);
 }
@@ -322,7 +321,7 @@ FL_SERVE(resume)
         page->more = fl_machine_page_requests(node->machine, request->session, RESUME_PAGE_MAX,
                                               &page->place, add_resumed, page);
         for (size_t i = 0; i < page->n_requests; i++)
-            page->requests[i].has_slot &= link->knows_level_2;
+            page->requests[i].has_slot &= link->level >= 2;
     } else {
         reply.answer = FL_ANS_SESSION_NOT_FOUND;
     }
