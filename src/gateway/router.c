@@ -895,6 +895,13 @@ bool fl_router_has_leader(const struct fl_router *router)
     return router->had_leader;
 }
 
+uint16_t fl_router_leader_level(struct fl_router *router)
+{
+    const struct link *link = reachable_leader(router);
+
+    return link != NULL ? link->level : 0;
+}
+
 uint64_t fl_router_leaderless_ms(const struct fl_router *router, uint64_t now_ms)
 {
     return router->had_leader ? 0 : now_ms - router->leaderless_since_ms;

@@ -157,6 +157,8 @@ uint64_t fl_router_link_node(const struct fl_router *router, unsigned link); /* 
 bool fl_router_is_link_up(const struct fl_router *router, unsigned link);
 uint64_t fl_router_leader(const struct fl_router *router); /* its node ID; 0: unknown */
 bool fl_router_has_leader(const struct fl_router *router); /* known, and its link is up */
+/* The highest format level that the reachable leader supports; 0: none is reachable. */
+uint16_t fl_router_leader_level(struct fl_router *router);
 /* Time without a reachable leader; 0: one is reachable. */
 uint64_t fl_router_leaderless_ms(const struct fl_router *router, uint64_t now_ms);
 /* Whether requests queue on the link to the leader, and so delay the heartbeats behind them. */

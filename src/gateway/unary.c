@@ -87,6 +87,15 @@ static void unary_fail(struct fl_unary *unary, const struct fl_rpc_status *statu
     unary->sink->fail(unary->ctx, status);
 }
 
+/* No heartbeat would end a lease if this gateway stopped. So the leader counts the time for its
+ * repetition. An older leader cannot: there, only a grant gets that time. */
+static bool counts_time_for_repeat(const struct fl_unary *unary)
+{
+    return !unary->gateway->is_draining &&
+           (!unary->is_lease ||
+            (unary->is_answered && fl_router_leader_level(unary->gateway->router) < 3));
+}
+
 /* Cancels the call's wait, or releases its grant: the client did not see the answer. */
 static void unary_undo(struct fl_unary *unary, bool can_repeat)
 {
@@ -96,8 +105,7 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
     /* The client cannot repeat a request whose ID we chose. */
     bool is_unnamed = unary->type == FL_REQ_OPEN_SESSION || unary->is_own_request_id;
     bool awaits_repeat = can_repeat && !is_unnamed;
-    /* The state counts the time of a lease: no heartbeat would end it if this gateway stopped. */
-    bool is_delayed = awaits_repeat && !unary->is_lease && !unary->gateway->is_draining;
+    bool is_delayed = awaits_repeat && counts_time_for_repeat(unary);
 
     if (!fl_call_has((enum fl_request_type)unary->type, FL_CALL_GRANTS))
         return;
@@ -108,7 +116,7 @@ static void unary_undo(struct fl_unary *unary, bool can_repeat)
         request.cancel.request_id = unary->request_id;
         request.cancel.abandon = true;
         request.cancel.call_id = unary->call_id;
-        request.cancel.detaches = awaits_repeat && unary->is_lease;
+        request.cancel.detaches = awaits_repeat && unary->is_lease && !is_delayed;
     }
     fl_router_post(unary->gateway->router, now_ms(unary), &request,
                    is_delayed ? FL_REPEAT_WITHIN_MS : 0);

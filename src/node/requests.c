@@ -428,11 +428,19 @@ FL_SERVE(cancel)
                                  .request_id = request->cancel.request_id,
                                  .call_id = request->cancel.call_id,
                                  .abandon = request->cancel.abandon};
+    bool awaits_repeat = request->cancel.detaches && command.call_id != 0;
+    struct fl_session_info info;
 
-    if (request->cancel.detaches && command.call_id != 0 &&
-        fl_feature_is_available(FL_FEATURE_KEPT_PLACES, fl_node__level(node)))
+    if (awaits_repeat && fl_feature_is_available(FL_FEATURE_KEPT_PLACES, fl_node__level(node))) {
         command = (struct fl_command){
             .type = FL_CMD_DETACH, .session = command.session, .call_id = command.call_id};
+    } else if (awaits_repeat && fl_machine_session(node->machine, command.session, &info) &&
+               info.holds != 0) { /* below level 3, only a grant gets that time, from this leader */
+        fl_node__call_lost(node, command.session, command.request_id, command.call_id);
+        fl_node__send_reply(node, link,
+                            &(struct fl_reply){.tag = request->tag, .request_type = request->type});
+        return;
+    }
     fl_node__submit_command(node, link, request, &command);
 }
 

@@ -1,4 +1,5 @@
 /* Unary calls, from the client's message to the node's request and back. */
+#include "gateway/internal.h"
 #include "gateway_rig.h"
 #include "seeded.h"
 
@@ -179,6 +180,21 @@ TEST_WITH(a_lease_is_detached_if_its_call_breaks_and_ends_if_it_is_cancelled, st
 {
     assert_true(is_detached_by(rig, FL_RPC_GONE_LOST));
     assert_false(is_detached_by(rig, FL_RPC_GONE_CANCELLED));
+}
+
+TEST_WITH(a_leader_of_level_2_keeps_a_granted_lease_for_its_repetition, struct rig *rig)
+{
+    struct fl_rpc_call *call;
+
+    for (unsigned link = 0; link < fl_router_links(rig->gateway->router); link++)
+        fl_gateway_set_link_level(rig->gateway, link, 2);
+    call = lease_two(rig, "a", "b");
+    rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
+              (struct fl_reply){.answer = FL_ANS_GRANTED, .acquire.token = 7});
+    call_gone(call, FL_RPC_GONE_LOST);
+    assert_int_equal(rig_count(rig, FL_REQ_CANCEL), 0);
+    fl_router_flush_delayed(rig->gateway->router, fl_loop_now_ms(rig->gateway->loop));
+    assert_true(rig_last(rig, FL_REQ_CANCEL)->request.cancel.abandon);
 }
 
 TEST_WITH(a_node_of_level_2_is_asked_for_nothing_new, struct rig *rig)

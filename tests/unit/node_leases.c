@@ -141,6 +141,32 @@ TEST(level_2_gets_no_command_of_level_3)
     rig_free(rig);
 }
 
+static void lose_answer(struct rig *rig, uint16_t call_id)
+{
+    struct fl_request cancel = {.type = FL_REQ_CANCEL,
+                                .session = lease_id(),
+                                .cancel = {FL_LEASE_REQUEST_ID, call_id, true, true}};
+
+    assert_true(rig_has_reply(rig, settled(rig, rig_ask(rig, 1, cancel)), FL_ANS_OK));
+}
+
+TEST(level_2_keeps_a_grant_for_its_repetition)
+{
+    struct rig *rig = begin_at(2);
+
+    settled(rig, rig_ask(rig, 1, lease_request(5)));
+    lose_answer(rig, 5);
+    rig_live(rig, FL_REPEAT_WITHIN_MS - 1000);
+    assert_true(has_lease(rig));
+    settled(rig, rig_ask(rig, 1, lease_request(6)));
+    rig_live(rig, 2000);
+    assert_true(has_lease(rig));
+    lose_answer(rig, 6);
+    rig_live(rig, FL_REPEAT_WITHIN_MS + 1000);
+    assert_false(has_lease(rig));
+    rig_free(rig);
+}
+
 /* --- Names --- */
 
 static uint64_t release(struct rig *rig, const char *id, const char *name)
