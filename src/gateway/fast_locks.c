@@ -186,6 +186,8 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
         refuse_as_ended(call);
     else if (result->code != FL_OK)
         refuse(call, fl_fast__failure_of_redis(result));
+    else if (session->all->refusal != NULL) /* reported since the call began */
+        refuse(call, refusal_of(FL_REPLY_FAST_FAILED, session->all->refusal));
     else if (result->number == ENTRY_WAS_REMOVED || call->hold->state == HOLD_RELEASED)
         refuse(call, answer_of(call, FL_ANS_ENDED));
     else if (!is_late && !is_sealed && session->mark_until_ms != 0)

@@ -84,8 +84,7 @@ static void report(struct errand *errand, struct fl_fast_event event)
         errand->order = NULL;
     if (link->sessions == NULL || event.order == NULL)
         return;
-    if (link->gateway->redis.state ==
-        FL_REDIS_UNDECLARED) /* before anything relies on this Redis */
+    if (!link->gateway->redis.is_declared) /* before anything relies on this Redis */
         fl_gateway__review_redis(link->gateway);
     fl_fast_link_step(link, event);
 }

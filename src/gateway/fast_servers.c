@@ -82,7 +82,7 @@ static Fencelock__V1__GetFastTierResponse__Layout *layout_of(const struct fl_fas
 static const char *write_tag(const struct fl_gateway *gateway, char tag[TAG_SIZE])
 {
     tag[0] = '\0';
-    if (gateway->instance != 0 && gateway->redis.state != FL_REDIS_DIFFERS)
+    if (gateway->instance != 0 && gateway->redis.state == FL_REDIS_COUNTS)
         snprintf(tag, TAG_SIZE, "\x1f%016" PRIx64, gateway->instance);
     return tag;
 }

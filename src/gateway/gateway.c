@@ -134,6 +134,12 @@ static void router_fast(void *ctx, const struct fl_push *push)
                                                  .delay_ms = push->cleanup.delay_ms});
 }
 
+static void router_leader_up(void *ctx)
+{
+    fl_gateway__review_redis(ctx);
+    fl_gateway__streams_resume(ctx);
+}
+
 static void router_started(void *ctx, struct fl_routed_request *routed)
 {
     (void)ctx;
@@ -155,7 +161,7 @@ static const struct fl_router_ops router_ops = {
     .send = router_send,
     .reset = router_reset,
     .push = fl_gateway__streams_push,
-    .leader_up = fl_gateway__streams_resume,
+    .leader_up = router_leader_up,
     .members = router_members,
     .rules = fl_gateway__rules_received,
     .predecessors = fl_gateway__predecessors_received,

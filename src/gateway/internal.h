@@ -31,11 +31,13 @@ struct fl_gateway_method {
 
 /* redis_setting.c */
 struct fl_redis_setting {
-    enum {
-        FL_REDIS_UNDECLARED, /* its Redis has not answered yet */
-        FL_REDIS_COUNTS,     /* also if the leader has reported no other */
+    enum fl_redis_state {
+        FL_REDIS_UNKNOWN, /* nothing may lead a client to this gateway's Redis yet */
+        FL_REDIS_COUNTS,  /* also if the leader has reported no other */
         FL_REDIS_DIFFERS,
     } state;
+    bool is_declared; /* `own` is certain: its Redis has answered */
+    bool is_reported; /* `counting` is certain */
     char own[FL_REDIS_SETTING_MAX + 1], counting[FL_REDIS_SETTING_MAX + 1]; /* empty: no Redis */
     char refusal[2 * FL_REDIS_SETTING_MAX + 64];
     uint64_t term; /* of the leader's last report */
@@ -133,10 +135,13 @@ void fl_gateway__streams_resume(void *gateway);
 
 /* --- redis_setting.c --- */
 
-/* Call regularly: declares this gateway's setting, when it is known or has changed. */
+/* Call regularly, and for a new leader: declares this gateway's setting, when it is known or has
+ * changed. */
 void fl_gateway__review_redis(struct fl_gateway *gateway);
 void fl_gateway__declare_redis(struct fl_gateway *gateway, unsigned link);
 void fl_gateway__redis_received(struct fl_gateway *gateway, const struct fl_push *push);
+/* Whether GetFastTier can be answered. False: `outcome` has the error. */
+bool fl_gateway__knows_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 /* False: another setting counts; `outcome` has the error. */
 bool fl_gateway__may_use_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome);
 

@@ -1,5 +1,8 @@
 /* All gateways must lock in one Redis. Each declares its setting to the nodes, the leader reports
- * which one counts (N12), and a gateway with another refuses fast locks. */
+ * which one counts (N12), and a gateway with another refuses fast locks.
+ *
+ * Until that report, a gateway neither announces its Redis nor writes the cluster's tag there. An
+ * acquire waits for the leader anyway, whose report comes before its answers. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -26,7 +29,7 @@ void fl_gateway__declare_redis(struct fl_gateway *gateway, unsigned link)
     struct fl_request request = {.type = FL_REQ_DECLARE_REDIS};
     char name[200];
 
-    if (gateway->redis.state == FL_REDIS_UNDECLARED)
+    if (!gateway->redis.is_declared)
         return;
     write_name(gateway, name, sizeof name);
     request.redis.setting = fl_str_from(gateway->redis.own);
@@ -47,38 +50,60 @@ static void tell_fast_tier(struct fl_gateway *gateway)
     fl_fast_link_store_prefixes(gateway->fast);
 }
 
-static void judge_setting(struct fl_gateway *gateway)
+static enum fl_redis_state state_of(const struct fl_redis_setting *redis)
+{
+    if (!redis->is_reported)
+        return FL_REDIS_UNKNOWN;
+    if (redis->counting[0] == '\0' || strcmp(redis->counting, redis->own) == 0)
+        return FL_REDIS_COUNTS;
+    return redis->is_declared ? FL_REDIS_DIFFERS : FL_REDIS_UNKNOWN;
+}
+
+static void update_state(struct fl_gateway *gateway)
 {
     struct fl_redis_setting *redis = &gateway->redis;
-    bool differs = redis->counting[0] != '\0' && strcmp(redis->counting, redis->own) != 0;
+    enum fl_redis_state state = state_of(redis);
 
     snprintf(redis->refusal, sizeof redis->refusal, "this gateway has %s, but the cluster uses %s",
              redis->own[0] != '\0' ? redis->own : "no Redis", redis->counting);
-    if (differs && redis->state != FL_REDIS_DIFFERS)
+    if (state == FL_REDIS_DIFFERS && redis->state != FL_REDIS_DIFFERS)
         fl_warn("redis", "refusing fast locks: %s. Give all gateways the same setting",
                 redis->refusal);
-    if (!differs && redis->state == FL_REDIS_DIFFERS)
-        fl_info(
-            "redis",
-            "serving fast locks: this gateway's setting counts now. If the old servers still run, "
-            "stop them: direct clients can still hold locks there");
-    redis->state = differs ? FL_REDIS_DIFFERS : FL_REDIS_COUNTS;
+    if (state == FL_REDIS_COUNTS && redis->state == FL_REDIS_DIFFERS)
+        fl_info("redis",
+                "serving fast locks: the cluster now uses this gateway's Redis. If the old "
+                "servers still run, stop them: direct clients can still hold locks there");
+    redis->state = state;
     tell_fast_tier(gateway);
+}
+
+static void review_own_setting(struct fl_gateway *gateway)
+{
+    struct fl_redis_setting *redis = &gateway->redis;
+    char own[sizeof redis->own] = "";
+    bool is_known = gateway->fast == NULL || fl_fast_link_setting(gateway->fast, own);
+
+    if (redis->is_declared && !is_known)
+        return;
+    if (redis->is_declared == is_known && strcmp(own, redis->own) == 0)
+        return;
+    memcpy(redis->own, own, sizeof own);
+    redis->is_declared = is_known;
+    update_state(gateway);
+    for (unsigned i = 0; i < fl_router_links(gateway->router); i++)
+        if (fl_router_is_link_up(gateway->router, i))
+            fl_gateway__declare_redis(gateway, i);
 }
 
 void fl_gateway__review_redis(struct fl_gateway *gateway)
 {
-    struct fl_redis_setting *redis = &gateway->redis;
-    char own[sizeof redis->own] = "";
+    uint16_t level = fl_router_leader_level(gateway->router);
 
-    if ((gateway->fast != NULL && !fl_fast_link_setting(gateway->fast, own)) ||
-        (redis->state != FL_REDIS_UNDECLARED && strcmp(own, redis->own) == 0))
+    review_own_setting(gateway);
+    if (gateway->redis.is_reported || level == 0 || level >= 3)
         return;
-    memcpy(redis->own, own, sizeof own);
-    judge_setting(gateway);
-    for (unsigned i = 0; i < fl_router_links(gateway->router); i++)
-        if (fl_router_is_link_up(gateway->router, i))
-            fl_gateway__declare_redis(gateway, i);
+    gateway->redis.is_reported = true; /* an older leader knows of no setting */
+    update_state(gateway);
 }
 
 void fl_gateway__redis_received(struct fl_gateway *gateway, const struct fl_push *push)
@@ -90,8 +115,22 @@ void fl_gateway__redis_received(struct fl_gateway *gateway, const struct fl_push
     redis->term = push->redis.term;
     redis->is_mixed = push->redis.is_mixed;
     snprintf(redis->counting, sizeof redis->counting, "%.*s", FL_STR_ARGS(push->redis.setting));
-    if (redis->state != FL_REDIS_UNDECLARED)
-        judge_setting(gateway);
+    redis->is_reported = true;
+    update_state(gateway);
+}
+
+/* An answer without servers keeps a client on the gateways for good, so it should rather retry. But
+ * while no leader comes, that answer's table is its only way to other clusters. */
+bool fl_gateway__knows_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome)
+{
+    uint64_t leaderless_ms =
+        fl_router_leaderless_ms(gateway->router, fl_loop_now_ms(gateway->loop));
+
+    if (gateway->fast == NULL || gateway->redis.state != FL_REDIS_UNKNOWN ||
+        (gateway->placement != NULL && leaderless_ms >= gateway->leaderless_ms))
+        return true;
+    fl_outcome_set(outcome, FL_REASON_NODE_STARTING);
+    return false;
 }
 
 bool fl_gateway__may_use_redis(const struct fl_gateway *gateway, struct fl_outcome *outcome)

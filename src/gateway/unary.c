@@ -45,7 +45,7 @@ static ProtobufCMessage *get_fast_tier(struct fl_arena *arena, const struct fl_g
     Fencelock__V1__GetFastTierResponse *response = fl_arena_alloc(arena, sizeof *response);
 
     *response = (Fencelock__V1__GetFastTierResponse)FENCELOCK__V1__GET_FAST_TIER_RESPONSE__INIT;
-    if (gateway->fast != NULL)
+    if (gateway->fast != NULL && gateway->redis.state == FL_REDIS_COUNTS)
         fl_fast_link_announce(gateway->fast, arena, response);
     response->placement =
         fl_call_placement(arena, gateway->placement, fl_gateway_rules(gateway), identity);
@@ -457,7 +457,8 @@ struct fl_unary *fl_unary_start(struct fl_gateway *gateway, enum fl_request_type
     fl_arena_init(&arena);
     if (!fl_gateway__read(gateway, message, false, &request, &outcome) ||
         !fl_gateway__admit(gateway, caller, &request, &outcome) ||
-        (type == FL_REQ_GET_FAST_TIER && !fl_gateway__knows_placement(gateway, &outcome))) {
+        (type == FL_REQ_GET_FAST_TIER && !(fl_gateway__knows_placement(gateway, &outcome) &&
+                                           fl_gateway__knows_redis(gateway, &outcome)))) {
         fl_gateway_meter_refused(&gateway->meter, &request, &outcome);
         fl_audit_refusal(&gateway->audit, fl_loop_now_ms(gateway->loop), caller,
                          fl_calls[type].name, &outcome.status);

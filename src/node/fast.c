@@ -188,6 +188,24 @@ static bool has_old_gateway(const struct fl_node *node)
     return false;
 }
 
+bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
+                               const struct fl_request *request)
+{
+    struct fl_str redis = fl_machine_redis(node->machine);
+    char why[FL_REDIS_SETTING_MAX + 64];
+
+    if (redis.len == 0)
+        return false;
+    snprintf(why, sizeof why, "this gateway has no Redis, but the cluster uses %.*s",
+             FL_STR_ARGS(redis));
+    fl_node__send_reply(node, link,
+                        &(struct fl_reply){.tag = request->tag,
+                                           .request_type = request->type,
+                                           .status = FL_REPLY_FAST_FAILED,
+                                           .refusal.text = fl_str_from(why)});
+    return true;
+}
+
 void fl_node__push_redis(struct fl_node *node, struct link *link)
 {
     struct fl_push push = {.type = FL_PUSH_REDIS,
@@ -195,7 +213,7 @@ void fl_node__push_redis(struct fl_node *node, struct link *link)
                                      .setting = fl_machine_redis(node->machine),
                                      .is_mixed = node->fast.is_mixed}};
 
-    if (node->is_ready && link->level >= 3 && fl_machine_redis_changes(node->machine) != 0)
+    if (node->is_ready && link->level >= 3)
         fl_node__send_push(node, link, &push);
 }
 

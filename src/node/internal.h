@@ -253,6 +253,9 @@ void fl_node__fast_applied(struct fl_node *node);
 void fl_node__fast_link_down(struct fl_node *node, struct link *link);
 /* A gateway uses this link. Does nothing if it knows level 3. */
 void fl_node__note_old_gateway(struct fl_node *node, struct link *link);
+/* For a request of a gateway without Redis. False: the cluster has none either. */
+bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
+                               const struct fl_request *request);
 void fl_node__push_redis(struct fl_node *node, struct link *link);
 void fl_node__add_mark(const struct link *link, const struct fl_session_info *info,
                        struct fl_session_reply *reply);

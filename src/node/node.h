@@ -32,7 +32,8 @@
  *   N11 When a marked session ends, the leader asks a gateway to delete its fast locks, until one
  *       confirms or they have expired.
  *   N12 One Redis setting counts: at first that of the oldest gateway that has one. Another follows
- *       only when no gateway has had it for 10 s, and for the TTL of each marked session. */
+ *       only when no gateway has had it for 10 s, and for the TTL of each marked session.
+ *       While one counts, no strict lock replaces a fast one. */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 

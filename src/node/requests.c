@@ -403,6 +403,8 @@ FL_SERVE(acquire)
                                  .terms = q->terms,
                                  .client = q->client};
 
+    if (q->replaces_fast && fl_node__refuse_for_redis(node, link, request))
+        return;
     if (q->terms.lease_ms != 0)
         command.owner = request->identity;
     if (!fl_feature_is_available(FL_FEATURE_WAIT_FOR_SELF, fl_node__level(node)))

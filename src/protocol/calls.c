@@ -155,6 +155,7 @@ static bool read_acquisition(struct fl_arguments *args,
                                          .value = fl_str_from(message->value)};
     if (!read_parts(args, message, &first) || !read_tier(args, (int)message->tier))
         return false;
+    q->acquire.replaces_fast = message->tier == FENCELOCK__V1__TIER__FAST && !args->has_fast_tier;
     q->name = first.name;
     q->acquire.mode = first.mode;
     q->acquire.limit = first.limit;

@@ -96,6 +96,9 @@ struct fl_acquire_request {
     uint32_t limit, wait_ms;
     struct fl_terms terms;
     struct fl_str client; /* of a lease */
+    /* Level 3. The client wants a fast lock, and the gateway has no Redis. A strict lock replaces
+     * it only if the cluster has none either. */
+    bool replaces_fast;
 };
 
 struct fl_request {
@@ -195,11 +198,12 @@ enum fl_reply_status {
     /* Another cluster grants the name: `home`. If `home` has no name, this cluster was replaced,
      * and `home` is a cluster that may know the successor. */
     FL_REPLY_WRONG_HOME,
-    /* Only for the fast tier, and never encoded: */
-    FL_REPLY_STRICT_ONLY, /* the name allows only strict locks */
-    FL_REPLY_FAST_FAILED, /* Redis does not answer or refuses: `text` has the reason */
+    /* No Redis grants the fast lock: `text` has the reason. From a node, only for `replaces_fast`.
+     */
+    FL_REPLY_FAST_FAILED,
+    FL_REPLY_STRICT_ONLY, /* the name allows only strict locks; never encoded */
 };
-#define FL_REPLY_LAST FL_REPLY_WRONG_HOME
+#define FL_REPLY_LAST FL_REPLY_FAST_FAILED
 
 struct fl_leader_report {
     uint64_t id; /* 0: unknown */

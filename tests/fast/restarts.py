@@ -147,13 +147,15 @@ class OneRedis(Holders):
         self.enterContext(self.bed)
         session = self.bed.lock(1).create_session(ttl_ms=60000)
         self.assertTrue(self.bed.lock(1).Acquire(session_id=session, name="L", tier=FAST).granted)
-        self.bed.own_options[3] = ["--redis", self.enterContext(Redis()).address]
+        other = self.enterContext(Redis())
+        self.bed.own_options[3] = ["--redis", other.address]
         self.bed.options = []
         self.restart(3)
         session = self.bed.lock(3).create_session()
         with self.assertRaisesRegex(grpc.RpcError, "this gateway has .*the cluster"):
             self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
         wait_for(lambda: "node 3 has Redis" in self.bed.tool("status", check=False).stdout, "status to name it")
+        self.assertEqual([server("ZCARD", "fencelock:strict") for server in (self.redis, other)], [1, 0], "the cluster's tag")
 
     def test_new_servers_grant_only_after_the_leases_on_the_old_ones(self):
         bed = self.enterContext(Bed(nodes=1, options=["--redis", self.redis.address]))

@@ -194,6 +194,8 @@
     X(GATEWAY_FAST_ACK_BEFORE_NOTICE, "a stream gets the acknowledgement before its losses (K5)")  \
     X(GATEWAY_FAST_LOST_LIST_IS_EMPTY, "a list that Redis has lost makes a good round (K9)")       \
     X(GATEWAY_FAST_RELEASE_RETURNS, "heartbeats renew a lock whose release Redis lost (K10)")      \
+    X(GATEWAY_FAST_TRUSTS_OWN_REDIS, "a gateway announces its Redis before the leader's report")   \
+    X(GATEWAY_FAST_BECOMES_STRICT, "a gateway without Redis hides that a lock is fast (N12)")      \
     X(GATEWAY_FAST_KEY_TOO_SHORT, "a key ends while its client believes in it (K2)")               \
     X(GATEWAY_RESENDS_WHOLE_WAIT, "a wait begins anew with each leader (C04)")                     \
     X(GATEWAY_RESENDS_AS_NEW, "what is sent again is a new request (C02, L10)")                    \

@@ -134,6 +134,17 @@ TEST(the_leader_is_asked_once_for_many_grants)
     assert_null(fl_fast_sessions_take_effect(gateway));
 }
 
+TEST(a_redis_that_turns_out_not_to_count_grants_nothing)
+{
+    hold();
+    acquire(1, "b", "");
+    answer(expect(FL_FAST_FX_ACQUIRE), FL_OK, 8);
+    step((struct fl_fast_event){.type = FL_FAST_EV_SETTING, .why = "another Redis counts"});
+    answer(expect(FL_FAST_FX_ADD), FL_OK, 1);
+    expect(FL_FAST_FX_UNDO);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_FAST_FAILED);
+}
+
 TEST(a_session_is_not_marked_while_redis_is_down)
 {
     acquire(1, "a", "");

@@ -301,6 +301,37 @@ static void check_lost_lists(struct fast_tier *tier)
                           all[i].process->name, all[i].name);
 }
 
+/* The promise holds, although the gateway cannot learn at first that its setting is wrong. */
+static void check_wrong_gateway(struct fast_tier *tier)
+{
+    const struct fl_fast_config other = {.servers = tier->addresses, .prefix = "other:"};
+    const struct fl_fast_config *redis = between(tier, 0, 1) == 0 ? &other : NULL;
+    struct region *g = tier->region;
+    struct gateway_host *host = &g->gateways[between(tier, 0, g->options.gateways - 1)];
+    uint64_t outage_us = between(tier, 500 * MS, 2 * S);
+
+    region_enter(g, redis != NULL ? "a gateway gets another Redis during an outage"
+                                  : "a gateway loses its Redis during an outage");
+    for (unsigned i = 2; i <= g->options.nodes; i++)
+        replica_crash(&g->replicas[i], false);
+    region_run(g, 2 * S);
+    gateway_host_end(host, false);
+    gateway_host_start(host, &(struct fl_gateway_config){.address = "0.0.0.0:1", .redis = redis});
+    region_run(g, outage_us / 2);
+    for (unsigned i = 0; i < g->options.apps; i++) { /* new ones ask for the servers */
+        if (g->apps[i].is_direct) {
+            app_crash(&g->apps[i], false);
+            app_start(&g->apps[i]);
+        }
+    }
+    region_run(g, outage_us / 2);
+    for (unsigned i = 2; i <= g->options.nodes; i++)
+        replica_start(&g->replicas[i]);
+    region_run(g, 2 * ttl_us(tier));
+    drain(tier, host);
+    region_run(g, 3 * ttl_us(tier) + delay_us(tier));
+}
+
 static void check_crash(struct fast_tier *tier)
 {
     struct region *g = tier->region;
@@ -388,6 +419,8 @@ void fast_tier_play(struct world *world)
         check_lost_releases(tier);
     if (!timeline_has_failed(&world->time))
         check_lost_lists(tier);
+    if (!timeline_has_failed(&world->time))
+        check_wrong_gateway(tier);
     if (!timeline_has_failed(&world->time))
         check_crash(tier);
 }

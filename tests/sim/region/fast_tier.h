@@ -24,8 +24,8 @@ struct fast_tier {
 };
 
 /* Runs the whole seed: faults; a rolling restart, which must cost no lock; a failover, after which
- * released locks must become free; an empty Redis, of which all holders must learn; a crash of all
- * clients, whose locks must end with their sessions. */
+ * released locks must become free; an empty Redis, of which all holders must learn; a gateway with
+ * a wrong setting; a crash of all clients, whose locks must end with their sessions. */
 void fast_tier_play(struct world *world);
 /* A phase of it: waiters are served in order, and at once. */
 void fast_tier_check_queue(struct fast_tier *tier);
