@@ -249,7 +249,7 @@ void fl_fast__beat(struct fast_session *session, struct fl_fast_beat *beat);
 /* Starts a round now, or after the present one. Returns its number. */
 uint64_t fl_fast__want_round(struct fast_session *session, enum round_kind kind);
 /* Gives each beat its verdict, if it has waited long enough. */
-void fl_fast__judge_beats(struct fast_session *session);
+void fl_fast__decide_beats(struct fast_session *session);
 
 /* --- fast_releases.c --- */
 

@@ -56,7 +56,7 @@ static void note_told(struct fast_session *session)
     }
 }
 
-static void judge(struct fast_session *session, struct fl_fast_beat *beat)
+static void decide_beat(struct fast_session *session, struct fl_fast_beat *beat)
 {
     const struct round *round = &session->round;
     const char *why = round->why != NULL ? round->why : NO_ANSWER;
@@ -75,7 +75,7 @@ static void judge(struct fast_session *session, struct fl_fast_beat *beat)
     fl_list_move(&session->all->beats, &beat->link);
 }
 
-void fl_fast__judge_beats(struct fast_session *session)
+void fl_fast__decide_beats(struct fast_session *session)
 {
     const struct round *round = &session->round;
     uint64_t last_ended = round->number - (round->state != ROUND_IDLE);
@@ -86,7 +86,7 @@ void fl_fast__judge_beats(struct fast_session *session)
 
         if (beat->round <= last_ended || session->all->now_ms >= beat->until_ms ||
             (beat->kind == FL_FAST_BEAT_STREAM && is_covered(session)))
-            judge(session, beat);
+            decide_beat(session, beat);
     }
 }
 
@@ -410,7 +410,7 @@ static void end_round(struct fast_session *session)
     {
         fl_fast__tidy_hold(FL_CONTAINER_OF(at, struct hold, in_session));
     }
-    fl_fast__judge_beats(session);
+    fl_fast__decide_beats(session);
     if (is_good && round->kind == ROUND_STREAM)
         relist_if_untold(session);
     if (is_good && session->is_upgrading)

@@ -344,7 +344,7 @@ static void settle(struct fast_session *session)
     struct fl_list *beat;
     uint64_t at_ms = idle_at_ms(session);
 
-    fl_fast__judge_beats(session);
+    fl_fast__decide_beats(session);
     beat = fl_list_first(&session->beats);
     if (beat != NULL && FL_CONTAINER_OF(beat, struct fl_fast_beat, link)->until_ms < at_ms)
         at_ms = FL_CONTAINER_OF(beat, struct fl_fast_beat, link)->until_ms;

@@ -53,9 +53,10 @@ static const struct kind
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
-    rival = {"TWO_CLUSTERS",
-             "Stop all nodes of the older cluster, and empty their directories. It has the lower "
-             "`token` in `fencelock status --json`: ask each node alone with --endpoints."},
+    two_clusters =
+        {"TWO_CLUSTERS",
+         "Stop all nodes of the older cluster, and empty their directories. It has the lower "
+         "`token` in `fencelock status --json`: ask each node alone with --endpoints."},
     node_needed = {"NODE_DOWN", "Start or restart the node."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     disk_full = {"DISK_FULL",
@@ -193,22 +194,22 @@ static const Node *find_answer(const struct review *r, const Member *member)
     return NULL;
 }
 
-/* Whether a voter of `witness` runs with an empty directory. While a cluster forms, the others have
- * only its first entry. */
-static bool has_lost_data(const struct review *r, const Node *witness, const Member *member)
+/* Whether a voter of `reporter` runs with an empty directory. While a cluster forms, the others
+ * have only its first entry. */
+static bool has_lost_data(const struct review *r, const Node *reporter, const Member *member)
 {
     const Node *node = find_answer(r, member);
 
-    return node != NULL && node->n_members == 0 && witness->last_index > 1 &&
+    return node != NULL && node->n_members == 0 && reporter->last_index > 1 &&
            strcmp(member->role, "voter") == 0;
 }
 
-static unsigned count_lost_voters(const struct review *r, const Node *witness)
+static unsigned count_lost_voters(const struct review *r, const Node *reporter)
 {
     unsigned n = 0;
 
-    for (size_t i = 0; i < witness->n_members; i++)
-        n += has_lost_data(r, witness, witness->members[i]);
+    for (size_t i = 0; i < reporter->n_members; i++)
+        n += has_lost_data(r, reporter, reporter->members[i]);
     return n;
 }
 
@@ -231,18 +232,18 @@ static void review_member(struct review *r, const Member *member, bool is_empty)
 }
 
 /* Returns whether there is one. */
-static bool review_rival(struct review *r)
+static bool review_other_cluster(struct review *r)
 {
     for (size_t i = 0; i < r->status->n_nodes; i++) {
         const Node *node = r->status->nodes[i];
 
-        if (node->rival[0] == '\0')
+        if (node->other_cluster_id[0] == '\0')
             continue;
-        add_problem(r, CRITICAL, &rival,
+        add_problem(r, CRITICAL, &two_clusters,
                     text_of(r,
                             "two clusters may grant the same locks: node %" PRIu64
                             " has met a node of cluster %s, which has the same name",
-                            node->node_id, node->rival));
+                            node->node_id, node->other_cluster_id));
         return true;
     }
     return false;
@@ -254,7 +255,7 @@ static void review_voters(struct review *r)
     struct fl_quorum quorum = witness != NULL ? fl_quorum_of(witness) : (struct fl_quorum){0};
     unsigned lost = witness != NULL ? count_lost_voters(r, witness) : 0;
     Fencelock__V1__Verdict *verdict = r->verdict;
-    bool has_rival = review_rival(r);
+    bool has_other_cluster = review_other_cluster(r);
 
     verdict->voters = quorum.voters;
     verdict->voters_up = quorum.up;
@@ -267,7 +268,7 @@ static void review_voters(struct review *r)
         verdict->leader_id = r->leader->node_id;
         verdict->summary = text_of(r, "%u of %u voters%s", quorum.up, quorum.voters,
                                    quorum.spare == 0 ? ": the next failure stops locks" : "");
-    } else if (has_rival) { /* more nodes would let this cluster grant again */
+    } else if (has_other_cluster) { /* more nodes would let this cluster grant again */
         return;
     } else if (quorum.voters == 0) {
         add_problem(r, CRITICAL, &not_formed, "the nodes that answer belong to no cluster");
@@ -286,7 +287,7 @@ static void review_voters(struct review *r)
                             witness->node_id, quorum.up, quorum.voters, quorum.voters / 2 + 1));
     }
     /* A member that seems down may be the newer cluster: replacing it would destroy that one. */
-    for (size_t i = 0; i < witness->n_members && !has_rival; i++)
+    for (size_t i = 0; i < witness->n_members && !has_other_cluster; i++)
         review_member(r, witness->members[i], has_lost_data(r, witness, witness->members[i]));
 }
 

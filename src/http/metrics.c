@@ -363,7 +363,7 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                s->zone_warning[0] != '\0');
     put_metric(out, "fencelock_node_meets_other_cluster", "gauge",
                "1 while this node meets nodes of another cluster with the same name.",
-               s->rival[0] != '\0');
+               s->other_cluster_id[0] != '\0');
     put_metric(out, "fencelock_gateways_with_other_redis", "gauge",
                "Gateways that refuse fast locks because their Redis is not the cluster's. Leader "
                "only.",

@@ -49,7 +49,7 @@ static void note_ttls(struct replacement *rep, const struct cluster_state *state
 
 /* The cluster had this place before. So it has come back, and its successor is probably not lost,
  * but only out of sight: a load balancer or a DNS name has gone back to the old nodes. */
-static int check_not_replaced(const struct driver *d, const struct fl_placed_cluster *heir,
+static int check_not_replaced(const struct driver *d, const struct fl_placed_cluster *successor,
                               const struct cluster_state *state)
 {
     if (state->table == NULL || state->table->id != d->table->id ||
@@ -61,7 +61,7 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
                            "an old cluster, which was replaced, is back at %.*s: stop it, and lead "
                            "the endpoints to its successor. If that is lost for good, give "
                            "--old-is-stopped; nothing was changed",
-                           FL_STR_ARGS(heir->endpoints));
+                           FL_STR_ARGS(successor->endpoints));
 }
 
 /* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.

@@ -664,7 +664,7 @@ static void on_stranger(void *ctx, const struct fl_handshake *theirs, bool we_di
 {
     struct fl_driver *d = ctx;
 
-    fl_member_note_rival(d->member, fl_loop_now_ms(d->loop), theirs, we_dialled);
+    fl_member_note_other_cluster(d->member, fl_loop_now_ms(d->loop), theirs, we_dialled);
 }
 
 static bool on_knows_members(void *ctx)

@@ -241,11 +241,11 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     status->version = m->version;
     status->expiries = fl_expiries_read(m->expiries, arena, &status->n_expiries);
     fl_member__report_health(m, status);
-    if (fl_member__rival(m) != 0) {
+    if (fl_member__other_cluster_id(m) != 0) {
         char id[FL_CLUSTER_ID_DIGITS + 1];
 
-        snprintf(id, sizeof id, "%016llx", (ull)m->rival);
-        status->rival = fl_arena_text(arena, fl_str_from(id));
+        snprintf(id, sizeof id, "%016llx", (ull)m->other_cluster_id);
+        status->other_cluster_id = fl_arena_text(arena, fl_str_from(id));
     }
     n = n < FL_MEMBERS_MAX ? n : (unsigned)FL_MEMBERS_MAX;
     status->n_members = n;

@@ -131,8 +131,8 @@ uint8_t fl_member_meet(struct fl_member *member, uint64_t now_ms, const struct f
                        const char *dialled);
 /* A greeting that goes no further, because the node's ID does not fit. It may still show that
  * another cluster has our name. */
-void fl_member_note_rival(struct fl_member *member, uint64_t now_ms,
-                          const struct fl_handshake *theirs, bool we_dialled);
+void fl_member_note_other_cluster(struct fl_member *member, uint64_t now_ms,
+                                  const struct fl_handshake *theirs, bool we_dialled);
 /* A node refused our connection, with an enum fl_peer_verdict. */
 void fl_member_refused(struct fl_member *member, uint64_t by, uint8_t verdict);
 /* A greeting from `fencelock init`. */

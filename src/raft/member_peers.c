@@ -11,7 +11,7 @@
 #include "raft/message.h"
 
 /* Several times the longest pause between two attempts to connect. */
-#define RIVAL_KEPT_MS 10000
+#define OTHER_CLUSTER_KEPT_MS 10000
 
 /* If a node loses its directory twice within this time, an operator must find the cause. */
 #define AUTO_REPLACE_EVERY_MS 3600000
@@ -320,27 +320,27 @@ static void note_start(struct fl_member *m, const struct fl_handshake *theirs)
     m->status_due_ms = m->now_ms; /* so that save_disk_states() runs at once */
 }
 
-uint64_t fl_member__rival(const struct fl_member *m)
+uint64_t fl_member__other_cluster_id(const struct fl_member *m)
 {
-    return m->now_ms < m->rival_met_ms + RIVAL_KEPT_MS ? m->rival : 0;
+    return m->now_ms < m->other_cluster_met_ms + OTHER_CLUSTER_KEPT_MS ? m->other_cluster_id : 0;
 }
 
 /* Another cluster with our name expects a member at our address, or runs where we expect one. Only
  * the operator knows which of the two is the right one. */
-void fl_member_note_rival(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *theirs,
-                          bool we_dialled)
+void fl_member_note_other_cluster(struct fl_member *m, uint64_t now_ms,
+                                  const struct fl_handshake *theirs, bool we_dialled)
 {
     m->now_ms = now_ms;
     if (m->instance == 0 || theirs->instance == 0 || theirs->instance == m->instance ||
         !(theirs->is_member || we_dialled))
         return;
-    if (fl_member__rival(m) == 0)
+    if (fl_member__other_cluster_id(m) == 0)
         fl_error("member",
                  "node %llu of cluster %016llx runs, but this node belongs to cluster %016llx. "
                  "Both may grant the same locks: stop one of them",
                  (ull)fl_server_node(theirs->from), (ull)theirs->instance, (ull)m->instance);
-    m->rival = theirs->instance;
-    m->rival_met_ms = m->now_ms;
+    m->other_cluster_id = theirs->instance;
+    m->other_cluster_met_ms = m->now_ms;
 }
 
 /* Stores nothing about nodes of other clusters. */
@@ -350,7 +350,7 @@ uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_han
     uint64_t ours = m->instance != 0 ? m->instance : fl_formation_claimant(&m->formation, now_ms);
 
     m->now_ms = now_ms;
-    fl_member_note_rival(m, now_ms, theirs, dialled != NULL);
+    fl_member_note_other_cluster(m, now_ms, theirs, dialled != NULL);
     if (dialled == NULL && theirs->to != 0 && !fl_server_matches(theirs->to, m->server)) {
         if (m->instance == 0)
             fl_formation_claim(&m->formation, now_ms, theirs);

@@ -52,8 +52,9 @@ struct fl_member {
     } peers[2 * FL_MEMBERS_MAX];
     unsigned n_peers;
     bool was_member, was_refused;
-    uint64_t rival, rival_met_ms; /* the ID of another cluster with our name; 0: none was met */
-    uint64_t instance;            /* our cluster's ID; 0: none yet */
+    uint64_t other_cluster_id; /* of one with our name; 0: none was met */
+    uint64_t other_cluster_met_ms;
+    uint64_t instance; /* our cluster's ID; 0: none yet */
     struct fl_first_tokens first_tokens;
     struct fl_formation formation; /* until the node has a cluster */
     uint64_t listens_until_ms;     /* see FL_FORMATION_LISTEN_MS */
@@ -106,7 +107,7 @@ void fl_member__look_for_cluster(struct fl_member *m, const struct fl_member_con
 void fl_member__know_cluster(struct fl_member *m, uint64_t instance);
 void fl_member__end_listening(struct fl_member *m);
 /* The ID of another cluster with our name that was met just now; 0: none. */
-uint64_t fl_member__rival(const struct fl_member *m);
+uint64_t fl_member__other_cluster_id(const struct fl_member *m);
 __attribute__((noreturn)) void fl_member__retire(struct fl_member *m, const char *why);
 
 /* member_snapshots.c */

@@ -1,5 +1,5 @@
 /* What a new cluster checks before it succeeds an old one: which addresses it probes, when, and
- * what it tells the operator. identity/predecessor.h judges each result. No I/O, except through
+ * what it tells the operator. identity/predecessor.h checks each result. No I/O, except through
  * `ops`.
  *
  * Each function returns FL_E_BUSY if the old cluster may still run, and says what to do. */

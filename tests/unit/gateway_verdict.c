@@ -89,7 +89,7 @@ TEST_WITH(standbys_and_nodes_without_the_leader_add_no_vote, struct rig *rig)
 TEST_WITH(a_second_cluster_is_critical_and_no_node_to_replace, struct rig *rig)
 {
     stop_node(rig, 5);
-    rig->nodes[1]->rival = "00000000000000e1";
+    rig->nodes[1]->other_cluster_id = "00000000000000e1";
     expect_verdict(rig, "critical; 4 of 5 voters; TWO_CLUSTERS");
 }
 
