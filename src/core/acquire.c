@@ -177,7 +177,7 @@ static void supersede(struct fl_machine *m, fl_handle lock, fl_handle by)
     fl_lock_grant_waiters(m, lock);
 }
 
-/* At the end of the queue, a steady flow of newer requests would keep each other from their turn.
+/* If each newer request joined the end of the queue, none would reach the front.
  * Returns the position of the new wait. */
 static uint32_t find_place(struct fl_machine *m, const struct fl_terms *terms, fl_handle wait)
 {

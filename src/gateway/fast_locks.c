@@ -609,9 +609,11 @@ static struct fl_reply pass_on(const struct call *call, const struct fl_reply *f
     if (failure->status == FL_REPLY_FAST_FAILED)
         return *failure;
     if (call->state == CALL_MARKING && failure->status == FL_REPLY_CHANGING)
-        return refusal_of(FL_REPLY_FAST_FAILED, "this gateway has another Redis than the cluster");
+        return refusal_of(FL_REPLY_FAST_FAILED,
+                          "this gateway's Redis is not the cluster's: see `fencelock status`");
     if (call->state == CALL_MARKING && fl_reply_kind(failure) == FL_REPLY_HAS_REFUSAL)
-        return refusal_of(FL_REPLY_FAST_FAILED, "the leader refuses to mark the session");
+        return refusal_of(FL_REPLY_FAST_FAILED,
+                          "the leader cannot record the session's first fast lock: retry");
     return (struct fl_reply){.status = failure->status};
 }
 

@@ -57,11 +57,12 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
         fl_placement_find(state->table, state->instance) < 0 ||
         fl_placement_find(d->table, state->instance) >= 0 || d->task->is_old_stopped)
         return FL_OK;
-    return fl_driver__fail(d, FL_E_EXISTS,
-                           "an old cluster, which was replaced, is back at %.*s: stop it, and lead "
-                           "the endpoints to its successor. If that is lost for good, give "
-                           "--old-is-stopped; nothing was changed",
-                           FL_STR_ARGS(successor->endpoints));
+    return fl_driver__fail(
+        d, FL_E_EXISTS,
+        "an old cluster, which was replaced, is back at %.*s: stop it, and point "
+        "the endpoints at its successor. If that is lost for good, give "
+        "--old-is-stopped; nothing was changed",
+        FL_STR_ARGS(successor->endpoints));
 }
 
 /* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.

@@ -1,10 +1,10 @@
-/* Data of release a5448a7, called "old" in this folder. Its formats differ from those of all later
- * releases, but have the same version numbers. A running node uses nothing of this folder.
+/* Converts data of release a5448a7, called "old" here and in the files old_*. Its formats differ
+ * from those of all later releases, but have the same version numbers.
  *
- * C1  The new cluster has every entry that the old one committed (old_cluster.h).
- * C2  The new node starts only after a majority of the old voters is marked (recovery/target.h). No
- * release starts with a marked directory (old_files.h). C3  Marked directories serve only to repeat
- * the interrupted conversion that marked them.
+ *   C1  The new cluster has every entry that the old one committed (old_cluster.h).
+ *   C2  The new node starts only after a majority of the old voters is marked (recovery/target.h).
+ *       No release starts with a marked directory (old_files.h).
+ *   C3  Marked directories serve only to repeat the interrupted conversion that marked them.
  *
  * On failure, `fault` contains the reason and what to do. */
 #ifndef FL_RECOVERY_CONVERT_H
