@@ -223,9 +223,9 @@ int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold)
     return settled(fast, fl_tier_release_by_token(&fast->tier, hold, fl_loop_now_ms(fast->loop)));
 }
 
-int fl_fast_errand(struct fl_fast *fast, struct fl_fast_hold *hold, enum fl_fast_command command)
+int fl_fast_errand(struct fl_fast *fast, struct fl_fast_hold *hold, enum fl_fast_kind kind)
 {
-    return settled(fast, fl_tier_errand(&fast->tier, hold, command, fl_loop_now_ms(fast->loop)));
+    return settled(fast, fl_tier_errand(&fast->tier, hold, kind, fl_loop_now_ms(fast->loop)));
 }
 
 void fl_fast_stop_wait(struct fl_fast *fast, struct fl_fast_hold *hold)

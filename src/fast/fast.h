@@ -67,10 +67,10 @@ struct fl_str fl_fast_page_lock(const struct fl_fast_page *page, size_t nth,
                                 struct fl_fast_holder *ret_holder);
 /* For gateways: one command whose key is neither renewed nor deleted afterwards. Calls on_acquired
  * once, then on_done. Errors as for fl_fast_acquire().
- *   FL_FAST_ACQUIRE  as fl_fast_acquire(); hold->sent_ms is the time of the attempt that succeeded
- *   FL_FAST_RENEW    of `owner` and `token`. FL_E_NOT_FOUND, FL_E_HELD: the key is lost
- *   FL_FAST_LIST     the result is in hold->token, or on_scanned gets a page instead */
-int fl_fast_errand(struct fl_fast *fast, struct fl_fast_hold *hold, enum fl_fast_command command);
+ *   FL_FAST_ERRAND_ACQUIRE  as fl_fast_acquire(); hold->sent_ms is the time of the granted attempt
+ *   FL_FAST_ERRAND_RENEW    of `owner` and `token`. FL_E_NOT_FOUND, FL_E_HELD: the key is lost
+ *   FL_FAST_ERRAND_LIST     the result is in hold->token, or on_scanned gets a page instead */
+int fl_fast_errand(struct fl_fast *fast, struct fl_fast_hold *hold, enum fl_fast_kind kind);
 /* Ends the wait of such an acquire with FL_E_CLOSED, unless Redis may have granted it already. */
 void fl_fast_stop_wait(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* The nth entry of a session's list. Borrowed from the page. */

@@ -118,8 +118,8 @@ int fl_tier_acquire(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t no
     return FL_OK;
 }
 
-static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket, bool is_scan,
-                uint64_t now_ms)
+static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
+                enum fl_fast_kind kind, uint64_t now_ms)
 {
     int r;
 
@@ -127,9 +127,9 @@ static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket
     r = fl_tier__begin_request(tier, hold, bucket, now_ms);
     if (r < 0)
         return r;
-    hold->is_look = true;
-    hold->is_scan = is_scan;
-    if (is_scan && tier->shards->is_cluster && bucket == 0 && hold->scan.cursor == 0) {
+    hold->kind = kind;
+    if (kind == FL_FAST_KIND_SCAN && tier->shards->is_cluster && bucket == 0 &&
+        hold->scan.cursor == 0) {
         /* SCAN gets no MOVED, so with old slots a listing would miss a new primary. */
         tier->needs_slots = true;
         tier->next_slots_ms = now_ms;
@@ -143,13 +143,13 @@ static int look(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket
 
 int fl_tier_look(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
-    return look(tier, hold, bucket_of(tier, hold), false, now_ms);
+    return look(tier, hold, bucket_of(tier, hold), FL_FAST_KIND_LOOK, now_ms);
 }
 
 int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     return hold->scan.bucket < tier->shards->n_buckets
-               ? look(tier, hold, hold->scan.bucket, true, now_ms)
+               ? look(tier, hold, hold->scan.bucket, FL_FAST_KIND_SCAN, now_ms)
                : FL_E_INVALID;
 }
 

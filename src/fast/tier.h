@@ -122,6 +122,16 @@ enum fl_fast_command {
 #define FL_FAST_SCRIPTS  FL_FAST_SCAN
 #define FL_FAST_COMMANDS (FL_FAST_SCAN + 1)
 
+/* What a request is for. */
+enum fl_fast_kind {
+    FL_FAST_KIND_LOCK,
+    FL_FAST_KIND_LOOK,
+    FL_FAST_KIND_SCAN,
+    FL_FAST_ERRAND_ACQUIRE, /* from here on: for fl_fast_errand() */
+    FL_FAST_ERRAND_RENEW,
+    FL_FAST_ERRAND_LIST,
+};
+
 /* As in lua/list.lua. A note lasts for hold->outlast_ms. */
 struct fl_fast_list_order {
     const char *operation;
@@ -159,13 +169,11 @@ struct fl_fast_hold {
     enum fl_fast_cause cause;  /* of the error in its last response; 0: none */
 
     /* Private to the tier. */
+    enum fl_fast_kind kind;
     enum fl_fast_state state;
     enum fl_fast_command last_command;
     enum fl_fast_place place;
-    bool is_look;       /* it takes no lock */
-    bool is_errand;     /* fl_fast_errand(), with last_command */
     bool keeps_key;     /* the key expires, instead of a quiet release */
-    bool is_scan;       /* fl_fast_scan() */
     bool by_token;      /* release by owner and token: `request` is unknown */
     bool is_last;       /* the wait has ended: this is the last attempt */
     bool is_unsure;     /* a response was lost: the state of the key is unknown */
@@ -315,7 +323,7 @@ int fl_tier_look(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_m
 int fl_tier_scan(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_release(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
-int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast_command command,
+int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast_kind kind,
                    uint64_t now_ms);
 void fl_tier_stop_wait(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 void fl_tier_forget(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);

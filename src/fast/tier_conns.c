@@ -106,7 +106,7 @@ static uint64_t response_due_ms(const struct fl_tier_shard *shard)
         return UINT64_MAX;
     oldest = hold_of(fl_list_first(&shard->sent));
     timeout_ms = oldest->ttl_ms / RESPONSE_TIMEOUT_PART;
-    if (oldest->is_errand && timeout_ms < ERRAND_TIMEOUT_MS_MIN)
+    if (is_errand(oldest) && timeout_ms < ERRAND_TIMEOUT_MS_MIN)
         timeout_ms = ERRAND_TIMEOUT_MS_MIN;
     for (unsigned i = shard->conns[FL_FAST_CONN_COMMANDS].failures; i > 0; i--)
         timeout_ms = min_u64(timeout_ms * 2, RESPONSE_TIMEOUT_MS_MAX);

@@ -2,7 +2,7 @@
  * keys, because another process of the same owner may have got the same grant. */
 #include "fast/tier_internal.h"
 
-int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast_command command,
+int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast_kind kind,
                    uint64_t now_ms)
 {
     int r = fl_tier__is_strict(tier, hold)
@@ -12,9 +12,8 @@ int fl_tier_errand(struct fl_tier *tier, struct fl_fast_hold *hold, enum fl_fast
 
     if (r < 0)
         return r;
-    hold->is_errand = hold->keeps_key = true;
-    hold->is_look = command != FL_FAST_ACQUIRE;
-    hold->last_command = command;
+    hold->kind = kind;
+    hold->keeps_key = true;
     fl_tier__send_command(tier, hold, now_ms);
     fl_tier_tick(tier, now_ms);
     return FL_OK;
@@ -35,7 +34,7 @@ void fl_tier_stop_wait(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t
 
 void fl_tier__end_errand(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t result)
 {
-    tier->counts.grants += hold->last_command == FL_FAST_ACQUIRE;
+    tier->counts.grants += hold->kind == FL_FAST_ERRAND_ACQUIRE;
     hold->token = result;
     fl_tier__leave_queue(tier, hold);
     fl_tier__detach(tier, hold);

@@ -56,11 +56,14 @@ void fl_tier__plan(struct fl_tier *tier, struct fl_fast_hold *hold)
 
 static enum fl_fast_command command_for(const struct fl_fast_hold *hold)
 {
+    static const enum fl_fast_command requests[] = {
+        [FL_FAST_KIND_LOCK] = FL_FAST_ACQUIRE,  [FL_FAST_KIND_LOOK] = FL_FAST_LOOK,
+        [FL_FAST_KIND_SCAN] = FL_FAST_SCAN,     [FL_FAST_ERRAND_ACQUIRE] = FL_FAST_ACQUIRE,
+        [FL_FAST_ERRAND_RENEW] = FL_FAST_RENEW, [FL_FAST_ERRAND_LIST] = FL_FAST_LIST};
+
     switch (hold->state) {
     case FL_FAST_WAITING:
-        if (hold->is_errand)
-            return hold->last_command;
-        return hold->is_scan ? FL_FAST_SCAN : hold->is_look ? FL_FAST_LOOK : FL_FAST_ACQUIRE;
+        return requests[hold->kind];
     case FL_FAST_HELD:
         return FL_FAST_RENEW;
     case FL_FAST_GUARDING:
@@ -165,15 +168,15 @@ int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned buc
         return FL_E_CLOSED;
     if (fl_heap_try_set(&tier->due, &hold->due, UINT64_MAX) < 0)
         return FL_E_NOMEM;
+    hold->kind = FL_FAST_KIND_LOCK;
     hold->state = state;
     hold->bucket = bucket;
     hold->shard = owner_of(tier, hold);
     hold->redirects = 0;
     hold->cause = FL_FAST_CAUSE_NONE;
     hold->place = FL_FAST_IDLE;
-    hold->is_look = hold->is_errand = hold->keeps_key = hold->is_scan = hold->by_token =
-        hold->is_last = hold->is_unsure = hold->needs_text = hold->is_woken = hold->is_quiet =
-            hold->is_asking = false;
+    hold->keeps_key = hold->by_token = hold->is_last = hold->is_unsure = hold->needs_text =
+        hold->is_woken = hold->is_quiet = hold->is_asking = false;
     hold->ticket = 0;
     hold->until_ms = 0;
     hold->retry_ms = UINT64_MAX;

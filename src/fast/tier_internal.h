@@ -18,6 +18,16 @@ struct fl_fast_queue {
     char name[];
 };
 
+static inline bool is_errand(const struct fl_fast_hold *hold)
+{
+    return hold->kind >= FL_FAST_ERRAND_ACQUIRE;
+}
+
+static inline bool takes_lock(const struct fl_fast_hold *hold)
+{
+    return hold->kind == FL_FAST_KIND_LOCK || hold->kind == FL_FAST_ERRAND_ACQUIRE;
+}
+
 static inline struct fl_fast_hold *hold_of(struct fl_list *link)
 {
     return FL_CONTAINER_OF(link, struct fl_fast_hold, place_link);

@@ -44,7 +44,7 @@ static void refused(struct fl_tier *tier, struct fl_fast_hold *hold,
     const struct fl_fast_why why = {.code = hold->wait_ms == 0 ? FL_E_HELD : FL_E_TIMEOUT,
                                     .text = "another client holds the lock",
                                     .holder = &reply->holder,
-                                    .waiters = hold->is_look ? &reply->waiters : NULL};
+                                    .waiters = takes_lock(hold) ? NULL : &reply->waiters};
 
     bool is_queued = hold->waits_in != NULL;
 
@@ -117,8 +117,8 @@ static void released(struct fl_tier *tier, struct fl_fast_hold *hold,
 {
     if (hold->last_command != FL_FAST_RELEASE) {
         /* The release started while another command was in progress. */
-        if (hold->is_look || (hold->last_command == FL_FAST_ACQUIRE &&
-                              reply->type != FL_FAST_REPLY_OURS && hold->ticket == 0))
+        if (!takes_lock(hold) || (hold->last_command == FL_FAST_ACQUIRE &&
+                                  reply->type != FL_FAST_REPLY_OURS && hold->ticket == 0))
             fl_tier__finish(tier, hold);
         else
             fl_tier__schedule_command(tier, hold, now_ms);
@@ -189,7 +189,7 @@ static void answered(struct fl_tier *tier, struct fl_fast_hold *hold,
 {
     switch (reply->type) {
     case FL_FAST_REPLY_OURS:
-        if (hold->is_errand)
+        if (is_errand(hold))
             fl_tier__end_errand(tier, hold, reply->token);
         else
             granted(tier, hold, reply->token, now_ms);
@@ -249,7 +249,7 @@ static void succeeded(struct fl_tier *tier, struct fl_fast_hold *hold,
         left_queue(tier, hold, now_ms);
     else if (hold->state == FL_FAST_RELEASING)
         released(tier, hold, reply, now_ms);
-    else if (fl_tier__is_strict(tier, hold) && !hold->is_look) {
+    else if (fl_tier__is_strict(tier, hold) && takes_lock(hold)) {
         hold->is_unsure = true; /* the prefix was added while the command was in progress */
         fl_tier__revoke(tier, hold, now_ms);
     } else if (hold->state == FL_FAST_HELD)

@@ -81,7 +81,7 @@ void fl_tier_reroute(struct fl_tier *tier, uint64_t now_ms)
     /* Listings start at the first bucket, and have waited for the slots. */
     FL_LIST_EACH(link, &tier->states[tier->shards->owners[0]].idle)
     {
-        if (hold_of(link)->is_scan)
+        if (hold_of(link)->kind == FL_FAST_KIND_SCAN)
             fl_tier__schedule_command(tier, hold_of(link), now_ms);
     }
     fl_tier_tick(tier, now_ms);
@@ -171,7 +171,7 @@ static void adopt_holds(struct fl_tier *tier, struct fl_tier_shard *old, uint64_
     {
         struct fl_fast_hold *hold = hold_of(link);
 
-        if (hold->is_scan) /* starts again */
+        if (hold->kind == FL_FAST_KIND_SCAN) /* starts again */
             hold->scan.cursor = hold->scan.bucket = hold->bucket = 0;
         else
             hold->bucket = fl_fast_bucket_of(tier->shards, fl_str_from(hold->name));

@@ -176,11 +176,11 @@ static int start_errand(struct fl_fast *fast, struct fl_fast_hold *hold,
     if (type == FL_FAST_FX_DELETE)
         return fl_fast_release_by_token(fast, hold);
     if (operations[type] == NULL)
-        return fl_fast_errand(fast, hold,
-                              type == FL_FAST_FX_RENEW ? FL_FAST_RENEW : FL_FAST_ACQUIRE);
+        return fl_fast_errand(
+            fast, hold, type == FL_FAST_FX_RENEW ? FL_FAST_ERRAND_RENEW : FL_FAST_ERRAND_ACQUIRE);
     hold->name = hold->owner;
     hold->list = (struct fl_fast_list_order){operations[type], hold->token, hold->client};
-    return fl_fast_errand(fast, hold, FL_FAST_LIST);
+    return fl_fast_errand(fast, hold, FL_FAST_ERRAND_LIST);
 }
 
 void fl_fast_link__ask_redis(struct fl_fast_link *link, struct fl_fast_effect *order)
