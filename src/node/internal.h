@@ -29,7 +29,7 @@ struct link {
     struct fl_list streams;  /* live.in_stream_link */
     struct fl_list watches;  /* watch.in_link */
 
-    /* For fast.c. */
+    /* For fast.c and redis_setting.c. */
     struct fl_list in_node;
     enum { GATEWAY_UNKNOWN, GATEWAY_OLD, GATEWAY_DECLARED } gateway;
     struct fl_buf redis, name; /* as declared */
@@ -248,6 +248,14 @@ void fl_node__fast_deinit(struct fl_node *node);
 /* On every node. */
 void fl_node__fast_flush(struct fl_node *node);
 void fl_node__fast_session_ended(struct fl_node *node, const struct fl_effect *effect);
+void fl_node__add_mark(const struct link *link, const struct fl_session_info *info,
+                       struct fl_session_reply *reply);
+
+/* --- Which Redis counts (redis_setting.c) --- */
+
+bool fl_node__has_counting_redis(const struct fl_node *node, const struct link *link);
+/* On a ready leader, each turn. */
+void fl_node__review_redis(struct fl_node *node);
 /* After each entry, and before its heartbeats are answered. */
 void fl_node__fast_applied(struct fl_node *node);
 void fl_node__fast_link_down(struct fl_node *node, struct link *link);
@@ -257,8 +265,6 @@ void fl_node__note_old_gateway(struct fl_node *node, struct link *link);
 bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
                                const struct fl_request *request);
 void fl_node__push_redis(struct fl_node *node, struct link *link);
-void fl_node__add_mark(const struct link *link, const struct fl_session_info *info,
-                       struct fl_session_reply *reply);
 void fl_node__fast_status(const struct fl_node *node, struct fl_arena *arena,
                           Fencelock__V1__StatusResponse__Node *status);
 

@@ -15,6 +15,7 @@ node_sources = files(
     'placement.c',
     'quotas.c',
     'reads.c',
+    'redis_setting.c',
     'replies.c',
     'requests.c',
     'rounds.c',

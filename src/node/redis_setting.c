@@ -1,0 +1,201 @@
+/* The leader decides which Redis counts (N12), from what the gateways declare. */
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "node/internal.h"
+#include "protocol/feature.h"
+
+/* Time for gateways to return after a restart. Direct clients are not covered: they use the old
+ * servers for as long as these run. */
+#define CHANGE_WAIT_MS_MIN 10000
+#define REVIEW_EVERY_MS    1000
+
+static struct link *link_at(struct fl_list *in_node)
+{
+    return FL_CONTAINER_OF(in_node, struct link, in_node);
+}
+
+bool fl_node__has_counting_redis(const struct fl_node *node, const struct link *link)
+{
+    return link->gateway == GATEWAY_DECLARED &&
+           fl_str_equal(fl_buf_str(&link->redis), fl_machine_redis(node->machine));
+}
+
+static bool has_old_gateway(const struct fl_node *node)
+{
+    FL_LIST_EACH(at, &node->fast.links)
+    {
+        if (link_at(at)->gateway == GATEWAY_OLD)
+            return true;
+    }
+    return false;
+}
+
+bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
+                               const struct fl_request *request)
+{
+    struct fl_str redis = fl_machine_redis(node->machine);
+    char why[FL_REDIS_SETTING_MAX + 64];
+
+    if (redis.len == 0)
+        return false;
+    snprintf(why, sizeof why, "this gateway has no Redis, but the cluster uses %.*s",
+             FL_STR_ARGS(redis));
+    fl_node__send_reply(node, link,
+                        &(struct fl_reply){.tag = request->tag,
+                                           .request_type = request->type,
+                                           .status = FL_REPLY_FAST_FAILED,
+                                           .refusal.text = fl_str_from(why)});
+    return true;
+}
+
+void fl_node__push_redis(struct fl_node *node, struct link *link)
+{
+    struct fl_push push = {.type = FL_PUSH_REDIS,
+                           .redis = {.term = node->term,
+                                     .setting = fl_machine_redis(node->machine),
+                                     .is_mixed = node->fast.is_mixed}};
+
+    if (node->is_ready && link->level >= 3)
+        fl_node__send_push(node, link, &push);
+}
+
+static void push_redis_to_all(struct fl_node *node)
+{
+    FL_LIST_EACH(at, &node->fast.links)
+    {
+        fl_node__push_redis(node, link_at(at));
+    }
+}
+
+static void note_mixed(struct fl_node *node)
+{
+    if (node->fast.is_mixed == has_old_gateway(node))
+        return;
+    node->fast.is_mixed = !node->fast.is_mixed;
+    push_redis_to_all(node);
+}
+
+void fl_node__note_old_gateway(struct fl_node *node, struct link *link)
+{
+    if (link->level >= 3 || link->gateway == GATEWAY_OLD)
+        return;
+    link->gateway = GATEWAY_OLD;
+    note_mixed(node);
+}
+
+static void note_use(struct fl_node *node, const struct link *link)
+{
+    if (link->gateway != GATEWAY_DECLARED || fl_node__has_counting_redis(node, link))
+        node->fast.used_ms = node->now_ms;
+    node->fast.review_at_ms = 0;
+}
+
+FL_SERVE(declare_redis)
+{
+    if (link->gateway == GATEWAY_DECLARED)
+        note_use(node, link);
+    node->fast.review_at_ms = 0;
+    link->gateway = GATEWAY_DECLARED;
+    fl_buf_clear(&link->redis);
+    fl_buf_put(&link->redis, request->redis.setting.data, request->redis.setting.len);
+    fl_buf_clear(&link->name);
+    fl_buf_put(&link->name, request->redis.gateway.data, request->redis.gateway.len);
+}
+
+void fl_node__fast_link_down(struct fl_node *node, struct link *link)
+{
+    note_use(node, link);
+    fl_list_remove(&link->in_node);
+    note_mixed(node);
+}
+
+void fl_node__fast_applied(struct fl_node *node)
+{
+    uint64_t changes = fl_machine_redis_changes(node->machine);
+
+    if (!node->is_ready ||
+        (node->fast.told_term == node->term && node->fast.told_changes == changes))
+        return;
+    node->fast.told_term = node->term;
+    node->fast.told_changes = changes;
+    node->fast.used_ms = node->now_ms; /* an earlier leader may have seen its gateway just now */
+    node->fast.review_at_ms = 0;
+    push_redis_to_all(node);
+}
+
+static void note_marked_ttl(void *ctx, const struct fl_session_info *info)
+{
+    uint32_t *longest_ms = ctx;
+
+    if (info->mark != 0 && info->ttl_ms > *longest_ms)
+        *longest_ms = info->ttl_ms;
+}
+
+/* No gateway has renewed the locks of the old Redis since `used_ms`. */
+static bool have_old_locks_ended(const struct fl_node *node)
+{
+    uint32_t wait_ms = CHANGE_WAIT_MS_MIN, place = 0;
+
+    if (node->now_ms < node->fast.used_ms + wait_ms)
+        return false;
+    (void)fl_machine_page_sessions(node->machine, UINT32_MAX, &place, note_marked_ttl, &wait_ms);
+    return node->now_ms >= node->fast.used_ms + wait_ms;
+}
+
+static void choose_redis(struct fl_node *node)
+{
+    bool has_redis = fl_machine_redis(node->machine).len != 0;
+    struct fl_command command = {.type = FL_CMD_SET_REDIS,
+                                 .serial = fl_machine_redis_changes(node->machine)};
+    const char *why;
+
+    FL_LIST_EACH(at, &node->fast.links)
+    {
+        const struct link *link = link_at(at);
+
+        /* A gateway that has not declared its Redis may have the one that counts. */
+        if (has_redis &&
+            (link->gateway != GATEWAY_DECLARED || fl_node__has_counting_redis(node, link)))
+            return;
+        if (command.redis.len == 0)
+            command.redis = fl_buf_str(&link->redis);
+    }
+    if (has_redis ? fl_list_is_empty(&node->fast.links) || !have_old_locks_ended(node)
+                  : command.redis.len == 0)
+        return;
+    if (fl_command_fault(&command, &why) == NULL)
+        fl_node__batch_add(node, &command, NULL);
+}
+
+void fl_node__review_redis(struct fl_node *node)
+{
+    if (node->now_ms < node->fast.review_at_ms ||
+        !fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
+        return;
+    node->fast.review_at_ms = node->now_ms + REVIEW_EVERY_MS;
+    choose_redis(node);
+}
+
+void fl_node__fast_status(const struct fl_node *node, struct fl_arena *arena,
+                          Fencelock__V1__StatusResponse__Node *status)
+{
+    struct fl_str redis = fl_machine_redis(node->machine);
+    char text[2 * FL_REDIS_SETTING_MAX + 16], shown[sizeof text];
+
+    status->redis = fl_arena_text(arena, redis);
+    FL_LIST_EACH(at, &node->fast.links)
+    {
+        const struct link *link = link_at(at);
+        struct fl_str other = link->redis.len != 0 ? fl_buf_str(&link->redis) : FL_STR("no Redis");
+
+        if (!node->is_leader || redis.len == 0 || link->gateway != GATEWAY_DECLARED ||
+            fl_node__has_counting_redis(node, link))
+            continue;
+        snprintf(text, sizeof text, "%.*s has %.*s", FL_STR_ARGS(fl_buf_str(&link->name)),
+                 FL_STR_ARGS(other));
+        status->other_redis = fl_arena_grow(arena, status->other_redis, status->n_other_redis);
+        status->other_redis[status->n_other_redis++] = fl_arena_text(
+            arena, fl_str_from(fl_str_escape(fl_str_from(text), shown, sizeof shown)));
+    }
+}
