@@ -4,6 +4,7 @@ core_sources = files(
     'check.c',
     'claim.c',
     'command.c',
+    'digest.c',
     'effect.c',
     'extra.c',
     'grant.c',

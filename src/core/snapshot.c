@@ -12,6 +12,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "core/records.h"
+#include "core/saver.h"
 
 #define MAGIC 0x504e534cu /* "LSNP" */
 /* The size of a piece; no record is longer. */
@@ -51,17 +52,7 @@ enum name_flag { NAME_IS_CLOSED = 1, NAME_HAS_LIMIT = 2 };
 
 /* --- Saving --- */
 
-struct saver {
-    const struct fl_machine *m;
-    uint32_t *order; /* position of each session in the snapshot, by place; NULL: for the digest */
-    uint32_t n_saved;
-    fl_machine_writer write;
-    void *ctx;
-    struct fl_buf buf;
-    int error;
-};
-
-static void flush(struct saver *s, size_t keep)
+void fl_saver_flush(struct saver *s, size_t keep)
 {
     if (s->error == FL_OK && s->buf.len > keep) {
         s->error = s->write(s->ctx, s->buf.data, s->buf.len);
@@ -95,7 +86,7 @@ static void save_further_calls(struct saver *s, const struct session *session)
     }
 }
 
-static void save_session(struct saver *s, const struct session *session)
+void fl_save_session(struct saver *s, const struct session *session)
 {
     fl_buf_put_u8(&s->buf, RECORD_SESSION);
     fl_buf_put_u64(&s->buf, session->id.high);
@@ -123,7 +114,7 @@ static void save_session(struct saver *s, const struct session *session)
         fl_due_save(&s->buf, session->due);
     if (session->detached != NULL)
         fl_due_save(&s->buf, session->detached);
-    flush(s, PIECE_BYTES);
+    fl_saver_flush(s, PIECE_BYTES);
 }
 
 /* Live sessions first, then dead ones. Claims refer to sessions by their position in this order. */
@@ -134,11 +125,11 @@ static void save_sessions(struct saver *s, const struct fl_list *list)
         const struct session *session = FL_CONTAINER_OF(link, struct session, in_list);
 
         s->order[session->place] = s->n_saved++;
-        save_session(s, session);
+        fl_save_session(s, session);
     }
 }
 
-static void save_claim(struct saver *s, fl_handle handle)
+void fl_save_claim(struct saver *s, fl_handle handle)
 {
     const struct claim *claim = fl_claim_at(s->m, handle);
 
@@ -159,16 +150,16 @@ static void save_claim(struct saver *s, fl_handle handle)
     }
     if (claim->has_extra)
         fl_extra_save(s->m, &s->buf, handle);
-    flush(s, PIECE_BYTES);
+    fl_saver_flush(s, PIECE_BYTES);
 }
 
 static void save_ring(struct saver *s, fl_handle head)
 {
     for (fl_handle at = head; at != 0; at = fl_ring_next(s->m, IN_LOCK, head, at))
-        save_claim(s, at);
+        fl_save_claim(s, at);
 }
 
-static void save_name(struct saver *s, const struct lock *lock)
+void fl_save_name(struct saver *s, const struct lock *lock)
 {
     const struct lock_queue *queue = fl_lock_queue(s->m, lock);
     bool is_closed = queue != NULL && queue->closing != NULL;
@@ -186,7 +177,7 @@ static void save_name(struct saver *s, const struct lock *lock)
         fl_buf_put_varint(&s->buf, queue->limit);
 }
 
-static void save_header(struct saver *s)
+void fl_save_header(struct saver *s)
 {
     const struct fl_machine *m = s->m;
 
@@ -223,7 +214,7 @@ static void save_rules(struct saver *s)
     for (size_t i = 0; i < n; i++) {
         fl_buf_put_u8(&s->buf, RECORD_RULE);
         fl_access_rule_put(&s->buf, fl_rules_at(s->m->rules, i));
-        flush(s, PIECE_BYTES);
+        fl_saver_flush(s, PIECE_BYTES);
     }
     if (n == 0)
         return;
@@ -244,7 +235,7 @@ static void save_placement(struct saver *s)
         fl_buf_put_str(&s->buf,
                        (struct fl_str){text.data + at,
                                        left < PLACEMENT_PART_BYTES ? left : PLACEMENT_PART_BYTES});
-        flush(s, PIECE_BYTES);
+        fl_saver_flush(s, PIECE_BYTES);
     }
     if (s->m->placed.hash == 0)
         return;
@@ -277,7 +268,7 @@ static void save_longest_session(struct saver *s)
     fl_buf_put_varint(&s->buf, s->m->longest_session_ms);
 }
 
-static void save_leases(struct saver *s)
+void fl_save_leases(struct saver *s)
 {
     if (s->m->lease_max_ms == FL_TERMS_LEASE_MS_MAX && !s->m->has_granted_lease)
         return;
@@ -305,7 +296,7 @@ static void save_queue(struct saver *s, const struct lock_queue *queue)
 
         fl_buf_put_u8(&s->buf, is_next ? RECORD_NEXT_BLOCK : RECORD_BLOCK);
         fl_block_save(s->m, &s->buf, fl_block_of(at), s->order);
-        flush(s, PIECE_BYTES);
+        fl_saver_flush(s, PIECE_BYTES);
     }
 }
 
@@ -320,7 +311,7 @@ static void save_names(struct saver *s)
             const struct lock *lock = fl_lock_at(s->m, locks[i]);
             const struct lock_queue *queue = fl_lock_queue(s->m, lock);
 
-            save_name(s, lock);
+            fl_save_name(s, lock);
             save_ring(s, lock->holders);
             if (queue != NULL)
                 save_queue(s, queue);
@@ -333,111 +324,22 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     struct saver s = {.m = m, .write = write, .ctx = ctx};
 
     s.order = fl_xcalloc(m->n_places, sizeof *s.order);
-    save_header(&s);
+    fl_save_header(&s);
     save_rules(&s);
     save_placement(&s);
     save_predecessors(&s);
     save_longest_ttl(&s);
     save_longest_session(&s);
-    save_leases(&s);
+    fl_save_leases(&s);
     save_fast(&s);
     save_sessions(&s, &m->live);
     save_sessions(&s, &m->dead);
     save_names(&s);
     fl_buf_put_u8(&s.buf, RECORD_END);
-    flush(&s, 0);
+    fl_saver_flush(&s, 0);
     free(s.order);
     fl_buf_deinit(&s.buf);
     return s.error;
-}
-
-/* --- The digest --- */
-
-/* How much of the state the digest covers per millisecond of log time. The cost is a small constant
- * part of a processor, under any load. The second limit is for one entry, because clients wait for
- * entries. */
-#define READ_PER_MS 256u
-#define READ_MAX    1024u
-
-static int digest(void *ctx, const void *data, size_t len)
-{
-    uint64_t *sum = ctx;
-
-    *sum = fl_hash_siphash((struct fl_hash_key){*sum, 0}, data, len);
-    return FL_OK;
-}
-
-static void read_block(struct saver *s, const struct block *block)
-{
-    save_name(s, fl_lock_at(s->m, block->lock));
-    fl_block_save(s->m, &s->buf, block, NULL);
-}
-
-static void read_reservations(struct saver *s, fl_handle claim)
-{
-    if (!fl_claim_at(s->m, claim)->is_wait || !fl_claim_is_of_set(s->m, claim))
-        return;
-    FL_LIST_EACH(at, &fl_extra__find(s->m, claim)->reserved)
-    {
-        read_block(s, FL_CONTAINER_OF(at, struct block, in_owner));
-    }
-}
-
-/* They outlast their sessions, so they have a cycle of their own. */
-static void read_owned_blocks(struct fl_machine *m, struct saver *s, size_t max)
-{
-    if (m->next_block == &m->owned_blocks)
-        m->next_block = m->owned_blocks.next;
-    for (; m->next_block != &m->owned_blocks && s->buf.len < max;
-         m->next_block = m->next_block->next)
-        read_block(s, FL_CONTAINER_OF(m->next_block, struct block, in_machine));
-}
-
-/* Reads a session, and then all its claims. */
-static void read_next(struct fl_machine *m, struct saver *s)
-{
-    struct session *session;
-
-    if (m->next_read != 0) {
-        save_name(s, fl_lock_at(m, fl_claim_at(m, m->next_read)->lock));
-        save_claim(s, m->next_read);
-        read_reservations(s, m->next_read);
-        m->next_read = fl_claim_next(m, m->next_read);
-        return;
-    }
-    session = FL_CONTAINER_OF(fl_list_first(&m->live), struct session, in_list);
-    fl_list_remove(&session->in_list);
-    fl_list_append(&m->live, &session->in_list);
-    save_session(s, session);
-    m->next_read = session->holds != 0 ? session->holds : session->waits;
-}
-
-void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
-{
-    struct saver s = {.m = m, .write = digest, .ctx = &m->digest};
-    size_t n_rules = fl_rules_count(m->rules);
-    size_t max = passed_ms < READ_MAX / READ_PER_MS ? passed_ms * READ_PER_MS : READ_MAX;
-
-    fl_buf_reserve(&s.buf, 2 * READ_MAX);
-    save_header(&s);
-    fl_buf_put_u64(&s.buf, fl_machine_next_due(m));
-    fl_buf_put_u64(&s.buf, fl_rules_serial(m->rules));
-    if (m->placed.hash != 0)
-        fl_buf_put_u64(&s.buf, m->placed.hash);
-    save_leases(&s);
-    if (m->fast.last_mark != 0 || m->fast.changes != 0)
-        fl_buf_put_u64(&s.buf, m->fast.last_mark + m->fast.changes);
-    if (m->blocks.used != 0)
-        fl_buf_put_u32(&s.buf, m->blocks.used);
-    if (n_rules != 0)
-        fl_access_rule_put(&s.buf, fl_rules_at(m->rules, m->index % n_rules));
-    /* At most one full cycle. Skips dead sessions: their claims end soon. */
-    for (uint64_t n = m->n_sessions != 0 ? m->n_sessions + m->n_holds + m->n_waits : 0;
-         n != 0 && s.buf.len < max; n--)
-        read_next(m, &s);
-    read_owned_blocks(m, &s, s.buf.len + max);
-    flush(&s, 0);
-    fl_buf_deinit(&s.buf);
 }
 
 /* --- Loading --- */

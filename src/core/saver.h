@@ -1,0 +1,25 @@
+/* Writes records of the state: for a snapshot (snapshot.c), or for the digest (digest.c). */
+#ifndef FL_CORE_SAVER_H
+#define FL_CORE_SAVER_H
+
+#include "base/buf.h"
+#include "core/internal.h"
+
+struct saver {
+    const struct fl_machine *m;
+    uint32_t *order; /* position of each session in the snapshot, by place; NULL: for the digest */
+    uint32_t n_saved;
+    fl_machine_writer write;
+    void *ctx;
+    struct fl_buf buf;
+    int error;
+};
+
+void fl_saver_flush(struct saver *s, size_t keep);
+void fl_save_session(struct saver *s, const struct session *session);
+void fl_save_claim(struct saver *s, fl_handle handle);
+void fl_save_name(struct saver *s, const struct lock *lock);
+void fl_save_header(struct saver *s);
+void fl_save_leases(struct saver *s);
+
+#endif
