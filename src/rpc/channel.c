@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "base/str.h"
 #include "net/address.h"
+#include "rpc/channel_internal.h"
 #include "rpc/frame.h"
 #include "rpc/h2.h"
 #include "rpc/limits.h"
@@ -19,87 +20,13 @@
 #define CONNECT_TIMEOUT_MS 2000
 #define BACKOFF_MIN_MS     50
 #define BACKOFF_MAX_MS     2000
-/* While calls are open: probe the server after this idle time, and close if it does not respond. */
-#define KEEPALIVE_MS         10000
-#define KEEPALIVE_TIMEOUT_MS 5000
-/* If there are other endpoints: probe this soon after a new call, and wait only as long as for a
- * connection. The call then has time left for the next endpoint. */
-#define EARLY_PROBE_MS    1000
-#define PROBE_PATH        "/grpc.health.v1.Health/Check"
-#define SILENT            "the server does not answer"
-#define REQUEST_HEADERS   7 /* that each request has */
-#define MESSAGE_BYTES_MAX (4u * 1024 * 1024)
+#define MESSAGE_BYTES_MAX  (4u * 1024 * 1024)
 /* Limits retries to a server that refuses all calls. */
 #define REPLAYS_MAX 8
 /* Large enough that one call does not block the others. */
 #define CONN_WINDOW   (4 * 1024 * 1024)
 #define STREAM_WINDOW (256 * 1024)
 #define OWN_HOST      "127.0.0.1" /* for "*:PORT", which is where a server listens */
-
-struct endpoints {
-    char *text;       /* owned; `all` point into it */
-    const char **all; /* owned */
-    unsigned n;
-};
-
-struct fl_rpc_channel {
-    struct fl_loop *loop;
-    struct fl_rpc_channel_config config;
-    struct endpoints endpoints;
-    unsigned next_endpoint;
-    unsigned rounds; /* through all endpoints; selects the first address of a host name */
-    nghttp2_session_callbacks *callbacks;
-    struct fl_random random;
-    struct link *current;   /* connecting or ready; NULL: none */
-    struct fl_list links;   /* all, including draining ones */
-    struct fl_list waiting; /* calls without a connection */
-    struct fl_timer redial;
-    unsigned failed_rounds;
-    bool is_freed;
-    bool is_pinned; /* in use by a callback: freed afterwards */
-    char why[384];  /* of the last failure */
-    struct fl_tls_terms tls;
-};
-
-/* One connection to one endpoint. */
-struct link {
-    struct fl_list link;
-    struct fl_rpc_channel *channel;
-    struct fl_conn *conn;
-    nghttp2_session *session; /* NULL until connected */
-    struct fl_list calls;
-    bool is_ready; /* received the server's SETTINGS */
-    enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
-    bool is_probe_early;
-    unsigned idle_ms;                  /* before a probe */
-    struct link *probes_for;           /* it exists only to send the probe of that link; NULL: no */
-    struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
-    uint64_t probe_at_ms;
-    struct fl_timer alive;
-    char endpoint[];
-};
-
-struct fl_rpc_client_call {
-    struct fl_list link; /* in channel.waiting or link.calls */
-    struct fl_rpc_channel *channel;
-    struct link *on; /* NULL: waiting */
-    int32_t stream_id;
-    const struct fl_rpc_call_handler *handler;
-    void *ctx;
-    char *path; /* owned */
-    bool wait_for_ready, is_half_closed, has_headers, was_sent, is_paused;
-    bool is_at_stranger;   /* another cluster than the expected one answers */
-    size_t unconsumed;     /* received while paused: not yet returned to the window */
-    unsigned replays_left; /* retries of a call that no server has processed */
-    unsigned dials_left;   /* failed connections until it fails, unless wait_for_ready */
-    uint64_t deadline_ms;
-    struct fl_timer timer;
-    /* `sent` is kept until the first response, so that a call that the server refused unprocessed
-     * can be sent again. */
-    struct fl_rpc_queue out, sent;
-    struct fl_deframer deframer;
-    struct fl_rpc_response response;
-};
 
 static void link_ready(struct link *link);
 
@@ -222,7 +149,7 @@ static ssize_t read_output(nghttp2_session *session, int32_t stream_id, uint8_t 
     return n != 0 ? (ssize_t)n : NGHTTP2_ERR_DEFERRED;
 }
 
-static void set_request_headers(const struct link *link, const char *path, nghttp2_nv *headers)
+void fl_rpc_link__set_headers(const struct link *link, const char *path, nghttp2_nv *headers)
 {
     const struct fl_rpc_channel_config *config = &link->channel->config;
     const char *scheme = config->tls != NULL ? "https" : "http";
@@ -235,8 +162,6 @@ static void set_request_headers(const struct link *link, const char *path, nghtt
     headers[5] = fl_h2_header("content-type", "application/grpc", 16);
     headers[6] = fl_h2_header("user-agent", config->user_agent, strlen(config->user_agent));
 }
-
-static void expect_answer(struct link *link, const struct fl_rpc_call_handler *handler);
 
 static int call_start(struct fl_rpc_client_call *call, struct link *link)
 {
@@ -251,7 +176,7 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     nghttp2_nv headers[REQUEST_HEADERS + 3];
     size_t n = REQUEST_HEADERS;
 
-    set_request_headers(link, call->path, headers);
+    fl_rpc_link__set_headers(link, call->path, headers);
     if (call->deadline_ms != UINT64_MAX) {
         fl_timeout_format(call->deadline_ms > now_ms ? call->deadline_ms - now_ms : 1, timeout);
         headers[n++] = fl_h2_header("grpc-timeout", timeout, strlen(timeout));
@@ -271,7 +196,7 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     call->on = link;
     fl_list_move(&link->calls, &call->link);
     fl_conn_mark(link->conn);
-    expect_answer(link, call->handler);
+    fl_rpc_probe__expect_answer(link, call->handler);
     return FL_OK;
 }
 
@@ -357,9 +282,7 @@ static void redial(struct fl_rpc_channel *ch)
     (void)fl_timer_set(ch->loop, &ch->redial, fl_loop_now_ms(ch->loop) + wait_ms);
 }
 
-static struct link *link_new(struct fl_rpc_channel *ch, const char *endpoint);
-
-static void dial(struct fl_rpc_channel *ch)
+void fl_rpc_channel__dial(struct fl_rpc_channel *ch)
 {
     const char *endpoint = ch->endpoints.all[ch->next_endpoint % ch->endpoints.n];
 
@@ -368,7 +291,7 @@ static void dial(struct fl_rpc_channel *ch)
     ch->next_endpoint = (ch->next_endpoint + 1) % ch->endpoints.n;
     if (ch->next_endpoint == 0)
         ch->rounds++;
-    ch->current = link_new(ch, endpoint);
+    ch->current = fl_rpc_link__new(ch, endpoint);
     if (ch->current == NULL) {
         snprintf(ch->why, sizeof ch->why, "%s", fl_error_text(FL_E_NOMEM));
         redial(ch);
@@ -387,7 +310,7 @@ static void link_draining(struct link *link)
     ch->current = NULL;
     report_state(ch, FL_E_CLOSED, link->endpoint, "the server is shutting down");
     if (!fl_list_is_empty(&ch->waiting) || !fl_list_is_empty(&link->calls))
-        dial(ch);
+        fl_rpc_channel__dial(ch);
 }
 
 static void start_waiting(struct fl_rpc_channel *ch)
@@ -414,37 +337,23 @@ static void on_redial(struct fl_timer *timer, uint64_t now_ms)
     if (ch->current != NULL && ch->current->is_ready)
         start_waiting(ch);
     else if (!fl_list_is_empty(&ch->waiting))
-        dial(ch);
+        fl_rpc_channel__dial(ch);
 }
 
-static void link_close(struct link *link, const char *why)
+void fl_rpc_link__close(struct link *link, const char *why)
 {
     fl_conn_abort(link->conn, FL_E_CLOSED, why);
 }
-
-/* Another connection has answered, so the silence is not that of our own process. */
-static void close_silent_links(struct fl_rpc_channel *ch)
-{
-    FL_LIST_EACH(at, &ch->links)
-    {
-        struct link *link = FL_CONTAINER_OF(at, struct link, link);
-
-        if (link->probe == PROBE_OVERDUE)
-            link_close(link, SILENT);
-    }
-}
-
-static void send_probe(struct link *link);
 
 static void link_ready(struct link *link)
 {
     struct fl_rpc_channel *ch = link->channel;
 
     if (link->probes_for != NULL)
-        send_probe(link);
+        fl_rpc_probe__send(link);
     if (link != ch->current)
         return;
-    close_silent_links(ch);
+    fl_rpc_probe__close_silent_links(ch);
     ch->failed_rounds = 0;
     report_state(ch, FL_OK, link->endpoint, NULL);
     start_waiting(ch);
@@ -459,7 +368,7 @@ static void assign_call(struct fl_rpc_client_call *call)
     if (ch->current != NULL && ch->current->is_ready)
         start_waiting(ch);
     else if (ch->current == NULL && !fl_heap_contains(&ch->redial.node))
-        dial(ch);
+        fl_rpc_channel__dial(ch);
 }
 
 /* The server has not processed the call: retries it, or fails it. */
@@ -532,35 +441,6 @@ static void link_gone(struct link *link, int error, const char *why)
 }
 
 /* --- Receiving --- */
-
-static void send_ping(struct link *link)
-{
-    (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
-    fl_conn_mark(link->conn);
-}
-
-/* The server is not frozen. A ping shows whether the connection to it works, too. */
-static void end_probe_for_other(struct link *link)
-{
-    if (link->probes_for != NULL)
-        send_ping(link->probes_for);
-    link->probes_for = NULL;
-}
-
-/* The server itself has sent something, not only a proxy. */
-static void note_alive(struct link *link)
-{
-    struct fl_rpc_client_call *prober = link->prober;
-
-    link->prober = NULL;
-    if (prober != NULL)
-        prober->handler->on_alive(prober, prober->ctx);
-    if (link->is_ready)
-        end_probe_for_other(link);
-    link->probe = PROBE_NONE;
-    link->is_probe_early = false;
-    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + link->idle_ms;
-}
 
 static void call_header(struct fl_rpc_client_call *call, struct fl_str name, struct fl_str value)
 {
@@ -680,7 +560,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 
     (void)flags;
     if (fl_str_equal(key, FL_STR(":status")) && !fl_str_has_prefix(text, FL_STR("5")))
-        note_alive(user_data);
+        fl_rpc_probe__note_alive(user_data);
     if (call != NULL)
         call_header(call, key, text);
     return 0;
@@ -708,7 +588,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         break;
     case NGHTTP2_PING:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
-            note_alive(link);
+            fl_rpc_probe__note_alive(link);
         break;
     case NGHTTP2_GOAWAY:
         link_draining(link);
@@ -731,7 +611,7 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
     else
         (void)nghttp2_session_consume_stream(session, stream_id, len);
     if (call != NULL) {
-        note_alive(user_data);
+        fl_rpc_probe__note_alive(user_data);
         call_input(call, data, len);
     }
     return 0;
@@ -783,147 +663,18 @@ static nghttp2_session_callbacks *make_callbacks(void)
 
 /* --- Connections --- */
 
-static void watch_alive(struct link *link, uint64_t at_ms)
-{
-    if (fl_timer_set(link->channel->loop, &link->alive, at_ms) < 0)
-        link_close(link, fl_error_text(FL_E_NOMEM));
-}
-
-static unsigned shorter_idle_ms(unsigned idle_ms, const struct fl_rpc_call_handler *handler)
-{
-    return handler->probe_ms != 0 && handler->probe_ms < idle_ms ? handler->probe_ms : idle_ms;
-}
-
-static void expect_answer(struct link *link, const struct fl_rpc_call_handler *handler)
-{
-    link->idle_ms = shorter_idle_ms(link->idle_ms, handler);
-    if ((link->channel->endpoints.n == 1 && handler->probe_ms == 0) || link->probe != PROBE_NONE ||
-        link->is_probe_early)
-        return;
-    link->is_probe_early = true;
-    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
-    watch_alive(link, link->probe_at_ms);
-}
-
-static ssize_t read_empty_message(nghttp2_session *session, int32_t stream_id, uint8_t *buf,
-                                  size_t length, uint32_t *flags, nghttp2_data_source *source,
-                                  void *user_data)
-{
-    /* If the window is smaller, the server's error is an answer, too. */
-    size_t n = length < FL_RPC_PREFIX_BYTES ? length : FL_RPC_PREFIX_BYTES;
-
-    (void)session, (void)stream_id, (void)source, (void)user_data;
-    memset(buf, 0, n);
-    *flags |= NGHTTP2_DATA_FLAG_EOF;
-    return (ssize_t)n;
-}
-
-static bool has_free_stream(const struct link *link)
-{
-    uint32_t n = 0;
-
-    FL_LIST_EACH(call, &link->calls)
-    {
-        n++;
-    }
-    return nghttp2_session_check_request_allowed(link->session) != 0 &&
-           n < nghttp2_session_get_remote_settings(link->session,
-                                                   NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
-}
-
-/* A call, because a proxy answers a ping itself, also while its server is frozen. After a GOAWAY,
- * or at the limit of streams, the call needs a second connection. */
-static void send_probe(struct link *link)
-{
-    static const nghttp2_data_provider provider = {.read_callback = read_empty_message};
-    nghttp2_nv headers[REQUEST_HEADERS];
-    struct link *second = NULL;
-
-    set_request_headers(link, PROBE_PATH, headers);
-    if (has_free_stream(link) && nghttp2_submit_request(link->session, NULL, headers,
-                                                        REQUEST_HEADERS, &provider, NULL) > 0) {
-        fl_conn_mark(link->conn);
-        return;
-    }
-    if (link->probes_for == NULL)
-        second = link_new(link->channel, link->endpoint);
-    if (second != NULL)
-        second->probes_for = link;
-    else
-        send_ping(link);
-}
-
-/* Leaves `probe` and its timer alone: the caller decides how long to wait. */
-void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
-{
-    call->on->prober = call;
-    send_probe(call->on);
-}
-
-/* The answer may be in the socket, if our process was stopped. So the link stays open until another
- * one answers, or has had the time to. */
-static void replace_silent_link(struct link *link, uint64_t now_ms)
-{
-    struct fl_rpc_channel *ch = link->channel;
-
-    link->probe = PROBE_OVERDUE;
-    if (link == ch->current)
-        ch->current = NULL;
-    dial(ch);
-    watch_alive(link, now_ms + ch->config.connect_timeout_ms);
-    fl_conn_mark(link->conn);
-}
-
-static void begin_probe(struct link *link, uint64_t now_ms)
-{
-    bool is_urgent;
-
-    link->idle_ms = KEEPALIVE_MS;
-    FL_LIST_EACH(at, &link->calls)
-    {
-        link->idle_ms = shorter_idle_ms(
-            link->idle_ms, FL_CONTAINER_OF(at, struct fl_rpc_client_call, link)->handler);
-    }
-    is_urgent = link->is_probe_early || link->idle_ms < KEEPALIVE_MS;
-    link->probe = PROBE_OPEN;
-    send_probe(link);
-    watch_alive(link, now_ms + (is_urgent ? link->channel->config.connect_timeout_ms
-                                          : KEEPALIVE_TIMEOUT_MS));
-}
-
-static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
-{
-    struct link *link = FL_CONTAINER_OF(timer, struct link, alive);
-
-    if (!link->is_ready) {
-        link_close(link, "no HTTP/2 response: is this a gRPC port?");
-    } else if (link->probes_for != NULL) {
-        watch_alive(link, now_ms + KEEPALIVE_MS); /* the timer of the other link decides */
-    } else if (link->probe == PROBE_OVERDUE) {
-        link_close(link, SILENT);
-    } else if (link->probe == PROBE_OPEN) {
-        replace_silent_link(link, now_ms);
-    } else if (now_ms < link->probe_at_ms) {
-        watch_alive(link, link->probe_at_ms);
-    } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
-        watch_alive(link, now_ms + KEEPALIVE_MS);
-    } else {
-        begin_probe(link, now_ms);
-    }
-}
-
 static void on_open(struct fl_conn *conn, void *ctx)
 {
     struct link *link = ctx;
 
-    note_alive(link);
+    fl_rpc_probe__note_alive(link);
     if (fl_h2_session_new(false, STREAM_WINDOW, CONN_WINDOW, link->channel->callbacks, link,
                           &link->session) < 0) {
-        link_close(link, fl_error_text(FL_E_NOMEM));
+        fl_rpc_link__close(link, fl_error_text(FL_E_NOMEM));
         return;
     }
-    watch_alive(link,
-                fl_loop_now_ms(link->channel->loop) + link->channel->config.connect_timeout_ms);
+    fl_rpc_probe__watch(link, fl_loop_now_ms(link->channel->loop) +
+                                  link->channel->config.connect_timeout_ms);
     fl_conn_mark(conn);
 }
 
@@ -953,10 +704,10 @@ static void on_turn_end(struct fl_conn *conn, void *ctx)
         return;
     r = fl_h2_pull(link->session, conn);
     if (r < 0)
-        link_close(link, fl_error_text(r));
+        fl_rpc_link__close(link, fl_error_text(r));
     else if (nghttp2_session_want_read(link->session) == 0 &&
              nghttp2_session_want_write(link->session) == 0)
-        link_close(link, "the server closed the connection");
+        fl_rpc_link__close(link, "the server closed the connection");
     else if (link->channel->is_freed)
         fl_conn_close_gently(conn, "the client closed the channel");
     else if (link != link->channel->current && fl_list_is_empty(&link->calls) &&
@@ -979,16 +730,7 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     (void)conn;
     fl_timer_clear(link->channel->loop, &link->alive);
     fl_list_remove(&link->link);
-    end_probe_for_other(link); /* a server that shuts down, or is full, refuses connections */
-    FL_LIST_EACH(at, &link->channel->links)
-    {
-        struct link *second = FL_CONTAINER_OF(at, struct link, link);
-
-        if (second->probes_for == link) {
-            second->probes_for = NULL;
-            link_close(second, why);
-        }
-    }
+    fl_rpc_probe__link_closed(link, why);
     link_gone(link, error, why);
     fl_h2_session_free(link->session);
     free(link);
@@ -1002,7 +744,7 @@ static const struct fl_conn_handler link_handler = {
     .on_close = on_close,
 };
 
-static struct link *link_new(struct fl_rpc_channel *ch, const char *endpoint)
+struct link *fl_rpc_link__new(struct fl_rpc_channel *ch, const char *endpoint)
 {
     size_t size = strlen(endpoint) + sizeof OWN_HOST;
     struct link *link = calloc(1, sizeof *link + size);
@@ -1012,8 +754,7 @@ static struct link *link_new(struct fl_rpc_channel *ch, const char *endpoint)
         return NULL;
     link->channel = ch;
     snprintf(link->endpoint, size, "%s%s", is_own_host ? OWN_HOST : "", endpoint + is_own_host);
-    link->alive = FL_TIMER_INIT(on_alive_timer);
-    link->idle_ms = KEEPALIVE_MS;
+    fl_rpc_probe__init(link);
     fl_list_init(&link->calls);
     fl_list_init(&link->link);
     link->conn = fl_conn_connect(ch->loop, link->endpoint, ch->config.connect_timeout_ms,
@@ -1140,7 +881,7 @@ void fl_rpc_channel_free(struct fl_rpc_channel *ch)
         if (link->session != NULL && fl_conn_is_open(link->conn))
             fl_conn_mark(link->conn);
         else
-            link_close(link, "the client closed the channel");
+            fl_rpc_link__close(link, "the client closed the channel");
     }
     free_if_over(ch);
 }
@@ -1148,7 +889,7 @@ void fl_rpc_channel_free(struct fl_rpc_channel *ch)
 void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *ch, const char *why)
 {
     if (ch->current != NULL)
-        link_close(ch->current, why);
+        fl_rpc_link__close(ch->current, why);
 }
 
 void fl_rpc_channel_close_left(struct fl_rpc_channel *ch, const char *why)
@@ -1158,7 +899,7 @@ void fl_rpc_channel_close_left(struct fl_rpc_channel *ch, const char *why)
         struct link *link = FL_CONTAINER_OF(at, struct link, link);
 
         if (link != ch->current)
-            link_close(link, why);
+            fl_rpc_link__close(link, why);
     }
 }
 

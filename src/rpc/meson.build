@@ -1,6 +1,7 @@
 # The part that libfencelock contains.
 rpc_client_lib = static_library('fencelock-rpc-client', files(
     'channel.c',
+    'channel_probe.c',
     'frame.c',
     'h2.c',
     'response.c',

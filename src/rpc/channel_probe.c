@@ -1,0 +1,205 @@
+/* Finds out whether the server of a quiet connection still answers, and replaces it if not. */
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/error.h"
+#include "rpc/channel_internal.h"
+
+/* While calls are open: probe the server after this idle time, and close if it does not respond. */
+#define KEEPALIVE_MS         10000
+#define KEEPALIVE_TIMEOUT_MS 5000
+/* If there are other endpoints: probe this soon after a new call, and wait only as long as for a
+ * connection. The call then has time left for the next endpoint. */
+#define EARLY_PROBE_MS 1000
+#define PROBE_PATH     "/grpc.health.v1.Health/Check"
+#define SILENT         "the server does not answer"
+
+static void send_ping(struct link *link)
+{
+    (void)nghttp2_submit_ping(link->session, NGHTTP2_FLAG_NONE, NULL);
+    fl_conn_mark(link->conn);
+}
+
+/* The server is not frozen. A ping shows whether the connection to it works, too. */
+static void end_probe_for_other(struct link *link)
+{
+    if (link->probes_for != NULL)
+        send_ping(link->probes_for);
+    link->probes_for = NULL;
+}
+
+/* The server itself has sent something, not only a proxy. */
+void fl_rpc_probe__note_alive(struct link *link)
+{
+    struct fl_rpc_client_call *prober = link->prober;
+
+    link->prober = NULL;
+    if (prober != NULL)
+        prober->handler->on_alive(prober, prober->ctx);
+    if (link->is_ready)
+        end_probe_for_other(link);
+    link->probe = PROBE_NONE;
+    link->is_probe_early = false;
+    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + link->idle_ms;
+}
+
+/* Another connection has answered, so the silence is not that of our own process. */
+void fl_rpc_probe__close_silent_links(struct fl_rpc_channel *ch)
+{
+    FL_LIST_EACH(at, &ch->links)
+    {
+        struct link *link = FL_CONTAINER_OF(at, struct link, link);
+
+        if (link->probe == PROBE_OVERDUE)
+            fl_rpc_link__close(link, SILENT);
+    }
+}
+
+void fl_rpc_probe__watch(struct link *link, uint64_t at_ms)
+{
+    if (fl_timer_set(link->channel->loop, &link->alive, at_ms) < 0)
+        fl_rpc_link__close(link, fl_error_text(FL_E_NOMEM));
+}
+
+static unsigned shorter_idle_ms(unsigned idle_ms, const struct fl_rpc_call_handler *handler)
+{
+    return handler->probe_ms != 0 && handler->probe_ms < idle_ms ? handler->probe_ms : idle_ms;
+}
+
+void fl_rpc_probe__expect_answer(struct link *link, const struct fl_rpc_call_handler *handler)
+{
+    link->idle_ms = shorter_idle_ms(link->idle_ms, handler);
+    if ((link->channel->endpoints.n == 1 && handler->probe_ms == 0) || link->probe != PROBE_NONE ||
+        link->is_probe_early)
+        return;
+    link->is_probe_early = true;
+    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
+    fl_rpc_probe__watch(link, link->probe_at_ms);
+}
+
+static ssize_t read_empty_message(nghttp2_session *session, int32_t stream_id, uint8_t *buf,
+                                  size_t length, uint32_t *flags, nghttp2_data_source *source,
+                                  void *user_data)
+{
+    /* If the window is smaller, the server's error is an answer, too. */
+    size_t n = length < FL_RPC_PREFIX_BYTES ? length : FL_RPC_PREFIX_BYTES;
+
+    (void)session, (void)stream_id, (void)source, (void)user_data;
+    memset(buf, 0, n);
+    *flags |= NGHTTP2_DATA_FLAG_EOF;
+    return (ssize_t)n;
+}
+
+static bool has_free_stream(const struct link *link)
+{
+    uint32_t n = 0;
+
+    FL_LIST_EACH(call, &link->calls)
+    {
+        n++;
+    }
+    return nghttp2_session_check_request_allowed(link->session) != 0 &&
+           n < nghttp2_session_get_remote_settings(link->session,
+                                                   NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
+}
+
+/* A call, because a proxy answers a ping itself, also while its server is frozen. After a GOAWAY,
+ * or at the limit of streams, the call needs a second connection. */
+void fl_rpc_probe__send(struct link *link)
+{
+    static const nghttp2_data_provider provider = {.read_callback = read_empty_message};
+    nghttp2_nv headers[REQUEST_HEADERS];
+    struct link *second = NULL;
+
+    fl_rpc_link__set_headers(link, PROBE_PATH, headers);
+    if (has_free_stream(link) && nghttp2_submit_request(link->session, NULL, headers,
+                                                        REQUEST_HEADERS, &provider, NULL) > 0) {
+        fl_conn_mark(link->conn);
+        return;
+    }
+    if (link->probes_for == NULL)
+        second = fl_rpc_link__new(link->channel, link->endpoint);
+    if (second != NULL)
+        second->probes_for = link;
+    else
+        send_ping(link);
+}
+
+/* Leaves `probe` and its timer alone: the caller decides how long to wait. */
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
+{
+    call->on->prober = call;
+    fl_rpc_probe__send(call->on);
+}
+
+/* The answer may be in the socket, if our process was stopped. So the link stays open until another
+ * one answers, or has had the time to. */
+static void replace_silent_link(struct link *link, uint64_t now_ms)
+{
+    struct fl_rpc_channel *ch = link->channel;
+
+    link->probe = PROBE_OVERDUE;
+    if (link == ch->current)
+        ch->current = NULL;
+    fl_rpc_channel__dial(ch);
+    fl_rpc_probe__watch(link, now_ms + ch->config.connect_timeout_ms);
+    fl_conn_mark(link->conn);
+}
+
+static void begin_probe(struct link *link, uint64_t now_ms)
+{
+    bool is_urgent;
+
+    link->idle_ms = KEEPALIVE_MS;
+    FL_LIST_EACH(at, &link->calls)
+    {
+        link->idle_ms = shorter_idle_ms(
+            link->idle_ms, FL_CONTAINER_OF(at, struct fl_rpc_client_call, link)->handler);
+    }
+    is_urgent = link->is_probe_early || link->idle_ms < KEEPALIVE_MS;
+    link->probe = PROBE_OPEN;
+    fl_rpc_probe__send(link);
+    fl_rpc_probe__watch(link, now_ms + (is_urgent ? link->channel->config.connect_timeout_ms
+                                                  : KEEPALIVE_TIMEOUT_MS));
+}
+
+static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct link *link = FL_CONTAINER_OF(timer, struct link, alive);
+
+    if (!link->is_ready) {
+        fl_rpc_link__close(link, "no HTTP/2 response: is this a gRPC port?");
+    } else if (link->probes_for != NULL) {
+        fl_rpc_probe__watch(link, now_ms + KEEPALIVE_MS); /* the timer of the other link decides */
+    } else if (link->probe == PROBE_OVERDUE) {
+        fl_rpc_link__close(link, SILENT);
+    } else if (link->probe == PROBE_OPEN) {
+        replace_silent_link(link, now_ms);
+    } else if (now_ms < link->probe_at_ms) {
+        fl_rpc_probe__watch(link, link->probe_at_ms);
+    } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {
+        fl_rpc_probe__watch(link, now_ms + KEEPALIVE_MS);
+    } else {
+        begin_probe(link, now_ms);
+    }
+}
+
+void fl_rpc_probe__link_closed(struct link *link, const char *why)
+{
+    end_probe_for_other(link); /* a server that shuts down, or is full, refuses connections */
+    FL_LIST_EACH(at, &link->channel->links)
+    {
+        struct link *second = FL_CONTAINER_OF(at, struct link, link);
+
+        if (second->probes_for == link) {
+            second->probes_for = NULL;
+            fl_rpc_link__close(second, why);
+        }
+    }
+}
+
+void fl_rpc_probe__init(struct link *link)
+{
+    link->alive = FL_TIMER_INIT(on_alive_timer);
+    link->idle_ms = KEEPALIVE_MS;
+}
