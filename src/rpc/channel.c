@@ -800,16 +800,17 @@ static int parse_endpoints(struct endpoints *endpoints, char *why)
 
 int fl_rpc_channel_set_endpoints(struct fl_rpc_channel *ch, const char *endpoints, char *why)
 {
-    struct endpoints new = {.text = strdup(endpoints),
-                            .all = calloc(strlen(endpoints) / strlen("h:1") + 1, sizeof *new.all)};
-    int r = new.text != NULL &&new.all != NULL ? parse_endpoints(&new, why) : FL_E_NOMEM;
+    struct endpoints parsed = {
+        .text = strdup(endpoints),
+        .all = calloc(strlen(endpoints) / strlen("h:1") + 1, sizeof *parsed.all)};
+    int r = parsed.text != NULL && parsed.all != NULL ? parse_endpoints(&parsed, why) : FL_E_NOMEM;
 
     if (r < 0) {
-        endpoints_deinit(&new);
+        endpoints_deinit(&parsed);
         return r;
     }
     endpoints_deinit(&ch->endpoints);
-    ch->endpoints = new;
+    ch->endpoints = parsed;
     return FL_OK;
 }
 
