@@ -24,7 +24,7 @@ static void *run_loop(void *arg)
 {
     struct fl_client *client = arg;
 
-    fl_loop_run(client->service.loop);
+    fl_loan_run(client->loan);
     fl_client__loop_ended(client);
     return NULL;
 }
@@ -57,7 +57,9 @@ static int start(struct fl_client *client, const char *endpoints, struct fl_erro
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t)getpid() ^ (uint64_t)(uintptr_t)client;
     service->loop = fl_loop_new();
-    if (service->loop == NULL) {
+    client->loan = service->loop != NULL ? fl_loan_new(service->loop) : NULL;
+    if (client->loan == NULL) {
+        fl_loop_free(service->loop);
         fl_client__stop_callbacks(client);
         return fl_error_set_nomem(error);
     }

@@ -302,6 +302,78 @@ TEST(threads_that_share_a_client_exclude_each_other)
     fl_client_free(counter.client);
 }
 
+struct eager_call {
+    sem_t answered;
+    struct fl_lock *lock;
+    int code;
+};
+
+static void on_eager_grant(void *ctx, int code, struct fl_lock *lock,
+                           const struct fl_error_info *error)
+{
+    struct eager_call *call = ctx;
+
+    (void)error;
+    call->code = code;
+    call->lock = lock;
+    sem_post(&call->answered);
+}
+
+static int acquire_eagerly(struct fl_client *client, struct fl_lock **ret_lock)
+{
+    struct eager_call call;
+    int r;
+
+    sem_init(&call.answered, 0, 0);
+    r = fl_acquire_eagerly(client, "L", &patient, ret_lock, on_eager_grant, &call, NULL);
+    if (r != 0)
+        return r == FL_AT_ONCE ? 0 : r;
+    sem_wait(&call.answered);
+    *ret_lock = call.lock;
+    return call.code;
+}
+
+static atomic_uint n_eager_grants, n_sent_by_callers;
+
+static void *lock_eagerly_until_closed(void *client)
+{
+    struct fl_lock *lock;
+    int r;
+
+    while ((r = acquire_eagerly(client, &lock)) == 0) {
+        n_eager_grants++;
+        fl_lock_free(lock);
+    }
+    n_sent_by_callers += fake_n_sent_here;
+    return r == FL_E_CLOSED ? NULL : client;
+}
+
+TEST(eager_callers_send_their_own_requests_until_the_client_closes)
+{
+    for (unsigned round = 0; round < 12; round++) {
+        struct fl_client *client = connect_with(&(struct fl_client_options){.ttl_ms = 600000});
+        unsigned n_threads = 1 + round % 3;
+        pthread_t threads[3];
+        void *failed;
+
+        n_eager_grants = 0;
+        for (unsigned i = 0; i < n_threads; i++)
+            assert_int_equal(pthread_create(&threads[i], NULL, lock_eagerly_until_closed, client),
+                             0);
+        while (n_eager_grants < 100)
+            nap();
+        fl_client_close(client);
+        for (unsigned i = 0; i < n_threads; i++) {
+            pthread_join(threads[i], &failed);
+            assert_null(failed);
+        }
+        fl_client_free(client);
+    }
+#if defined(__linux__) && defined(__GLIBC__)
+    assert_true(n_sent_by_callers > 0 || sched_getscheduler(0) != SCHED_OTHER);
+#endif
+}
+
 TEST(silence_ends_the_lease_and_is_reported_once)
 {
     struct losses losses = {0};
