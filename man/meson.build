@@ -1,7 +1,7 @@
 # One page for each command, and one for the daemon, generated from --help. Meson needs the list of
 # pages; tests/install compares this list with the commands of the tool.
 man_pages = ['fencelock.1', 'fencelockd.8']
-foreach command : ['acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'extend', 'fence', 'force-release', 'history', 'holds', 'init', 'ls', 'node', 'placement', 'release', 'restore',
+foreach command : ['acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'extend', 'fence', 'force-release', 'history', 'holds', 'init', 'kubernetes', 'ls', 'node', 'placement', 'release', 'restore',
     'run', 'sessions', 'status', 'test-node', 'top', 'transfer-leader', 'waits', 'watch']
     man_pages += 'fencelock-' + command + '.1'
 endforeach

@@ -68,7 +68,6 @@ func main() {
 	templates := template.New("chart").Option("missingkey=zero").Funcs(sprig.TxtFuncMap())
 	templates.Funcs(template.FuncMap{
 		"include": func(name string, data any) string { return render(templates, name, data) },
-		"lookup":  func(version, kind, namespace, name string) map[string]any { return map[string]any{} },
 		"toYaml": func(value any) (string, error) {
 			text, err := yaml.Marshal(value)
 			return strings.TrimSuffix(string(text), "\n"), err

@@ -36,6 +36,7 @@ static const struct cli_command *const commands[] = {
     &cli_credential,
     &cli_placement,
     &cli_fence,
+    &cli_kubernetes,
 };
 
 static void print_help(FILE *to)

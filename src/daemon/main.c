@@ -152,6 +152,8 @@ int main(int argc, char **argv)
         fl_settings_warn(settings);
         fl_settings_print(settings);
         printf("fencelockd: the configuration is valid\n");
+    } else if (options->probe) {
+        fl_probe_print(&prober);
     } else if (old_directories != NULL) {
         code = convert(options, old_directories);
     } else if (options->init) {

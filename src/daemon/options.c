@@ -437,6 +437,8 @@ static const struct row rows[] = {
     {"init", set_flag, AT(init), 0, 0, FLAG, NULL, "no", "yes or no",
      "form a new cluster of the peers (start them first, with empty directories); exit when it has "
      "a leader"},
+    {"probe", set_flag, AT(probe), 0, 0, FLAG, NULL, "no", "yes or no",
+     "print which cluster each peer belongs to, and exit"},
     {"restore", set_path, AT(restore), 0, 0, PATH, "FILE", NULL, A_PATH,
      "start a new cluster from a backup: create its first node's data directory, and exit"},
     {"min-token", set_number, AT(min_token), 0, INT64_MAX, 0, "T", NULL, "a number",

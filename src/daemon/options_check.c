@@ -95,7 +95,7 @@ static int check_listeners(const struct fl_options *o, char *why)
     static const char *const names[] = {"listen", "http-listen", "peer-listen"};
     size_t n = FL_ARRAY_LEN(names) - o->gateway; /* a gateway has no peer port */
 
-    if (o->init || o->restore != NULL)
+    if (o->init || o->probe || o->restore != NULL)
         return FL_OK;
     for (size_t i = 0; i < n; i++) {
         const char *text = o->texts[index_of(names[i])];
@@ -121,6 +121,7 @@ static bool has_shared_address(const struct fl_options *o)
 
 static int check_combinations(const struct fl_options *o, char *why)
 {
+    bool is_node = !o->gateway && !o->init && !o->probe;
     const char *fault = NULL;
 
     if (o->restore != NULL && (o->bootstrap || o->gateway))
@@ -129,9 +130,9 @@ static int check_combinations(const struct fl_options *o, char *why)
         fault = "--peer is missing for this node: give the address at which other nodes reach it";
     else if (o->gateway && o->node_id != 0)
         fault = "--gateway and --node-id cannot be combined: a gateway has no node ID";
-    else if (!o->gateway && !o->init && o->node_id == 0)
+    else if (is_node && o->node_id == 0)
         fault = "--node-id is missing (or --gateway, to run only a gateway)";
-    else if (!o->gateway && !o->init && o->directory == NULL)
+    else if (is_node && o->directory == NULL)
         fault = "--dir is missing: give the node's data directory";
     else if (o->n_peers == 0)
         fault = "--peer is missing: give one for every node of the cluster";

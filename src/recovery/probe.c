@@ -60,6 +60,7 @@ static int on_greeting(struct probe_peer *peer, const uint8_t *data, size_t len)
     node->sighting.presence = FL_PRESENCE_NODE;
     verdict = fl_handshake_check(&theirs, ours->cluster_id, 0, node->id);
     if (verdict != FL_PEER_WRONG_CLUSTER) {
+        node->has_our_name = true;
         node->sighting.cluster_id = theirs.instance;
         node->is_claimed = fl_formation_is_claimed(&theirs);
     }
@@ -206,6 +207,27 @@ void fl_probe(const struct fl_prober *prober, enum fl_probe_purpose purpose,
     }
     fl_loop_run(loop);
     fl_loop_free(loop);
+}
+
+void fl_probe_print(const struct fl_prober *prober)
+{
+    struct fl_probed nodes[FL_MEMBERS_MAX];
+
+    for (unsigned i = 0; i < prober->n_peers; i++) {
+        nodes[i].id = prober->peers[i].id;
+        snprintf(nodes[i].address, sizeof nodes[i].address, "%s", prober->peers[i].address);
+    }
+    fl_probe(prober, FL_PROBE_ALL, nodes, prober->n_peers);
+    for (const struct fl_probed *node = nodes; node != nodes + prober->n_peers; node++) {
+        printf("%llu ", (unsigned long long)node->id);
+        if (!node->has_our_name)
+            printf("unknown %s\n", node->why);
+        else if (node->sighting.cluster_id == 0)
+            puts("empty -");
+        else
+            printf("%s %016llx\n", node->has_leader ? "serving" : "member",
+                   (unsigned long long)node->sighting.cluster_id);
+    }
 }
 
 static void probe_all(void *prober, struct fl_probed *nodes, unsigned n)

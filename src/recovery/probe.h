@@ -28,8 +28,9 @@ struct fl_probed {
     /* The result. */
     struct fl_sighting sighting;
     bool has_leader;
-    bool is_claimed; /* see raft/formation.h */
-    bool may_form;   /* it is the expected node: a member, or empty and with our --peer options */
+    bool has_our_name; /* it is a node, with the prober's cluster name */
+    bool is_claimed;   /* see raft/formation.h */
+    bool may_form;     /* it is the expected node: a member, or empty and with our --peer options */
     struct fl_probed_tokens { /* its answer to `min_token` */
         enum {
             FL_TOKENS_UNKNOWN,
@@ -52,6 +53,10 @@ enum fl_probe_purpose {
 /* Probes all nodes at once, and blocks for some seconds at most. */
 void fl_probe(const struct fl_prober *prober, enum fl_probe_purpose purpose,
               struct fl_probed *nodes, unsigned n);
+
+/* Probes the peers, and prints a line for each: "ID serving CLUSTER_ID" if it has a leader, "ID
+ * member CLUSTER_ID" if not, "ID empty -" or "ID unknown WHY". */
+void fl_probe_print(const struct fl_prober *prober);
 
 /* The real operations for recovery/succession.h. Their context is a struct fl_prober. */
 extern const struct fl_succession_ops fl_probe_ops;

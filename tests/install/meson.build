@@ -24,3 +24,8 @@ test('chart', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 20)
+test('kubernetes', python,
+    args: [files('kubernetes/procedures.py')],
+    env: rig_environment,
+    depends: [fencelock_tool, fencelockd],
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000, priority: 90)

@@ -39,6 +39,7 @@ unit_tests = [
     [['client_contract', 'client_election', 'client_homes'], ['fake_channel.c'], [client_threads_dep]],
     [['client_threads'], ['fake_channel.c'], [client_threads_dep, client_wrapped]],
     [['cli_values'], ['fake_channel.c'], [cli_dep, client_threads_dep, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
+    [['kube_plan'], ['../../src/cli/kube_plan.c'], [base_dep]],
     [['daemon_options'], [], [daemon_dep, threads]],
     [['typed_files'], [], [cli_dep, daemon_dep, threads]],
 ]

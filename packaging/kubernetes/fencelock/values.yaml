@@ -5,7 +5,10 @@ imagePullSecrets: [] # - name: SECRET
 # 5 survive the loss of a zone. Use 3 if you have fewer than five machines.
 nodes: 5
 
-# The volume of each node.
+# How long a change waits for one node, such as for its restart.
+nodeTimeout: 4m
+
+# The volume of each node. It can grow, if its storage class allows that.
 storage:
   size: 2Gi
   class: "" # the default storage class
@@ -22,6 +25,9 @@ tls:
 
 # A Secret with the files "rules" and "credentials". Without it, any client has full access.
 accessSecret: ""
+# A file in that Secret with a credential that has the right "admin", for the chart's Jobs. Without
+# it, they use the certificate of the nodes.
+adminKey: ""
 
 # A Secret with the passwords for config.redis, and the keys that have them.
 redisSecret:
@@ -32,6 +38,18 @@ redisSecret:
 # For the Prometheus operator. With accessSecret, that Secret has the file "prometheus", too:
 # the credential of Prometheus.
 serviceMonitor: false
+
+backup:
+  schedule: "" # as for cron, such as "0 */6 * * *". Empty: no backups.
+  keep: 28
+  size: 2Gi # of the volume RELEASE-backups, which the chart creates
+  claim: "" # instead, a PersistentVolumeClaim of your own
+
+# Replaces a cluster by one from a backup. All locks are lost.
+restore:
+  cluster: "" # the ID of the cluster to replace. Once that is done, the value has no effect.
+  file: "" # in the volume of the backups. Empty: the newest.
+  options: [] # of `fencelock restore`, such as --old-ttl=5m
 
 # More options of fencelockd: docs/reference/configuration.md.
 config:

@@ -4,6 +4,8 @@ Usage: chart.py PACKAGING TYPES"""
 import json
 import os
 import pathlib
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -12,7 +14,8 @@ import unittest
 import jsonschema
 import yaml
 
-from rig import DAEMON, TOOL
+from releases import released
+from rig import DAEMON, TOOL, tool
 
 PACKAGING, TYPES = map(pathlib.Path, sys.argv[1:3])
 CHART = PACKAGING / "fencelock"
@@ -23,12 +26,19 @@ VALUES = {
     "TLS from a Secret": {"tls": {"secret": "certificates"}},
     "TLS by cert-manager": {"tls": {"issuer": {"name": "ca", "kind": "ClusterIssuer"}}},
     "ServiceMonitor": {"serviceMonitor": True},
+    "restore": {"backup": {"claim": "mine"}, "restore": {"cluster": "0123456789abcdef", "options": ["--old-ttl=5m"]}},
     "everything": {"tls": {"secret": "certificates"}, "accessSecret": "access", "serviceMonitor": True,
+                   "adminKey": "ops", "backup": {"schedule": "0 */6 * * *"},
                    "config": {"snapshot_bytes": 67108864, "log_format": "json", "prefix_holds": "a=1,b=2"}},
 }
+OF_THE_TOOL = ("ENDPOINTS", "CA", "CERT", "KEY", "SERVER_NAME", "CREDENTIAL_FILE")
 KINDS = {
     "StatefulSet": "kubernetes-models/apps/v1",
     "Job": "kubernetes-models/batch/v1",
+    "CronJob": "kubernetes-models/batch/v1",
+    "ServiceAccount": "kubernetes-models/v1",
+    "Role": "kubernetes-models/rbac.authorization.k8s.io/v1",
+    "RoleBinding": "kubernetes-models/rbac.authorization.k8s.io/v1",
     "Service": "kubernetes-models/v1",
     "NetworkPolicy": "kubernetes-models/networking.k8s.io/v1",
     "PodDisruptionBudget": "kubernetes-models/policy/v1",
@@ -38,7 +48,8 @@ KINDS = {
 
 
 def type_errors(resources):
-    """TypeScript accepts no unknown field in a literal."""
+    """TypeScript accepts no unknown field in a literal. For Kubernetes, null means that a field is absent."""
+    resources = json.loads(json.dumps(resources), object_pairs_hook=lambda pairs: {k: v for k, v in pairs if v is not None})
     lines = [f'import type {{ I{kind} }} from "{module}/{kind}";' for kind, module in KINDS.items()]
     lines += [f"export const resources: ({' | '.join('I' + kind for kind in KINDS)})[] = {json.dumps(resources, indent=1)};"]
     with tempfile.TemporaryDirectory(dir=TYPES) as directory:
@@ -61,15 +72,16 @@ class Chart(unittest.TestCase):
         cls.rendered = {name: list(yaml.safe_load_all(cls.render(values))) for name, values in VALUES.items()}
 
     @classmethod
-    def render(cls, values, template="*.yaml"):
+    def render(cls, values, template="*.yaml", chart=CHART):
         (cls.directory / "values.yaml").write_text(json.dumps(values))
-        return subprocess.run([cls.directory / "render", CHART, cls.directory / "values.yaml", template], check=True,
+        return subprocess.run([cls.directory / "render", chart, cls.directory / "values.yaml", template], check=True,
                               stdout=subprocess.PIPE, text=True).stdout
 
     def each(self):
         """For each set of values: the resources by kind, the Services by name, and the pods of the nodes and of the Job."""
         for resources in self.rendered.values():
-            found = {r["kind"]: r["spec"] for r in resources if r["kind"] != "Service"}
+            found = {r["kind"]: r["spec"] for r in resources if r["kind"] != "Service" and "spec" in r
+                     and (r["kind"], r["metadata"]["name"]) != ("NetworkPolicy", "fencelock-apply")}
             services = {r["metadata"]["name"]: r["spec"] for r in resources if r["kind"] == "Service"}
             yield found, services, found["StatefulSet"]["template"], found["Job"]["template"]
 
@@ -149,11 +161,11 @@ class Chart(unittest.TestCase):
         environment = {variable["name"]: variable.get("value", "1") for variable in container["env"]}
         environment["FENCELOCK_DIR"] = "/var/lib/fencelock"  # the image sets it
         options = [option.replace("/etc/fencelock", str(self.directory)) for option in container["args"]]
-        done = subprocess.run([DAEMON, "--check-config", *options], env=environment, capture_output=True, text=True)
+        done = subprocess.run([DAEMON, "--check-config", "--node-id=1", *options], env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         known = subprocess.run([DAEMON, "--help"], capture_output=True, text=True).stdout
         for name in environment:
-            if name.startswith("FENCELOCK_") and name[10:] not in ("ENDPOINTS", "CA", "CERT", "KEY"):  # those of the tool
+            if name.startswith("FENCELOCK_") and name[10:] not in OF_THE_TOOL:
                 self.assertIn(f"--{name[10:].lower().replace('_', '-')} ", known)
 
     def test_unknown_values_are_refused(self):
@@ -164,6 +176,36 @@ class Chart(unittest.TestCase):
             self.assertTrue(check(values), values)
         for values in ({"accesSecret": "a"}, {"tls": {"secrets": "a"}}, {"nodes": 4}, {"config": {"rules": ["a"]}}):
             self.assertFalse(check(values), values)
+
+    def test_the_values_of_each_release_work_without_the_new_defaults(self):
+        """As with `helm upgrade --reuse-values`."""
+        chart = shutil.copytree(CHART, self.directory / "reused")
+        for commit in released.commits(since="4a3fb76"):
+            shutil.copy(f"{released.source(commit)}/packaging/kubernetes/fencelock/values.yaml", chart)
+            for name in "defaults", "everything":
+                self.assertEqual(self.render(VALUES[name], chart=chart), self.render(VALUES[name]))
+
+    def test_only_the_peers_depend_on_the_number_of_nodes(self):
+        three, five = (next(yaml.safe_load_all(re.sub(r" *- --peer=.*\n", "", self.render(
+            VALUES["everything"] | {"nodes": nodes}, "nodes.yaml"))))["spec"]["template"] for nodes in (3, 5))
+        self.assertEqual(three, five)
+
+    def test_an_order_sets_a_directory_aside_once(self):
+        volume = self.directory / "volume"
+        (volume / "lost+found").mkdir(parents=True)
+
+        def start(content, **orders):
+            """Whether the node finds its file."""
+            (volume / "identity").write_text(content)
+            tool("kubernetes", "prepare", env={"FENCELOCK_DIR": str(volume), "FENCELOCK_NODE_ID": "4", **orders})
+            return (volume / "identity").exists()
+        self.assertTrue(start("first", SET_ASIDE_5="1"))
+        self.assertFalse(start("first", SET_ASIDE_4="1"))
+        self.assertTrue(start("second", SET_ASIDE_4="1"))
+        self.assertEqual((volume / "previous/identity").read_text(), "first")
+        self.assertFalse(start("second", SET_ASIDE_4="2"))
+        self.assertEqual((volume / "previous/identity").read_text(), "second")
+        self.assertTrue((volume / "lost+found").exists())
 
     def test_the_notes_say_what_is_open(self):
         notes = {name: self.render(values, "NOTES.txt") for name, values in VALUES.items()}

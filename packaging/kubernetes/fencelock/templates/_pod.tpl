@@ -1,3 +1,6 @@
+{{- /* `helm upgrade --reuse-values` omits the defaults of values that the installed chart did not have. So each value
+       that was added after the first release needs its default in the templates, too. */}}
+
 {{- define "fencelock.labels" -}}
 app.kubernetes.io/name: fencelock
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -7,22 +10,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.tls.secret | default (empty .Values.tls.issuer | ternary "" (print .Release.Name "-tls")) }}
 {{- end }}
 
-{{- /* "yes" if the cluster was formed, even if all volumes are lost now: an empty cluster would hand out old tokens
-       again. `helm template` and kustomize cannot look. */}}
-{{- define "fencelock.wasFormed" -}}
-{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- $formed := or (dig "metadata" "annotations" "fencelock/was-formed" "" $nodes) (dig "status" "readyReplicas" 0 $nodes) }}
-{{- range (lookup "batch/v1" "Job" .Release.Namespace "").items }}
-  {{- if hasPrefix (print $.Release.Name "-init-") .metadata.name }}
-    {{- $formed = or $formed (dig "status" "succeeded" 0 .) }}
-  {{- end }}
-{{- end }}
-{{- if $formed }}yes{{ end }}
-{{- end }}
-
-{{- /* What the nodes and the Job that forms the cluster have in common. */}}
+{{- /* What all pods have in common. Ends within volumes. With "optional", the pod starts without its Secrets. */}}
 {{- define "fencelock.pod" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
@@ -42,49 +31,26 @@ volumes:
         {{- range compact (list (include "fencelock.tlsSecret" .) .Values.accessSecret) }}
         - secret:
             name: {{ . }}
+            {{- if $.optional }}
+            optional: true
+            {{- end }}
         {{- else }} []
         {{- end }}
-  {{- with .Values.redisSecret.name }}
+  {{- with (.Values.redisSecret | default dict).name }}
   - name: redis
     secret:
       secretName: {{ . }}
+      {{- if $.optional }}
+      optional: true
+      {{- end }}
   {{- end }}
 {{- end }}
 
-{{- /* Ends within volumeMounts, so that the nodes can add their data. */}}
+{{- /* What all containers have in common. Ends within volumeMounts. */}}
 {{- define "fencelock.container" -}}
-name: fencelock
 image: {{ .Values.image }}{{ if not (regexMatch "[:@][^/]*$" .Values.image) }}:{{ .Chart.AppVersion }}{{ end }}
-args:
-  {{- $name := .Release.Name }}
-  {{- $ids := untilStep 1 (add1 .Values.nodes | int) 1 }}
-  {{- range $ids }}
-  - --peer={{ . }}={{ $name }}-{{ . }}.{{ $name }}-nodes:3363
-  {{- end }}
-  {{- if include "fencelock.tlsSecret" . }}
-  - --tls-ca=/etc/fencelock/ca.crt
-  - --tls-cert=/etc/fencelock/tls.crt
-  - --tls-key=/etc/fencelock/tls.key
-  {{- range $ids }}
-  - --peer-name={{ . }}={{ $name }}
-  {{- end }}
-  {{- end }}
-  {{- if .Values.accessSecret }}
-  - --rules=/etc/fencelock/rules
-  - --credentials=/etc/fencelock/credentials
-  {{- end }}
-  {{- if .Values.redisSecret.name }}
-  {{- with .Values.redisSecret.passwordKey }}
-  - --redis-password-file=/etc/fencelock-redis/{{ . }}
-  {{- end }}
-  {{- with .Values.redisSecret.sentinelPasswordKey }}
-  - --redis-sentinel-password-file=/etc/fencelock-redis/{{ . }}
-  {{- end }}
-  {{- end }}
-  {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
-  - {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
-  {{- end }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -94,9 +60,69 @@ volumeMounts:
   - name: config
     mountPath: /etc/fencelock
     readOnly: true
-  {{- if .Values.redisSecret.name }}
+  {{- if (.Values.redisSecret | default dict).name }}
   - name: redis
     mountPath: /etc/fencelock-redis
     readOnly: true
   {{- end }}
+{{- end }}
+
+{{- /* Of fencelockd. Only the --peer options depend on the number of nodes, and members do not use those. */}}
+{{- define "fencelock.options" -}}
+{{- $name := .Release.Name }}
+{{- range untilStep 1 (add1 .Values.nodes | int) 1 }}
+- --peer={{ . }}={{ $name }}-{{ . }}.{{ $name }}-nodes:3363
+{{- end }}
+{{- if include "fencelock.tlsSecret" . }}
+- --tls-ca=/etc/fencelock/ca.crt
+- --tls-cert=/etc/fencelock/tls.crt
+- --tls-key=/etc/fencelock/tls.key
+{{- /* All that may join later. Node 6 runs in the Job of a restore. */}}
+{{- range list 1 2 3 4 5 6 }}
+- --peer-name={{ . }}={{ $name }}
+{{- end }}
+{{- end }}
+{{- if .Values.accessSecret }}
+- --rules=/etc/fencelock/rules
+- --credentials=/etc/fencelock/credentials
+{{- end }}
+{{- $redis := .Values.redisSecret | default dict }}
+{{- if $redis.name }}
+{{- with hasKey $redis "passwordKey" | ternary $redis.passwordKey "redis-password" }}
+- --redis-password-file=/etc/fencelock-redis/{{ . }}
+{{- end }}
+{{- with $redis.sentinelPasswordKey }}
+- --redis-sentinel-password-file=/etc/fencelock-redis/{{ . }}
+{{- end }}
+{{- end }}
+{{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
+- {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+{{- end }}
+{{- end }}
+
+{{- /* The variables with which the tool connects. */}}
+{{- define "fencelock.toolTls" -}}
+{{- if include "fencelock.tlsSecret" . }}
+- name: FENCELOCK_CA
+  value: /etc/fencelock/ca.crt
+- name: FENCELOCK_CERT
+  value: /etc/fencelock/tls.crt
+- name: FENCELOCK_KEY
+  value: /etc/fencelock/tls.key
+{{- end }}
+{{- end }}
+
+{{- define "fencelock.toolAdmin" -}}
+{{- with include "fencelock.toolTls" . }}{{ . }}
+- name: FENCELOCK_SERVER_NAME
+  value: {{ $.Release.Name }}
+{{- end }}
+{{- with .Values.adminKey }}
+- name: FENCELOCK_CREDENTIAL_FILE
+  value: {{ print "/etc/fencelock/" . | quote }}
+{{- end }}
+{{- end }}
+
+{{- define "fencelock.backupClaim" -}}
+{{ (.Values.backup | default dict).claim | default (print .Release.Name "-backups") }}
 {{- end }}

@@ -1,0 +1,34 @@
+{{- $backup := .Values.backup | default dict }}
+{{- if $backup.schedule -}}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name }}-backup
+  labels: {{- include "fencelock.labels" . | nindent 4 }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 1800 # A pod that cannot start must not block later backups.
+      template:
+        metadata:
+          labels: {{- include "fencelock.labels" . | nindent 12 }}
+            app.kubernetes.io/component: backup
+        spec:
+          {{- include "fencelock.pod" . | nindent 10 }}
+            - name: backups
+              persistentVolumeClaim: {claimName: {{ include "fencelock.backupClaim" . }}}
+          automountServiceAccountToken: false
+          restartPolicy: Never # keeps the log of each attempt
+          containers:
+            - name: backup
+              command: [/usr/bin/fencelock, backup, /backups, --keep={{ $backup.keep | default 28 }}, --timeout=2m]
+              {{- include "fencelock.container" . | nindent 14 }}
+                - {name: backups, mountPath: /backups}
+              env:
+                - name: FENCELOCK_ENDPOINTS
+                  value: {{ .Release.Name }}:3362
+                {{- with include "fencelock.toolAdmin" . | trim }}{{ nindent 16 . }}{{ end }}
+{{- end }}

@@ -1,0 +1,146 @@
+{{- /* Two Jobs carry out each change: "check" before the other manifests are applied, and "apply" after them. The
+       templates decide nothing, because Argo CD renders them without a look at Kubernetes. */}}
+{{- $name := .Release.Name }}
+{{- $backup := .Values.backup | default dict }}
+{{- $restore := .Values.restore | default dict }}
+
+{{- define "fencelock.accountMetadata" -}}
+name: {{ .Release.Name }}-jobs
+labels: {{- include "fencelock.labels" . | nindent 2 }}
+annotations:
+  helm.sh/hook: pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback
+  helm.sh/hook-weight: "-1"
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  argocd.argoproj.io/hook: PreSync
+  argocd.argoproj.io/sync-wave: "-1"
+  argocd.argoproj.io/hook-delete-policy: BeforeHookCreation
+{{- end -}}
+
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "fencelock.accountMetadata" . | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "fencelock.accountMetadata" . | nindent 2 }}
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [{{ $name }}]
+    verbs: [get, delete]
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [{{ range list 1 2 3 4 5 }}{{ $name }}-{{ . }}, {{ end }}]
+    verbs: [get, patch, delete]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: [{{ range list 1 2 3 4 5 }}data-{{ $name }}-{{ . }}, {{ end }}{{ $name }}-backups]
+    verbs: [get, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ $name }}-cluster]
+    verbs: [get, patch]
+  - apiGroups: [""] # Kubernetes cannot limit this verb to names.
+    resources: [configmaps, persistentvolumeclaims]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- include "fencelock.accountMetadata" . | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-jobs}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-jobs}
+{{- range $job := list "check" "apply" }}
+{{- $isCheck := eq $job "check" }}
+{{- $restores := and (not $isCheck) $restore.cluster }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-{{ $job }}
+  labels: {{- include "fencelock.labels" $ | nindent 4 }}
+  annotations:
+    {{- if $isCheck }}
+    helm.sh/hook: pre-upgrade,pre-rollback
+    argocd.argoproj.io/hook: PreSync
+    {{- else }}
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    argocd.argoproj.io/hook: Sync # PostSync would wait for pods that only this Job makes ready.
+    {{- end }}
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      labels: {{- include "fencelock.labels" $ | nindent 8 }}
+        app.kubernetes.io/component: {{ $job }}
+    spec:
+      {{- include "fencelock.pod" (dict "Values" $.Values "Release" $.Release "optional" $isCheck) | nindent 6 }}
+        {{- if $restores }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ include "fencelock.backupClaim" $ }}}
+        - name: data
+          emptyDir: {}
+        {{- end }}
+      serviceAccountName: {{ $name }}-jobs
+      restartPolicy: Never
+      containers:
+        - name: {{ $job }}
+          command:
+            - /usr/bin/fencelock
+            - kubernetes
+            - {{ $job }}
+            - --release={{ $name }}
+            - --revision={{ include "fencelock.revision" $ }}
+            - --nodes={{ $.Values.nodes }}
+            - {{ print "--wait=" ($.Values.nodeTimeout | default "4m") | quote }}
+            - {{ print "--volume-size=" $.Values.storage.size | quote }}
+            {{- if and $backup.schedule (not $backup.claim) }}
+            - {{ print "--backup-size=" ($backup.size | default "2Gi") | quote }}
+            - {{ print "--storage-class=" ($.Values.storage.class | default "") | quote }}
+            {{- end }}
+            {{- with $restore.cluster }}
+            - --restore-cluster={{ . }}
+            - {{ print "--restore-from=/backups/" ($restore.file | default "") | quote }}
+            {{- range $restore.options }}
+            - {{ print "--restore-option=" . | quote }}
+            {{- end }}
+            {{- end }}
+            - "--"
+          args: {{- include "fencelock.options" $ | trim | nindent 12 }}
+          {{- include "fencelock.container" $ | nindent 10 }}
+            {{- if $restores }}
+            - {name: backups, mountPath: /backups, readOnly: true}
+            - {name: data, mountPath: /var/lib/fencelock}
+            {{- end }}
+          env:
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            {{- with include "fencelock.toolAdmin" $ | trim }}{{ nindent 12 . }}{{ end }}
+{{- end }}
+{{- if $restore.cluster }}
+---
+# During a restore, a node runs in the Job.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}-apply
+  labels: {{- include "fencelock.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "fencelock.labels" . | nindent 6 }}
+      app.kubernetes.io/component: apply
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{- include "fencelock.labels" . | nindent 14 }}
+{{- end }}

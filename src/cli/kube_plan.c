@@ -1,0 +1,356 @@
+#include "cli/kube_plan.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+/* With fewer voters, as after a restore by hand, each restart stops locks. */
+#define VOTERS_MIN 3
+
+#define UNCHANGED "; no working node was stopped"
+
+static const struct kube_step done = {.action = KUBE_DONE};
+
+__attribute__((format(printf, 3, 4))) static struct kube_step
+step_of(enum kube_action action, unsigned nodes, const char *format, ...)
+{
+    struct kube_step step = {.action = action, .nodes = nodes};
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(step.text, sizeof step.text, format, args);
+    va_end(args);
+    return step;
+}
+
+/* --- Questions about one pod --- */
+
+typedef bool pod_test(const struct kube_state *s, const struct kube_pod *pod);
+
+static bool can_restart(const struct kube_pod *pod)
+{
+    return pod->phase != KUBE_ABSENT && pod->phase != KUBE_STRANDED;
+}
+
+static bool is_ready(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->phase == KUBE_READY;
+}
+
+static bool is_stranded(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->phase == KUBE_STRANDED;
+}
+
+static bool is_empty(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->directory == KUBE_EMPTY && can_restart(pod);
+}
+
+static bool is_outdated(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->revision != KUBE_CURRENT && pod->phase != KUBE_ABSENT;
+}
+
+static bool has_other_peers(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return pod->revision == KUBE_OTHER_PEERS && can_restart(pod) && s->members != KUBE_NO_LEADER;
+}
+
+static bool switches_tls(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return can_restart(pod) && pod->has_tls != s->wants_tls;
+}
+
+static bool would_lose_tls(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return pod->phase == KUBE_READY && pod->has_tls && !s->wants_tls;
+}
+
+/* Without the list of members, each pod counts as a voter. */
+static bool is_outsider(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return s->members == KUBE_MEMBERS_KNOWN && pod->role != KUBE_VOTER;
+}
+
+/* Kubernetes notices a dead machine only after most of a minute, and the leader at once. */
+static bool is_working_voter(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return pod->phase == KUBE_READY && !is_outsider(s, pod) &&
+           (s->members == KUBE_MEMBERS_HIDDEN || pod->is_reachable);
+}
+
+static bool is_voter_down(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return !is_outsider(s, pod) && !is_working_voter(s, pod);
+}
+
+/* Its restart costs no vote, and the change may repair it. */
+static bool is_outdated_and_idle(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return is_outdated(s, pod) && can_restart(pod) &&
+           (is_outsider(s, pod) || (pod->phase != KUBE_READY && !pod->is_reachable));
+}
+
+static bool has_old_directory(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return is_outsider(s, pod) && pod->role == KUBE_NO_MEMBER && can_restart(pod) &&
+           (pod->directory == KUBE_HAS_DATA || (pod->phase == KUBE_CRASHING && !pod->is_set_aside));
+}
+
+static bool may_be_added(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return is_outsider(s, pod) && (is_empty(s, pod) || pod->role == KUBE_STANDBY);
+}
+
+static bool may_have_data(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return !is_empty(s, pod) &&
+           (!pod->is_set_aside || (pod->directory == KUBE_HAS_DATA && can_restart(pod)));
+}
+
+/* --- Sets of nodes --- */
+
+static unsigned wanted_nodes(const struct kube_state *s)
+{
+    return KUBE_BIT(s->nodes + 1) - KUBE_BIT(1);
+}
+
+/* Among the wanted nodes. */
+static unsigned those(const struct kube_state *s, pod_test *test)
+{
+    unsigned nodes = 0;
+
+    for (unsigned i = 1; i <= s->nodes; i++)
+        nodes |= test(s, &s->pods[i]) ? KUBE_BIT(i) : 0;
+    return nodes;
+}
+
+static unsigned highest(unsigned nodes)
+{
+    unsigned i = KUBE_RESTORED_NODE;
+
+    while (i > 0 && (nodes & KUBE_BIT(i)) == 0)
+        i--;
+    return i;
+}
+
+static unsigned count(unsigned nodes)
+{
+    return (unsigned)__builtin_popcount(nodes);
+}
+
+static bool is_majority(const struct kube_state *s, unsigned nodes)
+{
+    return count(nodes) > s->nodes / 2;
+}
+
+static const char *trouble_of(const struct kube_state *s, unsigned node)
+{
+    const struct kube_pod *pod = &s->pods[node];
+
+    if (pod->phase != KUBE_READY)
+        return pod->why;
+    return s->members == KUBE_NO_LEADER ? s->members_why : "the leader does not reach it";
+}
+
+/* --- Steps that several plans share --- */
+
+static struct kube_step refuse_plain_text(void)
+{
+    return step_of(KUBE_REFUSE, 0,
+                   "this change turns off TLS, which stops all locks: are your values missing? To "
+                   "turn it off, delete the StatefulSet first" UNCHANGED);
+}
+
+static struct kube_step refuse_without_rights(const struct kube_state *s)
+{
+    return step_of(KUBE_REFUSE, 0,
+                   "cannot add or remove nodes: %s. Give the nodes' certificate the right admin, "
+                   "or set adminKey",
+                   s->members_why);
+}
+
+static struct kube_step refuse_beside_stranded(unsigned node)
+{
+    return step_of(KUBE_REFUSE, 0,
+                   "this change restarts nodes, but the machine of node %u does not answer: "
+                   "another stopped node could end the majority. Repair or delete that machine "
+                   "first" UNCHANGED,
+                   node);
+}
+
+/* KUBE_DONE: no member is left over. */
+static struct kube_step remove_surplus(const struct kube_state *s)
+{
+    unsigned node = KUBE_NODES_MAX, working = those(s, is_working_voter);
+
+    while (node > s->nodes && s->pods[node].role == KUBE_NO_MEMBER)
+        node--;
+    if (node == s->nodes)
+        return done;
+    if (is_majority(s, working))
+        return step_of(KUBE_REMOVE, KUBE_BIT(node), "removing node %u from the cluster", node);
+    node = highest(wanted_nodes(s) & ~working);
+    return step_of(KUBE_REFUSE, 0,
+                   "nodes 1 to %u would have no majority: node %u is down (%s)" UNCHANGED, s->nodes,
+                   node, trouble_of(s, node));
+}
+
+/* --- Before the manifests are applied --- */
+
+struct kube_step kube_plan_nothing(const struct kube_state *s)
+{
+    (void)s;
+    return done;
+}
+
+struct kube_step kube_plan_before(const struct kube_state *s)
+{
+    bool is_serving = those(s, is_ready) != 0, is_switching = those(s, switches_tls) != 0;
+    bool is_resizing = s->nodes != s->replicas && s->cluster_id[0] != '\0';
+
+    if (s->replicas == 0 || s->is_restoring)
+        return done;
+    if (those(s, would_lose_tls) != 0)
+        return refuse_plain_text();
+    if (is_resizing && is_switching)
+        return step_of(KUBE_REFUSE, 0, "change TLS and the number of nodes separately" UNCHANGED);
+    if (is_serving && !is_switching && s->members == KUBE_NO_LEADER)
+        return step_of(KUBE_REFUSE, 0,
+                       "with the new CA, certificate or cluster name, a node would find no leader: "
+                       "%s" UNCHANGED,
+                       s->members_why);
+    if (is_resizing && s->members == KUBE_MEMBERS_HIDDEN)
+        return refuse_without_rights(s);
+    if (is_resizing && s->nodes < s->replicas && s->members == KUBE_NO_LEADER)
+        return step_of(KUBE_REFUSE, 0, "cannot remove nodes: the cluster has no leader" UNCHANGED);
+    if (is_serving && s->changes_pods && those(s, is_stranded) != 0)
+        return refuse_beside_stranded(highest(those(s, is_stranded)));
+    return remove_surplus(s);
+}
+
+struct kube_step kube_plan_orphaning(const struct kube_state *s)
+{
+    return s->is_deleted
+               ? step_of(KUBE_WAIT, 0, "the StatefulSet is being replaced; its pods continue")
+               : done;
+}
+
+/* --- After that --- */
+
+/* Until the controller has seen the new StatefulSet, outdated pods look current. */
+struct kube_step kube_plan_arrival(const struct kube_state *s)
+{
+    if (s->changes_pods || s->replicas != s->nodes || !s->is_observed)
+        return step_of(KUBE_WAIT, 0, "the StatefulSet does not have the new settings");
+    return done;
+}
+
+static struct kube_step restart_next(const struct kube_state *s, unsigned outdated)
+{
+    unsigned followers = outdated & ~KUBE_BIT(s->leader), down = those(s, is_voter_down);
+    unsigned node = highest((outdated & down) != 0 ? outdated & down
+                            : followers != 0       ? followers
+                                                   : outdated);
+
+    if (those(s, is_stranded) != 0)
+        return refuse_beside_stranded(highest(those(s, is_stranded)));
+    down &= ~KUBE_BIT(node);
+    if (down != 0)
+        return step_of(KUBE_WAIT, 0, "node %u is down (%s), so node %u must not restart",
+                       highest(down), trouble_of(s, highest(down)), node);
+    if (s->other_voter_down != 0)
+        return step_of(KUBE_WAIT, 0, "node %u is down, so node %u must not restart",
+                       s->other_voter_down, node);
+    return step_of(KUBE_RESTART, KUBE_BIT(node), "restarting node %u", node);
+}
+
+static struct kube_step refuse_second_cluster(const struct kube_state *s)
+{
+    return step_of(KUBE_REFUSE, 0,
+                   "most volumes of cluster %s are empty, and a new cluster would grant locks that "
+                   "are still held. Check that the right volumes are mounted. To restore a backup, "
+                   "add --set-string restore.cluster=%s. Without a backup, see \"Restore\" on the "
+                   "Kubernetes page of the manual",
+                   s->cluster_id, s->cluster_id);
+}
+
+static struct kube_step complete_members(const struct kube_state *s)
+{
+    unsigned node = highest(those(s, has_old_directory));
+    unsigned late = wanted_nodes(s) & ~those(s, is_working_voter);
+
+    if (s->is_restoring && s->members == KUBE_MEMBERS_HIDDEN)
+        return refuse_without_rights(s);
+    if (node != 0)
+        return step_of(KUBE_SET_ASIDE, KUBE_BIT(node),
+                       "node %u is no member: setting its old directory aside", node);
+    node = highest(those(s, may_be_added));
+    if (node != 0)
+        return step_of(KUBE_ADD, KUBE_BIT(node), "adding node %u to the cluster", node);
+    /* A dead machine is not the result of this change. */
+    if (is_majority(s, those(s, is_working_voter)))
+        late &= ~(those(s, is_stranded) & ~those(s, is_outsider));
+    if (late != 0)
+        return step_of(KUBE_WAIT, 0, "node %u is not ready (%s)", highest(late),
+                       trouble_of(s, highest(late)));
+    if (s->is_restoring && s->lists_restored_node)
+        return step_of(KUBE_REMOVE, KUBE_BIT(KUBE_RESTORED_NODE),
+                       "all nodes have the data: removing the temporary node");
+    return done;
+}
+
+struct kube_step kube_plan_after(const struct kube_state *s)
+{
+    struct kube_step removal = remove_surplus(s);
+    unsigned empty = those(s, is_empty);
+
+    if (those(s, would_lose_tls) != 0)
+        return refuse_plain_text();
+    if (those(s, switches_tls) != 0)
+        return step_of(KUBE_RESTART, those(s, switches_tls),
+                       "nodes with and without TLS cannot work together: restarting them at once");
+    if (those(s, has_other_peers) != 0)
+        return step_of(KUBE_KEEP, those(s, has_other_peers), "the running nodes need no restart");
+    if (those(s, is_outdated_and_idle) != 0)
+        return step_of(KUBE_RESTART, those(s, is_outdated_and_idle),
+                       "restarting the nodes that are down, with the new settings");
+    if (removal.action != KUBE_DONE)
+        return removal;
+    if (those(s, is_outdated) != 0 && !s->is_restoring &&
+        count(wanted_nodes(s) & ~those(s, is_outsider)) >= VOTERS_MIN)
+        return restart_next(s, those(s, is_outdated));
+    if (s->cluster_id[0] == '\0' && empty == wanted_nodes(s))
+        return step_of(KUBE_FORM, empty, "forming a new cluster");
+    if (s->cluster_id[0] != '\0' && !s->is_restoring && s->members == KUBE_NO_LEADER &&
+        is_majority(s, empty))
+        return refuse_second_cluster(s);
+    return complete_members(s);
+}
+
+/* --- Before a restore --- */
+
+struct kube_step kube_plan_emptying(const struct kube_state *s)
+{
+    unsigned late = wanted_nodes(s) & ~those(s, is_empty);
+    unsigned outdated = those(s, is_outdated) & ~those(s, is_stranded);
+
+    if (those(s, is_stranded) != 0)
+        return step_of(KUBE_REFUSE, 0,
+                       "the machine of node %u does not answer, so that node may still grant "
+                       "locks. Repair or delete that machine first",
+                       highest(those(s, is_stranded)));
+    if (those(s, may_have_data) != 0)
+        return step_of(KUBE_SET_ASIDE, those(s, may_have_data),
+                       "stopping the old cluster, and setting its directories aside");
+    if (outdated != 0)
+        return step_of(KUBE_RESTART, outdated, "restarting the empty nodes with the new settings");
+    if (late != 0)
+        return step_of(KUBE_WAIT, 0, "node %u does not run yet (%s)", highest(late),
+                       s->pods[highest(late)].why);
+    return done;
+}

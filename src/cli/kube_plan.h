@@ -1,0 +1,91 @@
+/* What the Jobs of the Helm chart do next. Each step follows from the present state alone, so an
+ * interrupted change continues when it is repeated. No clock, no I/O.
+ *
+ * KP1  A working voter restarts only while all other voters work. The exceptions are turning on TLS
+ *      and a restore.
+ * KP2  A node leaves the cluster before its pod ends, and only if a working majority is left.
+ * KP3  Empty nodes form a cluster only if the release never had one.
+ * KP4  A directory is set aside only if the leader does not list its node, or for a restore. */
+#ifndef FL_CLI_KUBE_PLAN_H
+#define FL_CLI_KUBE_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define KUBE_NODES_MAX 5
+/* The node that runs within the Job, from a restore until the pods have its data. */
+#define KUBE_RESTORED_NODE 6
+#define KUBE_WHY_BYTES     1024
+#define KUBE_BIT(node)     (1u << (node))
+
+struct kube_pod {
+    enum kube_phase {
+        KUBE_ABSENT,   /* or it is being deleted */
+        KUBE_STRANDED, /* its machine does not answer, so nothing can restart it */
+        KUBE_CRASHING,
+        KUBE_UNREADY,
+        KUBE_READY,
+    } phase;
+    enum { KUBE_CURRENT, KUBE_OTHER_PEERS, KUBE_OUTDATED } revision;
+    enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
+    enum { KUBE_NO_MEMBER, KUBE_STANDBY, KUBE_VOTER } role; /* these two from the leader */
+    bool is_reachable;
+    bool has_tls;
+    bool is_set_aside; /* this Job has ordered that */
+    char why[256];     /* it is not ready, by Kubernetes */
+};
+
+struct kube_state {
+    /* What the change asks for. */
+    unsigned nodes;
+    bool wants_tls, changes_pods;
+
+    unsigned replicas;   /* of the StatefulSet; 0: there is none */
+    bool is_deleted;     /* it is about to go */
+    bool is_observed;    /* its controller has seen its last change */
+    char cluster_id[24]; /* of the cluster that the release has or had; empty: none */
+    enum {
+        KUBE_NO_LEADER,      /* or none that the Job can reach */
+        KUBE_MEMBERS_HIDDEN, /* the Job may not ask for them */
+        KUBE_MEMBERS_KNOWN,
+    } members;
+    char members_why[512]; /* they are not known */
+    unsigned leader;
+    unsigned other_voter_down; /* the ID of a voter outside the release; 0: none */
+    bool is_restoring, lists_restored_node;
+    struct kube_pod pods[KUBE_NODES_MAX + 1]; /* by node ID */
+};
+
+struct kube_step {
+    enum kube_action {
+        KUBE_DONE,
+        KUBE_WAIT,
+        KUBE_REFUSE,
+        KUBE_FORM,
+        KUBE_RESTART,
+        KUBE_KEEP, /* mark the pod as updated: a member does not use its --peer options */
+        KUBE_SET_ASIDE,
+        KUBE_ADD,
+        KUBE_REMOVE,
+        KUBE_ACTIONS,
+    } action;
+    unsigned nodes; /* KUBE_BIT() of each */
+    char text[KUBE_WHY_BYTES];
+};
+
+typedef struct kube_step kube_plan(const struct kube_state *state);
+
+/* For a Job that only needs the state. */
+kube_plan kube_plan_nothing;
+/* Before the manifests are applied. */
+kube_plan kube_plan_before;
+/* Until the old StatefulSet is gone. */
+kube_plan kube_plan_orphaning;
+/* Until the StatefulSet has the new settings. */
+kube_plan kube_plan_arrival;
+/* After that. */
+kube_plan kube_plan_after;
+/* Before a restore: until all nodes run with empty directories. */
+kube_plan kube_plan_emptying;
+
+#endif

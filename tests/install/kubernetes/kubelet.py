@@ -1,0 +1,312 @@
+"""Stands in for the scheduler, the kubelet, the storage and the network of one Kubernetes namespace.
+
+A container is a real process: unprivileged, in a root directory with only its image, libraries and volumes. Each pod
+has a loopback address. Names resolve through /etc/hosts. Needs root, and a network namespace of its own."""
+import base64
+import contextlib
+import http.server
+import itertools
+import os
+import random
+import re
+import select
+import shlex
+import shutil
+import socket
+import socketserver
+import ssl
+import subprocess
+import threading
+import traceback
+import urllib.request
+
+from control_plane import API_PORT
+
+SERVICE_IP = "127.0.0.2"
+PAUSE = 0.3  # seconds
+USER = 65532
+UNVERIFIED = ssl._create_unverified_context()  # as the kubelet's probes
+
+
+def node_ip(number):
+    return f"127.0.1.{number}"
+
+
+class Pod(threading.Thread):
+    def __init__(self, kubelet, manifest):
+        super().__init__(daemon=True)
+        self.kubelet, self.manifest, self.spec = kubelet, manifest, manifest["spec"]
+        self.name, self.uid = manifest["metadata"]["name"], manifest["metadata"]["uid"]
+        self.node = int(manifest["metadata"]["labels"].get("apps.kubernetes.io/pod-index", 0))
+        self.ip = node_ip(self.node) if self.node else f"127.0.2.{next(kubelet.addresses)}"
+        self.dir = kubelet.dir / self.uid
+        self.dir.mkdir()
+        self.log = self.dir / "log"
+        self.log.touch()
+        self.ending = threading.Event()
+        self.process, self.reported, self.is_ready, self.restarts = None, None, False, 0
+
+    def run(self):
+        try:
+            self.live()
+            self.ending.wait()
+            self.kubelet.call("DELETE", f"pods/{self.name}",
+                              {"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}})
+        except Exception:
+            self.kubelet.faults.append(traceback.format_exc())
+
+    def live(self):
+        self.kubelet.call("POST", f"pods/{self.name}/binding",
+                          {"metadata": {"name": self.name}, "target": {"kind": "Node", "name": "machine"}})
+        while None in (volumes := {volume["name"]: self.provide(volume) for volume in self.spec["volumes"]}).values():
+            self.report("Pending", waiting={"reason": "ContainerCreating"})
+            if self.ending.wait(PAUSE):
+                return
+        [container] = self.spec["containers"]
+        if container["image"] not in self.kubelet.images:
+            return self.report("Pending", waiting={"reason": "ErrImagePull"})
+        for first in self.spec.get("initContainers", []):
+            assert self.run_container(first, volumes) == 0 or self.ending.is_set(), self.log.read_text()
+        while not self.ending.is_set():
+            code = self.run_container(container, volumes)
+            while self.node in self.kubelet.dead and not self.kubelet.stopping.wait(PAUSE):
+                pass
+            if self.spec["restartPolicy"] == "Never" or self.ending.is_set() or (code == 0 and not self.node):
+                return self.report("Failed" if code else "Succeeded", terminated={"exitCode": code})
+            self.restarts += 1
+            self.report("Running", waiting={"reason": "CrashLoopBackOff"})
+            self.ending.wait(2)
+
+    def report(self, phase, is_ready=False, **state):
+        self.is_ready = is_ready
+        [container] = self.spec["containers"]
+        status = {"phase": phase, "podIP": self.ip,
+                  "conditions": [{"type": kind, "status": str(is_ready)} for kind in ("Ready", "ContainersReady")],
+                  "containerStatuses": [{"name": container["name"], "image": container["image"], "imageID": "",
+                                         "ready": is_ready, "restartCount": self.restarts, "state": state}]}
+        if status != self.reported:
+            self.kubelet.call("PATCH", f"pods/{self.name}/status", {"status": status})
+        self.reported = status
+
+    def provide(self, volume):
+        """Its directory. None: not yet."""
+        if "persistentVolumeClaim" in volume:
+            return self.kubelet.bind(volume["persistentVolumeClaim"]["claimName"])
+        directory = self.kubelet.writable(self.dir / volume["name"])
+        for source in volume.get("projected", {}).get("sources") or []:
+            files = self.files_of(source)
+            if files is None:
+                return None
+            for name, content in files.items():
+                (directory / name).write_bytes(content)
+        return directory
+
+    def files_of(self, source):
+        if "secret" in source:
+            secret = self.kubelet.call("GET", f"secrets/{source['secret']['name']}")
+            if secret is None:
+                return {} if source["secret"].get("optional") else None
+            return {name: base64.b64decode(content) for name, content in secret["data"].items()}
+        if "serviceAccountToken" in source:
+            token = self.kubelet.call("POST", f"serviceaccounts/{self.spec['serviceAccountName']}/token", {"spec": {}})
+            return token and {"token": token["status"]["token"].encode()}
+        if "configMap" in source:
+            found = self.kubelet.call("GET", f"configmaps/{source['configMap']['name']}")
+            return found and {name: content.encode() for name, content in found["data"].items()}
+        return {"namespace": self.kubelet.namespace.encode()}
+
+    def environment(self, container):
+        """First that of the image, which listens on all addresses."""
+        values = {"PATH": "/usr/sbin:/usr/bin", "FENCELOCK_DIR": "/var/lib/fencelock",
+                  "FENCELOCK_LISTEN": f"{self.ip}:3362", "FENCELOCK_PEER_LISTEN": f"{self.ip}:3363",
+                  "FENCELOCK_HTTP_LISTEN": f"{self.ip}:3364",
+                  "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(API_PORT)}
+        fields = {"metadata.namespace": self.kubelet.namespace, "status.podIP": self.ip,
+                  "metadata.labels['apps.kubernetes.io/pod-index']": str(self.node),
+                  "metadata.labels['topology.kubernetes.io/zone']": ""}
+        for source in container.get("envFrom", []):
+            values |= (self.kubelet.call("GET", f"configmaps/{source['configMapRef']['name']}") or {}).get("data", {})
+        for entry in container.get("env", []):
+            value = entry["value"] if "value" in entry else fields[entry["valueFrom"]["fieldRef"]["fieldPath"]]
+            values[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda found: values[found[1]], value)
+        return values
+
+    def command(self, container, volumes):
+        root = self.kubelet.root
+        mounts = [(path, path, True) for path in ("/usr/lib", "/proc", "/dev")]
+        mounts += [(self.kubelet.images[container["image"]], "/usr/bin", True)]
+        mounts += [(volumes[one["name"]], one["mountPath"], one.get("readOnly")) for one in container["volumeMounts"]]
+        script = [f"mount --bind {'-r' if is_read_only else ''} {shlex.quote(str(source))} {root}{target}"
+                  for source, target, is_read_only in mounts]
+        for _, target, _ in mounts:
+            (root / target[1:]).mkdir(parents=True, exist_ok=True)
+        script.append(f'exec chroot --userspec={USER}:{USER} {root} "$@"')
+        return ["unshare", "--mount", "sh", "-ec", "\n".join(script), "sh",
+                *container.get("command", ["/usr/bin/fencelockd"]), *container.get("args", [])]
+
+    def run_container(self, container, volumes):
+        """Returns its exit code."""
+        is_main = container in self.spec["containers"]
+        with open(self.log, "a") as log:
+            process = subprocess.Popen(self.command(container, volumes), env=self.environment(container), stdout=log,
+                                       stderr=log)
+        self.process = process if is_main else None
+        failures = None  # of the probe, since it last succeeded
+        while process.poll() is None and not self.ending.wait(PAUSE):
+            if self.probe(container.get("readinessProbe")):
+                failures = 0
+            elif failures is not None:
+                failures += 1
+            if is_main and self.node not in self.kubelet.dead:
+                self.report("Running", failures is not None and failures < 3, running={})
+        self.is_ready = False
+        if self.kubelet.stopping.is_set():
+            process.kill()
+        process.terminate()
+        code = process.wait(self.spec["terminationGracePeriodSeconds"])
+        self.kubelet.count_nodes()
+        return code if code >= 0 else 128 - code
+
+    def probe(self, probe):
+        if probe is None:
+            return True
+        url = f"{probe['httpGet']['scheme']}://{self.ip}:3364{probe['httpGet']['path']}"
+        with contextlib.suppress(OSError), urllib.request.urlopen(url, timeout=5, context=UNVERIFIED):
+            return True
+
+    def runs(self):
+        return self.process is not None and self.process.poll() is None
+
+
+class Kubelet(contextlib.ExitStack):
+    def __init__(self, plane, namespace, images):
+        """`images`: for each name, a directory with the programs."""
+        super().__init__()
+        self.plane, self.namespace, self.images = plane, namespace, images
+        self.dir = plane.dir / namespace
+        self.root = self.dir / "root"
+        self.pods, self.dead, self.faults = {}, set(), []
+        self.addresses = itertools.count(1)
+        self.stopping = threading.Event()
+        self.fewest_nodes = 0  # that ran at any time; the test resets it
+
+    def __enter__(self):
+        self.create_root()
+        self.plane.call("POST", "/api/v1/namespaces", {"metadata": {"name": self.namespace}})
+        self.plane.call("POST", "/api/v1/nodes", {"metadata": {"name": "machine"}, "status": {
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}})
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.plane.certificate, self.plane.key)
+        self.serve(("127.0.0.1", 10250), Logs, tls)
+        self.serve((SERVICE_IP, 3362), Service)
+        watcher = threading.Thread(target=self.watch, daemon=True)
+        watcher.start()
+        self.callback(self.stop, watcher)
+        return self
+
+    def create_root(self):
+        for directory in "etc", "usr":
+            (self.root / directory).mkdir(parents=True)
+        (self.root / "lib").symlink_to("usr/lib")
+        if os.path.isdir("/usr/lib64"):
+            shutil.copytree("/usr/lib64", self.root / "lib64")
+        (self.root / "etc/nsswitch.conf").write_text("hosts: files\n")
+        (self.root / "etc/hosts").write_text(
+            f"{SERVICE_IP} fencelock\n" + "".join(f"{node_ip(i)} fencelock-{i}.fencelock-nodes\n" for i in range(1, 6)))
+
+    def serve(self, address, handler, tls=None):
+        server = self.enter_context(Listener(address, handler))
+        server.kubelet = self
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.callback(server.shutdown)
+
+    def stop(self, watcher):
+        self.stopping.set()
+        watcher.join()
+        for pod in self.pods.values():
+            pod.ending.set()
+        for pod in self.pods.values():
+            pod.join()
+
+    def call(self, method, path, body=None):
+        return self.plane.call(method, f"/api/v1/namespaces/{self.namespace}/{path}", body)
+
+    def watch(self):
+        while not self.stopping.wait(PAUSE):
+            listed = {manifest["metadata"]["uid"]: manifest for manifest in self.call("GET", "pods")["items"]}
+            for uid, pod in self.pods.items():
+                if uid not in listed or "deletionTimestamp" in listed[uid]["metadata"]:
+                    pod.ending.set()
+            for uid in listed.keys() - self.pods.keys():
+                pod = Pod(self, listed[uid])
+                self.pods = self.pods | {uid: pod}  # other threads read the old one
+                pod.start()
+
+    @staticmethod
+    def writable(directory):
+        directory.mkdir(exist_ok=True)
+        shutil.chown(directory, group=USER)
+        directory.chmod(0o2775)
+        return directory
+
+    def bind(self, name):
+        """The directory of a claim. None: it does not exist."""
+        claim = self.call("GET", f"persistentvolumeclaims/{name}")
+        if claim is None or "deletionTimestamp" in claim["metadata"]:
+            return None
+        if claim["status"]["phase"] != "Bound":
+            self.call("PATCH", f"persistentvolumeclaims/{name}/status",
+                      {"status": {"phase": "Bound", "capacity": claim["spec"]["resources"]["requests"]}})
+        return self.writable(self.dir / claim["metadata"]["uid"])
+
+    def nodes(self):
+        """The pods whose node runs, by its ID."""
+        return {pod.node: pod for pod in self.pods.values() if pod.node and pod.runs()}
+
+    def count_nodes(self):
+        self.fewest_nodes = min(self.fewest_nodes, len(self.nodes()))
+
+    def cut_power(self, node):
+        """Until it is removed from `dead`. Reports it as the controller of machines does."""
+        pod = self.nodes()[node]
+        self.dead.add(node)
+        pod.process.kill()
+        pod.process.wait()
+        self.call("PATCH", f"pods/{pod.name}/status", {"status": {"conditions": [
+            {"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]}})
+
+    def logs(self):
+        return "".join(f"--- {pod.name}\n{pod.log.read_text()[-3000:]}" for pod in self.pods.values())
+
+
+class Listener(socketserver.ThreadingTCPServer):
+    allow_reuse_address = daemon_threads = True
+
+
+class Logs(http.server.BaseHTTPRequestHandler):
+    """For `kubectl logs` and Helm: /containerLogs/NAMESPACE/POD/CONTAINER."""
+
+    def do_GET(self):
+        pod = [pod for pod in self.server.kubelet.pods.values() if pod.name == self.path.split("/")[3]][-1]
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(pod.log.read_bytes())
+
+    def log_message(self, *_):
+        pass
+
+
+class Service(socketserver.BaseRequestHandler):
+    """Joins each connection to a node that is ready."""
+
+    def handle(self):
+        ready = [pod.ip for pod in self.server.kubelet.nodes().values() if pod.is_ready]
+        if not ready:
+            return
+        with contextlib.suppress(OSError), socket.create_connection((random.choice(ready), 3362)) as node:
+            other = {node: self.request, self.request: node}
+            while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                other[source].sendall(data)

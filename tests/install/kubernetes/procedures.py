@@ -1,0 +1,351 @@
+"""The procedures of the Kubernetes page, with the real Helm and the real controllers of Kubernetes.
+
+kubelet.py says what is not real. Needs root. Runs in namespaces of its own, so it reaches nothing else."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import yaml
+
+from control_plane import ControlPlane, from_conda, programs
+from kubelet import SERVICE_IP, Kubelet
+from releases import released
+from rig import BIN, PATIENCE, ROOT, TOOL, Process, environment, run, tool, wait_for
+
+CHART = "packaging/kubernetes/fencelock"
+RELEASES = released.commits(since="4a3fb76")  # the first with a chart
+SECURED = {"tls": {"secret": "tls"}, "accessSecret": "access"}
+
+
+def setUpModule():
+    global plane, images
+    directory = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="fencelock-kubernetes-")))
+    builds = {"fencelock:new": BIN} | {f"fencelock:{commit}": f"{released.build(commit)}/bin" for commit in RELEASES}
+    images = {name: directory / name for name in builds}
+    for name, build in builds.items():
+        images[name].mkdir()
+        for program in "fencelock", "fencelockd":
+            shutil.copy(f"{build}/{program}", images[name])
+    images["fencelock:newer"] = images["fencelock:new"]
+    plane = unittest.enterModuleContext(ControlPlane(directory))
+    for name, may_grow in ("elastic", True), ("rigid", False):
+        plane.call("POST", "/apis/storage.k8s.io/v1/storageclasses",
+                   {"metadata": {"name": name}, "provisioner": "test", "allowVolumeExpansion": may_grow})
+
+
+def for_argo(manifest, annotation):
+    return manifest["metadata"].get("annotations", {}).get(f"argocd.argoproj.io/{annotation}", "")
+
+
+class Release(unittest.TestCase):
+    """Each test has a namespace of its own."""
+
+    def setUp(self):
+        namespace = self.id().partition(".test_")[2].replace("_", "-")
+        self.kubelet = self.enterContext(Kubelet(plane, namespace, images))
+        self.dir, self.helm_program, self.holder = self.kubelet.dir, plane.bin / "helm", None
+        self.values = {"image": "fencelock:new", "nodes": 3, "storage": {"class": "elastic"}, "nodeTimeout": "1m"}
+        self.client = {"ENDPOINTS": f"{SERVICE_IP}:3362"}
+        self.addCleanup(lambda: self.assertEqual(self.kubelet.faults, []))
+
+    def command(self, program, *arguments, code=0, **more):
+        done = run(program, "--namespace", self.kubelet.namespace, *arguments, code=None, env=plane.environment,
+                   timeout=6 * PATIENCE, **more)
+        if code not in (None, done.returncode):
+            self.fail(f"{self.kubelet.logs()}\n{done.args}: exit code {done.returncode}\n{done.stdout}{done.stderr}")
+        return done.stdout + done.stderr
+
+    def kubectl(self, *arguments, **more):
+        return self.command(plane.bin / "kubectl", *arguments, **more)
+
+    def helm(self, *arguments, **more):
+        return self.command(self.helm_program, *arguments, **more)
+
+    def upgrade(self, *options, chart=f"{ROOT}/{CHART}", code=0, **changes):
+        """The command of the page. Values that are refused do not stay."""
+        values = self.values | changes
+        self.values = values if code == 0 else self.values
+        return self.helm("upgrade", "--install", "fencelock", chart, "-f", "-", "--wait", *options,
+                         input=json.dumps(values), code=code)
+
+    def create_secrets(self):
+        """As the page does."""
+        tool("cert", "fencelock", "--host", "fencelock,localhost", cwd=self.dir)
+        for name in "payments", "ops":
+            (self.dir / name).write_text(tool("credential", name, "--add", "credentials", cwd=self.dir).stdout)
+        (self.dir / "rules").write_text("serial 1\nfencelock all *\nops all *\npayments acquire,read *\n")
+        self.create_tls_secret("tls", "fencelock")
+        self.kubectl("create", "secret", "generic", "access", "--from-file=rules,credentials,ops", cwd=self.dir)
+        self.client["CREDENTIAL_FILE"] = self.dir / "payments"
+
+    def create_tls_secret(self, name, certificate):
+        self.kubectl("create", "secret", "generic", name, "--from-file=certs/ca.crt",
+                     *(f"--from-file=tls.{end}=certs/{certificate}.{end}" for end in ("crt", "key")), cwd=self.dir)
+
+    def use_tls(self):
+        self.client |= {"CA": self.dir / "certs/ca.crt", "SERVER_NAME": "fencelock"}
+
+    def secure(self):
+        self.create_secrets()
+        self.use_tls()
+        self.values |= SECURED
+
+    def tool(self, *arguments):
+        return tool(*arguments, "--timeout", "30s", env=environment(**self.client)).stdout
+
+    def hold(self):
+        """Through the Service. Returns the token."""
+        self.holder = self.enterContext(Process(
+            TOOL, "run", "held", "--wait", "1m", "--timeout", "30s", "--",
+            "sh", "-c", "echo $FENCELOCK_TOKEN; exec cat",
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment(**self.client)))
+        self.addCleanup(self.holder.wait, PATIENCE)
+        self.addCleanup(self.holder.stdin.close)
+        self.token = int(self.holder.stdout.readline())
+        return self.token
+
+    def processes(self):
+        return {node: pod.process.pid for node, pod in self.kubelet.nodes().items()}
+
+    def change(self, action, *, nodes=3, restarts=(), fewest=None):
+        """Afterwards so many voters run, the others were not restarted, and the client still has its lock."""
+        before = self.processes()
+        self.kubelet.fewest_nodes = len(before)
+        result = action()
+        wait_for(lambda: len(self.processes()) == nodes, f"{nodes} nodes")
+        after = self.processes()
+        self.assertEqual({node for node in before.keys() & after.keys() if before[node] != after[node]}, set(restarts))
+        self.assertGreaterEqual(self.kubelet.fewest_nodes, fewest or min(nodes, len(before)) - bool(restarts))
+        members = json.loads(self.tool("node", "ls", "--json"))["members"]
+        self.assertEqual(sorted(one["node_id"] for one in members if one["role"] == "voter" and one["reachable"]),
+                         sorted(after))
+        self.assertEqual(len(members), len(after) + len(self.kubelet.dead))
+        self.assertIsNone(self.holder.poll(), "the lock was lost")
+        self.assertEqual([one["token"] for one in json.loads(self.tool("describe", "held", "--json"))["holders"]],
+                         [self.token])
+        return result
+
+    def refuse(self, reason, *options, **changes):
+        """Helm prints the reason, and the manifests stay as they are."""
+        manifest = ("get", "statefulset", "fencelock", "-o", "jsonpath={.metadata.uid} {.spec}")
+        before = self.kubectl(*manifest)
+        said = self.change(lambda: self.upgrade(*options, code=1, **changes), nodes=len(self.processes()))
+        self.assertRegex(said, reason)
+        self.assertEqual(self.kubectl(*manifest), before)
+
+    def lose_volumes(self, *nodes):
+        self.kubectl("delete", "pvc", *(f"data-fencelock-{node}" for node in nodes), "--wait=false")
+        self.kubectl("delete", "pod", *(f"fencelock-{node}" for node in nodes))
+
+    def await_job(self, name):
+        """Whether it has succeeded."""
+        path = f"/apis/batch/v1/namespaces/{self.kubelet.namespace}/jobs/{name}"
+
+        def outcome():
+            self.kubelet.stopping.wait(0.5)
+            conditions = plane.call("GET", path)["status"].get("conditions", [])
+            return {one["type"] for one in conditions} & {"Complete", "Failed"}
+        return wait_for(outcome, f"the end of {name}", patience=5 * PATIENCE) == {"Complete"}
+
+    def sync(self, **changes):
+        """As Argo CD: renders without a look at Kubernetes, and applies phase by phase. Returns what has failed."""
+        self.values |= changes
+        rendered = self.helm("template", "fencelock", f"{ROOT}/{CHART}", "-f", "-", input=json.dumps(self.values))
+        phases = {"PreSync": [], "": [], "Sync": []}
+        for manifest in filter(None, yaml.safe_load_all(rendered)):
+            phases[for_argo(manifest, "hook")].append(manifest)
+        for phase, manifests in phases.items():
+            manifests.sort(key=lambda one: int(for_argo(one, "sync-wave") or 0))
+            if phase:
+                self.kubectl("delete", "--ignore-not-found", "-f", "-", input=yaml.dump_all(manifests))
+            self.kubectl("apply", "-f", "-", input=yaml.dump_all(manifests))
+            for job in (one["metadata"]["name"] for one in manifests if one["kind"] == "Job"):
+                if not self.await_job(job):
+                    return self.kubectl("logs", f"job/{job}")
+        return ""
+
+    def assert_no_cluster(self):
+        wait_for(lambda: len(self.kubelet.nodes()) == self.values["nodes"], "the nodes")
+        for pod in self.kubelet.nodes().values():
+            wait_for(lambda: "is empty: waiting" in pod.log.read_text(), "an empty node")
+            self.assertNotIn("belongs to cluster", pod.log.read_text())
+
+
+class Changes(Release):
+    def test_grow_shrink_and_grow_onto_the_old_volumes(self):
+        self.secure()
+        self.upgrade()
+        self.hold()
+        self.change(lambda: self.upgrade(nodes=5), nodes=5)
+        tool("transfer-leader", "--to", "5", env=environment(**self.client | {"CREDENTIAL_FILE": self.dir / "ops"}))
+        self.change(lambda: self.upgrade(nodes=3))
+        self.change(lambda: self.upgrade(nodes=5), nodes=5)
+        self.assertTrue((self.kubelet.bind("data-fencelock-4") / "previous/identity").exists())
+        self.kubectl("wait", "statefulset/fencelock", "--for=jsonpath={.status.updatedReplicas}=5")
+        self.change(lambda: self.kubectl("rollout", "restart", "statefulset/fencelock"), nodes=5)
+        self.change(self.upgrade, nodes=5, restarts=range(1, 6))
+
+    def test_larger_volumes(self):
+        self.upgrade()
+        self.hold()
+        self.change(lambda: self.upgrade(storage={"class": "elastic", "size": "5Gi"}))
+        self.assertEqual(self.kubectl("get", "pvc", "-o", "jsonpath={..requests.storage}"), "5Gi 5Gi 5Gi")
+        self.refuse("volumes cannot shrink from 5Gi to 3Gi", storage={"class": "elastic", "size": "3Gi"})
+        self.change(lambda: self.helm("upgrade", "fencelock", f"{ROOT}/{CHART}", "--reuse-values", "--set", "nodes=5"),
+                    nodes=5)
+        self.assertEqual(self.kubectl("get", "pvc", "-o", "jsonpath={..requests.storage}"), "5Gi 5Gi 5Gi 5Gi 5Gi")
+
+    def test_what_would_stop_locks_is_refused(self):
+        self.secure()
+        self.upgrade(storage={"class": "rigid"})
+        self.hold()
+        self.refuse("turns off TLS", tls={})
+        self.refuse("unknown option.*--no-such", config={"no_such": 1})
+        self.refuse("would find no leader", config={"cluster": "other"})
+        self.refuse("cannot enlarge the volumes.*must support resize", storage={"class": "rigid", "size": "5Gi"})
+        self.kubelet.cut_power(1)
+        self.refuse("pre-upgrade hooks failed", "--timeout=10s", image="fencelock:mistyped")
+        self.refuse("the machine of node 1 does not answer", image="fencelock:newer")
+        self.change(lambda: self.upgrade(backup={"schedule": "@yearly"}), nodes=2)
+
+    def test_a_failed_upgrade_stops_at_one_node_and_is_repaired(self):
+        self.upgrade("--timeout=5s", image="fencelock:mistyped", code=1)
+        self.upgrade()
+        self.hold()
+        before = self.processes()
+        said = self.upgrade(config={"cluster_id": "00000000000000aa"}, nodeTimeout="10s", code=1)
+        [down] = map(int, set(re.findall(r"without progress: node (\d) is down \(it crashes", said)))
+        self.assertEqual(self.processes() | {down: 0}, before | {down: 0})
+        self.change(lambda: self.upgrade(image="fencelock:newer"), restarts=self.processes(), fewest=2)
+        self.change(lambda: self.helm("rollback", "fencelock", "2"), restarts=(1, 2, 3))
+
+    def test_rules_without_tls_and_then_with_it(self):
+        self.create_secrets()
+        self.upgrade(accessSecret="access", nodes=5)
+        self.hold()
+        self.refuse("cannot add or remove nodes: authentication required.*adminKey", nodes=3)
+        self.change(lambda: self.upgrade(nodes=3, adminKey="ops"))
+        self.change(lambda: self.upgrade(image="fencelock:newer", adminKey=""), restarts=(1, 2, 3))
+        tool("cert", "other", "--host", "other", cwd=self.dir)
+        self.create_tls_secret("misnamed", "other")
+        self.refuse("certificate lacks the name .*fencelock", tls={"secret": "misnamed"})
+        self.holder.communicate()
+        token = self.token
+        self.upgrade(**SECURED)
+        self.use_tls()
+        self.assertGreater(self.hold(), token)
+
+
+class EarlierCharts(Release):
+    def upgrade_from(self, commit):
+        self.secure()
+        del self.values["nodeTimeout"]
+        self.upgrade(chart=f"{released.source(commit)}/{CHART}", image=f"fencelock:{commit}")
+        self.hold()
+        self.change(lambda: self.helm("upgrade", "fencelock", f"{ROOT}/{CHART}", "--reuse-values", "--wait",
+                                      "--set", "image=fencelock:new,nodes=5"), nodes=5, restarts=(1, 2, 3))
+
+    def test_the_first_chart_with_helm_3(self):
+        self.helm_program = from_conda("kubernetes-helm=3") / "helm"
+        self.upgrade_from(RELEASES[0])
+
+    def test_the_last_chart(self):
+        self.upgrade_from(RELEASES[-1])
+
+    def test_volumes_that_were_lost_under_the_last_chart(self):
+        del self.values["nodeTimeout"]
+        self.upgrade(chart=f"{released.source(RELEASES[-1])}/{CHART}", image=f"fencelock:{RELEASES[-1]}")
+        self.lose_volumes(1, 2, 3)
+        self.assertIn("restore.cluster=unknown", self.upgrade(image="fencelock:new", code=1))
+        self.assert_no_cluster()
+
+    def test_manifests_without_helm(self):
+        def apply(chart, image):
+            manifests = self.helm("template", "fencelock", chart, "--set", f"nodes=3,image={image}")
+            self.kubectl("delete", "job", "fencelock-check", "fencelock-apply", "--ignore-not-found")
+            self.kubectl("apply", "-f", "-", input=manifests)
+
+        def upgrade():
+            apply(f"{ROOT}/{CHART}", "fencelock:new")
+            return self.await_job("fencelock-check"), self.await_job("fencelock-apply")
+        apply(f"{released.source(RELEASES[-1])}/{CHART}", f"fencelock:{RELEASES[-1]}")
+        self.hold()
+        self.assertEqual(self.change(upgrade, restarts=(1, 2, 3)), (True, True))
+        self.lose_volumes(1, 2, 3)
+        self.assertEqual(upgrade(), (True, False))
+        self.assert_no_cluster()
+
+
+class Disasters(Release):
+    def back_up(self):
+        self.kubectl("create", "job", "now", "--from=cronjob/fencelock-backup")
+        self.assertTrue(self.await_job("now"), self.kubelet.logs())
+
+    def test_restore_after_the_loss_of_all_volumes(self):
+        self.secure()
+        self.upgrade(backup={"schedule": "* * * * *", "keep": 1})
+        token = self.hold()
+        backups = self.kubelet.bind("fencelock-backups")
+        old = backups / "fencelock-20200101T000000Z.flb"
+        old.write_text("")
+        wait_for(lambda: not old.exists(), "a backup by the schedule", patience=3 * PATIENCE)
+        self.lose_volumes(1, 2, 3)
+        [option] = set(re.findall(r"add --set-string (restore.cluster=\w+)", self.upgrade(code=1)))
+        self.assert_no_cluster()
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        self.upgrade("--set-string", option)
+        self.assertGreater(self.hold(), token)
+        self.change(lambda: self.upgrade("--set-string", option))
+        lost = option.partition("=")[2]  # as if the Job had ended just before it recorded the restore
+        self.kubelet.call("PATCH", "configmaps/fencelock-cluster",
+                          {"data": {"cluster": lost, "replacing": lost, "replaced": None}})
+        self.change(lambda: self.upgrade("--set-string", option))
+
+    def test_restore_over_a_cluster_that_has_data(self):
+        self.upgrade(backup={"schedule": "@yearly"})
+        token = self.hold()
+        self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
+        self.back_up()
+        cluster = self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}")
+        self.refuse(f"this release has cluster {cluster}", restore={"cluster": "00000000000000aa"})
+        said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "file": "typo.flb"}, code=1))
+        self.assertRegex(said, "(?s)typo.flb.*No such file.*no node was stopped")
+        self.assertIn("--leases-ended", self.upgrade(restore={"cluster": cluster}, code=1))
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        self.upgrade(restore={"cluster": cluster, "options": ["--leases-ended", "--old-ttl=10s"]})
+        self.assertGreater(self.hold(), token)
+        self.assertIn("leased", self.tool("ls"))
+        self.assertIn("a data directory", run(f"{BIN}/fencelockd", "--check-backup",
+                                              self.kubelet.bind("data-fencelock-1") / "previous").stdout)
+
+    def test_as_rendered_by_argo_cd(self):
+        self.assertEqual(self.sync(nodes=5), "")
+        token = self.hold()
+        self.assertEqual(self.change(lambda: self.sync(nodes=3, image="fencelock:newer"), restarts=(1, 2, 3)), "")
+        self.assertEqual(self.change(lambda: self.sync(storage={"class": "elastic", "size": "5Gi"})), "")
+        self.lose_volumes(1, 2, 3)
+        self.assertIn("a new cluster would grant locks that are still held", self.sync())
+        self.assert_no_cluster()
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        self.kubectl("delete", "configmap", "fencelock-cluster")
+        self.assertEqual(self.sync(), "")
+        self.assertGreater(self.hold(), token)
+
+
+if __name__ == "__main__":
+    if os.geteuid() != 0 or run("unshare", "--net", "--mount", "true", code=None).returncode != 0:
+        print("skipped: needs root, and network and mount namespaces")
+        sys.exit(77)
+    if os.getpid() != 1:  # downloads need the network; the end of process 1 ends all that it has started
+        programs()
+        from_conda("kubernetes-helm=3")
+        os.execvp("unshare", ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, *sys.argv])
+    run("ip", "link", "set", "lo", "up")
+    os.umask(0o022)
+    unittest.main(verbosity=2)

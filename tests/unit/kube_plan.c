@@ -1,0 +1,194 @@
+/* The steps of the Helm chart's Jobs: KP1 to KP4 in cli/kube_plan.h. */
+#include "test.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/kube_plan.h"
+
+static struct kube_state healthy(unsigned nodes)
+{
+    struct kube_state s = {.nodes = nodes,
+                           .replicas = nodes,
+                           .cluster_id = "00000000000000aa",
+                           .members = KUBE_MEMBERS_KNOWN,
+                           .leader = nodes};
+
+    for (unsigned i = 1; i <= nodes; i++)
+        s.pods[i] = (struct kube_pod){KUBE_READY, KUBE_CURRENT, KUBE_HAS_DATA, KUBE_VOTER, true};
+    return s;
+}
+
+static struct kube_state outdated(unsigned nodes)
+{
+    struct kube_state s = healthy(nodes);
+
+    for (unsigned i = 1; i <= nodes; i++)
+        s.pods[i].revision = KUBE_OUTDATED;
+    return s;
+}
+
+static void fail_node(struct kube_state *s, unsigned node, enum kube_phase phase)
+{
+    s->pods[node].phase = phase;
+    s->pods[node].directory = KUBE_SILENT;
+    s->pods[node].is_reachable = false;
+}
+
+static void expect(struct kube_step step, enum kube_action action, unsigned nodes)
+{
+    if (step.action != action || step.nodes != nodes)
+        fail_msg("action %d for nodes %#x: %s", (int)step.action, step.nodes, step.text);
+}
+
+TEST(the_leader_restarts_last)
+{
+    struct kube_state s = outdated(3);
+
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(2));
+    s.pods[1].revision = s.pods[2].revision = KUBE_CURRENT;
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(3));
+}
+
+TEST(a_node_that_is_down_gets_the_change_first_and_then_the_others_wait_for_it)
+{
+    struct kube_state s = outdated(3);
+
+    fail_node(&s, 1, KUBE_CRASHING);
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1));
+    s.pods[1].revision = KUBE_CURRENT;
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+}
+
+TEST(a_dead_machine_counts_before_kubernetes_notices_it)
+{
+    struct kube_state s = outdated(3);
+
+    s.pods[1].revision = KUBE_CURRENT;
+    fail_node(&s, 1, KUBE_READY);
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+}
+
+TEST(a_voter_outside_the_release_counts)
+{
+    struct kube_state s = outdated(3);
+
+    s.other_voter_down = 9;
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+}
+
+/* Each state of one pod, numbered. Without the list of members, the Job sees no roles. */
+#define POD_STATES (5 * 2 * 3 * 2)
+static struct kube_pod pod_in_state(unsigned number, bool has_roles)
+{
+    struct kube_pod pod = {.phase = number % 5,
+                           .revision = number / 5 % 2 != 0 ? KUBE_OUTDATED : KUBE_CURRENT,
+                           .directory = KUBE_HAS_DATA};
+
+    if (has_roles)
+        pod.role = number / 10 % 3;
+    pod.is_reachable = pod.role != KUBE_NO_MEMBER && number / 30 != 0;
+    return pod;
+}
+
+static void check_step(const struct kube_state *s, struct kube_step step)
+{
+    bool is_known = s->members == KUBE_MEMBERS_KNOWN;
+    unsigned voting = 0, working = 0;
+
+    for (unsigned i = 1; i <= 3; i++) {
+        const struct kube_pod *pod = &s->pods[i];
+        bool is_ready = pod->phase == KUBE_READY;
+
+        if (is_known ? pod->role == KUBE_VOTER && (is_ready || pod->is_reachable) : is_ready)
+            voting |= KUBE_BIT(i);
+        if (is_known ? pod->role == KUBE_VOTER && is_ready && pod->is_reachable : is_ready)
+            working |= KUBE_BIT(i);
+        if (step.action == KUBE_SET_ASIDE && (step.nodes & KUBE_BIT(i)) != 0)
+            assert_true(is_known && pod->role == KUBE_NO_MEMBER);
+    }
+    if (step.action == KUBE_RESTART && (step.nodes & voting) != 0)
+        assert_int_equal(__builtin_popcount(working & ~step.nodes), 2);
+    assert_int_not_equal(step.action, KUBE_FORM);
+}
+
+TEST(in_no_state_of_three_nodes_does_a_step_cost_the_majority_or_a_members_data)
+{
+    struct kube_state s = healthy(3);
+
+    for (s.members = KUBE_NO_LEADER; s.members <= KUBE_MEMBERS_KNOWN; s.members++) {
+        bool has_roles = s.members == KUBE_MEMBERS_KNOWN;
+        unsigned n = has_roles ? POD_STATES : 10;
+
+        for (unsigned number = 0; number < n * n * n; number++) {
+            for (unsigned i = 1, rest = number; i <= 3; i++, rest /= n)
+                s.pods[i] = pod_in_state(rest % n, has_roles);
+            check_step(&s, kube_plan_after(&s));
+        }
+    }
+}
+
+TEST(nodes_are_removed_only_if_a_majority_is_left)
+{
+    struct kube_state s = healthy(5);
+
+    s.nodes = 3;
+    fail_node(&s, 1, KUBE_STRANDED);
+    expect(kube_plan_before(&s), KUBE_REMOVE, KUBE_BIT(5));
+    fail_node(&s, 2, KUBE_CRASHING);
+    expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+}
+
+TEST(without_a_leader_nodes_can_be_added_but_not_removed)
+{
+    struct kube_state s = {.nodes = 3, .replicas = 5, .cluster_id = "00000000000000aa"};
+
+    expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+    s.nodes = 5;
+    s.replicas = 3;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+}
+
+TEST(members_that_an_earlier_chart_left_behind_go_before_any_restart)
+{
+    struct kube_state s = outdated(5);
+
+    s.nodes = s.replicas = 3;
+    fail_node(&s, 4, KUBE_ABSENT);
+    fail_node(&s, 5, KUBE_ABSENT);
+    expect(kube_plan_after(&s), KUBE_REMOVE, KUBE_BIT(5));
+}
+
+TEST(empty_nodes_form_only_the_first_cluster_and_only_if_all_answer)
+{
+    struct kube_state s = {.nodes = 3, .replicas = 3};
+
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i] = (struct kube_pod){KUBE_UNREADY, .directory = i < 3 ? KUBE_EMPTY : KUBE_SILENT};
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    s.pods[3].directory = KUBE_EMPTY;
+    expect(kube_plan_after(&s), KUBE_FORM, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
+    snprintf(s.cluster_id, sizeof s.cluster_id, "00000000000000aa");
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    assert_non_null(strstr(kube_plan_after(&s).text, "restore.cluster=00000000000000aa"));
+}
+
+TEST(tls_can_be_turned_off_only_while_no_node_works_with_it)
+{
+    struct kube_state s = outdated(3);
+
+    s.pods[3].has_tls = true;
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    fail_node(&s, 3, KUBE_UNREADY);
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(3));
+}
+
+TEST(no_restore_begins_while_an_old_node_may_run)
+{
+    struct kube_state s = healthy(3);
+
+    s.pods[2].directory = KUBE_EMPTY;
+    expect(kube_plan_emptying(&s), KUBE_SET_ASIDE, KUBE_BIT(1) | KUBE_BIT(3));
+    fail_node(&s, 3, KUBE_STRANDED);
+    expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
+}
