@@ -118,13 +118,14 @@ function options(given, call, checks) {
 }
 
 /**
- * The names of a set. Those that are plain strings have the mode of `defaults`.
+ * The names of a set. Those that are plain strings have the mode of `defaults`. A member may have `permits: 0`, as those of
+ * `lock.members` do.
  * @param {unknown[] | Set<unknown>} names @param {{shared?: boolean, permits?: number}} defaults
  */
 function members(names, defaults) {
   const list = [...names].map((each) => {
     const { name, shared, permits: limit } = typeof each === "object"
-      ? options(each, "each of names", { name: text, shared: flag, permits }) : { ...defaults, name: each };
+      ? options(each, "each of names", { name: text, shared: flag, permits: count }) : { ...defaults, name: each };
     return { name: text(name, "each of names"), shared, permits: limit };
   });
   if (list.length === 0) throw new RangeError("names must not be an empty list");

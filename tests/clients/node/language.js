@@ -43,7 +43,6 @@ test("every option names a value of the wrong type", async () => {
   }
   await assert.rejects(client.acquire("wrong", { permits: "4" }), /permits must be a number/);
   await assert.rejects(client.acquire("wrong", { permits: 0 }), /permits must be at least 1/);
-  await assert.rejects(client.acquire([{ name: "wrong", permits: 0 }]), /permits must be at least 1/);
   await assert.rejects(client.acquire("wrong", { shared: "false" }), /shared must be true or false/);
   assert.throws(() => new Client([]), /endpoints must not be an empty list/);
   assert.equal(await client.withLock("wrong", { permits: null, wait: 5n }, (lock) => lock.mode), "exclusive");
