@@ -17,6 +17,8 @@
 
 /* At most this many bytes are being written to the disk. */
 #define WRITE_OUT_SIZE (1u << 20)
+/* For a status, after a backup has timed out. */
+#define ANSWER_MS 3000
 
 struct writing {
     const struct cli_common *common;
@@ -134,18 +136,36 @@ static int report_write_error(const struct writing *w, const char *path)
     return cli_request_error(w->common, &error);
 }
 
+static bool cluster_answers(const struct cli_common *common)
+{
+    const struct fl_client_options options = {.timeout_ms = ANSWER_MS};
+    struct fl_cluster_status *status = NULL;
+    struct fl_client *client = NULL;
+    bool answers = fl_client_new(common->endpoints, &options, &client, NULL) == 0 &&
+                   fl_cluster_status(client, false, &status, NULL) == 0;
+
+    fl_cluster_status_free(status);
+    fl_client_free(client);
+    return answers;
+}
+
+/* The library reports a call that takes too long as an unreachable cluster. */
 static int report_cluster_error(const struct writing *w, struct fl_error_info *error,
                                 uint64_t waited_ms)
 {
-    int code;
+    char timeout[32];
 
     if (strncmp(error->field, "backup", 6) == 0) /* no fault of an argument that the user gave */
         error->code = FL_E_INTERNAL;
-    code = cli_request_error(w->common, error);
-    if (error->code == FL_E_UNREACHABLE && w->info.size == 0 && waited_ms >= w->common->timeout_ms)
-        fputs("If it runs, the leader may need longer to write a snapshot: raise --timeout.\n",
-              stderr);
-    return code;
+    if (error->code == FL_E_UNREACHABLE && w->info.size == 0 &&
+        waited_ms >= w->common->timeout_ms / 2 && cluster_answers(w->common)) {
+        error->code = FL_E_INTERNAL;
+        snprintf(error->message, sizeof error->message,
+                 "the cluster answers, but its leader has not written a snapshot within %s: raise "
+                 "--timeout, or check the leader's disk",
+                 cli_format_duration(w->common->timeout_ms, timeout));
+    }
+    return cli_request_error(w->common, error);
 }
 
 static int receive_backup(struct writing *w)

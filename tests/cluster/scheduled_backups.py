@@ -83,6 +83,14 @@ class Causes(unittest.TestCase):
             self.assertEqual((done.returncode, done.stderr),
                              (70, "fencelock backup: backup failed: node 1 cannot write a snapshot: no space left\n"))
 
+    @unittest.skipUnless(can_have_disks(), "needs to make file systems")
+    def test_a_slow_snapshot_is_not_called_an_unreachable_cluster(self):
+        with DiskBed(nodes=1) as bed:
+            bed.tool("run", "a", "--", "true")
+            bed.disks[1].ask("hang")
+            done = bed.tool("backup", f"{bed.dir}/backup", "--timeout", "1s", check=False)
+            self.assertIn("has not written a snapshot within 1 s: raise --timeout", done.stderr)
+
     @unittest.skipUnless(os.geteuid() == 0, "needs root")
     def test_settings_that_the_service_may_not_read_are_named(self):
         script = f"""mount -t tmpfs none /etc; mkdir -m 700 /etc/fencelock; exec 3<{TOOL}
