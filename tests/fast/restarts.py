@@ -155,7 +155,8 @@ class OneRedis(Holders):
         with self.assertRaisesRegex(grpc.RpcError, "this gateway has .*the cluster"):
             self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
         wait_for(lambda: "node 3 has Redis" in self.bed.tool("status", check=False).stdout, "status to name it")
-        self.assertEqual([server("ZCARD", "fencelock:strict") for server in (self.redis, other)], [1, 0], "the cluster's tag")
+        tags = [server("ZCARD", "fencelock:strict") for server in (self.redis, other)]
+        self.assertEqual(tags, [1, 0])
 
     def test_new_servers_grant_only_after_the_leases_on_the_old_ones(self):
         bed = self.enterContext(Bed(nodes=1, options=["--redis", self.redis.address]))
