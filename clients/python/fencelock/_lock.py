@@ -20,7 +20,7 @@ from ._listeners import Listener, log
 from ._native import lib
 from ._origin import Origin, reentry
 from ._signatures import blocking
-from ._users import Errand, User, Users, caller, enclosing_holds, thread
+from ._users import Errand, User, Users, caller, enclosing_holds
 from ._values import MODES, LostCause, Member, decode, members_of, slots_of
 from ._waiting import Steps, run, run_async
 
@@ -57,12 +57,10 @@ class Lock:
     def release(self) -> Steps[None]:
         """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does
         not answer, the release is retried in the background; a lease raises Unavailable instead."""
-        user = self._current(stacklevel=5)
+        user = self._user or self._ending(stacklevel=5)
         if user is None or user.hold is None:
             advice = f" by this caller: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
             raise RuntimeError(f"{self.name} is not acquired{advice}")
-        if user.is_inside and user.thread is not thread() and not user.is_in_generator and user is not self._user:
-            raise RuntimeError(f"cannot release {self.name}: another thread is inside its `with` block")
         try:
             yield from self._users.release(user, leaves=not user.is_inside)
         except LockLost as lost:
@@ -180,10 +178,13 @@ class Lock:
 
     def is_valid(self, need: Seconds = 0) -> bool:
         """Whether the lease lasts for at least another `need` seconds. Sends nothing."""
-        return self.remaining > max(seconds(need, "need"), 0)
+        least = max(seconds(need, "need"), 0)
+        return not self._has_failed_for_caller() and self.remaining > least
 
     def check(self, need: Seconds = 0) -> None:
         """Raises LockLost unless the lease lasts for at least another `need` seconds. Call it before each step."""
+        if self._has_failed_for_caller():
+            raise LockLost(f"{self.name}: the hold of this thread or task has ended")
         self._own_hold().require(seconds(need, "need"))
 
     def progress(self) -> None:
@@ -193,13 +194,29 @@ class Lock:
             raise hold.lost()
         lib.fl_lock_progress(hold.result)
 
-    def _current(self, stacklevel: int = 4) -> Optional[User]:
+    def _ending(self, stacklevel: int) -> Optional[User]:
+        """The user that a release through the lock object ends. A stranger ends no running block. It may end a hold of
+        acquire(), which programs hand over in this way."""
+        user = self._users.current()
+        if user is None or user.includes_caller():
+            return user
+        if user.is_inside:
+            raise RuntimeError(f"cannot release {self.name}: another thread or task is inside its `with` block")
+        warnings.warn(f"this thread or task did not acquire {self.name}, and ends the hold of another: "
+                      f"{_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
+        user.turn.has_failed = True
+        return user
+
+    def _has_failed_for_caller(self) -> bool:
+        return self._user is None and self._users.has_failed_for(caller())
+
+    def _current(self) -> Optional[User]:
         """A hold answers for itself. The lock object warns wherever it may answer for another request."""
         if self._user is not None:
             return self._user
         if (user := self._users.current()) and self._users.has_had_rivals and self._users.is_stranger():
             warnings.warn(f"the lock object of {self.name} has had several holders or requests, and this may be the "
-                          f"hold of another: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
+                          f"hold of another: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=4)
         return user
 
     def _hold(self) -> Optional[Hold]:
@@ -274,7 +291,8 @@ class Lock:
     def _entering(self, frame: FrameType) -> User:
         me = caller()
         user = self._taking_over(frame, me) if self._user or self._users.all else User(self._users, me)
-        user.is_in_generator = bool(frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
+        if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+            user.generator = id(frame)
         pair(self, user)
         user.owner, user.is_inside = me, True
         return user
@@ -312,8 +330,10 @@ class Lock:
         is_alone = own is not None and (own is self._user or not own.is_inside) and own not in self._users.unpaired
         if self._users.open_blocks and not is_alone:
             return self._users.leave_unpaired(own)
-        user = self._current()
-        return user if user is own or user is not None and not user.is_inside else None
+        if own is not None:
+            return own
+        user = self._users.current()
+        return None if user is None or user.is_inside else self._ending(stacklevel=5)
 
     def _exit(self, user: User, has_failed: bool) -> Steps[None]:
         user.turn.has_failed |= has_failed

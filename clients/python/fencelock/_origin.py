@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 import warnings
 from types import CodeType, FrameType
 from typing import Any, List, Optional, Tuple
@@ -40,6 +41,11 @@ class Origin:
 def reentry(name: str) -> RuntimeError:
     return RuntimeError(f"{name} is already acquired by this object, in this thread or task: a lock is not reentrant. "
                         "Release it first, or give each job a lock object of its own")
+
+
+def is_running(frame_id: int) -> bool:
+    """On this thread."""
+    return frame_id in map(id, _stack(sys._getframe()))
 
 
 def _stack(frame: Optional[FrameType]) -> List[FrameType]:

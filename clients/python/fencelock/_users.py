@@ -19,7 +19,7 @@ from ._errors import Error, LockLost, LostAfterCommit
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import log
-from ._origin import Origin
+from ._origin import Origin, is_running
 from ._schedulers import green_thread
 from ._values import LostCause
 from ._waiting import Steps, T, run, run_async, running_loop
@@ -57,7 +57,7 @@ class Turn:
 
     def __init__(self, users: Users, owner: object):
         self.users, self.owner = weakref.ref(users), weakref.ref(owner)
-        self.has_failed = False  # by a loss or an exception: those tasks must not continue under a later hold
+        self.has_failed = False  # by a loss, an exception or a stranger: it must not continue under a later hold
 
     def is_of(self, users: Users, owner: object) -> bool:
         return self.users() is users and self.owner() is owner
@@ -72,7 +72,7 @@ class User:
         self.hold: Optional[Hold] = None
         self.returned: Callable[[], object] = lambda: None  # its hold, while the program has that
         self.is_inside = False  # of `with`
-        self.is_in_generator = False  # another thread can continue that block
+        self.generator = 0  # the ID of that block's frame, if another thread or task can continue it
         self.is_paired = False  # that block's __exit__() knows this user
         self.is_statement = False  # a real `with`, not an ExitStack
         self.interruption: Optional[Interruption] = None
@@ -82,6 +82,10 @@ class User:
     def is_forked(self) -> bool:
         hold = self.hold
         return hold is not None and hold.connection.is_forked
+
+    def includes_caller(self) -> bool:
+        """Whether the caller is this request, or was started by it."""
+        return self.owner is caller() or self.turn in _turns.get() or is_running(self.generator)
 
 
 class Users(_native.Finalized):
@@ -104,8 +108,10 @@ class Users(_native.Finalized):
     def begin_turn(self, owner: object) -> Turn:
         turns = _turns.get()
         for turn in turns:
-            if turn.is_of(self, owner) and not turn.has_failed:
-                return turn
+            if turn.is_of(self, owner):
+                if self.of(owner) is not None and not turn.has_failed:
+                    return turn
+                turns = tuple(other for other in turns if other is not turn)
         turn = Turn(self, owner)
         _turns.set((turn, *turns[:_TURNS_MAX]))
         self._first_caller = self._first_caller or turn
@@ -198,6 +204,10 @@ class Users(_native.Finalized):
                          (user.turn is turn or user.owner is turn.owner())), None)
         return self._help(me, min(others, key=lambda user: user.is_forked)) if others else None
 
+    def has_failed_for(self, owner: object) -> bool:
+        """Whether its latest hold has failed, and has ended elsewhere. It may still be working."""
+        return any(turn.has_failed and turn.is_of(self, owner) for turn in _turns.get()) and self.of(owner) is None
+
     def is_stranger(self) -> bool:
         """Whether current() can only guess which request the caller belongs to."""
         return self.of(me := caller()) is None and self._inherited_by(me) is None
@@ -234,7 +244,7 @@ def enclosing_holds(owner: object) -> Iterator[Hold]:
     """Those of the `with` blocks that this caller is inside: they cannot end while it waits."""
     for turn in _turns.get():
         user = users.of(owner) if (users := turn.users()) else None
-        if user is not None and user.is_inside and not user.is_in_generator and (hold := user.hold) is not None:
+        if user is not None and user.is_inside and not user.generator and (hold := user.hold) is not None:
             yield hold
 
 

@@ -155,12 +155,39 @@ class Threads(Strict):
 
         asyncio.run(main())
 
-    def test_the_lock_object_can_release_the_block_of_a_resting_generator(self):
+    def test_only_a_generator_itself_releases_its_block_on_another_thread(self):
+        def releasing_early():
+            with lock as hold:
+                yield hold
+                lock.release()
+                yield self.tokens()
+
+        lock, request = self.client.lock(self.name), releasing_early()
+        hold = self.thread()(next, request).result()
+        self.assertRaisesRegex(RuntimeError, "inside its `with` block", lock.release)
+        self.assertEqual(self.tokens(), [hold.token])
+        self.assertEqual(list(request), [[]])
+
+    def test_another_context_on_the_thread_of_a_block_cannot_release_it(self):
         lock = self.client.lock(self.name)
-        request = by_statement(lock)
-        self.thread()(next, request).result()
-        lock.release()
-        self.assertEqual((self.tokens(), list(request)), ([], []))
+        with lock as hold:
+            self.assertRaisesRegex(RuntimeError, "inside its `with` block", contextvars.Context().run, lock.release)
+            self.assertEqual(self.tokens(), [hold.token])
+
+    def test_a_stranger_that_ends_a_hold_of_acquire_is_warned_and_the_holder_learns_of_it(self):
+        for end in lambda: lock.release(), lambda: lock.__exit__(None, None, None):
+            lock = self.client.lock(self.name)
+            hold = lock.acquire()
+            with self.assertWarnsRegex(RuntimeWarning, "did not acquire") as caught:
+                self.thread()(end).result()
+            self.assertEqual(caught.filename, __file__)
+            successor = self.thread()(lock.acquire).result()
+            for own in lock, hold:
+                self.assertRaises(fencelock.LockLost, own.check)
+                self.assertFalse(own.is_valid())
+            successor.release()
+            with lock:
+                lock.check()
 
     def test_a_refused_thread_releases_nothing_in_its_next_context(self):
         lock, other = self.client.lock(self.name), self.thread()
@@ -354,6 +381,50 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(RuntimeError, "not acquired"):
             await before.run(asyncio.create_task, rival())
         self.assertEqual(self.tokens(), [lock.token])
+
+    async def test_only_a_block_and_what_it_started_release_its_hold_through_the_lock_object(self):
+        async def never_acquiring():
+            try:
+                await asyncio.sleep(PATIENCE)
+                await lock.acquire()
+            finally:
+                await lock.release()
+
+        async def work():
+            for stranger in strangers:
+                stranger.cancel()
+                with self.assertRaisesRegex(RuntimeError, "inside its `with` block"):
+                    await stranger
+            self.assertEqual(self.tokens(), [lock.token])
+            await asyncio.create_task(lock.release())
+            self.assertEqual(self.tokens(), [])
+
+        async def by_block():
+            async with lock:
+                await work()
+
+        @contextlib.asynccontextmanager
+        async def wrapped():
+            async with lock:
+                yield
+
+        async def by_wrapper():
+            async with wrapped():
+                await work()
+
+        lock = self.aio.lock(self.name)
+        for request in by_block, by_wrapper, lock(work):
+            strangers = [asyncio.create_task(never_acquiring())]
+            await lock.acquire()
+            strangers.append(asyncio.create_task(never_acquiring()))  # of an earlier hold
+            await asyncio.create_task(lock.release())
+            await request()
+
+    async def test_a_thread_that_a_block_started_can_release_it(self):
+        lock = self.client.lock(self.name)
+        async with lock:
+            await asyncio.to_thread(lock.release)
+            self.assertEqual(self.tokens(), [])
 
     async def test_holds_from_a_pool_are_released_in_it(self):
         lock = self.client.lock(self.name, permits=8)
