@@ -57,7 +57,8 @@ export function fenced<D extends object, T>(
 
 /**
  * Fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Let every error roll the
- * transaction back. A stale token fails with LockLost. `execute` runs one statement without parameters in that transaction.
+ * transaction back. A stale token fails with LockLost. `execute` runs one statement without parameters in that transaction,
+ * and returns the driver's result.
  */
 export function claim<R>(
   execute: (sql: string) => R, lock: Grant | readonly Grant[], store: Store,

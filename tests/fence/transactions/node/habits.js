@@ -11,6 +11,8 @@ async function wrongArgumentsAreNamed(database, lock) {
     [[lock, assert.fail, { resource: "a" }], /before/], [[lock, { isolation: "x; --" }, assert.fail], /isolation/],
   ]) await assert.rejects(async () => fenced(database, ...rest), message);
   assert.throws(() => claim(() => {}, lock, "postgresql"), /must return the promise/);
+  await assert.rejects(claim(async () => {}, lock, "postgresql"), /must return the driver's result/);
+  await assert.rejects(claim(async () => {}, lock, "sqlite"), { reason: "NO_TRANSACTION" });
   assert.throws(() => claim(() => {}, lock, "sqlite"), { reason: "NO_TRANSACTION" });
   assert.throws(() => claim(assert.fail, lock, "oracle"), /no fence for oracle/);
   await assert.rejects(fenced(Promise.resolve(database), lock, assert.fail), /not Promise/);
