@@ -39,11 +39,13 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 	}
 	f.store, f.execute, f.isJoined = stores[store], execute, true
 	return f.whileOpen(func() error {
-		err := f.join(ctx)
-		if err == nil {
-			f.note(CommitUnknown)
+		if err := f.join(ctx); err != nil {
+			return err
 		}
-		return err
+		for _, hold := range f.holds {
+			hold.workRecord().join()
+		}
+		return nil
 	})
 }
 

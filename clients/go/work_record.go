@@ -34,7 +34,7 @@ type LostAfterCommit struct {
 type workRecord struct {
 	ttl                                      time.Duration // of the client
 	isFenced, mayHaveCommitted, hasCommitted atomic.Bool
-	hasRefused                               atomic.Bool  // the work has got a *LockLost, and may have dropped it
+	isInDoubt                                atomic.Bool  // the work may have dropped a *LockLost, or a claim may roll back
 	openFences                               atomic.Int32 // each can still commit
 }
 
@@ -56,6 +56,12 @@ func (r *workRecord) note(commit Commit) {
 	r.isFenced.Store(true)
 }
 
+// join is for a claim in the application's transaction, whose end the lock does not see.
+func (r *workRecord) join() {
+	r.isInDoubt.Store(true)
+	r.note(CommitUnknown)
+}
+
 // commit is unknown without a fence of this lock: the work then writes in a way that the lock cannot see.
 func (r *workRecord) commit() Commit {
 	isOpen := r.openFences.Load() > 0 // first: a fence notes its commit before it closes
@@ -70,7 +76,7 @@ func (r *workRecord) commit() Commit {
 
 // refuse is for a loss that the work learns of.
 func (r *workRecord) refuse(loss *LockLost) *LockLost {
-	r.hasRefused.Store(true)
+	r.isInDoubt.Store(true)
 	return loss.WithCommit(r.commit())
 }
 
@@ -78,7 +84,7 @@ func (r *workRecord) refuse(loss *LockLost) *LockLost {
 func (r *workRecord) report(err error) {
 	var loss *LockLost
 	if errors.As(err, &loss) {
-		r.hasRefused.Store(true)
+		r.isInDoubt.Store(true)
 		if details, ok := losses.get(loss); ok {
 			details.commit.Store(weightier(loss.Commit(), r.commit()))
 		}
@@ -87,7 +93,7 @@ func (r *workRecord) report(err error) {
 
 // atEnd is the error for a loss, after the work has returned. Work that has finished may have written without a fence.
 func (r *workRecord) atEnd(loss *LockLost, work error) error {
-	isWhole := r.openFences.Load() == 0 && !r.hasRefused.Load()
+	isWhole := r.openFences.Load() == 0 && !r.isInDoubt.Load()
 	commit := r.commit()
 	if work == nil {
 		if isWhole && commit == Committed {

@@ -73,7 +73,7 @@ class Fence {
     } catch (error) {
       throw this.failed(error);
     }
-    this.note("unknown");
+    for (const record of this.#records) record.join();
     this.close();
   }
 

@@ -16,8 +16,8 @@ class WorkRecord {
   #commit;
   /** Each can still commit. @type {Set<object>} */
   #openFences = new Set();
-  /** The work has got a LockLost, and may have swallowed it. */
-  #hasRefused = false;
+  /** The work may have swallowed a LockLost, or has claimed in a transaction that may roll back. */
+  #isInDoubt = false;
   #signal;
 
   /** @param {AbortSignal} signal Its reason can be thrown after a later commit. @param {number} ttl Of the client. */
@@ -37,6 +37,12 @@ class WorkRecord {
     if (this.#signal.aborted) this.#signal.reason.commit = this.commit;
   }
 
+  /** For a claim in the application's transaction, whose end the lock does not see. */
+  join() {
+    this.#isInDoubt = true;
+    this.note("unknown");
+  }
+
   /** @param {object} fence */
   open(fence) {
     this.#openFences.add(fence);
@@ -51,7 +57,7 @@ class WorkRecord {
   /** For each error that reaches the work, also the loss of another lock. @template E @param {E} error */
   report(error) {
     if (!(error instanceof LockLost)) return error;
-    this.#hasRefused = true;
+    this.#isInDoubt = true;
     error.commit = weightier(error.commit, this.commit);
     return error;
   }
@@ -68,7 +74,7 @@ class WorkRecord {
 
   /** What a release reports. Work that has finished may have written without a fence. @param {LockLost} lost */
   atRelease(lost) {
-    if (this.hasFinished && !this.#hasRefused && this.#openFences.size === 0 && this.commit === "committed")
+    if (this.hasFinished && !this.#isInDoubt && this.#openFences.size === 0 && this.commit === "committed")
       return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
     lost.commit = weightier(this.commit, this.hasFinished ? "unknown" : "not_committed");
     return lost;

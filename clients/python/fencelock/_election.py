@@ -9,7 +9,7 @@ from . import _native, _schedulers
 from ._arguments import Seconds, milliseconds, text
 from ._call import Call
 from ._connection import Connection
-from ._errors import error_from, forked
+from ._errors import error_from, forked, refuse_inner_finish
 from ._listeners import Listener, Listeners, log
 from ._native import ErrorInfo, Handle, lib
 from ._schedulers import Job
@@ -57,6 +57,14 @@ class Election(AsyncClosable):
 
     aresign = awaiting(resign)
     aclose = awaiting(close)
+
+    def __exit__(self, kind: object = None, error: object = None, *_: object) -> None:
+        self.close()
+        refuse_inner_finish(self.name, error)
+
+    async def __aexit__(self, kind: object = None, error: object = None, *_: object) -> None:
+        await self.aclose()
+        refuse_inner_finish(self.name, error)
 
 
 class _Leadership:

@@ -1,7 +1,7 @@
 """The package's exceptions. They are ordinary values: make them from a text, copy them, pickle them."""
 from __future__ import annotations
 
-from typing import Any, Dict, Literal, Optional, Type, Union
+from typing import Any, Dict, List, Literal, Optional, Type, Union
 
 from . import _native
 from ._values import Holder, LostCause
@@ -105,6 +105,33 @@ _CLASSES: Dict[int, Type[Error]] = {
 
 def error_from(info: _native.ErrorInfo) -> Error:
     return _CLASSES.get(info.code, Error)(info)
+
+
+def errors_in(error: Any) -> List[Any]:
+    """The error itself, or those of an exception group, as from asyncio.TaskGroup."""
+    return [each for part in error.exceptions for each in errors_in(part)] if _is_group(error) else [error]
+
+
+def refuse_inner_finish(name: str, error: Any) -> None:
+    """For the error that ends a block. Outside, an inner block's LostAfterCommit would say that it has finished."""
+    if error is not None and any(isinstance(each, LostAfterCommit) for each in errors_in(error)):
+        raise _cut_short(name, error) from error
+
+
+def _cut_short(name: str, error: Any) -> Any:
+    if _is_group(error):
+        return error.derive([_cut_short(name, part) for part in error.exceptions])
+    if not isinstance(error, LostAfterCommit):
+        return error
+    lost = LockLost(f"{name}: the work was cut short by the loss of another lock, after a commit under that lock",
+                    cause=error.cause, commit="committed")
+    lost.__cause__ = error
+    return lost
+
+
+def _is_group(error: object) -> bool:
+    """Before Python 3.11, the class comes from a package."""
+    return any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__)
 
 
 def forked(what: str) -> Error:

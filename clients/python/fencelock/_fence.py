@@ -78,6 +78,11 @@ def note(holds: List[Hold], commit: Commit) -> None:
         hold.note(commit)
 
 
+def note_joined(holds: List[Hold], transaction: object = None) -> None:
+    for hold in holds:
+        hold.join(transaction)
+
+
 def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> List[Claim]:
     """Sorted, so that two transactions cannot deadlock on their fence rows."""
     locks = _listed(lock)
@@ -186,7 +191,18 @@ class Fence:
         self._patience_ms = 2 * max([hold.connection.ttl_ms or _DEFAULT_TTL_MS for hold in self.holds]
                                     or [_DEFAULT_TTL_MS])
         self.is_joined = False  # the application commits
+        self._watched: object = None  # stands for that transaction, if its commit is reported
         self._is_committing = False
+
+    def commit_listener(self) -> Callable[[], None]:
+        """For a framework that reports the commit of the application's transaction."""
+        def on_commit() -> None:
+            for hold in self.holds:
+                hold.note("committed")
+                hold.open_fences.discard(self._watched)
+
+        self._watched = object()
+        return on_commit
 
     @contextmanager
     def recording(self) -> Iterator[None]:
@@ -207,7 +223,7 @@ class Fence:
                 hold.require(0)  # another thread may have reported a loss since the first check
             yield
             if self.is_joined:
-                note(self.holds, "unknown")
+                note_joined(self.holds, self._watched)
             elif self._is_committing:  # psycopg can swallow the exception that rolls back
                 note(self.holds, "committed")
         except FenceError as error:

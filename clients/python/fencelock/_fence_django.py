@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any, Callable, Iterator
 
-from ._fence import Fence, FenceError, FenceWarning, in_transaction, note, transaction_ended
+from ._fence import Fence, FenceError, FenceWarning, in_transaction, transaction_ended
 from ._fence_stores import MYSQL, store_named
 
 _WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
@@ -27,7 +27,7 @@ def django_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
         raise FenceError("Django's autocommit is off, so atomic() would not commit: call set_autocommit(True) first",
                          reason="IN_TRANSACTION")
     with import_module("django.db.transaction").atomic(using=connection.alias), ExitStack() as stack:
-        connection.on_commit(lambda: note(fence.holds, "committed"))
+        connection.on_commit(fence.commit_listener())
         stack.enter_context(connection.execute_wrapper(_mark_as_fenced))
         for other in connections.all():
             stack.enter_context(other.execute_wrapper(_warn_of_unfenced_write))

@@ -154,6 +154,12 @@ class Hold(Query):
     def note(self, commit: Commit) -> None:
         self._commit = max(self._commit or commit, commit, key=get_args(Commit).index)
 
+    def join(self, transaction: object = None) -> None:
+        """For a claim in the application's transaction, which can still roll back. That counts as open until its commit
+        is reported; None: nothing reports it."""
+        self.note("unknown")
+        self.open_fences.add(transaction)
+
     def require(self, need: float) -> None:
         remaining = self.remaining
         if remaining == 0:

@@ -13,7 +13,7 @@ from . import _native
 from ._arguments import Seconds, milliseconds, seconds, wait_milliseconds
 from ._block import pair, paired
 from ._decorator import F, decorate, refuse_template
-from ._errors import CONFLICT, Error, LockLost, LostAfterCommit
+from ._errors import CONFLICT, Error, LockLost, errors_in, refuse_inner_finish
 from ._hold import Hold
 from ._interruption import Interruption
 from ._listeners import Listener, log
@@ -85,7 +85,7 @@ class Lock:
             except BaseException:  # a signal handler can raise before the release has begun, also at a call of serve()
                 self._users.dismiss(user)
                 raise
-            _refuse_inner_finish(self.name, error)
+            refuse_inner_finish(self.name, error)
 
     async def __aenter__(self: L) -> L:
         user = self._entering(sys._getframe(1))
@@ -100,7 +100,7 @@ class Lock:
             await run_async(self._exit(user, has_failed=kind is not None and not is_our_cancel))
             if is_our_cancel:
                 raise LockLost(f"{self.name}: the lock was lost before its release")
-            _refuse_inner_finish(self.name, error)
+            refuse_inner_finish(self.name, error)
 
     def __call__(self, function: F) -> F:
         """As a decorator: each call of the function or coroutine function runs under this lock."""
@@ -349,15 +349,9 @@ class Lock:
 def _end_work(hold: Optional[Hold], kind: object, error: object) -> None:
     if hold is not None:
         hold.has_finished = kind is None
-        if isinstance(error, LockLost):
-            hold.report(error)
-
-
-def _refuse_inner_finish(name: str, error: object) -> None:
-    """Outside this block, an inner block's LostAfterCommit would say that this one has finished."""
-    if isinstance(error, LostAfterCommit):
-        raise LockLost(f"{name}: the work was cut short by the loss of another lock, after a commit under that lock",
-                       cause=error.cause, commit="committed") from error
+        for each in [] if error is None else errors_in(error):
+            if isinstance(each, LockLost):
+                hold.report(each)
 
 
 def _guard_body(user: User) -> None:

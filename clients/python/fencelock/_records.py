@@ -5,7 +5,7 @@ from typing import Any, List, Mapping, Optional
 
 from . import _fence
 from ._errors import InvalidArgument
-from ._fence import Claim, FenceError, Grant, claims_of, holds_of, note
+from ._fence import Claim, FenceError, Grant, claims_of, holds_of, note_joined
 
 TOKEN = "fencelock_token"
 _NEEDS_THREAD = "this fence needs a synchronous driver: call it with one in asyncio.to_thread()"
@@ -26,7 +26,7 @@ def writer_claims(lock: Grant, resource: Optional[str]) -> List[Claim]:
         if claim.is_shared:
             raise InvalidArgument(f"{claim.resource}: holders of a shared lock would refuse each other; lock "
                                   "exclusively", field="lock")
-    note(holds_of(lock), "unknown")
+    note_joined(holds_of(lock))
     return claims
 
 

@@ -13,7 +13,8 @@ from __future__ import annotations
 import warnings
 from typing import Any
 
-from ._fence import Claim, FenceError, FenceWarning, Grant, claims_of, completed, holds_of, members_of, note, replacing
+from ._fence import (Claim, FenceError, FenceWarning, Grant, claims_of, completed, holds_of, members_of, note_joined,
+                     replacing)
 from ._fence_stores import POSTGRESQL
 
 __all__ = ["claim", "check"]
@@ -50,7 +51,7 @@ def _call(cursor: Any, statement: str, lock: Grant) -> None:
             completed(cursor.execute(sql, (own.resource, own.token)),
                       "an asynchronous cursor needs `async with fencelock.fenced(connection, lock)`")
             _await_pipeline(cursor)
-    note(holds_of(lock), "unknown")
+    note_joined(holds_of(lock))
 
 
 def _connection_of(cursor: Any) -> Any:

@@ -40,6 +40,21 @@ class ClaimCases(Blocking):
         self.assert_highest(self.name, self.token)
         self.expect_loss("unknown", "claim", "a", "")
 
+    def test_a_block_with_a_claim_is_not_done_because_another_transaction_has_committed(self):
+        name = self.name + "/block"
+        for kind in [], ["retried"]:
+            self.database.reset()
+            self.expect("working", "block", "held", name, *kind)
+            self.assertEqual(self.pay("held", 1), "ok")
+            self.transaction()
+            self.expect("ok", "claim", "held", "")
+            self.insert(10)
+            self.expect("thrown", "throw")
+            self.assertEqual(self.pay("held", 2), "ok")
+            self.lose("held", name)
+            self.expect_loss("committed", "return")
+            self.assert_payments(1, 2)
+
     def test_a_stale_token_can_be_repeated(self):
         self.database.claim(self.name, self.token + 1)
         self.transaction()
@@ -144,6 +159,18 @@ class DjangoCases(Blocking):
         self.expect_loss("unknown", "fenced", "a", "")
         self.expect("ok", "return")
         self.expect_loss("committed", "fenced", "a", "")
+
+    def test_a_block_is_done_only_if_the_atomic_around_its_fenced_call_has_committed(self):
+        name = self.name + "/block"
+        for end, outcome in ("return", "lost after commit"), ("throw", "lost"):
+            self.expect("working", "block", "held", name)
+            self.assertEqual(self.pay("held", 1), "ok")
+            self.transaction()
+            self.assertEqual(self.pay("held", 10), "ok")
+            self.expect("ok|thrown", end)
+            self.lose("held", name)
+            self.expect(outcome, "return")
+        self.assert_payments(1, 1, 10)
 
 
 class WriteLockCases(Blocking):

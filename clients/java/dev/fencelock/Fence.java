@@ -176,7 +176,7 @@ public final class Fence {
         try {
             whileOpen(() -> {
                 steps.run();
-                note(Commit.UNKNOWN);
+                locks.forEach(lock -> lock.record.join());
                 return null;
             });
         } catch (SQLException error) { // frameworks commit after a checked exception

@@ -88,7 +88,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         count(entries, -1);
         if (entries.reads + entries.writes > 0)
             return;
-        entries.hold.record.isCutShort = true; // a finally block runs also after an error
+        entries.hold.record.isInDoubt = true; // a finally block runs also after an error
         client.entries.remove(owner()).hold.close();
     }
 

@@ -176,13 +176,13 @@ public final class Lock implements AutoCloseable {
                 record.report(lost);
                 throw lost;
             } catch (LostAfterCommit inner) {
-                record.isCutShort = true;
+                record.isInDoubt = true;
                 var lost = new LockLost(name() + ": the work was cut short by the loss of another lock, after a commit under "
                     + "that lock", inner.loss().orElse(null));
                 lost.initCause(inner);
                 throw lost.withCommit(Commit.COMMITTED);
             } catch (Throwable error) {
-                record.isCutShort = true;
+                record.isInDoubt = true;
                 throw error;
             }
             record.note(Commit.UNKNOWN); // work that has finished may have written without a fence

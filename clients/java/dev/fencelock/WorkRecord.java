@@ -8,13 +8,19 @@ import java.util.concurrent.atomic.AtomicReference;
 final class WorkRecord {
     /** Null: no fence has got this lock. */
     private final AtomicReference<Commit> commit = new AtomicReference<>();
-    /** The release must not say that the work has finished: the work has got a LockLost, or may have failed. */
-    volatile boolean isCutShort;
+    /** The release must not say that the work is done: it has got a LockLost, may have failed, or may roll back. */
+    volatile boolean isInDoubt;
     /** Each can still commit. */
     final AtomicInteger openFences = new AtomicInteger();
 
     void note(Commit later) {
         commit.updateAndGet(earlier -> earlier == null ? later : earlier.or(later));
+    }
+
+    /** For a claim in the application's transaction, whose end the lock does not see. */
+    void join() {
+        isInDoubt = true;
+        note(Commit.UNKNOWN);
     }
 
     /** Without a fence of this lock, its work writes in a way that the lock cannot see. */
@@ -25,19 +31,19 @@ final class WorkRecord {
 
     /** For a loss of this lock that the work learns of. */
     LockLost refuse(LockLost lost) {
-        isCutShort = true;
+        isInDoubt = true;
         return lost.withCommit(commit());
     }
 
     /** For one that may be of another lock. */
     void report(LockLost lost) {
-        isCutShort = true;
+        isInDoubt = true;
         lost.withCommit(lost.commit().or(commit()));
     }
 
     /** Work that has finished may have written without a fence. */
     FencelockException atRelease(LockLost lost) {
-        if (openFences.get() > 0 || isCutShort)
+        if (openFences.get() > 0 || isInDoubt)
             return lost.withCommit(commit());
         if (commit() != Commit.COMMITTED)
             return lost.withCommit(Commit.UNKNOWN);

@@ -163,6 +163,30 @@ def a_blocking_claim_refuses_an_async_driver_and_an_unknown_store(_, database, l
 
 
 @habit("psycopg-async")
+async def a_claim_refuses_an_execute_that_awaits_nothing(_, database, lock):
+    async def forgetting(sql):
+        database.execute(sql).close()
+
+    async def returning(sql):
+        return database.execute(sql)
+
+    for execute in forgetting, returning:
+        with expect.assertRaisesRegex(TypeError, "return the driver's result"):
+            await fencelock.aio.claim(execute, lock, "postgresql")
+
+
+@habit("psycopg-autocommit")
+def a_block_with_a_claim_by_cursor_is_not_done(_, database, lock):
+    client = fencelock.Client(ttl=600, timeout=60)
+    with expect.assertRaises(LockLost), client.lock(f"{lock.name}/cursor") as held:
+        with fenced(database, held):
+            pass
+        with database.transaction(force_rollback=True):
+            postgresql.claim(database.cursor(), held)
+        client.close()
+
+
+@habit("psycopg-async")
 def claim_refuses_an_async_cursor(_, database, lock):
     with expect.assertRaisesRegex(TypeError, "async with"):
         postgresql.claim(database.cursor(), lock)
