@@ -190,6 +190,14 @@ class Retry:
             self.finish_loop(self.player.ask("rethrow"))
             self.assert_payments(10)
 
+    def test_the_loop_of_the_page_gives_up_if_each_attempt_fails(self):
+        self.lose()
+        self.expect("lost", "check", "a")
+        answers = [self.start_loop()]
+        while answers[-1] == "working" and len(answers) < 10:
+            answers.append(self.player.ask("rethrow"))
+        self.assertEqual(answers, ["working"] * 5 + ["lost"])
+
     def test_work_that_cannot_read_pays_once_if_it_repeats_only_after_not_committed(self):
         self.enter_block()
         self.lose("held", "account/7")
