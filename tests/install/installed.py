@@ -92,7 +92,7 @@ class Installed(unittest.TestCase):
             copies.append(os.path.join(self.dir, name))
             with open(copies[-1], "w") as file:
                 file.write(re.sub(r"Documentation=.*\n", "", text))
-        self.assertEqual(len(copies), 3)
+        self.assertEqual(len(copies), 5)
         done = subprocess.run(["systemd-analyze", "verify", *copies], capture_output=True, text=True, timeout=120)
         said = [line for line in (done.stdout + done.stderr).splitlines() if "fencelock" in line]
         self.assertEqual(said, [], done.stderr)
