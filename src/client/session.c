@@ -781,8 +781,8 @@ static uint64_t answer_timeout_ms(const struct fl_session *s)
     return min_u64(s->ttl_ms / 6, ANSWER_TIMEOUT_MS_MAX);
 }
 
-/* When the stream must have answered; UINT64_MAX: it owes no answer. After a close, only the
- * timeout of the owner counts. */
+/* When the stream must have answered; UINT64_MAX: it owes no answer. After a close, only
+ * unanswered requests and the timeout of the owner count. */
 static uint64_t answer_by_ms(const struct fl_session *s)
 {
     if (s->is_close_sent)
@@ -804,7 +804,7 @@ static uint64_t heartbeat_due_ms(const struct fl_session *s)
 /* Without a request, nobody waits, and the heartbeats find a silent gateway in time. */
 static uint64_t silence_due_ms(const struct fl_session *s)
 {
-    if (s->stream != FL_STREAM_UP || s->is_closing || fl_list_is_empty(&s->unanswered))
+    if (s->stream != FL_STREAM_UP || fl_list_is_empty(&s->unanswered))
         return UINT64_MAX;
     return fl_silence_due_ms(&s->silence);
 }
@@ -816,9 +816,15 @@ static void probe_or_leave(struct fl_session *s, uint64_t now_ms)
         emit_plain(s, FL_SESSION_FX_PROBE);
         return;
     }
-    if (!s->is_heartbeat_out) /* its acknowledgement would bring the client back */
-        send_heartbeat(s, now_ms);
-    leave_silent_stream(s, now_ms, 2 * (uint64_t)s->silence.patience_ms);
+    if (s->is_close_sent) { /* the stream is half closed, so the next one repeats the close */
+        s->is_close_sent = false;
+        drop_stream(s, true, "it does not answer");
+        on_stream_closed(s, now_ms);
+    } else {
+        if (!s->is_heartbeat_out) /* its acknowledgement would bring the client back */
+            send_heartbeat(s, now_ms);
+        leave_silent_stream(s, now_ms, 2 * (uint64_t)s->silence.patience_ms);
+    }
     fl_silence_switched(&s->silence);
 }
 

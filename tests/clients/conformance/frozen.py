@@ -46,6 +46,18 @@ class Frozen(Case):
         self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
         client("close").ok()
 
+    def test_a_close_takes_a_background_release_past_a_frozen_gateway(self):
+        site = Site(self).create()
+        paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]
+        client = self.client(",".join(path.endpoint for path in paths), ttl=HOUR_MS, timeout=BEFORE_IDLE_PROBE_MS,
+                             background_release=1)
+        lock = acquire(client, "job").ok()
+        for path in paths:
+            path.is_cut = bool(path.connections)
+        lock("release").ok()
+        client("close").ok()
+        self.client(site.grpc)("acquire", name="job", wait=0).ok()
+
     def test_a_waiting_lease_leaves_a_frozen_gateway_while_its_place_is_kept(self):
         site = Site(self).create()
         paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]

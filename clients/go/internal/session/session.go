@@ -235,7 +235,7 @@ func (s *Session) answerDue() clock.Time {
 
 // Without a request, nobody waits, and the heartbeats find a silent gateway in time.
 func (s *Session) silenceDue() clock.Time {
-	return dueIf(s.state == up && !s.isClosing && s.unanswered > 0, s.silence.due())
+	return dueIf(s.state == up && s.unanswered > 0, s.silence.due())
 }
 
 func (s *Session) heartbeatDue() clock.Time {
@@ -296,10 +296,15 @@ func (s *Session) probeOrLeave() {
 		s.stream.Probe()
 		return
 	}
-	if !s.awaitsAck { // its acknowledgement would bring the client back
-		s.sendHeartbeat()
+	if s.isCloseSent { // the stream is half closed, so the next one repeats the close
+		s.isCloseSent = false
+		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer the close"))
+	} else {
+		if !s.awaitsAck { // its acknowledgement would bring the client back
+			s.sendHeartbeat()
+		}
+		s.leaveSilentStream(2 * s.silence.patience)
 	}
-	s.leaveSilentStream(2 * s.silence.patience)
 	s.silence.switched()
 }
 
