@@ -356,9 +356,13 @@ static void build_own_chain(SSL_CTX *ctx)
 {
     const long flags = SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR |
                        SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
+    X509_VERIFY_PARAM *trust = X509_STORE_get0_param(SSL_CTX_get_cert_store(ctx));
 
+    /* With this flag, the chain would end at the first issuer in the CA file. */
+    X509_VERIFY_PARAM_clear_flags(trust, X509_V_FLAG_PARTIAL_CHAIN);
     if (SSL_CTX_build_cert_chain(ctx, flags) > 0)
         SSL_CTX_set_mode(ctx, SSL_MODE_NO_AUTO_CHAIN);
+    X509_VERIFY_PARAM_set_flags(trust, X509_V_FLAG_PARTIAL_CHAIN);
 }
 
 /* Whether `crls` has a revocation list that `known` lacks. */

@@ -123,6 +123,12 @@ class Settings(Case):
                 self.write("ca", rewrite(texts["ca"] + revoked))
                 self.refusal(self.client(node, timeout=300, **own), "was revoked")
 
+    def test_a_lone_certificate_is_sent_with_its_issuers_from_the_ca_file(self):
+        node, files = self.start_with_tls()
+        issuers, end = self.issue("team", "main", is_ca=True), "-----END CERTIFICATE-----\n"
+        lone = self.write("lone.crt", self.issue("own", "team").split(end)[0] + end)
+        self.expect_answer(node, ca=self.write("ca", issuers), cert=lone, key=self.dir / "own.key")
+
     def test_kinds_of_keys_in_der(self):
         node, files = self.start_with_tls()
         for kind in "rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256", "ec -pkeyopt ec_paramgen_curve:P-384":

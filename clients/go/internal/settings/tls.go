@@ -15,6 +15,9 @@ import (
 // NoEd448 is for errors that such a key may cause.
 const NoEd448 = "Go's crypto/tls has no Ed448: use another key, or the package with the native library"
 
+// CAs that have signed each other would give a chain without an end.
+const chainMax = 10
+
 // usesEd448 looks for the algorithm's identifier (RFC 8410) in a certificate.
 func usesEd448(der []byte) bool { return bytes.Contains(der, []byte("\x30\x05\x06\x03\x2b\x65\x71")) }
 
@@ -29,26 +32,47 @@ func readTLS(o backend.Options, isRequired bool) (*Reloaded[*TLS], error) {
 	}
 	return load(func() (t *TLS, err error) {
 		t = &TLS{config: &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}, serverName: serverName}
+		var authorities []byte
 		if ca != "" && !strings.EqualFold(ca, "system") {
-			t.config.RootCAs, t.lists, err = readCA(ca)
+			t.config.RootCAs = x509.NewCertPool()
+			if authorities, t.lists, err = readPEM(ca); err == nil && !t.config.RootCAs.AppendCertsFromPEM(authorities) {
+				err = fmt.Errorf("no PEM certificate in %s", ca)
+			}
 		}
 		if err == nil && cert != "" {
-			err = addCertificate(t.config, cert, key, t.lists)
+			err = addCertificate(t.config, cert, key, authorities, t.lists)
 		}
 		return t, err
 	})
 }
 
-func readCA(path string) (*x509.CertPool, revocationLists, error) {
-	text, lists, err := readPEM(path)
-	roots := x509.NewCertPool()
-	if err == nil && !roots.AppendCertsFromPEM(text) {
-		err = fmt.Errorf("no PEM certificate in %s", path)
+// issuerOf returns nil if none of the PEM certificates has signed the child, or it has signed itself.
+func issuerOf(child *x509.Certificate, authorities []byte) *x509.Certificate {
+	for block, rest := pem.Decode(authorities); block != nil; block, rest = pem.Decode(rest) {
+		if issuer, err := x509.ParseCertificate(block.Bytes); err == nil && !issuer.Equal(child) &&
+			bytes.Equal(issuer.RawSubject, child.RawIssuer) && child.CheckSignatureFrom(issuer) == nil {
+			return issuer
+		}
 	}
-	return roots, lists, err
+	return nil
 }
 
-func addCertificate(config *tls.Config, cert, key string, lists revocationLists) error {
+// completeChain adds the issuers from the CA file to a certificate that has no chain, as OpenSSL does.
+func completeChain(chain [][]byte, authorities []byte) [][]byte {
+	last, err := x509.ParseCertificate(chain[0])
+	if err != nil || len(chain) > 1 {
+		return chain
+	}
+	for len(chain) < chainMax {
+		if last = issuerOf(last, authorities); last == nil {
+			break
+		}
+		chain = append(chain, last.Raw)
+	}
+	return chain
+}
+
+func addCertificate(config *tls.Config, cert, key string, authorities []byte, lists revocationLists) error {
 	var texts [][]byte
 	for _, path := range []string{cert, key} {
 		text, own, err := readPEM(path)
@@ -69,6 +93,7 @@ func addCertificate(config *tls.Config, cert, key string, lists revocationLists)
 	if err != nil {
 		return fmt.Errorf("cannot use the certificate %s with the key %s, which must have no passphrase: %w", cert, key, err)
 	}
+	pair.Certificate = completeChain(pair.Certificate, authorities)
 	// Go would leave out a certificate of the wrong CA, and the server could not say what is wrong.
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	return nil
