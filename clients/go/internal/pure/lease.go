@@ -112,8 +112,13 @@ func (l *lease) cancel() {
 // withdraw spares another process that uses the application's ID: the cluster knows whether one does.
 func (l *lease) withdraw() {
 	request := wire.ReleaseLease{LeaseID: l.request.LeaseID, Name: l.wanted.Name, IfAbandoned: true}
-	if err := l.ReleaseLease(l.connections, request); fault.Has(err, fault.Lost) {
-		_ = l.ReleaseLease(l.connections, request) // net/http resets a call in the background, so the first may overtake that
+	// net/http resets a call in the background, so a request can overtake that, and find the lease still in use.
+	for _, pause := range []time.Duration{0, 10 * time.Millisecond, 300 * time.Millisecond} {
+		clock.Sleep(l.connections, pause, nil)
+		r := l.routeFor(l.Timeout)
+		if _, err := call[wire.Empty](l.connections, r, r.home, "ReleaseLease", request); !fault.Has(err, fault.Lost) {
+			return
+		}
 	}
 }
 
