@@ -1,4 +1,4 @@
-"""The commands of docs/operations/cluster.md and recovery.md as they are written, and the mistakes that lie next to them.
+"""The commands of docs/operations/cluster.md and recovery.md as written, and the mistakes that lie next to them.
 
 Each machine 10.0.0.N of the page is a directory and two loopback ports."""
 import json
