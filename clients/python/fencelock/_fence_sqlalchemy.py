@@ -14,7 +14,7 @@ _ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
 
 @contextmanager
 def engine_transaction(engine: Any, fence: Fence) -> Iterator[Any]:
-    with engine.connect() as connection, connection_transaction(connection, fence):
+    with engine.connect() as connection, connection_transaction(connection, fence), _expecting_use(connection):
         yield connection
 
 
@@ -28,8 +28,9 @@ def connection_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 
 @contextmanager
 def sessionmaker_transaction(make_session: Any, fence: Fence) -> Iterator[Any]:
-    with make_session() as session, session_transaction(session, fence):
+    with make_session() as session, session_transaction(session, fence), _expecting_use(session.connection()):
         yield session
+        session.flush()
 
 
 @contextmanager
@@ -63,7 +64,8 @@ def session_transaction(session: Any, fence: Fence) -> Iterator[Any]:
 @asynccontextmanager
 async def async_engine_transaction(engine: Any, fence: Fence) -> AsyncIterator[Any]:
     async with engine.connect() as connection, async_transaction(connection, fence):
-        yield connection
+        with _expecting_use(connection.sync_connection):
+            yield connection
 
 
 @asynccontextmanager
@@ -81,6 +83,25 @@ async def async_transaction(database: Any, fence: Fence) -> AsyncIterator[Any]:
         await database.run_sync(lambda _: transaction.__exit__(*failure))
         raise
     await database.run_sync(lambda _: transaction.__exit__(None, None, None))
+
+
+@contextmanager
+def _expecting_use(connection: Any) -> Iterator[None]:
+    """For a connection that the work has only through `as`."""
+    is_used = False
+
+    def note_use(*_: Any) -> None:
+        nonlocal is_used
+        is_used = True
+
+    try:
+        import_module("sqlalchemy.event").listen(connection, "before_cursor_execute", note_use)
+    except import_module("sqlalchemy.exc").InvalidRequestError:  # 1.4, for an engine from execution_options()
+        note_use()
+    yield
+    if not is_used:
+        warnings.warn("the work of fenced() did not use the connection or session that `as` gives: statements on "
+                      "others are not protected", FenceWarning)
 
 
 @contextmanager

@@ -306,6 +306,18 @@ def another_bind_warns(driver, _, lock):
         session.add(driver.Invoice(id="new"))
 
 
+@habit("sqlalchemy-session")
+def work_in_another_session_warns(driver, _, lock):
+    make_session = sqlalchemy.orm.sessionmaker(driver.engine)
+    for source in driver.engine, make_session:
+        with warns("did not use"), fenced(source, lock):
+            make_session().close()
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", FenceWarning)
+        with fenced(make_session, lock) as session:
+            session.add(driver.Invoice(id="new"))
+
+
 @habit("sqlalchemy-engine")
 def autocommit_has_a_transaction_or_is_refused(_, engine, lock):
     with contextlib.nullcontext() if engine.name == "sqlite" else expect.assertRaisesRegex(FenceError, "AUTOCOMMIT"):
