@@ -43,8 +43,10 @@ class Tutorial(unittest.TestCase):
         (clone / "build").mkdir()
         (clone / "build/bin").symlink_to(BIN)
         cluster = self.enterContext(Dev(dir=str(clone / "run")))  # as `make run` does, but on free ports
+        self.endpoints = cluster.env["FENCELOCK_ENDPOINTS"].split(",")
+        env = dict(cluster.env, TMPDIR=str(clone), FENCELOCK_ENDPOINTS=self.endpoints[0])  # the default is node 1
         self.shell = self.enterContext(Process(
-            "bash", cwd=clone, env=dict(cluster.env, TMPDIR=str(clone)), start_new_session=True,
+            "bash", cwd=clone, env=env, start_new_session=True,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
         self.addCleanup(os.killpg, self.shell.pid, signal.SIGKILL)
         self.addCleanup(self.end_holder, clone)
@@ -58,6 +60,8 @@ class Tutorial(unittest.TestCase):
                     os.kill(int(pid), signal.SIGKILL)
 
     def type_in(self, command: str) -> str:
+        for number, endpoint in enumerate(self.endpoints):
+            command = re.sub(rf"127\.0\.0\.1:{3362 + 10 * number}\b", endpoint, command)
         print(command, f"echo {DONE}", sep="\n", file=self.shell.stdin, flush=True)
         output = self.shell.stdout
         assert output
