@@ -4,7 +4,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Iterator
 
 from ._schedulers import Job
@@ -28,8 +28,10 @@ def _start_timer() -> None:
     if _timers.setdefault(os.getpid(), mine := object()) is mine:
         timer = threading.Timer(_TICK_SECONDS, _tick)
         timer.daemon = True
-        with suppress(RuntimeError):  # no thread starts while the interpreter ends
+        try:
             timer.start()
+        except RuntimeError:  # too many threads, or the interpreter ends: the next alarm tries again
+            del _timers[os.getpid()]
 
 
 def _tick() -> None:
