@@ -190,14 +190,15 @@ static void a_replaced_cluster_grants_until_the_cut_heals(struct operator_desk *
     require_stopped(desk, B, "ID2");
 }
 
-static enum fl_identity_listing listing(struct operator_desk *desk, unsigned asked, unsigned about)
+static enum fl_identity_listing listing(struct operator_desk *desk, struct fl_str asked,
+                                        unsigned about)
 {
     const struct fl_buf *response = &desk->tools[0].response;
     struct fl_arena arena;
     int r;
 
     fl_arena_init(&arena);
-    r = tool_call(desk, endpoints_of(desk, asked), 0, FL_CHECK_CLUSTER_PATH,
+    r = tool_call(desk, asked, 0, FL_CHECK_CLUSTER_PATH,
                   fl_check_cluster_request(&arena, at(desk, about)->truth->instance));
     fl_arena_deinit(&arena);
     require(desk, r == FL_OK, "V3: CheckCluster gets no answer");
@@ -216,7 +217,7 @@ static void two_replaced_clusters_return_together(struct operator_desk *desk)
     require_stopped(desk, B, "ID3");
     net_heal(&desk->world->net);
     operator_wait(desk, ROUNDS_MS);
-    require(desk, listing(desk, A, B) == FL_LISTING_UNKNOWN,
+    require(desk, listing(desk, endpoints_of(desk, A), B) == FL_LISTING_UNKNOWN,
             "ID5: a replaced cluster calls its table current");
 }
 
@@ -267,6 +268,9 @@ static void a_node_of_the_coordinator_is_cut_off(struct operator_desk *desk)
             region_cut(g, lonely[k], &g->gateways[i].process, true);
         }
     }
+    operator_wait(desk, 2500); /* its election has failed, but it still counts as caught up */
+    require(desk, listing(desk, fl_str_from(g->gateways[2].address), B) == FL_LISTING_UNKNOWN,
+            "ID5: a node without a leader calls its table current");
     operator_wait(desk, ROUNDS_MS);
     replace(desk, B, 1);
     for (unsigned id = 1; id <= 2; id++)
@@ -307,7 +311,7 @@ static void an_empty_successor_waits_for_its_table_and_for_proof(struct operator
     at(desk, D)->options.replica.terms = (struct fl_identity_terms){true, true};
     start_empty(desk, D);
     require(desk, !serves(desk, D, B, 0), "ID6: a cluster serves without a table");
-    require(desk, listing(desk, D, A) == FL_LISTING_UNKNOWN,
+    require(desk, listing(desk, endpoints_of(desk, D), A) == FL_LISTING_UNKNOWN,
             "ID2: a cluster without a table calls another absent");
     operator_lose(desk, at(desk, B));
     cut_regions(desk, D, A);
