@@ -236,11 +236,14 @@ static int write_to_file(struct writing *w, const char *path)
 
 static int write_to_series(struct writing *w, const char *directory)
 {
+    int lock = cli_series_lock(directory);
     char *path = cli_series_next(directory, fl_wall_ms());
     int code = write_to_file(w, path);
 
     if (code == 0)
         code = cli_series_prune(directory, path, w->keep);
+    if (lock >= 0)
+        close(lock);
     free(path);
     return code;
 }
@@ -281,7 +284,7 @@ const struct cli_command cli_backup = {
         "\n"
         "Options:\n"
         "  --keep N                   write and check DIRECTORY/fencelock-TIME.flb, then\n"
-        "                             delete all but the newest N of these files\n" CLI_COMMON_HELP
+        "                             delete all but the newest N of this cluster\n" CLI_COMMON_HELP
         "\n"
         "Examples:\n"
         "  fencelock backup /backup/fencelock-$(date +%F).flb\n"

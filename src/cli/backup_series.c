@@ -2,10 +2,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "cli/cli.h"
 #include "cli/daemon.h"
@@ -14,6 +17,9 @@
 #define TWO_DIGITS   "[0-9][0-9]"
 #define SIX_DIGITS   TWO_DIGITS TWO_DIGITS TWO_DIGITS
 #define NAME_PATTERN "fencelock-" TWO_DIGITS SIX_DIGITS "T" SIX_DIGITS "Z.flb"
+
+/* Where the header names the cluster (docs/internals/storage-format.md). */
+enum { HEAD_SIZE = 128, AT_NAME = 16, NAME_SIZE = 16, AT_ID = 104, ID_SIZE = 8 };
 
 bool cli_backup_is_valid(const char *path)
 {
@@ -33,14 +39,27 @@ static char *path_in(const char *directory, const char *name)
     return (char *)path.data;
 }
 
+int cli_series_lock(const char *directory)
+{
+    int file = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    if (file >= 0)
+        (void)flock(file, LOCK_EX); /* not every file system has locks */
+    return file;
+}
+
 char *cli_series_next(const char *directory, uint64_t wall_ms)
 {
-    time_t now = (time_t)(wall_ms / 1000);
-    char name[64];
-    struct tm utc;
+    for (time_t time = (time_t)(wall_ms / 1000);; time++) {
+        char name[64], *path;
+        struct tm utc;
 
-    (void)strftime(name, sizeof name, NAME_FORMAT, gmtime_r(&now, &utc));
-    return path_in(directory, name);
+        (void)strftime(name, sizeof name, NAME_FORMAT, gmtime_r(&time, &utc));
+        path = path_in(directory, name);
+        if (access(path, F_OK) != 0)
+            return path;
+        free(path);
+    }
 }
 
 static int is_finished(const struct dirent *entry)
@@ -78,23 +97,57 @@ char *cli_series_newest(const char *directory)
     return path;
 }
 
+/* Returns the number of bytes; negative: an error. */
+static ssize_t read_head(const char *path, uint8_t head[HEAD_SIZE])
+{
+    int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    ssize_t n = file >= 0 ? read(file, head, HEAD_SIZE) : -1;
+
+    if (file >= 0)
+        close(file);
+    return n;
+}
+
+/* A file without a whole header is of no use to any cluster. One that cannot be read may be. */
+static bool is_of_other_cluster(const char *path, const uint8_t ours[HEAD_SIZE])
+{
+    uint8_t head[HEAD_SIZE];
+    ssize_t n = read_head(path, head);
+
+    if (n < HEAD_SIZE)
+        return n < 0;
+    return memcmp(head + AT_NAME, ours + AT_NAME, NAME_SIZE) != 0 ||
+           memcmp(head + AT_ID, ours + AT_ID, ID_SIZE) != 0;
+}
+
 int cli_series_prune(const char *directory, const char *path, uint32_t keep)
 {
     struct dirent **entries = NULL;
-    int n = scandir(directory, &entries, is_in_series, newest_first), code = 0;
-    uint32_t kept = 1;
+    uint32_t kept = 1, n_foreign = 0;
+    uint8_t head[HEAD_SIZE];
+    int n, code = 0;
 
+    if (read_head(path, head) != HEAD_SIZE)
+        return cli_error("cannot read the new backup %s; older ones are kept", path);
+    n = scandir(directory, &entries, is_in_series, newest_first);
     if (n < 0)
         return cli_error("cannot list the backups in %s: %s", directory, strerror(errno));
     for (int i = 0; i < n; i++) {
         char *other = path_in(directory, entries[i]->d_name);
         int order = strcmp(other, path);
-        bool is_surplus = is_finished(entries[i]) ? order != 0 && ++kept > keep : order < 0;
+        bool is_foreign = is_of_other_cluster(other, head);
+        bool is_surplus =
+            !is_foreign && (is_finished(entries[i]) ? order != 0 && ++kept > keep : order < 0);
 
+        n_foreign += is_foreign;
         if (is_surplus && unlink(other) != 0 && errno != ENOENT)
             code = cli_error("cannot delete the old backup %s: %s", other, strerror(errno));
         free(other);
     }
     free_entries(entries, n);
+    if (n_foreign != 0)
+        cli_error("note: %u backups in %s are of another cluster, or from before a restore: they "
+                  "are kept",
+                  (unsigned)n_foreign, directory);
     return code;
 }

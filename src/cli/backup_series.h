@@ -1,5 +1,5 @@
 /* A directory of backups that are named by their time: fencelock-20260131T060000Z.flb. Other files
- * in it are left alone. */
+ * in it are left alone, and so are the backups of other clusters. */
 #ifndef FL_CLI_BACKUP_SERIES_H
 #define FL_CLI_BACKUP_SERIES_H
 
@@ -12,12 +12,15 @@
 /* Loads the file as a restore does. False: the standard error says why. */
 bool cli_backup_is_valid(const char *path);
 
-/* The path of a new backup. The caller frees it. */
+/* Waits until no other backup writes to the directory. Closing the result lets the next one begin.
+ * Negative: the directory cannot be opened. */
+int cli_series_lock(const char *directory);
+/* The path of a new backup, with the first second that no other backup has. The caller frees it. */
 char *cli_series_next(const char *directory, uint64_t wall_ms);
 /* The path of the newest backup. The caller frees it. NULL: there is none, which was reported. */
 char *cli_series_newest(const char *directory);
-/* Keeps `keep` backups: the one at `path`, even if the clock went back, and the newest others. Also
- * deletes what earlier, interrupted backups left. Returns the exit code. */
+/* Keeps `keep` backups: the one at `path`, even if the clock went back, and the newest others of
+ * its cluster. Also deletes what earlier, interrupted backups left. Returns the exit code. */
 int cli_series_prune(const char *directory, const char *path, uint32_t keep);
 
 #endif

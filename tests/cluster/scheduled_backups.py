@@ -51,6 +51,22 @@ class Series(unittest.TestCase):
         self.assertIn("is valid", run(DAEMON, "--check-backup", self.directory / new).stdout)
         self.assertLessEqual(began, wait_for(self.last_backup, "the metric"))
 
+    def test_the_backups_of_another_cluster_are_kept(self):
+        with Bed(nodes=1) as other:
+            other.tool("backup", str(self.directory / "fencelock-20200101T000000Z.flb"))
+        self.bed.tool("backup", str(self.directory / "fencelock-20200102T000000Z.flb"))
+        self.assertIn("of another cluster", self.back_up(keep=1).stderr)
+        foreign, own = sorted(os.listdir(self.directory))
+        self.assertEqual(foreign, "fencelock-20200101T000000Z.flb")
+        self.assertNotEqual(own, "fencelock-20200102T000000Z.flb")
+
+    def test_runs_at_the_same_time_write_a_file_each(self):
+        runs = [self.bed.start_tool("backup", str(self.directory), "--keep", "9") for _ in range(3)]
+        for process in runs:
+            process.communicate()
+        self.assertEqual([process.returncode for process in runs], [0, 0, 0])
+        self.assertEqual([path.suffix for path in self.directory.iterdir()], [".flb"] * 3)
+
     def test_the_new_backup_is_kept_although_the_clock_went_back(self):
         future = self.create("fencelock-29990101T000000Z.flb")
         self.back_up(keep=1)
