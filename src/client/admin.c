@@ -85,13 +85,15 @@ static void copy_fields(struct fl_node_status *to, const ProtobufCMessage *from)
         const void *value = (const char *)from + type->fields[i].offset;
         struct fl_status_field *field = &to->fields[to->n_fields];
 
+        if (type->fields[i].label == PROTOBUF_C_LABEL_REPEATED)
+            continue;
         field->name = type->fields[i].name;
         if (type->fields[i].type == PROTOBUF_C_TYPE_STRING)
             field->text = *(const char *const *)value;
         else if (type->fields[i].type == PROTOBUF_C_TYPE_UINT64)
             field->number = *(const uint64_t *)value;
         else
-            continue; /* the members */
+            continue;
         to->n_fields++;
     }
 }
