@@ -281,6 +281,18 @@ groups:
           verdict: REDIS_DIFFERS
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 
+      - alert: FencelockFilesNotApplied
+        expr: fencelock_files_not_applied == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Files of {{ $labels.instance }} are not in force
+          description: >-
+            The problem is with "{{ $labels.of }}". Removed credentials or rights may still work, or other nodes may
+            refuse this process. Its log says why.
+          verdict: FILES_NOT_APPLIED
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#files-are-not-in-force
+
       # A node forgets its last backup when it restarts. A cluster that is younger than 26 hours is spared.
       - alert: FencelockBackupOld
         expr: |

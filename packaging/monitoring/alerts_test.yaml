@@ -137,6 +137,8 @@ tests:
       - {series: 'fencelock_gateway_has_leader{job="unready"}', values: '1x30'}
       - {series: 'fencelock_node_meets_other_cluster{job="two"}', values: '0x27 1 0x2'}
       - {series: 'fencelock_gateways_with_other_redis{job="other redis"}', values: '1x30'}
+      - {series: 'fencelock_files_not_applied{job="files"}', values: '1x30'}
+      - {series: 'fencelock_files_not_applied{job="files, just now"}', values: '0x27 1x2'}
       - {series: 'fencelock_revocation_list_expiry_timestamp_seconds{job="old list"}', values: '400000x30'}
       - {series: 'fencelock_revocation_list_expires_soon{job="old list"}', values: '1x30'}
     promql_expr_test:
@@ -167,6 +169,7 @@ tests:
           - {labels: '{alertname="FencelockNotReady", job="unready"}', value: 1}
           - {labels: '{alertname="FencelockTwoClusters", job="two"}', value: 1}
           - {labels: '{alertname="FencelockRedisDiffers", job="other redis"}', value: 1}
+          - {labels: '{alertname="FencelockFilesNotApplied", job="files"}', value: 1}
           - {labels: '{alertname="FencelockRevocationListOld", job="old list"}', value: 1}
 
   - name: an upgrade stops half-way; a gateway without a node may have another version

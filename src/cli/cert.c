@@ -110,6 +110,8 @@ static void print_created(const struct cert_request *request)
     if (request->common->json)
         cli_print_json(
             json_pack("{s:s, s:s, s:s, s:s}", "cert", path, "key", key, "ca", ca, "until", until));
+    else if (request->certificate.is_renewal)
+        printf("Renewed %s, valid until %s. Its key is unchanged.\n", path, until);
     else
         printf("Created %s and its key, valid until %s\n", path, until);
 }

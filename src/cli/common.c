@@ -390,6 +390,8 @@ static const char *advice_for(const struct fl_error_info *error)
         return "To see which cluster grants which names, run fencelock placement show.";
     if (strcmp(error->reason, "NAME_MOVING") == 0)
         return "To complete an interrupted move, run fencelock placement sync.";
+    if (strcmp(error->reason, "NODE_STARTING") == 0)
+        return "A majority of the voters must be running and connected: read their logs.";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
     if (strcmp(error->reason, "WRONG_CLUSTER") == 0)

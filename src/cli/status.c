@@ -136,8 +136,11 @@ static int report_failure(struct cli_common *common, const struct fl_error_info 
                           bool is_check)
 {
     json_t *verdict = cli_is_unreachable(error) ? cli_verdict_json(NULL) : NULL;
-    int code = cli_request_error_with_verdict(common, error, verdict);
+    int code;
 
+    if (verdict != NULL && strcmp(error->reason, "NODE_STARTING") == 0)
+        json_object_set_new(verdict, "summary", json_string("a node answers, but is not ready"));
+    code = cli_request_error_with_verdict(common, error, verdict);
     if (is_check && verdict != NULL) {
         if (!common->json)
             cli_print_verdict(verdict);

@@ -168,21 +168,40 @@ struct fl_expiry_source fl_certificates_expiries(const struct fl_certificates *c
     return (struct fl_expiry_source){read_expiries, c};
 }
 
-static void warn_if_untrusted(const struct fl_certificates *c)
+/* NULL: its certificate is right for its address, or it has none. */
+static const char *unproven_address(const struct fl_certificates *c)
 {
     const struct fl_options *o = &c->settings->options;
     const char *address = o->gateway ? NULL : fl_options_peer(o, o->node_id);
+
+    return address != NULL && !fl_peer_tls_proves_node(&c->peers, o->node_id, address) ? address
+                                                                                       : NULL;
+}
+
+/* A node without peers may have a certificate that only its clients trust. */
+static void note_trust(const struct fl_certificates *c)
+{
+    const struct fl_options *o = &c->settings->options;
+    char why[FL_TLS_WHY_BYTES];
+
+    if (tls_of(c, PEERS) != NULL && (o->gateway || o->n_peers > 1))
+        c->unapplied->has[FL_UNAPPLIED_CERTIFICATE] =
+            !fl_tls_trusts_itself(tls_of(c, PEERS), why) || unproven_address(c) != NULL;
+}
+
+static void warn_if_untrusted(const struct fl_certificates *c)
+{
     char why[FL_TLS_WHY_BYTES];
 
     if (tls_of(c, PEERS) == NULL)
         return;
     if (!fl_tls_trusts_itself(tls_of(c, PEERS), why))
         fl_warn("tls", "nodes with the same tls_ca will refuse this process: %s", why);
-    if (address != NULL && !fl_peer_tls_proves_node(&c->peers, o->node_id, address))
+    if (unproven_address(c) != NULL)
         fl_warn("tls",
                 "other nodes will refuse this node: tls_cert must be for its peer_name or, without "
                 "one, for the host of %s",
-                address);
+                unproven_address(c));
 }
 
 static void warn_before_all_expiries(struct fl_certificates *c)
@@ -239,6 +258,23 @@ static void log_results(struct fl_certificates *c)
     warn_before_all_expiries(c);
 }
 
+static void note_results(struct fl_certificates *c)
+{
+    bool has_invalid_files = false;
+
+    for (int use = 0; use < N_USES; use++) {
+        struct fl_certificates_result *result = &c->results[use];
+
+        if (result->code < 0)
+            result->failed = result->stamp;
+        has_invalid_files |= result->failed != 0 && result->failed == result->stamp;
+    }
+    c->unapplied->has[FL_UNAPPLIED_TLS] = has_invalid_files;
+    /* Without a change of the files, a certificate becomes valid when its time begins. */
+    if (c->results[PEERS].code > 0 || c->unapplied->has[FL_UNAPPLIED_CERTIFICATE])
+        note_trust(c);
+}
+
 /* On a worker thread. */
 static void reload_files(uv_work_t *work)
 {
@@ -263,6 +299,7 @@ static void on_files_reloaded(uv_work_t *work, int status)
 
     (void)status; /* never cancelled */
     c->is_loading = false;
+    note_results(c);
     log_results(c);
 }
 
@@ -281,13 +318,16 @@ static bool uses_tls(const struct fl_certificates *c)
     return c->clients.tls != NULL || c->redis != NULL;
 }
 
-void fl_certificates_watch(struct fl_certificates *c, struct fl_loop *loop)
+void fl_certificates_watch(struct fl_certificates *c, struct fl_loop *loop,
+                           struct fl_unapplied *unapplied)
 {
+    c->unapplied = unapplied;
     if (!uses_tls(c))
         return;
     FL_REQUIRE(uv_timer_init(fl_loop_uv(loop), &c->timer) == 0);
     c->timer.data = c->work.data = c;
     FL_REQUIRE(uv_timer_start(&c->timer, on_timer, CHECK_EVERY_MS, CHECK_EVERY_MS) == 0);
+    note_trust(c);
     fl_certificates_warn(c);
 }
 
@@ -317,5 +357,6 @@ void fl_certificates_apply(struct fl_certificates *c, const struct fl_settings *
     replace_tls(c, CLIENTS, settings->tls_clients, "clients");
     replace_tls(c, PEERS, settings->tls_peers, "peers");
     replace_tls(c, REDIS, settings->tls_redis, "Redis");
+    note_trust(c);
     warn_if_untrusted(c);
 }

@@ -8,6 +8,7 @@
 #include "net/loop.h"
 #include "net/peer_tls.h"
 #include "protocol/expiry.h"
+#include "protocol/unapplied.h"
 
 /* Refused connections to one port. Anybody can cause them, so only some are logged. */
 struct fl_refusals {
@@ -24,10 +25,12 @@ struct fl_certificates {
     struct fl_refusals refused[2];
 
     /* Private. */
+    struct fl_unapplied *unapplied;
     uv_timer_t timer;
     uv_work_t work;
     struct fl_certificates_result {
-        uint64_t stamp; /* at the last check */
+        uint64_t stamp;  /* at the last check */
+        uint64_t failed; /* the stamp of the last invalid files */
         int code;
         char why[FL_TLS_WHY_BYTES];
     } results[3];
@@ -45,8 +48,9 @@ struct fl_expiry_source fl_certificates_expiries(const struct fl_certificates *c
 
 /* Logs what makes connections fail, now or soon. */
 void fl_certificates_warn(struct fl_certificates *certificates);
-/* Starts the checks on `loop`; does nothing without TLS. */
-void fl_certificates_watch(struct fl_certificates *certificates, struct fl_loop *loop);
+/* Starts the checks on `loop`; does nothing without TLS. They keep `unapplied` up to date. */
+void fl_certificates_watch(struct fl_certificates *certificates, struct fl_loop *loop,
+                           struct fl_unapplied *unapplied);
 /* The loop must run on until the handle is closed. */
 void fl_certificates_stop(struct fl_certificates *certificates);
 /* New settings may name other files. */

@@ -84,6 +84,8 @@ int fl_options_read(struct fl_options *options, const struct fl_option_sources *
 
 /* The stamp (base/file.h) of the configuration files. */
 uint64_t fl_options_stamp_files(const struct fl_option_sources *sources);
+/* The configuration file that argument `i` names; NULL: it is no --config. */
+const char *fl_options_file_at(const struct fl_option_sources *sources, int i);
 
 /* Parses "ID=HOST:PORT,..." into the peers. False: invalid. */
 bool fl_options_parse_peers(struct fl_options *options, const char *text);

@@ -220,16 +220,22 @@ static int collect_argument(struct collector *c, const struct fl_option_sources 
     return FL_OK;
 }
 
+const char *fl_options_file_at(const struct fl_option_sources *sources, int i)
+{
+    const char *word = sources->argv[i], *end = word + strcspn(word, "=");
+
+    if (!fl_value_is((struct fl_str){word, (size_t)(end - word)}, "--config"))
+        return NULL;
+    return *end == '=' ? end + 1 : sources->argv[i + 1];
+}
+
 uint64_t fl_options_stamp_files(const struct fl_option_sources *sources)
 {
     uint64_t stamp = 0;
 
-    for (int i = 1; i < sources->argc; i++) {
-        const char *word = sources->argv[i], *end = word + strcspn(word, "=");
-
-        if (fl_value_is((struct fl_str){word, (size_t)(end - word)}, "--config"))
-            stamp = fl_file_stamp(stamp, *end == '=' ? end + 1 : sources->argv[i + 1]);
-    }
+    for (int i = 1; i < sources->argc; i++)
+        if (fl_options_file_at(sources, i) != NULL)
+            stamp = fl_file_stamp(stamp, fl_options_file_at(sources, i));
     return stamp;
 }
 

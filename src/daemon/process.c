@@ -54,6 +54,7 @@ struct remote {
 struct gateway_thread {
     const struct fl_options *options; /* from the start */
     const struct fl_certificates *certificates;
+    struct fl_unapplied *unapplied;
     struct fl_mailbox *settings; /* receives new settings on the gateway's loop */
     struct fl_mailbox *watchdog; /* receives pings on the gateway's loop */
     struct fl_settings *now;     /* a reference; the gateway uses its content */
@@ -84,6 +85,7 @@ struct process {
     const struct fl_options *options; /* from the start */
     struct fl_reload reload;
     struct fl_certificates certificates;
+    struct fl_unapplied unapplied;
     struct fl_loop *loop;     /* for the node and signals */
     struct fl_driver *driver; /* of the node; NULL: only a gateway */
     struct fl_confirmation *confirmation;
@@ -458,6 +460,7 @@ static int prepare_gateway(struct gateway_thread *thread, struct fl_settings *se
         .audit = fl_audit_log_write,
         .cluster = thread->options->cluster,
         .expiries = fl_certificates_expiries(thread->certificates),
+        .unapplied = thread->unapplied,
         .listing = &thread->listing,
     };
     struct fl_fast_config redis = thread->options->fast;
@@ -550,6 +553,7 @@ static int start_member(struct process *p, char *why)
                 .n_peers = o->n_peers,
                 .zone = o->zone,
                 .expiries = fl_certificates_expiries(&p->certificates),
+                .unapplied = &p->unapplied,
                 .election_timeout_ms = o->election_timeout_ms,
                 .auto_replace_ms = o->auto_replace_ms,
                 .snapshot_every = o->snapshot_every,
@@ -723,6 +727,7 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     p.gateway.options = options;
     p.gateway.instance = options->cluster_id;
     p.gateway.certificates = &p.certificates;
+    p.gateway.unapplied = &p.unapplied;
     if (!options->gateway)
         r = start_member(&p, why);
     if (r == FL_OK && p.driver != NULL && fl_driver_lone_instance(p.driver) != 0)
@@ -737,8 +742,8 @@ int fl_process_run(struct fl_settings *settings, const struct fl_option_sources 
     watch_signals(&p);
     p.reload = (struct fl_reload){
         .sources = sources, .now = fl_settings_ref(settings), .apply = on_reloaded, .ctx = &p};
-    fl_reload_start(&p.reload, p.loop);
-    fl_certificates_watch(&p.certificates, p.loop);
+    fl_reload_start(&p.reload, p.loop, &p.unapplied);
+    fl_certificates_watch(&p.certificates, p.loop, &p.unapplied);
     p.drained = fl_mailbox_new(p.loop, on_gateway_drained, &p);
     p.gateway.to_main = p.drained;
     if (p.driver != NULL) {

@@ -1,6 +1,8 @@
 #include "daemon/reload.h"
 
 #include <signal.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -15,6 +17,8 @@
  * changes. */
 #define LOOK_MS  250
 #define QUIET_MS 1000
+
+#define TEXT_BYTES_MAX (32u * 1024 * 1024)
 
 /* --- On a worker thread --- */
 
@@ -31,10 +35,51 @@ static uint64_t stamp_of_all(const struct fl_reload *reload)
     return stamp;
 }
 
+/* By argument. A file that cannot be read is empty. */
+static struct fl_buf *read_texts(const struct fl_option_sources *sources)
+{
+    struct fl_buf *texts = fl_xcalloc((size_t)sources->argc, sizeof *texts);
+    char why[FL_FILE_WHY_BYTES];
+
+    for (int i = 0; i < sources->argc; i++) {
+        const char *path = fl_options_file_at(sources, i);
+
+        texts[i] = (struct fl_buf)FL_BUF_INIT;
+        if (path != NULL)
+            (void)fl_file_read(path, TEXT_BYTES_MAX, &texts[i], why);
+    }
+    return texts;
+}
+
+static void free_texts(const struct fl_option_sources *sources, struct fl_buf *texts)
+{
+    for (int i = 0; texts != NULL && i < sources->argc; i++)
+        fl_buf_deinit(&texts[i]);
+    free(texts);
+}
+
+/* Whether the last reload read only the beginning of a configuration file. Other changes of these
+ * files wait for a signal. */
+static bool has_text_grown(const struct fl_reload *reload)
+{
+    const struct fl_buf *before = reload->look.texts;
+    struct fl_buf *now = read_texts(reload->sources);
+    bool has_grown = false;
+
+    for (int i = 0; i < reload->sources->argc; i++)
+        has_grown |=
+            now[i].len > before[i].len &&
+            (before[i].len == 0 || memcmp(now[i].data, before[i].data, before[i].len) == 0);
+    free_texts(reload->sources, now);
+    return has_grown;
+}
+
 static void load(struct fl_reload *reload, uint64_t access_stamp)
 {
     struct fl_reload_look *look = &reload->look;
 
+    free_texts(reload->sources, look->texts);
+    look->texts = read_texts(reload->sources);
     look->next = NULL;
     (void)fl_settings_load(reload->sources, &look->next, look->why);
     if (stamp_of_all(reload) != look->seen) { /* a file has changed meanwhile: wait again */
@@ -61,6 +106,7 @@ static void look_at_files(uv_work_t *work)
     if (stamp != look->seen) {
         look->seen = stamp;
         look->seen_ms = now_ms;
+        look->is_due = look->is_due || (look->texts != NULL && has_text_grown(reload));
     }
     if (look->is_due && now_ms >= look->seen_ms + QUIET_MS)
         load(reload, access_stamp);
@@ -96,6 +142,12 @@ static void log_failure(const struct fl_reload *reload)
         fl_warn("daemon", "until this error is corrected, removed credentials stay valid");
 }
 
+static void release(struct fl_reload *reload)
+{
+    fl_settings_unref(reload->now);
+    free_texts(reload->sources, reload->look.texts);
+}
+
 static void on_looked(uv_work_t *work, int status)
 {
     struct fl_reload *reload = work->data;
@@ -105,9 +157,10 @@ static void on_looked(uv_work_t *work, int status)
     reload->is_looking = false;
     if (uv_is_closing((uv_handle_t *)&reload->signal)) {
         fl_settings_unref(look->result == FL_RELOAD_LOADED ? look->next : NULL);
-        fl_settings_unref(reload->now);
+        release(reload);
         return;
     }
+    reload->unapplied->has[FL_UNAPPLIED_SETTINGS] = look->failed != 0;
     if (look->result == FL_RELOAD_LOADED)
         apply(reload, look->next);
     if (look->result == FL_RELOAD_FAILED)
@@ -120,7 +173,7 @@ static bool has_work(const struct fl_reload *reload)
 {
     const struct fl_options *o = &reload->now->options;
 
-    return reload->has_signal || reload->look.is_due || reload->look.failed != 0 ||
+    return reload->has_signal || reload->look.is_due || reload->look.texts != NULL ||
            o->credentials != NULL || o->rules != NULL;
 }
 
@@ -146,8 +199,9 @@ static void on_signal(uv_signal_t *handle, int number)
     on_timer(&reload->timer);
 }
 
-void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop)
+void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop, struct fl_unapplied *unapplied)
 {
+    reload->unapplied = unapplied;
     reload->look.tried = reload->now->access_stamp;
     FL_REQUIRE(uv_signal_init(fl_loop_uv(loop), &reload->signal) == 0);
     FL_REQUIRE(uv_timer_init(fl_loop_uv(loop), &reload->timer) == 0);
@@ -161,5 +215,5 @@ void fl_reload_stop(struct fl_reload *reload)
     uv_close((uv_handle_t *)&reload->signal, NULL);
     uv_close((uv_handle_t *)&reload->timer, NULL);
     if (!reload->is_looking)
-        fl_settings_unref(reload->now);
+        release(reload);
 }

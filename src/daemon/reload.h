@@ -1,12 +1,15 @@
 /* Reloads the settings on SIGHUP, and when the credentials or rules file changes. It first waits
  * until no file of the settings has changed for a second, because another program may be writing
  * it. Reads outside the event loop, because a disk may hang. Logs what changed. After an error, the
- * old settings stay in use, until any of the files changes again. */
+ * old settings stay in use, until any of the files changes again. If a configuration file grows
+ * after a reload, its writer had only paused: it is read again. */
 #ifndef FL_DAEMON_RELOAD_H
 #define FL_DAEMON_RELOAD_H
 
+#include "base/buf.h"
 #include "daemon/settings.h"
 #include "net/loop.h"
+#include "protocol/unapplied.h"
 
 struct fl_reload {
     const struct fl_option_sources *sources;
@@ -17,6 +20,7 @@ struct fl_reload {
     void *ctx;
 
     /* Private. */
+    struct fl_unapplied *unapplied;
     uv_signal_t signal;
     uv_timer_t timer;
     uv_work_t work;
@@ -24,18 +28,20 @@ struct fl_reload {
     bool has_signal; /* since the last look began */
     struct fl_reload_look {
         bool is_due;
-        uint64_t tried;   /* the stamp of credentials and rules at the last attempt */
-        uint64_t failed;  /* the stamp of all files, if that attempt failed; else 0 */
-        uint64_t seen;    /* the stamp of all files */
-        uint64_t seen_ms; /* since when */
+        uint64_t tried;       /* the stamp of credentials and rules at the last attempt */
+        uint64_t failed;      /* the stamp of all files, if that attempt failed; else 0 */
+        uint64_t seen;        /* the stamp of all files */
+        uint64_t seen_ms;     /* since when */
+        struct fl_buf *texts; /* by argument: the configuration files at the last reload; or NULL */
         enum { FL_RELOAD_NOTHING, FL_RELOAD_LOADED, FL_RELOAD_FAILED } result;
         struct fl_settings *next; /* LOADED */
         char why[512];            /* FAILED */
     } look;
 };
 
-/* Set the first four fields first. */
-void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop);
+/* Set the first four fields first. Keeps `unapplied` up to date. */
+void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop,
+                     struct fl_unapplied *unapplied);
 /* The loop must run on until the handle is closed. */
 void fl_reload_stop(struct fl_reload *reload);
 

@@ -272,6 +272,7 @@ int fl_gateway_new(struct fl_loop *loop, const struct fl_gateway_config *config,
     gateway->loop = loop;
     gateway->cluster = fl_xstrdup(config->cluster != NULL ? config->cluster : "");
     gateway->expiries = config->expiries;
+    gateway->unapplied = config->unapplied;
     gateway->listing = config->listing;
     gateway->leaderless_ms = config->leaderless_ms != 0 ? config->leaderless_ms : 3000;
     gateway->members = config->members;
@@ -379,6 +380,7 @@ void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats 
         .has_leader = fl_router_has_leader(gateway->router),
         .meter = &gateway->meter,
         .expiries = gateway->expiries,
+        .unapplied = gateway->unapplied,
         .fast = gateway->fast != NULL ? fl_fast_link_counts(gateway->fast) : NULL,
     };
 }

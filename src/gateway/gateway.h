@@ -22,6 +22,7 @@
 #include "net/loop.h"
 #include "node/quotas.h"
 #include "protocol/expiry.h"
+#include "protocol/unapplied.h"
 #include "rpc/server.h"
 
 struct fl_gateway;
@@ -51,6 +52,7 @@ struct fl_gateway_config {
     void *audit_ctx;
     const char *cluster; /* its name, for Status; may be NULL */
     struct fl_expiry_source expiries;
+    struct fl_unapplied *unapplied; /* borrowed; the gateway sets RULES; may be NULL */
     /* Borrowed; set by the node in this process (identity/identity.h). NULL: no node. */
     const _Atomic enum fl_identity_listing *listing;
 };
@@ -116,6 +118,7 @@ struct fl_gateway_stats {
     const struct fl_gateway_meter *meter; /* since the start; borrowed */
     const struct fl_fast_counts *fast;    /* of the fast tier on Redis; NULL: no Redis */
     struct fl_expiry_source expiries;
+    const struct fl_unapplied *unapplied; /* may be NULL */
 };
 void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats *ret_stats);
 /* The nth Redis server of the fast tier. False: there are fewer. */

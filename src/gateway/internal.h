@@ -68,12 +68,18 @@ struct fl_gateway {
         struct fl_routed_request routed;
         const struct fl_rules *rules; /* borrowed; from this process's file; NULL: none */
         uint64_t again_ms;
-        bool is_settled; /* the cluster accepted or refused them */
-        bool has_warned; /* that the cluster does not support them yet */
+        enum {
+            FL_OFFER_OPEN,
+            FL_OFFER_TOO_LARGE, /* for the cluster's format level; it is offered again */
+            FL_OFFER_ACCEPTED,
+            FL_OFFER_REFUSED
+        } state;
+        bool is_edit; /* the file has changed since this process started */
     } offer;
     bool has_warned_of_alias;
     char *cluster; /* owned; its name */
     struct fl_expiry_source expiries;
+    struct fl_unapplied *unapplied;                  /* borrowed; may be NULL */
     const _Atomic enum fl_identity_listing *listing; /* borrowed; may be NULL */
     struct fl_gateway_link links[FL_ROUTER_LINKS_MAX];
     struct fl_timer tick;

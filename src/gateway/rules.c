@@ -17,6 +17,15 @@ static bool is_later(const struct fl_rules *present, uint64_t serial, struct fl_
     return bytes.len > fl_rules_bytes(present).len;
 }
 
+static size_t count_missing(const struct fl_rules *of, const struct fl_rules *in)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < fl_rules_count(of); i++)
+        n += in == NULL || !fl_rules_contain(in, fl_rules_at(of, i));
+    return n;
+}
+
 void fl_gateway__rules_received(void *ctx, uint64_t serial, struct fl_str bytes)
 {
     struct fl_gateway *gateway = ctx;
@@ -24,10 +33,12 @@ void fl_gateway__rules_received(void *ctx, uint64_t serial, struct fl_str bytes)
 
     if (!is_later(gateway->rules, serial, bytes) || fl_rules_new(serial, bytes, &rules) < 0)
         return;
+    fl_info("gateway", "using the access rules with serial %llu: %zu added, %zu removed",
+            (unsigned long long)serial, count_missing(rules, gateway->rules),
+            count_missing(gateway->rules, rules));
     fl_rules_free(gateway->rules);
     gateway->rules = rules;
     gateway->waits_for_rules = false;
-    fl_info("gateway", "using the access rules with serial %llu", (unsigned long long)serial);
 }
 
 const struct fl_rules *fl_gateway_rules(const struct fl_gateway *gateway)
@@ -42,7 +53,11 @@ bool fl_gateway__check_ready(const struct fl_gateway *gateway, struct fl_outcome
     if (!gateway->waits_for_rules)
         return true;
     fl_outcome_set(outcome, FL_REASON_NODE_STARTING);
-    outcome->status.message = "the access rules are not loaded yet: retry shortly";
+    outcome->status.message =
+        fl_router_has_leader(gateway->router)
+            ? "the access rules are not loaded yet: retry shortly"
+            : "no leader since this process started, so the access rules are not loaded yet: start "
+              "the other nodes. If most have lost their data, see \"No leader\" in the runbook";
     return false;
 }
 
@@ -68,8 +83,9 @@ static void on_offered(struct fl_routed_request *routed, enum fl_routed_result h
     struct fl_gateway *gateway = FL_CONTAINER_OF(offer, struct fl_gateway, offer);
     unsigned long long serial = fl_rules_serial(offer->rules);
 
-    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_INVALID && !offer->has_warned) {
-        offer->has_warned = true;
+    if (how == FL_ROUTED_REPLIED && reply->status == FL_REPLY_INVALID &&
+        offer->state == FL_OFFER_OPEN) {
+        offer->state = FL_OFFER_TOO_LARGE;
         fl_warn("gateway",
                 "the rules file with serial %llu is not applied yet: rules above 256 KiB need "
                 "format level 2. Upgrade and start all nodes, or shorten the file",
@@ -77,7 +93,7 @@ static void on_offered(struct fl_routed_request *routed, enum fl_routed_result h
     }
     if (how != FL_ROUTED_REPLIED || reply->status != FL_REPLY_ANSWER)
         return; /* retried by a later tick */
-    offer->is_settled = true;
+    offer->state = reply->answer == FL_ANS_OK ? FL_OFFER_ACCEPTED : FL_OFFER_REFUSED;
     fl_audit_rules(&gateway->audit, serial, reply->answer == FL_ANS_OK ? "OK" : "OLD_RULES");
     if (reply->answer != FL_ANS_OK)
         fl_warn("gateway",
@@ -86,12 +102,25 @@ static void on_offered(struct fl_routed_request *routed, enum fl_routed_result h
                 serial);
 }
 
+/* An untouched file with a lower serial is no fault: the rules were changed on another node. */
+static bool is_unapplied(const struct fl_gateway *gateway)
+{
+    const struct fl_rules_offer *offer = &gateway->offer;
+
+    if (offer->state != FL_OFFER_REFUSED)
+        return offer->state == FL_OFFER_TOO_LARGE;
+    return offer->is_edit || fl_rules_serial(offer->rules) == fl_rules_serial(gateway->rules);
+}
+
 void fl_gateway__rules_tick(struct fl_gateway *gateway, uint64_t now_ms)
 {
     struct fl_rules_offer *offer = &gateway->offer;
     struct fl_request request = {.type = FL_REQ_SET_RULES};
+    bool is_settled = offer->state == FL_OFFER_ACCEPTED || offer->state == FL_OFFER_REFUSED;
 
-    if (offer->rules == NULL || offer->is_settled || offer->routed.is_pending ||
+    if (gateway->unapplied != NULL)
+        gateway->unapplied->has[FL_UNAPPLIED_RULES] = is_unapplied(gateway);
+    if (offer->rules == NULL || is_settled || offer->routed.is_pending ||
         now_ms < offer->again_ms || !fl_router_has_leader(gateway->router))
         return;
     offer->again_ms = now_ms + OFFER_AGAIN_MS;
@@ -109,11 +138,12 @@ void fl_gateway_offer_rules(struct fl_gateway *gateway, const struct fl_rules *r
     bool is_same =
         offer->rules != NULL && rules != NULL && fl_rules_compare(offer->rules, rules) == 0;
 
+    offer->is_edit |= offer->rules != NULL && !is_same;
     offer->rules = rules;
     if (is_same)
         return;
     fl_router_abandon(gateway->router, &offer->routed);
     offer->again_ms = 0;
-    offer->is_settled = offer->has_warned = false;
+    offer->state = FL_OFFER_OPEN;
     fl_gateway__rules_tick(gateway, fl_loop_now_ms(gateway->loop));
 }

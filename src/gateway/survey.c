@@ -62,8 +62,10 @@ static void add_verdict(struct fl_survey *survey, Status *status)
                                      .is_unplaced = table != NULL && place < 0};
 
     find_redis_faults(survey, &facts);
-    if (status->node_id == 0)
+    if (status->node_id == 0) {
         facts.expiries = fl_expiries_read(gateway->expiries, &survey->arena, &facts.n_expiries);
+        facts.unapplied = fl_unapplied_read(gateway->unapplied, &survey->arena, &facts.n_unapplied);
+    }
     status->verdict = fl_verdict_of(&survey->arena, status, &facts);
     status->cluster_id = fl_call_cluster_id(&survey->arena, gateway->instance);
     status->cluster = fl_arena_text(&survey->arena, place >= 0 ? table->clusters[place].name

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/unapplied.h"
 #include "protocol/wire.h"
 
 #define HOUR_S UINT64_C(3600)
@@ -50,6 +51,10 @@ static const struct kind
         {"NO_LEADER",
          "Start the nodes that are down. If they run, check the network between their peer ports. "
          "If most of them are gone for good, run `fencelock restore`."},
+    leader_cut_off = {"NO_LEADER", "Ask the other nodes, with --endpoints. Check the network "
+                                   "between this process and the leader's peer port."},
+    no_election = {"NO_LEADER", "A majority of the voters runs. If this lasts, check the network "
+                                "between their peer ports, and read their logs."},
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
@@ -83,6 +88,11 @@ static const struct kind
                      "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. "
                      "If two addresses lead to one server, write NAME=HOST:PORT. After a "
                      "change of the servers, this ends when the old locks have expired."},
+    invalid_file = {"FILES_NOT_APPLIED", "Correct the error that its log names."},
+    refused_rules = {"FILES_NOT_APPLIED", "Read its log. Raise the serial in the master copy of "
+                                          "the rules, and copy that file to all nodes."},
+    untrusted = {"FILES_NOT_APPLIED",
+                 "Replace the certificate before any node restarts. Its log says what is wrong."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
                    "Renew the certificate, or the intermediate CA in its file, and replace the "
@@ -90,6 +100,18 @@ static const struct kind
     revocation = {
         "REVOCATION_LIST_EXPIRES",
         "Put a new list into the file: an expired list refuses all certificates of its CA."};
+
+static const struct {
+    const struct kind *kind;
+    const char *text; /* follows the name of the process */
+} unapplied_files[FL_UNAPPLIED_KINDS] = {
+    [FL_UNAPPLIED_SETTINGS] = {&invalid_file,
+                               "cannot reload its settings: removed credentials stay valid there"},
+    [FL_UNAPPLIED_RULES] = {&refused_rules, "has a rules file that is not in force"},
+    [FL_UNAPPLIED_TLS] = {&invalid_file, "cannot load its new TLS files, and uses the old ones"},
+    [FL_UNAPPLIED_CERTIFICATE] = {&untrusted,
+                                  "has a certificate that other nodes refuse for new connections"},
+};
 
 struct review {
     struct fl_arena *arena;
@@ -249,9 +271,58 @@ static bool review_other_cluster(struct review *r)
     return false;
 }
 
+/* A node that is connected to a leader that has not answered this gateway; NULL: none. */
+static const Node *find_follower(const struct review *r)
+{
+    for (size_t i = 0; i < r->status->n_nodes; i++) {
+        const Node *node = r->status->nodes[i];
+
+        for (size_t j = 0; has_answered(node) && j < node->n_members; j++) {
+            const Member *member = node->members[j];
+
+            if (member->node_id == node->leader_id && member->reachable &&
+                find_answer(r, member) == NULL)
+                return node;
+        }
+    }
+    return NULL;
+}
+
+/* Those that have answered, and have their data. */
+static unsigned count_running_voters(const struct review *r, const Node *reporter)
+{
+    unsigned n = 0;
+
+    for (size_t i = 0; i < reporter->n_members; i++) {
+        const Member *member = reporter->members[i];
+
+        n += strcmp(member->role, "voter") == 0 && find_answer(r, member) != NULL &&
+             !has_lost_data(r, reporter, member);
+    }
+    return n;
+}
+
+static void review_election(struct review *r, const Node *witness)
+{
+    struct fl_quorum quorum = fl_quorum_of(witness);
+    unsigned running = count_running_voters(r, witness), needed = quorum.voters / 2 + 1;
+
+    if (running >= needed)
+        add_problem(r, CRITICAL, &no_election,
+                    text_of(r, "no leader can be reached, although %u of %u voters answer", running,
+                            quorum.voters));
+    else
+        add_problem(r, CRITICAL, quorum.up >= needed ? &no_election : &no_leader,
+                    text_of(r,
+                            "no leader can be reached: node %" PRIu64
+                            " sees %u of %u voters, and an election needs %u",
+                            witness->node_id, quorum.up, quorum.voters, needed));
+}
+
 static void review_voters(struct review *r)
 {
     const Node *witness = r->leader != NULL ? r->leader : find_newest(r->status);
+    const Node *follower = find_follower(r);
     struct fl_quorum quorum = witness != NULL ? fl_quorum_of(witness) : (struct fl_quorum){0};
     unsigned lost = witness != NULL ? count_lost_voters(r, witness) : 0;
     Fencelock__V1__Verdict *verdict = r->verdict;
@@ -279,12 +350,16 @@ static void review_voters(struct review *r)
                             "so no leader can be elected",
                             lost, quorum.voters));
         return;
-    } else {
-        add_problem(r, CRITICAL, &no_leader,
+    } else if (follower != NULL) {
+        verdict->summary = (char *)"no leader from here: other nodes may still grant locks";
+        add_problem(r, CRITICAL, &leader_cut_off,
                     text_of(r,
-                            "no leader can be reached: node %" PRIu64
-                            " sees %u of %u voters, and an election needs %u",
-                            witness->node_id, quorum.up, quorum.voters, quorum.voters / 2 + 1));
+                            "no leader can be reached from here, but node %" PRIu64
+                            " follows node %" PRIu64,
+                            follower->node_id, follower->leader_id));
+        return;
+    } else {
+        review_election(r, witness);
     }
     /* A member that seems down may be the newer cluster: replacing it would destroy that one. */
     for (size_t i = 0; i < witness->n_members && !has_other_cluster; i++)
@@ -324,6 +399,15 @@ static void review_expiry(struct review *r, const char *who, const Expiry *expir
                         expiry->of, who, time_left(r, left_s)));
 }
 
+static void review_files(struct review *r, const char *who, char *const *unapplied, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        for (unsigned kind = 0; kind < FL_UNAPPLIED_KINDS; kind++)
+            if (strcmp(unapplied[i], fl_unapplied_names[kind]) == 0)
+                add_problem(r, WARNING, unapplied_files[kind].kind,
+                            text_of(r, "%s %s", who, unapplied_files[kind].text));
+}
+
 static void review_node(struct review *r, const Node *node)
 {
     const char *who = text_of(r, "node %" PRIu64, node->node_id);
@@ -334,6 +418,7 @@ static void review_node(struct review *r, const Node *node)
         add_problem(r, WARNING, &disk_hangs, text_of(r, "the disk of %s hangs", who));
     if (node->memory_full)
         add_problem(r, WARNING, &memory_full, text_of(r, "%s is short of memory", who));
+    review_files(r, who, node->unapplied, node->n_unapplied);
     for (size_t i = 0; i < node->n_expiries; i++)
         review_expiry(r, who, node->expiries[i]);
 }
@@ -414,6 +499,7 @@ Fencelock__V1__Verdict *fl_verdict_of(struct fl_arena *arena, const Status *stat
     for (size_t i = 0; i < status->n_nodes; i++)
         review_node(&r, status->nodes[i]);
     review_versions(&r);
+    review_files(&r, "this gateway", facts->unapplied, facts->n_unapplied);
     for (size_t i = 0; i < facts->n_expiries; i++)
         review_expiry(&r, "this gateway", facts->expiries[i]);
     for (size_t i = 0; i < facts->n_redis_faults; i++)

@@ -17,6 +17,8 @@ struct fl_verdict_facts {
     size_t n_redis_faults;
     Fencelock__V1__StatusResponse__Expiry **expiries; /* of a gateway without a node */
     size_t n_expiries;
+    char **unapplied; /* the same */
+    size_t n_unapplied;
 };
 
 /* Allocates in the arena. */

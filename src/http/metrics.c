@@ -214,6 +214,15 @@ static void put_redis(struct fl_buf *out, const struct fl_gateway *gateway,
                (double)counts->disconnects);
 }
 
+static void put_unapplied(struct fl_buf *out, const struct fl_unapplied *unapplied)
+{
+    put_family(out, "fencelock_files_not_applied", "gauge",
+               "1 while these files of the process are not in force. Its log says why.");
+    for (unsigned kind = 0; kind < FL_UNAPPLIED_KINDS; kind++)
+        put_sample(out, "fencelock_files_not_applied", LABELS("of", fl_unapplied_names[kind]),
+                   unapplied != NULL && unapplied->has[kind]);
+}
+
 static void put_gateway(struct fl_buf *out, const struct fl_metrics *metrics)
 {
     struct fl_gateway_stats stats;
@@ -236,6 +245,7 @@ static void put_gateway(struct fl_buf *out, const struct fl_metrics *metrics)
     put_metric(out, "fencelock_rules_serial", "gauge",
                "Serial number of the current access rules; 0: no rules.",
                (double)fl_rules_serial(fl_gateway_rules(metrics->gateway)));
+    put_unapplied(out, stats.unapplied);
     put_metric(out, "fencelock_gateway_unknown_credentials_total", "counter",
                "Calls with an unknown or revoked credential.", (double)stats.unknown_credentials);
     put_metric(out, "fencelock_http_connections", "gauge", "Open connections to the HTTP port.",

@@ -5,6 +5,7 @@ protocol_sources = files(
     'feature.c',
     'message.c',
     'page.c',
+    'unapplied.c',
     'wire.c',
 )
 protocol_lib = static_library('fencelock-protocol', protocol_sources,

@@ -240,6 +240,7 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     status->snapshot_index = fl_member__snapshot_index(m);
     status->version = m->version;
     status->expiries = fl_expiries_read(m->expiries, arena, &status->n_expiries);
+    status->unapplied = fl_unapplied_read(m->unapplied, arena, &status->n_unapplied);
     fl_member__report_health(m, status);
     if (fl_member__other_cluster_id(m) != 0) {
         char id[FL_CLUSTER_ID_DIGITS + 1];
@@ -607,6 +608,7 @@ int fl_member_new(const struct fl_member_config *user_config, const struct fl_me
     m->now_ms = now_ms;
     m->node_id = config.node_id;
     m->expiries = config.expiries;
+    m->unapplied = config.unapplied;
     m->version = fl_xstrdup(config.version);
     m->snapshot_every = config.snapshot_every;
     m->log_bytes = config.snapshot_bytes;

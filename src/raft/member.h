@@ -21,6 +21,7 @@
 #include "node/meter.h"
 #include "node/node.h"
 #include "protocol/expiry.h"
+#include "protocol/unapplied.h"
 #include "raft/engine.h"
 #include "raft/member_list.h"
 #include "store/store.h"
@@ -87,6 +88,7 @@ struct fl_member_config {
     uint64_t snapshot_every; /* entries between two snapshots; 0: 65536 */
     uint64_t snapshot_bytes; /* bytes of log between two snapshots; 0: 64 MiB */
     struct fl_expiry_source expiries;
+    const struct fl_unapplied *unapplied; /* for the status; may be NULL */
     const char *version;
     const char *const *meter_prefixes; /* prefixes for metrics about names (node/meter.h) */
     unsigned n_meter_prefixes;

@@ -89,6 +89,7 @@ struct fl_member {
     bool is_refusing, states_differ;
     enum fl_reply_status refusal; /* of new locks, while it leads */
     struct fl_expiry_source expiries;
+    const struct fl_unapplied *unapplied;
     bool is_wrong;  /* the state is wrong: the node retires when it no longer leads */
     uint16_t level; /* the format level of all members, as last passed to the node */
 

@@ -2,6 +2,7 @@
 import hashlib
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -12,7 +13,7 @@ import unittest.mock
 
 import grpc
 
-from rig import DAEMON, PATIENCE, Bed, Certs, Daemon, free_port, replace_file, wait_for
+from rig import DAEMON, PATIENCE, Bed, Certs, Daemon, ask_http, free_port, replace_file, tool, wait_for
 from rig.calls import Stub, error_of
 
 
@@ -182,9 +183,9 @@ class Files(unittest.TestCase):
     def write_credentials(self, *names):
         replace_file(self.credentials, *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in names))
 
-    def start(self):
+    def start(self, nodes=1, **more):
         self.write_credentials("ops", "old", "late")
-        bed = Bed(nodes=1, options=["--credentials", self.credentials, "--rules", self.rules])
+        bed = Bed(nodes=nodes, options=["--credentials", self.credentials, "--rules", self.rules], **more)
         bed.credential = "ops"
         return self.enterContext(bed)
 
@@ -217,6 +218,80 @@ class Files(unittest.TestCase):
         wait_for(lambda: error_of(lambda: late.Describe(name="more/1"))[1] is None, "the whole file")
         self.assertEqual(error_of(lambda: late.Describe(name="lake"))[1], "PERMISSION_DENIED")
         wait_for(lambda: bed.log(1).count("using the access rules with serial 2") == 2, "the gateway to have it")
+
+    def test_the_finished_configuration_counts_without_another_signal(self):
+        self.write_credentials("ops")
+        config, rest = os.path.join(self.dir, "conf"), f"credentials = {self.credentials}"
+        replace_file(config, "name_acquires = 0", rest)
+        bed = self.enterContext(Bed(nodes=1, options=["--config", config]))
+        with open(config, "w") as file:
+            print("name_acquires = 0", file=file, flush=True)
+            bed.nodes[1].process.send_signal(signal.SIGHUP)
+            wait_for(lambda: "the credentials changed: 0 added, 1 removed" in bed.log(1), "the beginning of the file")
+            print(rest, file=file)
+        wait_for(lambda: "the credentials changed: 1 added, 0 removed" in bed.log(1), "the whole file")
+
+    def expect_warning(self, bed, text):
+        """Node 1 is asked. Without a text, all must be well."""
+        env = bed.environment([1]) | ({"FENCELOCK_CREDENTIAL": bed.credential} if bed.credential else {})
+
+        def is_shown():
+            done = bed.tool("status", "--check", env=env, check=False)
+            return done.returncode == (1 if text else 0) and text in done.stdout
+        wait_for(is_shown, text or "a clean verdict")
+
+    def test_the_verdict_warns_while_files_are_not_in_force(self):
+        bed = self.start(http=True)
+
+        def expect(kind, text):
+            self.expect_warning(bed, text)
+            page = ask_http(bed.http[1], "/metrics", headers={"Authorization": "Bearer ops"}).body
+            self.assertEqual(re.findall(r'fencelock_files_not_applied{of="(.*)"} 1', page), [kind] if kind else [])
+        expect(None, "")
+        replace_file(self.credentials, "typo")
+        expect("settings", "node 1 cannot reload its settings")
+        self.write_credentials("ops")
+        expect(None, "")
+        replace_file(self.rules, "serial 1", "ops all *")
+        expect("rules", "node 1 has a rules file that is not in force")
+        replace_file(self.rules, "serial 3", "ops all *")
+        expect(None, "")
+        self.assertIn("using the access rules with serial 3: 0 added, 1 removed", bed.log(1))
+        replace_file(self.rules, "serial 2", "ops all *", "new read *")
+        expect("rules", "node 1 has a rules file that is not in force")
+        bed.kill(1)
+        bed.start(1)
+        wait_for(lambda: bed.log(1).count("ignoring the rules file with serial 2") == 2, "the refusal")
+        expect(None, "")  # as after a change of the rules on another node
+
+    def test_the_verdict_warns_of_a_certificate_that_is_invalid_or_foreign(self):
+        certs, foreign = Certs(self.dir), Certs(os.path.join(self.dir, "foreign"))
+        bed = self.enterContext(Bed(nodes=2, certs=certs))
+        foreign.make("node-2", hosts=["127.0.0.1"])
+        own = {name: certs.read(name) for name in ("node-2.crt", "node-2.key")}
+        self.expect_warning(bed, "")
+        replace_file(certs.path("node-2", ".crt"), "typo")
+        self.expect_warning(bed, "node 2 cannot load its new TLS files")
+        for read, text in (foreign.read, "node 2 has a certificate that other nodes refuse"), (own.get, ""):
+            for name in own:
+                replace_file(os.path.join(self.dir, name), read(name))
+            self.expect_warning(bed, text)
+
+    def test_a_node_that_waits_for_rules_says_that_it_has_no_leader(self):
+        bed = self.start(nodes=2)
+        bed.kill(1, 2)
+        bed.start(1)
+        done = bed.tool("status", "--check", "--timeout", "1s", ids=[1], check=False)
+        self.assertEqual((done.returncode, done.stdout), (2, "a node answers, but is not ready\n\n"))
+        self.assertRegex(done.stderr, "no leader since this process started.*in the runbook")
+        self.assertNotIn("see fencelock status", done.stderr)
+
+    def test_a_renewal_says_that_the_key_stays(self):
+        certs = Certs(self.dir)
+        certs.make("first")
+        key = certs.read("first.key")
+        self.assertIn("Its key is unchanged", tool("cert", "first", "--dir", self.dir, "--renew").stdout)
+        self.assertEqual(certs.read("first.key"), key)
 
     def test_the_log_says_which_certificates_changed(self):
         certs = Certs(self.dir)

@@ -149,3 +149,40 @@ TEST_WITH(a_majority_is_lost_only_if_too_many_voters_run_empty, struct rig *rig)
     rig->nodes[0]->last_index = 1; /* the cluster is forming */
     assert_non_null(strstr(first_problem(rig), "no leader can be reached"));
 }
+
+static const char *first_step(struct rig *rig)
+{
+    Fencelock__V1__StatusResponse status = {.nodes = rig->nodes, .n_nodes = NODES};
+
+    return fl_verdict_of(&rig->arena, &status, &rig->facts)->problems[0]->next_step;
+}
+
+TEST_WITH(a_leader_that_only_this_gateway_misses_may_still_grant, struct rig *rig)
+{
+    rig->nodes[0]->error = "cut off";
+    rig->nodes[0]->role = "";
+    rig->nodes[2]->leader_id = 1;
+    expect_verdict(rig,
+                   "critical; no leader from here: other nodes may still grant locks; NO_LEADER");
+    assert_null(strstr(first_step(rig), "restore"));
+    stop_node(rig, 1);
+    expect_verdict(rig, "critical; no leader: no locks are granted; NO_LEADER; NODE_DOWN");
+}
+
+TEST_WITH(no_restore_is_advised_while_a_majority_answers, struct rig *rig)
+{
+    stop_node(rig, 1);
+    stop_node(rig, 2);
+    assert_null(strstr(first_step(rig), "restore"));
+    stop_node(rig, 3);
+    assert_non_null(strstr(first_step(rig), "restore"));
+}
+
+TEST_WITH(files_that_are_not_in_force_are_a_warning, struct rig *rig)
+{
+    char *kinds[] = {"settings", "of a later release"};
+
+    rig->nodes[3]->unapplied = rig->facts.unapplied = kinds;
+    rig->nodes[3]->n_unapplied = rig->facts.n_unapplied = 2;
+    expect_verdict(rig, "warning; 5 of 5 voters; FILES_NOT_APPLIED; FILES_NOT_APPLIED");
+}
