@@ -22,6 +22,26 @@ step_of(enum kube_action action, unsigned nodes, const char *format, ...)
     return step;
 }
 
+/* A pod has many addresses, so its ID identifies it. Only where there is no pod does the address
+ * tell a node that was left behind from one that runs elsewhere. */
+static bool is_of_release(const struct kube_state *s, struct kube_member member)
+{
+    return member.id <= KUBE_NODES_MAX &&
+           (member.id <= s->nodes || member.id <= s->replicas || member.names_pod);
+}
+
+void kube_state_add_member(struct kube_state *s, struct kube_member member)
+{
+    if (!is_of_release(s, member)) {
+        s->lists_restored_node = s->lists_restored_node || member.id == KUBE_RESTORED_NODE;
+        if (member.votes && !member.is_reachable)
+            s->other_voter_down = (unsigned)member.id;
+    } else if (s->pods[member.id].role != KUBE_VOTER) { /* one being replaced has two rows */
+        s->pods[member.id].role = member.votes ? KUBE_VOTER : KUBE_STANDBY;
+        s->pods[member.id].is_reachable = member.is_reachable;
+    }
+}
+
 /* --- Questions about one pod --- */
 
 typedef bool pod_test(const struct kube_state *s, const struct kube_pod *pod);

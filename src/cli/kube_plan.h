@@ -5,7 +5,8 @@
  *      and a restore.
  * KP2  A node leaves the cluster before its pod ends, and only if a working majority is left.
  * KP3  Empty nodes form a cluster only if the release never had one.
- * KP4  A directory is set aside only if the leader does not list its node, or for a restore. */
+ * KP4  A directory is set aside only if the leader does not list its node's ID, or for a restore.
+ */
 #ifndef FL_CLI_KUBE_PLAN_H
 #define FL_CLI_KUBE_PLAN_H
 
@@ -55,6 +56,16 @@ struct kube_state {
     bool is_restoring, lists_restored_node;
     struct kube_pod pods[KUBE_NODES_MAX + 1]; /* by node ID */
 };
+
+/* A row of the leader's list. */
+struct kube_member {
+    uint64_t id;
+    bool votes, is_reachable;
+    bool names_pod; /* its address is a DNS name of the pod with its ID */
+};
+
+/* Call it when the rest of the state is known. */
+void kube_state_add_member(struct kube_state *state, struct kube_member member);
 
 struct kube_step {
     enum kube_action {

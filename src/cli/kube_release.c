@@ -246,20 +246,14 @@ static const char *probe_nodes(struct kube_release *r)
 
 static void read_member(struct kube_release *r, const struct fl_member_status *member)
 {
-    bool votes = strcmp(member->role, "voter") == 0;
-    unsigned node = (unsigned)member->node_id;
-    struct kube_state *s = &r->state;
-    char address[FL_ENDPOINT_BYTES];
+    char pod[FL_ENDPOINT_BYTES];
+    struct kube_member row = {.id = member->node_id,
+                              .votes = strcmp(member->role, "voter") == 0,
+                              .is_reachable = member->is_reachable};
 
-    if (node > KUBE_NODES_MAX ||
-        strcmp(member->address, kube_release_address(r, node, address)) != 0) {
-        s->lists_restored_node = s->lists_restored_node || node == KUBE_RESTORED_NODE;
-        if (votes && !member->is_reachable)
-            s->other_voter_down = node;
-    } else if (s->pods[node].role != KUBE_VOTER) { /* one that is being replaced has two rows */
-        s->pods[node].role = votes ? KUBE_VOTER : KUBE_STANDBY;
-        s->pods[node].is_reachable = member->is_reachable;
-    }
+    SET_TEXT(pod, "%s-%u.%s-nodes", r->name, (unsigned)member->node_id, r->name);
+    row.names_pod = fl_str_has_prefix(fl_str_from(member->address), fl_str_from(pod));
+    kube_state_add_member(&r->state, row);
 }
 
 static void ask_for_members(struct kube_release *r, const char *ip)

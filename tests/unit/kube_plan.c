@@ -77,6 +77,30 @@ TEST(a_voter_outside_the_release_counts)
     expect(kube_plan_after(&s), KUBE_WAIT, 0);
 }
 
+TEST(a_pod_is_the_member_with_its_id_whatever_address_the_leader_has)
+{
+    struct kube_state s = outdated(3);
+
+    for (unsigned i = 1; i <= 3; i++) {
+        s.pods[i].role = KUBE_NO_MEMBER;
+        kube_state_add_member(&s, (struct kube_member){i, true, true, .names_pod = i == 1});
+    }
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(2));
+    s.pods[1].revision = s.pods[2].revision = s.pods[3].revision = KUBE_CURRENT;
+    expect(kube_plan_after(&s), KUBE_DONE, 0);
+}
+
+TEST(a_member_without_a_pod_is_removed_only_if_its_address_names_one)
+{
+    struct kube_state s = healthy(3);
+
+    kube_state_add_member(&s, (struct kube_member){5, true, false, .names_pod = false});
+    expect(kube_plan_after(&s), KUBE_DONE, 0);
+    assert_int_equal(s.other_voter_down, 5);
+    kube_state_add_member(&s, (struct kube_member){4, true, false, .names_pod = true});
+    expect(kube_plan_after(&s), KUBE_REMOVE, KUBE_BIT(4));
+}
+
 /* Each state of one pod, numbered. Without the list of members, the Job sees no roles. */
 #define POD_STATES (5 * 2 * 3 * 2)
 static struct kube_pod pod_in_state(unsigned number, bool has_roles)

@@ -14,7 +14,7 @@ import unittest
 import yaml
 
 from control_plane import ControlPlane, from_conda, programs
-from kubelet import SERVICE_IP, Kubelet
+from kubelet import SERVICE_IP, Kubelet, node_ip
 from releases import released
 from rig import BIN, PATIENCE, ROOT, TOOL, Process, environment, run, tool, wait_for
 
@@ -190,6 +190,17 @@ class Changes(Release):
         self.kubectl("wait", "statefulset/fencelock", "--for=jsonpath={.status.updatedReplicas}=5")
         self.change(lambda: self.kubectl("rollout", "restart", "statefulset/fencelock"), nodes=5)
         self.change(self.upgrade, nodes=5, restarts=range(1, 6))
+
+    def test_members_that_were_added_by_other_addresses(self):
+        self.upgrade(nodes=5)
+        self.hold()
+        for node in 2, 3:
+            self.tool("node", "remove", str(node))
+            self.lose_volumes(node)
+            self.tool("node", "add", f"{node}={node_ip(node)}:3363")
+        self.change(lambda: self.upgrade(image="fencelock:newer"), nodes=5, restarts=range(1, 6))
+        self.assertIn(f"{node_ip(2)}:3363", self.tool("node", "ls"))
+        self.assertEqual(list(self.kubelet.bind("data-fencelock-2").glob("previous*")), [])
 
     def test_larger_volumes(self):
         self.upgrade()
