@@ -21,7 +21,7 @@ struct kube_release {
     const char *revision;            /* the annotation fencelock/revision of the new pods */
     const char *const *node_options; /* of fencelockd; they end with NULL */
     const char *restored_address; /* the IP address of KUBE_RESTORED_NODE; NULL: it does not run */
-    char order[24];               /* tells this Job's orders from earlier ones */
+    char order[24];               /* this Job's start time, which names its orders */
     struct kube_api api;
 
     /* From kube_release_read(). */

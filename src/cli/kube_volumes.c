@@ -10,7 +10,7 @@
 
 #define SIZE_PATH "spec/resources/requests/storage"
 
-#define PREVIOUS   "previous"
+#define PREVIOUS   "previous-%s" /* by the order */
 #define COLLECTING "previous.new"
 /* A link whose target is the last order: it needs no space on a full disk. */
 #define LAST_ORDER "previous.order"
@@ -98,25 +98,25 @@ int kube_volumes_provide_backups(struct kube_release *r, const char *size,
 
 /* --- Setting a directory aside. False: errno says why. --- */
 
-/* Moves each regular file of the directory `from` into `to`. With `to` NULL, deletes it. */
-static bool clear_files(const char *from, const char *to)
+/* Moves each regular file of the directory `from` into `to`. */
+static bool move_files(const char *from, const char *to)
 {
     DIR *listing = opendir(from);
-    bool is_cleared = listing != NULL;
+    bool is_moved = listing != NULL;
 
-    for (struct dirent *entry; is_cleared && (entry = readdir(listing)) != NULL;) {
+    for (struct dirent *entry; is_moved && (entry = readdir(listing)) != NULL;) {
         char source[PATH_MAX], target[PATH_MAX];
         struct stat status;
 
         snprintf(source, sizeof source, "%s/%s", from, entry->d_name);
         if (lstat(source, &status) != 0 || !S_ISREG(status.st_mode))
             continue;
-        snprintf(target, sizeof target, "%s/%s", to != NULL ? to : "", entry->d_name);
-        is_cleared = (to != NULL ? rename(source, target) : unlink(source)) == 0;
+        snprintf(target, sizeof target, "%s/%s", to, entry->d_name);
+        is_moved = rename(source, target) == 0;
     }
     if (listing != NULL)
         closedir(listing);
-    return is_cleared;
+    return is_moved;
 }
 
 static bool sync_directory(const char *path)
@@ -129,14 +129,17 @@ static bool sync_directory(const char *path)
     return is_synced;
 }
 
-static bool move_to_previous(void)
+static bool move_to_previous(const char *order)
 {
-    if ((mkdir(COLLECTING, 0770) != 0 && errno != EEXIST) || !clear_files(".", COLLECTING) ||
+    char folder[PATH_MAX];
+
+    snprintf(folder, sizeof folder, PREVIOUS, order);
+    if ((mkdir(COLLECTING, 0770) != 0 && errno != EEXIST) || !move_files(".", COLLECTING) ||
         !sync_directory(COLLECTING))
         return false;
     if (rmdir(COLLECTING) == 0) /* there were no files */
         return true;
-    return (clear_files(PREVIOUS, NULL) || errno == ENOENT) && rename(COLLECTING, PREVIOUS) == 0;
+    return rename(COLLECTING, folder) == 0;
 }
 
 int kube_volume_set_aside(const char *directory, const char *order)
@@ -147,10 +150,10 @@ int kube_volume_set_aside(const char *directory, const char *order)
         return cli_error("cannot open %s: %s", directory, strerror(errno));
     if (readlink(LAST_ORDER, last, sizeof last - 1) > 0 && strcmp(last, order) == 0)
         return 0;
-    if (!move_to_previous() || !sync_directory(".") ||
+    if (!move_to_previous(order) || !sync_directory(".") ||
         (unlink(LAST_ORDER) != 0 && errno != ENOENT) || symlink(order, LAST_ORDER) != 0 ||
         !sync_directory("."))
         return cli_error("cannot set the files of %s aside: %s", directory, strerror(errno));
-    printf("The node starts empty. Its earlier files are in %s/" PREVIOUS ".\n", directory);
+    printf("The node starts empty. Any earlier files are in %s/" PREVIOUS ".\n", directory, order);
     return 0;
 }

@@ -16,8 +16,8 @@ bool kube_volumes_grow(const struct kube_release *release, const char *size);
 int kube_volumes_provide_backups(struct kube_release *release, const char *size,
                                  const char *storage_class);
 
-/* Before a node starts: moves its files into DIRECTORY/previous, unless this order was already
- * carried out on this volume. An interrupted call can be repeated. */
+/* Before a node starts: moves its files into DIRECTORY/previous-ORDER, unless this order was
+ * already carried out on this volume. Deletes no data. An interrupted call can be repeated. */
 int kube_volume_set_aside(const char *directory, const char *order);
 
 #endif

@@ -1,6 +1,5 @@
 /* `fencelock kubernetes`: what the pods of the Helm chart run. cli/kube_plan.h decides the steps;
  * this file takes them. */
-#include <inttypes.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <signal.h>
@@ -9,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/endpoint.h"
@@ -400,12 +400,14 @@ static void add_restore_option(struct cli_common *common, const struct cli_optio
 static int run_job(struct job *job, int (*run)(struct job *job))
 {
     struct kube_release *r = &job->release;
+    time_t now = (time_t)(fl_wall_ms() / 1000);
+    struct tm utc;
     int code;
 
     (void)setvbuf(stdout, NULL, _IOLBF, 0); /* in order with the errors */
     signal(SIGPIPE, SIG_IGN);
     signal(SIGTERM, _exit); /* process 1 of a container gets no signal without a handler */
-    snprintf(r->order, sizeof r->order, "%" PRIu64, fl_wall_ms());
+    (void)strftime(r->order, sizeof r->order, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &utc));
     code = kube_api_init(&r->api) ? run(job) : cli_error("%s", r->api.why);
     kube_release_deinit(r);
     return code;

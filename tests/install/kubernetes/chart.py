@@ -190,7 +190,7 @@ class Chart(unittest.TestCase):
             VALUES["everything"] | {"nodes": nodes}, "nodes.yaml"))))["spec"]["template"] for nodes in (3, 5))
         self.assertEqual(three, five)
 
-    def test_an_order_sets_a_directory_aside_once(self):
+    def test_an_order_sets_a_directory_aside_once_and_deletes_nothing(self):
         volume = self.directory / "volume"
         (volume / "lost+found").mkdir(parents=True)
 
@@ -202,9 +202,9 @@ class Chart(unittest.TestCase):
         self.assertTrue(start("first", SET_ASIDE_5="1"))
         self.assertFalse(start("first", SET_ASIDE_4="1"))
         self.assertTrue(start("second", SET_ASIDE_4="1"))
-        self.assertEqual((volume / "previous/identity").read_text(), "first")
         self.assertFalse(start("second", SET_ASIDE_4="2"))
-        self.assertEqual((volume / "previous/identity").read_text(), "second")
+        self.assertEqual({file.parent.name: file.read_text() for file in volume.glob("*/identity")},
+                         {"previous-1": "first", "previous-2": "second"})
         self.assertTrue((volume / "lost+found").exists())
 
     def test_the_notes_say_what_is_open(self):

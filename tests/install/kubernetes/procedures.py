@@ -186,7 +186,7 @@ class Changes(Release):
         tool("transfer-leader", "--to", "5", env=environment(**self.client | {"CREDENTIAL_FILE": self.dir / "ops"}))
         self.change(lambda: self.upgrade(nodes=3))
         self.change(lambda: self.upgrade(nodes=5), nodes=5)
-        self.assertTrue((self.kubelet.bind("data-fencelock-4") / "previous/identity").exists())
+        self.assertEqual(len(list(self.kubelet.bind("data-fencelock-4").glob("previous-*/identity"))), 1)
         self.kubectl("wait", "statefulset/fencelock", "--for=jsonpath={.status.updatedReplicas}=5")
         self.change(lambda: self.kubectl("rollout", "restart", "statefulset/fencelock"), nodes=5)
         self.change(self.upgrade, nodes=5, restarts=range(1, 6))
@@ -332,8 +332,8 @@ class Disasters(Release):
         self.upgrade(restore={"cluster": cluster, "options": ["--leases-ended", "--old-ttl=10s"]})
         self.assertGreater(self.hold(), token)
         self.assertIn("leased", self.tool("ls"))
-        self.assertIn("a data directory", run(f"{BIN}/fencelockd", "--check-backup",
-                                              self.kubelet.bind("data-fencelock-1") / "previous").stdout)
+        [previous] = self.kubelet.bind("data-fencelock-1").glob("previous-*")
+        self.assertIn("a data directory", run(f"{BIN}/fencelockd", "--check-backup", previous).stdout)
 
     def test_as_rendered_by_argo_cd(self):
         self.assertEqual(self.sync(nodes=5), "")
