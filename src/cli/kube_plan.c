@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 /* With fewer voters, as after a restore by hand, each restart stops locks. */
 #define VOTERS_MIN 3
@@ -126,8 +127,16 @@ static bool may_be_added(const struct kube_state *s, const struct kube_pod *pod)
     return is_outsider(s, pod) && (is_empty(s, pod) || pod->role == KUBE_STANDBY);
 }
 
-static bool may_have_data(const struct kube_state *s, const struct kube_pod *pod)
+static bool is_in_successor(const struct kube_state *s, const struct kube_pod *pod)
 {
+    return s->emptied_id[0] != '\0' && pod->directory == KUBE_HAS_DATA &&
+           strcmp(pod->cluster_id, s->emptied_id) != 0;
+}
+
+static bool must_be_emptied(const struct kube_state *s, const struct kube_pod *pod)
+{
+    if (s->emptied_id[0] != '\0' && strcmp(pod->cluster_id, s->emptied_id) != 0)
+        return false;
     return !is_empty(s, pod) &&
            (!pod->is_set_aside || (pod->directory == KUBE_HAS_DATA && can_restart(pod)));
 }
@@ -354,18 +363,38 @@ struct kube_step kube_plan_after(const struct kube_state *s)
 
 /* --- Before a restore --- */
 
+const char *kube_successor(const struct kube_state *s)
+{
+    unsigned node = highest(those(s, is_in_successor));
+
+    return node != 0 ? s->pods[node].cluster_id : NULL;
+}
+
+/* It may be in an election, or have lost its majority with the node of the interrupted Job. */
+static struct kube_step await_successor(const struct kube_state *s, const char *id)
+{
+    if (s->members != KUBE_NO_LEADER)
+        return done;
+    return step_of(KUBE_WAIT, 0,
+                   "an interrupted restore has started cluster %s, which has no leader. To replace "
+                   "that one too, use --set-string restore.cluster=%s",
+                   id, id);
+}
+
 struct kube_step kube_plan_emptying(const struct kube_state *s)
 {
     unsigned late = wanted_nodes(s) & ~those(s, is_empty);
     unsigned outdated = those(s, is_outdated) & ~those(s, is_stranded);
 
+    if (kube_successor(s) != NULL)
+        return await_successor(s, kube_successor(s));
     if (those(s, is_stranded) != 0)
         return step_of(KUBE_REFUSE, 0,
                        "the machine of node %u does not answer, so that node may still grant "
                        "locks. Repair or delete that machine first",
                        highest(those(s, is_stranded)));
-    if (those(s, may_have_data) != 0)
-        return step_of(KUBE_SET_ASIDE, those(s, may_have_data),
+    if (those(s, must_be_emptied) != 0)
+        return step_of(KUBE_SET_ASIDE, those(s, must_be_emptied),
                        "stopping the old cluster, and setting its directories aside");
     if (outdated != 0)
         return step_of(KUBE_RESTART, outdated, "restarting the empty nodes with the new settings");

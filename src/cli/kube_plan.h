@@ -6,7 +6,8 @@
  * KP2  A node leaves the cluster before its pod ends, and only if a working majority is left.
  * KP3  Empty nodes form a cluster only if the release never had one.
  * KP4  A directory is set aside only if the leader does not list its node's ID, or for a restore.
- */
+ * KP5  Once a restore has emptied all nodes, any other cluster on them is its successor, which
+ *      clients may use. So from then on it empties only nodes that report the replaced cluster. */
 #ifndef FL_CLI_KUBE_PLAN_H
 #define FL_CLI_KUBE_PLAN_H
 
@@ -16,6 +17,7 @@
 #define KUBE_NODES_MAX 5
 /* The node that runs within the Job, from a restore until the pods have its data. */
 #define KUBE_RESTORED_NODE 6
+#define KUBE_ID_BYTES      24
 #define KUBE_WHY_BYTES     1024
 #define KUBE_BIT(node)     (1u << (node))
 
@@ -32,8 +34,9 @@ struct kube_pod {
     enum { KUBE_NO_MEMBER, KUBE_STANDBY, KUBE_VOTER } role; /* these two from the leader */
     bool is_reachable;
     bool has_tls;
-    bool is_set_aside; /* this Job has ordered that */
-    char why[256];     /* it is not ready, by Kubernetes */
+    bool is_set_aside;              /* this Job has ordered that */
+    char why[256];                  /* it is not ready, by Kubernetes */
+    char cluster_id[KUBE_ID_BYTES]; /* with KUBE_HAS_DATA */
 };
 
 struct kube_state {
@@ -41,10 +44,12 @@ struct kube_state {
     unsigned nodes;
     bool wants_tls, changes_pods;
 
-    unsigned replicas;   /* of the StatefulSet; 0: there is none */
-    bool is_deleted;     /* it is about to go */
-    bool is_observed;    /* its controller has seen its last change */
-    char cluster_id[24]; /* of the cluster that the release has or had; empty: none */
+    unsigned replicas; /* of the StatefulSet; 0: there is none */
+    bool is_deleted;   /* it is about to go */
+    bool is_observed;  /* its controller has seen its last change */
+    /* Of the cluster that the release has or had, and of the one that an unfinished restore has
+     * taken off all nodes. Empty: none. */
+    char cluster_id[KUBE_ID_BYTES], emptied_id[KUBE_ID_BYTES];
     enum {
         KUBE_NO_LEADER,      /* or none that the Job can reach */
         KUBE_MEMBERS_HIDDEN, /* the Job may not ask for them */
@@ -66,6 +71,8 @@ struct kube_member {
 
 /* Call it when the rest of the state is known. */
 void kube_state_add_member(struct kube_state *state, struct kube_member member);
+/* The ID of the cluster that an unfinished restore has started. NULL: no node reports one. */
+const char *kube_successor(const struct kube_state *state);
 
 struct kube_step {
     enum kube_action {
@@ -96,7 +103,7 @@ kube_plan kube_plan_orphaning;
 kube_plan kube_plan_arrival;
 /* After that. */
 kube_plan kube_plan_after;
-/* Before a restore: until all nodes run with empty directories. */
+/* Before a restore: until all nodes run with empty directories, or its successor has a leader. */
 kube_plan kube_plan_emptying;
 
 #endif

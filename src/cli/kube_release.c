@@ -219,7 +219,10 @@ static const char *read_probed(struct kube_release *r, char *line)
         return NULL;
     }
     s->pods[node].directory = strcmp(finding, "empty") == 0 ? KUBE_EMPTY : KUBE_HAS_DATA;
-    if (s->pods[node].directory == KUBE_HAS_DATA && s->cluster_id[0] == '\0')
+    if (s->pods[node].directory == KUBE_EMPTY)
+        return NULL;
+    SET_TEXT(s->pods[node].cluster_id, "%s", line);
+    if (s->cluster_id[0] == '\0')
         SET_TEXT(s->cluster_id, "%s", line);
     if (strcmp(finding, "serving") != 0 || s->pods[node].phase == KUBE_ABSENT)
         return NULL;
@@ -335,9 +338,10 @@ static bool is_from_earlier_chart(const struct kube_release *r)
 static bool record_cluster(struct kube_release *r)
 {
     struct kube_state *s = &r->state;
+    const char *present = r->running_id[0] != '\0' ? r->running_id : kube_successor(s);
 
-    if (r->running_id[0] != '\0' && !s->is_restoring)
-        SET_TEXT(s->cluster_id, "%s", r->running_id);
+    if (present != NULL && !s->is_restoring)
+        memcpy(s->cluster_id, present, sizeof s->cluster_id);
     if (s->cluster_id[0] == '\0' && is_from_earlier_chart(r))
         SET_TEXT(s->cluster_id, KUBE_UNKNOWN_ID);
     return strcmp(s->cluster_id, kube_text(r->record, "data/cluster")) == 0 ||
@@ -378,6 +382,7 @@ bool kube_release_read(struct kube_release *r)
                                   kube_get(r->stateful_set, "status/observedGeneration")),
     };
     SET_TEXT(s->cluster_id, "%s", kube_text(r->record, "data/cluster"));
+    SET_TEXT(s->emptied_id, "%s", kube_text(r->record, "data/replacing"));
     for (unsigned i = 1; i <= KUBE_NODES_MAX; i++)
         if (!read_pod(r, i))
             return false;

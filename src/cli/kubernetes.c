@@ -204,7 +204,7 @@ static int decide_on_restore(struct job *job)
     if (named[0] == '\0' || strcmp(named, kube_text(r->record, "data/replaced")) == 0)
         return 0;
     if (present[0] != '\0' && strcmp(named, present) != 0 &&
-        strcmp(named, kube_text(r->record, "data/replacing")) != 0)
+        strcmp(named, r->state.emptied_id) != 0)
         return cli_error("refused: restore.cluster is %s, but this release has cluster %s", named,
                          present);
     for (const char *const *option = r->node_options; *option != NULL; option++)
@@ -256,17 +256,24 @@ static int restore_file(struct job *job, const char *file)
 {
     struct kube_release *r = &job->release;
     const char *ip = getenv("POD_IP"), *old = job->restore_cluster;
+    bool is_resumed = strcmp(old, r->state.emptied_id) == 0;
     int code;
 
-    printf("restoring %s\n", file);
+    printf("%s %s\n", is_resumed ? "continuing a restore, if necessary from" : "restoring", file);
     if (ip == NULL)
         return cli_error("POD_IP is not set");
     if (!cli_backup_is_valid(file))
         return cli_error("refused: this backup cannot be restored; no node was stopped");
-    code = record(r, json_pack("{s:s, s:s}", "cluster", old, "replacing", old));
+    code =
+        record(r, json_pack("{s:s, s:s?}", "cluster", old, "replacing", is_resumed ? old : NULL));
     if (code == 0)
         code = follow(job, kube_plan_emptying);
-    return code == 0 ? restore_and_spread(job, file, ip) : code;
+    if (code == 0)
+        code = record(r, json_pack("{s:s}", "replacing", old));
+    if (code != 0)
+        return code;
+    return kube_successor(&r->state) != NULL ? follow(job, kube_plan_after)
+                                             : restore_and_spread(job, file, ip);
 }
 
 static int restore_chosen_file(struct job *job)
@@ -280,14 +287,11 @@ static int restore_chosen_file(struct job *job)
     return code;
 }
 
-/* If an interrupted restore left a cluster that works, clients may use it: it is only completed. */
 static int restore(struct job *job)
 {
     struct kube_release *r = &job->release;
     const char *old = job->restore_cluster;
-    bool has_successor = strcmp(old, kube_text(r->record, "data/replacing")) == 0 &&
-                         r->running_id[0] != '\0' && strcmp(r->running_id, old) != 0;
-    int code = has_successor ? follow(job, kube_plan_after) : restore_chosen_file(job);
+    int code = restore_chosen_file(job);
 
     r->state.is_restoring = false;
     if (code != 0)

@@ -1,4 +1,4 @@
-/* The steps of the Helm chart's Jobs: KP1 to KP4 in cli/kube_plan.h. */
+/* The steps of the Helm chart's Jobs: KP1 to KP5 in cli/kube_plan.h. */
 #include "test.h"
 
 #include <stdio.h>
@@ -215,4 +215,42 @@ TEST(no_restore_begins_while_an_old_node_may_run)
     expect(kube_plan_emptying(&s), KUBE_SET_ASIDE, KUBE_BIT(1) | KUBE_BIT(3));
     fail_node(&s, 3, KUBE_STRANDED);
     expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
+}
+
+/* An interrupted restore has emptied all nodes, and added them to cluster bb. */
+static struct kube_state succeeded(void)
+{
+    struct kube_state s = healthy(3);
+
+    s.is_restoring = true;
+    snprintf(s.emptied_id, sizeof s.emptied_id, "00000000000000aa");
+    for (unsigned i = 1; i <= 3; i++)
+        snprintf(s.pods[i].cluster_id, sizeof s.pods[i].cluster_id, "00000000000000bb");
+    return s;
+}
+
+TEST(a_repeated_restore_waits_for_the_election_of_its_successor)
+{
+    struct kube_state s = succeeded();
+
+    expect(kube_plan_emptying(&s), KUBE_DONE, 0);
+    assert_string_equal(kube_successor(&s), "00000000000000bb");
+    s.members = KUBE_NO_LEADER;
+    expect(kube_plan_emptying(&s), KUBE_WAIT, 0);
+    assert_non_null(strstr(kube_plan_emptying(&s).text, "restore.cluster=00000000000000bb"));
+}
+
+TEST(a_repeated_restore_empties_only_nodes_that_report_the_replaced_cluster)
+{
+    struct kube_state s = succeeded();
+
+    s.members = KUBE_NO_LEADER;
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i] = (struct kube_pod){KUBE_READY, .directory = KUBE_SILENT};
+    expect(kube_plan_emptying(&s), KUBE_WAIT, 0);
+    s.pods[1].directory = s.pods[2].directory = KUBE_EMPTY;
+    expect(kube_plan_emptying(&s), KUBE_WAIT, 0);
+    s.pods[3] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_HAS_DATA,
+                                  .cluster_id = "00000000000000aa"};
+    expect(kube_plan_emptying(&s), KUBE_SET_ASIDE, KUBE_BIT(3));
 }

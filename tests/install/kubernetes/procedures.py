@@ -314,9 +314,19 @@ class Disasters(Release):
         self.assertGreater(self.hold(), token)
         self.change(lambda: self.upgrade("--set-string", option))
         lost = option.partition("=")[2]  # as if the Job had ended just before it recorded the restore
-        self.kubelet.call("PATCH", "configmaps/fencelock-cluster",
-                          {"data": {"cluster": lost, "replacing": lost, "replaced": None}})
+        interrupted = {"data": {"cluster": lost, "replacing": lost, "replaced": None}}
+        self.kubelet.call("PATCH", "configmaps/fencelock-cluster", interrupted)
         self.change(lambda: self.upgrade("--set-string", option))
+
+        self.kubelet.call("PATCH", "configmaps/fencelock-cluster", interrupted)
+        self.lose_volumes(1, 2)
+        said = self.upgrade("--set-string", option, nodeTimeout="10s", code=1)
+        [successor] = set(re.findall(r"no leader.* use --set-string (restore.cluster=\w+)", said))
+        self.assertEqual(list(self.kubelet.bind("data-fencelock-3").glob("previous-*/identity")), [])
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        token = self.token
+        self.upgrade("--set-string", successor)
+        self.assertGreater(self.hold(), token)
 
     def test_restore_over_a_cluster_that_has_data(self):
         self.upgrade(backup={"schedule": "@yearly"})
