@@ -142,9 +142,24 @@ class Chart(unittest.TestCase):
             self.check_config(node["spec"]["containers"][0])
             self.check_config(job["spec"]["containers"][0])
 
+    def test_the_text_of_each_value_stays_text(self):
+        def render(text):
+            return list(yaml.safe_load_all(self.render({
+                "image": text, "storage": {"size": text, "class": text}, "accessSecret": text, "adminKey": text,
+                "tls": {"secret": text, "issuer": {"name": text}}, "serviceMonitor": True, "nodeTimeout": text,
+                "redisSecret": {"name": text, "passwordKey": text, "sentinelPasswordKey": text},
+                "backup": {"schedule": text, "claim": text}, "config": {"http_host": text, "zone": text},
+                "restore": {"cluster": "unknown", "file": text, "options": [text]}})))
+
+        def without_revision(resources):
+            return re.sub(r"(revision\W+)[0-9a-f]{12}", r"\1", json.dumps(resources))
+        plain = without_revision(render("WORD"))
+        for text in "2026", "no", "a, b} #c":
+            self.assertEqual(without_revision(render(text)), plain.replace("WORD", text))
+
     def test_http_host_adds_to_the_names_of_the_service(self):
         text = self.render({"config": {"http_host": "locks.example.com"}})
-        self.assertIn(".svc,locks.example.com\n", text)
+        self.assertIn('.svc,locks.example.com"\n', text)
         self.assertNotIn("--http-host", text)
 
     def test_the_password_for_redis_comes_from_a_secret(self):

@@ -47,8 +47,9 @@ containers:
           fieldRef:
             fieldPath: metadata.namespace
       - name: FENCELOCK_HTTP_HOST # With those of "config": an argument would replace this list.
-        value: {{ .Release.Name }},{{ .Release.Name }}.$(NAMESPACE),{{ .Release.Name }}.$(NAMESPACE).svc
-          {{- range pick (.Values.config | default dict) "http_host" "http-host" }},{{ . }}{{ end }}
+        {{- $hosts := printf "%[1]s,%[1]s.$(NAMESPACE),%[1]s.$(NAMESPACE).svc" .Release.Name }}
+        {{- range pick (.Values.config | default dict) "http_host" "http-host" }}{{ $hosts = print $hosts "," . }}{{ end }}
+        value: {{ quote $hosts }}
       # For the tool: kubectl exec fencelock-1 -- fencelock status
       - name: FENCELOCK_ENDPOINTS
         value: localhost:3362

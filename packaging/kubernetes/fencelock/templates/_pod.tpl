@@ -30,7 +30,7 @@ volumes:
       sources:
         {{- range compact (list (include "fencelock.tlsSecret" .) .Values.accessSecret) }}
         - secret:
-            name: {{ . }}
+            name: {{ quote . }}
             {{- if $.optional }}
             optional: true
             {{- end }}
@@ -39,7 +39,7 @@ volumes:
   {{- with (.Values.redisSecret | default dict).name }}
   - name: redis
     secret:
-      secretName: {{ . }}
+      secretName: {{ quote . }}
       {{- if $.optional }}
       optional: true
       {{- end }}
@@ -48,7 +48,7 @@ volumes:
 
 {{- /* What all containers have in common. Ends within volumeMounts. */}}
 {{- define "fencelock.container" -}}
-image: {{ .Values.image }}{{ if not (regexMatch "[:@][^/]*$" .Values.image) }}:{{ .Chart.AppVersion }}{{ end }}
+image: {{ regexMatch "[:@][^/]*$" .Values.image | ternary "" (print ":" .Chart.AppVersion) | print .Values.image | quote }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -89,10 +89,10 @@ volumeMounts:
 {{- $redis := .Values.redisSecret | default dict }}
 {{- if $redis.name }}
 {{- with hasKey $redis "passwordKey" | ternary $redis.passwordKey "redis-password" }}
-- --redis-password-file=/etc/fencelock-redis/{{ . }}
+- {{ print "--redis-password-file=/etc/fencelock-redis/" . | quote }}
 {{- end }}
 {{- with $redis.sentinelPasswordKey }}
-- --redis-sentinel-password-file=/etc/fencelock-redis/{{ . }}
+- {{ print "--redis-sentinel-password-file=/etc/fencelock-redis/" . | quote }}
 {{- end }}
 {{- end }}
 {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
@@ -124,5 +124,5 @@ volumeMounts:
 {{- end }}
 
 {{- define "fencelock.backupClaim" -}}
-{{ (.Values.backup | default dict).claim | default (print .Release.Name "-backups") }}
+{{ (.Values.backup | default dict).claim | default (print .Release.Name "-backups") | quote }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   name: {{ $.Release.Name }}
   labels: {{- include "fencelock.labels" $ | nindent 4 }}
 spec:
-  secretName: {{ include "fencelock.tlsSecret" $ }}
+  secretName: {{ include "fencelock.tlsSecret" $ | quote }}
   issuerRef: {{- toYaml . | nindent 4 }}
   usages: [digital signature, server auth, client auth]
   dnsNames:

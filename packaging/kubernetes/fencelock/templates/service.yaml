@@ -29,13 +29,13 @@ spec:
         serverName: {{ $.Release.Name }}
         ca:
           secret:
-            name: {{ . }}
+            name: {{ quote . }}
             key: ca.crt
       {{- end }}
       {{- with .Values.accessSecret }}
       authorization:
         credentials:
-          name: {{ . }}
+          name: {{ quote . }}
           key: prometheus
       {{- end }}
 {{- end }}
