@@ -27,8 +27,9 @@ struct writing {
     int file, error;                /* errno of a local failure */
     const char *path;               /* NULL: the standard output */
     const char *temporary_path;
-    uint32_t keep; /* 0: the file is no part of a series */
-    bool is_stored, is_damaged, has_line;
+    uint32_t keep;  /* 0: the file is no part of a series */
+    int check_code; /* of cli_backup_check() */
+    bool is_stored, has_line;
 };
 
 static void show_progress(struct writing *w)
@@ -80,8 +81,8 @@ static int sync_and_rename(struct writing *w)
 static int store(struct writing *w)
 {
     /* A backup of a series displaces an older one, and nobody else looks at it. */
-    w->is_damaged = w->keep != 0 && !cli_backup_is_valid(w->temporary_path);
-    if (w->is_damaged)
+    w->check_code = w->keep != 0 ? cli_backup_check(w->temporary_path) : 0;
+    if (w->check_code != 0)
         return -1;
     if (w->path != NULL)
         sync_and_rename(w);
@@ -181,8 +182,10 @@ static int receive_backup(struct writing *w)
                   error.message);
     if (w->is_stored)
         return print_done(w, w->path != NULL ? w->path : "-");
-    if (w->is_damaged)
-        return cli_error("the new backup failed its check, and was deleted; older ones are kept");
+    if (w->check_code != 0)
+        return cli_error("the new backup %s, and was deleted; older ones are kept",
+                         w->check_code < CLI_EXIT_NOT_EXECUTABLE ? "failed its check"
+                                                                 : "could not be checked");
     if (w->error != 0)
         return report_write_error(w, w->path != NULL ? w->path : "to the standard output");
     return report_cluster_error(w, &error, fl_boot_ms() - began_ms);

@@ -21,13 +21,13 @@
 /* Where the header names the cluster (docs/internals/storage-format.md). */
 enum { HEAD_SIZE = 128, AT_NAME = 16, NAME_SIZE = 16, AT_ID = 104, ID_SIZE = 8 };
 
-bool cli_backup_is_valid(const char *path)
+int cli_backup_check(const char *path)
 {
     struct fl_buf output = FL_BUF_INIT;
-    bool is_valid = cli_daemon_run((const char *[]){"--check-backup", path, NULL}, NULL, &output);
+    int code = cli_daemon_run((const char *[]){"--check-backup", path, NULL}, NULL, &output);
 
     fl_buf_deinit(&output);
-    return is_valid;
+    return code;
 }
 
 static char *path_in(const char *directory, const char *name)

@@ -3,14 +3,13 @@
 #ifndef FL_CLI_BACKUP_SERIES_H
 #define FL_CLI_BACKUP_SERIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Added to the name of a backup while it is written. */
 #define CLI_BACKUP_UNFINISHED ".part"
 
-/* Loads the file as a restore does. False: the standard error says why. */
-bool cli_backup_is_valid(const char *path);
+/* Loads the file as a restore does. Returns the code of cli_daemon_run(). */
+int cli_backup_check(const char *path);
 
 /* Waits until no other backup writes to the directory. Closing the result lets the next one begin.
  * Negative: the directory cannot be opened. */

@@ -55,14 +55,14 @@ static void read_all(int from, struct fl_buf *output)
     fl_buf_put_u8(output, 0);
 }
 
-bool cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output)
+int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output)
 {
     int ends[2] = {-1, STDOUT_FILENO}, status;
     pid_t child;
 
     if (output != NULL && pipe2(ends, O_CLOEXEC) != 0) {
         cli_error("cannot run fencelockd: %s", strerror(errno));
-        return false;
+        return CLI_EXIT_NOT_EXECUTABLE;
     }
     child = cli_daemon_start(first, rest, ends[1]);
     if (output != NULL) {
@@ -71,9 +71,9 @@ bool cli_daemon_run(const char *const *first, const char *const *rest, struct fl
         close(ends[0]);
     }
     if (child < 0 || waitpid(child, &status, 0) < 0)
-        return false;
+        return CLI_EXIT_NOT_EXECUTABLE;
     if (WIFSIGNALED(status))
         cli_error("fencelockd was ended by signal %d%s", WTERMSIG(status),
                   WTERMSIG(status) == SIGKILL ? ", perhaps for lack of memory" : "");
-    return status == 0;
+    return WIFSIGNALED(status) ? CLI_EXIT_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 }

@@ -2,7 +2,6 @@
 #ifndef FL_CLI_DAEMON_H
 #define FL_CLI_DAEMON_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "base/buf.h"
@@ -13,7 +12,8 @@
 pid_t cli_daemon_start(const char *const *first, const char *const *rest, int output);
 
 /* The same, and waits for its end. Adds its standard output and a zero byte to `output`; NULL:
- * prints it. False: it failed, and the standard error says why. */
-bool cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output);
+ * prints it. Returns its exit code as a shell does: from CLI_EXIT_NOT_EXECUTABLE on, it did not run
+ * to its end. After a failure, the standard error says why. */
+int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output);
 
 #endif

@@ -237,7 +237,7 @@ static const char *probe_nodes(struct kube_release *r)
     struct fl_buf output = FL_BUF_INIT;
     const char *serving = NULL;
 
-    if (cli_daemon_run((const char *[]){"--probe", NULL}, r->node_options, &output))
+    if (cli_daemon_run((const char *[]){"--probe", NULL}, r->node_options, &output) == 0)
         for (char *rest = (char *)output.data, *line; (line = strsep(&rest, "\n")) != NULL;) {
             const char *ip = read_probed(r, line);
 

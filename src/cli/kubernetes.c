@@ -183,7 +183,7 @@ static int check_node_options(const struct kube_release *r)
     const char *certificate = getenv("FENCELOCK_CERT");
     struct fl_buf output = FL_BUF_INIT;
     bool is_valid = cli_daemon_run((const char *[]){"--check-config", "--node-id=1", NULL},
-                                   r->node_options, &output);
+                                   r->node_options, &output) == 0;
 
     fl_buf_deinit(&output);
     if (!is_valid)
@@ -235,7 +235,7 @@ static int restore_and_spread(struct job *job, const char *file, const char *ip)
     snprintf(peer, sizeof peer, "--peer=%u=%s", KUBE_RESTORED_NODE,
              kube_endpoint(ip, FL_PORT_PEER, address));
     memcpy(restore + 4, job->restore_options, sizeof job->restore_options);
-    if (!cli_daemon_run(restore, r->node_options, NULL))
+    if (cli_daemon_run(restore, r->node_options, NULL) != 0)
         return cli_error("the restore failed. Put the options that it needs into restore.options, "
                          "and repeat the command");
     puts("This Job now starts that node, and adds the others.");
@@ -262,7 +262,7 @@ static int restore_file(struct job *job, const char *file)
     printf("%s %s\n", is_resumed ? "continuing a restore, if necessary from" : "restoring", file);
     if (ip == NULL)
         return cli_error("POD_IP is not set");
-    if (!cli_backup_is_valid(file))
+    if (cli_backup_check(file) != 0)
         return cli_error("refused: this backup cannot be restored; no node was stopped");
     code =
         record(r, json_pack("{s:s, s:s?}", "cluster", old, "replacing", is_resumed ? old : NULL));

@@ -84,6 +84,14 @@ class Series(unittest.TestCase):
         wait_for(lambda: metrics(self.bed.http[1])["fencelock_grants_total"], "newer metrics")
         self.assertEqual(self.last_backup(), 0)
 
+    def test_a_check_that_does_not_run_to_its_end_does_not_blame_the_backup(self):
+        tool, daemon = shutil.copy(TOOL, self.bed.dir), pathlib.Path(self.bed.dir, "fencelockd")
+        for script, cause in ("#!/no/such/shell\n", "cannot run fencelockd"), ("#!/bin/sh\nkill -9 $$\n", "signal 9"):
+            daemon.write_text(script)
+            daemon.chmod(0o755)
+            self.assertRegex(self.back_up(1, tool, code=70).stderr, f"(?s){cause}.*could not be checked")
+            self.assertEqual(os.listdir(self.directory), [])
+
     def test_a_missing_directory_is_named(self):
         self.directory.rmdir()
         self.assertRegex(self.back_up(1, code=70).stderr, f"cannot write {self.directory}/.*: No such file")
