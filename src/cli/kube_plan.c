@@ -86,9 +86,10 @@ static bool switches_tls(const struct kube_state *s, const struct kube_pod *pod)
     return can_restart(pod) && pod->has_tls != s->wants_tls;
 }
 
-static bool would_lose_tls(const struct kube_state *s, const struct kube_pod *pod)
+static bool would_lose_security(const struct kube_state *s, const struct kube_pod *pod)
 {
-    return pod->phase == KUBE_READY && pod->has_tls && !s->wants_tls;
+    return pod->phase == KUBE_READY &&
+           ((pod->has_tls && !s->wants_tls) || (pod->has_rules && !s->wants_rules));
 }
 
 /* Without the list of members, each pod counts as a voter. */
@@ -119,7 +120,7 @@ static bool is_outdated_and_idle(const struct kube_state *s, const struct kube_p
 static bool has_old_directory(const struct kube_state *s, const struct kube_pod *pod)
 {
     return is_outsider(s, pod) && pod->role == KUBE_NO_MEMBER && can_restart(pod) &&
-           (pod->directory == KUBE_HAS_DATA || (pod->phase == KUBE_CRASHING && !pod->is_set_aside));
+           (pod->directory == KUBE_HAS_DATA || (pod->phase == KUBE_CRASHING && !pod->has_order));
 }
 
 static bool may_be_added(const struct kube_state *s, const struct kube_pod *pod)
@@ -138,7 +139,7 @@ static bool must_be_emptied(const struct kube_state *s, const struct kube_pod *p
     if (s->emptied_id[0] != '\0' && strcmp(pod->cluster_id, s->emptied_id) != 0)
         return false;
     return !is_empty(s, pod) &&
-           (!pod->is_set_aside || (pod->directory == KUBE_HAS_DATA && can_restart(pod)));
+           (!pod->has_order || (pod->directory == KUBE_HAS_DATA && can_restart(pod)));
 }
 
 /* --- Sets of nodes --- */
@@ -188,8 +189,13 @@ static const char *trouble_of(const struct kube_state *s, unsigned node)
 
 /* --- Steps that several plans share --- */
 
-static struct kube_step refuse_plain_text(void)
+static struct kube_step refuse_less_security(const struct kube_state *s)
 {
+    if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
+        return step_of(
+            KUBE_REFUSE, 0,
+            "this change removes accessSecret. The cluster would keep its rules, but know no "
+            "credentials: are your values missing?" UNCHANGED);
     return step_of(KUBE_REFUSE, 0,
                    "this change turns off TLS, which stops all locks: are your values missing? To "
                    "turn it off, delete the StatefulSet first" UNCHANGED);
@@ -242,10 +248,12 @@ struct kube_step kube_plan_before(const struct kube_state *s)
     bool is_serving = those(s, is_ready) != 0, is_switching = those(s, switches_tls) != 0;
     bool is_resizing = s->nodes != s->replicas && s->cluster_id[0] != '\0';
 
-    if (s->replicas == 0 || s->is_restoring)
+    if (s->replicas == 0)
         return done;
-    if (those(s, would_lose_tls) != 0)
-        return refuse_plain_text();
+    if (those(s, would_lose_security) != 0)
+        return refuse_less_security(s);
+    if (s->is_restoring) /* the rest protects a majority, which a restore gives up */
+        return done;
     if (is_resizing && is_switching)
         return step_of(KUBE_REFUSE, 0, "change TLS and the number of nodes separately" UNCHANGED);
     if (is_serving && !is_switching && s->members == KUBE_NO_LEADER)
@@ -257,7 +265,7 @@ struct kube_step kube_plan_before(const struct kube_state *s)
         return refuse_without_rights(s);
     if (is_resizing && s->nodes < s->replicas && s->members == KUBE_NO_LEADER)
         return step_of(KUBE_REFUSE, 0, "cannot remove nodes: the cluster has no leader" UNCHANGED);
-    if (is_serving && s->changes_pods && those(s, is_stranded) != 0)
+    if (is_serving && s->has_other_template && those(s, is_stranded) != 0)
         return refuse_beside_stranded(highest(those(s, is_stranded)));
     return remove_surplus(s);
 }
@@ -274,7 +282,7 @@ struct kube_step kube_plan_orphaning(const struct kube_state *s)
 /* Until the controller has seen the new StatefulSet, outdated pods look current. */
 struct kube_step kube_plan_arrival(const struct kube_state *s)
 {
-    if (s->changes_pods || s->replicas != s->nodes || !s->is_observed)
+    if (s->has_other_template || s->replicas != s->nodes || !s->is_observed)
         return step_of(KUBE_WAIT, 0, "the StatefulSet does not have the new settings");
     return done;
 }
@@ -338,8 +346,8 @@ struct kube_step kube_plan_after(const struct kube_state *s)
     struct kube_step removal = remove_surplus(s);
     unsigned empty = those(s, is_empty);
 
-    if (those(s, would_lose_tls) != 0)
-        return refuse_plain_text();
+    if (those(s, would_lose_security) != 0)
+        return refuse_less_security(s);
     if (those(s, switches_tls) != 0)
         return step_of(KUBE_RESTART, those(s, switches_tls),
                        "nodes with and without TLS cannot work together: restarting them at once");
@@ -386,6 +394,10 @@ struct kube_step kube_plan_emptying(const struct kube_state *s)
     unsigned late = wanted_nodes(s) & ~those(s, is_empty);
     unsigned outdated = those(s, is_outdated) & ~those(s, is_stranded);
 
+    if (those(s, would_lose_security) != 0)
+        return refuse_less_security(s);
+    if (s->members == KUBE_MEMBERS_HIDDEN) /* the new cluster will have the same rules */
+        return refuse_without_rights(s);
     if (kube_successor(s) != NULL)
         return await_successor(s, kube_successor(s));
     if (those(s, is_stranded) != 0)

@@ -33,8 +33,8 @@ struct kube_pod {
     enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
     enum { KUBE_NO_MEMBER, KUBE_STANDBY, KUBE_VOTER } role; /* these two from the leader */
     bool is_reachable;
-    bool has_tls;
-    bool is_set_aside;              /* this Job has ordered that */
+    bool has_tls, has_rules;
+    bool has_order;                 /* of this Job, to set its directory aside at its next start */
     char why[256];                  /* it is not ready, by Kubernetes */
     char cluster_id[KUBE_ID_BYTES]; /* with KUBE_HAS_DATA */
 };
@@ -42,11 +42,12 @@ struct kube_pod {
 struct kube_state {
     /* What the change asks for. */
     unsigned nodes;
-    bool wants_tls, changes_pods;
+    bool wants_tls, wants_rules;
 
-    unsigned replicas; /* of the StatefulSet; 0: there is none */
-    bool is_deleted;   /* it is about to go */
-    bool is_observed;  /* its controller has seen its last change */
+    unsigned replicas;       /* of the StatefulSet; 0: there is none */
+    bool has_other_template; /* for its pods than the change asks for */
+    bool is_deleted;         /* it is about to go */
+    bool is_observed;        /* its controller has seen its last change */
     /* Of the cluster that the release has or had, and of the one that an unfinished restore has
      * taken off all nodes. Empty: none. */
     char cluster_id[KUBE_ID_BYTES], emptied_id[KUBE_ID_BYTES];

@@ -10,6 +10,9 @@
 
 #define SET_TEXT(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
 
+#define TLS_OPTION   FL_STR("--tls-cert=")
+#define RULES_OPTION FL_STR("--rules=")
+
 const char *kube_release_address(const struct kube_release *r, unsigned node, char *out)
 {
     snprintf(out, FL_ENDPOINT_BYTES, "%s-%u.%s-nodes:%u", r->name, node, r->name, FL_PORT_PEER);
@@ -36,15 +39,10 @@ bool kube_release_has_files(const struct kube_release *r)
     return true;
 }
 
-static bool is_tls_option(const char *option)
-{
-    return fl_str_has_prefix(fl_str_from(option), FL_STR("--tls-cert="));
-}
-
-static bool wants_tls(const struct kube_release *r)
+static bool wants_option(const struct kube_release *r, struct fl_str prefix)
 {
     for (const char *const *option = r->node_options; *option != NULL; option++)
-        if (is_tls_option(*option))
+        if (fl_str_has_prefix(fl_str_from(*option), prefix))
             return true;
     return false;
 }
@@ -104,12 +102,12 @@ static const json_t *container_status(const json_t *pod)
     return find_container(pod, "status/containerStatuses");
 }
 
-static bool has_tls(const json_t *pod)
+static bool has_option(const json_t *pod, struct fl_str prefix)
 {
     const json_t *options = kube_get(find_container(pod, "spec/containers"), "args");
 
     for (size_t i = 0; i < json_array_size(options); i++)
-        if (is_tls_option(json_string_value(json_array_get(options, i))))
+        if (fl_str_has_prefix(fl_str_from(json_string_value(json_array_get(options, i))), prefix))
             return true;
     return false;
 }
@@ -196,8 +194,9 @@ static bool read_pod(struct kube_release *r, unsigned node)
     SET_TEXT(key, "data/" KUBE_ORDER_KEY, node);
     *view = (struct kube_pod){
         .phase = phase_of(pod),
-        .has_tls = has_tls(pod),
-        .is_set_aside = strcmp(kube_text(r->record, key), r->order) == 0,
+        .has_tls = has_option(pod, TLS_OPTION),
+        .has_rules = has_option(pod, RULES_OPTION),
+        .has_order = strcmp(kube_text(r->record, key), r->order) == 0,
     };
     explain_pod(view, pod);
     return compare_revision(r, view, pod);
@@ -371,9 +370,10 @@ bool kube_release_read(struct kube_release *r)
         return false;
     *s = (struct kube_state){
         .nodes = s->nodes,
-        .wants_tls = wants_tls(r),
+        .wants_tls = wants_option(r, TLS_OPTION),
+        .wants_rules = wants_option(r, RULES_OPTION),
         .is_restoring = s->is_restoring,
-        .changes_pods =
+        .has_other_template =
             !fl_str_equal(fl_str_from(revision_of(kube_get(r->stateful_set, "spec/template"))),
                           fl_str_from(r->revision)),
         .replicas = (unsigned)json_integer_value(kube_get(r->stateful_set, "spec/replicas")),

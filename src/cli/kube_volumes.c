@@ -55,8 +55,15 @@ static const char *present_size(const struct kube_release *r)
     return kube_text(r->stateful_set, "spec/volumeClaimTemplates/0/" SIZE_PATH);
 }
 
-int kube_volumes_check(struct kube_release *r, const char *size)
+int kube_volumes_check(struct kube_release *r, const char *size, const char *storage_class)
 {
+    const char *present_class =
+        kube_text(r->stateful_set, "spec/volumeClaimTemplates/0/spec/storageClassName");
+
+    if (r->stateful_set != NULL && strcmp(storage_class, present_class) != 0)
+        return cli_error("refused: volumes cannot change their class from \"%s\" to \"%s\": "
+                         "correct storage.class",
+                         present_class, storage_class);
     if (kube_bytes(size) < 0)
         return cli_error("refused: storage.size is \"%s\": give a size such as 2Gi", size);
     if (kube_bytes(size) < kube_bytes(present_size(r)))

@@ -4,8 +4,9 @@
 
 #include "cli/kube_release.h"
 
-/* Changes nothing. Refuses a smaller size, and a larger one that the storage class cannot give. */
-int kube_volumes_check(struct kube_release *release, const char *size);
+/* Changes nothing. Refuses another class, a smaller size, and a larger one that the class cannot
+ * give. */
+int kube_volumes_check(struct kube_release *release, const char *size, const char *storage_class);
 /* Enlarges the claims of the nodes. */
 int kube_volumes_enlarge(struct kube_release *release, const char *size);
 /* Whether the StatefulSet gives new claims a smaller size. */

@@ -345,7 +345,7 @@ static int run_check(struct job *job)
     if (code == 0)
         code = decide_on_restore(job);
     if (code == 0)
-        code = kube_volumes_check(r, job->volume_size);
+        code = kube_volumes_check(r, job->volume_size, job->storage_class);
     if (code == 0)
         code = follow(job, kube_plan_before);
     if (code == 0)
@@ -471,7 +471,7 @@ const struct cli_command cli_kubernetes = {
             "  --wait TIME                how long one step may take (default 4m)\n"
             "  --volume-size SIZE         the wanted size of each node's volume\n"
             "  --backup-size SIZE         provide a volume of this size for backups\n"
-            "  --storage-class NAME       the class of that volume\n"
+            "  --storage-class NAME       the class of all volumes\n"
             "  --restore-cluster ID       replace this cluster by a restored one\n"
             "  --restore-from PATH        a backup, or a directory whose newest one counts\n"
             "  --restore-option OPTION    an option for \"fencelock restore\"\n"

@@ -207,6 +207,27 @@ TEST(tls_can_be_turned_off_only_while_no_node_works_with_it)
     expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(3));
 }
 
+TEST(no_change_takes_the_credentials_from_a_working_node)
+{
+    struct kube_state s = outdated(3);
+
+    s.pods[3].has_rules = true;
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    s.is_restoring = true;
+    assert_non_null(strstr(kube_plan_before(&s).text, "removes accessSecret"));
+    expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
+    s.wants_rules = true;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+}
+
+TEST(no_restore_begins_without_the_right_to_add_nodes)
+{
+    struct kube_state s = healthy(3);
+
+    s.members = KUBE_MEMBERS_HIDDEN;
+    expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
+}
+
 TEST(no_restore_begins_while_an_old_node_may_run)
 {
     struct kube_state s = healthy(3);

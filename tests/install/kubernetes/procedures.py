@@ -217,6 +217,8 @@ class Changes(Release):
         self.upgrade(storage={"class": "rigid"})
         self.hold()
         self.refuse("turns off TLS", tls={})
+        self.refuse("removes accessSecret", accessSecret="")
+        self.refuse("cannot change their class", storage={"class": "elastic"})
         self.refuse("unknown option.*--no-such", config={"no_such": 1})
         self.refuse("would find no leader", config={"cluster": "other"})
         self.refuse("cannot enlarge the volumes.*must support resize", storage={"class": "rigid", "size": "5Gi"})

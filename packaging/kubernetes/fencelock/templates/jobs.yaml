@@ -101,9 +101,9 @@ spec:
             - --nodes={{ $.Values.nodes }}
             - {{ print "--wait=" ($.Values.nodeTimeout | default "4m") | quote }}
             - {{ print "--volume-size=" $.Values.storage.size | quote }}
+            - {{ print "--storage-class=" ($.Values.storage.class | default "") | quote }}
             {{- if and $backup.schedule (not $backup.claim) }}
             - {{ print "--backup-size=" ($backup.size | default "2Gi") | quote }}
-            - {{ print "--storage-class=" ($.Values.storage.class | default "") | quote }}
             {{- end }}
             {{- with $restore.cluster }}
             - --restore-cluster={{ . }}
