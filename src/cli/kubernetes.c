@@ -223,24 +223,46 @@ static void stop_child(pid_t child)
         (void)waitpid(child, NULL, 0);
 }
 
-static int restore_and_spread(struct job *job, const char *file, const char *ip)
+/* The options of that node. */
+struct own_node {
+    const char *ip;
+    char id[32], peer[FL_ENDPOINT_BYTES + 32];
+};
+
+static struct own_node own_node_at(const char *ip)
+{
+    struct own_node own = {.ip = ip};
+    char address[FL_ENDPOINT_BYTES];
+
+    snprintf(own.id, sizeof own.id, "--node-id=%u", KUBE_RESTORED_NODE);
+    snprintf(own.peer, sizeof own.peer, "--peer=%u=%s", KUBE_RESTORED_NODE,
+             kube_endpoint(ip, FL_PORT_PEER, address));
+    return own;
+}
+
+static bool run_restore(const struct job *job, const char *file, const struct own_node *own,
+                        bool is_trial)
+{
+    const char *restore[RESTORE_OPTIONS_MAX + 6] = {"--restore", file, own->id, own->peer};
+
+    memcpy(restore + 4, job->restore_options, sizeof job->restore_options);
+    restore[4 + job->n_restore_options] = is_trial ? "--check-config" : NULL;
+    return cli_daemon_run(restore, job->release.node_options, NULL) == 0;
+}
+
+static int restore_and_spread(struct job *job, const char *file, const struct own_node *own)
 {
     struct kube_release *r = &job->release;
-    char id[32], peer[FL_ENDPOINT_BYTES + 32], address[FL_ENDPOINT_BYTES];
-    const char *restore[RESTORE_OPTIONS_MAX + 5] = {"--restore", file, id, peer};
     pid_t node;
     int code;
 
-    snprintf(id, sizeof id, "--node-id=%u", KUBE_RESTORED_NODE);
-    snprintf(peer, sizeof peer, "--peer=%u=%s", KUBE_RESTORED_NODE,
-             kube_endpoint(ip, FL_PORT_PEER, address));
-    memcpy(restore + 4, job->restore_options, sizeof job->restore_options);
-    if (cli_daemon_run(restore, r->node_options, NULL) != 0)
-        return cli_error("the restore failed. Put the options that it needs into restore.options, "
-                         "and repeat the command");
+    if (!run_restore(job, file, own, false))
+        return cli_error(
+            "the restore failed, and the nodes are empty. Correct this, and repeat the command");
     puts("This Job now starts that node, and adds the others.");
-    node = cli_daemon_start((const char *[]){id, peer, NULL}, r->node_options, STDOUT_FILENO);
-    r->restored_address = ip;
+    node = cli_daemon_start((const char *[]){own->id, own->peer, NULL}, r->node_options,
+                            STDOUT_FILENO);
+    r->restored_address = own->ip;
     code = node > 0 ? follow(job, kube_plan_after) : CLI_EXIT_FAILED;
     r->restored_address = NULL;
     stop_child(node);
@@ -257,13 +279,16 @@ static int restore_file(struct job *job, const char *file)
     struct kube_release *r = &job->release;
     const char *ip = getenv("POD_IP"), *old = job->restore_cluster;
     bool is_resumed = strcmp(old, r->state.emptied_id) == 0;
+    struct own_node own;
     int code;
 
     printf("%s %s\n", is_resumed ? "continuing a restore, if necessary from" : "restoring", file);
     if (ip == NULL)
         return cli_error("POD_IP is not set");
-    if (cli_backup_check(file) != 0)
-        return cli_error("refused: this backup cannot be restored; no node was stopped");
+    own = own_node_at(ip);
+    if (!run_restore(job, file, &own, true))
+        return cli_error("refused: correct restore.file, or put the options that the restore needs "
+                         "into restore.options; no node was stopped");
     code =
         record(r, json_pack("{s:s, s:s?}", "cluster", old, "replacing", is_resumed ? old : NULL));
     if (code == 0)
@@ -273,7 +298,7 @@ static int restore_file(struct job *job, const char *file)
     if (code != 0)
         return code;
     return kube_successor(&r->state) != NULL ? follow(job, kube_plan_after)
-                                             : restore_and_spread(job, file, ip);
+                                             : restore_and_spread(job, file, &own);
 }
 
 static int restore_chosen_file(struct job *job)

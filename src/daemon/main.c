@@ -147,6 +147,8 @@ int main(int argc, char **argv)
         fputs(fl_options_usage(), stdout);
     } else if (options->version) {
         printf("fencelockd %s\n", FL_VERSION);
+    } else if (options->check_config && options->restore != NULL) {
+        code = fl_recovery_check_restore(describe_node(options, options->restore), argv);
     } else if (options->check_config) {
         fl_certificates_warn(&certificates);
         fl_settings_warn(settings);

@@ -121,6 +121,30 @@ static int fail_with_command(const char *why, char *const *argv)
     return EXIT_FAILURE;
 }
 
+int fl_recovery_check_restore(struct fl_restore restore, char *const *argv)
+{
+    struct fl_restore_source source;
+    struct fl_store_fault fault;
+    int r;
+
+    fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
+    restore.n_peers = 0;           /* the old cluster may run */
+    if (fl_piped_take(&restore.backup, &fault) < 0 ||
+        fl_convert_adapt_restore(&restore, &fault) < 0 ||
+        fl_restore_read(&restore, &source, fault.text) < 0)
+        return fail(fault.text);
+    r = fl_restore_check(&restore, &source, &fault);
+    if (r == FL_OK)
+        r = fl_restore_wait_ms(&restore, &source, fault.text);
+    if (r >= 0)
+        r = fl_restore_prepare(&restore, &source, fault.text);
+    fl_machine_free(source.machine);
+    if (r < 0)
+        return fail_with_command(fault.text, argv);
+    puts("The restore can begin when the old nodes have stopped. Nothing was changed.");
+    return EXIT_SUCCESS;
+}
+
 int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, char *const *argv)
 {
     struct fl_restore_source source;

@@ -9,6 +9,8 @@
 int fl_recovery_check_backup(struct fl_restore restore);
 /* `argv` is that of main(), for advice. */
 int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, char *const *argv);
+/* Finds each refusal of that restore, except that old nodes still run. Changes nothing. */
+int fl_recovery_check_restore(struct fl_restore restore, char *const *argv);
 /* `sources` ends with NULL. */
 int fl_recovery_convert(struct fl_restore node, const char *const *sources);
 

@@ -339,9 +339,11 @@ class Disasters(Release):
         self.refuse(f"this release has cluster {cluster}", restore={"cluster": "00000000000000aa"})
         said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "file": "typo.flb"}, code=1))
         self.assertRegex(said, "(?s)typo.flb.*No such file.*no node was stopped")
-        self.assertIn("--leases-ended", self.upgrade(restore={"cluster": cluster}, code=1))
-        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        for options, reason in ([], "--leases-ended"), (["--lease-ended"], "unknown option"):
+            said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "options": options}, code=1))
+            self.assertRegex(said, f"(?s){reason}.*no node was stopped")
         self.upgrade(restore={"cluster": cluster, "options": ["--leases-ended", "--old-ttl=10s"]})
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
         self.assertGreater(self.hold(), token)
         self.assertIn("leased", self.tool("ls"))
         [previous] = self.kubelet.bind("data-fencelock-1").glob("previous-*")
