@@ -1,9 +1,11 @@
 #include "cli/backup_series.h"
 
 #include <dirent.h>
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -84,19 +86,6 @@ static void free_entries(struct dirent **entries, int n)
     free(entries);
 }
 
-char *cli_series_newest(const char *directory)
-{
-    struct dirent **entries = NULL;
-    int n = scandir(directory, &entries, is_finished, newest_first);
-    char *path = n > 0 ? path_in(directory, entries[0]->d_name) : NULL;
-
-    if (path == NULL)
-        cli_error("found no backup in %s: %s", directory,
-                  n < 0 ? strerror(errno) : "no file is named fencelock-TIME.flb");
-    free_entries(entries, n);
-    return path;
-}
-
 /* Returns the number of bytes; negative: an error. */
 static ssize_t read_head(const char *path, uint8_t head[HEAD_SIZE])
 {
@@ -118,6 +107,44 @@ static bool is_of_other_cluster(const char *path, const uint8_t ours[HEAD_SIZE])
         return n < 0;
     return memcmp(head + AT_NAME, ours + AT_NAME, NAME_SIZE) != 0 ||
            memcmp(head + AT_ID, ours + AT_ID, ID_SIZE) != 0;
+}
+
+static bool has_cluster_id(const char *path, const char *cluster_id)
+{
+    uint8_t head[HEAD_SIZE];
+    char text[2 * ID_SIZE + 1];
+    uint64_t id;
+
+    if (read_head(path, head) != HEAD_SIZE)
+        return false;
+    memcpy(&id, head + AT_ID, ID_SIZE);
+    snprintf(text, sizeof text, "%016" PRIx64, le64toh(id));
+    return strcmp(text, cluster_id) == 0;
+}
+
+char *cli_series_newest(const char *directory, const char *cluster_id)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(directory, &entries, is_finished, newest_first);
+    char *path = NULL;
+
+    for (int i = 0; i < n && path == NULL; i++) {
+        char *other = path_in(directory, entries[i]->d_name);
+
+        if (has_cluster_id(other, cluster_id))
+            path = other;
+        else
+            free(other);
+    }
+    if (n <= 0)
+        cli_error("found no backup in %s: %s", directory,
+                  n < 0 ? strerror(errno) : "no file is named fencelock-TIME.flb");
+    else if (path == NULL)
+        cli_error("found no backup of cluster %s in %s. If the newest other one is right, add "
+                  "--set restore.file=%s",
+                  cluster_id, directory, entries[0]->d_name);
+    free_entries(entries, n);
+    return path;
 }
 
 int cli_series_prune(const char *directory, const char *path, uint32_t keep)

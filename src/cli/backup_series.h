@@ -16,8 +16,9 @@ int cli_backup_check(const char *path);
 int cli_series_lock(const char *directory);
 /* The path of a new backup, with the first second that no other backup has. The caller frees it. */
 char *cli_series_next(const char *directory, uint64_t wall_ms);
-/* The path of the newest backup. The caller frees it. NULL: there is none, which was reported. */
-char *cli_series_newest(const char *directory);
+/* The path of the newest backup of that cluster. The caller frees it. NULL: there is none, which
+ * was reported. */
+char *cli_series_newest(const char *directory, const char *cluster_id);
 /* Keeps `keep` backups: the one at `path`, even if the clock went back, and the newest others of
  * its cluster. Also deletes what earlier, interrupted backups left. Returns the exit code. */
 int cli_series_prune(const char *directory, const char *path, uint32_t keep);

@@ -305,7 +305,8 @@ static int restore_chosen_file(struct job *job)
 {
     struct stat status;
     bool is_series = stat(job->restore_from, &status) == 0 && S_ISDIR(status.st_mode);
-    char *file = is_series ? cli_series_newest(job->restore_from) : fl_xstrdup(job->restore_from);
+    char *file = is_series ? cli_series_newest(job->restore_from, job->restore_cluster)
+                           : fl_xstrdup(job->restore_from);
     int code = file != NULL ? restore_file(job, file) : CLI_EXIT_FAILED;
 
     free(file);

@@ -48,7 +48,7 @@ backup:
 # Replaces a cluster by one from a backup. All locks are lost.
 restore:
   cluster: "" # the ID of the cluster to replace. Once that is done, the value has no effect.
-  file: "" # in the volume of the backups. Empty: the newest.
+  file: "" # in the volume of the backups. Empty: the newest of that cluster.
   options: [] # of `fencelock restore`, such as --old-ttl=5m
 
 # More options of fencelockd: docs/reference/configuration.md.

@@ -327,7 +327,7 @@ class Disasters(Release):
         self.assertEqual(list(self.kubelet.bind("data-fencelock-3").glob("previous-*/identity")), [])
         self.assertEqual(self.holder.wait(PATIENCE), 76)
         token = self.token
-        self.upgrade("--set-string", successor)
+        self.upgrade("--set-string", successor, restore={"file": max(backups.glob("*.flb")).name})
         self.assertGreater(self.hold(), token)
 
     def test_restore_over_a_cluster_that_has_data(self):
@@ -336,6 +336,8 @@ class Disasters(Release):
         self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
         self.back_up()
         cluster = self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}")
+        foreign = self.kubelet.bind("fencelock-backups") / "fencelock-29990101T000000Z.flb"
+        foreign.write_bytes(bytes(200))  # the newest file, but not of this cluster
         self.refuse(f"this release has cluster {cluster}", restore={"cluster": "00000000000000aa"})
         said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "file": "typo.flb"}, code=1))
         self.assertRegex(said, "(?s)typo.flb.*No such file.*no node was stopped")
