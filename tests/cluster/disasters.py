@@ -135,6 +135,16 @@ class Disasters(unittest.TestCase):
         bed.kill(2, 3)
         wait_for(lambda: check(1).returncode < 2, "the end of the alarm")
 
+    def test_a_restore_can_be_tried_while_the_old_cluster_runs(self):
+        bed = self.enterContext(Bed(nodes=1))
+        bed.tool("acquire", "freeze", "--lease", "2d", "--hold-session", f"{bed.dir}/freeze.lock")
+        bed.tool("backup", f"{bed.dir}/backup.flb")
+        trial = ["restore", f"{bed.dir}/backup.flb", "--node-id", "1", "--dir", f"{bed.dir}/new",
+                 *bed.cluster_options(), "--check-config"]
+        self.assertIn("holders of leases", tool(*trial, code=1).stderr)
+        self.assertIn("can begin", tool(*trial, "--leases-ended", "--old-ttl", "10s").stdout)
+        self.assertFalse(os.path.exists(f"{bed.dir}/new"))
+
     def test_the_refusal_because_of_leases_prints_a_command_that_works(self):
         bed = self.enterContext(Bed(nodes=1))
         backup = os.path.join(bed.dir, "it's $HOME.flb")
