@@ -361,12 +361,19 @@ static void answer(struct model *m, const struct fl_command *c, enum fl_answer w
 static void answer_claim(struct model *m, const struct claim *c)
 {
     struct fl_effect e = about(m, c);
+    uint32_t n_others = 0;
 
     e.type = FL_EFF_ANSWER;
     e.answer = c->waits ? FL_ANS_QUEUED : FL_ANS_GRANTED;
     EACH_OF(other, m, claims)
-    e.position += c->waits && other->waits && is_named(&other->name, str(&c->name)) &&
-                  other->order < c->order;
+    {
+        if (c->waits && other != c && other->waits && is_named(&other->name, str(&c->name))) {
+            n_others++;
+            e.position += other->order < c->order;
+        }
+    }
+    if (e.position > 100) /* counted no further: the end of the queue */
+        e.position = n_others;
     emit(m, e);
 }
 
