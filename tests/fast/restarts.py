@@ -152,8 +152,14 @@ class OneRedis(Holders):
         self.bed.options = []
         self.restart(3)
         session = self.bed.lock(3).create_session()
-        with self.assertRaisesRegex(grpc.RpcError, "this gateway has .*the cluster"):
-            self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
+
+        def names_both_settings():
+            """Until the gateway has the leader's report, the leader refuses, and cannot name them."""
+            with self.assertRaisesRegex(grpc.RpcError, "this gateway.* the cluster") as refused:
+                self.bed.lock(3).Acquire(session_id=session, name="L", tier=FAST)
+            return "this gateway has " in refused.exception.details()
+
+        wait_for(names_both_settings, "the refusal of the gateway itself")
         wait_for(lambda: "node 3 has Redis" in self.bed.tool("status", check=False).stdout, "status to name it")
         tags = [server("ZCARD", "fencelock:strict") for server in (self.redis, other)]
         self.assertEqual(tags, [1, 0])
