@@ -98,7 +98,7 @@ class Gateway(unittest.TestCase):
         self.bed.lock(1).CloseSession(session_id=session)
 
     def test_invalid_requests_are_refused_with_a_reason(self):
-        told = self.bed.lock(1).GetFastTier()
+        told = self.bed.fast_tier(1)
         self.assertEqual((list(told.redis), list(told.strict_prefixes)), ([self.redis.address], ["payout/"]))
         session = self.bed.lock(1).create_session(ttl_ms=60000)
         self.assertEqual(error_of(lambda: self.bed.lock(1).Acquire(session_id=session, name="payout/1", tier=FAST))[:2],

@@ -106,7 +106,7 @@ class Slots(Case):
     def test_clients_learn_the_nodes_that_the_gateway_has_found(self):
         seed = self.enterContext(Proxy(self.cluster.address))
         bed = self.enterContext(Bed(nodes=1, options=["--redis", seed.endpoint]))
-        wait_for(lambda: len(bed.lock(1).GetFastTier().layout.cluster_nodes) == 3, "the primaries")
+        wait_for(lambda: len(bed.fast_tier(1).layout.cluster_nodes) == 3, "the primaries")
         seed.is_closed = True
         self.actor("", endpoints=bed.endpoints()).acquire("learnt", LONG_MS)
         self.assertEqual(self.actor().refusal("learnt")[1], "HELD")

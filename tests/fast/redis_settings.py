@@ -108,7 +108,7 @@ class Settings(Case):
         redis = self.redis()
         redis("ACL", "SETUSER", "default", "-zadd")  # as after FLUSHALL, but for good
         bed = self.bed(redis.address, "--strict-prefix", "R")
-        wait_for(lambda: bed.lock(1).GetFastTier().strict_prefixes, "the prefix")
+        wait_for(lambda: bed.fast_tier(1).strict_prefixes, "the prefix")
         self.assertIn("only on the strict tier", run(redis.address, bed.endpoints(), "--timeout=60").stderr)
 
     def test_bad_settings_are_explained_without_the_password(self):

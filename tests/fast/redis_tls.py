@@ -92,7 +92,7 @@ class Tls(unittest.TestCase):
         options = ["--redis", redis.client_address, "--redis-ca", self.certs.ca, "--redis-cert", self.certs.path("redis", ".crt"),
                    "--redis-key", self.certs.path("redis", ".key")]
         bed = self.enterContext(Bed(nodes=1, options=options, certs=self.certs))
-        told = bed.lock(1).GetFastTier()
+        told = bed.fast_tier(1)
         self.assertEqual((told.tls, list(told.redis)), (True, [redis.client_address]))
         session = bed.lock(1).create_session()
         self.assertTrue(bed.lock(1).Acquire(session_id=session, name="gateway", tier=lock_pb2.FAST).granted)

@@ -225,6 +225,13 @@ class Bed:
             return None
         return wait_for(look, "a leader", patience)
 
+    def fast_tier(self, i):
+        """GetFastTier, once the gateway has started: it first needs the leader's word on the cluster's Redis."""
+        from .calls import error_of  # only here, since it needs grpcio
+
+        wait_for(lambda: error_of(self.lock(i).GetFastTier)[1] != "NODE_STARTING", "the start of the gateway")
+        return self.lock(i).GetFastTier()
+
     def converged(self, patience=60):
         """Waits until all live nodes are at one index with one hash."""
         def look():
