@@ -274,6 +274,7 @@ static void step_request(struct fl_hold *hold, enum fl_session_event_type type)
 
 static void acquire(struct fl_hold *hold)
 {
+    hold->trusted_until_ms = &fl_cluster__of(hold->target)->lease_until_ms;
     step_request(hold, FL_SESSION_EV_ACQUIRE);
 }
 
@@ -294,11 +295,6 @@ static void release(struct fl_hold *hold)
     step_request(hold, FL_SESSION_EV_RELEASE);
 }
 
-static uint64_t trusted_until_ms(const struct fl_hold *hold)
-{
-    return atomic_load(&fl_cluster__of(hold->target)->lease_until_ms);
-}
-
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
 {
     const struct fl_cluster *cluster = fl_cluster__of(hold->target);
@@ -315,7 +311,6 @@ const struct fl_hold_backend fl_session_backend = {.acquire = acquire,
                                                    .cancel = cancel,
                                                    .withdraw = withdraw,
                                                    .release = release,
-                                                   .trusted_until_ms = trusted_until_ms,
                                                    .connection_error = connection_error};
 
 /* ---- Connections ---- */

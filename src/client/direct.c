@@ -486,6 +486,7 @@ static void acquire(struct fl_hold *hold)
     struct fl_direct_hold *wait = hold->backend_data;
 
     wait->hold = hold;
+    hold->trusted_until_ms = &wait->fast.until_ms;
     if (cluster->direct == NULL)
         cluster->direct = new_direct(cluster);
     if (cluster->direct == NULL)
@@ -505,11 +506,6 @@ static void release(struct fl_hold *hold)
         fl_hold__report(hold, FL_HOLD_EV_UNRELEASED, NULL);
     else
         fl_fast_release(direct_of(hold)->fast, &wait->fast);
-}
-
-static uint64_t trusted_until_ms(const struct fl_hold *hold)
-{
-    return atomic_load(&((struct fl_direct_hold *)hold->backend_data)->fast.until_ms);
 }
 
 static void connection_error(const struct fl_hold *hold, struct fl_error_info *error)
@@ -532,7 +528,6 @@ const struct fl_hold_backend fl_direct_backend = {.acquire = acquire,
                                                   .cancel = cancel,
                                                   .withdraw = withdraw,
                                                   .release = release,
-                                                  .trusted_until_ms = trusted_until_ms,
                                                   .connection_error = connection_error};
 
 /* ---- Life cycle ---- */

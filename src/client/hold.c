@@ -43,7 +43,7 @@ static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
         return hold->retry_at_ms;
     case FL_HOLD_HELD:
         if (hold->backend->has_deadline)
-            return hold->backend->trusted_until_ms(hold);
+            return *hold->trusted_until_ms;
         return progress_deadline_ms(hold);
     case FL_HOLD_LOST: /* heartbeats keep the other names of a set */
         return hold->request.n_members > 1 && hold->lost_cause != FL_LOST_NO_PROGRESS
@@ -384,7 +384,7 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event)
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
 {
     /* In this order: a lock is lost before the lease of the next session begins. */
-    uint64_t until_ms = hold->backend->trusted_until_ms(hold);
+    uint64_t until_ms = *hold->trusted_until_ms;
     enum fl_hold_state state = hold->state;
 
     return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED ? until_ms : 0;

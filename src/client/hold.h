@@ -54,7 +54,7 @@ struct fl_hold;
 
 /* A session, a lease or Redis. Each answers with events, also before its function returns. */
 struct fl_hold_backend {
-    /* Sends `request` to `target`. */
+    /* Sets `trusted_until_ms`, and sends `request` to `target`. */
     void (*acquire)(struct fl_hold *hold);
     /* Nobody waits for an answer any more: ends the request, and releases a late grant. */
     void (*cancel)(struct fl_hold *hold);
@@ -62,8 +62,6 @@ struct fl_hold_backend {
     void (*withdraw)(struct fl_hold *hold);
     /* May be repeated, and may follow a loss. */
     void (*release)(struct fl_hold *hold);
-    /* After the grant. Any thread. */
-    uint64_t (*trusted_until_ms)(const struct fl_hold *hold);
     /* Why the request does not reach its server. Leaves `error` unchanged if it does. */
     void (*connection_error)(const struct fl_hold *hold, struct fl_error_info *error);
     /* No heartbeats extend the lock, and it outlasts its owner. */
@@ -103,7 +101,8 @@ struct fl_hold {
     _Atomic enum fl_lost_cause lost_cause;
     _Atomic uint64_t progress_ms; /* the owner may set it to the present */
 
-    const struct fl_hold_backend *backend; /* of the last request */
+    const struct fl_hold_backend *backend;    /* of the last request */
+    const _Atomic uint64_t *trusted_until_ms; /* in the back end. After the grant, any thread */
     struct fl_target *target;
     struct fl_set_member only_member; /* of `request`, with one name and one permit */
     uint64_t wait_until_ms;           /* UINT64_MAX: no limit */

@@ -268,6 +268,7 @@ static void acquire(struct fl_hold *hold)
     struct fl_lease *lease = lease_of(hold);
     struct fl_error_info error = fl_error_nomem;
 
+    hold->trusted_until_ms = &lease->until_ms;
     if (lease->has_given_id || fl_lease_new_id(lease->id) == FL_OK)
         lease->call = new_call(hold);
     else
@@ -394,16 +395,10 @@ void fl_lease__extend(struct fl_hold *hold, uint32_t lease_ms,
     send_extension(c, lease_ms, on_extended);
 }
 
-static uint64_t trusted_until_ms(const struct fl_hold *hold)
-{
-    return lease_of(hold)->until_ms;
-}
-
 const struct fl_hold_backend fl_lease_backend = {.acquire = acquire,
                                                  .cancel = cancel,
                                                  .withdraw = withdraw,
                                                  .release = release,
-                                                 .trusted_until_ms = trusted_until_ms,
                                                  .connection_error = connection_error,
                                                  .has_deadline = true};
 
