@@ -336,11 +336,6 @@ void fl_history_free(struct fl_history *history)
 
 /* ---- Calls with empty responses ---- */
 
-static bool is_unanswered(int code)
-{
-    return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
-}
-
 struct cluster_list {
     struct fl_op op;
     struct fl_target *homes[FL_PLACEMENT_CLUSTERS_MAX];
@@ -369,13 +364,13 @@ static int order_session(struct fl_client *client, bool is_sent_once,
     /* A client that has not read a table yet can do so only at the cluster that has answered. */
     if (r == FL_E_SESSION_GONE && !client->service.routing.has_read)
         (void)fl_query__run(client, read, NULL, NULL, &no_answer);
-    if ((r == FL_E_SESSION_GONE || is_unanswered(r)) && client->service.routing.has_read)
+    if ((r == FL_E_SESSION_GONE || fl_error_is_unanswered(r)) && client->service.routing.has_read)
         (void)fl_op__run(client, &list.op, NULL);
-    for (size_t i = 0; i < list.n && (r == FL_E_SESSION_GONE || is_unanswered(r)); i++) {
+    for (size_t i = 0; i < list.n && (r == FL_E_SESSION_GONE || fl_error_is_unanswered(r)); i++) {
         call.cluster = fl_cluster__of(list.homes[i]);
         if (call.cluster == client->service.configured)
             continue;
-        if (is_unanswered(r))
+        if (fl_error_is_unanswered(r))
             no_answer = answer;
         r = fl_query__run(client, call, NULL, NULL, &answer);
     }

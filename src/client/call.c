@@ -107,12 +107,12 @@ static void on_done(struct fl_rpc_client_call *rpc, void *ctx, const struct fl_r
                      "the server sent an empty response: is this address a Fencelock node?");
     /* The last attempt may have had little time: the one before tells more. */
     if (status->code == FL_RPC_DEADLINE_EXCEEDED && !call->is_sent_once &&
-        (call->last_error.code == FL_E_UNREACHABLE || call->last_error.code == FL_E_NO_LEADER ||
+        (fl_error_is_unanswered(call->last_error.code) ||
          fl_routing_is_wrong_home(&call->last_error)))
         error = call->last_error;
     call->last_error = error;
-    call->may_have_arrived |= was_sent && !fl_routing_is_wrong_cluster(&error) &&
-                              (error.code == FL_E_UNREACHABLE || error.code == FL_E_NO_LEADER);
+    call->may_have_arrived |=
+        was_sent && !fl_routing_is_wrong_cluster(&error) && fl_error_is_unanswered(error.code);
     if (!call->has_one_attempt && retry(call, was_sent))
         return;
     fl_cluster__add_connect_error(call->cluster, &error);

@@ -14,6 +14,11 @@ const struct fl_error_info fl_error_nomem = {
 const struct fl_error_info fl_error_closed = {
     .code = FL_E_CLOSED, .reason = "CLOSED", .message = "the client is closed"};
 
+bool fl_error_is_unanswered(int code)
+{
+    return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
+}
+
 int fl_error_copy(struct fl_error_info *error, const struct fl_error_info *from)
 {
     if (error != NULL)

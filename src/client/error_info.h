@@ -8,6 +8,8 @@
 
 extern const struct fl_error_info fl_error_none, fl_error_nomem, fl_error_closed;
 
+/* No server could answer, so a repeated request may succeed. */
+bool fl_error_is_unanswered(int code);
 /* `error` may be NULL. Returns the code. */
 int fl_error_copy(struct fl_error_info *error, const struct fl_error_info *from);
 /* Clears and fills `error`, which may be NULL, as `reason`. Returns `code`. */

@@ -187,7 +187,7 @@ static bool waits_again(struct fl_hold *hold, const struct fl_hold_event *refusa
                refusal->now_ms < hold->wait_until_ms;
     if (hold->wait_until_ms != UINT64_MAX)
         return false;
-    if (code != FL_E_UNREACHABLE && code != FL_E_NO_LEADER)
+    if (!fl_error_is_unanswered(code))
         return code == FL_E_TIMEOUT;
     note_wait_error(hold, refusal->error);
     return true;

@@ -139,8 +139,8 @@ static void abandon(struct fl_hold *hold)
 
 static bool may_be_granted(const struct fl_lease_call *c, int code)
 {
-    return c->attempts > 1 || code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER ||
-           code == FL_E_CLOSED || code == FL_E_NOMEM || code == FL_E_INTERNAL;
+    return c->attempts > 1 || fl_error_is_unanswered(code) || code == FL_E_CLOSED ||
+           code == FL_E_NOMEM || code == FL_E_INTERNAL;
 }
 
 /* `error` NULL: granted. */

@@ -398,7 +398,7 @@ bool fl_routing_leaves_endpoint(const struct fl_error_info *error)
 static bool may_repeat(const struct fl_client_route *route, const struct fl_route_failure *failure)
 {
     int code = failure->error->code;
-    bool is_temporary = code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER;
+    bool is_temporary = fl_error_is_unanswered(code);
     bool has_time = failure->now_ms + LAST_ATTEMPT_MS < route->give_up_ms;
 
     switch (route->kind) {

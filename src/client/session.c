@@ -386,8 +386,7 @@ static void lost(struct fl_session *s, const struct fl_session_event *event)
 
 static bool is_temporary(int code)
 {
-    return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER || code == FL_E_AGAIN ||
-           code == FL_E_INTERNAL;
+    return fl_error_is_unanswered(code) || code == FL_E_AGAIN || code == FL_E_INTERNAL;
 }
 
 /* An overloaded gateway may reject a repeated request that already waits in the cluster. If the
