@@ -92,13 +92,6 @@ static void on_timer(struct fl_timer *timer, uint64_t now_ms)
     fl_routing_tick(&FL_CONTAINER_OF(timer, struct fl_service, routing_timer)->routing, now_ms);
 }
 
-void fl_home__init(struct fl_service *service)
-{
-    fl_list_init(&service->clusters);
-    fl_list_init(&service->calls);
-    service->routing_timer = FL_TIMER_INIT(on_timer);
-}
-
 static void connection_error(struct fl_target *target, struct fl_error_info *error)
 {
     const struct fl_cluster *cluster = fl_cluster__of(target);
@@ -119,6 +112,9 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
                                                       .connection_error = connection_error};
     int r;
 
+    fl_list_init(&service->clusters);
+    fl_list_init(&service->calls);
+    service->routing_timer = FL_TIMER_INIT(on_timer);
     fl_random_init(&service->random, seed);
     r = fl_cluster__new(service, endpoints, &service->configured, error);
     if (r < 0)
@@ -139,6 +135,8 @@ void fl_home__disconnect(struct fl_service *service)
 
 void fl_home__deinit(struct fl_service *service)
 {
+    if (service->configured == NULL)
+        return;
     FL_LIST_EACH(link, &service->clusters)
     {
         free(FL_CONTAINER_OF(link, struct fl_cluster, link)->direct);

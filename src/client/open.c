@@ -123,7 +123,6 @@ static struct fl_client *allocate(const struct fl_client_options *options)
         return NULL;
     client->generation = fl_process_generation();
     client->dispatch_pipe[0] = client->dispatch_pipe[1] = -1;
-    fl_home__init(&client->service);
     client->service.on_change = fl_client__service_changed;
     client->service.timeout_ms =
         options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_MS_DEFAULT;

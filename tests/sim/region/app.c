@@ -233,7 +233,6 @@ static void open_client(struct app *app)
                                        .timeout_ms = app->config->timeout_ms,
                                        .redis.uses_gateway = !app->is_direct,
                                        .on_change = on_change};
-    fl_home__init(&app->service);
     FL_REQUIRE(fl_home__start(&app->service, app->endpoints,
                               fl_random_u64(&app->process.time->random), NULL) == FL_OK);
     for (unsigned i = 0; i < n_workers(app); i++)
