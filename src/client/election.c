@@ -351,7 +351,7 @@ bool fl_election_is_leader(struct fl_election *e, uint32_t need_ms)
     if (e == NULL || !fl_client__is_usable(e->client))
         return false; /* the mutex may have been locked at the fork */
     pthread_mutex_lock(&e->mutex);
-    leads = e->lock != NULL && fl_lock_valid(e->lock, need_ms);
+    leads = fl_lock_valid(e->lock, need_ms);
     pthread_mutex_unlock(&e->mutex);
     return leads;
 }
@@ -363,7 +363,7 @@ uint64_t fl_election_token(struct fl_election *e)
     if (e == NULL || !fl_client__is_usable(e->client))
         return 0;
     pthread_mutex_lock(&e->mutex);
-    token = e->lock != NULL ? fl_lock_token(e->lock) : 0;
+    token = fl_lock_token(e->lock);
     pthread_mutex_unlock(&e->mutex);
     return token;
 }
@@ -373,8 +373,7 @@ void fl_election_progress(struct fl_election *e)
     if (e == NULL || !fl_client__is_usable(e->client))
         return;
     pthread_mutex_lock(&e->mutex);
-    if (e->lock != NULL)
-        fl_lock_progress(e->lock);
+    fl_lock_progress(e->lock);
     pthread_mutex_unlock(&e->mutex);
 }
 

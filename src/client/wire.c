@@ -525,17 +525,13 @@ static void cut_retry_advice(char *message)
     memmove(advice, cause, strlen(cause) + 1);
 }
 
-int fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error)
+void fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error)
 {
-    int code = code_of(status);
     bool has_message = status->message != NULL && status->message[0] != '\0';
 
-    fl_error_set(error, code, status->reason, "%s",
+    fl_error_set(error, code_of(status), status->reason, "%s",
                  has_message ? status->message : fl_rpc_code_text(status->code));
-    if (error != NULL) {
-        cut_retry_advice(error->message);
-        error->retry_after_ms = status->retry_after_ms;
-        fl_error_copy_text(error->field, sizeof error->field, status->field);
-    }
-    return code;
+    cut_retry_advice(error->message);
+    error->retry_after_ms = status->retry_after_ms;
+    fl_error_copy_text(error->field, sizeof error->field, status->field);
 }

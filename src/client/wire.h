@@ -57,7 +57,7 @@ int fl_wire_deliver(struct fl_session *session, uint64_t now_ms, const uint8_t *
 /* Empty if there is no cause. */
 const char *fl_wire_cause_text(Fencelock__V1__Cause cause);
 
-/* Fills `error` (may be NULL) from the status of a call. Returns the code. */
-int fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error);
+/* Fills `error` from the status of a call. */
+void fl_wire_error(const struct fl_rpc_status *status, struct fl_error_info *error);
 
 #endif
