@@ -199,6 +199,12 @@ static void next_round(struct fl_election *e)
         remove_user(e); /* the election or the client is closed */
 }
 
+static void end_round(struct fl_election *e, struct fl_lock *lock)
+{
+    fl_lock_free(lock);
+    next_round(e);
+}
+
 static void on_released(void *ctx, struct fl_lock *lock, int code,
                         const struct fl_error_info *error)
 {
@@ -206,8 +212,7 @@ static void on_released(void *ctx, struct fl_lock *lock, int code,
     fl_done_callback resigned = e->resigned;
     void *resigned_ctx = e->resigned_ctx;
 
-    fl_lock_free(lock);
-    next_round(e);
+    end_round(e, lock);
     if (resigned != NULL)
         resigned(resigned_ctx, code, NULL, error);
 }
@@ -230,10 +235,8 @@ static int release_leader_lock(struct fl_election *e, struct fl_lock *lock, fl_d
     e->resigned = done;
     e->resigned_ctx = ctx;
     r = fl_release_async(lock, on_released, e);
-    if (r < 0) {
-        fl_lock_free(lock);
-        next_round(e);
-    }
+    if (r < 0)
+        end_round(e, lock);
     return r;
 }
 
@@ -253,14 +256,12 @@ static int end_election(struct fl_election *e, fl_done_callback done, void *ctx)
     e->closed = done;
     e->closed_ctx = ctx;
     lock = take_leader_lock(e, NULL);
-    if (lock == NULL) {
+    if (lock == NULL)
         fl_cancel(e->client, e);
-    } else if (done != NULL) {
+    else if (done != NULL)
         (void)release_leader_lock(e, lock, NULL, NULL);
-    } else {
-        fl_lock_free(lock);
-        next_round(e);
-    }
+    else
+        end_round(e, lock);
     remove_user(e);
     return FL_OK;
 }
@@ -385,8 +386,7 @@ int fl_election_resign(struct fl_election *e, struct fl_error_info *error)
     if (lock == NULL)
         return r;
     r = fl_release(lock, error);
-    fl_lock_free(lock);
-    next_round(e);
+    end_round(e, lock);
     return r;
 }
 
