@@ -853,23 +853,31 @@ TEST_WITH(a_stale_release_says_that_it_was_not_ours, struct sim *sim)
     expect(sim, "release L 7\nL released -19\n");
 }
 
+/* In a new session. `is_repeated`: the release was sent again on a second stream. */
+static struct fl_client_request *releasing(struct sim *sim, bool is_fast, bool is_repeated)
+{
+    struct fl_client_request *request;
+
+    restart(sim, TTL);
+    request = holding(sim);
+    request->tier = is_fast ? FL_FAST : FL_STRICT;
+    release(sim, request);
+    if (is_repeated) {
+        down(sim, FL_E_UNREACHABLE, NULL);
+        until(sim, sim->session.connect_at_ms);
+        opened(sim, NULL, 0);
+    }
+    sim->said[0] = '\0';
+    return request;
+}
+
 /* The cluster remembers strict releases, so its refusal is always a loss. Redis does not. */
 TEST_WITH(only_a_repeated_release_of_a_fast_lock_may_be_stale, struct sim *sim)
 {
     for (int i = 0; i < 4; i++) {
         bool is_fast = (i & 1) != 0, is_repeated = (i & 2) != 0;
-        struct fl_client_request *request;
+        struct fl_client_request *request = releasing(sim, is_fast, is_repeated);
 
-        restart(sim, TTL);
-        request = holding(sim);
-        request->tier = is_fast ? FL_FAST : FL_STRICT;
-        release(sim, request);
-        if (is_repeated) {
-            down(sim, FL_E_UNREACHABLE, NULL);
-            until(sim, sim->session.connect_at_ms);
-            opened(sim, NULL, 0);
-        }
-        sim->said[0] = '\0';
         failed(sim, request, FL_E_STALE);
         expect(sim, is_fast && is_repeated ? "L released 0\n" : "L released -19\n");
     }
@@ -879,18 +887,8 @@ TEST_WITH(only_an_earlier_release_of_a_fast_lock_explains_its_loss, struct sim *
 {
     for (int i = 0; i < 4; i++) {
         bool is_fast = (i & 1) != 0, is_repeated = (i & 2) != 0;
-        struct fl_client_request *request;
+        struct fl_client_request *request = releasing(sim, is_fast, is_repeated);
 
-        restart(sim, TTL);
-        request = holding(sim);
-        request->tier = is_fast ? FL_FAST : FL_STRICT;
-        release(sim, request);
-        if (is_repeated) {
-            down(sim, FL_E_UNREACHABLE, NULL);
-            until(sim, sim->session.connect_at_ms);
-            opened(sim, NULL, 0);
-        }
-        sim->said[0] = '\0';
         step(sim, (struct fl_session_event){
                       .type = FL_SESSION_EV_LOST, .request_id = request->id, .token = 7});
         expect(sim, is_fast && is_repeated ? "" : "L released -20\n");
