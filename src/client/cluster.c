@@ -195,6 +195,7 @@ static void settle(struct fl_cluster *cluster)
 static void step(struct fl_cluster *cluster, struct fl_session_event *event)
 {
     event->now_ms = fl_client_now_ms();
+    event->endpoint = fl_rpc_channel_endpoint(cluster->channel);
     fl_session_step(&cluster->session, event);
     settle(cluster);
 }

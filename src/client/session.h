@@ -104,6 +104,7 @@ struct fl_session_known {
 struct fl_session_event {
     enum fl_session_event_type type;
     uint64_t now_ms;
+    const char *endpoint; /* of the current stream, for messages; NULL: not known */
     struct fl_client_request *request;
     const char *session_id;
     uint32_t ttl_ms;

@@ -91,10 +91,11 @@ static void drop_kept(struct fl_session *s, bool move_on)
 }
 
 /* Keeps the older of two silent streams: it is likely to answer first. */
-static void leave_silent_stream(struct fl_session *s, uint64_t now_ms, uint64_t silent_ms)
+static void leave_silent_stream(struct fl_session *s, const struct fl_session_event *event,
+                                uint64_t silent_ms)
 {
-    fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT",
-                 "the endpoint did not answer for %u ms", (unsigned)silent_ms);
+    fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT", "%s did not answer for %u ms",
+                 event->endpoint != NULL ? event->endpoint : "the endpoint", (unsigned)silent_ms);
     if (s->kept == FL_STREAM_DOWN) {
         s->left_seq = s->heartbeat_seq;
         s->kept = s->stream;
@@ -103,7 +104,7 @@ static void leave_silent_stream(struct fl_session *s, uint64_t now_ms, uint64_t 
     } else {
         drop_stream(s, true);
     }
-    on_stream_closed(s, now_ms);
+    on_stream_closed(s, event->now_ms);
 }
 
 /* The server ended the session, or its lease ended on the client's clock. `is_quiet`: reports no
@@ -200,8 +201,10 @@ static uint64_t silence_due_ms(const struct fl_session *s)
     return fl_silence_due_ms(&s->silence);
 }
 
-static void probe_or_leave(struct fl_session *s, uint64_t now_ms)
+static void probe_or_leave(struct fl_session *s, const struct fl_session_event *event)
 {
+    uint64_t now_ms = event->now_ms;
+
     if (!s->silence.is_probe_out) {
         fl_silence_probed(&s->silence, now_ms);
         emit_plain(s, FL_SESSION_FX_PROBE);
@@ -213,7 +216,7 @@ static void probe_or_leave(struct fl_session *s, uint64_t now_ms)
     } else {
         if (!s->is_heartbeat_out) /* its acknowledgement would bring the client back */
             send_heartbeat(s, now_ms);
-        leave_silent_stream(s, now_ms, 2 * (uint64_t)s->silence.patience_ms);
+        leave_silent_stream(s, event, 2 * (uint64_t)s->silence.patience_ms);
     }
     fl_silence_switched(&s->silence);
 }
@@ -223,9 +226,9 @@ static void tick(struct fl_session *s, const struct fl_session_event *event)
     uint64_t now_ms = event->now_ms;
 
     if (now_ms >= answer_by_ms(s))
-        leave_silent_stream(s, now_ms, answer_timeout_ms(s));
+        leave_silent_stream(s, event, answer_timeout_ms(s));
     if (now_ms >= silence_due_ms(s))
-        probe_or_leave(s, now_ms);
+        probe_or_leave(s, event);
     fl_session__time_out_requests(s, now_ms);
     if (now_ms >= heartbeat_due_ms(s))
         send_heartbeat(s, now_ms);

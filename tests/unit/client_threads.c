@@ -398,6 +398,18 @@ TEST(silence_ends_the_lease_and_is_reported_once)
     sem_destroy(&losses.told);
 }
 
+TEST(a_silent_endpoint_is_named)
+{
+    struct fl_client *client = connect_with(&(struct fl_client_options){.timeout_ms = 600});
+    struct fl_error_info error;
+    struct fl_lock *lock;
+
+    fake.is_silent = true;
+    assert_int_equal(fl_acquire(client, "L", NULL, &lock, &error), FL_E_UNREACHABLE);
+    assert_non_null(strstr(error.message, "eu:1 did not answer for "));
+    fl_client_free(client);
+}
+
 TEST(a_lost_session_is_reported_at_once)
 {
     struct losses losses = {0};

@@ -537,6 +537,11 @@ void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *
     end_all(channel, FL_RPC_UNAVAILABLE);
 }
 
+const char *fl_rpc_channel_endpoint(const struct fl_rpc_channel *channel)
+{
+    return channel->cluster == 0 ? "eu:1" : FAKE_US;
+}
+
 void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why)
 {
     (void)channel, (void)why;

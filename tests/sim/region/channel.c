@@ -391,6 +391,11 @@ void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call)
         connect_to(call->channel, call->host, call->connection);
 }
 
+const char *fl_rpc_channel_endpoint(const struct fl_rpc_channel *channel)
+{
+    return channel->connected != NULL ? channel->connected->address : NULL;
+}
+
 void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why)
 {
     fail_calls(channel, is_left, FL_RPC_UNAVAILABLE, why);
