@@ -58,7 +58,7 @@ class Lock:
         not answer, the release is retried in the background; a lease raises Unavailable instead."""
         user = self._user or self._ending(stacklevel=5)
         if user is None or user.hold is None:
-            advice = f" by this caller, and stays held: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
+            advice = f" by this caller, but by another: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
             raise RuntimeError(f"{self.name} is not acquired{advice}")
         try:
             yield from self._users.release(user, leaves=not user.is_inside)
