@@ -53,7 +53,7 @@ for name in sys.argv[1:]:
 # Text that only this library puts into a stripped file.
 TRACES = {
     "openssl": b"TLS_AES_128_GCM_SHA256",
-    "libuv1": b"UV_THREADPOOL_SIZE",
+    "libuv1": b"!(handle->flags & UV_HANDLE_CLOSED)",
     "nghttp2": b"DATA: stream_id == 0",
     "hiredis": b"as reply type byte",
     "protobuf-c": b"protobuf-c.c",
