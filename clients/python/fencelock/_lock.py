@@ -274,7 +274,9 @@ class Lock:
         options = _native.AcquireOptions.from_buffer_copy(self._options)
         if (wait := self._wait if wait is None else wait) != 0:
             options.wait_ms = wait_milliseconds(wait)
-        hold = user.hold = Hold(self._client._connect(), self.name, options, self._on_lost, self._on_waiter)
+        on_lost = None if self._on_lost is None else user.turn.adopt(self._on_lost)
+        on_waiter = None if self._on_waiter is None else user.turn.adopt(self._on_waiter)
+        hold = user.hold = Hold(self._client._connect(), self.name, options, on_lost, on_waiter)
         hold.is_released_at_exit = not (hold.is_lease or getattr(user.thread, "daemon", False))
         if hold.has_lease_id:
             hold.claim_lease_id(self._users.lease_requests)

@@ -62,6 +62,14 @@ class Turn:
     def is_of(self, users: Users, owner: object) -> bool:
         return self.users() is users and self.owner() is owner
 
+    def adopt(self, listener: Callable[..., object]) -> Callable[..., object]:
+        """A listener works for this turn, as its tasks do. It runs on a thread that serves no other hold."""
+        def call(*arguments: object) -> object:
+            _turns.set((self,))
+            return listener(*arguments)
+
+        return call
+
 
 class User:
     """The caller, from its request until it has released the lock and left `with`."""

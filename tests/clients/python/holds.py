@@ -3,12 +3,13 @@ import asyncio
 import contextlib
 import contextvars
 import itertools
+import queue
 import sqlite3
 import unittest
 import warnings
 
 from case import Case
-from rig import PATIENCE, wait_for
+from rig import PATIENCE, TOOL, output, wait_for
 
 import fencelock
 
@@ -282,6 +283,27 @@ class Threads(Strict):
         job()
         self.thread()(job).result()
         self.assertEqual(self.tokens(), [])
+
+    def test_a_listener_means_the_hold_that_it_is_about(self):
+        told = queue.Queue()
+
+        def give_up(_cause):
+            token = lock.token
+            with contextlib.suppress(fencelock.LockLost):
+                lock.release()
+            told.put(token)
+
+        async def give_up_later(cause):
+            give_up(cause)
+
+        for listener in give_up, give_up_later:
+            lock = self.client.lock(self.name, permits=2, on_lost=listener)
+            older, younger = (self.thread()(lock.acquire).result() for _ in range(2))
+            token = younger.token
+            output(TOOL, "force-release", self.name, f"--token={token}", "--by=ops", "--reason=test", env=self.env)
+            self.assertEqual(told.get(timeout=PATIENCE), token)
+            self.assertEqual(self.tokens(), [older.token])
+            older.release()
 
     def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
         lock, other = self.client.lock(self.name), self.thread()
