@@ -208,6 +208,8 @@ static bool read_grant(struct fl_arguments *args, const Fencelock__V1__ReleaseRe
     if (!read_name(args, message->name))
         return false;
     if (message->has_fast_token_case == FENCELOCK__V1__RELEASE_REQUEST__HAS_FAST_TOKEN__NOT_SET) {
+        if (message->token == 0 && args->has_fast_tier)
+            return fault(args, "token", "is missing: for a fast lock, send fast_token");
         args->request->release.token = message->token;
         return check_token(args, "token", message->token);
     }

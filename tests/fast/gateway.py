@@ -122,6 +122,8 @@ class Gateway(unittest.TestCase):
                          (grpc.StatusCode.FAILED_PRECONDITION, "STRICT_ONLY"))
         self.assertEqual(error_of(lambda: self.bed.lock(1).Acquire(session_id="s_" + "0" * 31 + "1", name="d",
                                                                    tier=FAST))[1], "SESSION_NOT_FOUND")
+        with self.assertRaisesRegex(grpc.RpcError, "token is missing: for a fast lock, send fast_token"):
+            self.bed.lock(1).Release(session_id=session, name="d", token=0)
 
     def test_the_sdk_gets_the_redis_address_from_a_gateway(self):
         a, b = (self.enterContext(Actor(way, name=way or "a", endpoints=self.bed.endpoints())) for way in ("", "gateway"))
