@@ -56,7 +56,8 @@ struct fl_hold;
 struct fl_hold_backend {
     /* Sets `trusted_until_ms`, and sends `request` to `target`. */
     void (*acquire)(struct fl_hold *hold);
-    /* Nobody waits for an answer any more: ends the request, and releases a late grant. */
+    /* Nobody waits for an answer any more: ends the request, and releases a late grant. A lease
+     * that is already held stays. */
     void (*cancel)(struct fl_hold *hold);
     /* The name has another home: ends the request without an answer, if that is safe. */
     void (*withdraw)(struct fl_hold *hold);

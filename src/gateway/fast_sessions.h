@@ -1,6 +1,7 @@
 /* What a gateway decides about fast locks. Pure: events come in with the time, and effects are
  * queued for the driver (fast_link.h). The truth is in Redis: each session has a list there, with
  * one entry for each grant. This memory is only a cache, for waits, quotas and notifications.
+ * README.md lists the files that implement these rules.
  *
  *   mark  A number that the log gives a session that may have fast locks. Each new one is higher.
  *   seal  The last mark that has ended, stored in the list. Redis refuses entries with that mark.
@@ -52,7 +53,7 @@ enum fl_fast_effect_type {
     /* Orders: each gets one FL_FAST_EV_RESULT. These three get the leader's `reply`. */
     FL_FAST_FX_IDENTIFY,
     FL_FAST_FX_AWAIT_END,
-    FL_FAST_FX_MARK, /* a mark that has ended */
+    FL_FAST_FX_MARK, /* asks for a mark above `number`, which has ended */
     /* On the key of `name`. FL_E_NOT_FOUND: it is gone. FL_E_HELD: another client has it.
      * FL_E_CONFLICT: the name allows only strict locks. */
     FL_FAST_FX_ACQUIRE, /* `request_id`, `wait_ms`, the client's name; again if `is_stopped` */
