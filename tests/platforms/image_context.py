@@ -1,6 +1,7 @@
 """The files that .dockerignore admits are enough to configure the image's build. scripts/try-image builds it."""
 import pathlib
 import re
+import shutil
 import tempfile
 import unittest
 
@@ -11,7 +12,8 @@ class Context(unittest.TestCase):
     def test_the_dockerfile_can_configure_its_build(self):
         context = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name in re.findall(r"^!/(.+)", (TOP / ".dockerignore").read_text(), re.M):
-            (context / name).symlink_to(TOP / name)
+            # Through a link, ".." would reach the rest of the tree.
+            (shutil.copytree if (TOP / name).is_dir() else shutil.copy)(TOP / name, context / name)
         options = re.search(r"meson setup /build (.*?) &&", (TOP / "Dockerfile").read_text())[1].split()
         done = run("meson", "setup", "build", *options, cwd=context)
         self.assertEqual(done.returncode, 0, done.stdout[-1000:])
