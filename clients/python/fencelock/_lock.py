@@ -61,6 +61,8 @@ class Lock:
             advice = f" by this caller, but by another: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
             raise RuntimeError(f"{self.name} is not acquired{advice}")
         try:
+            if user.is_inside and user.owner is not caller() and user.hold.cause is not None:
+                raise user.hold.lost()  # the end of its block releases it, and must report the loss, too
             yield from self._users.release(user, leaves=not user.is_inside)
         except LockLost as lost:
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):

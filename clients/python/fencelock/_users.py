@@ -27,6 +27,7 @@ from ._waiting import Steps, T, run, run_async, running_loop
 _errand: ContextVar[Optional[Errand]] = ContextVar("fencelock.errand", default=None)
 # Latest first. A task inherits them from the one that creates it, and keeps them after that one has left the lock.
 _turns: ContextVar[Tuple[Turn, ...]] = ContextVar("fencelock.turns", default=())
+_listened_to: ContextVar[Optional[Turn]] = ContextVar("fencelock.listened_to", default=None)
 _TURNS_MAX = 32  # tasks can start each other without end
 
 
@@ -63,9 +64,10 @@ class Turn:
         return self.users() is users and self.owner() is owner
 
     def adopt(self, listener: Callable[..., object]) -> Callable[..., object]:
-        """A listener works for this turn, as its tasks do. It runs on a thread that serves no other hold."""
+        """A listener works for this turn alone. It runs on a thread that serves no other hold."""
         def call(*arguments: object) -> object:
             _turns.set((self,))
+            _listened_to.set(self)
             return listener(*arguments)
 
         return call
@@ -217,8 +219,9 @@ class Users(_native.Finalized):
             since = max(since, left_at.get(me.thread, 0))
         others = [user for user in self.all.copy() if (hold := user.hold) is None or hold.number > since]
         if turn is not None:
+            follows_owner = turn is not _listened_to.get()
             return next((user for user in others if not turn.has_failed and
-                         (user.turn is turn or user.owner is turn.owner())), None)
+                         (user.turn is turn or follows_owner and user.owner is turn.owner())), None)
         return self._help(me, min(others, key=lambda user: user.is_forked)) if others else None
 
     def has_failed_for(self, owner: object) -> bool:

@@ -5,6 +5,7 @@ import contextvars
 import itertools
 import queue
 import sqlite3
+import threading
 import unittest
 import warnings
 
@@ -304,6 +305,36 @@ class Threads(Strict):
             self.assertEqual(told.get(timeout=PATIENCE), token)
             self.assertEqual(self.tokens(), [older.token])
             older.release()
+
+    def test_a_release_by_the_listener_hides_no_loss_from_the_block(self):
+        def give_up(_cause):
+            with contextlib.suppress(fencelock.LockLost):
+                released.release()
+            told.put(None)
+
+        lock, told = self.client.lock(self.name, on_lost=give_up), queue.Queue()
+        for uses_hold in False, True:
+            with self.assertRaisesRegex(fencelock.LockLost, "operator"), lock as hold:
+                released = hold if uses_hold else lock
+                self.node.lose(self.name)
+                told.get(timeout=PATIENCE)
+
+    def test_a_slow_listener_does_not_mean_the_next_hold_of_its_thread(self):
+        called, may_continue, answers = threading.Event(), threading.Event(), queue.Queue()
+
+        def on_waiter():
+            called.set()
+            may_continue.wait(PATIENCE)
+            answers.put(lock.is_valid())
+
+        lock = self.client.lock(self.name, wait=PATIENCE, on_waiter=on_waiter)
+        with lock:
+            waiter = self.thread()(lambda: self.connect().lock(self.name, wait=PATIENCE).acquire().release())
+            self.assertTrue(called.wait(PATIENCE))
+        waiter.result()
+        with lock:
+            may_continue.set()
+            self.assertFalse(answers.get(timeout=PATIENCE))
 
     def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
         lock, other = self.client.lock(self.name), self.thread()
