@@ -120,6 +120,12 @@ static void on_abandoned(struct fl_client_call *call, void *response,
     service->on_change(service); /* a closing client may wait for it */
 }
 
+/* At the name's next home, it would end the next request with this ID. */
+static void stay_at_cluster(struct fl_client_call *call)
+{
+    call->route.name = NULL;
+}
+
 /* Ends a lease that may wait, or have been granted. Another process may use an ID that the
  * application gave: the cluster knows whether one does. */
 static void abandon(struct fl_hold *hold)
@@ -134,6 +140,7 @@ static void abandon(struct fl_hold *hold)
     start_call(c, (struct fl_client_call){.cluster = cluster,
                                           .request = &c->release.base,
                                           .delays_close = cluster->connect_error == FL_OK,
+                                          .prepare = stay_at_cluster,
                                           .done = on_abandoned});
 }
 

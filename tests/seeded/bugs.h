@@ -249,6 +249,7 @@
     X(CLIENT_PROBES_LATE, "a lease loses its place at a frozen gateway (L7)")                      \
     X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \
     X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
+    X(CLIENT_WITHDRAWAL_FOLLOWS, "the end of a lease's request hits the next one (L7)")            \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \
     X(HOLD_WAIT_STARTS_AGAIN, "each request gets the whole wait (H2)")                             \
     X(HOLD_WAIT_ENDS_WITH_SESSION, "a wait fails when its session expires (H2)")                   \

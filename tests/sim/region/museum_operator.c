@@ -23,6 +23,7 @@ static void a_world_of(unsigned clusters, unsigned nodes)
         .placed = clusters, .spares = 1, .region = story_options(nodes)};
 
     options.region.gateways = nodes;
+    options.region.lessees = 1;
     options.region.has_gateways_in_nodes = options.region.replica.needs_init = true;
     options.region.replica.voters = 1;
     operator_init(&desk, world_new(1, getenv("TELL") != NULL), &options);
@@ -252,6 +253,35 @@ static void a_wait_leaves_a_home_that_does_not_answer(void)
     the_world_ends();
 }
 
+/* The application's ID is the same at both homes. The resets leave the new request without a call.
+ */
+static void a_lease_that_leaves_a_silent_home_keeps_its_new_place(void)
+{
+    struct app *lessee;
+
+    three_clusters_have("version 0\n" CLUSTERS "prefix * c1\n");
+    lessee = &region->lessees[0];
+    app_ask_for_lease(lessee, M, 5000, false); /* so it has the table */
+    after(1000);
+    app_give_back(lessee, 0);
+    after(1000);
+    region_cut(region, &lessee->process, &at(B)->gateways[0].process, true);
+    lessee->workers[0].lease.has_given_id = true;
+    assert_int_equal(fl_lease_new_id(lessee->workers[0].lease.id), FL_OK);
+    app_ask_for_lease(lessee, L, 60000, false);
+    assert_int_equal(apply("version 1\n" CLUSTERS "prefix * c1\nprefix n0 c2\n"), FL_OK);
+    asks(BOB, 5000);
+    for (unsigned i = 0; i < 1000; i++) {
+        after(20);
+        gateway_host_reset_acquires(&at(C)->gateways[0]);
+    }
+    assert_true(holds(BOB));
+    gives_back(BOB);
+    after(1000);
+    assert_true(app_holds(lessee, 0));
+    the_world_ends();
+}
+
 /* --- Replacements --- */
 
 /* Also when the coordinator itself waits for the replacement. */
@@ -362,6 +392,7 @@ const struct exhibit museum_operator[] = {
     EXHIBIT(a_table_with_names_that_stayed_can_be_changed, PLACEMENT_USED_NAMES_MOVE),
     EXHIBIT(a_move_asks_no_other_cluster_for_the_names_in_use, PLACEMENT_TRUSTS_ADDRESS),
     EXHIBIT(a_wait_leaves_a_home_that_does_not_answer, CLIENT_WAIT_STAYS),
+    EXHIBIT(a_lease_that_leaves_a_silent_home_keeps_its_new_place, CLIENT_WITHDRAWAL_FOLLOWS),
     EXHIBIT(a_move_that_an_interrupted_replacement_blocks_can_be_completed, NONE),
     EXHIBIT(a_cluster_without_a_leader_is_not_lost, PLACEMENT_ERROR_MEANS_LOST),
     EXHIBIT(no_cluster_is_entered_behind_the_back_of_a_new_coordinator, NONE),
