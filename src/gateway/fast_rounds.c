@@ -283,6 +283,15 @@ static void read_page(struct fast_session *session)
 
 /* --- Holds that the list lacks --- */
 
+/* Another gateway has found the list empty. Without a new mark, no heartbeat would start a round,
+ * and a unary client would never learn of its loss. */
+static void mark_again(struct fast_session *session, uint64_t sealed_mark)
+{
+    set_verdict(&session->round, FL_FAST_UNKNOWN, "Redis has lost an entry of the session's list");
+    fl_fast__note_seal(session, sealed_mark);
+    fl_fast__mark(session);
+}
+
 static void on_restored(void *subject, const struct fl_fast_event *result)
 {
     struct hold *hold = subject;
@@ -291,6 +300,8 @@ static void on_restored(void *subject, const struct fl_fast_event *result)
         set_verdict(&hold->session->round, FL_FAST_UNKNOWN, result->why);
     else if (result->number == ENTRY_IS_LISTED)
         renew(hold);
+    else if (result->number == LIST_IS_SEALED && hold->session->state != SESSION_ENDED)
+        mark_again(hold->session, result->order->number);
     else
         fl_fast__lose_hold(hold, HOLD_UNCONFIRMED, WAS_UNLISTED);
     order_done(hold->session);

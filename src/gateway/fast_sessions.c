@@ -265,6 +265,8 @@ static void on_marked(void *subject, const struct fl_fast_event *result)
         end_session(session);
     } else if (failure == NULL) {
         fl_fast__note_mark(session, result->reply->result.token);
+        if (session->n_own_holds != 0 && session->mark != 0) /* before the list is sealed again */
+            fl_fast__want_round(session, ROUND_LOOK);
     } else if (failure->status == FL_REPLY_INVALID && session->mark == 0) {
         session->is_upgrading = true; /* the cluster's format level has no marks */
         fl_fast__note_mark(session, 0);

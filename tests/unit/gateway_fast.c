@@ -216,6 +216,25 @@ TEST(a_sealed_list_needs_a_new_mark)
     assert_int_equal(expect(FL_FAST_FX_MARK)->number, 1);
 }
 
+/* A failover has lost the entry, and another gateway has found the list empty. */
+TEST(a_lost_entry_is_restored_although_its_list_was_sealed)
+{
+    struct fl_fast_effect *order;
+
+    hold();
+    now_ms += TTL_MS / 2;
+    step((struct fl_fast_event){.type = FL_FAST_EV_TICK});
+    answer(expect(FL_FAST_FX_READ), FL_OK, 0);
+    answer(expect(FL_FAST_FX_ADD), FL_OK, 2);
+    answer(expect(FL_FAST_FX_OPEN), FL_OK, 0);
+    answer_as_leader(FL_FAST_FX_MARK, (struct fl_reply){.result.token = 2});
+    answer(expect(FL_FAST_FX_READ), FL_OK, 0);
+    order = expect(FL_FAST_FX_ADD);
+    assert_int_equal(order->number, 2);
+    answer(order, FL_OK, 1);
+    assert_int_equal(expect(FL_FAST_FX_RENEW)->number, 7);
+}
+
 TEST(a_lock_that_was_released_elsewhere_leaves_the_quota)
 {
     hold();
