@@ -24,7 +24,7 @@ struct text {
     size_t len;
 };
 
-/* What a request asks for. Unused bytes are 0. */
+/* What a request asks for. */
 struct wish {
     struct part {
         struct text name;
@@ -164,9 +164,19 @@ static struct wish wish_of(const struct fl_command *c)
     return wish;
 }
 
+static uint64_t hash_with(uint64_t hash, uint64_t number, const struct text *text)
+{
+    return fl_hash_siphash((struct fl_hash_key){hash, number}, text->data, text->len);
+}
+
+/* By fields: the padding of a part has any value. */
 static uint64_t hash_of(const struct wish *wish)
 {
-    return fl_hash_siphash((struct fl_hash_key){1, 2}, wish, sizeof *wish);
+    uint64_t hash = hash_with(1, wish->newest_only, &wish->value);
+
+    for (const struct part *p = wish->parts; p < wish->parts + wish->n; p++)
+        hash = hash_with(hash + p->mode, (uint64_t)p->limit << 32 | p->permits, &p->name);
+    return hash;
 }
 
 /* --- Looking --- */
