@@ -120,7 +120,7 @@ static void on_abandoned(struct fl_client_call *call, void *response,
     service->on_change(service); /* a closing client may wait for it */
 }
 
-/* At the name's next home, it would end the next request with this ID. */
+/* At the name's new home, it would end the next request with this ID. */
 static void stay_at_cluster(struct fl_client_call *call)
 {
     call->route.name = NULL;
@@ -131,6 +131,7 @@ static void stay_at_cluster(struct fl_client_call *call)
 static void abandon(struct fl_hold *hold)
 {
     struct fl_cluster *cluster = fl_cluster__of(hold->target);
+    bool has_moved = fl_routing_home(hold->routing, hold->request.name) != hold->target;
     struct fl_lease_call *c = new_call(hold);
 
     if (c == NULL)
@@ -140,7 +141,7 @@ static void abandon(struct fl_hold *hold)
     start_call(c, (struct fl_client_call){.cluster = cluster,
                                           .request = &c->release.base,
                                           .delays_close = cluster->connect_error == FL_OK,
-                                          .prepare = stay_at_cluster,
+                                          .prepare = has_moved ? stay_at_cluster : NULL,
                                           .done = on_abandoned});
 }
 
