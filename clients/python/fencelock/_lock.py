@@ -57,12 +57,13 @@ class Lock:
         """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does
         not answer, the release is retried in the background; a lease raises Unavailable instead."""
         user = self._user or self._ending(stacklevel=5)
-        if user is None or user.hold is None:
+        if user is None or (hold := user.hold) is None:
             advice = f" by this caller, but by another: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
             raise RuntimeError(f"{self.name} is not acquired{advice}")
         try:
-            if user.is_inside and user.owner is not caller() and user.hold.cause is not None:
-                raise user.hold.lost()  # the end of its block releases it, and must report the loss, too
+            if user.is_inside and user.owner is not caller() and (cause := hold.cause) is not None:
+                # The end of its block releases it, and must report the loss, too. Its work was refused nothing.
+                raise LockLost(f"{self.name}: {cause}", cause=cause, commit=hold.commit)
             yield from self._users.release(user, leaves=not user.is_inside)
         except LockLost as lost:
             if not (lost.cause and lost.cause.name == "client_closed" and self._client._closed_by is user.owner):
@@ -285,7 +286,7 @@ class Lock:
         yield from hold.acquire(self._members, options)
         paused = self._users.of(user.owner)
         if paused is not None and paused.is_inside and paused.hold is None:  # release() and acquire() within `with`
-            paused.hold = hold
+            paused.hold, paused.turn = hold, user.turn
             _guard_body(paused)
             return self._hold_of(paused)
         self._users.add(user)

@@ -319,6 +319,33 @@ class Threads(Strict):
                 self.node.lose(self.name)
                 told.get(timeout=PATIENCE)
 
+    def test_a_listener_knows_a_hold_that_was_acquired_again_inside_the_block(self):
+        told = queue.Queue()
+        lock = self.client.lock(self.name, on_lost=lambda _: told.put(lock.token))
+        with lock:
+            for _ in range(2):
+                token = lock.token
+                self.node.lose(self.name)
+                self.assertEqual(told.get(timeout=PATIENCE), token)
+                self.assertRaises(fencelock.LockLost, lock.release)
+                lock.acquire()
+
+    def test_a_release_by_the_listener_does_not_make_committed_work_repeat(self):
+        def give_up(_cause):
+            with contextlib.suppress(fencelock.LockLost):
+                lock.release()
+            told.put(None)
+
+        lock, told = self.client.lock(self.name, on_lost=give_up), queue.Queue()
+        database = sqlite3.connect(":memory:")
+        self.addCleanup(database.close)
+        database.executescript(output(TOOL, "fence", "sqlite"))
+        with self.assertRaises(fencelock.LostAfterCommit), lock as hold:
+            with fencelock.fenced(database, hold):
+                database.execute("SELECT 1")
+            self.node.lose(self.name)
+            told.get(timeout=PATIENCE)
+
     def test_a_slow_listener_does_not_mean_the_next_hold_of_its_thread(self):
         called, may_continue, answers = threading.Event(), threading.Event(), queue.Queue()
 
