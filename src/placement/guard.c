@@ -199,24 +199,46 @@ static enum fl_finding find_lost(const struct driver *d, const struct fl_placed_
                                d->task->is_old_stopped);
 }
 
+/* Asks all nodes that greet with this ID: one that has not joined its cluster yet has no answer. */
+static int ask_greeted(const struct driver *d, struct fl_str name, uint64_t instance,
+                       const struct fl_greeting *greetings, size_t n,
+                       struct cluster_state *ret_state)
+{
+    int r = FL_E_NOT_FOUND;
+
+    for (size_t i = 0; i < n && r < 0; i++) {
+        const struct fl_placed_cluster node = {
+            .name = name, .endpoints = greetings[i].endpoint, .instance = instance};
+
+        if (greetings[i].sighting.cluster_id == instance)
+            r = fl_driver__get(d, &node, ret_state);
+    }
+    return r;
+}
+
+static bool is_first_of_its_cluster(const struct fl_greeting *greetings, size_t i)
+{
+    for (size_t k = 0; k < i; k++)
+        if (greetings[k].sighting.cluster_id == greetings[i].sighting.cluster_id)
+            return false;
+    return greetings[i].sighting.cluster_id != 0;
+}
+
 /* Whether another cluster at the endpoints of `lost` may have a place in a later table. Then the
  * table of this command is outdated, as that of a backup can be. */
 static bool may_be_successor(const struct driver *d, const struct fl_placed_cluster *lost,
-                             const struct fl_greeting *greeting)
+                             const struct fl_greeting *greetings, size_t n, size_t i)
 {
-    const struct fl_placed_cluster other = {.name = lost->name,
-                                            .endpoints = greeting->endpoint,
-                                            .instance = greeting->sighting.cluster_id};
+    uint64_t instance = greetings[i].sighting.cluster_id;
     struct cluster_state state;
     bool has_place;
 
-    if (other.instance == 0)
+    if (!is_first_of_its_cluster(greetings, i))
         return false;
-    if (fl_driver__get(d, &other, &state) < 0) /* as without a leader */
+    if (ask_greeted(d, lost->name, instance, greetings, n, &state) < 0) /* as without a leader */
         return !d->task->is_old_stopped;
     has_place = state.table != NULL && state.table->id == d->table->id &&
-                state.version > d->table->version &&
-                fl_placement_find(state.table, other.instance) >= 0;
+                state.version > d->table->version && fl_placement_find(state.table, instance) >= 0;
     free(state.table);
     return has_place;
 }
@@ -234,7 +256,7 @@ int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster
                 "good. To change its endpoints, use `fencelock placement apply`",
                 FL_STR_ARGS(lost->name), FL_STR_ARGS(greetings[i].endpoint));
     for (size_t i = 0; i < n; i++)
-        if (may_be_successor(d, lost, &greetings[i]))
+        if (may_be_successor(d, lost, greetings, n, i))
             return fl_driver__fail(
                 d, FL_E_EXISTS,
                 "the cluster at %.*s may have replaced %.*s already: give that address in "

@@ -503,6 +503,21 @@ static void an_outdated_table_names_a_successor_as_lost(struct operator_desk *de
             "P1: a successor without a leader counts as stopped");
 }
 
+static void an_endpoint_of_the_successor_has_no_leader(struct operator_desk *desk)
+{
+    struct region *g = at(desk, B);
+    const struct gateway_host *last = &g->gateways[g->options.gateways - 1];
+
+    create_table(desk);
+    operator_lose(desk, g);
+    g->options.replica.terms.needs_table = true;
+    start_empty(desk, B);
+    operator_wait(desk, ROUNDS_MS);
+    for (unsigned id = 1; id <= g->options.nodes; id++)
+        region_cut(g, &last->process, &g->replicas[id].process, true);
+    require(desk, try_replace(desk, B, 1, B) == FL_OK, "P5: a replacement is refused");
+}
+
 static void give_guest(struct operator_desk *desk, unsigned region, unsigned names)
 {
     region_stop_clients(at(desk, region)); /* or the rules keep changing */
@@ -851,6 +866,7 @@ static const struct story {
     STORY(an_endpoint_of_the_coordinator_is_mistyped, 3, 1, 3),
     STORY(a_node_of_the_coordinator_is_cut_off, 3, 1, 3),
     STORY(a_snapshot_has_an_older_table_than_the_log, 3, 1, 3),
+    STORY(an_endpoint_of_the_successor_has_no_leader, 3, 0, 3),
 #undef STORY
 };
 
