@@ -421,18 +421,25 @@ static void note_overload(struct fl_session *s, const struct fl_session_event *e
     s->full_error = *event->error;
 }
 
+/* A repeated request can be refused while the cluster has it: an older gateway does not know its
+ * terms, or it is a set that has lost a name and keeps the others. The next resume lists that
+ * request, and mark_known() ends it. */
+static bool may_be_left(const struct fl_client_request *request, const struct fl_error_info *error)
+{
+    return request->is_repeated && (fl_request_is_too_new(request, error) ||
+                                    (request->n_members > 1 && error->code == FL_E_LOST));
+}
+
 bool fl_session__note_error(struct fl_session *s, const struct fl_session_event *event)
 {
     struct fl_client_request *request = find(s, event->request_id);
     int code = event->error->code;
-    bool may_be_left;
+    bool needs_resume;
 
     note_overload(s, event);
     if (request == NULL)
         return false;
-    /* After a reconnect, an older gateway can refuse a request that already waits in the cluster.
-     * The next resume lists that request, and mark_known() ends it. */
-    may_be_left = request->is_repeated && fl_request_is_too_new(request, event->error);
+    needs_resume = may_be_left(request, event->error);
     if (may_have_released(request) && code == FL_E_STALE) {
         released(s, request->id);
     } else if (may_still_wait(request, code)) {
@@ -443,7 +450,7 @@ bool fl_session__note_error(struct fl_session *s, const struct fl_session_event 
     } else if (request->state != FL_REQUEST_HELD) {
         refuse(s, request, event->error);
     }
-    return may_be_left;
+    return needs_resume;
 }
 
 void fl_session__step_request(struct fl_session *s, const struct fl_session_event *event)

@@ -238,7 +238,7 @@ bool fl_session_is_closed(const struct fl_session *session);
 
 /* For the events that concern one request, except FL_SESSION_EV_ERROR. */
 void fl_session__step_request(struct fl_session *s, const struct fl_session_event *event);
-/* For FL_SESSION_EV_ERROR. True: only a resume at another gateway can end the request. */
+/* For FL_SESSION_EV_ERROR. True: only a resume can end the request. */
 bool fl_session__note_error(struct fl_session *s, const struct fl_session_event *event);
 /* A new stream has opened. */
 void fl_session__mark_all_unsent(struct fl_session *s);

@@ -1102,6 +1102,22 @@ TEST_WITH(a_queued_set_that_an_older_gateway_refuses_is_cancelled, struct sim *s
     expect(sim, "A refused -2\ndrop, move on\nresume s_1\ncancel\nheartbeat 2\n");
 }
 
+TEST_WITH(a_set_that_was_granted_and_lost_a_name_unheard_is_released, struct sim *sim)
+{
+    const struct fl_error_info ended = {.code = FL_E_LOST, .reason = "REQUEST_ENDED"};
+    const struct fl_session_known rest = {waiting_set(sim)->id, 7, "A"};
+
+    down(sim, FL_E_UNREACHABLE, NULL);
+    until(sim, 1200);
+    opened(sim, &rest, 1);
+    expect(sim, "resume s_1\nheartbeat 1\nacquire A wait 59800\n");
+    step(sim, (struct fl_session_event){
+                  .type = FL_SESSION_EV_ERROR, .request_id = rest.request_id, .error = &ended});
+    until(sim, 1400);
+    opened(sim, &rest, 1);
+    expect(sim, "A refused -20\ndrop, move on\nresume s_1\nrelease A 7\nheartbeat 2\n");
+}
+
 SEEDED_BUGS(FL_BUG_CLIENT_BELIEF_FROM_RECEIPT, FL_BUG_CLIENT_ANY_ACK_COUNTS,
             FL_BUG_CLIENT_GRANT_RENEWS_BELIEF, FL_BUG_CLIENT_GRANT_AFTER_BELIEF,
             FL_BUG_CLIENT_REOPENS_SILENTLY, FL_BUG_CLIENT_STOPS_ON_FIRST_ERROR,

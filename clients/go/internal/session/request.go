@@ -266,6 +266,9 @@ func (s *Session) refused(r *Request, err error) {
 	case r.sendCount > 1 && fault.IsTooNew(&r.Wanted, err): // it may wait in the cluster: the next resume finds the orphan
 		s.finish(r, err)
 		s.reconnect(fault.TooNew(&r.Wanted))
+	case r.sendCount > 1 && len(r.Wanted.Locks) > 1 && fault.Has(err, fault.Lost): // the set may keep its other names
+		s.finish(r, err)
+		s.reconnect(fault.New(fault.Unreachable, "RESUMING", "the session resumes to release the rest of a set"))
 	case r.mayHaveReleased() && fault.Has(err, fault.Stale):
 		s.finish(r, nil)
 	case r.isEndedBy(err):

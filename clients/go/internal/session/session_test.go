@@ -221,6 +221,18 @@ func TestOnlyAnAcquireAfterABackgroundReleaseCanOvertakeIt(t *testing.T) {
 	}
 }
 
+func TestASetThatWasGrantedAndLostANameUnheardIsReleased(t *testing.T) {
+	s, r := newWaiter(t)
+	r.Wanted.Locks = make([]wire.Part, 2)
+	s.at(600, broken, "drop")
+	s.at(700, nil, "Resume")
+	s.at(700, page("", "", r), "Heartbeat Acquire")
+	ended := wire.Status{RequestID: r.Wanted.RequestID, Code: 9, Reason: "REQUEST_ENDED"}
+	s.at(700, response{Error: &ended}, "ended:REQUEST_ENDED drop")
+	s.at(900, nil, "Resume")
+	s.at(900, page("", "", r), "Release Heartbeat")
+}
+
 func TestOnlyARepeatedReleaseOfAFastLockMayBeStale(t *testing.T) {
 	for _, c := range []struct {
 		token, fastToken uint64
