@@ -76,11 +76,14 @@ static int sessions(struct cli_common *common, int argc, char **argv)
         return common->exit_code;
     document = json_pack("{s:[]}", "sessions");
     r = collect(common->client, search, document, &error);
+    if (r == 0)
+        cli_mark_fast_locks(common->client, document);
     if (r == 0 && common->json) {
         cli_print_json(json_incref(document));
     } else if (r == 0) {
         print_sessions(json_object_get(document, "sessions"));
         cli_note_other_homes(document);
+        cli_note_fast_locks(document);
         if (json_is_true(json_object_get(document, "only_own")))
             cli_error("without the right admin, only the sessions of your identity are shown");
     }

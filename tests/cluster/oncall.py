@@ -127,7 +127,7 @@ class StuckJobs(Case):
         self.addCleanup(call.cancel)
         return call
 
-    def check_note_of_fast_locks(self, is_due, commands=(["ls"], ["waits"], ["holds"])):
+    def check_note_of_fast_locks(self, is_due, commands=(["ls"], ["waits"], ["holds"], ["sessions"])):
         for command in commands:
             done = self.bed.tool(*command)
             self.assertEqual("omits fast locks" in done.stderr, is_due, command)
