@@ -287,7 +287,8 @@ static void read_page(struct fast_session *session)
  * and a unary client would never learn of its loss. */
 static void mark_again(struct fast_session *session, uint64_t sealed_mark)
 {
-    set_verdict(&session->round, FL_FAST_UNKNOWN, "Redis has lost an entry of the session's list");
+    set_verdict(&session->round, FL_FAST_UNKNOWN,
+                "Redis no longer lists a fast lock of this session, so it may be lost");
     fl_fast__note_seal(session, sealed_mark);
     fl_fast__mark(session);
 }
