@@ -230,6 +230,8 @@ const char *fl_terms_beyond_level_2(const struct fl_terms *terms)
         return "take";
     if (terms->resume)
         return "resume";
+    if (terms->replaces_fast)
+        return "tier";
     return terms->wait_for_self ? "wait_for_self" : NULL;
 }
 
@@ -243,7 +245,8 @@ enum {
     ALSO = 16,
     TAKE = 32,
     WAIT_FOR_SELF = 64,
-    RESUME = 128
+    RESUME = 128,
+    REPLACES_FAST = 256
 };
 
 static uint32_t bits_of(const struct fl_terms *terms)
@@ -251,7 +254,8 @@ static uint32_t bits_of(const struct fl_terms *terms)
     return (terms->min_hold_ms != 0 ? MIN_HOLD : 0u) | (terms->lease_ms != 0 ? LEASE : 0u) |
            (terms->newest_only ? NEWEST_ONLY : 0u) | (terms->value.len != 0 ? VALUE : 0u) |
            (terms->also.len != 0 ? ALSO : 0u) | (terms->wait_for_self ? WAIT_FOR_SELF : 0u) |
-           (terms->resume ? RESUME : 0u) | (fl_terms_take_several(terms) ? TAKE : 0u);
+           (terms->resume ? RESUME : 0u) | (fl_terms_take_several(terms) ? TAKE : 0u) |
+           (terms->replaces_fast ? REPLACES_FAST : 0u);
 }
 
 /* The bit is also set for a further name, so that a node of level 2 refuses the whole request. */
@@ -278,6 +282,7 @@ void fl_terms_code(struct fl_codec *codec, struct fl_terms *terms)
     terms->newest_only = (bits & NEWEST_ONLY) != 0;
     terms->wait_for_self = (bits & WAIT_FOR_SELF) != 0;
     terms->resume = (bits & RESUME) != 0;
+    terms->replaces_fast = (bits & REPLACES_FAST) != 0;
     if (bits & VALUE)
         fl_codec_str(codec, &terms->value, SIZE_MAX);
     if (bits & ALSO)

@@ -44,6 +44,9 @@ struct fl_terms {
     bool newest_only;
     bool wait_for_self; /* a hold of the same session in another mode is no conflict */
     bool resume;        /* of a lease: only continues a request that holds or waits */
+    /* The client wants a fast lock, and its gateway has no Redis. This strict lock is a stand-in,
+     * for as long as the cluster has none either (N12). */
+    bool replaces_fast;
     struct fl_str value;
     struct fl_str also; /* the further names of a set, written by fl_part_put() */
 };

@@ -218,6 +218,8 @@ static void enqueue(struct fl_machine *m, struct session *session, const struct 
                                    plan->parts[plan->stop].mode, m->now_ms + command->wait_ms);
 
     fl_claim_at(m, wait)->call_id = command->call_id;
+    if (command->terms.replaces_fast)
+        fl_claim_make_stand_in(m, wait);
     keep_terms(m, &command->terms, plan, wait);
     if (plan->n > 1)
         fl_set_reserve(m, plan, wait);
@@ -238,8 +240,11 @@ static void grant_at_once(struct fl_machine *m, struct session *session,
         .call_id = command->call_id,
         .value = command->terms.value,
     };
+    fl_handle hold = fl_set_grant(m, plan, &grant);
 
-    fl_machine_answer_claim(m, fl_set_grant(m, plan, &grant), 0);
+    if (command->terms.replaces_fast)
+        fl_claim_make_stand_in(m, hold);
+    fl_machine_answer_claim(m, hold, 0);
 }
 
 static void remove_dead_holders(struct fl_machine *m, const struct plan *plan)

@@ -14,7 +14,7 @@ struct checker {
     int result;
     uint64_t n_holds, n_waits, n_names, n_due;
     uint64_t n_many; /* holds in the index of tokens */
-    uint64_t n_extras, n_blocks, n_owned_blocks;
+    uint64_t n_extras, n_blocks, n_owned_blocks, n_stand_ins;
 };
 
 __attribute__((format(printf, 2, 3))) static void broken(struct checker *c, const char *format, ...)
@@ -50,6 +50,7 @@ static uint32_t check_ring(struct checker *c, enum ring ring, fl_handle head, ui
             broken(c, "I3: token %llu is above the counter", (unsigned long long)claim->token);
         if (fl_claim_is_of_set(c->m, at) && !fl_set_is_in_order(c->m, at))
             broken(c, "I10: claim %u does not fit its set", at);
+        c->n_stand_ins += ring == IN_LOCK && claim->is_stand_in;
         c->n_extras += ring == IN_LOCK && claim->has_extra;
         if (!(claim->has_extra && fl_extra(c->m, at)->is_follower) &&
             fl_claim_find(c->m, fl_claim_session(c->m, claim), claim->request_id) != at)
@@ -257,6 +258,8 @@ static void check_sessions(struct checker *c)
         n_waits += session->n_waits;
         n_live += !session->is_dead;
     }
+    if (c->n_stand_ins != m->fast.n_stand_ins)
+        broken(c, "I6: wrong number of stand-ins");
     if (n_live != m->n_sessions || n_live != m->by_session.len)
         broken(c, "I6: wrong number of sessions");
     if (n_holds != m->n_holds || n_holds != c->n_holds || n_waits != m->n_waits ||

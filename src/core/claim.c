@@ -183,7 +183,7 @@ static fl_handle claim_new(struct fl_machine *m, const struct session *session, 
     claim->since_ms = m->now_ms & SINCE_MS_MAX;
     claim->mode = mode & 3;
     claim->lock = lock;
-    claim->session = session->place;
+    claim->session = session->place & SESSION_PLACE_MAX;
     fl_handle_set_add(&m->by_request, handle);
     return handle;
 }
@@ -203,6 +203,12 @@ void fl_claim_join_session(struct fl_machine *m, fl_handle handle)
         m->n_holds++;
     }
     fl_usage_count(m, session, claim->lock, claim->is_wait, 1);
+}
+
+void fl_claim_make_stand_in(struct fl_machine *m, fl_handle handle)
+{
+    fl_claim_at(m, handle)->is_stand_in = 1;
+    m->fast.n_stand_ins++;
 }
 
 static void join_holders(struct fl_machine *m, fl_handle handle)
@@ -474,6 +480,7 @@ void fl_claim_drop(struct fl_machine *m, fl_handle handle)
         unlink_hold(m, session, handle);
     if (claim->has_extra)
         free(fl_extra_take(m, handle));
+    m->fast.n_stand_ins -= claim->is_stand_in;
     claim->lock = 0; /* a page that ended with it finds it ended (query.c) */
     fl_slab_give(&m->claims, handle);
 }

@@ -30,6 +30,7 @@ void fl_effect_fill(const struct fl_machine *m, fl_handle handle, struct fl_effe
     effect->waiters = queue != NULL ? queue->n_waiters : 0;
     effect->for_ms = m->now_ms > claim->since_ms ? m->now_ms - claim->since_ms : 0;
     effect->is_lease = session->is_lease;
+    effect->is_stand_in = claim->is_stand_in;
     if (claim->has_extra)
         effect->value = fl_extra_value(fl_extra(m, handle));
 }

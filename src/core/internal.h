@@ -20,6 +20,8 @@
 
 typedef uint32_t fl_handle; /* 0: none */
 
+#define SESSION_PLACE_MAX (UINT32_MAX >> 1)
+
 /* The highest log time of a claim: five hundred years. */
 #define SINCE_MS_MAX (UINT64_MAX >> 20)
 
@@ -36,7 +38,8 @@ struct claim {
     uint64_t is_wait : 1;
     uint64_t has_extra : 1;
     fl_handle lock;
-    uint32_t session; /* index in machine.sessions */
+    uint32_t session : 31;    /* index in machine.sessions */
+    uint32_t is_stand_in : 1; /* terms.replaces_fast */
     /* Circular lists: the head's `prev` is the last element. A session has one list of holds and
      * one of waits, and a name has one of holders and one of waiters. They are in order of tokens,
      * or of `seq`. */
@@ -234,6 +237,7 @@ struct fl_machine {
     } placed;
     struct {
         uint64_t last_mark, changes;
+        uint64_t n_stand_ins;
         struct fl_buf redis;
     } fast;
     struct fl_map client_usages;
@@ -410,6 +414,7 @@ struct due *fl_due_new(struct fl_machine *m, fl_handle owner, enum due_kind kind
 void fl_due_free(struct fl_machine *m, struct due *due);
 void fl_claims_init(struct fl_machine *m);
 void fl_claims_deinit(struct fl_machine *m);
+void fl_claim_make_stand_in(struct fl_machine *m, fl_handle claim);
 /* For loading, without effects: adds a claim after those that hold or wait for its name. Then
  * fl_claim_join_session() adds it to its session, and fl_claims_restored() builds the indexes;
  * false: two claims are the same request. */

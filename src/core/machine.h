@@ -143,8 +143,9 @@ struct fl_effect {
 
     struct fl_str value; /* GRANT, HOLD_END */
     struct fl_str other_name;
-    bool is_lease;  /* also ANSWER to FORCE_RELEASE */
-    bool is_broken; /* HOLD_END: its set has lost a name */
+    bool is_lease;    /* also ANSWER to FORCE_RELEASE */
+    bool is_stand_in; /* WAIT_END: it was asked for with terms.replaces_fast */
+    bool is_broken;   /* HOLD_END: its set has lost a name */
 };
 
 typedef void (*fl_machine_sink)(void *ctx, const struct fl_effect *effect);
@@ -363,6 +364,13 @@ void fl_machine_each_hold(const struct fl_machine *m, struct fl_session_id id, u
 /* Waits of live sessions, at most `max`, in no particular order. */
 void fl_machine_each_wait(const struct fl_machine *m, size_t max, fl_request_visitor visit,
                           void *ctx);
+
+/* Stand-ins are the holds and waits that were asked for with terms.replaces_fast. */
+bool fl_machine_has_stand_ins(const struct fl_machine *m);
+/* At most `max` stand-ins of live sessions, from *place (0 at first) on, which moves on: all waits,
+ * then all holds, and then the same again. The time is proportional to `max`. */
+void fl_machine_page_stand_ins(const struct fl_machine *m, size_t max, uint64_t *place,
+                               fl_request_visitor visit, void *ctx);
 
 struct fl_name_info {
     struct fl_str name;

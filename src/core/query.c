@@ -194,6 +194,35 @@ void fl_machine_each_hold(const struct fl_machine *m, struct fl_session_id id, u
  * pages contained. */
 #define LOOKS_PER_VISIT 16
 
+bool fl_machine_has_stand_ins(const struct fl_machine *m)
+{
+    return m->fast.n_stand_ins != 0;
+}
+
+/* A place is the last checked handle, with this bit once the waits are done. */
+#define AMONG_HOLDS (UINT64_C(1) << 63)
+
+void fl_machine_page_stand_ins(const struct fl_machine *m, size_t max, uint64_t *place,
+                               fl_request_visitor visit, void *ctx)
+{
+    for (size_t looks = max * LOOKS_PER_VISIT; looks != 0 && max != 0; looks--) {
+        fl_handle at = (fl_handle)++ * place;
+        bool seeks_waits = (*place & AMONG_HOLDS) == 0;
+        const struct claim *claim;
+
+        if (at > fl_slab_last_handle(&m->claims)) {
+            *place = seeks_waits ? AMONG_HOLDS : 0;
+            return;
+        }
+        claim = fl_slab_is_readable(&m->claims, at) ? fl_claim_at(m, at) : NULL;
+        if (claim != NULL && claim->lock != 0 && claim->is_stand_in &&
+            claim->is_wait == seeks_waits && !fl_claim_is_dead(m, claim)) {
+            visit_claim(m, at, visit, ctx);
+            max--;
+        }
+    }
+}
+
 /* Of a session, or of a name: those that `which` says (0: of a session). */
 static fl_handle next_claim(const struct fl_machine *m, unsigned which, fl_handle at)
 {

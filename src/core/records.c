@@ -113,7 +113,7 @@ static bool terms_fit(const struct fl_machine *m, const struct claim *claim, str
     if (terms.take != 0 && /* of this claim, which in a set need not be the first name */
         (claim->mode != FL_MODE_COUNTED || terms.take > fl_lock_queue_at(m, lock->queue)->limit))
         return false;
-    if (terms.wait_for_self && (m->level < 3 || terms.also.len == 0))
+    if (terms.replaces_fast || (terms.wait_for_self && (m->level < 3 || terms.also.len == 0)))
         return false;
     if (terms.also.len != 0 &&
         (!claim->is_wait || !fl_part_next(&terms.also, &first) || terms.also.len == 0))

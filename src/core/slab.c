@@ -95,6 +95,11 @@ bool fl_slab_is_readable(const struct fl_slab *slab, uint64_t number)
     return index < slab->n_chunks && place % CHUNK_RECORDS < slab->chunks[index].next_fresh;
 }
 
+uint32_t fl_slab_last_handle(const struct fl_slab *slab)
+{
+    return slab->n_chunks * CHUNK_RECORDS;
+}
+
 size_t fl_slab_memory(const struct fl_slab *slab)
 {
     return (size_t)slab->n_allocated * ((size_t)CHUNK_RECORDS * slab->record_size + 16) +

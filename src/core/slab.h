@@ -30,6 +30,8 @@ uint32_t fl_slab_take(struct fl_slab *slab);
 void fl_slab_give(struct fl_slab *slab, uint32_t handle);
 /* Whether fl_slab_at may be called with this number. The record may have been given back. */
 bool fl_slab_is_readable(const struct fl_slab *slab, uint64_t number);
+/* No record has a higher one. */
+uint32_t fl_slab_last_handle(const struct fl_slab *slab);
 size_t fl_slab_memory(const struct fl_slab *slab);
 
 #ifndef FL_SLAB_CHUNK_BITS /* smaller in a test */

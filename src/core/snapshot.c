@@ -39,7 +39,7 @@ enum record {
     RECORD_LONGEST_TTL = 20,     /* from level 2; if no live session has it */
     RECORD_LONGEST_SESSION = 21, /* from level 3 */
 };
-enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4, CLAIM_HAS_EXTRA = 8 };
+enum claim_flag { CLAIM_MODE = 3, CLAIM_WAITS = 4, CLAIM_HAS_EXTRA = 8, CLAIM_IS_STAND_IN = 16 };
 enum session_flag {
     SESSION_IS_DEAD = 1,
     SESSION_IS_LEASE = 2,
@@ -139,7 +139,8 @@ void fl_save_claim(struct saver *s, fl_handle handle)
     fl_buf_put_u64(&s->buf, claim->request_id);
     fl_buf_put_u16(&s->buf, (uint16_t)claim->call_id);
     fl_buf_put_u8(&s->buf, (uint8_t)(claim->mode | (claim->is_wait ? CLAIM_WAITS : 0u) |
-                                     (claim->has_extra ? CLAIM_HAS_EXTRA : 0u)));
+                                     (claim->has_extra ? CLAIM_HAS_EXTRA : 0u) |
+                                     (claim->is_stand_in ? CLAIM_IS_STAND_IN : 0u)));
     fl_buf_put_varint(&s->buf, claim->since_ms);
     if (claim->is_wait) {
         fl_buf_put_varint(&s->buf, claim->due->node.key);
@@ -703,7 +704,7 @@ static int load_claim(struct loader *l, struct fl_reader *r)
         .mode = mode & 3,
         .is_wait = is_wait,
         .lock = l->lock,
-        .session = (uint32_t)place,
+        .session = place & SESSION_PLACE_MAX,
     };
 
     if (is_wait) {
@@ -713,7 +714,8 @@ static int load_claim(struct loader *l, struct fl_reader *r)
         claim.token = number;
     }
     if (fl_reader_failed(r) || l->lock == 0 || place >= l->m->n_places ||
-        bits > (CLAIM_MODE | CLAIM_WAITS | (l->m->level >= 2 ? CLAIM_HAS_EXTRA : 0)) ||
+        bits > (CLAIM_MODE | CLAIM_WAITS | (l->m->level >= 2 ? CLAIM_HAS_EXTRA : 0) |
+                (l->m->level >= 3 ? CLAIM_IS_STAND_IN : 0)) ||
         mode == FL_MODE_NONE || since_ms > SINCE_MS_MAX ||
         (is_wait ? seq >= l->m->next_seq : number == 0 || number > l->m->token) ||
         min_hold_ms > FL_TERMS_LEASE_MS_MAX || !fits(l, &claim, seq))
@@ -721,6 +723,8 @@ static int load_claim(struct loader *l, struct fl_reader *r)
     handle = fl_claim_restore(l->m, &claim, number, seq);
     if (is_wait)
         fl_claim_at(l->m, handle)->due->min_hold_ms = (uint32_t)min_hold_ms;
+    if (bits & CLAIM_IS_STAND_IN)
+        fl_claim_make_stand_in(l->m, handle);
     rank(l, handle, is_wait ? seq | FL_RANK_WAITS : number);
     if (bits & CLAIM_HAS_EXTRA)
         return fl_extra_load(l->m, r, handle);

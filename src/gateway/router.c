@@ -72,7 +72,7 @@ static void adapt_to_link(struct fl_request *request, const struct link *link)
     if (link == NULL || link->level >= 3)
         return;
     if (request->type == FL_REQ_ACQUIRE)
-        request->acquire.terms.wait_for_self = request->acquire.replaces_fast = false;
+        request->acquire.terms.wait_for_self = request->acquire.terms.replaces_fast = false;
     else if (request->type == FL_REQ_CANCEL)
         request->cancel.detaches = false;
     else if (request->type == FL_REQ_RELEASE)

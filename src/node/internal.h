@@ -238,6 +238,7 @@ struct fast_tier {
     bool is_mixed;        /* one of them is GATEWAY_OLD */
     uint64_t used_ms;     /* when a gateway may last have used the Redis that counts */
     uint64_t review_at_ms;
+    uint64_t stand_in_place;          /* of the search for those that must end */
     uint64_t told_term, told_changes; /* as last sent to gateways */
     struct fl_map ended;              /* sessions whose keys may still exist */
     struct fl_list unasked, asked;    /* the same: by their end; by their next request */
@@ -263,8 +264,7 @@ void fl_node__fast_link_down(struct fl_node *node, struct link *link);
 /* A gateway uses this link. Does nothing if it knows level 3. */
 void fl_node__note_old_gateway(struct fl_node *node, struct link *link);
 /* For a request of a gateway without Redis. False: the cluster has none either. */
-bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
-                               const struct fl_request *request);
+bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link, uint64_t tag);
 void fl_node__push_redis(struct fl_node *node, struct link *link);
 void fl_node__fast_status(const struct fl_node *node, struct fl_arena *arena,
                           Fencelock__V1__StatusResponse__Node *status);

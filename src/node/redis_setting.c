@@ -9,6 +9,9 @@
  * servers for as long as these run. */
 #define CHANGE_WAIT_MS_MIN 10000
 #define REVIEW_EVERY_MS    1000
+/* Stand-ins end at this pace, which leaves room in the log for clients. */
+#define STAND_INS_EVERY_MS 50
+#define STAND_INS_AT_ONCE  1000
 
 static struct link *link_at(struct fl_list *in_node)
 {
@@ -31,19 +34,18 @@ static bool has_old_gateway(const struct fl_node *node)
     return false;
 }
 
-bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link,
-                               const struct fl_request *request)
+bool fl_node__refuse_for_redis(struct fl_node *node, struct link *link, uint64_t tag)
 {
     struct fl_str redis = fl_machine_redis(node->machine);
     char why[FL_REDIS_SETTING_MAX + 64];
 
-    if (redis.len == 0)
+    if (redis.len == 0 || link->level < 3)
         return false;
     snprintf(why, sizeof why, "this gateway has no Redis, but the cluster uses %.*s",
              FL_STR_ARGS(redis));
     fl_node__send_reply(node, link,
-                        &(struct fl_reply){.tag = request->tag,
-                                           .request_type = request->type,
+                        &(struct fl_reply){.tag = tag,
+                                           .request_type = FL_REQ_ACQUIRE,
                                            .status = FL_REPLY_FAST_FAILED,
                                            .refusal.text = fl_str_from(why)});
     return true;
@@ -121,6 +123,7 @@ void fl_node__fast_applied(struct fl_node *node)
     node->fast.told_changes = changes;
     node->fast.used_ms = node->now_ms; /* an earlier leader may have seen its gateway just now */
     node->fast.review_at_ms = 0;
+    node->fast.stand_in_place = 0;
     push_redis_to_all(node);
 }
 
@@ -168,6 +171,22 @@ static void choose_redis(struct fl_node *node)
         fl_node__batch_add(node, &command, NULL);
 }
 
+/* Redis does not know of a stand-in, and would grant its name again. Waits come first, so that the
+ * end of a hold grants none of them. */
+static void end_stand_in(void *ctx, const struct fl_request_info *info)
+{
+    const struct fl_command cancel = {
+        .type = FL_CMD_CANCEL, .session = info->session, .request_id = info->request_id};
+    const struct fl_command release = {
+        .type = FL_CMD_FORCE_RELEASE,
+        .name = info->name,
+        .token = info->token,
+        .actor = FL_STR("fencelockd"),
+        .reason = FL_STR("Redis was added, and grants this fast lock from now on")};
+
+    fl_node__batch_add(ctx, info->token == 0 ? &cancel : &release, NULL);
+}
+
 void fl_node__review_redis(struct fl_node *node)
 {
     if (node->now_ms < node->fast.review_at_ms ||
@@ -175,6 +194,11 @@ void fl_node__review_redis(struct fl_node *node)
         return;
     node->fast.review_at_ms = node->now_ms + REVIEW_EVERY_MS;
     choose_redis(node);
+    if (fl_machine_redis(node->machine).len != 0 && fl_machine_has_stand_ins(node->machine)) {
+        node->fast.review_at_ms = node->now_ms + STAND_INS_EVERY_MS;
+        fl_machine_page_stand_ins(node->machine, STAND_INS_AT_ONCE, &node->fast.stand_in_place,
+                                  end_stand_in, node);
+    }
 }
 
 void fl_node__fast_status(const struct fl_node *node, struct fl_arena *arena,

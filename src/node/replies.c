@@ -528,6 +528,8 @@ static void on_wait_end(struct fl_node *node, const struct fl_effect *effect)
         default:
             if (effect->answer != FL_ANS_OK)
                 answer_outcome(node, p, effect, effect->answer);
+            else if (effect->is_stand_in && fl_node__refuse_for_redis(node, p->link, p->tag))
+                fl_node__pending_free(node, p);
             else
                 fl_node__answer_plain(node, p, FL_ANS_CANCELLED);
             break;

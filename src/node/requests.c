@@ -393,12 +393,14 @@ FL_SERVE(acquire)
                                  .terms = q->terms,
                                  .client = q->client};
 
-    if (q->replaces_fast && fl_node__refuse_for_redis(node, link, request))
+    if (q->terms.replaces_fast && fl_node__refuse_for_redis(node, link, request->tag))
         return;
     if (q->terms.lease_ms != 0)
         command.owner = request->identity;
     if (!fl_feature_is_available(FL_FEATURE_WAIT_FOR_SELF, fl_node__level(node)))
         command.terms.wait_for_self = false; /* the libraries always ask for it */
+    if (!fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
+        command.terms.replaces_fast = false;
     fl_node__call_repeated(node, request->session, q->request_id, q->call_id);
     fl_node__submit_command(node, link, request, &command);
 }

@@ -155,7 +155,6 @@ static bool read_acquisition(struct fl_arguments *args,
                                          .value = fl_str_from(message->value)};
     if (!read_parts(args, message, &first) || !read_tier(args, (int)message->tier))
         return false;
-    q->acquire.replaces_fast = message->tier == FENCELOCK__V1__TIER__FAST && !args->has_fast_tier;
     q->name = first.name;
     q->acquire.mode = first.mode;
     q->acquire.limit = first.limit;
@@ -163,6 +162,8 @@ static bool read_acquisition(struct fl_arguments *args,
     /* FAST counts also without Redis, so that clients behave the same with and without it. */
     args->field = fl_terms_fault(first, q->acquire.wait_ms, &q->acquire.terms,
                                  message->tier == FENCELOCK__V1__TIER__FAST, &args->why);
+    q->acquire.terms.replaces_fast =
+        message->tier == FENCELOCK__V1__TIER__FAST && !args->has_fast_tier;
     return args->field == NULL;
 }
 

@@ -100,7 +100,6 @@ static void code_acquire(struct fl_codec *c, struct fl_request *q, bool has_term
     if (acquire->terms.lease_ms != 0)
         fl_codec_str(c, &acquire->client, FL_MESSAGE_STR_MAX);
     fl_codec_u16(c, &acquire->call_id);
-    code_tail_flag(c, &acquire->replaces_fast);
 }
 
 static void code_basic_acquire(struct fl_codec *c, struct fl_request *q)

@@ -96,9 +96,6 @@ struct fl_acquire_request {
     uint32_t limit, wait_ms;
     struct fl_terms terms;
     struct fl_str client; /* of a lease */
-    /* Level 3. The client wants a fast lock, and the gateway has no Redis. A strict lock replaces
-     * it only if the cluster has none either. */
-    bool replaces_fast;
 };
 
 struct fl_request {

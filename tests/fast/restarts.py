@@ -180,6 +180,25 @@ class OneRedis(Holders):
         for session in old, new:
             session.crash()
 
+    def test_adding_redis_ends_the_strict_locks_that_stood_in_for_fast_ones(self):
+        with_redis, self.bed.options = self.bed.options, []
+        self.enterContext(self.bed)
+        holder, waiter = (self.enterContext(Actor("", endpoints=self.bed.endpoints([2]))) for _ in range(2))
+        holder.acquire("L")
+        waiter.tell("acquire L 60000")
+        wait_for(lambda: self.bed.lock(2).Describe(name="L").waiters, "the waiter")
+        strict = Session(self.bed, [2], ttl_ms=60000)
+        self.addCleanup(strict.crash)
+        strict.acquire("strict")
+        self.bed.options = with_redis
+        self.restart(1)
+        holder.hear("L", "lost")
+        self.assertFalse(self.bed.lock(2).Describe(name="L").holders)
+        self.assertTrue(self.bed.lock(2).Describe(name="strict").holders)
+        self.restart(2)
+        waiter.hear("L", "granted")
+        self.assertTrue(self.token_of("L"))
+
     def test_a_client_that_reaches_another_server_uses_the_gateway(self):
         way = self.enterContext(Proxy(self.redis.address))
         bed = self.enterContext(Bed(nodes=1, options=["--redis", way.endpoint]))

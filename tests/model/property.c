@@ -233,6 +233,7 @@ static void add_level_3(struct fl_random *random, struct fl_command *c)
 
     if (c->type == FL_CMD_ACQUIRE) {
         c->terms.wait_for_self = fl_random_chance(random, 1, 2);
+        c->terms.replaces_fast = fl_random_chance(random, 1, 4);
         c->terms.resume = c->terms.lease_ms != 0 && fl_random_chance(random, 1, 6);
         if (c->terms.lease_ms != 0 && fl_random_chance(random, 1, 3)) { /* outlasts a detachment */
             c->wait_ms = fl_random_chance(random, 1, 8) ? FL_WAIT_MS_MAX : 20000;

@@ -129,6 +129,8 @@ void trace_command(struct fl_buf *text, const struct fl_command *c)
         fl_buf_printf(text, " min-hold %u lease %u value \"%.*s\"%s", c->terms.min_hold_ms,
                       c->terms.lease_ms, FL_STR_ARGS(c->terms.value),
                       c->terms.newest_only ? " newest-only" : "");
+    if (c->terms.replaces_fast)
+        fl_buf_printf(text, " replaces-fast");
     if (c->terms.wait_for_self || c->terms.resume)
         fl_buf_printf(text, "%s%s", c->terms.wait_for_self ? " wait-for-self" : "",
                       c->terms.resume ? " resume" : "");

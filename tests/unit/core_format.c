@@ -302,7 +302,7 @@ static struct fl_buf permits_entry(void)
     return buf;
 }
 
-/* A mark that has ended, one that has not, and a caller. */
+/* A mark that has ended, one that has not, a caller, and two stand-ins. */
 static struct fl_buf marks_entry(void)
 {
     static const struct fl_command script[] = {
@@ -318,6 +318,12 @@ static struct fl_buf marks_entry(void)
     fl_batch_begin(&buf, 3, 1100);
     for (size_t i = 0; i < FL_ARRAY_LEN(script); i++)
         fl_batch_add(&buf, &script[i]);
+    for (uint64_t request_id = 10; request_id <= 11; request_id++) {
+        struct fl_command stand_in = acquire(request_id, "payout/fast", FL_MODE_EXCLUSIVE, 900);
+
+        stand_in.terms.replaces_fast = true;
+        fl_batch_add(&buf, &stand_in);
+    }
     return buf;
 }
 

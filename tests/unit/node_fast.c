@@ -2,6 +2,8 @@
  * (N12). */
 #include "test.h"
 
+#include <stdio.h>
+
 #include "core/machine.h"
 #include "node_rig.h"
 
@@ -153,4 +155,88 @@ TEST_WITH(a_change_waits_for_the_ttl_of_a_marked_session_and_keeps_its_mark, str
     assert_true(counts(rig, "new"));
     beat = ask(rig, 1, FL_REQ_KEEP_ALIVE);
     assert_int_not_equal(rig_reply(rig, beat)->session.mark, 0);
+}
+
+/* --- Strict locks that stand in for fast ones --- */
+
+/* No gateway has a Redis. */
+static struct rig *begin_without_redis(void)
+{
+    struct rig *rig = rig_new(0);
+
+    fl_node_set_level(rig->node, fl_format_level);
+    rig_lead(rig);
+    for (uint64_t link = 1; link <= 2; link++) {
+        greet(rig, link);
+        declare(rig, link, "");
+    }
+    rig_open(rig, 1, 60000);
+    return rig;
+}
+
+static uint64_t ask_for_fast(struct rig *rig, uint64_t request_id, const char *name)
+{
+    return rig_ask(rig, 1,
+                   (struct fl_request){.type = FL_REQ_ACQUIRE,
+                                       .session = rig_session(1),
+                                       .name = fl_str_from(name),
+                                       .acquire = {.request_id = request_id,
+                                                   .call_id = 1,
+                                                   .mode = FL_MODE_EXCLUSIVE,
+                                                   .wait_ms = 50000,
+                                                   .terms.replaces_fast = true}});
+}
+
+static struct fl_machine_stats stats_of(const struct rig *rig)
+{
+    struct fl_machine_stats stats;
+
+    fl_machine_stats(fl_node_machine(rig->node), &stats);
+    return stats;
+}
+
+TEST(adding_redis_ends_the_stand_ins_and_no_other_lock)
+{
+    struct rig *rig = begin_without_redis();
+    uint64_t hold = ask_for_fast(rig, 1, "fast"), wait = ask_for_fast(rig, 2, "fast");
+    uint64_t strict_wait;
+
+    rig_hold(rig, 3, "strict");
+    strict_wait = rig_acquire(rig, 1, 4, "strict", 50000);
+    rig_live(rig, 3000);
+    assert_true(rig_has_reply(rig, hold, FL_ANS_GRANTED));
+    assert_null(rig_reply(rig, wait));
+    assert_int_equal(stats_of(rig).holds, 2);
+
+    declare(rig, 2, "new");
+    rig_live(rig, 200);
+    assert_true(rig_has_status(rig, wait, FL_REPLY_FAST_FAILED));
+    assert_null(rig_reply(rig, strict_wait));
+    assert_int_equal(stats_of(rig).holds, 1);
+    assert_int_equal(stats_of(rig).grants, 2);
+    assert_false(fl_machine_has_request(fl_node_machine(rig->node), rig_session(1), 1));
+    rig_free(rig);
+}
+
+TEST(the_next_leader_ends_the_remaining_stand_ins)
+{
+    struct rig *rig = begin_without_redis();
+    uint64_t until_ms = rig->now_ms + 1000;
+
+    for (unsigned i = 1; i <= 3500; i++) {
+        char name[16];
+
+        snprintf(name, sizeof name, "fast/%u", i);
+        ask_for_fast(rig, i, name);
+    }
+    rig_settle(rig);
+    declare(rig, 2, "new");
+    while (stats_of(rig).holds == 3500 && rig->now_ms < until_ms)
+        rig_live(rig, 10);
+    assert_in_range(stats_of(rig).holds, 1, 3499);
+    rig_follow(rig);
+    rig_lead(rig);
+    rig_live(rig, 500);
+    assert_int_equal(stats_of(rig).holds, 0);
+    rig_free(rig);
 }
