@@ -47,7 +47,7 @@ test('fencelock_sim', fencelock_sim, args: ['1', '--seeds', '16', '--quiet'], su
 test('fencelock_sim_long', fencelock_sim, args: ['17', '--seeds', '44', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
-test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '35', '--quiet'], suite: 'sim', timeout: 600)
+test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '36', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
 foreach plot : ['operator', 'placement']
     test('fencelock_sim_' + plot, fencelock_sim, args: ['1', '--plot', plot, '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600)
