@@ -34,7 +34,7 @@
  *   N12 One Redis setting counts: at first that of the oldest gateway that has one. Another follows
  *       only when no gateway has had it for 10 s, and for the TTL of each marked session.
  *       While one counts, no strict lock replaces a fast one. The leader ends those that did,
- *       as an operator would: their holders are told. */
+ *       as an operator would. */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 

@@ -171,8 +171,8 @@ static void choose_redis(struct fl_node *node)
         fl_node__batch_add(node, &command, NULL);
 }
 
-/* Redis does not know of a stand-in, and would grant its name again. Waits come first, so that the
- * end of a hold grants none of them. */
+/* Redis does not know of a stand-in, and would grant its name again. Waits come first, or the end
+ * of a hold would grant them. What was in flight ends in the next round. */
 static void end_stand_in(void *ctx, const struct fl_request_info *info)
 {
     const struct fl_command cancel = {
@@ -182,7 +182,7 @@ static void end_stand_in(void *ctx, const struct fl_request_info *info)
         .name = info->name,
         .token = info->token,
         .actor = FL_STR("fencelockd"),
-        .reason = FL_STR("Redis was added, and grants this fast lock from now on")};
+        .reason = FL_STR("Redis was added, so strict locks no longer replace fast ones")};
 
     fl_node__batch_add(ctx, info->token == 0 ? &cancel : &release, NULL);
 }
