@@ -370,7 +370,7 @@ static void code_refusal(struct fl_codec *c, struct fl_reply *reply)
         fl_codec_str(c, &reply->refusal.text, FL_MESSAGE_STR_MAX);
         return;
     }
-    if (reply->status == FL_REPLY_OVER_QUOTA)
+    if (reply->status == FL_REPLY_OVER_QUOTA || reply->status == FL_REPLY_FAST_FAILED)
         fl_codec_str(c, &reply->refusal.text, FL_MESSAGE_STR_MAX);
     fl_codec_varint32(c, &reply->refusal.retry_ms);
 }

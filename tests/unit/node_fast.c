@@ -211,6 +211,8 @@ TEST(adding_redis_ends_the_stand_ins_and_no_other_lock)
     declare(rig, 2, "new");
     rig_live(rig, 200);
     assert_true(rig_has_status(rig, wait, FL_REPLY_FAST_FAILED));
+    assert_true(fl_str_equal(rig_reply(rig, wait)->refusal.text,
+                             FL_STR("this gateway has no Redis, but the cluster uses new")));
     assert_null(rig_reply(rig, strict_wait));
     assert_int_equal(stats_of(rig).holds, 1);
     assert_int_equal(stats_of(rig).grants, 2);
