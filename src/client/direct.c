@@ -376,7 +376,8 @@ static int use_servers(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
     return r;
 }
 
-static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
+/* True: the cluster now grants strict locks for the names that this client has in Redis. */
+static bool use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastTierResponse *answer)
 {
     int r = fl_cluster__learn(cluster, answer->cluster_id, answer->placement);
 
@@ -384,9 +385,10 @@ static void use_answer(struct fl_cluster *cluster, const Fencelock__V1__GetFastT
         r = answer->n_redis > 0 || answer->layout != NULL ? use_servers(cluster, answer)
                                                           : FL_E_NOT_FOUND;
     if (r == FL_E_NOMEM)
-        return;
+        return false;
     cluster->direct->uses_redis = r == FL_OK;
     cluster->direct->renew_at_ms = UINT64_MAX; /* the session finds the home of each name */
+    return answer->cluster_has_no_redis && cluster->direct->fast != NULL;
 }
 
 static void continue_waits(struct fl_cluster *cluster)
@@ -416,6 +418,7 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
 {
     struct fl_cluster *cluster = call->cluster;
     struct fl_direct *direct = cluster->direct;
+    bool is_redis_gone = false;
 
     if (cluster->service->redis.config.servers != NULL) {
         if (error == NULL)
@@ -423,7 +426,7 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
         direct->renew_at_ms = direct->check.unequal_setting != NULL ? 0 : UINT64_MAX;
     } else {
         if (error == NULL)
-            use_answer(cluster, response);
+            is_redis_gone = use_answer(cluster, response);
         if (direct->uses_redis) /* without an answer: the same servers and table as before */
             direct->renew_at_ms = fl_client_now_ms() + RENEW_MS;
     }
@@ -432,6 +435,8 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
     if (direct->fast != NULL && !fl_fast_is_idle(direct->fast))
         ask_gateway_later(cluster);
     continue_waits(cluster);
+    if (is_redis_gone) /* without memory, the next answer does it */
+        (void)fl_fast_set_strict_prefixes(direct->fast, NULL);
 }
 
 /* False: out of memory. */

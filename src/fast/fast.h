@@ -41,7 +41,7 @@ void fl_fast_free(struct fl_fast *fast, unsigned wait_ms, void (*on_freed)(void 
  * requests for them, and gives up their holds and waits. For gateways: also stores the list on the
  * servers, which then refuse clients that do not know it. FL_E_NOMEM: nothing has changed. */
 int fl_fast_enforce_strict_prefixes(struct fl_fast *fast, const char *prefixes);
-/* The same without storing the list. For clients. */
+/* The same without storing the list. For clients. NULL: all names. */
 int fl_fast_set_strict_prefixes(struct fl_fast *fast, const char *prefixes);
 
 /* Calls on_acquired later, unless it returns FL_E_CONFLICT (the name is reserved for the strict

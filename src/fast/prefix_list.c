@@ -31,6 +31,15 @@ struct fl_prefix_list *fl_prefix_list_new(const char *text)
     return list;
 }
 
+struct fl_prefix_list *fl_prefix_list_of_all(void)
+{
+    struct fl_prefix_list *list = fl_prefix_list_new("");
+
+    if (list != NULL)
+        list->sorted[list->n++] = FL_STR("");
+    return list;
+}
+
 static struct fl_str prefix_at(const void *table, unsigned row)
 {
     return ((const struct fl_str *)table)[row];

@@ -12,6 +12,8 @@ struct fl_prefix_list {
 
 /* Copies `text`. One allocation: use free(). NULL: out of memory. */
 struct fl_prefix_list *fl_prefix_list_new(const char *text);
+/* The same for a list that matches every name. */
+struct fl_prefix_list *fl_prefix_list_of_all(void);
 bool fl_prefix_list_matches(const struct fl_prefix_list *list, struct fl_str name);
 
 #endif

@@ -312,9 +312,9 @@ int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t s
 /* All holds must have ended. */
 void fl_tier_deinit(struct fl_tier *tier);
 
-/* Sets the prefixes reserved for the strict tier ("": none), and ends matching holds and waits.
- * With `is_guard`, also stores them on the servers periodically. FL_E_NOMEM: nothing has changed.
- */
+/* Sets the prefixes reserved for the strict tier ("": none; NULL: all names), and ends matching
+ * holds and waits. With `is_guard`, also stores them on the servers periodically. FL_E_NOMEM:
+ * nothing has changed. */
 int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard, uint64_t now_ms);
 
 /* The following functions are described in fast.h. */

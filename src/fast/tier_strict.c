@@ -67,7 +67,8 @@ void fl_tier__guard_stored(struct fl_tier *tier, struct fl_fast_hold *guard, uin
 
 int fl_tier_set_strict(struct fl_tier *tier, const char *prefixes, bool is_guard, uint64_t now_ms)
 {
-    struct fl_prefix_list *copy = fl_prefix_list_new(prefixes);
+    struct fl_prefix_list *copy =
+        prefixes != NULL ? fl_prefix_list_new(prefixes) : fl_prefix_list_of_all();
     int r = copy != NULL ? FL_OK : FL_E_NOMEM;
 
     if (r == 0 && is_guard)

@@ -70,9 +70,10 @@ static void update_state(struct fl_gateway *gateway)
         fl_warn("redis", "refusing fast locks: %s. Give all gateways the same setting",
                 redis->refusal);
     if (state == FL_REDIS_COUNTS && redis->state == FL_REDIS_DIFFERS)
-        fl_info("redis",
-                "serving fast locks: the cluster now uses this gateway's Redis. If the old "
-                "servers still run, stop them: direct clients can still hold locks there");
+        fl_warn("redis",
+                "serving fast locks: the cluster now uses %s. If the old servers still run, stop "
+                "them: direct clients can still hold locks there",
+                redis->counting[0] != '\0' ? redis->counting : "no Redis");
     redis->state = state;
     tell_fast_tier(gateway);
 }

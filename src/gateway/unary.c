@@ -47,6 +47,8 @@ static ProtobufCMessage *get_fast_tier(struct fl_arena *arena, const struct fl_g
     *response = (Fencelock__V1__GetFastTierResponse)FENCELOCK__V1__GET_FAST_TIER_RESPONSE__INIT;
     if (gateway->fast != NULL && gateway->redis.state == FL_REDIS_COUNTS)
         fl_fast_link_announce(gateway->fast, arena, response);
+    response->cluster_has_no_redis =
+        gateway->fast == NULL && gateway->redis.state == FL_REDIS_COUNTS;
     response->placement =
         fl_call_placement(arena, gateway->placement, fl_gateway_rules(gateway), identity);
     response->cluster_id = fl_call_cluster_id(arena, gateway->instance);

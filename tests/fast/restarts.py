@@ -8,7 +8,7 @@ import grpc
 from cluster.fast_tier import FAST
 from fast.actor import LOCK, Actor
 from releases import released
-from rig import DAEMON, Bed, Proxy, Redis, wait_for
+from rig import DAEMON, PATIENCE, Bed, Proxy, Redis, wait_for
 from rig.calls import Stub, error_of
 from rig.sessions import Session, now
 
@@ -198,6 +198,20 @@ class OneRedis(Holders):
         self.restart(2)
         waiter.hear("L", "granted")
         self.assertTrue(self.token_of("L"))
+
+    def test_a_direct_holder_learns_that_redis_was_removed_although_it_still_runs(self):
+        self.enterContext(self.bed)
+        holder = self.enterContext(Actor("", ttl_ms=TTL_MS, endpoints=self.bed.endpoints([1])))
+        token = holder.acquire("L")
+        self.bed.options = []
+        self.restart(1)
+        self.assertIsNone(holder.hears("L", "lost", patience=11), "only its gateway lacks Redis")
+        self.assertEqual(self.token_of("L"), token)
+        for node in 2, 3:
+            self.restart(node)
+        holder.hear("L", "lost", patience=20 + PATIENCE)
+        holder.acquire("M")
+        self.assertTrue(self.bed.lock(1).Describe(name="M").holders)
 
     def test_a_client_that_reaches_another_server_uses_the_gateway(self):
         way = self.enterContext(Proxy(self.redis.address))
