@@ -435,7 +435,7 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
     if (direct->fast != NULL && !fl_fast_is_idle(direct->fast))
         ask_gateway_later(cluster);
     continue_waits(cluster);
-    if (is_redis_gone) /* without memory, the next answer does it */
+    if (is_redis_gone) /* all names are strict now; without memory, the next answer does it */
         (void)fl_fast_set_strict_prefixes(direct->fast, NULL);
 }
 

@@ -438,6 +438,13 @@ bool fl_claim_is_broken(const struct fl_machine *m, fl_handle handle)
     return fl_claim_at(m, handle)->has_extra && fl_extra(m, handle)->is_broken;
 }
 
+/* The request may come again: at the name's next home, or when Redis is removed again. */
+static bool is_put_off(const struct fl_machine *m, const struct claim *claim, enum fl_answer answer)
+{
+    return answer == FL_ANS_NAME_MOVING ||
+           (answer == FL_ANS_CANCELLED && claim->is_stand_in && m->fast.redis.len != 0);
+}
+
 /* A grant that reached its client, and SUPERSEDED, are remembered for every call, any other answer
  * only for the calls that sent the request. */
 static void remember(struct fl_machine *m, struct session *session, fl_handle handle,
@@ -446,7 +453,7 @@ static void remember(struct fl_machine *m, struct session *session, fl_handle ha
     const struct claim *claim = fl_claim_at(m, handle);
     bool is_for_all =
         (answer == FL_ANS_ENDED && cause != FL_CAUSE_ABANDONED) || answer == FL_ANS_SUPERSEDED;
-    bool is_final = answer != FL_ANS_NAME_MOVING;
+    bool is_final = !is_put_off(m, claim, answer);
     struct finished finished = fl_claim_request(m, handle);
     uint16_t further;
 

@@ -65,7 +65,7 @@ struct session {
 };
 
 struct claim {
-    bool used, waits, broken, waits_for_self;
+    bool used, waits, broken, waits_for_self, stands_in;
     struct session *session;
     uint64_t request, since_ms, deadline_ms;
     uint32_t min_hold_ms;
@@ -98,6 +98,7 @@ struct closing {
 
 struct model {
     uint64_t marks, redis_changes;
+    bool has_redis;
     struct session sessions[SESSIONS_MAX];
     struct claim claims[CLAIMS_MAX];
     struct closing closings[CLOSINGS_MAX];
@@ -508,6 +509,7 @@ static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enu
                         .released = !c->broken &&
                                     (cause == FL_CAUSE_RELEASED || cause == FL_CAUSE_ABANDONED),
                         .call = was_told ? 0 : c->call_id};
+    bool is_final = then != FL_ANS_CANCELLED || !c->stands_in || !m->has_redis;
     struct claim *rest;
 
     c->used = false;
@@ -519,9 +521,10 @@ static void end_claim(struct model *m, struct claim *c, enum fl_answer then, enu
     c->session->repeat_order = 0;
     if (c->session->is_lease)
         set_due(m, c->session, rests_from_ms(m, c, then) + FL_LEASE_REMEMBERED_MS);
-    remember(c->session, past);
+    if (is_final)
+        remember(c->session, past);
     while (!c->session->dead && (past.call = take_further(c->session, c->request, 0)) != 0) {
-        if (!was_told)
+        if (is_final && !was_told)
             remember(c->session, past);
     }
     for (uint32_t i = 0; c->waits && i < c->at; i++) {
@@ -907,6 +910,7 @@ static void apply_acquire(struct model *m, struct session *s, const struct fl_co
     const struct past *past = past_of(s, c);
     struct claim wanted = {.waits = true,
                            .waits_for_self = c->terms.wait_for_self,
+                           .stands_in = c->terms.replaces_fast,
                            .session = s,
                            .request = c->request_id,
                            .call_id = c->call_id,
@@ -1247,8 +1251,10 @@ static void apply_mark(struct model *m, struct session *s, const struct fl_comma
 
 static void apply_redis(struct model *m, const struct fl_command *c)
 {
-    if (c->serial == m->redis_changes)
+    if (c->serial == m->redis_changes) {
         m->redis_changes++;
+        m->has_redis = c->redis.len != 0;
+    }
     answer(m, c, FL_ANS_OK, 0);
 }
 

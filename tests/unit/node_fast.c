@@ -220,6 +220,24 @@ TEST(adding_redis_ends_the_stand_ins_and_no_other_lock)
     rig_free(rig);
 }
 
+TEST(a_refused_wait_can_be_repeated_when_redis_is_removed_again)
+{
+    struct rig *rig = begin_without_redis();
+    uint64_t wait;
+
+    ask_for_fast(rig, 1, "fast");
+    wait = ask_for_fast(rig, 2, "fast");
+    declare(rig, 2, "new");
+    rig_live(rig, 200);
+    assert_true(rig_has_status(rig, wait, FL_REPLY_FAST_FAILED));
+    declare(rig, 2, "");
+    rig_live(rig, 12000);
+    wait = ask_for_fast(rig, 2, "fast");
+    rig_settle(rig);
+    assert_true(rig_has_reply(rig, wait, FL_ANS_GRANTED));
+    rig_free(rig);
+}
+
 TEST(the_next_leader_ends_the_remaining_stand_ins)
 {
     struct rig *rig = begin_without_redis();
