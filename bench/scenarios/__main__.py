@@ -45,7 +45,7 @@ def within(convert: Callable[[str], float], least: float, most: float = math.inf
 
 
 def scenario_list(group: str | None) -> str:
-    return "\n".join(f"  {name:13}{one.play.__doc__}\n{'':17}{flags(one.defaults)}".rstrip()
+    return "\n".join(f"  {name:13} {one.play.__doc__}\n{'':18}{flags(one.defaults)}".rstrip()
                      for name, one in SCENARIOS.items() if one.group == group)
 
 
