@@ -1,9 +1,9 @@
-/* Rules that work around limitations of libraft. docs/internals/consensus.md says what goes wrong
+/* Rules that work around limitations of libraft. raft/README.md says what goes wrong
  * without each rule, and tests/seeded contains the engine without it. */
 #ifndef FL_RAFT_RULES_H
 #define FL_RAFT_RULES_H
 
-/* name, number in docs/internals/consensus.md, description */
+/* name, number in raft/README.md, description */
 #define FL_RULE_TABLE(X)                                                                           \
     X(OLD_TERM, "1",                                                                               \
       "the engine, not libraft, answers requests of an older term, and marks the answer as old")   \

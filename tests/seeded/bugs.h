@@ -1,6 +1,6 @@
 /* Seeded bugs: switches that break a rule on purpose, so that the tests and checkers can be seen
  * failing. patches/ puts them into a copy of src/, which the libraries with `_bugs` in their
- * names are built from; src/ itself is free of them. docs/internals/testing.md, "Seeded bugs".
+ * names are built from; src/ itself is free of them. tests/README.md, "Seeded bugs".
  *
  *     deadline = FL_BUG(GRACE_HALVED) ? now + ttl / 2 : now + ttl;
  *
