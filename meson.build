@@ -72,7 +72,7 @@ endif
 raft = dependency('raft', version: '==0.22.1', static: true, required: false, not_found_message: '')
 if not raft.found()
     error('libraft 0.22.1 is missing: run scripts/install-deps, which installs it on Debian 12 and 13.',
-        'Other releases are refused: the engine is tested with this one only (docs/internals/consensus.md).')
+        'Other releases are refused: the engine is tested with this one only (src/raft/README.md).')
 endif
 
 subdir('src')

@@ -16,7 +16,7 @@ endif
 # A story that fails, as with a seeded bug it should, leaves its memory behind.
 leaving_memory = {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1:allocator_may_return_null=1'}
 
-# The layers once more, from copies that seeded/patches has put the switches of seeded bugs into (docs/internals/testing.md).
+# The layers once more, from copies that seeded/patches has put the switches of seeded bugs into (tests/README.md).
 bugs_lib = static_library('bugs', 'seeded/bugs.c', include_directories: src_inc)
 bugs_dep = declare_dependency(link_with: bugs_lib, compile_args: '-DFL_BUGS', include_directories: src_inc)
 seeded = generator(find_program('seeded/seed'),

@@ -1,5 +1,5 @@
 /* Consensus: libraft 0.22.1, driven through raft_step(). Additional rules avoid the cases that
- * libraft does not handle (raft/rules.h, docs/internals/consensus.md). The engine does no I/O: it
+ * libraft does not handle (raft/rules.h, raft/README.md). The engine does no I/O: it
  * gets messages, ticks, completed writes and submits with the current time, and calls ops for its
  * outputs. The simulator and the daemon use the same engine.
  *
