@@ -32,7 +32,10 @@ class Case(unittest.TestCase):
     def bed(self, servers, *more, nodes=1, **settings):
         bed = Bed(nodes=nodes, options=[*node_options(servers, **settings), *more], http=True)
         self.http = bed.http[1]
-        return self.enterContext(bed)
+        self.enterContext(bed)
+        for i in bed.nodes:  # a client with its own servers asks once, and a gateway that still starts checks nothing
+            bed.fast_tier(i)
+        return bed
 
     def metrics(self):
         return ask_http(self.http, "/metrics").body.splitlines()
