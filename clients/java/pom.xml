@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.fencelock</groupId>
   <artifactId>fencelock</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <description>Distributed locks with fencing tokens</description>
   <licenses><license><name>Apache-2.0</name></license></licenses>
   <dependencies>
