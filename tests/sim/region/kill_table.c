@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "seed_order.h"
 #include "seeds.h"
 
 /* Bugs that this simulator cannot show, and the tests that can: those fail unless they find their
@@ -274,17 +275,18 @@ static enum plot plot_of(enum fl_bug bug)
     return PLOT_FAULTS;
 }
 
-static bool is_found(enum fl_bug bug, uint64_t seeds_max)
+static bool is_found(enum fl_bug bug, struct seed_order *order)
 {
     struct seed_result result = {.holds = true};
     uint64_t seed = 0, n = 0;
 
-    while (result.holds && n < seeds_max) {
-        if (seed_plot(++seed) != plot_of(bug))
-            continue;
+    seed_order_recall(order, fl_bug_names[bug]);
+    while (result.holds && n < order->n) {
+        seed = order->seeds[n++];
         run_seed(seed, bug, &result);
-        n++;
     }
+    if (!result.holds)
+        seed_order_remember(order, fl_bug_names[bug], seed);
     printf("%-34s %-8s %4" PRIu64 " seeds, the last is %4" PRIu64 "  %.80s\n", fl_bug_names[bug],
            result.holds ? "missed" : "found", n, seed, result.failure);
     return !result.holds;
@@ -306,7 +308,10 @@ static bool is_seen_by_chance(enum fl_bug bug)
 unsigned kill_table_run(const char *prefix, uint64_t seeds_max)
 {
     unsigned survivors = 0, missed = 0, n = 0;
+    struct seed_order orders[PLOTS];
 
+    for (enum plot plot = 0; plot < PLOTS; plot++)
+        seed_order_init(&orders[plot], plot, seeds_max);
     for (unsigned bug = 1; bug < FL_BUG_COUNT; bug++) {
         const struct elsewhere *other = find_elsewhere((enum fl_bug)bug);
 
@@ -315,12 +320,14 @@ unsigned kill_table_run(const char *prefix, uint64_t seeds_max)
         n++;
         if (other != NULL) {
             survivors += !is_found_elsewhere(other);
-        } else if (!is_found((enum fl_bug)bug, seeds_max)) {
+        } else if (!is_found((enum fl_bug)bug, &orders[plot_of((enum fl_bug)bug)])) {
             missed++;
             survivors += !is_found_in_layer(fl_bug_names[bug]);
         }
         fflush(stdout);
     }
+    for (enum plot plot = 0; plot < PLOTS; plot++)
+        seed_order_free(&orders[plot]);
     printf("%u bugs: %u found, %u survive; %" PRIu64 " seeds miss %u, and may miss %d\n", n,
            n - survivors, survivors, seeds_max, missed, MISSED_MAX);
     return missed > MISSED_MAX ? missed : survivors;

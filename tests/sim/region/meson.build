@@ -31,7 +31,7 @@ region_dep = declare_dependency(
     link_whole: [region_lib, fast_bugs_lib], # replaces functions of the layers' archives
     link_args: region_wraps,
     dependencies: region_layers)
-fencelock_sim_sources = files('fencelock_sim.c', 'kill_table.c', 'seeds.c')
+fencelock_sim_sources = files('fencelock_sim.c', 'kill_table.c', 'seed_order.c', 'seeds.c')
 fencelock_sim_args = '-DTESTS_BUILT="@0@/tests"'.format(meson.project_build_root())
 fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,
     c_args: fencelock_sim_args,
