@@ -81,15 +81,17 @@ def test_speed(options):
         speed.measure(contenders, options.rounds, round(options.seconds * 1000))
     speeds, waits = [], []
     for contender in contenders:
-        _, _, p99_ms, cpu_us, _ = contender.median(speed.EQUAL_LOAD)
+        _, p50_ms, p99_ms, cpu_us, _ = contender.median(speed.EQUAL_LOAD)
         most, *_, client_share = contender.most()
         hand_overs, longest_ms = contender.median(speed.WAITERS)
-        speeds.append([contender.title, f"{contender.median((1, 0))[1]:.2f} ms",
-                       "overloaded" if most < speed.EQUAL_LOAD[1] else "-" if math.isnan(p99_ms) else f"{p99_ms:.1f} ms",
+        latencies = [f"{p50_ms:.2f} ms", "-" if math.isnan(p99_ms) else f"{p99_ms:.1f} ms"]
+        if most < speed.EQUAL_LOAD[1]:
+            latencies = ["overloaded", "overloaded"]
+        speeds.append([contender.title, f"{contender.median((1, 0))[1]:.2f} ms", *latencies,
                        f"{cpu_us:,.0f} us", f"{most:,.0f}",
                        f"{client_share * 100:.0f} %" + (": it limits" if client_share > LIMITING_SHARE else "")])
         waits.append([contender.title, f"{hand_overs:,.0f}", f"{longest_ms:,.0f} ms"])
-    return [table(["", "acquire, alone", f"p99 at {speed.EQUAL_LOAD[1]} locks/s", "CPU time per lock at this rate",
+    return [table(["", "acquire, alone", f"p50 at {speed.EQUAL_LOAD[1]} locks/s", "p99 then", "CPU time per lock at this rate",
                    "most locks/s", "client's share of CPU time then"], speeds),
             *remarks(contenders),
             table([f"{speed.WAITERS} clients, one name", "hand-overs/s", "longest wait"], waits)], speed.plot(contenders)
