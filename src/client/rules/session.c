@@ -123,6 +123,15 @@ static void send_cancel(struct fl_session *s, uint64_t id, enum fl_lock_tier tie
                         .type = FL_SESSION_FX_SEND_CANCEL, .request_id = id, .tier = tier});
 }
 
+/* The client may close before a late grant arrives, which must leave no minimum hold. */
+static void cancel_request(struct fl_session *s, const struct fl_client_request *request)
+{
+    s->emit(s->ctx, &(struct fl_session_effect){.type = FL_SESSION_FX_SEND_CANCEL,
+                                                .request_id = request->id,
+                                                .tier = request->tier,
+                                                .withdraws = request->terms.min_hold_ms != 0});
+}
+
 static void send(struct fl_session *s, struct fl_client_request *request, uint64_t now_ms)
 {
     FL_ASSERT(s->stream == FL_STREAM_UP && s->state == FL_SESSION_LIVE); /* S1 */
@@ -141,7 +150,7 @@ static void send(struct fl_session *s, struct fl_client_request *request, uint64
     case FL_REQUEST_CANCELLING:
         /* A cancel has no answer. The repeated request gets one. */
         send_acquire(s, request, now_ms);
-        send_cancel(s, request->id, request->tier);
+        cancel_request(s, request);
         break;
     default:
         FL_UNREACHABLE();
@@ -222,7 +231,7 @@ static void abandon_request(struct fl_session *s, struct fl_client_request *requ
     request->give_up_ms = UINT64_MAX;
     request->wait_until_ms = 0;
     if (s->stream == FL_STREAM_UP && request->is_sent)
-        send_cancel(s, request->id, request->tier);
+        cancel_request(s, request);
     else
         request->is_sent = false;
 }
@@ -275,9 +284,7 @@ void fl_request_note_grant(struct fl_client_request *request, const struct fl_se
 static void return_grant(struct fl_session *s, struct fl_client_request *request, uint64_t now_ms)
 {
     if (request->terms.min_hold_ms != 0 && s->stream == FL_STREAM_UP)
-        s->emit(s->ctx, &(struct fl_session_effect){.type = FL_SESSION_FX_SEND_CANCEL,
-                                                    .request_id = request->id,
-                                                    .withdraws = true});
+        cancel_request(s, request);
     begin_release(s, request, now_ms);
 }
 

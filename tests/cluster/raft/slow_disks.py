@@ -73,6 +73,17 @@ class LeaderIsKilled(unittest.TestCase):
         self.assert_no_lock_is_lost(lambda run: kill_leader(5, 200, lambda bed: bed.nodes))
 
 
+class MinimumHold(unittest.TestCase):
+    def test_a_request_that_timed_out_does_not_keep_the_job_from_running(self):
+        bed = self.enterContext(SlowBed(nodes=1))
+        job = ["run", "job", "--at-least", "1h", "--timeout", "3s", "--", "echo", "ran"]
+        bed.write_entries(1, None)
+        bed.control(1, "sync_ms").write_text("2000")  # the session opens in time, but the grant comes late
+        self.assertEqual(bed.tool(*job, check=False).returncode, 69)
+        bed.control(1, "sync_ms").write_text("0")
+        self.assertEqual(bed.tool(*job).stdout, "ran\n")
+
+
 class EventLoop(unittest.TestCase):
     def test_a_transfer_to_a_dead_node_fails(self):
         bed = self.enterContext(SlowBed(nodes=3))

@@ -1152,8 +1152,9 @@ TEST_WITH(a_grant_after_a_cancel_leaves_no_minimum_hold, struct sim *sim)
 
     set->terms.min_hold_ms = 60000;
     step(sim, (struct fl_session_event){.type = FL_SESSION_EV_CANCEL, .request = set});
+    expect(sim, "withdraw\n"); /* the client may close now */
     granted(sim, set, 7);
-    expect(sim, "cancel\nwithdraw\nrelease A 7\n");
+    expect(sim, "withdraw\nrelease A 7\n");
 }
 
 TEST_WITH(a_queued_set_that_an_older_gateway_refuses_is_cancelled, struct sim *sim)

@@ -103,7 +103,7 @@ func (s *Session) ReleaseInBackground(r *Request) {
 // and release 0.1.0 withdraws nothing.
 func (s *Session) returnGrant(r *Request) {
 	if s.setState(r, releasing); r.Wanted.MinHold != 0 && s.state == up {
-		s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: r.Wanted.RequestID, Withdraw: true}})
+		s.cancelRequest(r)
 	}
 	s.send(r)
 }
@@ -119,7 +119,7 @@ func (s *Session) Withdraw(r *Request) {
 		s.setState(r, cancelling)
 		r.waitEnd = 0
 		if r.isSent = r.isSent && s.state == up; r.isSent {
-			s.sendCancel(r.Wanted.RequestID, r.Wanted.Tier)
+			s.cancelRequest(r)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (s *Session) send(r *Request) {
 	}
 	s.stream.Send(wire.SessionRequest{Acquire: wanted.Message(clock.Max(r.waitEnd-s.now, 0))})
 	if r.is(cancelling) { // a cancel has no answer, but the repeated acquire has
-		s.sendCancel(wanted.RequestID, wanted.Tier)
+		s.cancelRequest(r)
 	}
 }
 
@@ -164,6 +164,12 @@ func (s *Session) sendRelease(hold wire.KnownHold, isBackground bool) {
 
 func (s *Session) sendCancel(id uint64, tier wire.Tier) {
 	s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: id, Tier: tier}})
+}
+
+// The client may close before a late grant arrives, which must leave no minimum hold.
+func (s *Session) cancelRequest(r *Request) {
+	s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: r.Wanted.RequestID, Tier: r.Wanted.Tier,
+		Withdraw: r.Wanted.MinHold != 0}})
 }
 
 func (s *Session) sendUnsent() {

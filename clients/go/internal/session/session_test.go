@@ -38,6 +38,10 @@ func (s *story) Probe() {
 }
 
 func (s *story) Send(m wire.SessionRequest) {
+	if m.Cancel != nil && m.Cancel.Withdraw {
+		s.note("Withdraw")
+		return
+	}
 	for i, message := 0, reflect.ValueOf(m); i < message.NumField(); i++ {
 		if field := message.Field(i); field.Kind() == reflect.Pointer && !field.IsNil() {
 			s.note(message.Type().Field(i).Name)
@@ -356,7 +360,16 @@ func TestASetThatIsLostBeforeItsGrantLeavesNoMinimumHold(t *testing.T) {
 	s, r := newWaiter(t)
 	r.Wanted.Locks, r.Wanted.MinHold = make([]wire.Part, 2), time.Hour
 	s.at(600, response{Lost: &wire.Lost{Name: "a", RequestID: r.Wanted.RequestID, Token: 7}}, "granted lost:session_unknown")
-	s.at(600, func() { s.Withdraw(r) }, "Cancel Release")
+	s.at(600, func() { s.Withdraw(r) }, "Withdraw Release")
+}
+
+func TestACancelLeavesNoMinimumHoldEvenIfTheGrantNeverArrives(t *testing.T) {
+	s, r := newWaiter(t)
+	r.Wanted.MinHold = time.Hour
+	s.at(600, func() { s.Withdraw(r) }, "Withdraw")
+	s.at(600, broken, "drop")
+	s.at(700, nil, "Resume")
+	s.at(700, page("", "", r), "Heartbeat Acquire Withdraw")
 }
 
 type lossRecorder struct {
