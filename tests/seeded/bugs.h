@@ -19,7 +19,6 @@
     X(CORE_SHARED_PASSES_EXCLUSIVE, "a reader overtakes a queued writer (L7, C54)")                \
     X(CORE_LIMIT_OFF_BY_ONE, "one permit too many (L3)")                                           \
     X(CORE_FORGETS_FINISHED, "a late retry of a refused request is granted (L10, L11)")            \
-    X(CORE_FORGETS_NEWEST_REQUESTS, "a busy session forgets its newest requests (L10)")            \
     X(CORE_CANCEL_LOSES_WAKE_UP, "a cancelled first waiter wakes nobody (L6, V3)")                 \
     X(CORE_TOKEN_FALLS_WHEN_IDLE, "tokens begin anew when nothing is held (L1)")                   \
     X(CORE_TOKEN_SHARED_BY_READERS, "two readers get one token (L2)")                              \
@@ -40,6 +39,7 @@
     X(CORE_HAND_ON_STOPS, "grants that did not fit into one entry never continue (L6, V3)")        \
     X(CORE_HAND_ON_UNBOUNDED, "a long queue is granted in one entry (C06)")                        \
     X(CORE_EXPIRY_OF_ANY_TERM, "an expiry decided by a deposed leader is obeyed (T4, C07)")        \
+    X(CORE_FORGETS_NEWEST_REQUESTS, "a busy session forgets its newest requests (L10)")            \
     X(CORE_TRUSTS_ANONYMOUS, "a waiter without an identity outlives its rule (A2)")                \
     X(CORE_KEEPS_HALF_OF_RULES, "the beginning of a rules file keeps out the whole file (A2)")     \
     X(CORE_IGNORES_RULES, "a waiter is granted what no rule allows any more (A2)")                 \
