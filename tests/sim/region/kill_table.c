@@ -155,6 +155,7 @@ static const struct {
     const char *prefix, *program;
 } layer_tests[] = {
     {"CORE_", "explore/explore"},
+    {"KIND_", "unit/test_core_kinds"},
     {"NODE_", "unit/test_node_stories"},
     {"GATEWAY_", "unit/test_gateway_calls_bugs"},
     {"GATEWAY_", "unit/test_gateway_outcome_bugs"},
