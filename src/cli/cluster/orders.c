@@ -97,7 +97,7 @@ const struct cli_command cli_end_session = {
     .help = "Usage: fencelock end-session SESSION [OPTIONS]\n"
             "\n"
             "Ends a client session at once, releases its locks and cancels its waits. The\n"
-            "client is notified.\n"
+            "client is notified. Its locks leave no minimum hold (--at-least).\n"
             "\n"
             "Options:\n"
             "  --reason TEXT              reason, shown to the client\n"
