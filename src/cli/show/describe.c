@@ -150,7 +150,7 @@ static void print_text(const struct fl_description *d, json_t *json)
     else
         remove_limits(json);
     if (d->lock_delay_left_ms > 0 && !is_blocked)
-        printf("no new holder for %s (lock-delay)\n",
+        printf("no new holder for %s (minimum hold or lock delay)\n",
                cli_format_duration(d->lock_delay_left_ms, closed));
     if (!d->is_held) {
         puts(is_blocked ? "not held, but blocked" : "free");
