@@ -48,7 +48,8 @@ for name in sys.argv[1:]:
     text = pathlib.Path(name).read_text()
     assert not (error := JsonStrictValidator(SchemaVersion.V1_6).validate_str(text)), (name, error)
     for component in json.loads(text)["components"]:
-        spdx.parse(component["licenses"][0]["expression"], validate=True, strict=True)
+        if component["type"] != "operating-system":  # only names the release for scanners
+            spdx.parse(component["licenses"][0]["expression"], validate=True, strict=True)
 """
 # Text that only this library puts into a stripped file.
 TRACES = {
