@@ -406,7 +406,7 @@ static const char *advice_for(const struct fl_error_info *error)
     switch (error->code) {
     case FL_E_UNREACHABLE:
         return "Check that the cluster is running, and that --endpoints or FENCELOCK_ENDPOINTS "
-               "has its client ports.";
+               "has its client ports. If it is only slow, raise --timeout.";
     case FL_E_NO_LEADER:
         return "A majority of the voters must be running and connected: see fencelock status.";
     case FL_E_HELD:
