@@ -21,9 +21,9 @@
  *       leadership is confirmed before an expiry is proposed (T9).
  *   N6  Reads are answered only after a confirmation that started after they arrived (R6).
  *   N7  One batch is in flight: commands that arrive meanwhile go into the next entry (group
- *       commit). A pause gathers more if commits are quick, or if the answered clients return
- *       (pace.h). Commands that nobody waits for start no entry for 5 ms: an acquire that joins a
- *       queue, and a background release of a name without waiters.
+ *       commit). A pause gathers more if commits are quick or very slow, or if the answered clients
+ *       return (pace.h). Commands that nobody waits for start no entry for 5 ms: an acquire that
+ *       joins a queue, and a background release of a name without waiters.
  *   N8  Heartbeats wait only for their confirmation, and N4 (C06).
  *   N9  An acquire whose gateway is lost is cancelled after 10 s, unless it is repeated (L11).
  *       For a waiting lease, the state counts this time (I14).

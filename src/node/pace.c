@@ -16,7 +16,7 @@
 
 void fl_pace_proposed(struct fl_pace *pace, uint64_t now_ms, size_t n_commands)
 {
-    pace->cycle_end_ms = now_ms + FL_PACE_CYCLE_MS;
+    pace->proposed_ms = now_ms;
     pace->interval_end_ms = n_commands >= INTERVAL_COMMANDS_MIN ? now_ms + pace->interval_ms : 0;
 }
 
@@ -40,12 +40,14 @@ void fl_pace_applied(struct fl_pace *pace, uint64_t now_ms, size_t n_applied, si
     size_t n = n_queued + n_applied - n_applied / STRAGGLER_SHARE;
 
     pace->n_awaited = n < AWAITED_MAX ? n : AWAITED_MAX;
-    if (n < AWAITED_MIN)
+    if (now_ms >= pace->proposed_ms + FL_PACE_SLOW_MS)
+        pace->pause_end_ms = now_ms + FL_PACE_PAUSE_MS_MAX;
+    else if (n < AWAITED_MIN)
         pace->pause_end_ms = 0;
     else if (waits_for_return(pace, n_applied, n_queued))
         pace->pause_end_ms = now_ms + FL_PACE_PAUSE_MS_MAX;
     else
-        pace->pause_end_ms = pace->cycle_end_ms;
+        pace->pause_end_ms = pace->proposed_ms + FL_PACE_CYCLE_MS;
 }
 
 uint64_t fl_pace_next_ms(const struct fl_pace *pace, size_t n_queued, bool is_urgent)

@@ -14,7 +14,11 @@
  * The leader cannot see which clients return, so it tries the long pause. If hardly any command
  * arrives during the commit that follows, that entry had all clients, and the leader pauses again.
  * Otherwise the clients are independent, and the pause has only delayed them. The leader then waits
- * twice as many entries before its next try. */
+ * twice as many entries before its next try.
+ *
+ * After a commit of FL_PACE_SLOW_MS or more, the leader always pauses, also for one client. That
+ * adds at most a tenth to the commit, and saves a whole one for a client that has just opened its
+ * session and now asks for a lock. */
 #ifndef FL_NODE_PACE_H
 #define FL_NODE_PACE_H
 
@@ -24,10 +28,11 @@
 
 #define FL_PACE_CYCLE_MS     3
 #define FL_PACE_PAUSE_MS_MAX 5
+#define FL_PACE_SLOW_MS      50
 
 struct fl_pace {
     uint32_t interval_ms; /* the option commit_interval */
-    uint64_t interval_end_ms, cycle_end_ms, pause_end_ms;
+    uint64_t proposed_ms, interval_end_ms, pause_end_ms;
     size_t n_awaited; /* this many commands end the pause */
     /* Busy entries since the last long pause, and before the next try. */
     unsigned n_since_try, n_between_tries;

@@ -70,7 +70,7 @@ TEST_WITH(after_a_burst_a_lone_client_waits_once, struct rig *rig)
 
 TEST(a_large_batch_does_not_wait)
 {
-    struct fl_pace pace = {0};
+    struct fl_pace pace = {.proposed_ms = 996};
 
     fl_pace_applied(&pace, 1000, 500, 0);
     assert_int_equal(fl_pace_next_ms(&pace, 127, false), 1000 + FL_PACE_PAUSE_MS_MAX);

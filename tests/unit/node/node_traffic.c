@@ -158,6 +158,23 @@ TEST(a_few_independent_requests_do_not_end_the_pause_for_returning_clients)
     assert_in_range(play(traffic).commands_per_s, 64 * 180, 64 * 220);
 }
 
+/* Without the pause, each request would wait for two commits. */
+TEST(after_a_slow_commit_an_answered_client_joins_the_next_entry)
+{
+    for (unsigned clients = 2; clients <= 64; clients *= 2) {
+        struct traffic traffic = {.commit_us = 195 * MS, .returning = clients};
+
+        assert_in_range(play(traffic).commands_per_s, clients * 4, clients * 6);
+    }
+}
+
+TEST(a_slow_commit_is_followed_by_a_pause_also_among_independent_requests)
+{
+    struct traffic traffic = {.commit_us = 195 * MS, .returning = 64, .per_s = 100};
+
+    assert_in_range(play(traffic).commands_per_s, 100 + 64 * 4, 100 + 64 * 6);
+}
+
 TEST(quick_commits_share_fewer_entries)
 {
     struct traffic traffic = {.commit_us = 300, .per_s = 2700, .releases = true};
