@@ -104,7 +104,8 @@ class Language:
 
     def test_the_fence_refuses_it_after_a_pause_between_check_and_write(self):
         program = self.start(self.bed.endpoints())
-        self.db.execute("BEGIN IMMEDIATE")  # keeps the program from writing until it is paused
+        # The program must not write before it is paused, nor be paused with a read lock, which would block our commit.
+        self.db.execute("BEGIN EXCLUSIVE")
         self.begin_payment(program, 1)
         program.stop()
         self.db.execute("INSERT INTO fencelock_claim VALUES (?, ?)", (NAME, self.take_lock(60000).token))
