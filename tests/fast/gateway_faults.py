@@ -67,11 +67,15 @@ class Faults(unittest.TestCase):
     def is_there(self, name="L"):
         return self.redis("EXISTS", LOCK + name) == 1
 
-    def assert_kept(self, stream, for_s):
-        """Checks that no loss is reported in this time."""
+    def assert_kept(self, stream, token, for_s):
+        """Checks that no loss is reported in this time: by `lost`, or by an `opened` without the lock."""
         time.sleep(for_s)
         while not stream.heard.empty():
-            self.assertEqual(stream.heard.get().WhichOneof("message"), "keep_alive_ack")
+            message = stream.heard.get()
+            if message.HasField("opened"):  # the answer to a heartbeat during an outage can follow the next grant
+                self.assertEqual([hold.fast_token for hold in message.opened.holds], [token])
+            else:
+                self.assertEqual(message.WhichOneof("message"), "keep_alive_ack")
 
     def metric(self, node, name):
         return sum(value for sample, value in metrics(self.bed.http[node]).items() if sample.startswith(name))
@@ -85,7 +89,7 @@ class Faults(unittest.TestCase):
         self.redis("SCRIPT", "FLUSH")
         token = self.hold(holder, request_id=2)
         self.redis("SCRIPT", "FLUSH")
-        self.assert_kept(holder, 5)  # longer than the ttl of the key
+        self.assert_kept(holder, token, 5)  # longer than the ttl of the key
         self.release_on(holder, token)
         self.assertFalse(self.is_there())
 
@@ -130,7 +134,7 @@ class Faults(unittest.TestCase):
         time.sleep(3)
         self.ways[1].is_closed = False
         token = self.hold(holder, request_id=2)
-        self.assert_kept(holder, 5)
+        self.assert_kept(holder, token, 5)
         self.assertTrue(self.is_there())
         self.release_on(holder, token)
 
@@ -160,7 +164,7 @@ class Faults(unittest.TestCase):
         self.redis("CONFIG", "SET", "maxmemory", "1kb")
         refused = error_of(lambda: self.bed.lock(1).Acquire(session_id=holder.id, name="M", tier=FAST))
         self.assertEqual(refused[:2], FAILED)
-        self.assert_kept(holder, 5)
+        self.assert_kept(holder, token, 5)
         self.release_on(holder, token)
         self.assertFalse(self.is_there())
 
