@@ -67,12 +67,12 @@ class Faults(unittest.TestCase):
     def is_there(self, name="L"):
         return self.redis("EXISTS", LOCK + name) == 1
 
-    def assert_kept(self, stream, token, for_s):
+    def assert_kept(self, stream, token, for_s, after_outage=False):
         """Checks that no loss is reported in this time: by `lost`, or by an `opened` without the lock."""
         time.sleep(for_s)
         while not stream.heard.empty():
             message = stream.heard.get()
-            if message.HasField("opened"):  # the answer to a heartbeat during an outage can follow the next grant
+            if after_outage and message.HasField("opened"):  # answers a heartbeat from the outage
                 self.assertEqual([hold.fast_token for hold in message.opened.holds], [token])
             else:
                 self.assertEqual(message.WhichOneof("message"), "keep_alive_ack")
@@ -134,7 +134,7 @@ class Faults(unittest.TestCase):
         time.sleep(3)
         self.ways[1].is_closed = False
         token = self.hold(holder, request_id=2)
-        self.assert_kept(holder, token, 5)
+        self.assert_kept(holder, token, 5, after_outage=True)
         self.assertTrue(self.is_there())
         self.release_on(holder, token)
 
