@@ -82,6 +82,7 @@ cluster_tests = {
     'placement/several_clusters': [15],
     'raft/faults': [110],
     'raft/membership': [30],
+    'raft/overtaken_orders': [5],
     'raft/partitions': [90, [netbox, daemon_bugs]],
     'raft/slow_disks': [40, slow_disk],
     'raft/slow_peer': [20],

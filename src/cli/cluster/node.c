@@ -161,17 +161,19 @@ struct change {
     const char *(*what_is_left)(const struct node_command *o, const struct cluster_view *view);
 };
 
-/* Repeats the request until the change is complete. If an answer was lost, a repeated request may
- * fail because it is already done. So only a second refusal in a row counts. */
+/* Repeats the request until the change is complete. Each step may be refused because it is already
+ * done: an answer was lost, or the leader took the step itself. So a refusal is final only if it
+ * repeats, or if it follows another one after the deadline. */
 static int apply_change(struct node_command *o, const struct change *change)
 {
     uint64_t explain_at_ms = fl_boot_ms() + EXPLAIN_AFTER_MS;
-    bool was_refused = false;
+    struct fl_error_info refusal = {0}; /* of the last request */
 
     for (;;) {
         struct cluster_view view;
         int r = read_view(o, &view);
         const char *left = r == 0 ? change->what_is_left(o, &view) : NULL;
+        bool is_refused, is_late;
 
         if (left == NULL)
             return r;
@@ -182,11 +184,14 @@ static int apply_change(struct node_command *o, const struct change *change)
         }
         show_progress(o, &view);
         r = change->request(o, &view);
-        if (r < 0 && !is_temporary(r) && was_refused)
+        is_refused = r < 0 && !is_temporary(r);
+        is_late = fl_boot_ms() >= o->deadline_ms;
+        if (is_refused && refusal.code != 0 &&
+            (is_late || strcmp(refusal.message, o->error.message) == 0))
             return r;
-        was_refused = r < 0 && !is_temporary(r);
-        if (!was_refused && fl_boot_ms() >= o->deadline_ms)
+        if (!is_refused && is_late)
             return fail_for_node(o, FL_E_TIMEOUT, o->node_id, left);
+        refusal = is_refused ? o->error : (struct fl_error_info){0};
         pause_ms(POLL_MS);
     }
 }
