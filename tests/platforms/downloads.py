@@ -215,7 +215,7 @@ class Clients(Download):
             folder = f"linux-{cpu.replace('_', '-')}{'-musl' if libc == 'musl' else ''}"
             self.assert_is_library(files / folder / "libfencelock.so", libc, cpu)
         self.assert_is_library(files / "darwin-aarch64/libfencelock.dylib", "macos", "aarch64")
-        self.assertEqual(next(files.rglob("pom.xml")).read_text(), download("*.pom").read_text())
+        self.assertEqual(next(files.rglob("pom.xml")).read_text(), download("fencelock-[0-9]*.pom").read_text())
 
 
 class Programs(Download):
