@@ -151,9 +151,20 @@ class Release(unittest.TestCase):
         self.assertRegex(said, reason)
         self.assertEqual(self.kubectl(*manifest), before)
 
+    def delete_pods(self, *nodes):
+        """Waits by UID. kubectl watches the name, and hangs if the pod is replaced just before the watch begins."""
+        names = [f"fencelock-{node}" for node in nodes]
+
+        def uids():
+            pods = [pod["metadata"] for pod in self.kubelet.call("GET", "pods")["items"]]
+            return {pod["uid"] for pod in pods if pod["name"] in names}
+        old = uids()
+        self.kubectl("delete", "pod", *names, "--wait=false")
+        wait_for(lambda: not old & uids(), "the end of the deleted pods")
+
     def lose_volumes(self, *nodes):
         self.kubectl("delete", "pvc", *(f"data-fencelock-{node}" for node in nodes), "--wait=false")
-        self.kubectl("delete", "pod", *(f"fencelock-{node}" for node in nodes))
+        self.delete_pods(*nodes)
 
     def await_job(self, name):
         """Whether it has succeeded."""
@@ -277,7 +288,7 @@ class Changes(Release):
         self.hold()
         self.create_secrets()
         self.kubelet.free_cpus[2] = 0.05
-        self.kubectl("delete", "pod", "fencelock-2")
+        self.delete_pods(2)
         self.refuse("the next failure would stop locks: node 2 is down .Insufficient cpu", nodes=3)
         self.refuse("turning on TLS restarts all nodes at once, but node 2 has no machine", tls={"secret": "tls"})
         said = self.change(lambda: self.upgrade(image="fencelock:newer", nodeTimeout="10s", code=1), nodes=4)
@@ -303,7 +314,7 @@ class Changes(Release):
         self.upgrade(accessSecret="access")  # the Jobs have no rights
         self.hold()
         self.upgrade("--no-hooks", image="fencelock:next")
-        self.kubectl("delete", "pod", "fencelock-3")
+        self.delete_pods(3)
         wait_for(lambda: len(self.kubelet.ready_nodes()) == 3, "one upgraded node")
         self.change(lambda: self.upgrade(image="fencelock:new"), restarts=(3,))
         self.change(lambda: self.upgrade(image="fencelock:next"), restarts=(1, 2, 3))
