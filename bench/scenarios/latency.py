@@ -43,7 +43,8 @@ def saturation(options: Namespace) -> None:
               f"{medians_of(results['1 in flight, this tree'])['p50 ms'] / floor_ms:.1f} times that")
 
 
-@scenario("bench", **RUNS, instances=1200, daemon=False, against=AGAINST)
+# Many rounds: this load nearly saturates two cores, and the medians of one program's runs then differ tenfold.
+@scenario("bench", seconds=4, rounds=21, instances=1200, daemon=False, against=AGAINST)
 def connections(options: Namespace) -> None:
     """18,000 strict operations a second, over many connections and over four, against a release; no TLS"""
     def run(instances: int, program: str) -> Figures:

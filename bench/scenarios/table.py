@@ -57,11 +57,14 @@ def print_run(title: str, figures: Figures) -> None:
 
 
 def in_turns(rounds: int, runs: Mapping[str, Callable[[], Figures]]) -> dict[str, list[Figures]]:
-    """The runs alternate, so that a busy minute harms all."""
+    """The runs alternate, so that a busy minute harms all. Their order alternates too, so that none is always first."""
     results: dict[str, list[Figures]] = {title: [] for title in runs}
-    for title, run in [*runs.items()] * rounds:
-        results[title].append(run())
-        print_run(title, results[title][-1])
+    order = list(runs)
+    for _ in range(rounds):
+        for title in order:
+            results[title].append(runs[title]())
+            print_run(title, results[title][-1])
+        order.reverse()
     return results
 
 
