@@ -230,7 +230,12 @@ class Bed:
         """GetFastTier, once the gateway has started: it first needs the leader's word on the cluster's Redis."""
         from .calls import error_of  # only here, since it needs grpcio
 
-        wait_for(lambda: error_of(self.lock(i).GetFastTier)[1] != "NODE_STARTING", "the start of the gateway")
+        def has_started():
+            code, reason, _ = error_of(self.lock(i).GetFastTier)
+            is_unreachable = code.name == "UNAVAILABLE" and reason is None  # as on a connection from before a restart
+            return not is_unreachable and reason != "NODE_STARTING"
+
+        wait_for(has_started, "the start of the gateway")
         return self.lock(i).GetFastTier()
 
     def converged(self, patience=60):
