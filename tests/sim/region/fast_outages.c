@@ -13,7 +13,7 @@
 #define CALL_US (10 * S)
 /* Long enough for a phase without heartbeats. */
 #define LONG_TTL_MS 20000
-/* Long enough for two calls that time out between two heartbeats. */
+/* Long enough for a slow heartbeat, and one call that times out before the next. */
 #define JOB_TTL_MS 8000
 #define FAILURE_US (3 * JOB_TTL_MS * MS)
 
@@ -524,6 +524,7 @@ static void check_refused_calls(struct fast_tier *tier, struct redis *failing,
         expect(tier, acquire_as(tier, id).token == 0, "K3: a unary grant needs no list");
         expect(tier, keep_alive(tier) != FL_RPC_NOT_FOUND, "V4: the job's session has ended");
         (void)release(tier, released);
+        expect(tier, keep_alive(tier) != FL_RPC_NOT_FOUND, "V4: the job's session has ended");
         region_run(tier->region, 300 * MS);
     }
     expect(tier, key_of(tier, tier->job.name) == NULL, "K12: refused acquires block a name");
