@@ -87,13 +87,16 @@ class Nodes(rig.Bed):  # type: ignore[misc]
     def resident_kb(self, i: int) -> int:
         return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{self.nodes[i].process.pid}/status").read_text())[0])
 
-    def metric(self, i: int, name: str) -> float:
+    def metrics_at_once(self, i: int, *names: str) -> list[float]:
         context = None
         if self.certs:
             context = ssl.create_default_context(cafile=self.certs.ca)
             context.load_cert_chain(self.certs.path("tester", ".crt"), self.certs.path("tester", ".key"))
         samples = rig.metrics(self.http[i], tls=context).items()
-        return float(next(value for sample, value in samples if sample.partition("{")[0] == name))
+        return [float(next(value for sample, value in samples if sample.partition("{")[0] == name)) for name in names]
+
+    def metric(self, i: int, name: str) -> float:
+        return self.metrics_at_once(i, name)[0]
 
     def total(self, name: str) -> float:
         return math.fsum(self.metric(i, name) for i in self.nodes)
@@ -115,7 +118,8 @@ class Nodes(rig.Bed):  # type: ignore[misc]
 
     def require_slow_disks(self) -> None:
         """A node that made its writes durable by other calls than slow_sync knows would look faster than it is."""
-        write_us = 1e6 * self.total(f"{WRITES}_sum") / self.total(f"{WRITES}_count")
+        seconds, counts = zip(*(self.metrics_at_once(i, f"{WRITES}_sum", f"{WRITES}_count") for i in self.nodes))
+        write_us = 1e6 * sum(seconds) / sum(counts)
         if write_us < self.conditions.sync_us[0]:
             raise SystemExit(f"the nodes' disks are not slow: a write of the log took {write_us:.0f} us on average")
 
