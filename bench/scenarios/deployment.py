@@ -3,7 +3,9 @@
 The cluster is light: it has the region's rate, but few connections and no held locks. So little waits for a processor,
 as on five machines."""
 from argparse import Namespace
-from collections.abc import Callable
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from rig.conditions import CLOUD, SSD, ZONES, Conditions
@@ -11,8 +13,10 @@ from rig.conditions import CLOUD, SSD, ZONES, Conditions
 from . import scenario
 from .generator import Figures, Load
 from .library import AGAINST, programs_of
+from .pairs import compare_with_release
 from .servers import IDENTITIES, Nodes, certificates
-from .table import STRICT_RATE, cell, in_turns, medians_of, open_loop, print_medians, print_ratio, run_together, timed
+from .table import (STRICT_RATE, Run, cell, in_turns, medians_of, open_loop, print_medians, print_ratio, run_together,
+                    run_unbroken, timed)
 
 CONNECTIONS = 25
 FLOOR_S_MAX = 30
@@ -22,22 +26,17 @@ OPTIONS = {"seconds": 10, "rounds": 3, "parts": ",".join(PARTS), "clients": 64, 
            "against": AGAINST}
 
 
-def measure_part(options: Namespace, part: str, nodes: Nodes) -> Figures:
+@contextmanager
+def set_up(options: Namespace, conditions: Conditions, certs: Any, part: str, program: str) -> Iterator[Run]:
     in_flight = options.clients if part == "closed" else 1
-    load = Load(nodes, options.clients if part == "closed" else CONNECTIONS, through=nodes.leader_first())
-    run_together(timed(load, in_flight, WARM_UP_S))
-    run = open_loop(load, STRICT_RATE, options.seconds) if part == "rate" else timed(load, in_flight, options.seconds)
-    figures, = run_together(run)
-    nodes.require_slow_disks()
-    return figures
-
-
-def on_new_cluster(options: Namespace, conditions: Conditions, certs: Any, part: str,
-                   program: str) -> Callable[[], Figures]:
-    def run() -> Figures:
-        with Nodes(program=program, conditions=conditions, certs=certs, has_rules=True) as nodes:
-            return measure_part(options, part, nodes)
-    return run
+    with Nodes(program=program, conditions=conditions, certs=certs, has_rules=True) as nodes:
+        load = Load(nodes, options.clients if part == "closed" else CONNECTIONS, through=nodes.leader_first())
+        run_together(timed(load, in_flight, WARM_UP_S))
+        if part == "rate":
+            yield open_loop(load, STRICT_RATE, options.seconds)
+        else:
+            yield timed(load, in_flight, options.seconds)
+        nodes.require_slow_disks()
 
 
 def floor(options: Namespace, conditions: Conditions) -> Figures:
@@ -55,14 +54,18 @@ def play(options: Namespace, conditions: Conditions) -> None:
     parts, programs = options.parts.split(","), programs_of(options)
     print(f"{conditions}; {'no TLS' if options.plain else 'TLS and rules'}")
     with certificates(not options.plain, IDENTITIES[:max(CONNECTIONS, options.clients)]) as certs:
+        loads = {part: partial(set_up, options, conditions, certs, part) for part in parts}
+        if "closed" in parts:
+            compare_with_release(titles["closed"], options.rounds, programs, loads["closed"])
+        print("in unbroken runs")
         results = in_turns(options.rounds, {"floor": lambda: floor(options, conditions)} | {
-            f"{titles[part]}, {name}": on_new_cluster(options, conditions, certs, part, program)
-            for part in parts for name, program in programs.items()})
+            f"{titles[part]}, {name}": partial(run_unbroken, loads[part], program)
+            for part in parts for name, program in programs.items() if (part, name) != ("closed", "release")})
     print_medians(results)
     medians = {title: medians_of(runs) for title, runs in results.items()}
-    for part in parts if "release" in programs else []:
-        ours, theirs = (medians[f"{titles[part]}, {name}"] for name in programs)
-        print_ratio(ours, theirs, f"{titles[part]}, ratio")
+    for title in titles.values():
+        if theirs := medians.get(f"{title}, release"):
+            print_ratio(medians[f"{title}, this tree"], theirs, f"{title}, ratio")
     for name in programs:
         lone, rate = (f"{titles[part]}, {name}" for part in ("lone", "rate"))
         if lone in medians:

@@ -1,7 +1,8 @@
 """Latency and throughput with everything on this machine: no distance, and one disk for all nodes."""
 import sys
 from argparse import Namespace
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import rig
@@ -11,9 +12,10 @@ from . import scenario
 from .generator import Figures, Load
 from .library import AGAINST, THIS_TREE, medians, programs_of
 from .package_load import ALONE, PYTHON_LOCKS, Result, started
+from .pairs import compare_with_release
 from .servers import Nodes, Redis
-from .table import (FAST_RATE, STRICT_RATE, in_turns, medians_of, open_loop, print_comparison, print_medians,
-                    run_together, timed)
+from .table import (FAST_RATE, STRICT_RATE, Run, SetUp, in_turns, open_loop, print_comparison, print_medians,
+                    run_together, run_unbroken, timed)
 
 WARM_UP_IN_FLIGHT = 16
 RUNS = {"seconds": 10, "rounds": 3}
@@ -23,40 +25,45 @@ def closed_loop(options: Namespace, load: Load, in_flight: int, kind: str = "clo
     return run_together(timed(load, in_flight, options.seconds, kind))[0]
 
 
+def measure(options: Namespace, loads: dict[str, SetUp]) -> dict[str, Figures]:
+    """Compares each load with the release. Then prints and returns the medians of this tree's unbroken runs."""
+    programs = programs_of(options)
+    for title, set_up in loads.items():
+        compare_with_release(title, options.rounds, programs, set_up)
+    print("this tree, in unbroken runs")
+    runs = {title: partial(run_unbroken, set_up, programs["this tree"]) for title, set_up in loads.items()}
+    return dict(zip(loads, print_medians(in_turns(options.rounds, runs))))
+
+
 @scenario("bench", **RUNS, parts="1,8,64,1024", daemon=False, against=AGAINST)
 def saturation(options: Namespace) -> None:
     """closed loops over four connections, against a release; a part is a number of locks in flight; no TLS"""
-    programs, counts = programs_of(options), [int(part) for part in options.parts.split(",")]
-    with ExitStack() as stack:
-        clusters = {name: stack.enter_context(Nodes(program=program)) for name, program in programs.items()}
-        loads = {name: Load(nodes, 4, through=nodes.leader_first()) for name, nodes in clusters.items()}
-        results = in_turns(options.rounds, {f"{n:,} in flight, {name}": partial(closed_loop, options, load, n)
-                                            for n in counts for name, load in loads.items()})
-    print_medians(results)
-    most = {name: max(medians_of(results[f"{n:,} in flight, {name}"])["operations/s"] for n in counts) / 2
-            for name in programs}
-    ratio = f"; ratio {most['this tree'] / most['release']:.2f}" if "release" in most else ""
-    print(f"most locks a second: {', '.join(f'{name} {locks:,.0f}' for name, locks in most.items())}{ratio}")
+    @contextmanager
+    def set_up(in_flight: int, program: str) -> Iterator[Run]:
+        with Nodes(program=program) as nodes:
+            yield timed(Load(nodes, 4, through=nodes.leader_first()), in_flight, options.seconds)
+
+    counts = [int(part) for part in options.parts.split(",")]
+    results = measure(options, {f"{n:,} in flight": partial(set_up, n) for n in counts})
+    print(f"most locks a second: {max(figures['operations/s'] for figures in results.values()) / 2:,.0f}")
     if 1 in counts:
         floor_ms, _ = Conditions().floor_ms(5, options.seconds)
         print(f"the floor, a bare commit on a majority: p50 {floor_ms:.2f} ms; a lone acquire takes "
-              f"{medians_of(results['1 in flight, this tree'])['p50 ms'] / floor_ms:.1f} times that")
+              f"{results['1 in flight']['p50 ms'] / floor_ms:.1f} times that")
 
 
 # Many rounds: this load nearly saturates two cores, and the medians of one program's runs then differ tenfold.
 @scenario("bench", seconds=4, rounds=21, instances=1200, daemon=False, against=AGAINST)
 def connections(options: Namespace) -> None:
     """18,000 strict operations a second, over many connections and over four, against a release; no TLS"""
-    def run(instances: int, program: str) -> Figures:
-        with Nodes(program=program) as nodes:  # a new one for each run: the other's heartbeats would slow it
-            load = Load(nodes, instances)
+    @contextmanager
+    def set_up(instances: int, program: str) -> Iterator[Run]:
+        with Nodes(program=program) as nodes:
+            load = Load(nodes, instances, through=nodes.leader_first())
             load.run("closed", options.instances, WARM_UP_IN_FLIGHT)
-            return run_together(open_loop(load, STRICT_RATE + FAST_RATE, options.seconds))[0]
+            yield open_loop(load, STRICT_RATE + FAST_RATE, options.seconds)
 
-    programs = programs_of(options)
-    for n in options.instances, 4:
-        runs = {f"{n:,} connections, {name}": partial(run, n, program) for name, program in programs.items()}
-        print_comparison(in_turns(options.rounds, runs))
+    measure(options, {f"{n:,} connections": partial(set_up, n) for n in (options.instances, 4)})
 
 
 @scenario("bench", **RUNS)

@@ -12,6 +12,7 @@ from rig.machine import usable_cores
 from . import scenario
 from .generator import Figures, Load
 from .library import AGAINST, DAEMON, GENERATOR, programs_of
+from .pairs import compare_with_release
 from .servers import IDENTITIES, Nodes, Redis, certificates
 from .table import (FAST_RATE, STRICT_RATE, Run, in_turns, open_loop, print_comparison, print_medians, print_run,
                     run_together)
@@ -81,10 +82,16 @@ def play_strict(options: Namespace, certs: Any) -> None:
 
 def play_fast(options: Namespace, certs: Any) -> None:
     """The scripts that Redis runs are part of the generator, as they are of each client."""
-    print("one Redis")
-    runs = {f"fast, {name}": partial(measure_redis, options, certs, generator)
-            for name, generator in programs_of(options, GENERATOR).items()}
-    print_comparison(in_turns(options.rounds, runs), REDIS_COSTS)
+    @contextmanager
+    def set_up(generator: str) -> Iterator[Run]:
+        with fast_run(options, certs, generator) as (_, run):
+            yield run
+
+    generators = programs_of(options, GENERATOR)
+    compare_with_release("one Redis", options.rounds, generators, set_up)
+    print("one Redis, in unbroken runs")
+    runs = {"fast, this tree": partial(measure_redis, options, certs, generators["this tree"])}
+    print_medians(in_turns(options.rounds, runs), REDIS_COSTS)
 
 
 def play_together(options: Namespace, certs: Any) -> None:

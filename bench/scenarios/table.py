@@ -2,6 +2,7 @@
 import math
 import time
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from typing import NamedTuple
 
 from rig.machine import median_of_measured
@@ -21,6 +22,9 @@ class Run(NamedTuple):
     seconds: float  # then an endless run is stopped
 
 
+SetUp = Callable[[str], AbstractContextManager[Run]]  # starts the servers and the generator for a program
+
+
 def open_loop(load: Load, rate: int, seconds: float) -> Run:
     return Run(load, "open", max(1, round(rate / 2 * seconds)), rate // 2, seconds)
 
@@ -30,18 +34,28 @@ def timed(load: Load, in_flight: int, seconds: float, kind: str = "closed") -> R
     return Run(load, kind, ENDLESS, in_flight, seconds)
 
 
-def run_together(*runs: Run) -> list[Figures]:
-    disks_before = [run.load.servers.disk_work() for run in runs]
+def play_runs(*runs: Run) -> list[Figures]:
     for run in runs:
         run.load.begin(run.kind, run.locks, run.pace)
     time.sleep(max(run.seconds for run in runs))
-    results = [run.load.stop() if run.locks == ENDLESS else run.load.finish() for run in runs]
+    return [run.load.stop() if run.locks == ENDLESS else run.load.finish() for run in runs]
+
+
+def run_together(*runs: Run) -> list[Figures]:
+    """With the work of the disks, which takes a pause before and after to read."""
+    disks_before = [run.load.servers.disk_work() for run in runs]
+    results = play_runs(*runs)
     for run, figures, before in zip(runs, results, disks_before):
         after = run.load.servers.disk_work()
         figures["disk writes/s"] = (after.writes - before.writes) / figures["seconds"]
         if after.snapshots:
             figures["met a snapshot"] = after.snapshots != before.snapshots or before.is_saving or after.is_saving
     return results
+
+
+def run_unbroken(set_up: SetUp, program: str) -> Figures:
+    with set_up(program) as run:
+        return run_together(run)[0]
 
 
 def print_run(title: str, figures: Figures) -> None:

@@ -19,12 +19,20 @@ endforeach
 test('bench_doubts', python, args: files('doubts.py'), env: {'PYTHONPATH': meson.project_source_root() / 'bench'},
     suite: 'unit', protocol: 'exitcode')
 
+test('bench_pairs', python, args: files('paired_turns.py'), env: {'PYTHONPATH': meson.project_source_root() / 'bench'},
+    suite: 'unit', protocol: 'exitcode')
+
 test('bench_floor', python, args: files('floor.py'), env: rig_environment, depends: bench_programs,
     suite: ['cluster', 'long'], protocol: 'exitcode')
 
 test('bench_scenarios', bench_run,
     args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
+    suite: ['cluster', 'long'], timeout: 600)
+
+test('bench_against', bench_run,
+    args: ['--brief', '--against', meson.project_build_root(), 'ssd', 'saturation', 'connections', 'region'],
+    env: rig_environment, depends: [fencelock_tool, fencelockd, bench_programs],
     suite: ['cluster', 'long'], timeout: 600)
 
 test('bench_compare', python, args: files('comparison.py'), env: rig_environment,
