@@ -352,7 +352,7 @@ func TestQueriesNeedNoThreadsAndEndWithTheirContext(t *testing.T) {
 	threads := pprof.Lookup("threadcreate")
 	before := threads.Count()
 	var all sync.WaitGroup
-	for i := 0; i < 1000; i++ {
+	for i := 0; i < 5000; i++ {
 		all.Add(1)
 		go func() {
 			defer all.Done()

@@ -19,6 +19,9 @@ import (
 // A watch stops reading from the server while this many events wait for its goroutine.
 const backlogMax = 1000
 
+// fl_cancel occupies a system thread until the library's loop has seen it. Further cancels of a client wait in Go.
+const cancelsMax = 16
+
 // call is an asynchronous call of the native library. Its goroutine waits in Go, and so needs no system thread.
 type call struct {
 	client  *client
@@ -128,7 +131,9 @@ func (k *call) cancel() {
 	select {
 	case <-k.done:
 	default:
+		k.client.cancels <- struct{}{}
 		k.client.withHandle(func() { C.fl_cancel(k.client.handle, k.key) })
+		<-k.client.cancels
 		<-k.done
 	}
 }

@@ -32,6 +32,7 @@ type client struct {
 	life    *call // ends when the client is closed
 	onState func(backend.State)
 	fast    eager.Calls
+	cancels chan struct{} // has an element for each running fl_cancel
 }
 
 var states = map[C.int]backend.State{C.FL_CLIENT_IDLE: backend.Idle, C.FL_CLIENT_CONNECTED: backend.Connected,
@@ -41,7 +42,7 @@ var states = map[C.int]backend.State{C.FL_CLIENT_IDLE: backend.Idle, C.FL_CLIENT
 func New(o backend.Options, onState func(backend.State)) (backend.Client, error) {
 	var m memory
 	defer m.free()
-	c := &client{onState: onState}
+	c := &client{onState: onState, cancels: make(chan struct{}, cancelsMax)}
 	c.life = c.newCall(nil)
 	var info errorInfo
 	C.new_client(m.option(o.Endpoints), C.struct_fl_client_options{
