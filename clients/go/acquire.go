@@ -11,7 +11,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// Forever is a wait without a limit.
+// Forever means no time limit. Pass it to [Wait] or [ClaimWait].
 const Forever time.Duration = backend.Forever
 
 type lockOptions struct {
@@ -23,7 +23,7 @@ type lockOptions struct {
 	invalid  error
 }
 
-// LockOption is what Wait, Shared, Lease and the like return.
+// LockOption configures a request for a lock. Functions such as [Wait], [Shared] and [Lease] create one.
 type LockOption func(*lockOptions)
 
 func newLockOptions(members []Member, options []LockOption) (lockOptions, error) {
@@ -47,22 +47,25 @@ func newLockOptions(members []Member, options []LockOption) (lockOptions, error)
 	return o, publicError(o.invalid)
 }
 
-// Wait limits the wait for the lock; 0: do not wait. The limit of the context applies as well.
+// Wait limits how long the call waits for a busy lock. With Wait(0), the call fails immediately. The context's
+// deadline also applies.
 func Wait(limit time.Duration) LockOption {
 	return func(o *lockOptions) { o.Wait, o.hasWait = clock.Min(o.Wait, limit), true }
 }
 
-// OnError receives the errors after which a wait or Lead continues, instead of the log.
+// OnError sets a listener for temporary errors, such as a lost connection, during a wait or [Client.Lead]. The call
+// keeps trying after these errors. By default, they are logged.
 func OnError(listener func(error)) LockOption {
 	return func(o *lockOptions) { o.onError = listener }
 }
 
-// Shared allows other shared holders.
+// Shared requests a shared (read) lock, which other shared holders can hold at the same time.
 func Shared() LockOption {
 	return func(o *lockOptions) { o.Mode = wire.Shared }
 }
 
-// Permits makes the lock a semaphore with this many holders. If limits differ, the smallest applies.
+// Permits makes the lock a semaphore with the given number of permits. If clients pass different limits for the same
+// name, the smallest limit applies.
 func Permits(limit uint32) LockOption {
 	return func(o *lockOptions) {
 		if o.Mode == wire.Shared {
@@ -72,7 +75,8 @@ func Permits(limit uint32) LockOption {
 	}
 }
 
-// Take asks for this many of the Permits, all or none. In a set, it applies to each counted member.
+// Take requests several permits of a semaphore at once (see [Permits]). You get all of them or none. In a set, the
+// number applies to every member that has permits.
 func Take(permits uint32) LockOption {
 	return func(o *lockOptions) {
 		if o.take = permits; permits == 0 {
@@ -81,12 +85,14 @@ func Take(permits uint32) LockOption {
 	}
 }
 
-// Fast selects the fast tier, on Redis: for work that is only wasted when two clients do it.
+// Fast takes the lock in Redis, which is faster but can grant it twice after a failover. Use it only if doing the
+// work twice is harmless.
 func Fast() LockOption {
 	return func(o *lockOptions) { o.Tier = wire.Fast }
 }
 
-// MaxHold releases the lock when Lock.Progress is not called for this time.
+// MaxHold guards against work that hangs. If you do not call [Lock.Progress] for the given time, the client releases
+// the lock and reports it as lost.
 func MaxHold(limit time.Duration) LockOption {
 	return func(o *lockOptions) {
 		if o.MaxHold = limit; limit < 0 {
@@ -95,27 +101,32 @@ func MaxHold(limit time.Duration) LockOption {
 	}
 }
 
-// MinHold lets nobody else acquire the name for this time after the grant, at most 30 days.
+// MinHold keeps the lock unavailable for the given time after the grant, even if you release it sooner. The maximum
+// is 30 days.
 func MinHold(limit time.Duration) LockOption {
 	return func(o *lockOptions) { o.MinHold = clock.Max(limit, 0) }
 }
 
-// Value is up to 1,024 bytes of UTF-8 that others see with the hold.
+// Value attaches up to 1,024 bytes of UTF-8 text to the lock, which other clients can read while you hold it.
 func Value(text string) LockOption {
 	return func(o *lockOptions) { o.Value = text }
 }
 
-// NewestOnly ends the name's earlier wait that also has this option, with *Superseded, and takes its place. Such a wait joins
-// the queue once: it lasts at most 30 days, and fails if its session ends or its name moves.
+// NewestOnly makes the request replace an earlier waiter that also has this option. The replaced call returns
+// *Superseded.
+//
+// A newest-only request never rejoins the queue. It therefore fails after 30 days, if its session ends, or if the
+// lock moves to another cluster.
 func NewestOnly() LockOption {
 	return func(o *lockOptions) { o.NewestOnly = true }
 }
 
-// Acquire waits for the lock until ctx ends. It returns a *LockTimeout, which names the holder, shortly before the deadline
-// of ctx. The lock is held until Release, also after the end of ctx.
+// Acquire waits for the lock and returns it. You hold the lock until you call [Lock.Release], even after ctx ends.
+// If the lock is still busy shortly before ctx's deadline, Acquire returns a *LockTimeout that names the holder.
 //
-// The wait outlasts an outage. But a client that has never reached its cluster may have a wrong address: without a
-// deadline or the option Wait, it returns *Unavailable after about Options.Timeout.
+// Acquire keeps waiting during a cluster outage. However, a client that has never reached its cluster may have a
+// wrong address, so it returns *Unavailable after about Options.Timeout. To wait in that case too, set a deadline or
+// pass [Wait].
 func (c *Client) Acquire(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
 	return c.AcquireAll(ctx, Set(name), options...)
 }
@@ -175,11 +186,13 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	return lock, nil
 }
 
-// WithLock calls work while it holds the lock. The context of work is cancelled when the lock is lost, with the *LockLost as
-// its cause (context.Cause, Go 1.20). WithLock then returns a *LockLost, or a *LostAfterCommit if work returns nil after a
-// fenced commit. Without a loss, it returns what work returns. See Acquire for the wait.
+// WithLock waits for the lock as [Client.Acquire] does, calls work, releases the lock, and returns work's error.
 //
-// It waits for the answer to the release until the deadline of ctx. Then the release continues, as with Lock.ReleaseContext.
+// If the lock is lost, work's context is cancelled and WithLock returns a *LockLost. From Go 1.20, context.Cause
+// also reports the loss. If work has committed a fenced transaction and returns nil despite the loss, WithLock
+// returns a *LostAfterCommit instead.
+//
+// If the cluster has not confirmed the release by ctx's deadline, the release continues in the background.
 func (c *Client) WithLock(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	return c.WithLockAll(ctx, Set(name), work, options...)

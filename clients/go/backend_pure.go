@@ -4,7 +4,7 @@ package fencelock
 
 import "github.com/fencelock/fencelock/clients/go/internal/pure"
 
-// Native says whether this build uses libfencelock instead of the client in pure Go.
+// Native reports whether this build uses the C library, libfencelock, instead of the pure Go client.
 const Native = false
 
 var newBackend = pure.New

@@ -4,7 +4,7 @@
 //
 //   - [NewClient] makes one client for the whole process.
 //   - [Client.WithLock] runs a function under a lock, and cancels its context if the lock is lost.
-//   - [Fenced] runs a transaction that the database refuses to a holder that has lost its lock.
+//   - [Fenced] runs a transaction that fails if a later holder of the lock has already used the database.
 //
 // For example:
 //
@@ -22,7 +22,7 @@
 //
 // # Jobs and leaders
 //
-// To run a scheduled job on one of several replicas, give WithLock the options [Wait](0) and [MinHold]. For work that one
+// To run a scheduled job at most once across replicas, give WithLock the options [Wait](0) and [MinHold]. For work that one
 // replica does all the time, use [Client.Lead].
 //
 // # Errors and tests

@@ -18,12 +18,16 @@ var (
 	leadBackoff     = clock.Backoff{Least: time.Second, First: 1200 * time.Millisecond, Most: 1200 * time.Millisecond}
 )
 
-// Lead makes this process a candidate for leadership, and calls work, as WithLock does, each time it becomes the leader. It
-// stays a candidate after a loss and during an outage, and reports errors to OnError, else to the log. So work runs again
-// also after *LostAfterCommit: use WithLock for work that must happen once.
+// Lead makes this process a candidate in a leader election. Each time the process becomes the leader, Lead calls
+// work as [Client.WithLock] does.
 //
-// Lead returns when ctx ends, the client is closed, or work has another result than a loss or *Unavailable. It also
-// returns the errors of wrong settings: an invalid argument, a missing right, a credential or TLS that never worked.
+// The process remains a candidate during an outage and after it loses the leadership. Such errors go to the
+// [OnError] listener or the log. Lead calls work again even after *LostAfterCommit, so use WithLock for work that
+// must happen only once.
+//
+// Lead returns when ctx ends, when the client is closed, or when work returns anything other than a lost lock or
+// *Unavailable. It also returns configuration errors: an invalid argument, a missing permission, or a credential or
+// TLS setup that has never worked.
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	if work == nil {
@@ -68,18 +72,20 @@ func (c *Client) isTemporary(err error) bool {
 // How long a loss waits for OnElected to return.
 const electedPatience = 500 * time.Millisecond
 
-// ElectionOptions are optional. The listeners run in order. If OnElected still runs half a second after a loss, it may be
-// the work or be about to start it. So OnDeposed then runs beside it, and again after it has returned, unless the
-// election is from NewElectionWithOnLoss.
+// ElectionOptions configures an election. All fields are optional, and the listeners normally run one at a time.
+//
+// If OnElected is still running half a second after the leadership is lost, OnDeposed runs twice: concurrently with
+// OnElected, and again after OnElected returns. To have it run only once, use [Client.NewElectionWithOnLoss].
 type ElectionOptions struct {
 	OnElected func(token uint64)
-	OnDeposed func(cause LostCause) // does not run after Resign or Close of the election
-	OnError   func(err error)       // an attempt failed, and is repeated; default: the log
+	OnDeposed func(cause LostCause) // not called when you resign or close the election
+	OnError   func(err error)       // called for each failed attempt to lead; by default, errors are logged
 	MaxHold   time.Duration         // the leadership ends when Progress is not called for this time
-	Value     string                // observers see it while this process leads, such as its address
+	Value     string                // text that observers can read while this process leads, such as its address
 }
 
-// Election is a candidate for programs that ask whether they lead. Client.Lead runs a function instead.
+// Election represents this process in a leader election. Call [Election.IsLeader] to check whether it is the leader.
+// To run a function whenever it is the leader, use [Client.Lead] instead.
 type Election struct {
 	client  *Client
 	wanted  lockOptions
@@ -114,8 +120,9 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	return c.NewElectionWithOnLoss(name, options, nil)
 }
 
-// NewElectionWithOnLoss is NewElection with a second listener of losses, as in the other languages. OnDeposed then runs once
-// for each loss, after OnElected. onLoss also runs beside a slow OnElected, to stop its work: it must be safe to repeat.
+// NewElectionWithOnLoss is like [Client.NewElection], but OnDeposed runs once for each loss of leadership, after
+// OnElected has returned. Use onLoss to stop work that runs inside OnElected. If OnElected is slow to return, onLoss
+// runs both during and after it, so onLoss must be safe to call twice.
 func (c *Client) NewElectionWithOnLoss(name string, options ElectionOptions, onLoss func(cause LostCause)) (*Election, error) {
 	wanted, err := newLockOptions(Set(name),
 		[]LockOption{Wait(Forever), MaxHold(options.MaxHold), Value(options.Value), OnError(options.OnError)})
@@ -199,15 +206,16 @@ func (e *Election) lock() *Lock {
 // Name returns the name of the election.
 func (e *Election) Name() string { return e.wanted.Name }
 
-// IsLeader says whether this process leads, and its lease lasts for longer than need. It sends nothing.
+// IsLeader reports whether this process is the leader, and its leadership is valid for longer than need. It makes no
+// network call.
 func (e *Election) IsLeader(need time.Duration) bool {
 	return e.lock().Remaining() > clock.Max(need, 0)
 }
 
-// Token returns the fencing token of the current leadership; 0: not the leader.
+// Token returns the fencing token of the current leadership, or 0 if this process is not the leader.
 func (e *Election) Token() uint64 { return e.lock().Token() }
 
-// Progress reports progress: the time of MaxHold starts again.
+// Progress tells the client that the leader is still working, which restarts the ElectionOptions.MaxHold timer.
 func (e *Election) Progress() { e.lock().Progress() }
 
 // Resign passes the leadership to the next candidate, and joins the end of the queue. It waits for at most Options.Timeout.
@@ -218,7 +226,7 @@ func (e *Election) Resign() error {
 	return nil
 }
 
-// Close resigns or stops being a candidate. It waits for at most Options.Timeout.
+// Close leaves the election, and resigns if this process is the leader. It waits for at most Options.Timeout.
 func (e *Election) Close() {
 	if e == nil {
 		return

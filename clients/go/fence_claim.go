@@ -24,10 +24,11 @@ const (
 	mysqlOutside       = "Error 32008" // of fencelock_require_transaction()
 )
 
-// ClaimIn fences a transaction that you or your framework commit. Call it first, and then read: earlier reads may be
-// outdated. Roll back after every error. A stale token returns a *LockLost.
+// ClaimIn fences a transaction that you or your framework manage. It records the lock's token in the database, or
+// returns a *LockLost if a later holder has already recorded a higher token. Call it before the first read, because
+// earlier reads may be outdated. Roll back after any error.
 //
-// tx is a *sql.Tx, a *sqlx.Tx, a pgx.Tx, or the *gorm.DB of a transaction. A pool or a connection is refused.
+// tx must be a *sql.Tx, a *sqlx.Tx, a pgx.Tx, or the *gorm.DB of a transaction. A pool or a connection is rejected.
 func ClaimIn(ctx context.Context, tx any, lock Grant, options ...FenceOption) error {
 	f, err := newFence(lock, options)
 	if err != nil {
@@ -42,10 +43,11 @@ func ClaimIn(ctx context.Context, tx any, lock Grant, options ...FenceOption) er
 	return f.claimJoined(ctx)
 }
 
-// Claim fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Roll back after
-// every error. A stale token returns a *LockLost. execute runs one statement without parameters in that transaction.
+// Claim is like [ClaimIn], for frameworks that ClaimIn does not support. Call it before the first read, and roll
+// back after any error. It returns a *LockLost if the token is stale.
 //
-// Prefer [ClaimIn], which takes the transaction itself: if execute skips its statement, any token passes.
+// execute must run one SQL statement, which has no parameters, in your transaction. Prefer ClaimIn where you can,
+// because the token is not checked at all if execute skips the statement.
 func Claim(ctx context.Context, execute func(ctx context.Context, statement string) error, lock Grant, store Store,
 	options ...FenceOption) error {
 	f, err := newFence(lock, options)

@@ -11,10 +11,10 @@ import (
 	"unicode/utf8"
 )
 
-// Store names a database for Claim.
+// Store identifies the kind of database for [Claim] and [Kit].
 type Store string
 
-// The stores. MySQL includes MariaDB.
+// These are the supported databases. Use MySQL for MariaDB too.
 const (
 	PostgreSQL Store = "postgresql"
 	MySQL      Store = "mysql"

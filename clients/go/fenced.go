@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Grant is a *Lock, or a name and token that another process sent.
+// Grant supplies the lock name and token for a fenced transaction. Pass a *Lock, or your own type with a name and
+// token that you received from another process.
 type Grant interface {
 	Name() string
 	Token() uint64
@@ -25,14 +26,14 @@ type FenceError struct {
 	Driver error // the driver's error, if there is one
 }
 
-// Unwrap is for errors.Is and errors.As.
+// Unwrap returns the database driver's error, if there is one.
 func (e *FenceError) Unwrap() error { return e.Driver }
 
 func fenceError(reason, message string, driver error) error {
 	return &FenceError{Failure{Reason: reason, Message: message}, driver}
 }
 
-// FenceOption is what Resource, AlsoUnder, ClaimWait and Isolation return.
+// FenceOption configures a fenced transaction. [Resource], [AlsoUnder], [ClaimWait] and [Isolation] create one.
 type FenceOption func(*fenceOptions)
 
 type fenceOptions struct {
@@ -42,7 +43,8 @@ type fenceOptions struct {
 	transaction sql.TxOptions
 }
 
-// Resource names what the lock protects; default: each of the lock's names, and its slots if it is counted.
+// Resource sets the name under which the database records the token. The default is the lock's name, or every name
+// of a set. For a semaphore, the token is by default recorded for each permit that you hold.
 func Resource(name string) FenceOption {
 	return func(o *fenceOptions) { o.resource = name }
 }
@@ -52,8 +54,8 @@ func AlsoUnder(lock Grant) FenceOption {
 	return func(o *fenceOptions) { o.others = append(o.others, lock) }
 }
 
-// ClaimWait limits the wait for another transaction that has the fence row. Default: twice the TTL in ClaimIn and Claim, and
-// Forever in Fenced and FencedPgx.
+// ClaimWait limits how long the call waits for another holder's transaction to end. The default is twice the
+// client's TTL for [ClaimIn] and [Claim], and [Forever] for [Fenced] and [FencedPgx].
 func ClaimWait(limit time.Duration) FenceOption {
 	return func(o *fenceOptions) { o.wait = &limit }
 }
@@ -85,9 +87,11 @@ func refuseNested(ctx context.Context, db any) error {
 	return nil
 }
 
-// Fenced runs work in a transaction that PostgreSQL, MySQL or SQLite refuses to a stale holder. It begins the transaction,
-// claims the lock's token (a shared lock: checks it), calls work, and commits. An error or a panic of work rolls back. With a
-// stale token it returns a *LockLost, and does not call work. Only statements of the *sql.Tx are protected.
+// Fenced runs work in a PostgreSQL, MySQL or SQLite transaction that fails if the lock's token is stale.
+//
+// It begins the transaction, records the token in the database, calls work, and commits. The token of a shared lock
+// is only checked. If the token is stale, Fenced returns a *LockLost without calling work. If work returns an error
+// or panics, the transaction is rolled back. Only statements that use the given *sql.Tx are protected.
 func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Context, *sql.Tx) error,
 	options ...FenceOption) error {
 	if db == nil {

@@ -23,7 +23,7 @@ var pgxIsolationLevels = map[sql.IsolationLevel]string{
 	sql.LevelSerializable:    "SERIALIZABLE",
 }
 
-// PgxTx stands for pgx.Tx, which this package does not import.
+// PgxTx is satisfied by pgx.Tx. It exists so that this package does not have to import pgx.
 type PgxTx interface {
 	Commit(context.Context) error
 	Rollback(context.Context) error
@@ -34,8 +34,8 @@ type PgxDB[Tx PgxTx] interface {
 	Begin(context.Context) (Tx, error)
 }
 
-// FencedPgx is [Fenced] for pgx 5. Only statements of the pgx.Tx are protected: with sqlc, use queries.WithTx(tx).
-// Before Go 1.21, write FencedPgx[pgx.Tx].
+// FencedPgx is like [Fenced], for pgx 5. Only statements that use the given pgx.Tx are protected, so with sqlc, call
+// queries.WithTx(tx). Before Go 1.21, write FencedPgx[pgx.Tx].
 func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work func(context.Context, Tx) error,
 	options ...FenceOption) error {
 	if isNil(db) {

@@ -6,34 +6,36 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// HolderDetails is all that is known of a Holder.
+// HolderDetails extends [Holder] with the value, slot and kind of the hold.
 type HolderDetails struct {
 	Holder
 	Value    string
-	Slot     int    // see Lock.Slot; InspectSlots has those of several permits
-	Kind     string // "session" or "lease"; of a blocker: "min_hold", "lock_delay" or "reserved"
-	WaitsFor string // "reserved": the name that its set waits for
+	Slot     int    // the holder's permit number; for several permits, use Client.InspectSlots
+	Kind     string // "session" or "lease" for a holder, and "min_hold", "lock_delay" or "reserved" for a blocker
+	WaitsFor string // if Kind is "reserved", the name that the client is still waiting for
 }
 
-// Inspection is a Description with details.
+// Inspection is the result of [Client.Inspect]. It extends [Description] with details of each holder.
 type Inspection struct {
 	Description
 	Holders  []HolderDetails
-	Blockers []HolderDetails // the oldest 100 that exclude others without holding the lock
+	Blockers []HolderDetails // clients that keep the lock unavailable without holding it (the oldest 100)
 }
 
-// NameDetails is a NameInfo with details.
+// NameDetails extends [NameInfo] with the value and kind of the oldest hold.
 type NameDetails struct {
 	NameInfo
 	Value, Kind string // as in HolderDetails
 }
 
-// Inspect is Describe with values, slots, and those who block the name.
+// Inspect is like [Client.Describe], but also returns each holder's value and slot. It also lists clients that keep
+// the lock unavailable without holding it, for example through a minimum hold.
 func (c *Client) Inspect(ctx context.Context, name string) (*Inspection, error) {
 	return c.inspect(ctx, name, wire.Strict)
 }
 
-// InspectSlots returns each holder and blocker of a name with the slots of all its permits (see Take).
+// InspectSlots returns the permit numbers (slots) that each client occupies in a semaphore. Use it when holders
+// [Take] several permits. The result covers both the Holders and the Blockers of an [Inspection].
 func (c *Client) InspectSlots(ctx context.Context, name string) (map[HolderDetails][]int, error) {
 	found, err := c.askAbout(ctx, name, wire.Strict)
 	if err != nil {
@@ -49,7 +51,7 @@ func (c *Client) InspectSlots(ctx context.Context, name string) (map[HolderDetai
 	return slots, nil
 }
 
-// InspectNames is Names with values and kinds.
+// InspectNames is like [Client.Names], but also returns the value and kind of each lock's oldest hold.
 func (c *Client) InspectNames(ctx context.Context, prefix string) ([]NameDetails, error) {
 	return c.inspectNames(ctx, prefix, wire.Strict)
 }

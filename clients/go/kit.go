@@ -11,7 +11,8 @@ import (
 //go:embed kits
 var kits embed.FS
 
-// Kit returns the fence's SQL for a migration, as from `fencelock fence STORE --no-delimiter`. It may have several statements.
+// Kit returns the SQL that installs the fence in a database, for use in a migration. The text may contain several
+// statements, and is the same as the output of `fencelock fence STORE --no-delimiter`.
 func Kit(store Store) (string, error) {
 	text, err := kits.ReadFile("kits/" + string(store) + ".sql")
 	if err != nil {

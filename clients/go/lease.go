@@ -13,8 +13,9 @@ import (
 // Timers stop while the machine is suspended, but a lease runs on.
 const deadlineCheckMax = time.Second
 
-// Lease holds the lock for this time, 1 s to 30 days, without heartbeats. Only a release ends it earlier: it outlasts the
-// client and the process. Only Extend and Release notice that somebody else has ended it.
+// Lease holds the lock for a fixed time, from 1 second to 30 days, without heartbeats. Unless you release it, the
+// lock stays held even after the client is closed or the process exits. If somebody else ends the lease, you find
+// out only when you call Extend or Release.
 func Lease(length time.Duration) LockOption {
 	return func(o *lockOptions) {
 		o.Lease = length
@@ -24,8 +25,9 @@ func Lease(length time.Duration) LockOption {
 	}
 }
 
-// LeaseID with Lease lets another process repeat the call. Without Lease, the call acquires nothing: it returns the
-// existing lease with this ID, name and mode, or a *LockLost.
+// LeaseID sets the ID of a lease. Together with [Lease], it lets another process retry the call and get the same
+// lease. Without Lease, the call only looks up the existing lease with this ID, name and mode, and returns a
+// *LockLost if there is none.
 func LeaseID(id string) LockOption {
 	return func(o *lockOptions) {
 		if o.LeaseID = id; id == "" {
@@ -37,10 +39,11 @@ func LeaseID(id string) LockOption {
 // NewLeaseID returns a random ID for the option LeaseID.
 func NewLeaseID() string { return backend.NewLeaseID() }
 
-// LeaseID returns the ID with which any process of the same identity can continue the lease; empty: this is no lease.
+// LeaseID returns the lease's ID, or "" if the lock is not a lease. Any process that authenticates with the same
+// identity can use the ID to extend or release the lease.
 func (l *Lock) LeaseID() string { return l.grant.LeaseID }
 
-// Extend makes a lease last for at least this time from now. 0 only asks whether the lease still exists.
+// Extend makes a lease last for at least length from now. A length of 0 only checks that the lease still exists.
 func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 	if l == nil || l.LeaseID() == "" {
 		return invalidArgument("lock", "lock is not a lease: heartbeats extend it")
@@ -58,7 +61,8 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 	return callError(err)
 }
 
-// ReleaseLease ends a lease by its ID and one of its names, also the rest of a lost set. *LockLost: it was lost before.
+// ReleaseLease releases the lease with the given ID. It returns a *LockLost if the lease was already lost. If the
+// lease covers several names, pass any one of them, and all names that are still held are released.
 func (c *Client) ReleaseLease(ctx context.Context, name, id string) error {
 	if err := c.check(ctx); err != nil {
 		return err

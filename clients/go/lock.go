@@ -85,7 +85,7 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 	return work(guarded, l)
 }
 
-// Name returns the name of the lock; for a set, the one that was given first.
+// Name returns the lock's name. For a set, it returns the first name that you passed.
 func (l *Lock) Name() string { return l.name }
 
 // Mode returns "exclusive", "shared" or "counted".
@@ -98,17 +98,18 @@ func (l *Lock) Mode() string {
 	return ""
 }
 
-// Token returns the fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on the
-// fast tier.
+// Token returns the fencing token, which is higher than every earlier token for this name. Pass it with every write,
+// so that the database can reject former holders. For a fast lock, Token returns 0.
 func (l *Lock) Token() uint64 { return l.grant.Token }
 
-// FastToken returns the token of a lock on the fast tier. Strict tokens count separately.
+// FastToken returns the token of a fast lock. Do not compare it with fencing tokens, which are a separate sequence.
 func (l *Lock) FastToken() uint64 { return l.grant.FastToken }
 
-// Remaining returns the rest of the lease if no further heartbeat is acknowledged.
+// Remaining returns how long the lock stays valid if no further heartbeat is acknowledged.
 func (l *Lock) Remaining() time.Duration { return l.held().Remaining() }
 
-// Check returns a *LockLost unless the lease lasts for longer than need. It sends nothing: call it before each step.
+// Check returns a *LockLost unless the lock is valid for longer than need. It makes no network call, so you can call
+// it before each step of your work.
 func (l *Lock) Check(need time.Duration) error {
 	remaining := l.Remaining()
 	if remaining > need && remaining > 0 {
@@ -126,19 +127,22 @@ func (l *Lock) Check(need time.Duration) error {
 // Lost returns a channel that is closed when the lock is lost. Check then returns the cause.
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
 
-// Progress reports progress: the time of MaxHold starts again.
+// Progress tells the client that the work is still advancing, which restarts the [MaxHold] timer.
 func (l *Lock) Progress() { l.held().Progress() }
 
-// Contended returns a channel that is closed when another request waits for this strict lock: a hint to finish early.
-// For a fast lock or a lease, the first call logs that it has no effect.
+// Contended returns a channel that is closed when another request waits for this lock, so that you can finish early.
+// Fast locks and leases do not support this, and the first such call logs a warning.
 func (l *Lock) Contended() <-chan struct{} {
 	l.kind.WarnOfUnused("Contended")
 	return l.contended
 }
 
-// Release returns a *LockLost if the lock was lost before: writes since then were not protected. After Client.Close, it has
-// nothing left to do. If the cluster does not answer within Options.Timeout, the release is retried in the background. A lease
-// stays held in both cases, and Release returns the error.
+// Release releases the lock. It returns a *LockLost if the lock was already lost, which means that it did not
+// protect your latest writes.
+//
+// If the cluster does not answer within Options.Timeout, the release is retried in the background. After
+// [Client.Close], Release does nothing. A lease is different: in both of these cases it stays held, and Release
+// returns an error.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")
@@ -146,8 +150,8 @@ func (l *Lock) Release() error {
 	return l.releaseError(l.settle(l.held().StartRelease(context.Background())()))
 }
 
-// ReleaseContext is Release, but waits for the answer only until ctx ends. The release then continues in the background,
-// and Client.Close waits for it.
+// ReleaseContext is like [Lock.Release], but stops waiting for the cluster when ctx ends. The release then continues
+// in the background, and [Client.Close] waits for it.
 func (l *Lock) ReleaseContext(ctx context.Context) error {
 	if ctx == nil {
 		return nilArgument("ctx")

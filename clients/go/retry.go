@@ -54,11 +54,12 @@ var readOnlyServer = regexp.MustCompile(strings.Join([]string{
 // pgx reports its connect_timeout as the deadline of a context, so only this text tells it from a slow statement.
 const failedConnectOfPgx = "failed to connect to `"
 
-// IsRetryable says whether to take the lock again, and repeat fenced work after this error. That is so if the lock was lost,
-// the claim was blocked, the database ended the transaction or is read-only, or a connection broke or could not be opened.
+// IsRetryable reports whether you can retry fenced work after err, with a new lock and a new transaction. It is true
+// if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a connection
+// failed.
 //
-// The failed attempt may have committed. So repeat only work that reads inside its transaction whether it is already done,
-// limit the attempts, and wait between them.
+// The failed attempt may have committed, so retry only work that checks inside its transaction whether it is already
+// done. Limit the number of attempts, and wait between them.
 func IsRetryable(err error) bool {
 	var lost *LockLost
 	var refusal *FenceError

@@ -6,18 +6,18 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// NoSlot is the slot of a lock that is not counted, and of any lock of release 0.1.0.
+// NoSlot is the result of [Lock.Slot] if the lock is not a semaphore, or if the server runs release 0.1.0.
 const NoSlot = -1
 
-// Member is one name of a set. Without Mode and Permits, it follows the options of the call.
+// Member is one name in a set of locks. If Mode and Permits are both unset, the call's options determine them.
 type Member struct {
 	Name    string
 	Mode    string // "exclusive", "shared" or "counted"
-	Permits uint32 // makes it counted
-	Slot    int    // only in results: see Lock.Slot
+	Permits uint32 // makes this name a semaphore with that many permits
+	Slot    int    // the number of your permit, set only by Lock.Members
 }
 
-// Set returns members with these names.
+// Set turns a list of names into the members for [Client.AcquireAll] or [Client.WithLockAll].
 func Set(names ...string) []Member {
 	members := make([]Member, len(names))
 	for i, name := range names {
@@ -51,8 +51,11 @@ func (o *lockOptions) setMembers(members []Member) {
 	}
 }
 
-// AcquireAll acquires 1 to 64 names of one cluster, all or none, as one lock with one token. Sets cannot deadlock with each
-// other. A set that loses one name is lost, and keeps the others until Release. See Acquire for the wait.
+// AcquireAll acquires a set of 1 to 64 names as one lock with one token. You get all of the names or none, and sets
+// cannot deadlock with each other. The names must belong to the same cluster. The call waits as [Client.Acquire]
+// does.
+//
+// If one name is lost, the whole lock is reported as lost, but the other names stay held until you release it.
 func (c *Client) AcquireAll(ctx context.Context, members []Member, options ...LockOption) (*Lock, error) {
 	wanted, err := newLockOptions(members, options)
 	if err != nil {
@@ -61,7 +64,7 @@ func (c *Client) AcquireAll(ctx context.Context, members []Member, options ...Lo
 	return c.acquire(ctx, wanted)
 }
 
-// WithLockAll is WithLock for a set.
+// WithLockAll is like [Client.WithLock], but locks several names at once, as [Client.AcquireAll] does.
 func (c *Client) WithLockAll(ctx context.Context, members []Member, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	if work == nil {
@@ -74,7 +77,7 @@ func (c *Client) WithLockAll(ctx context.Context, members []Member, work func(co
 	return lock.run(ctx, work)
 }
 
-// Members returns the names of any lock, in byte order.
+// Members returns the names that this lock covers, in byte order. A plain lock has one member.
 func (l *Lock) Members() (members []Member) {
 	for _, part := range l.grant.Locks {
 		members = append(members, Member{part.Name, part.Mode.String(), part.Limit, slotOf(part.Slot)})
@@ -82,14 +85,16 @@ func (l *Lock) Members() (members []Member) {
 	return members
 }
 
-// Slot says which permit of a counted lock this is, from 0: no other holder has the same. For a set, it is the slot of Name,
-// else of the first counted member.
+// Slot returns the number of your permit in a semaphore, starting at 0. No other holder has the same number.
+//
+// For a set, Slot refers to the first name that you passed. If that name has no permits, it refers to the first
+// member that does.
 func (l *Lock) Slot() int { return slotOf(l.countedPart().Slot) }
 
-// Slots returns the slots of all its permits (see Take), ascending: Slot is the first.
+// Slots returns the numbers of all permits that you hold (see [Take]), in ascending order.
 func (l *Lock) Slots() []int { return slotsOf(l.countedPart()) }
 
-// SlotsOf is Slots for one name of a set.
+// SlotsOf is like [Lock.Slots], for the given name in a set.
 func (l *Lock) SlotsOf(name string) []int {
 	for _, part := range l.grant.Locks {
 		if part.Name == name {

@@ -12,19 +12,19 @@ type State string
 
 // The states of a client.
 const (
-	Idle         State = "idle" // no session: the next strict lock opens one
+	Idle         State = "idle" // there is no session until the next request for a strict lock
 	Connected    State = "connected"
-	Disconnected State = "disconnected" // reconnecting: locks are lost if their lease ends first
+	Disconnected State = "disconnected" // the client is reconnecting, and loses its locks if their TTL runs out
 	Closed       State = "closed"
 )
 
-// State returns the state of the connection. It sends nothing.
+// State returns the state of the connection. It makes no network call.
 func (c *Client) State() State {
 	state, _ := c.state()
 	return State(state)
 }
 
-// ConnectionError returns why the client is Disconnected or Closed, else nil.
+// ConnectionError returns the reason why the client is Disconnected or Closed. In other states, it returns nil.
 func (c *Client) ConnectionError() error {
 	_, err := c.state()
 	return publicError(err)
@@ -37,7 +37,7 @@ func (c *Client) state() (backend.State, error) {
 	return c.backend.State()
 }
 
-// NextState waits until the state differs from `known`, and returns it. Closed is the last state.
+// NextState waits until the client's state differs from known, and returns the new state. No state follows Closed.
 func (c *Client) NextState(ctx context.Context, known State) (State, error) {
 	for checkContext(ctx) == nil {
 		changed := c.stateChanged.Load()

@@ -14,21 +14,21 @@ const (
 	Present   EventKind = "present" // the lock was held when the watch began
 	Granted   EventKind = "granted"
 	Ended     EventKind = "ended"
-	CaughtUp  EventKind = "caught_up" // all present holds were reported
-	Restarted EventKind = "restarted" // events were missed: the present holds follow again
+	CaughtUp  EventKind = "caught_up" // all current holders have been reported
+	Restarted EventKind = "restarted" // events were missed, so the current holders are reported again
 )
 
 var eventKinds = map[wire.EventKind]EventKind{wire.Present: Present, wire.Granted: Granted, wire.Ended: Ended,
 	wire.CaughtUp: CaughtUp, wire.Restarted: Restarted}
 
-// Event is a change of a watched name.
+// Event describes a change to a lock that you watch.
 type Event struct {
 	Kind         EventKind
 	Name, Client string
 	Token        uint64
 	Mode         string
 	Cause        string // why the hold ended
-	Value        string // of a present or granted hold
+	Value        string // the text that the holder attached, in a Present or Granted event
 }
 
 // Leader is the leader of an election. Token is 0 while nobody leads.
@@ -38,13 +38,14 @@ type Leader struct {
 	Value  string
 }
 
-// Watch calls handle with the present holds of a name, and then with each change. It returns the error of handle or ctx, or
-// *Unavailable after Options.Timeout without a connection.
+// Watch calls handle for each current holder of a lock, and then for each change. It runs until handle returns an
+// error or ctx ends, and returns that error. If the client is disconnected for Options.Timeout, Watch returns
+// *Unavailable.
 func (c *Client) Watch(ctx context.Context, name string, handle func(Event) error) error {
 	return c.watch(ctx, name, false, handle)
 }
 
-// WatchPrefix does the same for all names that begin with prefix.
+// WatchPrefix is like [Client.Watch], for all names that begin with prefix.
 func (c *Client) WatchPrefix(ctx context.Context, prefix string, handle func(Event) error) error {
 	return c.watch(ctx, prefix, true, handle)
 }
@@ -62,7 +63,8 @@ func (c *Client) watch(ctx context.Context, name string, isPrefix bool, handle f
 	}))
 }
 
-// Observe calls handle with the current leader of an election, and after each change. It returns as Watch does.
+// Observe calls handle with the current leader of an election, and again whenever the leader changes. It ends under
+// the same conditions as [Client.Watch].
 func (c *Client) Observe(ctx context.Context, name string, handle func(Leader) error) error {
 	if handle == nil {
 		return nilArgument("handle")

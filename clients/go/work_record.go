@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Commit says what became of the fenced transactions under a lock.
+// Commit reports whether a fenced transaction was committed under a lock that has been lost.
 type Commit string
 
-// Work that cannot read whether it was done may be repeated only after NotCommitted.
+// If your work cannot check whether it is already done, retry it only after NotCommitted.
 const (
 	NotCommitted  Commit = "not_committed"
 	CommitUnknown Commit = "unknown"
@@ -24,14 +24,14 @@ func weightier(a, b Commit) Commit {
 	return b
 }
 
-// LostAfterCommit says that the lock was lost, but that the work has finished, and its fenced transaction is committed. Do not
-// repeat the work. It is not a *LockLost.
+// LostAfterCommit reports that the lock was lost, but that your work finished and its fenced transaction was
+// committed. Do not repeat the work. This error does not match *LockLost.
 type LostAfterCommit struct {
 	Failure
 	Loss Loss
 }
 
-// Is is for errors.Is.
+// Is makes errors.Is match [ErrLostAfterCommit].
 func (e *LostAfterCommit) Is(target error) bool { return target == ErrLostAfterCommit }
 
 // workRecord says how far the work under a lock has come, and so what the loss of that lock means.

@@ -4,50 +4,69 @@ export interface GrantedName {
   readonly name: string;
   readonly mode?: Mode;
   readonly slot?: number;
-  /** Of several permits, instead of `slot`. */
+  /** The numbers of all permits that you hold in a semaphore. Use it instead of `slot` if you hold several. */
   readonly slots?: readonly number[];
 }
 
-/** A Lock, an Election, or a name and token that another process sent. */
+/**
+ * The lock name and token for a fenced transaction. Pass a Lock, an Election, or your own object with a name and
+ * token that you received from another process.
+ */
 export interface Grant extends GrantedName {
   readonly token: number | bigint;
-  /** All names of a set. */
+  /** All names that the lock covers, if you locked several at once. */
   readonly members?: readonly GrantedName[];
 }
 
 export type Store = "postgresql" | "mysql" | "mariadb" | "sqlite";
 
-/** The fence's SQL for a migration, as from `fencelock fence STORE --no-delimiter`. It may have several statements. */
+/**
+ * Returns the SQL that installs the fence in a database, for use in a migration. The text may contain several
+ * statements, and is the same as the output of `fencelock fence STORE --no-delimiter`.
+ */
 export function kit(store: Store): string;
 
 export interface ClaimOptions {
-  /** What the lock protects. Default: each of its names, and the slots of a counted one. */
+  /**
+   * The name under which the database records the token. The default is the lock's name, or every name of a set. For
+   * a semaphore, the token is by default recorded for each permit that you hold.
+   */
   resource?: string;
-  /** For another transaction that has the fence row. Default: twice the TTL in claim(), and Infinity in fenced(). */
+  /**
+   * How many milliseconds to wait for another holder's transaction to end. The default is twice the client's TTL for
+   * claim(), and Infinity for fenced().
+   */
   wait?: number;
 }
 
 export interface FenceOptions extends ClaimOptions {
-  /** Default: that of the connection. SQLite is always serializable. */
+  /** The transaction's isolation level. The default is the connection's level. SQLite is always serializable. */
   isolation?: "read uncommitted" | "read committed" | "repeatable read" | "serializable";
 }
 
-/** The connection that the work gets. With mysql2 it is always one of the promise API. */
+/** The connection that fenced() passes to your callback. With mysql2, it always uses the promise API. */
 export type FencedConnection<D> =
   D extends { promise(): infer P } ? FencedConnection<P>
     : D extends { getConnection(): Promise<infer C> } ? C
       : D extends { totalCount: number; connect(): Promise<infer C>; connect(callback: never): void } ? C
         : D;
 
-/** With better-sqlite3, the work and fenced() are synchronous. */
+/**
+ * The result of fenced(). It is a promise, except with better-sqlite3, where fenced() and your callback are
+ * synchronous.
+ */
 export type FencedResult<D, T> = D extends { pragma: unknown } ? T : Promise<Awaited<T>>;
 
 /**
- * Runs `work` in a transaction that PostgreSQL, MySQL or SQLite refuses to a stale holder, and returns its result.
+ * Runs `work` in a PostgreSQL, MySQL or SQLite transaction that fails if the lock's token is stale, and returns the
+ * result of `work`.
  *
- * It begins the transaction, claims the lock's token (a shared lock: checks it), calls `work`, and commits. Every error rolls
- * back. With a stale token it fails with LockLost, and does not call `work`. `database` is a pool or connection of pg or
- * mysql2, or a database of better-sqlite3. Only the connection that `work` gets is protected.
+ * It begins the transaction, records (claims) the token in the database, calls `work`, and commits. The token of a
+ * shared lock is only checked. If the token is stale, the call fails with LockLost before `work` runs. Any error
+ * rolls the transaction back.
+ *
+ * `database` is a pg or mysql2 pool or connection, or a better-sqlite3 database. Only the connection that is passed
+ * to `work` is protected.
  */
 export function fenced<D extends object, T>(
   database: D, lock: Grant | readonly Grant[], work: (connection: FencedConnection<D>) => T): FencedResult<D, T>;
@@ -55,27 +74,34 @@ export function fenced<D extends object, T>(
   database: D, lock: Grant | readonly Grant[], options: FenceOptions,
   work: (connection: FencedConnection<D>) => T): FencedResult<D, T>;
 
-/** With better-sqlite3, alone or below Drizzle, claim() is synchronous. */
+/** The result of claim(). It is a promise, except with better-sqlite3, which is synchronous even through Drizzle. */
 export type ClaimResult<T> =
   T extends { pragma(source: never): unknown } | { run(query: never): { changes: number | bigint } } ? void : Promise<void>;
 
 /**
- * Fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Let every error roll the
- * transaction back. A stale token fails with LockLost.
+ * Fences a transaction that you or your framework manage. It records the lock's token in the database, or fails with
+ * LockLost if a later holder has already recorded a higher token. Call it before the first read, because earlier
+ * reads may be outdated. Roll back after any error.
  *
- * `transaction` is a transaction of Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM, or a connection of pg,
- * mysql2 or better-sqlite3 on which you have begun one.
+ * Pass a Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM transaction. You can also pass a pg,
+ * mysql2 or better-sqlite3 connection on which you have begun a transaction.
  */
 export function claim<T extends object>(transaction: T, lock: Grant | readonly Grant[], options?: ClaimOptions): ClaimResult<T>;
-/** For any other driver. `execute` runs one statement without parameters in the transaction, and returns the driver's result. */
+/**
+ * Fences a transaction through a driver that claim() does not support directly. `execute` must run one SQL
+ * statement, which has no parameters, in your transaction, and return the driver's result.
+ */
 export function claim<R>(
   execute: (sql: string) => R, lock: Grant | readonly Grant[], store: Store,
   options?: ClaimOptions): R extends PromiseLike<unknown> ? Promise<void> : void;
 
 /**
- * Whether another attempt, under a new lock, can succeed: the lock was lost, the claim was blocked, the database ended the
- * transaction or is read-only, or a connection broke or could not be opened. The failed attempt may have committed, so
- * repeat only work that reads its state again.
+ * Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true if
+ * the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a connection
+ * failed.
+ *
+ * The failed attempt may have committed, so retry only work that checks whether it is already done. Limit the number
+ * of attempts, and wait between them.
  */
 export function isRetryable(error: unknown): boolean;
 

@@ -1,14 +1,15 @@
 import type { Scoped } from "./index";
 
 /**
- * A throw-away node for an application's tests. It runs `fencelock`, from FENCELOCK_BIN, the package fencelock-server
- * or PATH. With FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
+ * A temporary Fencelock node for your application's tests. It looks for the program `fencelock` in the directory
+ * FENCELOCK_BIN, in the package fencelock-server, and on your PATH. To use a node that is already running, set
+ * FENCELOCK_TEST_NODE=HOST:PORT.
  */
 export class TestNode {
   private constructor();
   static start(): Promise<TestNode>;
 
-  /** For `new Client()`. */
+  /** The node's address, which you can pass to `new Client()`. */
   readonly endpoints: string;
 
   /** Makes a lock busy: another client holds it until free(). */
@@ -19,12 +20,12 @@ export class TestNode {
   lose(name: string): Promise<void>;
 
   /**
-   * Ends all locks, leases and minimum holds, for the next test. On a running node, it ends only the ones that this
-   * process has taken since start(), as close() does.
+   * Ends all locks, leases and minimum holds, so that the next test starts clean. With FENCELOCK_TEST_NODE, reset()
+   * and close() end only the locks that this process has taken since start().
    */
   reset(): Promise<void>;
 
-  /** Stops the node and deletes its data, as the end of this process does. */
+  /** Stops the node and deletes its data. This also happens automatically when the process exits. */
   close(): Promise<void>;
 }
 export interface TestNode extends Scoped {}

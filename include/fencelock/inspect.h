@@ -1,5 +1,6 @@
-/* Calls that find the cause of an outage or a stuck job. They concern the strict tier of the
- * cluster whose endpoints the client has. Errors and `ret` arguments as in fencelock.h. */
+/* Functions for diagnosing an outage or a stuck job. They cover only strict locks, and only the
+ * cluster whose endpoints you gave the client. fencelock.h describes the conventions for errors
+ * and `ret` arguments. */
 #ifndef FENCELOCK_INSPECT_H
 #define FENCELOCK_INSPECT_H
 
@@ -11,79 +12,87 @@ extern "C" {
 
 struct fl_problem {
     const char *level; /* "notice", "warning", "critical" */
-    const char *kind;  /* for programs: "NODE_DOWN", "DISK_FULL", ... */
+    const char *kind;  /* a constant such as "NODE_DOWN" or "DISK_FULL" */
     const char *text, *next_step;
     uint64_t reserved[4];
 };
 struct fl_verdict {
-    const char *level;   /* "ok", "warning"; "critical": no locks are granted */
-    const char *summary; /* "2 of 3 voters: the next failure stops locks" */
-    const char *cluster; /* its name */
-    uint64_t leader_id;  /* 0: no leader has a majority */
+    const char *level;   /* "ok", "warning", or "critical" if no locks are granted */
+    const char *summary; /* for example "2 of 3 voters: the next failure stops locks" */
+    const char *cluster; /* the cluster's name */
+    uint64_t leader_id;  /* 0 if no leader has a majority */
     uint32_t voters, voters_up;
-    struct fl_problem *problems; /* the worst first */
+    struct fl_problem *problems; /* sorted with the most severe first */
     size_t n_problems;
     uint64_t reserved[4];
 };
-/* Borrowed from a status of all nodes. NULL: the endpoint runs release 0.1.0. */
+/* Returns the summary of the cluster's health from `status`, which must cover all nodes. The
+ * result is valid until you free `status`. It is NULL if the server runs release 0.1.0. */
 FL_API const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *status);
 
-/* True: fast locks are in Redis, so lists of the strict tier lack them. Does not ask Redis. */
+/* Sets *ret to true if the cluster stores fast locks in Redis. Listings of strict locks then
+ * omit the fast locks. This call does not contact Redis. */
 FL_API int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error);
 
-/* True: the leader may have changed during `holds[index]`, whose `held_for_ms` can then lack the
- * time of an outage. A leader of release 0.1.0 does not say. */
+/* Returns true if `holds[index]` may have lasted longer than its `held_for_ms`. That can happen
+ * if the leader changed during the hold, because the time of an outage is not counted. Release
+ * 0.1.0 does not report this. */
 FL_API bool fl_history_may_be_longer(const struct fl_history *history, size_t index);
 
-/* Clusters of the service that a list does not cover. */
+/* The service's other clusters, which a listing does not cover. */
 struct fl_other_homes {
     char *const *names;
     size_t n;
 };
 
-/* As fl_list_sessions(). `search`: a part of the client name or identity, or the start of the ID.
- */
+/* Like fl_list_sessions(), but lists only sessions whose client name or identity contains
+ * `search`, or whose ID begins with it. */
 FL_API int fl_search_sessions(struct fl_client *client, const char *search, const char *page,
                               uint32_t page_size, struct fl_session_listing **ret,
                               struct fl_error_info *error);
-/* Borrowed from the listing. */
+/* Returns the clusters that the listing does not cover. The result is valid until you free the
+ * listing. */
 FL_API const struct fl_other_homes *
 fl_session_listing_other_homes(const struct fl_session_listing *listing);
-/* True: the caller lacks the right `admin`, and sessions of other identities are missing. */
+/* Returns true if the listing has only the caller's own sessions, because the caller lacks the
+ * right `admin`. */
 FL_API bool fl_session_listing_is_only_own(const struct fl_session_listing *listing);
 
-/* A hold or a wait. */
+/* A request that holds a lock or waits for one. */
 struct fl_claim_item {
     const char *name, *client;
-    const char *session_id; /* empty: only a caller with the right `admin` may see it */
-    const char *state;      /* "holds", "waits"; "reserves": its set waits for a later name */
+    const char *session_id; /* empty if you need the right `admin` to see it */
+    const char *state;      /* "holds", "waits", or "reserves" if it waits for another name */
     const char *mode;       /* "exclusive", "shared", "counted" */
     uint64_t token, for_ms;
-    uint32_t waiters; /* for this name */
+    uint32_t waiters; /* the number of requests that wait for this name */
     uint64_t reserved[4];
 };
-/* Each session waits for a lock that the next one of the same deadlock holds. */
+/* One session in a deadlock. It waits for a lock that the session in the next step holds. */
 struct fl_deadlock_step {
-    size_t deadlock; /* counted from 0 */
+    size_t deadlock; /* which deadlock this step belongs to, starting at 0 */
     const char *session_id, *client, *waits_for;
 };
 struct fl_claim_listing {
     struct fl_claim_item *items;
     size_t n_items;
-    struct fl_deadlock_step *steps; /* of fl_list_waits() */
+    struct fl_deadlock_step *steps; /* the deadlocks that fl_list_waits() found */
     size_t n_steps;
     bool more;             /* the listing is not complete */
-    const char *next_page; /* of fl_list_holds(); empty: this was the last page */
+    const char *next_page; /* pass it to fl_list_holds(); empty on the last page */
     struct fl_other_homes other_homes;
     uint64_t reserved[4];
 };
-/* The holds of a session, the oldest first, then its waits. Pages as in fl_list_sessions(). With
- * `session_id` NULL, each page has the oldest holds of some sessions: the `page_size` lowest tokens
- * of all pages are the oldest holds of the cluster. */
+/* Lists the locks that a session holds, oldest first, followed by the locks that it waits for.
+ * Paging works as in fl_list_sessions().
+ *
+ * If `session_id` is NULL, each page lists the oldest holds of a group of sessions. To find the
+ * cluster's oldest holds, read all pages and keep the `page_size` lowest tokens. */
 FL_API int fl_list_holds(struct fl_client *client, const char *session_id, const char *page,
                          uint32_t page_size, struct fl_claim_listing **ret,
                          struct fl_error_info *error);
-/* Examines `max` waits, at most 1,000. Lists the holders, then the queue of each of their names. */
+/* Lists the locks that clients are waiting for, each with its holders followed by its queue. It
+ * examines up to `max` waiting requests, and at most 1,000. */
 FL_API int fl_list_waits(struct fl_client *client, uint32_t max, struct fl_claim_listing **ret,
                          struct fl_error_info *error);
 FL_API void fl_claim_listing_free(struct fl_claim_listing *listing);

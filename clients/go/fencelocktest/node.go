@@ -1,5 +1,6 @@
-// Package fencelocktest starts a throw-away node for the tests of an application. It needs the programs fencelock and
-// fencelockd, in PATH or in the directory FENCELOCK_BIN. With FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
+// Package fencelocktest starts a temporary Fencelock node for your application's tests. It needs the programs
+// fencelock and fencelockd, on your PATH or in the directory FENCELOCK_BIN. To use a node that is already running,
+// set FENCELOCK_TEST_NODE=HOST:PORT.
 package fencelocktest
 
 import (
@@ -18,7 +19,7 @@ import (
 	fencelock "github.com/fencelock/fencelock/clients/go"
 )
 
-// Node is one node without TLS. It ends with this process at the latest, and leaves no data.
+// Node is a single test node without TLS. When you close it or this process exits, it stops and deletes its data.
 type Node struct {
 	Endpoints string
 
@@ -29,7 +30,7 @@ type Node struct {
 	running  *running // in place of the process
 }
 
-// New starts a node that ends with the test.
+// New starts a node, and stops it when the test ends.
 func New(t testing.TB) *Node {
 	t.Helper()
 	node, err := Start()
@@ -73,7 +74,7 @@ func Start() (*Node, error) {
 	return node, nil
 }
 
-// Client returns a new client of the node, which is closed with the test.
+// Client returns a new client for this node. The client is closed when the test ends.
 func (n *Node) Client(t testing.TB) *fencelock.Client {
 	t.Helper()
 	client, err := fencelock.NewClient(fencelock.Options{Endpoints: n.Endpoints})
@@ -90,14 +91,14 @@ func (n *Node) Client(t testing.TB) *fencelock.Client {
 // Hold makes a lock busy: the client "test-node" acquires it.
 func (n *Node) Hold(name string) error { return n.send("hold", name) }
 
-// Free releases a lock of Hold.
+// Free releases a lock that [Node.Hold] acquired.
 func (n *Node) Free(name string) error { return n.send("free", name) }
 
 // Lose makes all holders lose a lock, and ends its minimum hold.
 func (n *Node) Lose(name string) error { return n.send("lose", name) }
 
-// Reset ends all locks, leases and minimum holds, for the next test. On a running node, it ends only the ones that this
-// process has taken since the helper started, as Close does.
+// Reset ends all locks, leases and minimum holds, so that the next test starts clean. With FENCELOCK_TEST_NODE,
+// Reset and Close end only the locks that this process has taken since it called New or Start.
 func (n *Node) Reset() error { return n.send("reset", "") }
 
 // Close stops the node and deletes its data.

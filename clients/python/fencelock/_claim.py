@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 
 class Session(Protocol):
-    """Of SQLAlchemy."""
+    """A SQLAlchemy session."""
 
     def expire_all(self) -> None: ...
 
 
 class Connection(Protocol):
-    """Of Django or of a driver."""
+    """A connection from Django or from a database driver."""
 
     @property
     def cursor(self) -> object: ...
@@ -36,20 +36,23 @@ class AlchemyConnection(Protocol):
 def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[LiteralString], object]],
           lock: Union[Grant, Sequence[Grant]], store: Optional[str] = None, resource: Optional[str] = None, *,
           wait: Optional[Seconds] = None) -> None:
-    """Fences a transaction that you or your framework commit. Then read: earlier reads may be outdated. Let every error
-    roll the transaction back, also one of your work. A stale token raises LockLost.
+    """Fences a transaction that you or your framework manage.
 
-    execute  what has that transaction:
-             - a connection of Django, SQLAlchemy, psycopg 2 or 3, PyMySQL or sqlite3. The claim ends with the
-               transaction
-             - a session of SQLAlchemy. Unflushed changes of stored objects from before the claim raise FenceError.
-               After the claim, it is flushed, and its objects are expired. Until the lock's release, each of its later
-               transactions is claimed too
-             - for other drivers, a function that runs one SQL statement without parameters, such as cursor.execute
-    store    only a function needs it: "postgresql", "mysql", "mariadb" or "sqlite"
-    wait     for another transaction that has the fence row; default: twice the TTL; math.inf: no limit
+    It records the lock's token in the database, or raises LockLost if a later holder has already recorded a higher
+    token. Call it before the first read, because earlier reads may be outdated. Roll back after any exception.
 
-    `lock` and `resource` are as in fenced()."""
+    execute  The Django, SQLAlchemy, psycopg 2 or 3, PyMySQL or sqlite3 connection that has the transaction, or a
+             SQLAlchemy session. For other drivers, pass a function that runs one SQL statement, such as
+             cursor.execute.
+    store    "postgresql", "mysql", "mariadb" or "sqlite". Required only if `execute` is a function.
+    wait     How many seconds to wait for another holder's transaction to end. The default is twice the client's TTL.
+             Pass math.inf to wait indefinitely.
+
+    See fenced() for `lock` and `resource`.
+
+    A claim normally ends with its transaction, but a SQLAlchemy session repeats it in each new transaction until you
+    release the lock. The claim also flushes the session and expires its objects. It raises FenceError if you have
+    changed stored objects before the claim without flushing them."""
     refuse_pool(execute)
     if _async_session(execute) is not None or async_connection(execute):
         raise TypeError("an asynchronous session or connection needs `await fencelock.aio.claim(...)`")
@@ -66,8 +69,8 @@ async def claim_async(
         execute: Union[Session, Connection, AlchemyConnection, Callable[[LiteralString], Awaitable[object]]],
         lock: Union[Grant, Sequence[Grant]], store: Optional[str] = None, resource: Optional[str] = None, *,
         wait: Optional[Seconds] = None) -> None:
-    """fencelock.claim() for an AsyncSession, or an asynchronous connection of SQLAlchemy, psycopg 3 or asyncpg. For
-    other drivers, pass a function that awaits its statement, and returns the driver's result."""
+    """Like fencelock.claim(), for an AsyncSession or an asynchronous SQLAlchemy, psycopg 3 or asyncpg connection.
+    For other drivers, pass a function that awaits one SQL statement and returns the driver's result."""
     refuse_pool(execute)
     if (session := _async_session(execute)) is not None:
         await session.run_sync(claim, lock, store, resource, wait=wait)

@@ -32,21 +32,26 @@ _PLAIN_OPTIONS = [_acquire_options(mode=native_mode(False, 0), tier=fast, is_wai
 
 
 class Client(Closable, ProcessLocal):
-    """One session with the cluster.
+    """A client of a Fencelock cluster. It keeps one session, which all of its locks share. Times are in seconds.
 
-    endpoints        "HOST:PORT,HOST:PORT", or a list; default: FENCELOCK_ENDPOINTS, else 127.0.0.1:3362
-    name             shown to other clients and operators; default: HOST/PID
-    ttl              locks are lost this long after the last heartbeat, e.g. when the process dies; 1 to 3600
-    lock_delay       after the session expires, nobody can acquire its locks for this time; at most 600
-    timeout          how long a call waits for an answer, in addition to `wait`
-    ca, cert, key, server_name      TLS: paths of PEM files; each has its own default: FENCELOCK_CA, ...
-    credential, credential_file     the bearer token, or a file with it; default: FENCELOCK_CREDENTIAL, ...
-    on_state         called with each new `state`
-    background_release              the release of a valid strict lock, except a lease, does not wait for the cluster
+    endpoints           The nodes' addresses, as "HOST:PORT,HOST:PORT" or a list. The default is FENCELOCK_ENDPOINTS,
+                        or 127.0.0.1:3362 if that is unset.
+    name                The name that other clients and operators see. The default is HOST/PID.
+    ttl                 How long locks stay held after the last heartbeat, for example after a crash (1 to 3600).
+    lock_delay          How long locks stay unavailable after the session has expired (at most 600).
+    timeout             How long a call waits for the cluster to respond, in addition to a lock's `wait`.
+    ca, cert, key       The paths of the PEM files for TLS. The defaults are FENCELOCK_CA, FENCELOCK_CERT and
+                        FENCELOCK_KEY.
+    server_name         The name to expect in the servers' certificates. The default is FENCELOCK_SERVER_NAME, or the
+                        endpoint's host.
+    credential          The bearer token. The default is FENCELOCK_CREDENTIAL.
+    credential_file     A file that contains the bearer token. The default is FENCELOCK_CREDENTIAL_FILE.
+    on_state            A function that is called with the new `state` whenever it changes.
+    background_release  If true, a release returns without waiting for the cluster. This does not apply to leases or
+                        fast locks.
 
-    Listeners (on_...) run on another thread, and can be coroutine functions.
-    After a fork, the child's first call opens a session of its own. Locks of the parent stay with the parent.
-    """
+    Listeners such as on_state run on another thread, and can be coroutine functions. After a fork, the child opens
+    its own session on its first call, and does not inherit the parent's locks."""
 
     def __init__(self, endpoints: Union[str, Iterable[str], None] = None, *, name: Optional[str] = None,
                  ttl: Seconds = 10, lock_delay: Seconds = 0, timeout: Seconds = 5, ca: Optional[Path] = None,
@@ -71,19 +76,22 @@ class Client(Closable, ProcessLocal):
             _exit.adopt(self._connection.handle)
 
     def close(self) -> None:
-        """Ends elections, waits and watches. Reports the locks that are still held as lost, gives the `with` blocks of
-        other threads and the listeners of those losses at most `timeout` to end, and releases the locks."""
+        """Closes the client, and ends its elections, waits and watches.
+
+        Locks that are still held are first reported as lost. The client then waits up to `timeout` for loss
+        listeners and other threads' `with` blocks to finish, and releases the locks."""
         run(self._close())
 
     @property
     def state(self) -> str:
-        """One of "idle" (no session), "connected", "disconnected" (reconnecting) and "closed". Sends nothing."""
+        """The state of the connection: "idle" (no session), "connected", "disconnected" (reconnecting) or "closed".
+        Reading it makes no network call."""
         state = self._connection.state
         return "closed" if self._closed_by is not None else "idle" if state == "forked" else state
 
     @property
     def connection_error(self) -> Optional[Error]:
-        """Why the state is "disconnected"."""
+        """The reason why the client is disconnected, or None in any other state."""
         return self._connection.error if self.state == "disconnected" else None
 
     def lock(self, name: str, *, wait: Optional[Seconds] = 0, shared: bool = False, permits: int = NO_PERMITS,
@@ -92,23 +100,29 @@ class Client(Closable, ProcessLocal):
              on_waiter: Optional[Callable[[], object]] = None, value: Optional[str] = None,
              lease: Optional[Seconds] = None, lease_id: Optional[str] = None, newest_only: bool = False,
              take: Optional[int] = None) -> Lock:
-        """A lock, not acquired yet: use it with `with` or as a decorator, or call acquire().
+        """Returns a lock that is not acquired yet. Use it in a `with` statement or as a decorator, or call
+        acquire().
 
-        wait       how long to wait in the queue; 0: do not wait; at most 30 days; math.inf or None: no limit
-        shared     other shared holders are allowed
-        permits    a semaphore with this many holders; if limits differ, the smallest applies
-        take       this many of the permits, all or none; in a set, of each counted name
-        fast       the fast tier, on Redis: for work that is only wasted when two clients do it
-        max_hold   release the lock when progress() is not called for this time
-        min_hold   nobody else can acquire the name for this time after the grant, at most 30 days
-        on_lost    called with the cause if the lock is lost
-        on_waiter  called once if another request waits for this strict lock: a hint to finish early
-        value      up to 1,024 bytes of text that others see with the hold
-        lease      hold it for this time without heartbeats, 1 second to 30 days: it outlasts the client and the
-                   process, until release() or the end of `with`
-        lease_id   alone: acquire() returns that existing lease, or raises LockLost. With `lease`: an ID from
-                   new_lease_id(), so that another process can repeat the call
-        newest_only  earlier waits with this option raise Superseded
+        wait         How many seconds to wait for a busy lock, up to 30 days. With 0, the request fails immediately.
+                     With math.inf or None, it waits indefinitely.
+        shared       Requests a shared (read) lock, which other shared holders can hold at the same time.
+        permits      Makes the lock a semaphore with this many permits. If clients pass different numbers, the
+                     smallest applies.
+        take         How many permits to take at once. You get all of them or none. In a set, the number applies to
+                     every name that has permits.
+        fast         Takes the lock in Redis, which is faster but can grant it twice after a failover.
+        max_hold     Releases the lock, and reports it as lost, if you do not call progress() for this long.
+        min_hold     Keeps the lock unavailable for this long after the grant (up to 30 days), even if you release it
+                     sooner.
+        on_lost      A function that is called with the cause if the lock is lost.
+        on_waiter    A function that is called once when another request waits, so that you can finish early. Fast
+                     locks and leases do not support it.
+        value        Up to 1,024 bytes of text that other clients can read while you hold the lock.
+        lease        Holds the lock for this long (1 second to 30 days) without heartbeats, even after the process
+                     exits. release() or the end of `with` still releases it.
+        lease_id     Together with `lease`, an ID from new_lease_id() that lets another process retry the request.
+                     Without `lease`, acquire() looks up the existing lease, or raises LockLost.
+        newest_only  Replaces an earlier waiter that also has this option. That waiter gets Superseded.
         """
         if (permits is NO_PERMITS and (shared, newest_only, max_hold, min_hold) == (False, False, 0, 0)
                 and (on_lost, on_waiter, value, lease, lease_id, take) == (None,) * 6):  # nothing to convert
@@ -124,8 +138,11 @@ class Client(Closable, ProcessLocal):
 
     @names_and_options_of(lock)
     def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
-        """One lock on up to 64 names: all or none, with one token. Such locks cannot deadlock with each other. Takes
-        the options of lock(). `shared` and `permits` apply to each string; a Member has its own."""
+        """Returns one lock, with one token, for a set of up to 64 names. You get all of the names or none, and sets
+        cannot deadlock with each other.
+
+        The options are the same as for lock(). `shared` and `permits` apply to every name that you pass as a string.
+        To set them for a single name, pass a Member."""
         members = member_list(names, options.get("shared", False), options.get("permits", 0))
         lock = self.lock(members[0].name, **options)
         lock._members = members
@@ -133,8 +150,10 @@ class Client(Closable, ProcessLocal):
 
     @parameters_of(lock)
     def locked(self, name: str, **options: Any) -> Callable[[F], F]:
-        """A decorator: each call runs under a lock, whose hold current_lock() returns. str.format() puts the
-        call's arguments into the name: "invoice/{invoice.id}". Takes the options of lock()."""
+        """Returns a decorator that holds a lock during each call of the function.
+
+        The name can refer to the function's arguments in str.format() syntax, as in "invoice/{invoice.id}". Inside
+        the function, current_lock() returns the lock. The options are the same as for lock()."""
         if not isinstance(name, str):
             raise wrong_type(name, "name", "a string")
         self.lock(name, **options)  # reports invalid options now
@@ -153,7 +172,8 @@ class Client(Closable, ProcessLocal):
 
     @blocking
     def release_lease(self, name: str, lease_id: str) -> Steps[None]:
-        """Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before."""
+        """Releases the lease with the given ID, or raises LockLost if it was already lost. If the lease covers
+        several names, pass any one of them, and all names that are still held are released."""
         call = Call(self._connect().handle)
         call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
         yield call
@@ -163,24 +183,30 @@ class Client(Closable, ProcessLocal):
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,
                  on_error: Optional[Callable[[Error], object]] = None, value: Optional[str] = None,
                  on_loss: Optional[Callable[[LostCause], object]] = None) -> Election:
-        """Makes this process a candidate until the election is closed. The listeners run in order. They get the token,
-        the cause, and the error of each failed attempt. Without on_error, errors go to the logger "fencelock".
-        on_deposed runs once for each loss, after on_elected. To stop work inside on_elected, use on_loss: if on_elected
-        outlasts a loss by half a second, on_loss runs both during and after it.
-        Observers see the leader's `value`, such as its address."""
+        """Makes this process a candidate in a leader election, until you close the election.
+
+        on_elected  Called with the fencing token when this process becomes the leader.
+        on_deposed  Called once with the cause when the leadership is lost, after on_elected has returned.
+        on_loss     Like on_deposed, but can stop work that runs inside on_elected. If on_elected is still running
+                    half a second after the loss, on_loss is called then, and again after on_elected returns.
+        on_error    Called with the error of each failed attempt to become the leader. By default, errors go to the
+                    logger "fencelock".
+        max_hold    Ends the leadership if you do not call progress() for this many seconds.
+        value       Text that observers can read while this process is the leader, such as its address.
+        """
         check_listeners(on_elected=on_elected, on_deposed=on_deposed, on_error=on_error, on_loss=on_loss)
         return Election(self, name, on_elected, on_deposed, milliseconds(max_hold, "max_hold"), on_error,
                         optional_text(value, "value"), on_loss)
 
     @blocking
     def describe(self, name: str, *, waiters: int = 100, fast: bool = False) -> Steps[Description]:
-        """All holders of a name, and at most `waiters` waiters."""
+        """Returns a lock's holders and its queue. `waiters` limits how many waiting requests are listed."""
         return self._connect().query(
             lib.fl_describe_async, text(name, "name"), flag(fast, "fast"), count(waiters, "waiters"),
             read=_values.description_at, free=lib.fl_description_free)
 
     def names(self, prefix: str = "", *, fast: bool = False) -> Iterator[NameInfo]:
-        """All names in use that begin with `prefix`."""
+        """Yields every lock that is in use and whose name begins with `prefix`."""
         page: Optional[bytes] = b""
         while page is not None:
             names, page = run(self._list(prefix, page, fast))
@@ -188,17 +214,20 @@ class Client(Closable, ProcessLocal):
 
     @blocking
     def history(self, name: str, *, ago: Seconds = 0, limit: int = 100) -> Steps[History]:
-        """Who held a name, and why each hold ended. `ago`: start with the holder at that time."""
+        """Returns a lock's current and past holders, and why each hold ended. With `ago`, the list starts at the
+        client that held the lock that many seconds ago."""
         return self._connect().query(
             lib.fl_history_async, text(name, "name"), milliseconds(ago, "ago"), count(limit, "limit"),
             read=_values.history_at, free=lib.fl_history_free)
 
     def watch(self, name: str, *, prefix: bool = False) -> Watch[Event]:
-        """The present holds of a name, or of all names with this prefix, and then each change."""
+        """Yields an event for each current holder of a lock, and then for each change. With prefix=True, it watches
+        all names that begin with `name`."""
         return Watch(self._connect(), lib.fl_watch_async, text(name, "name"), flag(prefix, "prefix"), _native.on_event)
 
     def observe(self, name: str) -> Watch[Optional[Leader]]:
-        """The leader of an election, now and after each change; None: there is no leader."""
+        """Yields the current leader of an election, and then each new leader. It yields None when there is no
+        leader."""
         return Watch(self._connect(), lib.fl_observe_leader_async, text(name, "name"), _native.on_leader)
 
     def _connect(self) -> Connection:
@@ -227,7 +256,8 @@ class Client(Closable, ProcessLocal):
 
 
 def new_lease_id() -> str:
-    """For Client.lock(): store it first, so that a lease whose answer is lost can still be found."""
+    """Returns a random ID for the `lease_id` option of Client.lock(). Store the ID before you acquire the lease, so
+    that you can still find the lease if the response is lost."""
     out = ctypes.create_string_buffer(_native.LEASE_ID_SIZE)
     if lib.fl_lease_new_id(out) < 0:
         raise Error("cannot make a lease ID: the system provides no random numbers")
@@ -235,8 +265,8 @@ def new_lease_id() -> str:
 
 
 def idempotency_key(name: str, work_item: str) -> str:
-    """A key for services that cannot check tokens but ignore repeated requests: the same for every client that does
-    this piece of work."""
+    """Returns an idempotency key for a service that deduplicates requests, such as a payment provider. Every client
+    gets the same key for the same lock name and work item."""
     parts = text(name, "name"), text(work_item, "work_item")
     out = ctypes.create_string_buffer(3 * sum(map(len, parts)) + 2)
     if lib.fl_idempotency_key(*parts, out, len(out)) < 0:

@@ -26,7 +26,8 @@ _current: WorkVariable[Optional[Lock]] = WorkVariable("fencelock.current_lock", 
 
 
 def current_lock() -> Lock:
-    """The hold of the innermost running function that a lock or Client.locked() decorates."""
+    """Returns the held lock, inside a function that is decorated with Client.locked() or with a lock. If such calls
+    are nested, it returns the innermost lock."""
     if (lock := _current.get()) is None:
         raise RuntimeError("current_lock() works only inside a function that a lock decorates")
     return lock

@@ -25,7 +25,10 @@ _ELECTED_PATIENCE = 0.5  # seconds that on_elected can outlast its leadership un
 
 
 class Election(AsyncClosable, ProcessLocal):
-    """Made by Client.election(). Ends with close(), with `with`, or with the client; not when nothing refers to it."""
+    """Represents this process in a leader election. Create one with Client.election().
+
+    The process remains a candidate until you call close(), leave the `with` block or close the client. Dropping your
+    reference to this object does not end the election."""
 
     def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
                  on_error: Listener = None, value: Optional[bytes] = None, on_loss: Listener = None):
@@ -34,16 +37,16 @@ class Election(AsyncClosable, ProcessLocal):
         self._candidate.join(text(name, "name"), max_hold_ms, value)
 
     def is_leader(self, need: Seconds = 0) -> bool:
-        """Whether this process is the leader for at least another `need` seconds. Sends nothing."""
+        """Returns whether this process is the leader for at least another `need` seconds. It makes no network call."""
         return bool(lib.fl_election_is_leader(self._candidate.handle, milliseconds(need, "need")))
 
     @property
     def token(self) -> int:
-        """The fencing token of the current leadership; 0: not the leader."""
+        """The fencing token of the current leadership, or 0 if this process is not the leader."""
         return int(lib.fl_election_token(self._candidate.handle))
 
     def progress(self) -> None:
-        """Reports progress: max_hold starts again."""
+        """Tells the client that the leader is still working, which restarts the `max_hold` timer."""
         lib.fl_election_progress(self._candidate.handle)
 
     @blocking
@@ -53,7 +56,7 @@ class Election(AsyncClosable, ProcessLocal):
 
     @blocking
     def close(self) -> Steps[None]:
-        """Resigns, or stops being a candidate."""
+        """Leaves the election, and resigns if this process is the leader."""
         return self._candidate.close()
 
     aresign = awaiting(resign)

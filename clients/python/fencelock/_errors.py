@@ -12,7 +12,12 @@ CLOSED, CONFLICT, FORKED = -14, -28, -29
 
 
 class Error(Exception):
-    """`code` is FL_E_* of fencelock.h, `reason` the server's constant, `retry_after` the server's advice in seconds."""
+    """The base class of Fencelock's exceptions.
+
+    code         The C library's error code (FL_E_* in fencelock.h).
+    reason       The server's name for the error, such as "SESSION_NOT_FOUND".
+    retry_after  How many seconds the server recommends waiting before a retry.
+    """
 
     code: int = 0
     reason: str = ""
@@ -26,7 +31,7 @@ class Error(Exception):
 
 
 class LockTimeout(Error):
-    """The lock was not granted within `wait`. `holder` has it, if that is known."""
+    """The lock was not granted within `wait`. `holder` identifies the current holder, if known."""
 
     code = -15
 
@@ -38,14 +43,15 @@ class LockTimeout(Error):
 
 
 class Superseded(Error):
-    """A later request with newest_only took the place of this one. Do not retry: the older work would run last."""
+    """A later `newest_only` request replaced this one in the queue. Do not retry, or your older work would run after
+    the newer work."""
 
     code, reason = -32, "SUPERSEDED"
 
 
 class LockLost(Error):
-    """The lock is no longer held. Another client may hold it. `cause` says why, if that is known.
-    `commit` says what became of the hold's fenced transactions."""
+    """You no longer hold the lock, and another client may have it. `cause` gives the reason, if known. `commit`
+    reports whether a fenced transaction was committed under the lock."""
 
     code, reason = -20, "LOST"
 
@@ -56,7 +62,7 @@ class LockLost(Error):
 
 
 class LostAfterCommit(Error):
-    """The lock was lost, but the work has finished, and its fenced transaction is committed. Do not repeat it."""
+    """The lock was lost, but your work finished and its fenced transaction was committed. Do not repeat the work."""
 
     reason = "LOST_AFTER_COMMIT"
 
@@ -66,19 +72,19 @@ class LostAfterCommit(Error):
 
 
 class Unavailable(Error):
-    """The cluster cannot answer at present: unreachable, without a leader, full, or over a limit. Retry later."""
+    """The cluster is unreachable, has no leader, is full, or has reached a limit. Retry later."""
 
     code = -16
 
 
 class PermissionDenied(Error):
-    """The credential or certificate was refused, or does not allow this."""
+    """The credential or certificate was rejected, or does not permit this call."""
 
     code = -17
 
 
 class InvalidArgument(Error, ValueError):
-    """`field` is the name of the argument."""
+    """An argument is invalid. `field` is its name."""
 
     code, reason = -2, "INVALID_ARGUMENT"
 

@@ -27,12 +27,14 @@ _MYSQL_RESOURCE_MAX = 512
 
 
 class FenceError(Error):
-    """The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED,
-    BLOCKED, NO_KIT or NOT_A_HOLD; for S3, MongoDB and DynamoDB also NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
+    """The fence cannot protect this transaction.
+
+    `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT or NOT_A_HOLD. With S3, MongoDB
+    and DynamoDB, it can also be NOT_CLAIMED, NOT_FENCED or NO_CONDITIONS."""
 
 
 class FenceWarning(RuntimeWarning):
-    """The fence may protect less than the program expects."""
+    """Warns that some of your writes may not be protected by the fence."""
 
 
 def in_transaction(advice: str = "commit or roll back first, or use fencelock.claim(), and read again") -> FenceError:
@@ -51,7 +53,8 @@ def _no_kit(store: Store) -> FenceError:
 
 
 class Grant(Protocol):
-    """A Lock, an Election, or a name and token that another process sent."""
+    """The lock name and token for a fenced transaction. Pass a Lock, an Election, or your own object with a name and
+    token that you received from another process."""
 
     @property
     def name(self) -> str: ...

@@ -104,6 +104,7 @@ def store_named(vendor: Optional[str], field: str = "database") -> Store:
 
 
 def kit(store: str) -> str:
-    """The fence's SQL for a migration, as from `fencelock fence STORE --no-delimiter`: one or more statements."""
+    """Returns the SQL that installs the fence in a database, for use in a migration. The text may contain several
+    statements, and is the same as the output of `fencelock fence STORE --no-delimiter`."""
     text = (pkgutil.get_data("fencelock", store_named(store, "store").name + ".sql") or b"").decode()
     return text.replace("DELIMITER //\n", "").replace("DELIMITER ;\n", "").replace(" //\n", ";\n")

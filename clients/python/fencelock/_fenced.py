@@ -40,22 +40,26 @@ _enclosing: WorkVariable[Tuple[fenced, ...]] = WorkVariable("fenced", default=()
 
 
 class fenced:
-    """A transaction that the database refuses to a stale holder, in PostgreSQL, MySQL or SQLite.
+    """A PostgreSQL, MySQL or SQLite transaction that fails if the lock's token is stale.
 
         with fencelock.fenced(connection, lock):
             ...  # read and write here
 
-    It begins the transaction, claims the lock's token (a shared lock: checks it), and commits at the end of the block.
-    Every exception rolls back. A stale token raises LockLost before the block runs.
+    It begins the transaction, records (claims) the token in the database, and commits at the end of the block. The
+    token of a shared lock is only checked. If the token is stale, LockLost is raised before the block runs. Any
+    exception rolls the transaction back.
 
-    If a session of SQLAlchemy has begun its transaction by itself, and has only read, this takes that transaction over.
-    The session's objects are expired after the claim.
+    If a SQLAlchemy session has begun a transaction automatically and has only read, fenced() takes over that
+    transaction. The session's objects are expired after the claim.
 
-    database  a connection of psycopg 2 or 3, PyMySQL, sqlite3 or Django; SQLAlchemy's engine, connection, session or
-              sessionmaker. Asynchronous objects need `async with`. `as` gives the connection or session
-    lock      a lock, an election, any object with `name` and `token`, or a list of them
-    resource  what the lock protects; default: each of its names, and the slots of a counted one
-    wait      for another transaction that has the fence row. Default: no limit; inside atomic(), twice the TTL
+    database  A psycopg 2 or 3, PyMySQL, sqlite3 or Django connection, or a SQLAlchemy engine, connection, session or
+              sessionmaker. Use `async with` for asynchronous objects. `with ... as` gives you the connection or
+              session to use.
+    lock      A lock, an election, any object with `name` and `token`, or a list of these.
+    resource  The name under which the database records the token. The default is the lock's name, or every name of a
+              set. For a semaphore, the token is by default recorded for each permit that you hold.
+    wait      How many seconds to wait for another holder's transaction to end. The default is no limit, or twice the
+              client's TTL inside Django's atomic().
     """
 
     _is_unused = False

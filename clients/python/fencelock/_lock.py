@@ -35,11 +35,13 @@ on_grant: Optional[Callable[[Client, Hold], None]] = None  # for the test helper
 
 
 class Lock(ProcessLocal):
-    """Made by Client.lock(). Use it with `with`, as a decorator, or with acquire() and release(), as often as you like.
-    Threads and tasks can share it: they wait for each other as other clients do.
+    """A distributed lock, created by Client.lock().
 
-    `with` and acquire() return another Lock, the hold. Its token, slot and release() belong to that one grant, on any
-    thread. So pass the hold to your work."""
+    Use it in a `with` statement, as a decorator, or with acquire() and release(), as often as you like. Threads and
+    tasks can share it, and wait for each other just as separate clients do.
+
+    `with` and acquire() return a second Lock object, called the hold, which represents that one grant on any thread.
+    Pass the hold to the code that needs the token or releases the lock."""
 
     _instead_of_pickling = ("take the lock in that process, with a Client of its own. To fence its writes with this "
                             "hold, pass types.SimpleNamespace(name=hold.name, token=hold.token)")
@@ -55,15 +57,20 @@ class Lock(ProcessLocal):
         self._user: Optional[User] = None  # of a hold, until it is acquired again
 
     def acquire(self, wait: Optional[Seconds] = None) -> Lock:
-        """Raises LockTimeout if the lock is not granted within `wait`; None: as given to Client.lock(). Returns the
-        hold, which lasts until release(), also if nothing refers to it."""
+        """Acquires the lock, and returns an object that represents this grant (the hold).
+
+        Raises LockTimeout if the lock is not granted within `wait`, which defaults to the value that you passed to
+        Client.lock(). The lock stays held until release(), even if you drop your reference to it."""
         user = self._acquiring(sys._getframe())
         return self._users.serve(user, self._acquire(user, wait, blocks=True, may_wait_for_itself=True))
 
     @blocking
     def release(self) -> Steps[None]:
-        """Raises LockLost if the lock was lost before: writes since then were not protected. If the cluster does
-        not answer, the release is retried in the background; a lease raises Unavailable instead."""
+        """Releases the lock. Raises LockLost if it was already lost, which means that it did not protect your latest
+        writes.
+
+        If the cluster does not answer, the release is retried in the background. For a lease, the call raises
+        Unavailable instead."""
         user = self._user or self._ending(stacklevel=5)
         if user is None or (hold := user.hold) is None:
             advice = f" by this caller, but by another: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
@@ -79,7 +86,8 @@ class Lock(ProcessLocal):
 
     @blocking
     def extend(self, lease: Seconds) -> Steps[None]:
-        """Makes a lease last for at least this time from now; never shortens it. Raises LockLost if it has ended."""
+        """Makes a lease last for at least `lease` seconds from now, and never shortens it. Raises LockLost if the
+        lease has already ended."""
         return self._own_hold().extend(milliseconds(lease, "lease"))
 
     def __enter__(self: L) -> L:
@@ -113,30 +121,32 @@ class Lock(ProcessLocal):
             refuse_inner_finish(self.name, error)
 
     def __call__(self, function: F) -> F:
-        """As a decorator: each call of the function or coroutine function runs under this lock."""
+        """Decorates a function or coroutine function, so that each call runs under this lock."""
         refuse_template(self.name, function)
         return decorate(function, self._for_call)
 
     @property
     def token(self) -> int:
-        """The fencing token: higher than the token of every earlier grant of this name. Give it to every write. 0 on
-        the fast tier."""
+        """The fencing token, which is higher than every earlier token for this name. Pass it with every write, so
+        that the database can reject former holders. For a fast lock, it is 0."""
         return int(lib.fl_lock_token(self._own_hold().result))
 
     @property
     def fast_token(self) -> int:
-        """The token of a lock on the fast tier. Strict tokens count separately."""
+        """The token of a fast lock. Do not compare it with fencing tokens, which are a separate sequence."""
         return int(lib.fl_lock_fast_token(self._own_hold().result).value)
 
     @property
     def mode(self) -> str:
-        """One of "exclusive", "shared" and "counted". Of a set: the mode of `name`, its first name."""
+        """The lock's mode: "exclusive", "shared" or "counted". For a set, this is the mode of the first name that
+        you passed."""
         members = self.members
         return next((member for member in members if member.name == self.name), members[0]).mode
 
     @property
     def members(self) -> Tuple[Member, ...]:
-        """All names. While the lock is held, they are in byte order, and have their slots."""
+        """The names that this lock covers. While the lock is held, they are sorted in byte order and include their
+        permit numbers (slots)."""
         if hold := self._hold():
             return members_of(hold.result)
         return self._wanted()
@@ -146,18 +156,18 @@ class Lock(ProcessLocal):
 
     @property
     def slot(self) -> Optional[int]:
-        """Which permit of a counted lock this is, from 0: no other holder has the same. None for other locks, and with
-        servers of release 0.1.0."""
+        """The number of your permit in a semaphore, starting at 0. No other holder has the same number. It is None
+        for other kinds of locks, or if the server runs release 0.1.0."""
         return next(iter(self.slots), None)
 
     @property
     def slots(self) -> Tuple[int, ...]:
-        """The slots of all its permits (`take`), ascending."""
+        """The numbers of all permits that you hold (see the option `take`), in ascending order."""
         return slots_of(self._own_hold().result)
 
     @property
     def lease_id(self) -> str:
-        """For Client.lock() in another process. Empty if the lock is not a lease."""
+        """The lease's ID, which another process can pass to Client.lock(). It is empty if the lock is not a lease."""
         return decode(lib.fl_lock_lease_id(self._own_hold().result))
 
     @property
@@ -167,19 +177,19 @@ class Lock(ProcessLocal):
 
     @property
     def remaining(self) -> float:
-        """The rest of the lease if no further heartbeat is acknowledged."""
+        """How many seconds the lock stays valid if no further heartbeat is acknowledged."""
         hold = self._hold()
         return hold.remaining if hold else 0.0
 
     @property
     def lost_cause(self) -> Optional[LostCause]:
-        """None while the lock is held, and after its release."""
+        """The reason why the lock was lost. It is None while the lock is held, and after you release it."""
         hold = self._hold()
         return hold.cause if hold else None
 
     @property
     def has_waiter(self) -> bool:
-        """Whether another request has waited for this lock: a hint to finish early."""
+        """Whether another request has waited for this lock. You can use this as a hint to finish early."""
         hold = self._hold()
         is_fast = hold is not None and lib.fl_lock_token(hold.result) == 0  # without Redis, a fast lock is strict
         if is_fast or self._options.is_lease:
@@ -187,18 +197,19 @@ class Lock(ProcessLocal):
         return hold is not None and hold.has_waiter
 
     def is_valid(self, need: Seconds = 0) -> bool:
-        """Whether the lease lasts for at least another `need` seconds. Sends nothing."""
+        """Returns whether the lock is valid for at least another `need` seconds. It makes no network call."""
         least = max(seconds(need, "need"), 0)
         return not self._has_failed_for_caller() and self.remaining > least
 
     def check(self, need: Seconds = 0) -> None:
-        """Raises LockLost unless the lease lasts for at least another `need` seconds. Call it before each step."""
+        """Raises LockLost unless the lock is valid for at least another `need` seconds. Call it before each step of
+        your work."""
         if self._has_failed_for_caller():
             raise LockLost(f"{self.name}: the hold of this thread or task has ended")
         self._own_hold().require(seconds(need, "need"))
 
     def progress(self) -> None:
-        """Reports progress: max_hold starts again."""
+        """Tells the client that the work is still advancing, which restarts the `max_hold` timer."""
         hold = self._own_hold()
         if hold.connection.is_forked:
             raise hold.lost()

@@ -44,11 +44,12 @@ _INTERFACE_ERRORS = {
 
 
 def is_retryable(error: BaseException) -> bool:
-    """Whether fenced work may succeed with a new lock and a new transaction: the lock was lost, the claim was blocked,
-    the database ended the transaction or is read-only, or a connection to it broke or could not be opened.
+    """Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true
+    if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a connection
+    failed.
 
-    A commit can take effect although its answer is lost. So repeat only work that reads whether it is already done,
-    limit the attempts, and wait between them."""
+    The failed attempt may have committed, so retry only work that checks whether it is already done. Limit the
+    number of attempts, and wait between them."""
     return all(map(_is_transient, errors_in(error)))
 
 

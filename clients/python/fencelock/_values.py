@@ -14,8 +14,8 @@ _EVENT_KINDS = {1: "present", 2: "granted", 3: "ended", 4: "caught_up", 5: "rest
 
 
 class LostCause(str):
-    """Why a lock was lost: a text for people. Programs read `name`, such as "force_release". `by` and `reason` are an
-    operator's."""
+    """A readable description of why a lock was lost. In code, test its `name`, such as "force_release". If an
+    operator ended the lock, `by` and `reason` say who did so and why."""
 
     name: str
     by: str
@@ -49,7 +49,7 @@ class Holder:
 
 @dataclass(frozen=True)
 class Member:
-    """One name of a set, for Client.lock_all() and in Lock.members."""
+    """One name in a set of locks. You pass members to Client.lock_all(), and Lock.members returns them."""
 
     name: str
     shared: bool = False
@@ -116,8 +116,10 @@ class History:
 
 @dataclass(frozen=True)
 class Event:
-    """`kind` is "present" for each hold at the start, then "caught_up", then "granted" or "ended". After "restarted",
-    events were missed, and the present holds follow again."""
+    """A change to a lock that you watch.
+
+    A watch first reports each current holder with the `kind` "present", then sends "caught_up", and then reports
+    changes as "granted" or "ended". "restarted" means that events were missed, and that this sequence begins again."""
 
     kind: str
     name: str

@@ -19,15 +19,17 @@ _BACKLOG_MAX = 1000
 
 
 class Watch(Generic[T], AsyncClosable, ProcessLocal):
-    """Made by Client.watch() and Client.observe(), for `for` and `async for`. It resumes after a reconnect, and raises
-    Unavailable after the client's timeout without a connection. It ends with close(), or when nothing refers to it."""
+    """A stream of events from Client.watch() or Client.observe(). Read it with `for` or `async for`.
+
+    The watch resumes after a reconnect, but raises Unavailable if the client is disconnected for longer than its
+    timeout. It stops when you call close() or drop your last reference to it."""
 
     def __init__(self, connection: Connection, function: Any, *arguments: object):
         self._stream = _Stream(connection)
         self._stream.start(function, *arguments)
 
     def close(self) -> None:
-        """Does not wait. Also ends the loop of another thread or task."""
+        """Stops the watch without waiting. If another thread or task is iterating over the watch, its loop ends."""
         self._stream.close()
 
     async def aclose(self) -> None:

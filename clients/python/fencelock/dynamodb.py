@@ -1,9 +1,9 @@
-"""The fence for one DynamoDB item, over a boto3 Table. The item keeps its token in the attribute fencelock_token.
+"""Fences writes to a DynamoDB item through a boto3 Table. The token is stored in the attribute fencelock_token.
 
     invoice = fencelock.dynamodb.claim(table, lock, {"id": "INV-55102"})
     fencelock.dynamodb.put(table, lock, {"id": "INV-55102"}, {**invoice, "state": "paid"})
 
-All holders must write in one region: a global table checks a condition against its local copy.
+All holders must write in one region, because a global table checks conditions only against its local copy.
 """
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ __all__ = ["claim", "put", "update", "delete"]
 
 
 def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
-    """Stores the token in the item, which it creates if necessary. Returns the item without the token. Raises LockLost
-    if the item has a higher token."""
+    """Records the lock's token in the item, and creates the item if necessary. Returns the item without the token.
+    Raises LockLost if the item already has a higher token."""
     own = _item_claim(table, lock, key)
     response = _send(table, own, key, lambda: table.update_item(
         Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
@@ -28,7 +28,8 @@ def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
 
 
 def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any], **options: Any) -> Any:
-    """Replaces a claimed item, or raises LockLost. Options and result are those of put_item()."""
+    """Replaces an item that you have claimed, or raises LockLost if your token is stale. The options and the result
+    are the same as for boto3's put_item()."""
     own = _item_claim(table, lock, key)
     if any(item.get(name, value) != value for name, value in key.items()):
         raise InvalidArgument(f"the item has another key than {key}", field="item")
@@ -37,7 +38,8 @@ def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any]
 
 
 def update(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> Any:
-    """Updates a claimed item, or raises LockLost. Options and result are those of update_item()."""
+    """Updates an item that you have claimed, or raises LockLost if your token is stale. The options and the result
+    are the same as for boto3's update_item()."""
     own = _item_claim(table, lock, key)
     if TOKEN in options.get("UpdateExpression", "") or TOKEN in options.get("ExpressionAttributeNames", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="UpdateExpression")
@@ -45,8 +47,9 @@ def update(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> A
 
 
 def delete(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> Any:
-    """Removes the attributes of a claimed item, or raises LockLost. Key and token stay to refuse old holders. Options
-    and result are those of put_item()."""
+    """Empties an item that you have claimed, or raises LockLost if your token is stale. The key and the token are
+    kept, so that former holders are still rejected. The options and the result are the same as for boto3's
+    put_item()."""
     return put(table, lock, key, {}, **options)
 
 

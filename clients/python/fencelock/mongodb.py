@@ -1,4 +1,4 @@
-"""The fence for MongoDB, over PyMongo. One document keeps its token in the field fencelock_token:
+"""Fences writes to MongoDB through PyMongo. For a single document, the token is stored in its field fencelock_token:
 
     invoice = fencelock.mongodb.claim(db.invoices, lock, "INV-55102")
     fencelock.mongodb.update(db.invoices, lock, "INV-55102", {"$set": {"state": "paid"}})
@@ -23,8 +23,8 @@ _CHANGE = {"$inc": {_CHECKS: 1}}
 
 
 def claim(collection: Any, lock: Grant, document_id: Any) -> Dict[str, Any]:
-    """Stores the token in the document, which it creates if necessary. Returns the document without the fields of the
-    fence. Raises LockLost if the document has a higher token."""
+    """Records the lock's token in the document, and creates the document if necessary. Returns the document without
+    Fencelock's own fields. Raises LockLost if the document already has a higher token."""
     own = _document_claim(collection, lock, document_id)
     document = _claim(collection, own, document_id)
     confirm_claim(lock, own)
@@ -32,7 +32,8 @@ def claim(collection: Any, lock: Grant, document_id: Any) -> Dict[str, Any]:
 
 
 def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str, Mapping[str, Any]]) -> None:
-    """Applies update operators such as $set to a claimed document, or raises LockLost."""
+    """Applies update operators such as $set to a document that you have claimed. Raises LockLost if your token is
+    stale."""
     if not isinstance(changes, Mapping) or not all(operator.startswith("$") for operator in changes):
         raise InvalidArgument("changes must be update operators: others could drop the token; see replace()",
                               field="changes")
@@ -42,26 +43,30 @@ def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str,
 
 
 def replace(collection: Any, lock: Grant, document_id: Any, document: Mapping[str, Any]) -> None:
-    """Replaces a claimed document and keeps its token, or raises LockLost."""
+    """Replaces a document that you have claimed, and keeps its token. Raises LockLost if your token is stale."""
     own = _document_claim(collection, lock, document_id)
     _update(collection, own, document_id, {**document, TOKEN: own.token}, replaces=True)
 
 
 def delete(collection: Any, lock: Grant, document_id: Any) -> None:
-    """Removes the fields of a claimed document, or raises LockLost. _id and token stay to refuse old holders."""
+    """Empties a document that you have claimed, or raises LockLost if your token is stale. The _id and the token are
+    kept, so that former holders are still rejected."""
     replace(collection, lock, document_id, {})
 
 
 def claim_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
-    """Call it in the session's transaction, before the first read. After LockLost, the transaction cannot commit.
-    `resource` is each of the lock's names by default."""
+    """Fences the session's transaction by recording the lock's token. Call it before the first read.
+
+    If the token is stale, it raises LockLost, and the transaction cannot commit. The token is recorded under
+    `resource`, or by default under each of the lock's names."""
     with _fences(database, session) as fences:
         for own in writer_claims(lock, resource):
             _claim(fences, own, own.resource, session)
 
 
 def check_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
-    """For later transactions of the same holder."""
+    """Checks that a token which you claimed in an earlier transaction is still current. Raises LockLost if it is
+    stale."""
     with _fences(database, session) as fences:
         for own in writer_claims(lock, resource):
             _update(fences, own, own.resource, _CHANGE, session)

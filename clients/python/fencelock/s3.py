@@ -1,11 +1,13 @@
-"""The fence for one S3 object, over a boto3 client.
+"""Fences writes to an S3 object through a boto3 client.
 
     state = fencelock.s3.claim(s3, lock, "invoices", "INV-55102")
     fencelock.s3.write(s3, lock, "invoices", "INV-55102", b"paid")
 
-The object's first line is "fencelock_token=417", and the data follow. The token cannot be metadata: the ETag, which
-a conditional write compares, depends on the content alone. Use delete(): delete_object() removes the token too.
-A first claim needs the right s3:ListBucket: without it, AWS reports a missing object as AccessDenied.
+The token is stored in the object's first line, as in "fencelock_token=417", followed by your data. It cannot be stored
+as metadata, because a conditional write compares the ETag, which depends only on the content.
+
+Use this module's delete() instead of boto3's delete_object(), which would remove the token too. The first claim
+requires the permission s3:ListBucket, because AWS otherwise reports a missing object as AccessDenied.
 """
 from __future__ import annotations
 
@@ -33,8 +35,11 @@ _verified_clients: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = False) -> bytes:
-    """Stores the token in the object, and returns the data; a new object has none. Raises LockLost if the object has a
-    higher token. `adopt` allows adding the first line to an object without one: all its readers must expect that."""
+    """Records the lock's token in the object's first line, and returns the object's data, which is empty for a new
+    object. Raises LockLost if the object already has a higher token.
+
+    If an existing object has no token line yet, pass adopt=True to add one. Every program that reads the object must
+    then expect that line."""
     target = _Object(client, bucket, key)
     own = writer_claim(lock, str(target))
     for _ in range(_ATTEMPTS_MAX):
@@ -53,8 +58,8 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
 
 
 def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, str], **options: Any) -> None:
-    """Replaces the data, or raises LockLost. Keeps metadata, tags and encryption, but no ACL. `options` are those of
-    put_object()."""
+    """Replaces the object's data, or raises LockLost if your token is stale. Metadata, tags and encryption are kept,
+    but the ACL is not. `options` are passed to boto3's put_object()."""
     if options.keys() & {"IfMatch", "IfNoneMatch"}:
         raise InvalidArgument("the fence sets the condition: leave out IfMatch and IfNoneMatch", field="options")
     target = _Object(client, bucket, key)
@@ -69,12 +74,14 @@ def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, st
 
 
 def delete(client: Any, lock: Grant, bucket: str, key: str) -> None:
-    """Removes the data and metadata of a claimed object, or raises LockLost. The token stays to refuse old holders."""
+    """Removes the data and metadata of an object that you have claimed, or raises LockLost if your token is stale.
+    The token is kept, so that former holders are still rejected."""
     write(client, lock, bucket, key, b"", Metadata={})
 
 
 def read(client: Any, bucket: str, key: str) -> bytes:
-    """The data without the token, for readers that hold no lock. Raises what get_object() raises."""
+    """Returns the object's data without the token line. You do not need a lock. Errors from boto3's get_object() are
+    passed on."""
     return _Version.of(client.get_object(Bucket=bucket, Key=key)).data
 
 

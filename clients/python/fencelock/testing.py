@@ -1,4 +1,4 @@
-"""A throw-away node for the tests of an application. With pytest, use the fixture `fencelock_node`.
+"""A temporary Fencelock node for your application's tests. With pytest, use the fixture `fencelock_node`.
 
     with fencelock.testing.Node() as node:
         node.hold("invoice/1")
@@ -35,10 +35,11 @@ def _find_tool() -> str:
 
 
 class Node(Closable):
-    """A real node on a free port, without TLS and Redis. It ends with close() or with this process, and deletes its
-    data. Needs `fencelock` and `fencelockd` from the directory FENCELOCK_BIN, the package fencelock-server, or PATH.
+    """A real node on a free port, without TLS or Redis. When you close it or this process exits, it stops and
+    deletes its data.
 
-    With FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead: see docs/guide/testing.md."""
+    It looks for `fencelock` and `fencelockd` in the directory FENCELOCK_BIN, in the package fencelock-server, and on
+    your PATH. To use a node that is already running, set FENCELOCK_TEST_NODE=HOST:PORT (see docs/guide/testing.md)."""
 
     def __init__(self) -> None:
         self._cleanup = contextlib.ExitStack()
@@ -68,7 +69,7 @@ class Node(Closable):
             raise Error(f"`{tool} test-node` did not start: see its standard error")
 
     def client(self, **options: Any) -> Client:
-        """A client that is closed with the node."""
+        """Returns a new client for this node. The client is closed when the node is closed."""
         client = Client(self.endpoints, **options)
         self._cleanup.callback(client.close)
         if self._running is not None:
@@ -76,7 +77,8 @@ class Node(Closable):
         return client
 
     def redirect(self, client: Client) -> None:
-        """Until close(), that client uses this node. For one that a module has made, with its locks and decorators."""
+        """Points an existing client, including its locks and decorators, at this node until the node is closed. Use
+        it for a client that your module creates at import time."""
         own = self.client()
         if self._running is not None:
             self._running.adopt(client)
@@ -92,13 +94,12 @@ class Node(Closable):
         self._ask(b"free", name)
 
     def lose(self, name: str) -> None:
-        """Takes the lock from its holders, as an operator does, and ends its minimum hold. The holders learn it
-        a moment later."""
+        """Takes a lock from its holders, and ends its minimum hold. The holders are notified a moment later."""
         self._ask(b"lose", name)
 
     def reset(self) -> None:
-        """Ends all locks, leases and minimum holds, for the next test. On a running node, it ends only the ones that
-        this process has taken since this helper started, as close() does."""
+        """Ends all locks, leases and minimum holds, so that the next test starts clean. With FENCELOCK_TEST_NODE,
+        reset() and close() end only the locks that this process has taken since it created this Node."""
         self._ask(b"reset")
 
     def close(self) -> None:

@@ -2,10 +2,10 @@ package dev.fencelock;
 
 /** The state of a client's connection. */
 public enum ClientState {
-    /** No session: the next strict lock opens one. */
+    /** The client has no session. It opens one with the next request for a strict lock. */
     IDLE,
     CONNECTED,
-    /** Reconnecting: locks are lost if their lease ends first. */
+    /** The client is reconnecting. Its locks are lost if their TTL runs out first. */
     DISCONNECTED,
     CLOSED
 }

@@ -1,6 +1,9 @@
 package dev.fencelock;
 
-/** What became of the fenced transactions under a lock. Each outweighs those before it. */
+/**
+ * Whether a fenced transaction was committed under a lock that has been lost. With several transactions, the result
+ * is COMMITTED if any of them committed, and NOT_COMMITTED only if it is certain that none did.
+ */
 public enum Commit {
     NOT_COMMITTED, UNKNOWN, COMMITTED;
 

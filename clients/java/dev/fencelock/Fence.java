@@ -16,21 +16,22 @@ import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /**
- * Transactions that PostgreSQL, MySQL or SQLite refuses to a stale holder.
+ * Runs PostgreSQL, MySQL or SQLite transactions that fail if the lock's token is stale.
  *
  * <pre>{@code Fence.of(lock).run(dataSource, connection -> settle(connection));}</pre>
  *
- * This begins a transaction, claims the lock's token (a shared lock: checks it), runs the work, and commits. Every exception
- * rolls back. A stale token throws {@link LockLost} before the work runs. Only the work's connection is protected.
+ * This call begins a transaction, records (claims) the token in the database, runs your code, and commits. The token
+ * of a shared lock is only checked. If the token is stale, the call throws {@link LockLost} before your code runs.
+ * Any exception rolls the transaction back. Only the connection that is passed to your code is protected.
  */
 public final class Fence {
-    /** Work without a result. */
+    /** Code that runs in a fenced transaction and returns nothing. */
     @FunctionalInterface
     public interface Work<E extends Exception> {
         void run(Connection connection) throws SQLException, E;
     }
 
-    /** Work with a result. */
+    /** Code that runs in a fenced transaction and returns a result. */
     @FunctionalInterface
     public interface Query<T, E extends Exception> {
         T call(Connection connection) throws SQLException, E;
@@ -69,13 +70,16 @@ public final class Fence {
         this.locks = locks;
     }
 
-    /** Fences each name of the lock by its mode, and the slots of a counted one. */
+    /** Creates a fence for the lock. It covers every name of a set, and every permit that you hold in a semaphore. */
     public static Fence of(Lock lock) {
         long token = tokenOf(lock);
         return new Fence(lock.members().stream().flatMap(member -> claimsOf(lock, member, token)).toList(), List.of(lock));
     }
 
-    /** {@code resource} is what the lock protects. Each holder of a counted lock needs its own. */
+    /**
+     * Creates a fence that records the token under {@code resource} instead of the lock's name. With a semaphore,
+     * each holder must use a different resource.
+     */
     public static Fence of(Lock lock, String resource) {
         long token = tokenOf(lock);
         List<Member> named = lock.members().stream().filter(member -> member.name().equals(resource)).toList();
@@ -88,29 +92,33 @@ public final class Fence {
         return new Fence(List.of(claimOf(resource, token, modes.contains(Mode.SHARED))), List.of(lock));
     }
 
-    /** For {@link Election#token}, or the token of an exclusive lock that another process sent. 0 throws LockLost. */
+    /**
+     * Creates a fence from a plain token, such as {@link Election#token} or an exclusive lock's token that you
+     * received from another process. Throws {@link LockLost} if the token is 0.
+     */
     public static Fence of(String resource, long token) {
         if (token <= 0)
             throw new LockLost(resource + ": the token is " + token + ", so this process is not the leader or holder");
         return new Fence(List.of(claimOf(resource, token, false)), List.of());
     }
 
-    /** For a transaction under several locks. */
+    /** Returns a fence that combines this fence with {@code other}, for a transaction that needs several locks. */
     public Fence and(Fence other) {
         return new Fence(Stream.concat(claims.stream(), other.claims.stream()).toList(),
             Stream.concat(locks.stream(), other.locks.stream()).toList(), wait != null ? wait : other.wait);
     }
 
     /**
-     * Limits the wait for another transaction that has the fence row. Default: twice the TTL in {@link #claim} and
-     * {@link #join}, else {@link Client#FOREVER}.
+     * Returns a fence that waits at most this long for another holder's transaction to end. By default,
+     * {@link #claim} and {@link #join} wait for twice the client's TTL, and {@code run} and {@code call} wait
+     * indefinitely.
      */
     public Fence waitAtMost(Duration wait) {
         Arguments.waitMilliseconds(wait);
         return new Fence(claims, locks, wait);
     }
 
-    /** Runs the work in a fenced transaction on a connection of the pool. */
+    /** Borrows a connection from the pool, and runs the work in a fenced transaction. */
     public <E extends Exception> void run(DataSource pool, Work<E> work) throws SQLException, E {
         call(pool, withoutResult(work));
     }
@@ -141,8 +149,9 @@ public final class Fence {
     }
 
     /**
-     * Fences the transaction of this connection, which you or your framework commit. Then read: earlier reads may be outdated.
-     * Let every exception roll the transaction back. A stale token throws {@link LockLost}.
+     * Fences a transaction that you or your framework manage. It records the lock's token in the database, or throws
+     * {@link LockLost} if a later holder has already recorded a higher token. Call it before the first read, because
+     * earlier reads may be outdated. Roll back after any exception.
      */
     public void claim(Connection connection) {
         Arguments.required(connection, "connection");
@@ -154,32 +163,34 @@ public final class Fence {
     }
 
     /**
-     * Checks the shared and counted locks again, after {@link #claim(Connection)} and before the commit: a resource's first
-     * claim does not wait for their holders. Sends nothing for exclusive locks.
+     * Checks the tokens of shared locks and semaphores again. Call it just before you commit a transaction that
+     * began with {@link #claim(Connection)}, because a writer that claims a resource for the first time does not
+     * wait for your transaction. For exclusive locks, this method does nothing.
      */
     public void recheck(Connection connection) {
         if (!sharedClaims().isEmpty())
             new Fence(sharedClaims(), List.of(), wait != null ? wait : patience()).claim(connection);
     }
 
-    /** Whether this fence has each resource of the other one, with the same token. */
+    /** Returns whether this fence covers every resource of {@code other}, with the same tokens. */
     public boolean includes(Fence other) {
         return claims.containsAll(other.claims);
     }
 
     /**
-     * Whether another attempt, with a new lock and a new transaction, can succeed after this error: the lock was lost, the claim
-     * was blocked, the database ended the transaction or is read-only, or a connection to it broke or could not be opened.
-     * Frameworks may wrap the error. The failed attempt may have committed, so repeat only work that reads whether it is
-     * already done.
+     * Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true
+     * if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a database
+     * connection failed. Errors that a framework has wrapped are recognized too.
+     *
+     * <p>The failed attempt may have committed, so retry only work that checks whether it is already done.
      */
     public static boolean isRetryable(Throwable error) {
         return Retries.canHelp(error);
     }
 
     /**
-     * Like {@link #claim(Connection)}, for a framework that does not give you its connection. The executor must run each
-     * statement: if it only builds a query, any token passes.
+     * Like {@link #claim(Connection)}, for a framework that does not expose its connection. The executor must really
+     * run each statement. If it only builds a query, the token is not checked at all.
      */
     public void claim(Executor executor, FenceStore store) {
         Arguments.required(executor, "executor");
@@ -194,8 +205,8 @@ public final class Fence {
     }
 
     /**
-     * Like {@link #claim}, but only before the first read. Later in a transaction, it accepts only tokens that are already
-     * claimed, for example by the calling method.
+     * A stricter form of {@link #claim(Connection)}. If the transaction has already run a statement, this method
+     * succeeds only for an exclusive lock whose token has already been claimed, for example by the calling method.
      */
     public void join(Connection connection) {
         joining(() -> {

@@ -6,7 +6,7 @@ package dev.fencelock;
  * PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
  */
 public final class FenceException extends FencelockException {
-    /** {@code cause} is the driver's error, or null. */
+    /** Creates the exception. {@code cause} is the database driver's error, or null. */
     public FenceException(String reason, String message, Throwable cause) {
         super(0, reason, message);
         initCause(cause);

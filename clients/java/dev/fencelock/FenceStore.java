@@ -15,7 +15,7 @@ import java.util.Locale;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
-/** A database for {@link Fence#claim}. MYSQL includes MariaDB. */
+/** The kind of database, for {@link Fence#claim} and {@link #kit}. Use MYSQL for MariaDB too. */
 public enum FenceStore {
     // For a Fence.Executor, a statement has no parameters, no character that drivers take for one, and no result that counts.
     POSTGRESQL("SELECT fencelock.claim(%s, %s)", "SELECT fencelock.check_shared(%s, %s)",
@@ -69,7 +69,10 @@ public enum FenceStore {
         this.blocked = blocked;
     }
 
-    /** The fence's SQL for a migration, as from {@code fencelock fence STORE --no-delimiter}. It may have several statements. */
+    /**
+     * Returns the SQL that installs the fence in a database, for use in a migration. The text may contain several
+     * statements, and is the same as the output of {@code fencelock fence STORE --no-delimiter}.
+     */
     public String kit() {
         try (var file = FenceStore.class.getResourceAsStream(name().toLowerCase(Locale.ROOT) + ".sql")) {
             return new String(file.readAllBytes(), UTF_8).replaceAll("(?m)^DELIMITER .*\n", "").replace(" //\n", ";\n");

@@ -8,11 +8,12 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 
 /**
- * A reentrant lock that belongs to a thread, made by {@link Client#reentrantLock} or {@link Client#readWriteLock}. All such
- * objects of one client and name are the same lock. Other threads wait as other clients do.
+ * A reentrant lock that is owned by a thread. Get one from {@link Client#reentrantLock} or
+ * {@link Client#readWriteLock}. Objects with the same client and name represent the same lock. Other threads wait
+ * for it just as other clients do.
  *
- * <p>Unlike a lock in memory, it can be lost. A reentry and the last {@link #unlock} then throw {@link LockLost}.
- * So protect your writes with {@code Fence.of(lock.hold())}.
+ * <p>Unlike an in-memory lock, this lock can be lost, so protect your writes with {@code Fence.of(lock.hold())}.
+ * After a loss, a nested {@link #lock} and the final {@link #unlock} throw {@link LockLost}.
  */
 public final class FencedLock implements java.util.concurrent.locks.Lock {
     record Owner(Thread thread, String name) {}
@@ -43,7 +44,10 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         this.isShared = isShared;
     }
 
-    /** Waits without a limit, also through an outage. An interrupt stays set, and the wait keeps its place. */
+    /**
+     * Waits for the lock indefinitely, even during a cluster outage. If the thread is interrupted, it keeps its
+     * place in the queue, and its interrupt flag stays set.
+     */
     @Override
     public void lock() {
         enter(Client.FOREVER, LockRequest::awaitUninterruptibly);
@@ -56,7 +60,10 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         enter(Client.FOREVER, LockRequest::await);
     }
 
-    /** Throws {@link Unavailable} if the cluster does not answer: false means that the lock is busy. */
+    /**
+     * Acquires the lock if it is free, and returns false if it is busy. Throws {@link Unavailable} if the cluster
+     * does not answer.
+     */
     @Override
     public boolean tryLock() {
         try {
@@ -67,7 +74,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         }
     }
 
-    /** More than 30 days is no limit. */
+    /** Waits up to the given time for the lock. If the time exceeds 30 days, it waits indefinitely. */
     @Override
     public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
         if (Thread.interrupted())
@@ -81,7 +88,10 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         }
     }
 
-    /** The last call of a thread releases the lock. The thread has left the lock also if this throws. */
+    /**
+     * Undoes one {@link #lock} call, and releases the lock when none is left. The call counts even if it throws, so
+     * do not repeat it.
+     */
     @Override
     public void unlock() {
         Entries entries = ownEntries();
@@ -98,17 +108,26 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         throw new UnsupportedOperationException("a distributed lock has no conditions: use Client.watch()");
     }
 
-    /** The calling thread's hold, for a {@link Fence} and for checks. End it with {@link #unlock}, not with its close(). */
+    /**
+     * Returns the {@link Lock} that the calling thread holds, which you can check or pass to a {@link Fence}. Do not
+     * close that object. Call {@link #unlock} instead.
+     */
     public Lock hold() {
         return ownEntries().hold;
     }
 
-    /** The calling thread's fencing token. A reentry keeps it. Give a {@link Fence} the {@link #hold}, which records commits. */
+    /**
+     * Returns the calling thread's fencing token, which stays the same in nested {@link #lock} calls. To create a
+     * {@link Fence}, use {@link #hold} instead, so that a loss can report whether your transaction committed.
+     */
     public long token() {
         return hold().token();
     }
 
-    /** Whether the calling thread has yet to unlock, also after a loss. */
+    /**
+     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}, even if the lock has been
+     * lost.
+     */
     public boolean isHeldByCurrentThread() {
         Entries entries = client.entries.get(owner());
         return entries != null && (isShared ? entries.reads : entries.writes) > 0;

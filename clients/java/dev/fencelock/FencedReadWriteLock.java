@@ -3,9 +3,11 @@ package dev.fencelock;
 import java.util.concurrent.locks.ReadWriteLock;
 
 /**
- * The shared and the exclusive lock of one name, made by {@link Client#readWriteLock}. A writer may take the read lock, and
- * then excludes all others until it has unlocked both. A reader that asks for the write lock gets an
- * IllegalMonitorStateException at once.
+ * A read lock and a write lock for one name. Get one from {@link Client#readWriteLock}.
+ *
+ * <p>A thread that holds the write lock may also take the read lock, and then keeps all other threads out until it
+ * has unlocked both. A thread that holds only the read lock gets an IllegalMonitorStateException if it requests the
+ * write lock.
  */
 public final class FencedReadWriteLock implements ReadWriteLock {
     private final FencedLock readLock, writeLock;

@@ -8,20 +8,21 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * Who held a name.
+ * The current and past holders of a lock.
  *
- * @param holds             current holds, then past ones, latest end first
- * @param more              there are more than were requested
- * @param completeFor       no hold of this time is missing
- * @param lossesCompleteFor no lost hold of this time is missing
+ * @param holds             the current holds, followed by past holds with the most recently ended first
+ * @param more              whether there are more holds than you requested
+ * @param completeFor       how far back the history includes every hold
+ * @param lossesCompleteFor how far back the history includes every hold that was lost
  */
 public record History(List<Hold> holds, boolean more, Duration completeFor, Duration lossesCompleteFor) {
     /**
-     * One grant.
+     * One period in which a client held the lock.
      *
-     * @param identity empty without authentication
-     * @param cause    why the hold ended; empty: the lock is still held
-     * @param by       the operator who ended it, with {@code reason}
+     * @param identity the client's authenticated identity, or empty without authentication
+     * @param cause    why the hold ended, or empty if the lock is still held
+     * @param by       the operator who ended the hold, if any
+     * @param reason   the reason that the operator gave
      */
     public record Hold(String client, String identity, long token, Mode mode, Duration heldFor, Duration endedAgo,
                        String cause, String by, String reason, String value) {}

@@ -8,16 +8,21 @@ import java.time.Duration;
 import java.util.Objects;
 
 /**
- * All that is known of a {@link Holder}, or of a client that blocks a lock.
+ * Details of a client that holds a lock, or that keeps it unavailable without holding it.
  *
- * @param client    its name, as the client chose it
- * @param leaseLeft until its session expires without a heartbeat, or its lease or delay ends; zero: unknown
- * @param slot      of a counted lock; else {@link Lock#NO_SLOT}. {@link Client#inspectSlots} has those of several permits
- * @param waitsFor  RESERVED: the name for which its set waits
+ * @param client    the name that the client chose for itself
+ * @param leaseLeft the time until the session, lease or delay expires unless it is renewed, or zero if unknown
+ * @param slot      the number of the client's permit in a semaphore, or {@link Lock#NO_SLOT}. If the client has
+ *                  several permits, use {@link Client#inspectSlots}
+ * @param waitsFor  if the kind is RESERVED, the name that the client is still waiting for
  */
 public record HolderDetails(String client, long token, Duration heldFor, Duration leaseLeft, Mode mode, String value,
                             int slot, Kind kind, String waitsFor) implements Serializable {
-    /** FL_HOLD_* of fencelock.h, in the same order. The last three exclude others without holding the lock. */
+    /**
+     * Why a client keeps others out. With SESSION and LEASE, it holds the lock. With RESERVED, it has requested
+     * several names and is waiting for another of them. With MIN_HOLD and LOCK_DELAY, it held the lock earlier, and
+     * its minimum hold or lock delay has not ended yet.
+     */
     public enum Kind {
         SESSION, LEASE, RESERVED, MIN_HOLD, LOCK_DELAY
     }

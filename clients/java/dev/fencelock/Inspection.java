@@ -19,12 +19,12 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * A {@link Description} with details.
+ * The result of {@link Client#inspect}, which is a more detailed {@link Description}.
  *
- * @param waiters       the first 100 of {@code waiterCount}
- * @param permits       of a counted lock
- * @param lockDelayLeft nobody can acquire the name before
- * @param blockers      they exclude others without holding the lock
+ * @param waiters       the first 100 waiters. {@code waiterCount} is the total
+ * @param permits       the number of permits, if the lock is a semaphore
+ * @param lockDelayLeft how much longer a lock delay keeps the lock unavailable
+ * @param blockers      clients that keep the lock unavailable without holding it, for example through a minimum hold
  */
 public record Inspection(List<HolderDetails> holders, List<Waiter> waiters, int waiterCount, int permits,
                          Duration lockDelayLeft, List<HolderDetails> blockers) {

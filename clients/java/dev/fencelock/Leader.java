@@ -8,9 +8,9 @@ import dev.fencelock.FencelockLibrary.NativeLeader;
 /**
  * The leader of an election.
  *
- * @param client its name, as the client chose it
- * @param token  0: there is no leader
- * @param value  of {@link ElectionOptions#value}, or empty
+ * @param client the name that the leader's client chose for itself
+ * @param token  the leader's fencing token, or 0 if there is no leader
+ * @param value  the text that the leader set with {@link ElectionOptions#value}, or empty
  */
 public record Leader(String client, long token, String value) {
     static Leader at(Pointer pointer) {

@@ -11,7 +11,7 @@ import java.io.Serializable;
  * @param reason the operator's reason, or empty
  */
 public record Loss(Cause cause, String by, String reason) implements Serializable {
-    /** FL_LOST_* of fencelock.h, which explains them, in the same order. */
+    /** The causes of a loss, which docs/reference/losses.md explains. Their order matches FL_LOST_* in fencelock.h. */
     public enum Cause {
         LEASE, EXPIRED, SESSION_END, FORCE_RELEASE, SESSION_UNKNOWN, NO_PROGRESS, SECOND_HOLDER, STRICT_ONLY, CREDENTIAL,
         CLOSED, CLIENT_CLOSED, FORKED, LEASE_ENDED
@@ -21,7 +21,7 @@ public record Loss(Cause cause, String by, String reason) implements Serializabl
         return new Loss(Cause.values()[cause - 1], by, reason);
     }
 
-    /** In words. */
+    /** Returns a readable description of the loss. */
     public String message() {
         String detail = by.isEmpty() ? reason : by + ": " + reason;
         return C.fl_lost_cause_text(cause.ordinal() + 1) + (detail.isEmpty() ? "" : " (" + detail + ")");

@@ -2,11 +2,11 @@ package dev.fencelock;
 
 import java.util.Optional;
 
-/** The lock was lost, but the work has finished, and its fenced transaction is committed. Do not repeat it. */
+/** The lock was lost, but your work finished and its fenced transaction was committed. Do not repeat the work. */
 public final class LostAfterCommit extends FencelockException {
     private final Loss loss;
 
-    /** {@code loss} can be null. */
+    /** Creates the exception. {@code loss} is null if the cause is unknown. */
     public LostAfterCommit(String message, Loss loss) {
         super(0, "LOST_AFTER_COMMIT", message);
         this.loss = loss;

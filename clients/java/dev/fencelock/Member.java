@@ -6,10 +6,10 @@ import static dev.fencelock.Arguments.text;
 import dev.fencelock.FencelockLibrary.SetMember;
 
 /**
- * One name of a lock, for {@link Client#acquireSet} and in {@link Lock#members}.
+ * One name in a set of locks. You pass members to {@link Client#acquireSet}, and {@link Lock#members} returns them.
  *
- * @param permits of a counted name
- * @param slot    once a counted name is granted; else {@link Lock#NO_SLOT}
+ * @param permits the number of permits, if this name is a semaphore
+ * @param slot    the number of the permit that you were granted, or {@link Lock#NO_SLOT}
  */
 public record Member(String name, Mode mode, int permits, int slot) {
     public Member {

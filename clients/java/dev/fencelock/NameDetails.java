@@ -5,9 +5,8 @@ import java.time.Duration;
 import java.util.Objects;
 
 /**
- * A {@link NameInfo} with details.
- *
- * @param client of the oldest holder, as are the following
+ * A lock that is in use, as returned by {@link Client#inspectNames}. {@code client}, {@code token}, {@code heldFor},
+ * {@code value} and {@code kind} describe its oldest holder.
  */
 public record NameDetails(String name, Mode mode, int holders, int waiters, String client, long token, Duration heldFor,
                           String value, HolderDetails.Kind kind) {

@@ -2,7 +2,10 @@ package dev.fencelock;
 
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 
-/** A later {@link LockOptions#newestOnly} request took the place of this one. Do not retry: the older work would run last. */
+/**
+ * A later {@link LockOptions#newestOnly} request replaced this one in the queue. Do not retry, or your older work
+ * would run after the newer work.
+ */
 public final class Superseded extends FencelockException {
     public Superseded(String message) {
         super(-32, "SUPERSEDED", message);

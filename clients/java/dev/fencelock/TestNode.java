@@ -10,8 +10,8 @@ import java.nio.file.Path;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A throw-away node for an application's tests. It runs {@code fencelock}, from FENCELOCK_BIN or else PATH. With
- * FENCELOCK_TEST_NODE=HOST:PORT, it uses that running node instead.
+ * A temporary Fencelock node for your application's tests. It needs the program {@code fencelock}, in the directory
+ * FENCELOCK_BIN or on your PATH. To use a node that is already running, set FENCELOCK_TEST_NODE=HOST:PORT.
  */
 public final class TestNode implements AutoCloseable {
     private final ReentrantLock guard = new ReentrantLock();
@@ -32,7 +32,7 @@ public final class TestNode implements AutoCloseable {
         running = new RunningNode(endpoints);
     }
 
-    /** Returns when the node grants locks. */
+    /** Starts a node, and returns as soon as it is ready to grant locks. */
     public static TestNode start() {
         String given = System.getenv().getOrDefault("FENCELOCK_TEST_NODE", "");
         if (!given.isEmpty())
@@ -50,7 +50,7 @@ public final class TestNode implements AutoCloseable {
         }
     }
 
-    /** For {@link Client#Client(String)}. */
+    /** Returns the node's address, which you can pass to {@link Client#Client(String)}. */
     public String endpoints() {
         return endpoints;
     }
@@ -70,8 +70,8 @@ public final class TestNode implements AutoCloseable {
     }
 
     /**
-     * Ends all locks, leases and minimum holds, for the next test. On a running node, it ends only the ones that this
-     * process has taken since {@link #start}, as {@link #close} does.
+     * Ends all locks, leases and minimum holds, so that the next test starts clean. With FENCELOCK_TEST_NODE, this
+     * method and {@link #close} end only the locks that this process has taken since {@link #start}.
      */
     public void reset() {
         if (running != null)
@@ -80,7 +80,7 @@ public final class TestNode implements AutoCloseable {
             sendLine("reset");
     }
 
-    /** Stops the node and deletes its data, as the end of this process does. */
+    /** Stops the node and deletes its data. This also happens automatically when the process exits. */
     @Override
     public void close() {
         if (running != null) {

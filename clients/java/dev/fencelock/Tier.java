@@ -1,6 +1,6 @@
 package dev.fencelock;
 
-/** Who granted a lock: a majority of the nodes, or Redis. */
+/** How a lock was granted: STRICT by a majority of the cluster's nodes, or FAST by a Redis server. */
 public enum Tier {
     STRICT, FAST
 }

@@ -59,14 +59,14 @@ public final class Watch<T> implements AutoCloseable {
     /**
      * Waits for the next event.
      *
-     * @throws Unavailable        there was no connection for the client's timeout
-     * @throws FencelockException the watch or its client is closed
+     * @throws Unavailable        if the client has been disconnected for longer than its timeout
+     * @throws FencelockException if the watch or its client is closed
      */
     public T take() throws InterruptedException {
         return poll(Client.FOREVER).orElseThrow();
     }
 
-    /** The same with a limit; empty: no event in this time. */
+    /** Like {@link #take}, but returns an empty result if no event arrives within {@code wait}. */
     public Optional<T> poll(Duration wait) throws InterruptedException {
         long nanos = TimeUnit.NANOSECONDS.convert(required(wait, "wait"));
         guard.lockInterruptibly();
@@ -83,7 +83,7 @@ public final class Watch<T> implements AutoCloseable {
         }
     }
 
-    /** Does not wait. Events that have arrived can still be taken. */
+    /** Stops the watch without waiting. You can still take the events that have already arrived. */
     @Override
     public void close() {
         client.cancel(call);

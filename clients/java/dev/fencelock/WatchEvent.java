@@ -6,14 +6,17 @@ import dev.fencelock.FencelockLibrary.NativeWatchEvent;
 import java.util.Objects;
 
 /**
- * A change of a watched name.
+ * A change to a lock that you watch.
  *
- * @param cause why the hold ended
- * @param index the position in the cluster's log
- * @param value of a present or granted hold
+ * @param cause why the hold ended, in an ENDED event
+ * @param index the event's position in the cluster's log
+ * @param value the text that the holder attached to the lock, in a PRESENT or GRANTED event
  */
 public record WatchEvent(Kind kind, String name, String client, long token, Mode mode, String cause, long index, String value) {
-    /** A watch begins with the PRESENT holds, then CAUGHT_UP. RESTARTED: it missed events, and begins again. */
+    /**
+     * A watch first reports each current holder as PRESENT, then sends CAUGHT_UP, and then reports changes as
+     * GRANTED or ENDED. RESTARTED means that events were missed, and that this sequence begins again.
+     */
     public enum Kind {
         PRESENT, GRANTED, ENDED, CAUGHT_UP, RESTARTED
     }

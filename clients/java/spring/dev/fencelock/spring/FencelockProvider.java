@@ -34,9 +34,9 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     private final boolean usesLeases;
 
     /**
-     * A provider for jobs that fence all their writes. A lock ends with the client's session, so a crashed job is free again
-     * after the TTL. But after a pause or an outage of that length, a second run can start before {@code lockAtMostFor}. The
-     * provider does not close the client.
+     * Creates a provider for jobs that fence all their writes. If the process crashes, its locks are released after
+     * the client's TTL. However, a pause or an outage that lasts as long also releases them, so a second run can
+     * start before {@code lockAtMostFor}. The provider does not close the client.
      */
     public FencelockProvider(Client client) {
         this(client, false);
@@ -50,18 +50,19 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     }
 
     /**
-     * A provider that keeps ShedLock's promise: while a job runs, no second run starts before {@code lockAtMostFor}, even after a
-     * pause or an outage. A crashed job stays blocked for that time, too. A lease lasts for at most 30 days. The provider does not
-     * close the client.
+     * Creates a provider with ShedLock's usual guarantee: while a job runs, no second run starts before
+     * {@code lockAtMostFor}, even after a pause or an outage. If the process crashes, the job cannot run again until
+     * that time has passed. A lock lasts for at most 30 days. The provider does not close the client.
      */
     public static FencelockProvider withLeases(Client client) {
         return new FencelockProvider(client, true);
     }
 
     /**
-     * The lock of the innermost job that runs on this thread, even if it is lost. Pass it to other threads, and do not close it.
+     * Returns the lock of the job that is running on this thread, even if the lock has been lost. With nested jobs,
+     * it returns the innermost job's lock. You may pass the lock to other threads, but do not close it.
      *
-     * @throws IllegalStateException no job runs on this thread
+     * @throws IllegalStateException if no job is running on this thread
      */
     public static Lock currentLock() {
         JobLock job = running().peek();
@@ -71,7 +72,10 @@ public final class FencelockProvider implements ExtensibleLockProvider {
         return job.lock;
     }
 
-    /** Empty if the name is held. If the cluster does not answer, throws Unavailable: perhaps no replica runs the job. */
+    /**
+     * Tries to acquire the job's lock, and returns an empty result if the lock is busy. Throws Unavailable if the
+     * cluster does not answer, in which case the job may not run on any replica.
+     */
     @Override
     public Optional<SimpleLock> lock(LockConfiguration configuration) {
         try {
@@ -91,8 +95,9 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     }
 
     /**
-     * Waits up to five seconds for running jobs to release their leases, which they cannot do once the client is closed. Spring
-     * calls this on a {@code @Bean}, before it closes the client. A job that still runs keeps its lease.
+     * Waits up to five seconds for running jobs to finish and release their leases. Call it before you close the
+     * client. Spring does so automatically if the provider is a {@code @Bean}. A job that is still running
+     * afterwards keeps its lease.
      */
     public void shutdown() {
         CompletableFuture.allOf(leased.stream().map(job -> job.unlocked).toArray(CompletableFuture<?>[]::new))

@@ -13,7 +13,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.ClassUtils;
 
 /**
- * Fences Spring's current transaction, and so the writes of JdbcTemplate, JdbcClient, JPA and jOOQ in it.
+ * Fences Spring's current transaction, which protects its JdbcTemplate, JdbcClient, JPA and jOOQ writes.
  *
  * <pre>{@code
  * transactions.executeWithoutResult(status -> {
@@ -22,9 +22,9 @@ import org.springframework.util.ClassUtils;
  * });
  * }</pre>
  *
- * Claim first, then read. With JPA, the claim clears the persistence context, so use only the entities that you load after the
- * last claim. A commit that would lose a change to an earlier entity fails with DETACHED_ENTITY, and so does the save of an
- * outdated one.
+ * Call {@code fence} before the first read. With JPA, it clears the persistence context, so use only entities that you
+ * load after the last call. If you change an earlier entity without saving it, or save one that is outdated, the
+ * transaction fails with DETACHED_ENTITY.
  */
 public final class SpringFence {
     /** Spring keeps it with the transaction, and hides it while that is suspended. */
@@ -41,39 +41,56 @@ public final class SpringFence {
     private SpringFence() {}
 
     /**
-     * Claims the lock's token. A second claim of the lock in one transaction keeps the persistence context.
+     * Claims the lock's token in Spring's current transaction. With JPA, this clears the persistence context, unless
+     * the transaction has already claimed the same lock.
      *
-     * @throws dev.fencelock.LockLost the lock is lost, or the database has seen a higher token
-     * @throws FenceException         NO_TRANSACTION outside a transaction, PENDING_CHANGES if an entity has unsaved changes, and
-     *                                CANNOT_WATCH if lost changes cannot be detected with this Hibernate
+     * @throws dev.fencelock.LockLost if the lock is lost, or the database has seen a higher token
+     * @throws FenceException         with the reason NO_TRANSACTION outside a transaction, PENDING_CHANGES if an
+     *                                entity has unsaved changes, or CANNOT_WATCH if lost changes cannot be detected
+     *                                with your version of Hibernate
      */
     public static void fence(Lock lock) {
         fence(Fence.of(required(lock, "lock")));
     }
 
-    /** The same for several locks, another resource, or a leader's token. */
+    /**
+     * Like {@link #fence(Lock)}, but takes a {@link Fence}, which can have several locks, a custom resource or a
+     * leader's token.
+     */
     public static void fence(Fence fence) {
         fence(fence, onlyDataSource());
     }
 
-    /** The same in an application with several databases. Refuses unless this data source is in a transaction. */
+    /**
+     * Like {@link #fence(Fence)}, for an application with several databases. Fails unless {@code dataSource} has an
+     * open transaction.
+     */
     public static void fence(Fence fence, DataSource dataSource) {
         claim(fence, dataSource, Strictness.REFUSE);
     }
 
-    /** @deprecated With JPA, this form only logs a lost change, and commits the rest. Use {@link #fence(Lock)}. */
+    /**
+     * @deprecated Use {@link #fence(Lock)}. If a change to a detached JPA entity is lost, this method only logs an
+     * error, and the transaction still commits.
+     */
     @Deprecated
     public static void claim(Lock lock) {
         claim(Fence.of(required(lock, "lock")));
     }
 
-    /** @deprecated With JPA, this form only logs a lost change. Use {@link #fence(Fence)}. */
+    /**
+     * @deprecated Use {@link #fence(Fence)}. If a change to a detached JPA entity is lost, this method only logs an
+     * error, and the transaction still commits.
+     */
     @Deprecated
     public static void claim(Fence fence) {
         claim(fence, onlyDataSource());
     }
 
-    /** @deprecated With JPA, this form only logs a lost change. Use {@link #fence(Fence, DataSource)}. */
+    /**
+     * @deprecated Use {@link #fence(Fence, DataSource)}. If a change to a detached JPA entity is lost, this method
+     * only logs an error, and the transaction still commits.
+     */
     @Deprecated
     public static void claim(Fence fence, DataSource dataSource) {
         claim(fence, dataSource, Strictness.LOG);
