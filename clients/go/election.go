@@ -38,7 +38,7 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 		return err
 	}
 	if wanted.NewestOnly || wanted.IsLease() {
-		return invalidArgument("options", "Lead acquires again and again, but NewestOnly and leases are for one request")
+		return invalidArgument("options", "Lead does not support NewestOnly or leases, because it acquires repeatedly")
 	}
 	for wanted.outlasts = c.isTemporary; ; {
 		lock, err := c.acquire(ctx, wanted)
@@ -184,7 +184,7 @@ func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (later []func(Lo
 	select {
 	case <-returned:
 	case <-time.After(electedPatience):
-		log.Printf("fencelock: lost %s while OnElected still runs: it must stop, and start no work", t.name)
+		log.Printf("fencelock: lost the leadership of %s while OnElected is still running: stop its work", t.name)
 		if t.cause.Loss().Cause == LostClientClosed { // it cannot wait for OnElected
 			later = now[1:]
 		} else {

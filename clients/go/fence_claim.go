@@ -16,9 +16,9 @@ import (
 const (
 	defaultTTL = 10 * time.Second
 	limitMax   = math.MaxInt32 * time.Millisecond // of PostgreSQL
-	blocker    = "another transaction has the fence row locked: that of a paused holder, or one that continues after its lock " +
-		"was released"
-	outside = "a claim outside a transaction protects nothing: begin one, and execute on its connection"
+	blocker    = "another transaction has the fence row locked. That transaction belongs to a paused holder, or was left " +
+		"open after its lock was released"
+	outside = "a claim outside a transaction protects nothing: begin a transaction, and claim on its connection"
 
 	mysqlCannotPrepare = "Error 1295"
 	mysqlOutside       = "Error 32008" // of fencelock_require_transaction()
@@ -68,7 +68,8 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 
 func (f *fence) claimJoined(ctx context.Context) error {
 	if f.transaction != (sql.TxOptions{}) {
-		return invalidArgument("options", "Isolation is for Fenced: give the level to your own transaction")
+		return invalidArgument("options", "Isolation works only with Fenced and FencedPgx: set the level when you begin "+
+			"your transaction")
 	}
 	f.isJoined = true
 	return f.whileOpen(func() error {
@@ -197,7 +198,7 @@ func (f *fence) requireTransaction(ctx context.Context) error {
 
 func (f *fence) noKit(driver error) error {
 	return fenceError("NO_KIT", fmt.Sprintf(
-		"this database has no fence, or an older one: load the output of `fencelock fence %s`", f.store.name), driver)
+		"this database has no fence, or its fence is outdated: load the output of `fencelock fence %s`", f.store.name), driver)
 }
 
 func (f *fence) send(ctx context.Context, claims []fenceClaim) error {
@@ -235,8 +236,8 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim, isLimited boo
 		resource := claim.resource
 		timer := time.AfterFunc(f.patience, func() {
 			if !isLimited {
-				log.Printf("fencelock: the claim of %s has waited for %v, and continues: %s. %s", resource, f.patience, blocker,
-					f.store.remedy)
+				log.Printf("fencelock: the claim of %s has waited for %v, and is still waiting because %s. %s",
+					resource, f.patience, blocker, f.store.remedy)
 			}
 		})
 		err = f.execute(ctx, statement, arguments...)
@@ -247,7 +248,7 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim, isLimited boo
 		case hasSQLCode(err, f.store.noKit):
 			return f.noKit(err)
 		case isLimited && hasSQLCode(err, f.store.blocked):
-			return fenceError("BLOCKED", fmt.Sprintf("%s: the claim cannot wait longer, and %s. Repeat the transaction. %s",
+			return fenceError("BLOCKED", fmt.Sprintf("%s: the claim timed out because %s. Retry your transaction. %s",
 				resource, blocker, f.store.remedy), err)
 		case err != nil:
 			return err

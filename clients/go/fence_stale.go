@@ -31,8 +31,8 @@ func (f *fence) staleError(ctx context.Context, claim fenceClaim, refusal error)
 		details = fmt.Sprint(", namely ", seen)
 	}
 	if seen >= claim.token+otherClusterGap {
-		details += ". The token in " + table + " is probably from another cluster, as after a test or in a copy of " +
-			"production: see docs/reference/stores.md#tokens-of-another-cluster"
+		details += ". The token in " + table + " is probably from another cluster, for example because a test wrote it or " +
+			"the database is a copy of production: see docs/reference/stores.md#tokens-of-another-cluster"
 	}
 	return lockLost("%s: the database has seen a higher token than %d%s", claim.resource, claim.token, details).
 		WithCommit(NotCommitted)

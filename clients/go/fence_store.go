@@ -106,7 +106,8 @@ func (s *fenceStore) statement(claim fenceClaim, mayHaveRead, bindsParameters bo
 	format := s.claim
 	switch {
 	case s == mysqlStore && len(claim.resource) > 512 && strings.Contains(claim.resource, slotSeparator):
-		return "", nil, invalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name")
+		return "", nil, invalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "+
+			"bytes: use a shorter name")
 	case s == mysqlStore && mayHaveRead:
 		format = "CALL fencelock_join(%s, %v, " + strconv.FormatBool(claim.isShared) + ")"
 	case claim.isShared:

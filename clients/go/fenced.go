@@ -98,7 +98,7 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 		return invalidArgument("db", "the database is nil")
 	}
 	if work == nil {
-		return invalidArgument("work", "the work is nil")
+		return invalidArgument("work", "the work function is nil")
 	}
 	if err := refuseNested(ctx, db); err != nil {
 		return err
@@ -172,8 +172,8 @@ func (f *fence) runInSavepoint(ctx context.Context, work func(context.Context) e
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed) || hasSQLCode(err, f.store.ended):
-		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended inside the work, by a commit, a rollback or "+
-			"a database error that was ignored: later statements were not protected", err)
+		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
+			"back or ignored a database error: later statements were not protected", err)
 	}
 	return err
 }
@@ -203,7 +203,7 @@ func claimsOf(lock Grant, resource string) (claims []fenceClaim, _ error) {
 	token := lock.Token()
 	if token == 0 || token > math.MaxInt64 {
 		return nil, invalidArgument("lock",
-			fmt.Sprintf("%s: %d is no fencing token; use a strict lock, not a fast one", lock.Name(), token))
+			fmt.Sprintf("%s: %d is not a valid fencing token; use a strict lock, not a fast one", lock.Name(), token))
 	}
 	for _, m := range members {
 		switch {
@@ -218,7 +218,8 @@ func claimsOf(lock Grant, resource string) (claims []fenceClaim, _ error) {
 			}
 		default:
 			return nil, invalidArgument("resource",
-				m.Name+": holders of a counted lock would refuse each other; pass a Resource that only this holder writes")
+				m.Name+": holders of a counted lock would invalidate each other's tokens; pass a Resource that only this "+
+					"holder writes")
 		}
 	}
 	return claims, nil
@@ -251,7 +252,8 @@ func guardOf(resource string, members []Member) (_ []Member, err error) {
 		if m.Name == resource {
 			return []Member{m}, nil
 		} else if m.Mode != members[0].Mode {
-			err = invalidArgument("resource", "this set has several modes, so it cannot fence "+resource+" as a whole")
+			err = invalidArgument("resource", "the names in this set have different modes, so they cannot share the "+
+				"resource "+resource+": omit the resource, or pass one of the names")
 		}
 	}
 	return members[:1], err

@@ -70,7 +70,7 @@ func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
 	f.execute, f.store, f.bindsParameters = pgxExecutor(tx), postgresqlStore, true
 	switch level := f.transaction.Isolation; {
 	case f.execute == nil:
-		return invalidArgument("db", fmt.Sprintf("its transaction is a %T, which lacks the method Exec of a pgx.Tx", tx))
+		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))
 	case level == sql.LevelDefault:
 		return nil
 	case pgxIsolationLevels[level] == "":

@@ -119,7 +119,7 @@ func (l *Lock) Check(need time.Duration) error {
 		return l.record.refuse(loss)
 	}
 	if remaining > 0 {
-		return l.record.refuse(lockLost("%s: the lease lasts for %v only, and %v are needed", l.name, remaining, need))
+		return l.record.refuse(lockLost("%s: the lock is valid for only %v more, but %v are needed", l.name, remaining, need))
 	}
 	return l.record.refuse(lockLost("%s is no longer held", l.name))
 }
@@ -178,7 +178,8 @@ func (l *Lock) releaseByDeadline(ctx context.Context) error {
 	case err := <-l.releaseInBackground(ctx):
 		return err
 	case <-timer.C:
-		return fault.New(fault.Unreachable, fault.OutOfTime, "%v: the release of %s has no answer yet, and continues",
+		return fault.New(fault.Unreachable, fault.OutOfTime, "%v: the release of %s is not confirmed yet, and continues "+
+			"in the background",
 			context.DeadlineExceeded, l.name)
 	}
 }

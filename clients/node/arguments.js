@@ -112,7 +112,8 @@ function options(given, call, checks) {
   if (typeof given !== "object" || Array.isArray(given) || given instanceof AbortSignal)
     throw new TypeError(`the options of ${call} must be an object with any of: ${known()}`);
   for (const name of Object.keys(given)) {
-    if (!Object.hasOwn(checks, name)) warnOnce(`${call} ignores the unknown option "${name}": it knows ${known()}`);
+    if (!Object.hasOwn(checks, name))
+      warnOnce(`${call} ignores the unknown option "${name}": the valid options are ${known()}`);
   }
   /** @type {any} */
   const checked = {};

@@ -26,7 +26,8 @@ function claim(transaction, lock, ...rest) {
   const framework = frameworkOf(transaction); // first, because the transactions of Knex and postgres.js are functions
   if (!framework) return claimThroughFunction(transaction, lock, rest[0], rest[1]);
   if (typeof rest[0] === "string" || rest[1] !== undefined)
-    throw new TypeError("a transaction needs no store: call claim(transaction, lock), or claim(transaction, lock, options)");
+    throw new TypeError("do not pass a store name together with a transaction: call claim(transaction, lock), or " +
+      "claim(transaction, lock, options)");
   const fence = new Fence(lock, rest[0]);
   if (framework.isPool(transaction)) {
     throw new FenceError("a claim on a pool protects nothing: begin a transaction, and pass that transaction to claim()",
@@ -70,11 +71,11 @@ function warnUnlessAwaited(claiming) {
 /** A lazy driver, such as Knex, sends nothing until its statement is awaited. @param {any} promise */
 function requireResult(promise) {
   if (typeof promise?.then !== "function")
-    throw new TypeError("execute must return the promise of its statement: otherwise any token would pass");
+    throw new TypeError("execute must return the promise of its statement: otherwise the token would not be checked");
   return Promise.resolve(promise).then((result) => {
     if (result === undefined) {
-      throw new TypeError("execute must return the driver's result, as in (sql) => transaction.raw(sql): otherwise the "
-        + "statement may not have run, and any token would pass");
+      throw new TypeError("execute must return the driver's result, as in (sql) => transaction.raw(sql): otherwise the " +
+        "statement may not have run, and the token would not be checked");
     }
     if (isFromReconnectingDriver(result)) warnOnce(RECONNECTS);
   });

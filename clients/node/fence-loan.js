@@ -28,8 +28,8 @@ class Loan {
 
 /** Fails in the way that the caller expects: pg also takes a callback, or a cursor. @param {any[]} values */
 function refuse(values) {
-  const error = new FenceError("the fenced transaction has ended, so this statement was not sent: await every statement "
-    + "in the work, and do not commit or roll back there", { reason: "TRANSACTION_ENDED" });
+  const error = new FenceError("the fenced transaction has ended, so this statement was not sent: await every statement " +
+    "inside your callback, and do not commit or roll back there", { reason: "TRANSACTION_ENDED" });
   if (values[0]?.submit) throw error;
   return typeof values.at(-1) === "function" ? process.nextTick(values.at(-1), error) : Promise.reject(error);
 }

@@ -33,8 +33,9 @@ function* staleError(store, { resource, token }, cause) {
   let text = `${resource}: the database has seen a higher token than ${token}`;
   if (seen > token) text += `, namely ${seen}`;
   if (seen - token >= OTHER_CLUSTER_GAP) {
-    text += `. The token in ${store === POSTGRESQL ? "fencelock.fence" : "fencelock_fence"} is probably from another cluster, `
-      + "as after a test or in a copy of production: see docs/reference/stores.md#tokens-of-another-cluster";
+    text += `. The token in ${store === POSTGRESQL ? "fencelock.fence" : "fencelock_fence"} is probably from another ` +
+      "cluster, for example because a test wrote it or the database is a copy of production: see " +
+      "docs/reference/stores.md#tokens-of-another-cluster";
   }
   return new LockLost(text, { cause, commit: "not_committed" });
 }

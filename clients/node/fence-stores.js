@@ -32,7 +32,8 @@ const hex = (text) => Buffer.from(text).toString("hex");
 /** @param {string} resource */
 function mysqlHex(resource) {
   if (resource.includes(SLOT_SEPARATOR) && Buffer.byteLength(resource) > MYSQL_RESOURCE_MAX)
-    throw new InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", { field: "lock" });
+    throw new InvalidArgument("the lock's name and permit number together exceed MySQL's limit of 512 bytes: use a " +
+      "shorter name", { field: "lock" });
   return hex(resource);
 }
 
@@ -97,8 +98,8 @@ class FenceError extends FencelockError {
 }
 
 function inTransaction() {
-  return new FenceError("a transaction is already open, and its reads are older than the claim: commit or roll back "
-    + "first, or use claim(). For several locks, pass an array to one fenced(); for concurrent work, pass a pool",
+  return new FenceError("a transaction is already open, so it may have read outdated data: commit or roll back first, or " +
+    "use claim(). For several locks, pass an array to one fenced(); for concurrent work, pass a pool",
   { reason: "IN_TRANSACTION" });
 }
 
@@ -110,7 +111,8 @@ function claimsOf(lock, resource) {
   const locks = [lock].flat();
   if (locks.length === 0) throw new InvalidArgument("the array of locks is empty", { field: "lock" });
   if (resource !== undefined && !(typeof resource === "string" && resource && locks.length === 1))
-    throw new InvalidArgument("resource must be a string that is not empty, for a single lock", { field: "resource" });
+    throw new InvalidArgument("resource must be a non-empty string, and can be used only with a single lock",
+      { field: "resource" });
   return locks.flatMap((each) => claimsOfLock(each, resource))
     .sort((a, b) => Buffer.compare(Buffer.from(a.resource), Buffer.from(b.resource)));
 }
@@ -124,13 +126,15 @@ function claimsOfLock(lock, resource) {
   const { name } = lock, token = BigInt(lock.token);
   if (token === 0n && "isLeader" in lock) throw new LockLost(`${name}: this process is not the leader`);
   if (token <= 0n || token >= 2n ** 63n)
-    throw new InvalidArgument(`${name}: ${token} is no fencing token; use a strict lock, not a fast one`, { field: "lock" });
+    throw new InvalidArgument(`${name}: ${token} is not a valid fencing token; use a strict lock, not a fast one`,
+      { field: "lock" });
   const members = lock.members?.length ? lock.members : [lock];
   if (resource === undefined) return members.flatMap((member) => claimsOfName(member, token));
   const named = members.find((member) => member.name === resource), { mode } = named ?? members[0];
   if (named && mode === "counted") throw needsOwnResource(resource);
   if (!named && members.some((member) => member.mode !== mode)) {
-    throw new InvalidArgument(`${name}: this set has several modes, so it cannot fence ${resource} as a whole`,
+    throw new InvalidArgument(`${name}: the names in this set have different modes, so they cannot share the resource ` +
+      `${resource}: omit the resource, or pass one of the names`,
       { field: "resource" });
   }
   return [{ resource, token, isShared: mode === "shared" }];
@@ -149,8 +153,8 @@ function claimsOfName({ name, mode, slot, slots }, token) {
 
 /** @param {string} name */
 function needsOwnResource(name) {
-  return new InvalidArgument(`${name}: holders of a counted lock would refuse each other; pass a resource that only `
-    + "this holder writes", { field: "resource" });
+  return new InvalidArgument(`${name}: holders of a counted lock would invalidate each other's tokens; pass a resource ` +
+    "that only this holder writes", { field: "resource" });
 }
 
 /** @param {Store} store @param {unknown} error @param {string[]} codes */

@@ -19,8 +19,8 @@ const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // of PostgreSQL
 const MYSQL_CANNOT_PREPARE = "1295";
 const MYSQL_OUTSIDE = "32008"; // of fencelock_require_transaction()
-const BLOCKER = "another transaction has the fence row locked: that of a paused holder, or one that continues after its lock "
-  + "was released";
+const BLOCKER = "another transaction has the fence row locked. That transaction belongs to a paused holder, or was left " +
+  "open after its lock was released";
 
 class Fence {
   #claims;
@@ -32,7 +32,9 @@ class Fence {
   constructor(lock, options) {
     const { resource, wait, ...others } = options ?? {};
     const [field] = Object.keys(others); // no warning: with a misspelt resource, the fence would protect something else
-    if (field) throw new InvalidArgument(`unknown option ${field}: see the options of a fence, such as resource`, { field });
+    if (field)
+      throw new InvalidArgument(`unknown option ${field}: claim() and fenced() accept resource and wait, and ` +
+        "fenced() also accepts isolation", { field });
     this.#wait = wait === undefined || wait === Infinity ? wait : check.milliseconds(wait, "wait");
     this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
     this.note("not_committed"); // before claimsOf() reports a loss
@@ -67,8 +69,8 @@ class Fence {
    * @param {Store} store @param {StatementOf} statementOf @returns {Statements}
    */
   *join(store, statementOf = (claim) => store.statement(claim, true)) {
-    const outside = () => new FenceError("a claim outside a transaction protects nothing: begin one, and execute on its "
-      + "connection", { reason: "NO_TRANSACTION" });
+    const outside = () => new FenceError("a claim outside a transaction protects nothing: begin a transaction, and claim " +
+      "on its connection", { reason: "NO_TRANSACTION" });
     this.open();
     try {
       if (store !== SQLITE) yield* requireTransaction(store, outside);
@@ -92,8 +94,8 @@ class Fence {
    * @param {Store} store @returns {Statements}
    */
   *afterWork(store) {
-    yield* whileOpen(store, ["RELEASE SAVEPOINT fencelock"], (cause) => new FenceError("the fenced transaction ended inside "
-      + "the work, by a commit, a rollback or a database error that was caught: later statements were not protected",
+    yield* whileOpen(store, ["RELEASE SAVEPOINT fencelock"], (cause) => new FenceError("the fenced transaction ended " +
+      "early, because your code committed, rolled back or caught a database error: later statements were not protected",
     { reason: "TRANSACTION_ENDED", cause }));
     // A resource's first claim does not wait for readers, so they check again.
     const shared = this.#claims.filter(({ isShared }) => isShared);
@@ -104,8 +106,9 @@ class Fence {
   /** @param {Store} store @param {Claim[]} claims @param {number} wait @param {StatementOf} statementOf @returns {Statements} */
   *#send(store, claims, wait, statementOf = (claim) => store.statement(claim, false)) {
     const isLimited = wait !== Infinity, restore = isLimited && store.restoreLimit;
-    const timer = isLimited ? undefined : setTimeout(() => warn(`the claim of ${claims.map((each) => each.resource).join(", ")} `
-      + `has waited for ${this.#patience / 1000} s, and continues: ${BLOCKER}. ${store.remedy}`), this.#patience).unref();
+    const timer = isLimited ? undefined : setTimeout(() => warn("the claim of " +
+      `${claims.map((each) => each.resource).join(", ")} has waited for ${this.#patience / 1000} s, and is still waiting ` +
+      `because ${BLOCKER}. ${store.remedy}`), this.#patience).unref();
     // In SQLite, a transaction that has read does not wait for the write lock.
     const ordered = store === SQLITE ? [...claims].sort((a, b) => Number(a.isShared) - Number(b.isShared)) : claims;
     if (isLimited && store.setLimit) yield store.setLimit(Math.min(Math.max(wait, 1), LIMIT_MAX));
@@ -132,7 +135,7 @@ class Fence {
 function claimError(store, { resource }, cause, isLimited) {
   if (reports(store, cause, store.noKit)) return noKit(store, cause);
   if (!isLimited || !reports(store, cause, store.blocked)) return cause;
-  return new FenceError(`${resource}: the claim cannot wait longer, and ${BLOCKER}. Repeat the transaction. ${store.remedy}`,
+  return new FenceError(`${resource}: the claim timed out because ${BLOCKER}. Retry your transaction. ${store.remedy}`,
     { reason: "BLOCKED", cause });
 }
 
@@ -147,7 +150,8 @@ function* whileOpen(store, statements, ended) {
 
 /** @param {Store} store @param {unknown} cause */
 function noKit(store, cause) {
-  return new FenceError(`this database has no fence, or an older one: load the output of \`fencelock fence ${store.name}\``,
+  return new FenceError("this database has no fence, or its fence is outdated: load the output of " +
+    `\`fencelock fence ${store.name}\``,
     { reason: "NO_KIT", cause });
 }
 

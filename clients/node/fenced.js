@@ -30,13 +30,15 @@ function fenced(database, ...rest) {
 /** @type {(...rest: Arguments) => Plan} */
 function planOf(lock, options, work) {
   if (typeof options === "function") {
-    if (work !== undefined) throw new TypeError("the options must come before the work");
+    if (work !== undefined) throw new TypeError("the options must come before the work function");
     return planOf(lock, {}, options);
   }
-  if (typeof work !== "function" || isGeneratorFunction(work)) throw new TypeError("work must be a function, and no generator");
+  if (typeof work !== "function" || isGeneratorFunction(work))
+    throw new TypeError("work must be a function, and must not be a generator");
   const { isolation, ...others } = options ?? {};
   if (isolation !== undefined && !ISOLATION.test(isolation))
-    throw new InvalidArgument(`${isolation} is no isolation level, such as "serializable"`, { field: "isolation" });
+    throw new InvalidArgument(`${isolation} is not an isolation level: use a level such as "serializable"`,
+      { field: "isolation" });
   return { fence: new Fence(lock, others), isolation, work };
 }
 
@@ -101,7 +103,7 @@ async function runWork(link, work) {
   try {
     const result = await work(loan.view(link.connection));
     if (link.isPool && !loan.isUsed)
-      warn("the work of fenced() did not use its connection: statements on the pool are not protected");
+      warn("the callback of fenced() did not use its connection: statements on the pool are not protected");
     return result;
   } finally {
     close();

@@ -53,7 +53,7 @@ class Client {
 
   async acquire(name, options, work) {
     if (typeof options === "function" || typeof work === "function")
-      throw new TypeError("acquire() runs no function: use withLock(name, options, work)");
+      throw new TypeError("acquire() does not take a callback: use withLock(name, options, work)");
     return await Lock.acquire(this.#session, name, options);
   }
 

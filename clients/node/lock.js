@@ -208,7 +208,8 @@ class Lock {
   check(need) {
     if (this.isValid(need)) return;
     const { name, remaining } = this;
-    const why = remaining > 0 ? `the lease lasts for ${remaining} ms only, and ${need} ms are needed` : "the lease expired";
+    const why = remaining > 0 ? `the lock is valid for only ${remaining} ms more, but ${need} ms are needed`
+      : "the lease expired";
     this.#held();
     throw this.#record.report(this.#lossError() ?? new LockLost(`${name}: ${why}`, { commit: this.#record.commit }));
   }
@@ -275,7 +276,7 @@ class Lock {
 function releaseAfterError(lock) {
   return lock.release().catch((error) => {
     if (!(error instanceof LockLost || error instanceof LostAfterCommit))
-      warn(`the lease on ${lock.name} stays until its deadline: ${error.message}`);
+      warn(`the lease on ${lock.name} could not be released, and stays until its deadline: ${error.message}`);
   });
 }
 

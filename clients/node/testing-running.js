@@ -75,7 +75,8 @@ class RunningNode {
 
   async close() {
     notes.delete(this.#grants);
-    await this.reset().catch((error) => warn(`the next test may inherit locks of this test: ${error.message}`));
+    await this.reset().catch((error) => warn("cannot release this test's locks, so the next test may inherit them: " +
+      error.message));
     await this.#client.close();
   }
 
@@ -89,10 +90,11 @@ class RunningNode {
   async #forceRelease(name, token) {
     const body = { name, token, by: "test-node", reason: "lost for a test" };
     const answer = await post(`http://${this.#http}/v1/AdminService/ForceRelease`, body).catch((cause) => {
-      throw new Error(`cannot lose ${name}: no HTTP answer from ${this.#http}; set FENCELOCK_TEST_HTTP to the node's HTTP port`,
+      throw new Error(`cannot simulate the loss of ${name}: no HTTP answer from ${this.#http}; set FENCELOCK_TEST_HTTP to ` +
+        "the node's HTTP port",
         { cause });
     });
-    if ((await this.#tokens(name)).includes(token)) throw new Error(`cannot lose ${name}: ${answer}`);
+    if ((await this.#tokens(name)).includes(token)) throw new Error(`cannot simulate the loss of ${name}: ${answer}`);
   }
 
   [asyncDispose]() {

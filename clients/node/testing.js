@@ -40,8 +40,8 @@ class TestNode {
   static async start() {
     if (process.env.FENCELOCK_TEST_NODE) return new RunningNode(process.env.FENCELOCK_TEST_NODE);
     if (process.platform === "win32")
-      throw new Error("Fencelock has no server for Windows: start a node with its compose.yaml or in WSL, " +
-        "and set FENCELOCK_TEST_NODE=HOST:PORT");
+      throw new Error("Fencelock has no server for Windows: start a node in WSL or with Fencelock's compose.yaml, and set " +
+        "FENCELOCK_TEST_NODE=HOST:PORT");
     const node = new TestNode();
     node.endpoints = await node.#read();
     return node;

@@ -69,7 +69,8 @@ class WorkRecord {
    */
   cutShort(name, error) {
     if (!(error instanceof LostAfterCommit)) return this.report(error);
-    return new LockLost(`${name}: the work was cut short by the loss of another lock, after a commit under that lock`,
+    return new LockLost(`${name}: the work was cut short by the loss of another lock. A transaction under that other lock ` +
+      "had already committed",
       { cause: error, loss: error.loss, commit: "committed" });
   }
 

@@ -59,8 +59,8 @@ func Start() (*Node, error) {
 	}
 	if err := process.Start(); err != nil {
 		if runtime.GOOS == "windows" {
-			return nil, errors.New("Fencelock has no server for Windows: start a node with its compose.yaml or in WSL, " +
-				"and set FENCELOCK_TEST_NODE=HOST:PORT")
+			return nil, errors.New("Fencelock has no server for Windows: start a node in WSL or with Fencelock's " +
+				"compose.yaml, and set FENCELOCK_TEST_NODE=HOST:PORT")
 		}
 		return nil, fmt.Errorf("cannot start a test node: %w: install Fencelock, or set FENCELOCK_BIN to its directory. "+
 			"On macOS, start Fencelock's compose.yaml, and set FENCELOCK_TEST_NODE=127.0.0.1:3362", err)

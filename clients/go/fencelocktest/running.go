@@ -93,7 +93,7 @@ func (r *running) reset() error {
 func (r *running) close() {
 	r.ledger.close()
 	if err := r.reset(); err != nil {
-		log.Printf("fencelock: the next test may inherit locks of this test: %v", err)
+		log.Printf("fencelock: cannot release this test's locks, so the next test may inherit them: %v", err)
 	}
 	r.client.Close()
 }
@@ -118,14 +118,15 @@ func (r *running) forceRelease(name string, token uint64) error {
 	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	response, err := direct.Post("http://"+r.http+"/v1/AdminService/ForceRelease", "application/json", bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("cannot lose %s: no HTTP answer from %s; set FENCELOCK_TEST_HTTP to the node's HTTP port: %w",
+		return fmt.Errorf("cannot simulate the loss of %s: no HTTP answer from %s; set FENCELOCK_TEST_HTTP to the node's "+
+			"HTTP port: %w",
 			name, r.http, err)
 	}
 	defer response.Body.Close()
 	answer, _ := io.ReadAll(response.Body)
 	tokens, err := r.tokens(name)
 	if tokens[token] {
-		return fmt.Errorf("cannot lose %s: %s", name, answer)
+		return fmt.Errorf("cannot simulate the loss of %s: %s", name, answer)
 	}
 	return err
 }

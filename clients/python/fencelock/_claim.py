@@ -100,7 +100,8 @@ def _refusing_query(execute: Callable[..., object]) -> Callable[[str], object]:
     def execute_or_refuse(sql: str) -> object:
         result = execute(sql)
         if {"django.RawQuerySet", "sqlalchemy.TextClause"}.intersection(kinds_of(result)):
-            raise TypeError("execute only builds a query, so any token would pass: pass the connection or session")
+            raise TypeError("execute only builds a query without running it, so the token would not be checked: pass "
+                            "the connection or session")
         return result
 
     return execute_or_refuse
@@ -109,7 +110,7 @@ def _refusing_query(execute: Callable[..., object]) -> Callable[[str], object]:
 def _requiring_result(execute: Callable[..., Awaitable[object]]) -> Execute:
     async def execute_with_result(sql: str) -> None:
         advice = ("execute must await its statement, and return the driver's result: otherwise the statement may not "
-                  "have run, and any token would pass")
+                  "have run, and the token would not be checked")
         if completed(await execute(sql), advice) is None:
             raise TypeError(advice)
 

@@ -42,7 +42,7 @@ def async_connection(given: Any) -> Optional[Tuple[Execute, str]]:
 def refuse_pool(given: object) -> None:
     if _POOLS.intersection(kinds_of(given)):
         raise InvalidType(f"claim() needs the connection or session that has your transaction: {kinds_of(given)[0]} "
-                          "would claim on another one", field="execute")
+                          "would claim on a different connection", field="execute")
 
 
 def _execute_on_cursor(connection: Any, sql: str) -> None:

@@ -29,7 +29,8 @@ def current_lock() -> Lock:
     """Returns the held lock, inside a function that is decorated with Client.locked() or with a lock. If such calls
     are nested, it returns the innermost lock."""
     if (lock := _current.get()) is None:
-        raise RuntimeError("current_lock() works only inside a function that a lock decorates")
+        raise RuntimeError("current_lock() works only inside a function that is decorated with a lock or with "
+                           "Client.locked()")
     return lock
 
 
@@ -60,7 +61,8 @@ def name_from_arguments(template: str, function: Callable[..., Any]) -> Callable
     signature = inspect.signature(function)
     for _, field, _, _ in string.Formatter().parse(template):
         if field is not None and re.split(r"[.\[]", field)[0] not in signature.parameters:
-            raise InvalidArgument(f"name has {{{field}}}, which is not among the parameters {signature}", field="name")
+            raise InvalidArgument(f"name refers to {{{field}}}, which is not among the function's parameters "
+                                  f"{signature}", field="name")
 
     def name(*args: Any, **kwargs: Any) -> str:
         bound = signature.bind(*args, **kwargs)

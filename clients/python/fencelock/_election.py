@@ -108,8 +108,9 @@ class _Leadership:
             for job in self._overtakers:
                 job()
         elif self._is_announcing:
-            log.warning("the leadership of %s has ended, but on_elected still runs, and on_deposed cannot stop it: "
-                        "use on_loss, check is_leader() there, or work on another thread", self._name)
+            log.warning("the leadership of %s has ended, but on_elected still runs, which delays on_deposed: stop the "
+                        "work from on_loss, check is_leader() inside on_elected, or do the work on another "
+                        "thread", self._name)
 
 
 def _once(job: Job) -> Job:

@@ -129,7 +129,8 @@ def _cut_short(name: str, error: Any) -> Any:
         return error.derive([_cut_short(name, part) for part in error.exceptions])
     if not isinstance(error, LostAfterCommit):
         return error
-    lost = LockLost(f"{name}: the work was cut short by the loss of another lock, after a commit under that lock",
+    lost = LockLost(f"{name}: the work was cut short by the loss of another lock. A transaction under that other lock "
+                    "had already committed",
                     cause=error.cause, commit="committed")
     lost.__cause__ = error
     return lost

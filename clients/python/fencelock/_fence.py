@@ -20,8 +20,8 @@ Execute = Callable[[str], Awaitable[object]]
 
 _DEFAULT_TTL_MS = 10_000
 _LIMIT_MAX_MS = 2**31 - 1  # of PostgreSQL
-_BLOCKER = ("another transaction has the fence row locked: that of a paused holder, or one that continues after its "
-            "lock was released")
+_BLOCKER = ("another transaction has the fence row locked. That transaction belongs to a paused holder, or was left "
+            "open after its lock was released")
 _SLOT_SEPARATOR = "\x1f"  # no lock name has a control character
 _MYSQL_RESOURCE_MAX = 512
 
@@ -38,18 +38,18 @@ class FenceWarning(RuntimeWarning):
 
 
 def in_transaction(advice: str = "commit or roll back first, or use fencelock.claim(), and read again") -> FenceError:
-    return FenceError(f"a transaction is already open, and its reads are older than the claim: {advice}. "
-                      "For several locks, pass a list to one fenced()", reason="IN_TRANSACTION")
+    return FenceError(f"a transaction is already open, so it may have read outdated data: {advice}. For several locks, "
+                      "pass a list to one fenced()", reason="IN_TRANSACTION")
 
 
 def transaction_ended() -> FenceError:
-    return FenceError("the fenced transaction ended inside the work, by a commit, a rollback or a database error that "
-                      "was caught: later statements were not protected", reason="TRANSACTION_ENDED")
+    return FenceError("the fenced transaction ended early, because your code committed, rolled back or caught a "
+                      "database error: later statements were not protected", reason="TRANSACTION_ENDED")
 
 
 def _no_kit(store: Store) -> FenceError:
-    return FenceError(f"this database has no fence, or an older one: load the output of `fencelock fence {store.name}`",
-                      reason="NO_KIT")
+    return FenceError("this database has no fence, or its fence is outdated: load the output of "
+                      f"`fencelock fence {store.name}`", reason="NO_KIT")
 
 
 class Grant(Protocol):
@@ -97,7 +97,8 @@ def claims_of(lock: Union[Grant, Sequence[Grant]], resource: Optional[str]) -> L
     if not locks:
         raise InvalidArgument("the list of locks is empty", field="lock")
     if resource is not None and not (isinstance(resource, str) and resource and len(locks) == 1):
-        raise InvalidArgument("resource must be a string that is not empty, for a single lock", field="resource")
+        raise InvalidArgument("resource must be a non-empty string, and can be used only with a single lock",
+                              field="resource")
     return sorted(claim for each in locks for claim in _claims_of_lock(each, resource))
 
 
@@ -105,17 +106,19 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
     members = members_of(lock)
     name, token = getattr(lock, "name", None), getattr(lock, "token", None)
     if not isinstance(name, str) or not isinstance(token, int):
-        raise TypeError(f"lock must have a name and an integer token, which this {type(lock).__name__} has not")
+        raise TypeError(f"lock must have a name and an integer token, but this {type(lock).__name__} does not")
     if hasattr(lock, "check"):
         lock.check()
     if token == 0 and hasattr(lock, "is_leader"):
         raise LockLost(f"{name}: this process is not the leader")
     if not 0 < token < 2**63:
-        raise InvalidArgument(f"{name}: {token} is no fencing token; use a strict lock, not a fast one", field="lock")
+        raise InvalidArgument(f"{name}: {token} is not a valid fencing token; use a strict lock, not a fast one",
+                              field="lock")
     if resource is not None:
         members = [member for member in members if member.name == resource] or members
         if len({getattr(member, "mode", "exclusive") for member in members}) > 1:
-            raise InvalidArgument(f"{name}: this set has several modes, so it cannot fence {resource} as a whole",
+            raise InvalidArgument(f"{name}: the names in this set have different modes, so they cannot share the "
+                                  f"resource {resource}: omit the resource, or pass one of the names",
                                   field="resource")
         members = members[:1]
     return [claim for member in members for claim in _claims_of_name(member, token, resource)]
@@ -128,8 +131,8 @@ def members_of(lock: Grant) -> Sequence[Any]:
 
 def _own(lock: Lock) -> Lock:
     if lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
-        raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may be that of "
-                         "another: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
+        raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may belong to another "
+                         "thread or task: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
     return lock
 
 
@@ -139,8 +142,8 @@ def _claims_of_name(member: Any, token: int, resource: Optional[str]) -> List[Cl
         return [Claim(resource or name, token, mode == "shared")]
     slots = getattr(member, "slots", None) or [getattr(member, "slot", None)]
     if None in slots or resource is not None:
-        raise InvalidArgument(f"{name}: holders of a counted lock would refuse each other; pass a resource that only "
-                              "this holder writes", field="resource")
+        raise InvalidArgument(f"{name}: holders of a counted lock would invalidate each other's tokens; pass a "
+                              "resource that only this holder writes", field="resource")
     return [Claim(name, token, is_shared=True), *(Claim(f"{name}{_SLOT_SEPARATOR}{slot:d}", token) for slot in slots)]
 
 
@@ -230,8 +233,8 @@ class Fence:
                 hold.open_fences.discard(self)
 
     async def join(self, store: Store, execute: Execute) -> None:
-        outside = FenceError("a claim outside a transaction protects nothing: begin one, and execute on its connection",
-                             reason="NO_TRANSACTION")
+        outside = FenceError("a claim outside a transaction protects nothing: begin a transaction, and claim on its "
+                             "connection", reason="NO_TRANSACTION")
         self.is_joined = True
         with self.recording():
             if store is not SQLITE:
@@ -287,7 +290,8 @@ class Fence:
 
         if wait_ms == WAIT_FOREVER:
             seconds, resources = self._patience_ms / 1000, ", ".join(own.resource for own in claims)
-            with alarm(seconds, lambda: log.warning("the claim of %s has waited for %g s, and continues: %s. %s",
+            with alarm(seconds, lambda: log.warning("the claim of %s has waited for %g s, and is still waiting "
+                                                    "because %s. %s",
                                                     resources, seconds, _BLOCKER, store.remedy)):
                 return await send_all(blocked=())
         if store is SQLITE:
@@ -305,7 +309,8 @@ class Fence:
 
 async def _send_claim(store: Store, execute: Execute, own: Claim, template: str, blocked: Tuple[str, ...]) -> None:
     if store is MYSQL and _SLOT_SEPARATOR in own.resource and len(own.resource.encode()) > _MYSQL_RESOURCE_MAX:
-        raise InvalidArgument("the name and its slot exceed MySQL's 512 bytes: use a shorter name", field="lock")
+        raise InvalidArgument("the lock's name and permit number together exceed MySQL's limit of 512 bytes: use a "
+                              "shorter name", field="lock")
     template = template or (store.check_shared if own.is_shared else store.claim)
     try:
         await execute(template.format(resource=store.literal(own.resource), token=own.token, is_shared=own.is_shared))
@@ -315,7 +320,7 @@ async def _send_claim(store: Store, execute: Execute, own: Claim, template: str,
         if store.reports(error, store.no_kit):
             raise _no_kit(store) from error
         if store.reports(error, blocked):
-            raise FenceError(f"{own.resource}: the claim cannot wait longer, and {_BLOCKER}. Repeat the transaction. "
+            raise FenceError(f"{own.resource}: the claim timed out because {_BLOCKER}. Retry your transaction. "
                              f"{store.remedy}", reason="BLOCKED") from error
         raise
 

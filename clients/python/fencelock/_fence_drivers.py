@@ -119,7 +119,7 @@ def sqlite3_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 
 
 def _refuse_commit(method: str) -> None:
-    raise FenceError(f"{method}() would end the fenced transaction inside the work: use one fenced() for each commit",
+    raise FenceError(f"{method}() would end the fenced transaction early: use one fenced() for each commit",
                      reason="IN_TRANSACTION")
 
 

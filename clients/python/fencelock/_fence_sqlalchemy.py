@@ -46,10 +46,10 @@ def session_transaction(session: Any, fence: Fence) -> Iterator[Any]:
     begun = session.get_transaction()
     claims = _claims_for(session, fence)
     if session.dirty or begun is not None and not (_is_implicit(session, begun) and _has_only_read(session, begun)):
-        raise in_transaction("if it has changed or added rows that the lock protects, call session.rollback(), and do "
-                             "that inside the block. Otherwise commit first, or flush and use "
-                             "fencelock.claim(session, lock), which also expires the session's objects (with an "
-                             "AsyncSession: fencelock.aio.claim)")
+        raise in_transaction("if the session has changed or added rows that the lock protects, call "
+                             "session.rollback(), and make those changes inside the fenced() block. Otherwise commit "
+                             "first, or flush and use fencelock.claim(session, lock), which also expires the "
+                             "session's objects (with an AsyncSession: fencelock.aio.claim)")
     if begun is not None and not _commits(begun, _connection_of(session)):
         raise FenceError(f"{_OUTER_TRANSACTION}: end it first, or use fencelock.claim(session, lock), and commit the "
                          "connection", reason="IN_TRANSACTION")
@@ -100,8 +100,9 @@ def claim_in_session(session: Any, fence: Fence, store: Optional[str]) -> None:
     claims = _claims_for(session, fence)
     if (session.dirty or session.deleted) and not claims.covers(fence):
         raise FenceError("the session has changed or deleted objects before the claim, which could overwrite the "
-                         "previous holder's commit: call session.rollback(), claim, and load them again. Only if this "
-                         "lock does not protect them, call session.flush() before the claim", reason="IN_TRANSACTION")
+                         "previous holder's commit: call session.rollback(), claim, and load them again. If this lock "
+                         "does not protect those objects, call session.flush() before the claim "
+                         "instead", reason="IN_TRANSACTION")
     with claims.paused():
         connection = _connection_of(session)
     claims.claim(session, connection, fence, store_named(store or connection.dialect.name, "store"))
@@ -170,8 +171,8 @@ def _expecting_use(connection: Any) -> Iterator[None]:
         note_use()
     yield
     if not is_used:
-        warnings.warn("the work of fenced() did not use the connection or session that `as` gives: statements on "
-                      "others are not protected", FenceWarning)
+        warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
+                      "other connections are not protected", FenceWarning)
 
 
 @contextmanager

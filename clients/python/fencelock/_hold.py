@@ -182,7 +182,7 @@ class Hold(Query):
         if remaining == 0:
             raise self.lost()
         if not remaining > need:
-            raise self.lost(otherwise=f"the lease lasts for {remaining:.3f} s only, and {need:g} s are needed")
+            raise self.lost(otherwise=f"the lock is valid for only {remaining:.3f} s more, but {need:g} s are needed")
 
     # ---- On the library's callback thread ----
 

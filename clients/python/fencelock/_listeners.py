@@ -76,8 +76,8 @@ class Listeners:
         except Exception:
             log.exception("a listener of %s failed", self._name)
         except SystemExit:
-            log.exception("a listener of %s called sys.exit(), which on a thread stops neither the process nor the "
-                          "work: tell the work to stop, or call os._exit()", self._name)
+            log.exception("a listener of %s called sys.exit(), but listeners run on a separate thread, so neither the "
+                          "process nor the work has stopped: tell the work to stop, or call os._exit()", self._name)
             raise  # gevent passes it to the main greenlet
         return None
 

@@ -73,7 +73,8 @@ class Lock(ProcessLocal):
         Unavailable instead."""
         user = self._user or self._ending(stacklevel=5)
         if user is None or (hold := user.hold) is None:
-            advice = f" by this caller, but by another: {_KEEP_THE_HOLD}" if user is None and self._users.all else ""
+            is_held_elsewhere = user is None and self._users.all
+            advice = f" by this caller, but by another thread or task: {_KEEP_THE_HOLD}" if is_held_elsewhere else ""
             raise RuntimeError(f"{self.name} is not acquired{advice}")
         try:
             if user.is_inside and user.owner is not caller() and (cause := hold.cause) is not None:
@@ -205,7 +206,7 @@ class Lock(ProcessLocal):
         """Raises LockLost unless the lock is valid for at least another `need` seconds. Call it before each step of
         your work."""
         if self._has_failed_for_caller():
-            raise LockLost(f"{self.name}: the hold of this thread or task has ended")
+            raise LockLost(f"{self.name}: this thread or task no longer holds the lock")
         self._own_hold().require(seconds(need, "need"))
 
     def progress(self) -> None:
@@ -223,8 +224,8 @@ class Lock(ProcessLocal):
             return user
         if user.is_inside:
             raise RuntimeError(f"cannot release {self.name}: another thread or task is inside its `with` block")
-        warnings.warn(f"this thread or task did not acquire {self.name}, and ends the hold of another: "
-                      f"{_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
+        warnings.warn(f"this thread or task did not acquire {self.name}, so it is releasing a lock that another thread "
+                      f"or task holds: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=stacklevel)
         user.turn.has_failed = True
         return user
 
@@ -236,8 +237,8 @@ class Lock(ProcessLocal):
         if self._user is not None:
             return self._user
         if (user := self._users.current()) and self._users.has_had_rivals and self._users.is_stranger():
-            warnings.warn(f"the lock object of {self.name} has had several holders or requests, and this may be the "
-                          f"hold of another: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=4)
+            warnings.warn(f"the lock object of {self.name} has had several holders or requests, so this result may "
+                          f"belong to another thread or task: {_KEEP_THE_HOLD}", RuntimeWarning, stacklevel=4)
         return user
 
     def _hold(self) -> Optional[Hold]:
@@ -350,8 +351,8 @@ class Lock(ProcessLocal):
         acquired = self._users.acquired_by_caller()
         entered = [user for user in acquired if user is self._user] or acquired
         if (own := self._user) is not None and own.hold is not None and not own.is_inside and own not in entered:
-            warnings.warn(f"this is a new request for {self.name}, and the hold of acquire() stays: end that with "
-                          "release()", RuntimeWarning, stacklevel=4)
+            warnings.warn(f"`with` makes a new request for {self.name} here, and does not release the lock that "
+                          "acquire() returned: call release() on that lock", RuntimeWarning, stacklevel=4)
         user = self._used_by(entered[0] if entered else User(self._users, me))
         if user.origin is not None and not user.is_forked:  # that has an error of its own
             if user is not self._user and user.returned() is not None:
@@ -391,7 +392,7 @@ class Lock(ProcessLocal):
             if not has_failed:
                 raise
             if not isinstance(error, LockLost):
-                log.warning("the lease on %s stays until its deadline: %s", self.name, error)
+                log.warning("the lease on %s could not be released, and stays until its deadline: %s", self.name, error)
 
 
 def _end_work(hold: Optional[Hold], kind: object, error: object) -> None:

@@ -42,7 +42,7 @@ class Origin:
             raise reentry(lock.name)
         warnings.warn_explicit(
             f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and releases it "
-            "at its end: if that is intended, call release() on the hold instead",
+            "at the end of the block: to release it on purpose, call release() on the result of acquire() instead",
             RuntimeWarning, entering.f_code.co_filename, entering.f_lineno,
             registry=entering.f_globals.setdefault("__warningregistry__", {}))
 

@@ -8,7 +8,7 @@ from ._errors import InvalidArgument
 from ._fence import Claim, FenceError, Grant, claims_of, holds_of, note_joined
 
 TOKEN = "fencelock_token"
-_NEEDS_THREAD = "this fence needs a synchronous driver: call it with one in asyncio.to_thread()"
+_NEEDS_THREAD = "this fence needs a synchronous driver: in asynchronous code, use one inside asyncio.to_thread()"
 
 
 def writer_claim(lock: Grant, resource: str) -> Claim:
@@ -21,11 +21,11 @@ def writer_claims(lock: Grant, resource: Optional[str]) -> List[Claim]:
     claims = claims_of(lock, resource)
     for claim in claims:
         if claim.is_shared and getattr(lock, "mode", "") == "counted":
-            raise InvalidArgument(f"{claim.resource}: holders of a counted lock would refuse each other; pass a "
-                                  "resource with lock.slot in its name", field="resource")
+            raise InvalidArgument(f"{claim.resource}: holders of a counted lock would invalidate each other's tokens; "
+                                  "pass a resource with lock.slot in its name", field="resource")
         if claim.is_shared:
-            raise InvalidArgument(f"{claim.resource}: holders of a shared lock would refuse each other; lock "
-                                  "exclusively", field="lock")
+            raise InvalidArgument(f"{claim.resource}: holders of a shared lock would invalidate each other's tokens; "
+                                  "use an exclusive lock", field="lock")
     note_joined(holds_of(lock))
     return claims
 

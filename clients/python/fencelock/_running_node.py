@@ -67,7 +67,7 @@ class RunningNode:
         try:
             self.reset()
         except Error as error:
-            log.warning("the next test may inherit locks of this test: %s", error)
+            log.warning("cannot release this test's locks, so the next test may inherit them: %s", error)
         finally:
             with _guard:
                 _open.remove(self)
@@ -93,7 +93,7 @@ class RunningNode:
                 http.request("POST", "/v1/AdminService/ForceRelease", body, {"Content-Type": "application/json"})
                 answer = http.getresponse().read().decode()
         except (HTTPException, OSError) as error:
-            raise Error(f"cannot lose {name}: no HTTP answer from {self._http}; set FENCELOCK_TEST_HTTP to the "
-                        "node's HTTP port") from error
+            raise Error(f"cannot simulate the loss of {name}: no HTTP answer from {self._http}; set "
+                        "FENCELOCK_TEST_HTTP to the node's HTTP port") from error
         if token in self._tokens(name):
-            raise Error(f"cannot lose {name}: {answer}")
+            raise Error(f"cannot simulate the loss of {name}: {answer}")

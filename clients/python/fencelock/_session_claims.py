@@ -17,8 +17,8 @@ from ._fence_stores import Store
 from ._hold import Hold
 from ._session_versions import EarlierVersions
 
-_LEFT_OVER = ("the transaction may have unfinished work of an earlier hold, which would be committed beside the "
-              "repeated work: roll back after each attempt that fails")
+_LEFT_OVER = ("the transaction may have unfinished work from an earlier attempt, which would be committed together "
+              "with this attempt: roll back after each attempt that fails")
 
 _of_session: WeakKeyDictionary[Any, SessionClaims] = WeakKeyDictionary()
 _of_transaction: WeakKeyDictionary[Any, Set[Hold]] = WeakKeyDictionary()

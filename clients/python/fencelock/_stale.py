@@ -23,6 +23,6 @@ def explain(resource: str, token: int, seen: int, place: str) -> str:
     if seen > token:
         text += f", namely {seen}"
     if seen - token >= _OTHER_CLUSTER_GAP:
-        text += (f". The token in {place} is probably from another cluster, as after a test or in a copy of "
-                 "production: see docs/reference/stores.md#tokens-of-another-cluster")
+        text += (f". The token in {place} is probably from another cluster, for example because a test wrote it or the "
+                 "database is a copy of production: see docs/reference/stores.md#tokens-of-another-cluster")
     return text

@@ -32,7 +32,7 @@ def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any]
     are the same as for boto3's put_item()."""
     own = _item_claim(table, lock, key)
     if any(item.get(name, value) != value for name, value in key.items()):
-        raise InvalidArgument(f"the item has another key than {key}", field="item")
+        raise InvalidArgument(f"the item's key differs from {key}", field="item")
     return _send(table, own, key,
                  lambda: table.put_item(Item={**item, **key, TOKEN: own.token}, **_with_check(own, options)))
 

@@ -35,7 +35,8 @@ def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str,
     """Applies update operators such as $set to a document that you have claimed. Raises LockLost if your token is
     stale."""
     if not isinstance(changes, Mapping) or not all(operator.startswith("$") for operator in changes):
-        raise InvalidArgument("changes must be update operators: others could drop the token; see replace()",
+        raise InvalidArgument("changes must be update operators such as $set, so that the token is kept: to replace "
+                              "the document, use replace()",
                               field="changes")
     if any(TOKEN in fields for fields in changes.values()) or TOKEN in changes.get("$rename", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="changes")

@@ -27,12 +27,14 @@ def claim(cursor: Any, lock: Grant) -> None:
     token: roll back, and acquire the lock again. Warns outside a transaction, and of a shared or counted lock."""
     first, *others = members_of(lock)
     if not others and getattr(first, "mode", "") in ("shared", "counted") and getattr(first, "permits", 0) != 1:
-        warnings.warn(f"{lock.name}: this claim refuses the earlier holders of a {first.mode} lock, although they "
-                      "still hold it: use `with fencelock.fenced(connection, lock)`", FenceWarning, stacklevel=2)
+        warnings.warn(f"{lock.name}: this claim invalidates the tokens of earlier holders, although they still hold "
+                      f"this {first.mode} lock: use `with fencelock.fenced(connection, lock)`",
+                      FenceWarning, stacklevel=2)
     _call(cursor, "SELECT fencelock.claim(%s, %s)", lock)
     if _has_committed(cursor):
-        warnings.warn("a claim outside a transaction protects no later write: use `with fencelock.fenced(connection, "
-                      "lock)`, or call check() in the transaction of each write", FenceWarning, stacklevel=2)
+        warnings.warn("a claim outside a transaction does not protect later writes: use "
+                      "`with fencelock.fenced(connection, lock)`, or call check() in the transaction of each write",
+                      FenceWarning, stacklevel=2)
 
 
 def check(cursor: Any, lock: Grant) -> None:

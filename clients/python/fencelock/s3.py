@@ -61,7 +61,8 @@ def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, st
     """Replaces the object's data, or raises LockLost if your token is stale. Metadata, tags and encryption are kept,
     but the ACL is not. `options` are passed to boto3's put_object()."""
     if options.keys() & {"IfMatch", "IfNoneMatch"}:
-        raise InvalidArgument("the fence sets the condition: leave out IfMatch and IfNoneMatch", field="options")
+        raise InvalidArgument("do not pass IfMatch or IfNoneMatch, because the fence sets these conditions "
+                              "itself", field="options")
     target = _Object(client, bucket, key)
     own = writer_claim(lock, str(target))
     content = data.encode() if isinstance(data, str) else data

@@ -50,7 +50,7 @@ class Node(Closable):
             self._cleanup.callback(self._running.close)
             return
         if os.name == "nt":
-            raise Error("Fencelock has no server for Windows: start a node with its compose.yaml or in WSL, "
+            raise Error("Fencelock has no server for Windows: start a node in WSL or with Fencelock's compose.yaml, "
                         "and set FENCELOCK_TEST_NODE=HOST:PORT")
         tool = _find_tool()
         try:

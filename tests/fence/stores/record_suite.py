@@ -69,7 +69,7 @@ class HelperTests:
         self.assertRaises(fencelock.LockLost, self.claim, next(invoices), OLD, check=check)
 
     def test_fast_and_shared_locks_are_refused(self):
-        self.assertRaisesRegex(ValueError, "no fencing token", self.claim, next(invoices), 0)
+        self.assertRaisesRegex(ValueError, "not a valid fencing token", self.claim, next(invoices), 0)
         self.assertRaisesRegex(ValueError, "shared lock", self.claim, next(invoices), 1, mode="shared")
 
     def test_sets_and_counted_locks_fence_a_record_or_are_refused(self):
@@ -83,8 +83,8 @@ class HelperTests:
                 self.assertRaises(fencelock.LockLost, self.write, invoice, earlier)
                 self.write(invoice, later)
         for names, options, text in ((["a", "b"], {"shared": True}, "shared lock"),
-                                     (["a", fencelock.Member("b", shared=True)], {}, "several modes"),
-                                     (["a", fencelock.Member("b", permits=2)], {}, "several modes")):
+                                     (["a", fencelock.Member("b", shared=True)], {}, "different modes"),
+                                     (["a", fencelock.Member("b", permits=2)], {}, "different modes")):
             with client.lock_all(names, **options) as held:
                 self.assertRaisesRegex(fencelock.InvalidArgument, text, self.claim, invoice, held)
 

@@ -88,7 +88,7 @@ class Helper(DynamoSuite, HelperTests, unittest.TestCase):
 
     def test_mistakes_are_named(self):
         target = self.table, lock(1), {"id": "b"}
-        self.assertRaisesRegex(ValueError, "another key", fencelock.dynamodb.put, *target, {"id": "c"})
+        self.assertRaisesRegex(ValueError, "key differs", fencelock.dynamodb.put, *target, {"id": "c"})
         self.assertRaisesRegex(ValueError, "only a claim", fencelock.dynamodb.update, *target,
                                UpdateExpression="REMOVE fencelock_token")
         self.assertRaisesRegex(TypeError, "Table", fencelock.dynamodb.claim, self.client, *target[1:])

@@ -244,7 +244,7 @@ class SetUps(MysqlSuite, unittest.TestCase):
             self.sql("BEGIN", on=side)
         before = self.sql("SELECT @@innodb_lock_wait_timeout", on=blocked)
         fencelock.claim(paused.cursor().execute, lock(5), "mysql")
-        with self.assertRaisesRegex(fencelock.FenceError, "cannot wait longer"):
+        with self.assertRaisesRegex(fencelock.FenceError, "the claim timed out"):
             fencelock.claim(blocked.cursor().execute, lock(6), "mysql", wait=0)
         self.assertEqual(self.sql("SELECT @@innodb_lock_wait_timeout", on=blocked), before)
 

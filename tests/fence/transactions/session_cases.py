@@ -121,7 +121,7 @@ class SessionCases:
             self.orm(claim.format("a"))
             self.lose_and_lock_again()
             self.orm(claim.format("again"))
-            self.assertIn("unfinished work of an earlier hold", self.player.log())
+            self.assertIn("unfinished work from an earlier attempt", self.player.log())
 
     def test_a_transaction_outlives_a_released_hold_only_for_other_resources(self):
         self.expect("ok", "claim", "a", "")

@@ -21,11 +21,11 @@ final class Block implements AutoCloseable {
             isOutlasted = true;
             request.workAsynchronously();
             end.whenComplete((none, error) -> lock.closeAsync());
-            throw new InvalidArgument("work", lock.name() + ": the work has returned an unfinished future, which keeps the lock "
-                + "until it ends: wait for it inside the block");
+            throw new InvalidArgument("work", lock.name() + ": your code returned an unfinished future, so the lock stays "
+                + "held until the future completes: wait for it inside the block");
         }
         if (BlockResults.isDeferred(result))
-            throw new InvalidArgument("work", lock.name() + ": the work has returned a " + result.getClass().getName()
+            throw new InvalidArgument("work", lock.name() + ": your code returned a " + result.getClass().getName()
                 + ", which would run without the lock: collect or await it inside the block");
         if (end.isCompletedExceptionally())
             lock.record.isInDoubt = true;
@@ -40,8 +40,8 @@ final class Block implements AutoCloseable {
             lock.record.report(lost);
         if (!(error instanceof LostAfterCommit inner))
             return error;
-        var lost = new LockLost(lock.name() + ": the work was cut short by the loss of another lock, after a commit under "
-            + "that lock", inner.loss().orElse(null));
+        var lost = new LockLost(lock.name() + ": the work was cut short by the loss of another lock. A transaction under "
+            + "that other lock had already committed", inner.loss().orElse(null));
         lost.initCause(inner);
         return lost.withCommit(Commit.COMMITTED);
     }

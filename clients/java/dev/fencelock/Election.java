@@ -96,8 +96,8 @@ public final class Election implements AutoCloseable {
     }
 
     private void warnOfSlowListener() {
-        Listeners.warn("the leadership of " + name + " has ended, but onElected still runs, and onDeposed cannot stop it: "
-            + "check isLeader() there, or work on another thread");
+        Listeners.warn("the leadership of " + name + " has ended, but onElected still runs, which delays onDeposed: check "
+            + "isLeader() inside onElected, or do the work on another thread");
     }
 
     private void failed(FencelockException error) {

@@ -85,8 +85,8 @@ public final class Fence {
         List<Member> named = lock.members().stream().filter(member -> member.name().equals(resource)).toList();
         List<Mode> modes = (named.isEmpty() ? lock.members() : named).stream().map(Member::mode).distinct().toList();
         if (modes.size() > 1)
-            throw new InvalidArgument("resource", lock.name() + ": this set has several modes, so it cannot fence " + resource
-                + " as a whole");
+            throw new InvalidArgument("resource", lock.name() + ": the names in this set have different modes, so they "
+                + "cannot share the resource " + resource + ": omit the resource, or pass one of the names");
         if (!named.isEmpty() && modes.contains(Mode.COUNTED))
             throw needsOwnResource(resource);
         return new Fence(List.of(claimOf(resource, token, modes.contains(Mode.SHARED))), List.of(lock));
@@ -303,8 +303,8 @@ public final class Fence {
             isSent.completeOnTimeout(false, patience().toMillis(), TimeUnit.MILLISECONDS).thenAccept(isInTime -> {
                 if (!isInTime)
                     Listeners.warn("the claim of " + String.join(", ", some.stream().map(Claim::resource).toList())
-                        + " has waited for " + patience().toSeconds() + " s, and continues: " + FenceStore.BLOCKER + ". "
-                        + store.remedy());
+                        + " has waited for " + patience().toSeconds() + " s, and is still waiting because "
+                        + FenceStore.BLOCKER + ". " + store.remedy());
             });
         try {
             store.send(executor, some, past, isLimited ? limit : null);
@@ -328,7 +328,8 @@ public final class Fence {
 
     private static long tokenOf(Lock lock) {
         if (lock.token() == 0)
-            throw new InvalidArgument("lock", lock.name() + ": 0 is no fencing token; use a strict lock, not a fast one");
+            throw new InvalidArgument("lock", lock.name() + ": 0 is not a valid fencing token; use a strict lock, not a "
+                + "fast one");
         return lock.token();
     }
 
@@ -343,8 +344,8 @@ public final class Fence {
     }
 
     private static InvalidArgument needsOwnResource(String name) {
-        return new InvalidArgument("resource", name + ": holders of a counted lock would refuse each other; pass a resource "
-            + "that only this holder writes");
+        return new InvalidArgument("resource", name + ": holders of a counted lock would invalidate each other's tokens; "
+            + "pass a resource that only this holder writes");
     }
 
     private static Claim claimOf(String resource, long token, boolean isShared) {

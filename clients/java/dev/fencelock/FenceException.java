@@ -13,8 +13,8 @@ public final class FenceException extends FencelockException {
     }
 
     static FenceException inTransaction(Throwable cause) {
-        return new FenceException("IN_TRANSACTION", "a transaction is already in progress, and its reads are older than the "
-            + "claim: commit or roll back first, or use Fence.claim(). For several locks, use Fence.and()", cause);
+        return new FenceException("IN_TRANSACTION", "a transaction is already in progress, so it may have read outdated "
+            + "data: commit or roll back first, or use Fence.claim(). For several locks, use Fence.and()", cause);
     }
 
     static FenceException noTransaction(Throwable cause) {

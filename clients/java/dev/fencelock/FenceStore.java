@@ -40,8 +40,8 @@ public enum FenceStore {
         }
     }
 
-    static final String BLOCKER = "another transaction has the fence row locked: that of a paused holder, or one that "
-        + "continues after its lock was released";
+    static final String BLOCKER = "another transaction has the fence row locked. That transaction belongs to a paused "
+        + "holder, or was left open after its lock was released";
     /** Between a name and its slot. No lock name has a control character. */
     static final String SLOT_SEPARATOR = "\u001f";
     private static final int MYSQL_RESOURCE_MAX = 512;
@@ -141,8 +141,8 @@ public enum FenceStore {
     }
 
     private FenceException noKit(Throwable cause) {
-        return new FenceException("NO_KIT", "this database has no fence, or an older one: load the output of `fencelock fence "
-            + name().toLowerCase(Locale.ROOT) + "`", cause);
+        return new FenceException("NO_KIT", "this database has no fence, or its fence is outdated: load the output of "
+            + "`fencelock fence " + name().toLowerCase(Locale.ROOT) + "`", cause);
     }
 
     /** {@code limit} can be null. A shorter one of the application stays. SQLite has its busy timeout. */
@@ -190,7 +190,8 @@ public enum FenceStore {
     private void send(Fence.Executor executor, Claim claim, Past past, boolean isLimited) throws SQLException {
         if (this == MYSQL && claim.resource.contains(SLOT_SEPARATOR)
             && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
-            throw new InvalidArgument("lock", "the name and its slot exceed MySQL's 512 bytes: use a shorter name");
+            throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
+                + "bytes: use a shorter name");
         String sql = claim.isShared ? checkSharedSql : claimSql;
         if (past == Past.HAS_CLAIMED)
             sql = this == MYSQL ? "CALL fencelock_check(%s, %s)" : "SELECT fencelock.check(%s, %s)";
@@ -210,8 +211,8 @@ public enum FenceStore {
             if (reports(error, noKit))
                 throw noKit(error);
             if (isLimited && reports(error, blocked))
-                throw new FenceException("BLOCKED", claim.resource + ": the claim cannot wait longer, and " + BLOCKER
-                    + ". Repeat the transaction. " + remedy(), error);
+                throw new FenceException("BLOCKED", claim.resource + ": the claim timed out because " + BLOCKER
+                    + ". Retry your transaction. " + remedy(), error);
             throw error;
         }
     }
@@ -237,8 +238,8 @@ public enum FenceStore {
             execute(connection, "RELEASE SAVEPOINT fencelock");
         } catch (SQLException error) {
             if (reports(error, ended))
-                throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended inside the work, by a commit, a "
-                    + "rollback or a database error that was caught: later statements were not protected", error);
+                throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
+                    + "committed, rolled back or caught a database error: later statements were not protected", error);
             throw error;
         }
         return result;

@@ -143,9 +143,9 @@ public final class Lock implements AutoCloseable {
             return;
         Duration remaining = remaining();
         if (!remaining.isZero())
-            throw record.refuse(new LockLost("%s: the lease lasts for %d ms only, and %d ms are needed".formatted(name(),
+            throw record.refuse(new LockLost("%s: the lock is valid for only %d ms more, but %d ms are needed".formatted(name(),
                 remaining.toMillis(), TimeUnit.MILLISECONDS.convert(need))));
-        throw record.refuse(loss().map(this::lost).orElseGet(() -> new LockLost(name() + ": released, or its lease expired")));
+        throw record.refuse(loss().map(this::lost).orElseGet(() -> new LockLost(name() + " was released or has expired")));
     }
 
     /** Why the lock was lost; empty: it is held, or was released. */

@@ -70,7 +70,7 @@ final class RunningNode {
         try {
             reset();
         } catch (RuntimeException error) {
-            Listeners.warn("the next test may inherit locks of this test: " + error.getMessage());
+            Listeners.warn("cannot release this test's locks, so the next test may inherit them: " + error.getMessage());
         }
         client.close();
     }
@@ -105,7 +105,8 @@ final class RunningNode {
             int status = forceRelease("{\"name\": \"" + escaped + "\", \"token\": " + token
                 + ", \"by\": \"test-node\", \"reason\": \"lost for a test\"}");
             if (tokens(name).contains(token))
-                throw new IllegalStateException("cannot lose " + name + ": " + http + " answers with the status " + status);
+                throw new IllegalStateException("cannot simulate the loss of " + name + ": " + http
+                    + " answered with status " + status);
         }
     }
 

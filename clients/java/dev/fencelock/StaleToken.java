@@ -19,8 +19,8 @@ final class StaleToken {
             text += ", namely " + seen;
         if (seen - claim.token() >= OTHER_CLUSTER_GAP)
             text += ". The token in " + (store == FenceStore.POSTGRESQL ? "fencelock.fence" : "fencelock_fence")
-                + " is probably from another cluster, as after a test or in a copy of production: see "
-                + "docs/reference/stores.md#tokens-of-another-cluster";
+                + " is probably from another cluster, for example because a test wrote it or the database is a copy of "
+                + "production: see docs/reference/stores.md#tokens-of-another-cluster";
         return new LockLost(text, refusal).withCommit(Commit.NOT_COMMITTED);
     }
 

@@ -38,8 +38,8 @@ public final class TestNode implements AutoCloseable {
         if (!given.isEmpty())
             return new TestNode(given);
         if (Platform.isWindows())
-            throw new IllegalStateException("Fencelock has no server for Windows: start a node with its compose.yaml or in WSL, "
-                + "and set FENCELOCK_TEST_NODE=HOST:PORT");
+            throw new IllegalStateException("Fencelock has no server for Windows: start a node in WSL or with Fencelock's "
+                + "compose.yaml, and set FENCELOCK_TEST_NODE=HOST:PORT");
         String tool = Path.of(System.getenv().getOrDefault("FENCELOCK_BIN", ""), "fencelock").toString();
         try {
             return new TestNode(new ProcessBuilder(tool, "test-node").start());

@@ -29,7 +29,7 @@ final class WorkConnection implements InvocationHandler {
         if (name.equals("equals"))
             return view == arguments[0];
         if (name.equals("commit") || name.equals("setAutoCommit") && (Boolean) arguments[0])
-            throw new FenceException("IN_TRANSACTION", name + "() would end the fenced transaction inside the work: use one "
+            throw new FenceException("IN_TRANSACTION", name + "() would end the fenced transaction early: use one "
                 + "Fence.run() for each commit", null);
         isUsed = true;
         try {

@@ -16,7 +16,7 @@ async function wrongArgumentsAreNamed(database, lock) {
   assert.throws(() => claim(() => {}, lock, "sqlite"), { reason: "NO_TRANSACTION" });
   assert.throws(() => claim(assert.fail, lock, "oracle"), /no fence for oracle/);
   assert.throws(() => claim(assert.fail, lock), { field: "store" });
-  assert.throws(() => claim(database, lock, "postgresql"), /needs no store/);
+  assert.throws(() => claim(database, lock, "postgresql"), /do not pass a store name/);
   for (const wrong of [undefined, lock, Promise.resolve(database)]) assert.throws(() => claim(wrong, lock), /takes a transaction/);
   await assert.rejects(async () => claim(database, lock), { reason: "NO_TRANSACTION" });
   await assert.rejects(fenced(Promise.resolve(database), lock, assert.fail), /not Promise/);

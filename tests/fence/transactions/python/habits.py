@@ -153,7 +153,7 @@ def a_claim_that_refuses_other_holders_warns(_, database, lock):
     with fencelock.Client(ttl=600, timeout=60) as client:
         for mode, options in ("shared", {"shared": True}), ("counted", {"permits": 2}):
             with client.lock(f"{lock.name}/{mode}", **options) as held, database.transaction():
-                with warns(f"holders of a {mode} lock"):
+                with warns(f"still hold this {mode} lock"):
                     postgresql.claim(database.cursor(), held)
                 postgresql.check(database.cursor(), held)
 
@@ -308,7 +308,7 @@ def a_claim_takes_a_scoped_session_and_names_wrong_arguments(driver, _, lock):
     session.remove()
     expect.assertRaisesRegex(TypeError, "or a session", fencelock.claim, "default", lock)
     for pool in driver.engine, session.session_factory:
-        expect.assertRaisesRegex(TypeError, "on another one", fencelock.claim, pool, lock)
+        expect.assertRaisesRegex(TypeError, "a different connection", fencelock.claim, pool, lock)
     expect.assertRaisesRegex(TypeError, "only builds", fencelock.claim, sqlalchemy.text, lock, driver.engine.name)
     expect.assertRaisesRegex(TypeError, "store is missing", fencelock.claim, print, lock)
 
@@ -482,7 +482,7 @@ async def an_async_engine_gives_a_connection(driver, _, lock):
 def a_claim_refuses_a_raw_query_and_the_set_of_connections(driver, database, lock):
     with expect.assertRaisesRegex(TypeError, "only builds"):
         fencelock.claim(driver.Invoice.objects.raw, lock, database.vendor)
-    expect.assertRaisesRegex(TypeError, "on another one", fencelock.claim, django.db.connections, lock)
+    expect.assertRaisesRegex(TypeError, "a different connection", fencelock.claim, django.db.connections, lock)
 
 
 @habit("sqlalchemy-engine")
@@ -514,7 +514,7 @@ async def a_claim_takes_a_connection_of_asyncpg_and_not_its_pool(driver, _, lock
     url = str(driver.engine.url).replace("+asyncpg", "")
     async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as connection:
         await check_async_claims(connection, connection.transaction)
-        with expect.assertRaisesRegex(TypeError, "on another one"):
+        with expect.assertRaisesRegex(TypeError, "a different connection"):
             await fencelock.aio.claim(pool, lock)
 
 

@@ -119,8 +119,8 @@ public class LostChangeTest extends Request {
         });
         assertLost("paid", attempt);
         if (refuses()) {
-            assertRefused("DETACHED_ENTITY", "only a new request", attempt);
-            assertRefused("DETACHED_ENTITY", "only a new request", () -> fenced(() -> invoice(1).pay()));
+            assertRefused("DETACHED_ENTITY", "cannot claim again", attempt);
+            assertRefused("DETACHED_ENTITY", "cannot claim again", () -> fenced(() -> invoice(1).pay()));
             assertBalances(100, 100);
         }
     }

@@ -67,8 +67,8 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     public static Lock currentLock() {
         JobLock job = running().peek();
         if (job == null)
-            throw new IllegalStateException("this thread runs no job under a FencelockProvider. Check @EnableSchedulerLock and "
-                + "@SchedulerLock, and call the method through its bean");
+            throw new IllegalStateException("no FencelockProvider job is running on this thread. Check "
+                + "@EnableSchedulerLock and @SchedulerLock, and call the method through its bean");
         return job.lock;
     }
 

@@ -89,7 +89,8 @@ final class SessionWatch {
         var session = cleared.unwrap(SessionImplementor.class);
         SessionWatch watch = Objects.requireNonNullElseGet(of(session), () -> new SessionWatch(session));
         if (watch.lostChange != null)
-            throw new FenceException("DETACHED_ENTITY", "only a new request or EntityManager can claim again after this error: "
+            throw new FenceException("DETACHED_ENTITY", "cannot claim again until you start a new request or "
+                + "EntityManager, because of this earlier error: "
                 + watch.lostChange.getMessage(), watch.lostChange);
         for (var managed : session.getPersistenceContextInternal().reentrantSafeEntityEntries())
             watch.add(managed.getKey(), new DetachedEntity(session, managed.getKey(), managed.getValue(), strictness));
