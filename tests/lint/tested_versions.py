@@ -6,20 +6,25 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 VERSION = r"(\d+(?:\.\d+)*)"
 # For each language: its files in tests/frameworks, and the text before a pinned version.
-FILES = {"Java": ["java/boot*/pom.xml", "java/toolchain.py"], "Python": ["python/requirements*.txt"],
-         "Go": ["go/go.mod", "go/building.py", "go/shop/db.go"], "Node.js": ["node/package.json", "node/runtime.py"]}
+FILES = {"Java": ["java/boot*/pom.xml", "java/tracing/pom.xml", "java/toolchain.py"],
+         "Python": ["python/requirements*.txt", "applications/python/requirements.txt"],
+         "Go": ["go/go.mod", "go/building.py", "go/shop/db.go"],
+         "Node.js": ["node/package.json", "node/runtime.py", "applications/node/package.json"]}
 PINS = {
     "Java": {"JDK": "openjdk=", "Spring Boot, with Spring Data JPA": r"starter-parent</artifactId>\s*<version>",
-             "Hibernate": "<hibernate.version>", "jOOQ": "<jooq.version>", "ShedLock": "<shedlock.version>"},
+             "Hibernate": "<hibernate.version>", "jOOQ": "<jooq.version>", "ShedLock": "<shedlock.version>",
+             "OpenTelemetry": "<opentelemetry.version>"},
     "Python": {"Python": "requirements-", **{
         name: rf"(?im)^{name}(?:\[.*\])?=="
-        for name in ("Django", "SQLAlchemy", "Alembic", "psycopg", "asyncpg", "FastAPI", "Celery", "APScheduler")}},
+        for name in ("Django", "SQLAlchemy", "Alembic", "psycopg", "asyncpg", "FastAPI", "Celery", "APScheduler")},
+        "OpenTelemetry": "opentelemetry-sdk=="},
     "Go": {"Go": "go-nocgo=", "pgx": r"/pgx/v\d+ v", "sqlc": "sqlc v", "GORM": "/gorm v", "sqlx": "/sqlx v",
-           "gocron": r"/gocron/v\d+ v"},
+           "gocron": r"/gocron/v\d+ v", "OpenTelemetry": "/otel/sdk v"},
     "Node.js": {"Node.js": "nodejs=", "Drizzle": '"drizzle-orm": "', "Prisma": '"@prisma/(?:client|orm-postgres)": "',
                 "postgres.js": '(?:"postgres": "|npm:postgres@)', "NestJS": '"@nestjs/core": "', **{
                     name: f'"{name.lower()}": "' for name in (
-                        "Kysely", "TypeORM", "Sequelize", "Knex", "pg", "mysql2", "better-sqlite3", "node-cron")}},
+                        "Kysely", "TypeORM", "Sequelize", "Knex", "pg", "mysql2", "better-sqlite3", "node-cron")},
+                "Next.js": '"next": "', "pnpm": '"pnpm": "', "OpenTelemetry": '"@opentelemetry/sdk-trace-node": "'},
 }
 
 
