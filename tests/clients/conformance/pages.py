@@ -25,3 +25,12 @@ def examples(package, language, endpoints):
                 found.setdefault(code, Example(title, re.sub(r"[\d.]+:3362(,[\d.]+:3362)*", endpoints, code)))
     assert found, f"the page of {package} has no example in {language}"
     return list(found.values())
+
+
+def option_examples(package, section):
+    """The last column of a table of options in the package's reference."""
+    page = Path(ROOT, f"docs/reference/{package}.md").read_text()
+    text = page.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
+    found = re.findall(r"\| `([^`]+)` \|$", text, re.MULTILINE)
+    assert found, f"the reference of {package} has no examples in {section}"
+    return found

@@ -43,6 +43,22 @@ FRAGMENT = """func Test%d(t *testing.T) {
 }
 """
 
+# Acquires with each lock option, and compiles the other tables of options.
+OPTIONS = """package main
+import ("context"; "database/sql"; "fmt"; "log"; "testing"; "time"
+    . "github.com/fencelock/fencelock/clients/go"
+    "github.com/fencelock/fencelock/clients/go/fencelocktest")
+var (secret string; other Grant; start func(uint64); stop func(LostCause))
+var _ = []any{[]Options{%s}, []ElectionOptions{%s}, []HistoryOptions{%s}, [][]FenceOption{%s}}
+func TestOptions(t *testing.T) {
+    client := fencelocktest.New(t).Client(t)
+    for i, options := range [][]LockOption{%s} {
+        if _, err := client.Acquire(context.Background(), fmt.Sprint(i), options...); err != nil { t.Error(i, err) }
+    }
+}
+""" % tuple(", ".join(f"{{{example}}}" for example in pages.option_examples("go", section)) for section in (
+    "Client options", "Leader election", "Queries and watches", "Fence options", "Lock options"))
+
 with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
     tests, programs = APPLICATION, 0
     for i, (_, code) in enumerate(pages.examples("go", "go", endpoints)):
@@ -53,6 +69,7 @@ with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
         elif not re.search(r"fencelock\.(Fenced|Claim|IsRetryable)", code):  # tests/frameworks has their database
             tests += FRAGMENT % (i, code, "reached" if "t.Fatal" in code else "err")
     Path(directory, "page_test.go").write_text(tests)
+    Path(directory, "options_test.go").write_text(OPTIONS)
     shutil.copy(Path(sys.argv[1], "go.mod"), directory)
     done = subprocess.run(["go", "test", "-v", "-vet=off"], cwd=directory, stdout=subprocess.PIPE, text=True,
                           env=dict(os.environ, GOPROXY="off", GOTOOLCHAIN="local", GOWORK="off"))

@@ -12,6 +12,7 @@ NEED_A_FRAMEWORK = "Spring", "ShedLock", "JPA without Spring", "Spring and ShedL
 WRAPPER = """
 import static org.junit.Assert.*;
 import dev.fencelock.*;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Executors;
@@ -21,13 +22,27 @@ public class First extends page.PageExample {
 """
 
 
+def tables_of_options():
+    statements = {"Client options": "new ClientOptions()%s;",
+                  "Lock options": 'client.acquire("option/" + n++, Duration.ZERO, new LockOptions()%s).close();',
+                  "Leader election": 'client.election("option", new ElectionOptions()%s).close();',
+                  "Fence options": "%s;"}
+    code = """int n = 0;
+        String secret = "secret";
+        Lock lock = client.acquire("one", Duration.ZERO), other = client.acquire("other", Duration.ZERO);
+    """
+    code += "\n".join(statement % example for section, statement in statements.items()
+                      for example in pages.option_examples("java", section))
+    return pages.Example("The tables of options", code)
+
+
 def program(code):
     return code if code.startswith("import") else WRAPPER % code
 
 
 with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
     examples = [one for one in pages.examples("java", "java", endpoints)
-                if one.title not in (*pages.NEED_A_DATABASE, *NEED_A_FRAMEWORK)]
+                if one.title not in (*pages.NEED_A_DATABASE, *NEED_A_FRAMEWORK)] + [tables_of_options()]
     sources = [pathlib.Path(directory, f"example{i}", "First.java") for i in range(len(examples))]
     for source, example in zip(sources, examples):
         print(f"{source.parent.name}: {example.title}", flush=True)

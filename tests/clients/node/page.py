@@ -22,9 +22,20 @@ const transfer = ({ members }) => { process.exitCode = members.length === 3 ? 0 
 const show = (kind) => kind === "caught_up" && process.exit(0);
 """
 
+OPTIONS = """import { Client, newLeaseId } from "fencelock";
+process.on("warning", () => process.exit(1)); // an unknown option
+const client = new Client({ timeout: 60000 }), start = () => {}, stop = start;
+%s
+await client.close();
+""" % "\n".join([
+    *(f'await client.withLock("option/{i}", {{ {example} }}, start);'
+      for i, example in enumerate(pages.option_examples("node", "Lock options"))),
+    *(f'await client.election("option", {{ {example} }}).close();'
+      for example in pages.option_examples("node", "Leader election"))])
+
 with throw_away_node() as endpoints:
     examples = [one for one in pages.examples("node", "js", endpoints) if one.title not in pages.NEED_A_DATABASE]
-    for example in examples:
+    for example in *examples, pages.Example("The tables of options", OPTIONS):
         if "claim(" in example.code or "Next.js" in example.title:  # tests/frameworks runs these
             continue
         print(example.title, flush=True)

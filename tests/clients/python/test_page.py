@@ -1,10 +1,12 @@
 """Runs the examples of the package's page."""
 import importlib.util
+import inspect
 import pathlib
 import tempfile
 import textwrap
 import unittest
 
+import fencelock
 from case import Case
 from clients.conformance import pages
 
@@ -34,6 +36,19 @@ class Page(Case):
             if not title.startswith((*pages.NEED_A_DATABASE, "Repeat after a pause")):
                 with self.subTest(title):
                     self.check(code)
+
+    def options(self, section):
+        names = {"fencelock": fencelock, "secret": "secret", "start": id, "stop": id}
+        return [eval(f"dict({example})", names) for example in pages.option_examples("python", section)]
+
+    def test_the_examples_of_options_are_accepted(self):
+        for i, options in enumerate(self.options("Lock options")):
+            self.client.lock(f"{self.name}/{i}", **options).acquire().release()
+        for options in self.options("Leader election"):
+            self.client.election(self.name, **options).close()
+        for function, section in (fencelock.Client, "Client options"), (fencelock.claim, "Fence options"):
+            for options in self.options(section):  # these calls would need files or a database
+                inspect.signature(function).bind_partial(**options)
 
     def check(self, code):
         if code.startswith("def test_"):
