@@ -15,7 +15,7 @@ import (
 )
 
 // errMoved: the back end has taken back a request that it had not sent.
-var errMoved = errors.New("the name has another home")
+var errMoved = errors.New("the lock belongs to another cluster")
 
 // Between two requests of a wait.
 var waitBackoff = clock.Backoff{Least: 20 * time.Millisecond, First: 200 * time.Millisecond, Most: 200 * time.Millisecond}
@@ -73,7 +73,7 @@ func (c *client) warnOfUnusedOptions(r *backend.Request, token uint64) {
 	}
 	for option, isSet := range map[string]bool{"Value": r.Value != "", "MinHold": r.MinHold != 0, "NewestOnly": r.NewestOnly} {
 		if isSet {
-			backend.WarnOnce(option + " has no effect with LeaseID but no Lease: the call only finds a lease")
+			backend.WarnOnce(option + " has no effect with LeaseID alone, which only looks up an existing lease")
 		}
 	}
 }

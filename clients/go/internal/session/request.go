@@ -363,10 +363,10 @@ func (s *Session) refused(r *Request, err error) {
 		s.reconnect(fault.TooNew(&r.Wanted))
 	case r.sendCount > 1 && fault.WaitsTooLong(r.Wanted.Wait, err): // the same
 		s.finish(r, err)
-		s.reconnect(fault.New(fault.Unreachable, "RESUMING", "the session resumes to cancel a wait"))
+		s.reconnect(fault.New(fault.Unreachable, "RESUMING", "the client is reconnecting to cancel a wait"))
 	case r.sendCount > 1 && len(r.Wanted.Locks) > 1 && fault.Has(err, fault.Lost): // the set may keep its other names
 		s.finish(r, err)
-		s.reconnect(fault.New(fault.Unreachable, "RESUMING", "the session resumes to release the rest of a set"))
+		s.reconnect(fault.New(fault.Unreachable, "RESUMING", "the client is reconnecting to release the remaining names of a set"))
 	case r.mayHaveReleased() && fault.Has(err, fault.Stale):
 		s.finish(r, nil)
 	case r.isEndedBy(err):

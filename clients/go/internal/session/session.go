@@ -335,7 +335,7 @@ func (s *Session) probeOrLeave() {
 	}
 	if s.isCloseSent { // the stream is half closed, so the next one repeats the close
 		s.isCloseSent = false
-		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer the close"))
+		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not confirm that the session is closed"))
 	} else {
 		if !s.awaitsAck { // its acknowledgement would bring the client back
 			s.sendHeartbeat()
@@ -391,7 +391,7 @@ func (s *Session) opened(m *wire.Opened) {
 	case m.SessionID == "":
 		s.Fail(errProtocol)
 	case !s.IsLive() && s.now >= s.sentAt+Validity(m.TTL):
-		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the answer took longer than the lease"))
+		s.reconnect(fault.New(fault.Unreachable, "SILENT", "the answer arrived after the session's TTL had run out"))
 	case !s.IsLive(): // opening counts as a heartbeat
 		s.id, s.options.TTL, s.leaseEnd = m.SessionID, m.TTL, s.sentAt+Validity(m.TTL)
 		s.proceed()

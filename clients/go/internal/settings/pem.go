@@ -47,7 +47,7 @@ func readPEM(path string) (plain []byte, lists revocationLists, _ error) {
 		return nil, nil, fmt.Errorf("%s has a damaged PEM block", path)
 	}
 	if hasUnread {
-		backend.WarnOnce(path + " has data that is no certificate, key or revocation list, and has no effect: convert it")
+		backend.WarnOnce(path + " has data that has no effect, because it is not a certificate, key or revocation list: convert it")
 	}
 	return plain, lists, nil
 }

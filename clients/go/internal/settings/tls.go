@@ -13,7 +13,7 @@ import (
 )
 
 // NoEd448 is for errors that such a key may cause.
-const NoEd448 = "Go's crypto/tls has no Ed448: use another key, or the package with the native library"
+const NoEd448 = "Go's crypto/tls does not support Ed448: use another key type, or the package with the native library"
 
 // CAs that have signed each other would give a chain without an end.
 const chainMax = 10
