@@ -59,7 +59,7 @@ def c_options(source):
 def flags(source):
     tables = r"struct cli_option \w+\[\] = (.*?);"
     macros = r"#define \w+_OPTIONS\((.*?[^\\])\n"
-    return {"--" + name for outer in (tables, macros) for name in inside(outer, r'\{\s*"([\w-]+)",', source)}
+    return {"--" + name for outer in (tables, macros) for name in inside(outer, r'\{[\s\\]*"([\w-]+)",', source)}
 
 
 def flags_in_help(source):
