@@ -264,6 +264,18 @@ class StuckJobs(Rig):
         self.sees("lease-session", main="a lease, 28 d.*deploy")
         self.assertRegex(self.bed.tool("sessions").stdout, r"release +29 d .*\(lease, 28 d")
 
+    def test_a_queue_without_a_holder_shows_what_it_waits_for(self):
+        wait_for(lambda: "leases" in self.stub.GetFeatures().features, "the features")
+        session, grant = self.hold("cron", "report", min_hold_ms=600000)
+        self.stub.Release(session_id=session, name="report", token=grant.token)
+        self.stub.Acquire(session_id=self.stub.create_session(5000, "crashed", lock_delay_ms=600000), name="printer")
+        self.queue("next", name="report")
+        self.queue("next", name="printer")
+        for page in "overview", "waits":
+            self.open(1, page)
+            self.sees(f"minimum-hold-{page}", main=r"report\s+cron \(minimum hold\), [^\n]+ left")
+            self.sees(f"lock-delay-{page}", main=r"printer\s+crashed \(lock delay\), [^\n]+ left")
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

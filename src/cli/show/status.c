@@ -91,7 +91,7 @@ static const struct cli_column columns[] = {
     {"APPLIED", "applied_index"}, {"SESSIONS", "sessions"},
     {"HOLDS", "holds"},           {"WAITS", "waits"},
     {"BLOCKS", "blocks"},         {"LEASE IDS", "lease_ids"},
-    {"MEMORY", "memory_bytes"},   {"STATE HASH", "state_hash"},
+    {"STATE SIZE", "memory_bytes"},   {"STATE HASH", "state_hash"},
     {"VERSION", "version"},
 };
 

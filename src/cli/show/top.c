@@ -216,7 +216,7 @@ static void show_nodes(struct cli_frame *frame, const struct fl_cluster_status *
 {
     static const struct cli_column columns[] = {{"NODE", "node_id"},  {"ROLE", "role"},
                                                 {"TERM", "term"},     {"APPLIED", "applied_index"},
-                                                {"BEHIND", "behind"}, {"MEMORY", "memory_bytes"}};
+                                                {"BEHIND", "behind"}, {"STATE SIZE", "memory_bytes"}};
     json_t *rows = json_array();
     uint64_t max_index = 0;
 

@@ -135,7 +135,20 @@ function fillFrame(detail, list) {
 
 const textField = (name, label, placeholder) => h("input", { name, "aria-label": label, placeholder, autocomplete: "off", spellcheck: "false" });
 const pageOf = (query) => ({ page_size: PAGE_SIZE, page_token: query.get("page") || "" });
-const listWaits = () => get("AdminService/ListWaits", { max: 1000 });
+
+// Each takes a request at every poll. The overview shows ten queues.
+const BLOCKS_FETCHED = 20;
+
+// ListWaits omits minimum holds and lock delays, so a queue without a holder gets its `block` from List.
+async function listWaits() {
+  const list = await get("AdminService/ListWaits", { max: 1000 });
+  const unheld = views.longestFirst(list.names.filter((queue) => queue.holders.length === 0));
+  await Promise.all(unheld.slice(0, BLOCKS_FETCHED).map(async (queue) => {
+    const page = await get("LockService/List", { prefix: queue.name, tier: "STRICT", page_size: 1 }).catch(() => null);
+    queue.block = page?.items.find((item) => item.name === queue.name)?.block;
+  }));
+  return list;
+}
 
 const pages = {
   async overview() {

@@ -99,10 +99,7 @@ function queues(node, waits, total, act) {
   const listed = waits?.names ?? [], found = node?.contended.filter((n) => n.waiters > 0) ?? [];
   const rows = found.length > 0 || total === 0 ? found
     : listed.map((n) => ({ name: n.name, waiters: n.waiters.length, longest_wait_ms: longest(n) }));
-  const holders = (row) => {
-    const requests = listed.find((n) => n.name === row.name)?.holders ?? [];
-    return requests.length > 0 ? clients(requests, 1, act) : "–";
-  };
+  const holders = (row) => queueOwners(listed.find((n) => n.name === row.name), 1, act) ?? "–";
   rows.sort((a, b) => b.longest_wait_ms - a.longest_wait_ms);
   return h("section", { id: "queues" }, h("h2", {}, "Names with waiters", h("small", {}, "strict locks, the longest wait first")),
     table([["Name", (n) => name(n.name, act)], ["Held by", holders], ["Waiters", (n) => count(n.waiters), "number"],
@@ -156,7 +153,7 @@ function nodes(status) {
     ["Term", (n) => (n.error ? "–" : `${n.term}`), "number"],
     ["Entries behind", (n) => (n.error ? "–" : count(applied - n.applied_index)), "number"],
     ["Sessions", (n) => (n.error ? "–" : count(n.sessions)), "number"],
-    ["Memory", (n) => (n.error ? "–" : `${(n.memory_bytes / 1048576).toFixed(1)} MiB`), "number"],
+    ["State size", (n) => (n.error ? "–" : `${(n.memory_bytes / 1048576).toFixed(1)} MiB`), "number"],
     ["Version", (n) => n.version || "–"]], status.nodes, "No nodes."));
 }
 
@@ -235,9 +232,11 @@ const mode = (m, limit) => (m === "COUNTED" && limit ? `counted, ${limit} permit
 const range = ({ first, last }) => (first === last ? first : `${first}–${last}`);
 const slot = (of) => (of.take > 1 ? `${of.slots.map(range).join(" ")} (${of.take} permits)` : of.slot ?? null);
 
+const blockedBy = (block) => `${block.client || "(no name)"} (${BLOCKS[block.kind]})`;
+
 function heldBy(item) {
   if (item.holders > 0) return (item.client || "(no name)") + (item.holders > 1 ? ` and ${item.holders - 1} more` : "");
-  return item.block ? `${item.block.client || "(no name)"} (${BLOCKS[item.block.kind]})` : "–";
+  return item.block ? blockedBy(item.block) : "–";
 }
 
 const heading = (total, shown, what) => h("h2", {}, `${count(total)} ${what}`, h("small", {}, shown < total ? `showing ${shown}` : ""));
@@ -308,17 +307,24 @@ const clients = (requests, max, act) => h("span", {},
   requests.slice(0, max).flatMap((r, i) => [i > 0 ? ", " : "", client(r, act), r.is_reserved ? ` (${BLOCKS.RESERVED})` : ""]),
   requests.length > max ? ` and ${requests.length - max} more` : "");
 
+export const longestFirst = (names) => [...names].sort((a, b) => longest(b) - longest(a));
+
+// What the queue of a name waits for; null: unknown.
+function queueOwners(queue, max, act) {
+  if (queue?.holders.length > 0) return clients(queue.holders, max, act);
+  return queue?.block ? `${blockedBy(queue.block)}, ${duration(queue.block.left_ms)} left` : null;
+}
+
 export function waits(list, act) {
-  const sorted = [...list.names].sort((a, b) => longest(b) - longest(a));
-  const who = (requests) => clients(requests, 5, act);
+  const sorted = longestFirst(list.names);
   return [
     list.cycles.length > 0 ? section("Possible deadlocks", h("p", { class: "soft" },
       `These clients wait for each other. ${HARMLESS} `,
       "A real deadlock ends when a wait times out, a lock is released, or you end a session."),
     h("ul", {}, list.cycles.map((c) => h("li", {}, cycleText(c))))) : null,
     section(h("span", {}, "Waiting requests", h("small", {}, "strict locks")), table([
-      ["Name", (n) => name(n.name, act)], ["Held by", (n) => (n.holders.length > 0 ? who(n.holders) : "nobody: open the name")],
-      ["Waiting", (n) => who(n.waiters)], ["Longest wait", (n) => duration(longest(n)), "number"]], sorted, "No waiting requests."),
+      ["Name", (n) => name(n.name, act)], ["Held by", (n) => queueOwners(n, 5, act) ?? "nobody: open the name"],
+      ["Waiting", (n) => clients(n.waiters, 5, act)], ["Longest wait", (n) => duration(longest(n)), "number"]], sorted, "No waiting requests."),
     list.more ? note("More requests are waiting than shown, and deadlocks may be missing.") : null, otherHomes(list)),
   ];
 }
