@@ -18,6 +18,7 @@ base_lib = static_library('fencelock-base', files(
     'lease.c',
     'log.c',
     'map.c',
+    'output.c',
     'prefix_search.c',
     'process.c',
     'random.c',

@@ -13,6 +13,7 @@
 #include <fencelock/admin.h>
 
 #include "base/alloc.h"
+#include "base/output.h"
 #include "base/text.h"
 
 /* From sysexits.h where possible. `run` returns the exit code of its command. */
@@ -92,6 +93,9 @@ int cli_usage_error(struct cli_common *common, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Prints an error with the name of the command. Returns CLI_EXIT_FAILED. */
 int cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Returns the exit code of a command that has ended with `code`: it fails if its output was lost.
+ */
+int cli_finish(int code);
 /* Prints and frees them. */
 void cli_warn(struct fl_warnings *warnings);
 

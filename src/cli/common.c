@@ -34,6 +34,16 @@ int cli_error(const char *format, ...)
     return CLI_EXIT_FAILED;
 }
 
+int cli_finish(int code)
+{
+    if (code != 0 || !fl_output_is_lost())
+        return code;
+    fprintf(stderr,
+            "fencelock: the command ran, but cannot write its result to standard output: %s\n",
+            strerror(fl_output_flush()));
+    return CLI_EXIT_FAILED;
+}
+
 void cli_warn(struct fl_warnings *warnings)
 {
     for (size_t i = 0; i < warnings->n; i++)
@@ -520,6 +530,6 @@ void cli_print_json(json_t *document)
 {
     json_dumpf(document, stdout, JSON_COMPACT | JSON_SORT_KEYS | JSON_REAL_PRECISION(9));
     putchar('\n');
-    fflush(stdout);
+    fl_output_flush();
     json_decref(document);
 }

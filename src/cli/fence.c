@@ -1,5 +1,4 @@
 /* `fencelock fence`: prints a kit of fence/. */
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -89,8 +88,6 @@ static int fence(struct cli_common *common, int argc, char **argv)
         print_without_delimiter(kit);
     else
         fwrite(kit->data, 1, kit->len, stdout);
-    if (fflush(stdout) != 0 || ferror(stdout))
-        return cli_error("cannot write the kit: %s", strerror(errno));
     return 0;
 }
 

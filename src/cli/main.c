@@ -85,11 +85,11 @@ int main(int argc, char **argv)
     }
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "help") == 0) {
         print_help(stdout);
-        return 0;
+        return cli_finish(0);
     }
     if (strcmp(argv[1], "--version") == 0) {
         puts("fencelock " FL_VERSION);
-        return 0;
+        return cli_finish(0);
     }
     common.command = find_command(argv[1]);
     if (common.command == NULL) {
@@ -99,7 +99,7 @@ int main(int argc, char **argv)
                 argv[1][0] == '-' ? ": put options after the command" : "");
         return CLI_EXIT_USAGE;
     }
-    code = common.command->run(&common, argc - 1, argv + 1);
+    code = cli_finish(common.command->run(&common, argc - 1, argv + 1));
     fl_client_free(common.client);
     return code;
 }

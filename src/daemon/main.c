@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/output.h"
 #include "base/process.h"
 #include "daemon/certificates.h"
 #include "daemon/option_row.h"
@@ -121,6 +122,16 @@ static void handle_early_signals(void)
     signal(SIGINT, end_process);
 }
 
+static int check_output(int code)
+{
+    if (code != EXIT_SUCCESS || !fl_output_is_lost())
+        return code;
+    fprintf(stderr,
+            "fencelockd: the command ran, but cannot write its result to standard output: %s\n",
+            strerror(fl_output_flush()));
+    return EXIT_FAILURE;
+}
+
 int main(int argc, char **argv)
 {
     struct fl_option_sources sources = {argc, argv, environ};
@@ -166,7 +177,8 @@ int main(int argc, char **argv)
         code = fl_recovery_restore(describe_node(options, options->restore), &prober, argv);
     } else {
         code = serve(settings, &sources);
+        clearerr(stdout); /* the line "ready" is not the result of a server */
     }
     fl_settings_unref(settings);
-    return code;
+    return check_output(code);
 }

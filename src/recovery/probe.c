@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/output.h"
 #include "core/command.h"
 #include "net/dialer.h"
 #include "protocol/calls.h"
@@ -275,7 +276,7 @@ static void print_and_wait(void *prober, uint32_t ms, const char *text)
 {
     (void)prober;
     puts(text);
-    fflush(stdout);
+    fl_output_flush();
     (void)poll(NULL, 0, (int)ms); /* no signal handler returns */
 }
 

@@ -31,7 +31,7 @@ pid_t cli_daemon_start(const char *const *first, const char *const *rest, int ou
     argv[0] = program;
     for (size_t i = 0; i < n_first + n_rest; i++)
         argv[1 + i] = (char *)(uintptr_t)(i < n_first ? first[i] : rest[i - n_first]);
-    (void)fflush(stdout);
+    fl_output_flush();
     child = fork();
     if (child == 0) {
         prctl(PR_SET_PDEATHSIG, SIGTERM);

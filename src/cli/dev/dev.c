@@ -824,7 +824,7 @@ static void print_text(const struct dev_run *run)
     if (dev->n_clusters > 1)
         printf("  fencelock placement show    # which cluster grants which names\n");
     printf("\nPress ^C to stop.\n");
-    fflush(stdout);
+    fl_output_flush();
 }
 
 static void open_signalfd(struct dev_run *run)
@@ -860,7 +860,7 @@ static int run_clusters(struct dev_run *run)
             print_json(run);
         else
             print_text(run);
-        while (!should_stop(run, -1))
+        while (!fl_output_is_lost() && !should_stop(run, -1))
             ;
     }
     stop_all(run);

@@ -158,7 +158,7 @@ static int serve_commands(const char *endpoints)
         return cli_error("%s", node.error.message);
     fl_list_init(&node.holds);
     puts(endpoints);
-    while (fflush(stdout) == 0 && getline(&line, &size, stdin) > 0) {
+    while (fl_output_flush() == 0 && getline(&line, &size, stdin) > 0) {
         line[strcspn(line, "\r\n")] = '\0';
         if (run_command(&node, line) == FL_OK)
             puts("ok");

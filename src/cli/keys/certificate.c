@@ -102,6 +102,23 @@ static bool write_new(const char *path, mode_t mode, EVP_PKEY *key, X509 *cert, 
     return fail(error, "cannot write %s: %s", path, strerror(errno));
 }
 
+/* A key without its certificate would make the next attempt fail. */
+static bool write_pair(const char *key_path, EVP_PKEY *key, const char *cert_path, X509 *cert,
+                       char *error)
+{
+    if (!write_new(key_path, 0600, key, NULL, "", error))
+        return false;
+    if (write_new(cert_path, 0644, NULL, cert, "", error))
+        return true;
+    (void)unlink(key_path);
+    return false;
+}
+
+static bool check_readable(const char *path, char *error)
+{
+    return access(path, R_OK) == 0 || fail(error, "cannot read %s: %s", path, strerror(errno));
+}
+
 /* Atomic for readers. */
 static bool replace(const char *path, mode_t mode, EVP_PKEY *key, X509 *cert, const char *rest,
                     char *error)
@@ -228,7 +245,7 @@ bool certificate_has_ca(const char *dir)
 {
     char path[PATH_MAX];
 
-    return access(path_of(dir, CERTIFICATE_CA, ".crt", path), F_OK) == 0;
+    return access(path_of(dir, CERTIFICATE_CA, ".crt", path), F_OK) == 0 || errno == EACCES;
 }
 
 static X509 *new_ca(const char *name, int64_t from_s, int64_t until_s, EVP_PKEY **ret_key,
@@ -251,9 +268,8 @@ bool certificate_make_ca(const char *dir, const char *name, int64_t from_s, int6
     EVP_PKEY *key;
     X509 *cert = new_ca(name, from_s, until_s, &key, error);
     bool is_made =
-        cert != NULL &&
-        write_new(path_of(dir, CERTIFICATE_CA, ".key", key_path), 0600, key, NULL, "", error) &&
-        write_new(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), 0644, NULL, cert, "", error);
+        cert != NULL && write_pair(path_of(dir, CERTIFICATE_CA, ".key", key_path), key,
+                                   path_of(dir, CERTIFICATE_CA, ".crt", cert_path), cert, error);
 
     X509_free(cert);
     EVP_PKEY_free(key);
@@ -347,8 +363,11 @@ static bool renew(const struct certificate *c, const char *cert_path, const char
                                             copy_extension(cert, old, NID_ext_key_usage) &&
                                             X509_sign(cert, ca_key, EVP_sha256()) > 0)))
         is_made = replace(cert_path, 0644, NULL, cert, "", error);
-    else
-        fail(error, "cannot renew %s: cannot read it or its key", cert_path);
+    else if (check_readable(cert_path, error) && check_readable(key_path, error))
+        fail(error,
+             "cannot renew %s: the certificate or its key is damaged, or was not created by this "
+             "command",
+             cert_path);
     X509_free(cert);
     X509_free(old);
     EVP_PKEY_free(key);
@@ -371,8 +390,7 @@ static bool make_new(const struct certificate *c, const char *cert_path, const c
         fail(error, "cannot create the certificate: %s",
              ERR_reason_error_string(ERR_peek_last_error()));
     else
-        is_made = write_new(key_path, 0600, key, NULL, "", error) &&
-                  write_new(cert_path, 0644, NULL, cert, "", error);
+        is_made = write_pair(key_path, key, cert_path, cert, error);
     X509_free(cert);
     EVP_PKEY_free(key);
     return is_made;
@@ -388,7 +406,9 @@ bool certificate_make(const struct certificate *c, char *error)
     path_of(c->dir, c->name, ".crt", cert_path);
     path_of(c->dir, c->name, ".key", key_path);
     if (ca == NULL || ca_key == NULL)
-        is_made = fail(error, "cannot read the CA: %s/%s.crt and .key", c->dir, CERTIFICATE_CA);
+        is_made = check_readable(
+                      path_of(c->dir, CERTIFICATE_CA, ca == NULL ? ".crt" : ".key", path), error) &&
+                  fail(error, "cannot read the CA: %s is damaged, or has a passphrase", path);
     else if (X509_check_private_key(ca, ca_key) != 1)
         is_made = fail(error, "%s/%s.key does not match the first certificate in %s.crt", c->dir,
                        CERTIFICATE_CA, CERTIFICATE_CA);

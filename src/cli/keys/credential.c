@@ -1,6 +1,7 @@
 /* `fencelock credential`: creates a bearer token for an identity, and its line for the credentials
  * file. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -49,21 +50,30 @@ static void write_line(const char *identity, const char *secret, uint64_t days,
                  gmtime_r(&end, &utc));
 }
 
-/* Appends a line. Adds the missing newline of the last line first. */
-static bool add_line(const char *path, const char *line)
+/* Appends a line, after the missing newline of the last one. Returns an errno, or 0. */
+static int add_line(int file, const char *line)
 {
-    FILE *file = fopen(path, "a+e");
-    bool is_good = file != NULL;
+    off_t size = lseek(file, 0, SEEK_END);
+    char last;
+    bool needs_newline = size > 0 && pread(file, &last, 1, size - 1) == 1 && last != '\n';
+    int error;
 
-    if (is_good && fseek(file, -1, SEEK_END) == 0 && fgetc(file) != '\n')
-        is_good = fputc('\n', file) != EOF;
-    if (is_good)
-        is_good = fprintf(file, "%s\n", line) > 0;
-    if (file != NULL)
-        is_good = fclose(file) == 0 && is_good;
-    if (!is_good)
-        cli_error("%s: %s", path, strerror(errno));
-    return is_good;
+    if (dprintf(file, "%s%s\n", needs_newline ? "\n" : "", line) > 0 &&
+        (fsync(file) == 0 || errno == EINVAL))
+        return 0;
+    error = errno;
+    /* Nodes refuse a file with half a line. */
+    if (lseek(file, 0, SEEK_END) > size && ftruncate(file, size) != 0)
+        cli_error("the last line of the credentials file is incomplete: delete that line");
+    return error;
+}
+
+/* Some file systems report a full disk only at a sync. Returns an errno, or 0. */
+static int sync_output(void)
+{
+    int error = fl_output_flush();
+
+    return error == 0 && fsync(STDOUT_FILENO) != 0 && errno != EINVAL ? errno : error;
 }
 
 /* The shell creates the file of `> payments.secret` readable for all users. */
@@ -77,18 +87,18 @@ static void keep_output_secret(void)
                   strerror(errno));
 }
 
+/* `descriptor` is open for `file`, if there is one. */
 static int make(const struct cli_common *common, const char *identity, uint64_t days,
-                const char *file)
+                const char *file, int descriptor)
 {
     unsigned char random[SECRET_BYTES];
     char secret[sizeof PREFIX + 2 * SECRET_BYTES] = PREFIX, line[LINE_BYTES];
+    int error;
 
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
         return cli_error("cannot get random numbers: %s", strerror(errno));
     put_hex(secret + sizeof PREFIX - 1, random, sizeof random);
     write_line(identity, secret, days, line);
-    if (file != NULL && !add_line(file, line))
-        return CLI_EXIT_FAILED;
     keep_output_secret();
     if (common->json)
         cli_print_json(json_pack("{s:s, s:s}", "credential", secret, "line", line));
@@ -98,6 +108,15 @@ static int make(const struct cli_common *common, const char *identity, uint64_t 
         printf("Secret credential of %s:\n  %s\n"
                "Line for the credentials file of every node and gateway:\n  %s\n",
                identity, secret, line);
+    error = sync_output();
+    if (error != 0)
+        return cli_error(
+            "cannot write the secret to standard output: %s. No credential was created",
+            strerror(error));
+    error = file != NULL ? add_line(descriptor, line) : 0;
+    if (error != 0)
+        return cli_error("cannot write %s: %s. The printed secret will not work", file,
+                         strerror(error));
     return 0;
 }
 
@@ -108,6 +127,7 @@ static int credential(struct cli_common *common, int argc, char **argv)
     const struct cli_option options[] = {
         {"days", cli_u64, &days, 1, 36500}, {"add", cli_path, &file}, {0}};
     struct fl_str identity;
+    int descriptor;
 
     if (!cli_parse(common, argc, argv, options) ||
         !cli_check_arguments(common, argc, argv, 1, "IDENTITY"))
@@ -118,7 +138,10 @@ static int credential(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "IDENTITY must be 1 to 128 bytes of text");
     if (fl_has_credential(identity.data))
         return cli_usage_error(common, "IDENTITY must be a name such as payments, not a secret");
-    return make(common, identity.data, days, file);
+    descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0666) : -1;
+    if (file != NULL && descriptor < 0)
+        return cli_error("%s: %s", file, strerror(errno));
+    return make(common, identity.data, days, file, descriptor);
 }
 
 const struct cli_command cli_credential = {

@@ -405,7 +405,7 @@ static void sleep_ms(void *ctx, uint32_t ms)
 {
     const struct cli_links *links = ctx;
 
-    fflush(stdout);
+    fl_output_flush();
     (void)poll(NULL, 0, (int)ms);
     for (struct cli_site *site = links->sites; site != NULL; site = site->next)
         site->greeted_ms = 0; /* silent endpoints may answer by now */

@@ -22,6 +22,7 @@
 #include "cli/run/exit_watch.h"
 #include "cli/run/keeper.h"
 #include "cli/run/lease.h"
+#include "cli/run/release.h"
 
 /* inotify does not report deleted files on network file systems: check this often. */
 #define POLL_MS 2000
@@ -369,6 +370,19 @@ static int start_keeper(struct keeper *k)
     return await_report(k, pipe_ends[0]);
 }
 
+/* A script does not release a lock whose acquire has failed. */
+static int release_unreported(const struct keeper *k)
+{
+    cli_error("cannot write the token to standard output: %s. Releasing the lock again",
+              strerror(fl_output_flush()));
+    close(k->file);
+    fl_client_free(k->common->client);
+    k->common->client = NULL;
+    if (cli_release_file(k->common, k->path) != 0)
+        cli_error("the lock may still be held: run fencelock release %s", k->path);
+    return CLI_EXIT_FAILED;
+}
+
 static int acquire(struct cli_common *common, int argc, char **argv)
 {
     struct keeper keeper = {.common = common};
@@ -379,6 +393,7 @@ static int acquire(struct cli_common *common, int argc, char **argv)
         CLI_LOCK_OPTIONS(&keeper.request, &keeper.client_options),
         {0}};
     char directory[PATH_MAX], absolute[PATH_MAX];
+    int exit_code;
 
     if (!cli_parse(common, argc, argv, options) ||
         !cli_check_arguments(common, argc, argv, 1, "NAME"))
@@ -397,7 +412,8 @@ static int acquire(struct cli_common *common, int argc, char **argv)
     keeper.name = keeper.request.members[0].name = argv[optind];
     cli_warn_about_list(keeper.name);
     cli_warn_about_request(&keeper.request);
-    return keeper.request.options.lease_ms != 0 ? start_lease(&keeper) : start_keeper(&keeper);
+    exit_code = keeper.request.options.lease_ms != 0 ? start_lease(&keeper) : start_keeper(&keeper);
+    return exit_code == 0 && fl_output_is_lost() ? release_unreported(&keeper) : exit_code;
 }
 
 const struct cli_command cli_acquire = {

@@ -134,7 +134,7 @@ static noreturn void exit_superseded(const struct cli_common *common,
              "the wait for %.300s was superseded by a newer request with the same file",
              request->members[0].name);
     exit_code = cli_request_error(common, &error);
-    (void)fflush(stdout);
+    fl_output_flush();
     _exit(cli_refusal_exit_code(request, &error, exit_code));
 }
 
@@ -315,7 +315,7 @@ static void exit_if_file_is_deleted(const struct lease_wait *wait)
     exit_code = cli_request_error(wait->common, &error);
     if (!has_ended)
         advise_release_by_id(wait);
-    (void)fflush(stdout);
+    fl_output_flush();
     _exit(exit_code);
 }
 

@@ -9,6 +9,7 @@
 #include "cli/cli.h"
 #include "cli/run/keeper.h"
 #include "cli/run/lease.h"
+#include "cli/run/release.h"
 
 static bool is_lost(int code)
 {
@@ -131,7 +132,7 @@ static int end_wait(const struct cli_common *common, const char *path, int file)
     return 0;
 }
 
-static int release_file(struct cli_common *common, const char *path)
+int cli_release_file(struct cli_common *common, const char *path)
 {
     struct keeper_record record;
     int file = keeper_open_waiting(path);
@@ -173,7 +174,7 @@ static int release(struct cli_common *common, int argc, char **argv)
     if (session == NULL && name == NULL && token == 0 && lease_id == NULL) {
         if (!cli_check_arguments(common, argc, argv, 1, "FILE (or --name and --token)"))
             return common->exit_code;
-        return release_file(common, argv[optind]);
+        return cli_release_file(common, argv[optind]);
     }
     if (!cli_check_arguments(common, argc, argv, 0, NULL))
         return common->exit_code;

@@ -202,7 +202,7 @@ static void add_other_tier(const struct cli_common *common, const char *name,
 {
     const char *other = tier == FL_FAST ? "strict" : "fast", *state;
 
-    (void)fflush(stdout);
+    fl_output_flush();
     state = look_at_other_tier(common, name, tier == FL_FAST ? FL_STRICT : FL_FAST);
     if (state == NULL)
         return;

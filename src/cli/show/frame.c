@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "base/output.h"
 #include "base/str.h"
 
 #define HOME_AND_CLEAR  "\033[H\033[J"
@@ -92,5 +93,5 @@ void cli_frame_end(const struct cli_frame *frame, const char *note)
 {
     if (frame->is_cut)
         printf("%.*s\r", (int)frame->columns - 1, note);
-    (void)fflush(stdout);
+    fl_output_flush();
 }

@@ -136,7 +136,7 @@ void cli_note_other_homes(const json_t *document)
 {
     const json_t *homes = json_object_get(document, "other_homes");
 
-    (void)fflush(stdout);
+    fl_output_flush();
     for (size_t i = 0; i < json_array_size(homes); i++)
         cli_error("this list lacks cluster %s: ask it with --endpoints",
                   json_string_value(json_array_get(homes, i)));
@@ -152,7 +152,7 @@ void cli_mark_fast_locks(struct fl_client *client, json_t *document)
 
 void cli_note_fast_locks(const json_t *document)
 {
-    (void)fflush(stdout);
+    fl_output_flush();
     if (json_is_true(json_object_get(document, "omits_fast_locks")))
         cli_error("this list omits fast locks: see them with fencelock ls --tier fast");
 }

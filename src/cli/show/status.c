@@ -98,7 +98,7 @@ static const struct cli_column columns[] = {
 /* The verdict is about one cluster, so that the outage of another stops no upgrade of this one. */
 static void advise_on_others(const json_t *clusters)
 {
-    (void)fflush(stdout);
+    fl_output_flush();
     for (size_t i = 0; i < json_array_size(clusters); i++) {
         const json_t *cluster = json_array_get(clusters, i);
 
@@ -121,7 +121,7 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
         cli_print_verdict(verdict);
     if (!common->json)
         CLI_PRINT_TABLE(nodes, columns);
-    fflush(stdout); /* another cluster may not answer until the timeout */
+    fl_output_flush(); /* another cluster may not answer until the timeout */
     if (verdict != NULL && cli_working_leader(status) != NULL)
         clusters = cli_placement_clusters(common);
     if (common->json)

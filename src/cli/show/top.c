@@ -366,7 +366,8 @@ static int top(struct cli_common *common, int argc, char **argv)
         return cli_request_error(common, &(struct fl_error_info){.code = FL_E_NOMEM});
     for (uint64_t i = 0; update(&screen) && i + 1 != screen.iterations; i++)
         (void)poll(NULL, 0, (int)screen.interval_ms);
-    exit(common->exit_code); /* do not return: the thread uses variables of this function */
+    /* Do not return: the thread uses variables of this function. */
+    exit(cli_finish(common->exit_code));
 }
 
 const struct cli_command cli_top = {

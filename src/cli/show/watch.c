@@ -41,7 +41,7 @@ static bool print_event(void *ctx, const struct fl_watch_event *event)
                detail[0] != '\0' ? "  " : "",
                fl_str_escape(fl_str_from(detail), shown, sizeof shown));
     }
-    fflush(stdout);
+    fl_output_flush();
     return !ferror(stdout);
 }
 
