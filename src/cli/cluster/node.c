@@ -15,6 +15,7 @@
 #include "cli/cli.h"
 
 #define WAIT_MS_DEFAULT 300000
+#define WAIT_MS_UNSET   UINT32_MAX
 #define POLL_MS         200
 /* After this time, a command says what it waits for. */
 #define EXPLAIN_AFTER_MS 3000
@@ -26,6 +27,7 @@ struct node_command {
     uint64_t node_id, other_id;
     char address[FL_ENDPOINT_BYTES];
     uint64_t deadline_ms;
+    uint64_t silence_deadline_ms; /* earlier while the endpoints may be mistyped */
     uint32_t wait_ms;
     bool votes, stays_standby; /* neither: the node keeps its role */
     bool is_new;               /* the node was no member before this command */
@@ -96,16 +98,36 @@ static bool is_temporary(int code)
     return code == FL_E_UNREACHABLE || code == FL_E_NO_LEADER || code == FL_E_TIMEOUT;
 }
 
+/* Only a server gives a reason. */
+static bool is_silence(int code, const struct fl_error_info *error)
+{
+    return code == FL_E_UNREACHABLE && error->reason[0] == '\0';
+}
+
+static void explain_wait(struct node_command *o, int code)
+{
+    end_progress(o);
+    if (code < 0)
+        cli_error("waiting for the cluster: %s", o->error.message);
+    else
+        cli_error("waiting for a leader: a membership change needs a majority of the voters. To "
+                  "see what to do, run `fencelock status`");
+}
+
 /* Waits for a leader. */
 static int read_view(struct node_command *o, struct cluster_view *view)
 {
     uint64_t explain_at_ms = fl_boot_ms() + EXPLAIN_AFTER_MS;
 
-    do {
+    for (;; pause_ms(POLL_MS)) {
         struct fl_cluster_status *cluster = NULL;
         int r = fl_cluster_status(o->common->client, true, &cluster, &o->error);
         const struct fl_node_status *leader = r == 0 ? cli_leader(cluster) : NULL;
 
+        if (!is_silence(r, &o->error))
+            o->silence_deadline_ms = o->deadline_ms;
+        else if (fl_boot_ms() + POLL_MS >= o->silence_deadline_ms)
+            return r;
         if (leader != NULL) {
             *view = (struct cluster_view){view_member(leader, o->node_id),
                                           view_member(leader, o->other_id), leader->last_index};
@@ -116,14 +138,14 @@ static int read_view(struct node_command *o, struct cluster_view *view)
         if (r < 0 && !is_temporary(r))
             return r;
         if (!o->common->json && fl_boot_ms() >= explain_at_ms) {
-            end_progress(o);
-            cli_error("waiting for a leader: only a majority of the voters can change the members. "
-                      "`fencelock status` names the next step");
+            explain_wait(o, r);
             explain_at_ms = UINT64_MAX;
         }
-        pause_ms(POLL_MS);
-    } while (fl_boot_ms() < o->deadline_ms);
-    return fail_for_node(o, FL_E_TIMEOUT, o->node_id, "was not found: the cluster has no leader");
+        if (fl_boot_ms() >= o->deadline_ms)
+            return fail_for_node(
+                o, FL_E_TIMEOUT, o->node_id,
+                "cannot be changed now, because no leader can be reached: see fencelock status");
+    }
 }
 
 /* Checks that the node is a member, and takes its address unless one was given. */
@@ -398,7 +420,7 @@ static int run_ls(struct node_command *o)
         leader = cli_leader(cluster);
     if (r == 0 && leader == NULL) {
         o->error.code = FL_E_NO_LEADER;
-        snprintf(o->error.message, sizeof o->error.message, "the cluster has no leader");
+        snprintf(o->error.message, sizeof o->error.message, "no leader can be reached");
     }
     if (leader != NULL)
         print_members(o, leader);
@@ -464,7 +486,7 @@ static bool parse_arguments(struct node_command *o, const struct verb *verb, cha
 
 static int node(struct cli_common *common, int argc, char **argv)
 {
-    struct node_command o = {.common = common, .wait_ms = WAIT_MS_DEFAULT};
+    struct node_command o = {.common = common, .wait_ms = WAIT_MS_UNSET};
     const struct cli_option options[] = {{"wait", cli_time, &o.wait_ms},
                                          {"standby", cli_flag, &o.stays_standby},
                                          {"if-member", cli_flag, &o.may_be_gone},
@@ -476,7 +498,8 @@ static int node(struct cli_common *common, int argc, char **argv)
         return common->exit_code;
     verb = optind < argc ? find_verb(argv[optind]) : NULL;
     if (verb == NULL)
-        return cli_usage_error(common, "missing command: use ls, add, promote, remove or replace");
+        return cli_usage_error(
+            common, "missing or unknown command: use ls, add, promote, remove or replace");
     optind++;
     if (verb->run == run_replace && argc - optind == 1)
         verb = &replace_same_id;
@@ -489,7 +512,9 @@ static int node(struct cli_common *common, int argc, char **argv)
     code = cli_check_one_cluster(common);
     if (code != 0)
         return code;
-    o.deadline_ms = fl_boot_ms() + o.wait_ms;
+    o.deadline_ms = fl_boot_ms() + (o.wait_ms != WAIT_MS_UNSET ? o.wait_ms : WAIT_MS_DEFAULT);
+    o.silence_deadline_ms =
+        o.wait_ms != WAIT_MS_UNSET ? o.deadline_ms : fl_boot_ms() + common->timeout_ms;
     return verb->run(&o);
 }
 
