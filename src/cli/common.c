@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/str.h"
 #include "base/value.h"
+#include "cli/causes.h"
 #include "cli/settings.h"
 
 #define OPTIONS_MAX 32
@@ -423,7 +424,9 @@ static const char *advice_for(const struct fl_error_info *error)
         return strcmp(error->reason, "CANCELLED") != 0 ? "To wait for the lock, use --wait 30s."
                                                        : "";
     case FL_E_STALE:
-        return "To see the current holder, run fencelock describe NAME.";
+        return strstr(error->message, " fencelock ") == NULL
+                   ? "To see the current holder, run fencelock describe NAME."
+                   : "";
     case FL_E_CONFLICT:
         return strcmp(error->reason, "REQUEST_REUSED") == 0
                    ? "Repeat the command with its first options."
@@ -463,6 +466,7 @@ int cli_request_error_with_verdict(const struct cli_common *common,
                                    const struct fl_error_info *error, json_t *verdict)
 {
     const char *advice = advice_for(error);
+    struct fl_error_info shown = *error;
 
     if (common->json) {
         json_t *document =
@@ -481,7 +485,8 @@ int cli_request_error_with_verdict(const struct cli_common *common,
             json_object_set(document, "verdict", verdict);
         cli_print_json(document);
     }
-    cli_error("%s", error->message[0] != '\0' ? error->message : fl_strerror(error->code));
+    cli_name_options(&shown);
+    cli_error("%s", shown.message[0] != '\0' ? shown.message : fl_strerror(error->code));
     if (advice[0] != '\0')
         fprintf(stderr, "%s\n", advice);
     return exit_code_of(error->code);

@@ -4,6 +4,7 @@ kits = custom_target('kits',
     command: [files('../../scripts/embed'), 'kits', '@INPUT@'],
     capture: true)
 cli_lib = static_library('fencelock-cli', kits, files(
+    'causes.c',
     'common.c',
     'fence.c',
     'pool.c',

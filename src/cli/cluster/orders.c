@@ -4,6 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <fencelock/inspect.h>
+
+#include "cli/causes.h"
 #include "cli/cli.h"
 
 #define OPERATOR_SIZE 160
@@ -18,6 +21,13 @@ static int print_result(const struct cli_common *common, int r, const struct fl_
     else
         puts(done);
     return 0;
+}
+
+static void warn_of_lease(const char *start)
+{
+    cli_error("warning: %s holder is not told, and may keep working until the lease would have "
+              "expired. Stop the holder yourself",
+              start);
 }
 
 static int force_release(struct cli_common *common, int argc, char **argv)
@@ -45,9 +55,10 @@ static int force_release(struct cli_common *common, int argc, char **argv)
     if (!cli_connect(common, NULL))
         return common->exit_code;
     r = fl_force_release_hold(common->client, argv[optind], token, by, reason, &was_lease, &error);
+    if (r == FL_E_STALE)
+        cli_explain_unknown_token(common->client, argv[optind], token, &error);
     if (was_lease)
-        cli_error("warning: this was a lease. Its holder is not told, and relies on the lock until "
-                  "the deadline");
+        warn_of_lease("this was a lease. Its");
     return print_result(
         common, r, &error,
         "Released. The former holder may still be writing: only fencing tokens stop it.");
@@ -76,6 +87,29 @@ const struct cli_command cli_force_release = {
     .run = force_release,
 };
 
+/* 1: the session is a lease that holds a lock. Negative: the list of sessions does not say. */
+static int is_held_lease(struct fl_client *client, const char *session_id,
+                         struct fl_error_info *error)
+{
+    struct fl_session_listing *page = NULL;
+    int result = FL_E_NOT_FOUND;
+
+    do {
+        struct fl_session_listing *previous = page;
+        int r = fl_search_sessions(client, session_id, previous != NULL ? previous->next_page : "",
+                                   0, &page, error);
+
+        fl_session_listing_free(previous);
+        if (r < 0)
+            return r;
+        for (size_t i = 0; i < page->n_items; i++)
+            if (strcmp(page->items[i].session_id, session_id) == 0)
+                result = page->items[i].is_lease && page->items[i].holds != 0;
+    } while (result < 0 && page->next_page[0] != '\0');
+    fl_session_listing_free(page);
+    return result;
+}
+
 static int end_session(struct cli_common *common, int argc, char **argv)
 {
     char operator_name[OPERATOR_SIZE];
@@ -83,11 +117,18 @@ static int end_session(struct cli_common *common, int argc, char **argv)
     const char *reason = "ended with the command-line tool";
     const struct cli_option options[] = {{"reason", cli_text, &reason}, {"by", cli_text, &by}, {0}};
     struct fl_error_info error;
-    int r;
+    int lease, r;
 
     if (!cli_parse_and_connect(common, argc, argv, options, 1, "SESSION"))
         return common->exit_code;
+    lease = is_held_lease(common->client, argv[optind], &error);
+    if (lease == FL_E_UNREACHABLE || lease == FL_E_NO_LEADER)
+        return cli_request_error(common, &error);
     r = fl_end_session(common->client, argv[optind], by, reason, &error);
+    if (r == FL_E_SESSION_GONE)
+        cli_explain_unknown_session(argv[optind], &error);
+    if (r == 0 && lease != 0)
+        warn_of_lease(lease > 0 ? "this was a lease. Its" : "if this was a lease, its");
     return print_result(common, r, &error, "Session ended; its locks were released.");
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/causes.h"
 #include "cli/cli.h"
 #include "cli/run/keeper.h"
 #include "cli/run/lease.h"
@@ -192,6 +193,8 @@ static int release(struct cli_common *common, int argc, char **argv)
                          : fl_close_session(common->client, session, &error);
     if (r < 0 && lease_id == NULL && !common->json && strstr(error.message, "ReleaseLease") != NULL)
         return cli_usage_error(common, "this token belongs to a lease: add --lease-id");
+    if (r == FL_E_SESSION_GONE && session != NULL)
+        cli_explain_unknown_session(session, &error);
     return r < 0 ? cli_request_error(common, &error) : 0;
 }
 

@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/causes.h"
 #include "cli/show/report.h"
 
 #define PAGE_SIZE      1000
@@ -84,9 +85,8 @@ static int holds(struct cli_common *common, int argc, char **argv)
     if (r == 0)
         print_holds(common, document, max);
     json_decref(document);
-    if (r == FL_E_SESSION_GONE) /* the server's text is for the session's own client */
-        (void)snprintf(error.message, sizeof error.message,
-                       "this cluster has no session with this ID: see fencelock sessions");
+    if (r == FL_E_SESSION_GONE && session != NULL)
+        cli_explain_unknown_session(session, &error);
     return r < 0 ? cli_request_error(common, &error) : 0;
 }
 
