@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/output.h"
 #include "base/process.h"
+#include "base/value.h"
 #include "daemon/certificates.h"
 #include "daemon/option_row.h"
 #include "daemon/process.h"
@@ -68,7 +69,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
 
 static int refuse_usage(const char *why)
 {
-    fprintf(stderr, "fencelockd: %s\n", why);
+    fprintf(stderr, "%s: %s\n", fl_recovery_command_name(), why);
     return EXIT_USAGE;
 }
 
@@ -84,6 +85,29 @@ static int convert(const struct fl_options *options, const char *const *sources)
         return refuse_usage("--peer is missing for this node: give the address at which other "
                             "nodes reach it");
     return fl_recovery_convert(node, sources);
+}
+
+/* Lets `fencelock restore` and `convert` have options before their arguments, like other commands.
+ * Returns what is wrong, or NULL. */
+static const char *order_arguments(const struct fl_option_sources *sources, char *why)
+{
+    const char *command = sources->argc > 1 ? sources->argv[1] : "";
+    bool is_restore = strcmp(command, "--restore") == 0;
+    int n;
+
+    if (!is_restore && strcmp(command, "--convert") != 0)
+        return NULL;
+    if (sources->argc > 2 && fl_value_is(fl_str_from(sources->argv[2]), "--help --version"))
+        return NULL;
+    n = fl_options_gather_operands(sources, why);
+    if (n < 0)
+        return why;
+    if (n == 0)
+        return is_restore
+                   ? "missing argument: the backup file, or the data directory of an old node"
+                   : "missing argument: the old directories. See `fencelock convert --help`";
+    return is_restore && n > 1 ? "too many arguments: give only one backup file or directory"
+                               : NULL;
 }
 
 /* `fencelock convert` runs `fencelockd --convert DIR... OPTION...`. Leaves only the options in
@@ -135,7 +159,8 @@ static int check_output(int code)
 int main(int argc, char **argv)
 {
     struct fl_option_sources sources = {argc, argv, environ};
-    const char *const *old_directories = take_old_directories(&sources);
+    const char *const *old_directories;
+    const char *fault;
     struct fl_settings *settings;
     const struct fl_options *options;
     struct fl_certificates certificates;
@@ -145,9 +170,10 @@ int main(int argc, char **argv)
 
     fl_open_standard_descriptors();
     handle_early_signals();
-    if (old_directories != NULL && old_directories[0] == NULL)
-        return refuse_usage(
-            "give the old directories before the options: see `fencelock convert --help`");
+    fault = order_arguments(&sources, why);
+    if (fault != NULL)
+        return refuse_usage(fault);
+    old_directories = take_old_directories(&sources);
     if (fl_settings_load(&sources, &settings, why) < 0)
         return refuse_usage(why);
     options = &settings->options;

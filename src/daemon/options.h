@@ -79,6 +79,10 @@ struct fl_option_sources {
 void fl_options_init(struct fl_options *options);
 void fl_options_deinit(struct fl_options *options);
 
+/* For --restore or --convert as argv[1]: moves the arguments that belong to no option directly
+ * after it, and returns their number. FL_E_INVALID: `why` names an unknown option. */
+int fl_options_gather_operands(const struct fl_option_sources *sources, char *why);
+
 /* Reads all three sources and checks the result. FL_E_INVALID: `why` (512 bytes) has one sentence
  * that names the option and its source. */
 int fl_options_read(struct fl_options *options, const struct fl_option_sources *sources, char *why);

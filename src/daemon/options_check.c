@@ -125,7 +125,10 @@ static int check_combinations(const struct fl_options *o, char *why)
     const char *fault = NULL;
 
     if (o->restore != NULL && (o->bootstrap || o->gateway))
-        fault = "--restore cannot be combined with --bootstrap or --gateway";
+        return refuse_option(o, o->bootstrap ? "bootstrap" : "gateway",
+                             "cannot be combined with a restore, so remove it", why);
+    if (o->restore != NULL && o->node_id == 0)
+        fault = "--node-id is missing: give the ID of the new cluster's first node";
     else if (o->restore != NULL && fl_options_peer(o, o->node_id) == NULL)
         fault = "--peer is missing for this node: give the address at which other nodes reach it";
     else if (o->gateway && o->node_id != 0)

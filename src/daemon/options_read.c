@@ -220,6 +220,43 @@ static int collect_argument(struct collector *c, const struct fl_option_sources 
     return FL_OK;
 }
 
+/* As in collect_argument(). `next` may be NULL. */
+static bool takes_next(const char *option, const char *next)
+{
+    const struct row *row = fl_option_row_find(fl_str_from(option + 2));
+    bool flag;
+
+    if (next == NULL || is_option(next))
+        return false;
+    if (row == NULL)
+        return fl_value_is(fl_str_from(option), "--config");
+    return (row->traits & FLAG) == 0 || fl_value_bool(fl_str_from(next), &flag);
+}
+
+int fl_options_gather_operands(const struct fl_option_sources *sources, char *why)
+{
+    char **words = sources->argv + 2;
+    int n = 0;
+
+    for (int i = 0; words[i] != NULL; i++) {
+        char *word = words[i];
+
+        if (is_option(word)) {
+            i += takes_next(word, words[i + 1]);
+        } else if (word[0] != '-' || word[1] == '\0' || (i == 0 && access(word, F_OK) == 0)) {
+            memmove(&words[n + 1], &words[n], (size_t)(i - n) * sizeof *words);
+            words[n++] = word;
+        } else if (n == 0) {
+            snprintf(why, WHY_BYTES, "unknown option \"%.*s\": see --help",
+                     (int)strcspn(word, "= "), word);
+            return FL_E_INVALID;
+        } else {
+            break; /* fl_options_read() reports it */
+        }
+    }
+    return n;
+}
+
 const char *fl_options_file_at(const struct fl_option_sources *sources, int i)
 {
     const char *word = sources->argv[i], *end = word + strcspn(word, "=");

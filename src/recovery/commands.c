@@ -1,5 +1,6 @@
 #include "recovery/commands.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,9 +18,17 @@
 #include "store/backup.h"
 #include "store/store_files.h"
 
+const char *fl_recovery_command_name(void)
+{
+    bool is_from_tool =
+        fl_str_has_prefix(fl_str_from(program_invocation_name), FL_STR("fencelock "));
+
+    return is_from_tool ? program_invocation_name : "fencelockd";
+}
+
 static int fail(const char *why)
 {
-    fprintf(stderr, "fencelockd: %s\n", why);
+    fprintf(stderr, "%s: %s\n", fl_recovery_command_name(), why);
     return EXIT_FAILURE;
 }
 

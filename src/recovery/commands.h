@@ -14,4 +14,7 @@ int fl_recovery_check_restore(struct fl_restore restore, char *const *argv);
 /* `sources` ends with NULL. */
 int fl_recovery_convert(struct fl_restore node, const char *const *sources);
 
+/* What the user typed, to begin a message: "fencelock restore", or "fencelockd". */
+const char *fl_recovery_command_name(void);
+
 #endif

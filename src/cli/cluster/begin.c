@@ -7,17 +7,27 @@
 #include "base/alloc.h"
 #include "cli/cli.h"
 
+static bool asks_for_help(int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++)
+        if (strcmp(argv[i], "--help") == 0)
+            return true;
+    return false;
+}
+
 static int run_daemon(const struct cli_common *common, const char *option, int argc, char **argv)
 {
     char program[PATH_MAX], **args = fl_xcalloc((size_t)argc + 3, sizeof *args);
+    char name[32]; /* begins the messages of fencelockd */
     int n_args = 0;
 
-    if (argc < 2 || strcmp(argv[1], "--help") == 0) {
+    if (argc < 2 || asks_for_help(argc, argv)) {
         fputs(common->command->help, argc < 2 ? stderr : stdout);
         free(args);
         return argc < 2 ? CLI_EXIT_USAGE : 0;
     }
-    args[n_args++] = (char *)"fencelockd";
+    snprintf(name, sizeof name, "fencelock %s", common->command->name);
+    args[n_args++] = name;
     args[n_args++] = (char *)(uintptr_t)option;
     for (int i = 1; i < argc; i++)
         args[n_args++] = argv[i];

@@ -154,7 +154,7 @@ class Disasters(unittest.TestCase):
         bed.kill(1)
         bed.wipe(1)
         refusal = tool(*self.restore_words(bed, backup), code=1).stderr
-        command = refusal[refusal.index("fencelock restore"):].strip()
+        command = refusal[refusal.rindex("fencelock restore"):].strip()
         self.assertEqual(shlex.split(command)[-3:], ["--leases-ended", "--old-ttl", "12s"])
         done = run("sh", "-c", command.replace("fencelock", shlex.quote(TOOL), 1))
         self.assertRegex(done.stdout, "Waiting 12 s.*Interrupt if")
