@@ -26,13 +26,14 @@
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "raft/driver.h"
+#include "recovery/advice.h"
 #include "recovery/confirmation.h"
 #include "recovery/restore.h"
 #include "recovery/succession.h"
 
 /* How long running calls may take after a stop signal: waits for locks can last hours. */
 #define DRAIN_MS  1000
-#define WHY_BYTES 512
+#define WHY_BYTES 1024
 /* Short, because a restarted node may become leader soon, and the gateway has no other way to
  * notice. */
 #define REDIAL_MS_MAX 250
@@ -578,8 +579,12 @@ static int start_member(struct process *p, char *why)
     if (r < 0)
         return r;
     r = fl_driver_new(p->loop, &config, &p->driver, why);
-    if (r < 0)
+    if (r < 0) {
+        fl_advise_on_path(o->directory, r, why, WHY_BYTES);
+        if (o->n_peers < 3) /* the others are no majority */
+            fl_advise_lone_node(why, WHY_BYTES);
         return r;
+    }
     set_node_options(fl_driver_node(p->driver), o);
     return check_cluster_id(o, fl_driver_instance(p->driver), why);
 }

@@ -679,8 +679,7 @@ int fl_member_new(const struct fl_member_config *user_config, const struct fl_me
     m->first_tokens = (struct fl_first_tokens){config.bootstrap, config.min_token};
     r = fl_store_open(&config.store, &m->recovered, &m->store, &fault);
     if (r < 0) {
-        snprintf(why, WHY_BYTES, "%.400s (%s)",
-                 fault.text[0] != '\0' ? fault.text : config.store.directory, fl_error_text(r));
+        snprintf(why, WHY_BYTES, "%s", fault.text[0] != '\0' ? fault.text : fl_error_text(r));
     } else if (fl_store_instance(m->store) == FL_INSTANCE_RETIRED) {
         r = FL_E_CORRUPT;
         snprintf(why, WHY_BYTES,

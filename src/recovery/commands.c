@@ -12,6 +12,7 @@
 #include "base/same_command.h"
 #include "identity/token_line.h"
 #include "placement/placement.h"
+#include "recovery/advice.h"
 #include "recovery/convert/convert.h"
 #include "recovery/piped.h"
 #include "recovery/succession.h"
@@ -42,7 +43,11 @@ static int read_source(struct fl_restore *restore, struct fl_restore_source *ret
     r = fl_piped_take(&restore->backup, fault);
     if (r >= 0)
         r = fl_convert_adapt_restore(restore, fault);
-    return r < 0 ? r : fl_restore_read(restore, ret_source, fault->text);
+    if (r >= 0)
+        r = fl_restore_read(restore, ret_source, fault->text);
+    if (r < 0)
+        fl_advise_on_path(restore->backup, r, fault->text, sizeof fault->text);
+    return r;
 }
 
 static void print_next_steps(const struct fl_restore *node, uint64_t token)
@@ -129,12 +134,14 @@ static void warn_of_old_members(struct fl_prober *prober, const struct fl_restor
                 nodes[i].address);
 }
 
-static int fail_with_command(const char *why, char *const *argv)
+static int fail_with_command(const char *directory, int code, struct fl_store_fault *fault,
+                             char *const *argv)
 {
     bool is_from_tool = argv[1] != NULL && strcmp(argv[1], "--restore") == 0;
     struct fl_buf text = FL_BUF_INIT;
 
-    fl_same_command_put(&text, why, is_from_tool ? "fencelock restore" : "fencelockd",
+    fl_advise_on_path(directory, code, fault->text, sizeof fault->text);
+    fl_same_command_put(&text, fault->text, is_from_tool ? "fencelock restore" : "fencelockd",
                         argv + 1 + is_from_tool);
     (void)fail((const char *)text.data);
     fl_buf_deinit(&text);
@@ -157,7 +164,7 @@ int fl_recovery_check_restore(struct fl_restore restore, char *const *argv)
         r = fl_restore_prepare(&restore, &source, fault.text);
     fl_machine_free(source.machine);
     if (r < 0)
-        return fail_with_command(fault.text, argv);
+        return fail_with_command(restore.directory, r, &fault, argv);
     puts("The restore can begin when the old nodes have stopped. Nothing was changed.");
     return EXIT_SUCCESS;
 }
@@ -206,17 +213,23 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
               "`redis_is_separate`.\n",
               stderr);
     fl_machine_free(source.machine);
-    return r < 0 ? fail_with_command(fault.text, argv) : EXIT_SUCCESS;
+    return r < 0 ? fail_with_command(restore.directory, r, &fault, argv) : EXIT_SUCCESS;
 }
 
 int fl_recovery_convert(struct fl_restore node, const char *const *sources)
 {
     struct fl_converted converted;
     struct fl_store_fault fault;
+    int r;
 
     fl_log_set_level(FL_LOG_WARN); /* the store would report repairs that it does not write */
-    if (fl_convert_cluster(sources, &node, &converted, &fault) < 0)
+    r = fl_convert_cluster(sources, &node, &converted, &fault);
+    if (r < 0) {
+        fl_advise_on_path(node.directory, r, fault.text, sizeof fault.text);
+        for (; *sources != NULL; sources++)
+            fl_advise_on_path(*sources, r, fault.text, sizeof fault.text);
         return fail(fault.text);
+    }
     printf("Converted %" PRIu64 " sessions, %" PRIu64 " holds and %" PRIu64 " waits from %s.\n"
            "The old directories are marked, so that no node starts with them. If they are copies,\n"
            "copy the file \"identity\" of each back to its original now.\n",

@@ -1,4 +1,5 @@
 recovery_sources = files(
+    'advice.c',
     'commands.c',
     'confirmation.c',
     'init.c',

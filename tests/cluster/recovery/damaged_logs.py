@@ -89,7 +89,8 @@ class DamagedLogs(unittest.TestCase):
         return bed, token
 
     def assert_refuses(self, bed, node):
-        self.assertRaisesRegex(AssertionError, "node replace.*fencelock restore.*damaged", bed.start, node)
+        advice = "Keep the damaged directory" if len(bed.nodes) == 1 else "node replace.*damaged"
+        self.assertRaisesRegex(AssertionError, advice + ".*fencelock restore", bed.start, node)
 
     def assert_works(self, bed, held, old_token):
         wait_for(lambda: sorted(status["role"] for status in bed.statuses(1).values()) ==
