@@ -53,6 +53,7 @@ cluster_tests = {
     'cli/cli_kinds': [10],
     'cli/cli_run': [20],
     'cli/cli_under': [45],
+    'cli/causes': [15],
     'cli/completion': [5],
     'cli/containment': [25, hard_to_kill],
     'cli/oncall': [15],

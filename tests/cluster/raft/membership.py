@@ -96,7 +96,7 @@ class Members(unittest.TestCase):
             ends = ("--endpoints", bed.endpoints())
             for order, said in ((("remove", "2"), "last three"), (("remove", "9"), "not a member"),
                                 (("promote", "9"), "fencelock node ls"), (("add", "9=127.0.0.1:x"), "HOST:PORT"),
-                                (("add", "x=1:2"), "needs ID=HOST:PORT"), (("grow",), "missing command")):
+                                (("add", "x=1:2"), "needs ID=HOST:PORT"), (("grow",), "unknown command")):
                 done = bed.tool("node", *order, "--wait", "3s", *ends, check=False)
                 self.assertNotEqual(done.returncode, 0, order)
                 self.assertIn(said, done.stderr, order)

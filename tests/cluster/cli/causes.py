@@ -1,0 +1,217 @@
+"""After an operator's mistake, a command names the real cause, and claims nothing that it does not know."""
+import os
+import pathlib
+import re
+import resource
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import unittest
+
+from rig import DAEMON, TOOL, Bed, Daemon, Redis, free_address, output, run, tool
+
+SMALL = ["--disk-reserve", "4MiB"]
+NOBODY = 65534
+
+
+def limit_files_to(size):
+    def limit():
+        signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+        resource.setrlimit(resource.RLIMIT_FSIZE, (size, size))
+    return limit
+
+
+def setUpModule():
+    global bed
+    redis = unittest.enterModuleContext(Redis())
+    bed = unittest.enterModuleContext(Bed(1, options=[*SMALL, "--redis", redis.address, "--lease-max", "2h"]))
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.name = self.id().rpartition(".")[2]
+        self.file = self.dir / "lock"
+
+    def acquire(self, *options):
+        return bed.json("acquire", self.name, "--hold-session", self.file, "--client-name", self.name, *options)
+
+    def is_held(self):
+        return bed.json("describe", self.name)["held"]
+
+
+class WrongEndpoints(Case):
+    def test_each_command_names_the_address_that_does_not_answer(self):
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        for line in ("node ls", "node remove 3", "node remove 3 --if-member", "node remove 3 --wait 300ms",
+                     "node promote 3", "node replace 3", f"node add 4={address}", f"node replace 3 4={address}",
+                     "status", "top", "ls", "describe a", "history a", "holds", "waits", "sessions", "watch a",
+                     "transfer-leader", "end-session s_1", "force-release a --token 1 --reason r", "backup b",
+                     "placement show", "placement sync", "placement move a/ b", "run a -- true",
+                     "acquire a --hold-session f", "acquire a --hold-session g --lease 1m", "extend g", "release g"):
+            with self.subTest(line):
+                name, *rest = line.split()
+                done = tool(name, "--endpoints", address, "--timeout", "200ms", *rest, code=69, cwd=self.dir)
+                self.assertIn(address, done.stderr)
+                self.assertNotIn("no leader", done.stderr)
+
+
+class MistypedArguments(Case):
+    def force_release(self, name, token):
+        said = bed.tool("force-release", name, "--token", token, "--reason", "stuck", code=76).stderr
+        self.assertNotIn("lost", said)
+        return said
+
+    def test_force_release_tells_a_wrong_name_from_a_wrong_token(self):
+        token = self.acquire("--lease", "1h")["token"]
+        self.assertIn("Nobody holds", self.force_release(self.name[:-1], token))
+        self.assertIn("in use with another token", self.force_release(self.name, token + 1))
+        self.assertTrue(self.is_held())
+
+    def test_force_release_recognizes_a_fast_lock(self):
+        token = self.acquire("--tier", "fast", "--wait", "1m")["fast_token"]
+        self.assertIn("is a fast lock", self.force_release(self.name, token))
+        bed.tool("release", self.file)
+
+    def test_a_cut_off_session_id_loses_no_lock(self):
+        held = self.acquire()
+        for words in ["end-session"], ["holds"], ["release", "--session"]:
+            self.assertRegex(bed.tool(*words, held["session"][:-1], code=76).stderr,
+                             "no session with this ID.*complete ID")
+        self.assertTrue(self.is_held())
+        self.assertEqual(bed.tool("end-session", held["session"]).stderr, "")
+
+    def test_end_session_warns_of_a_lease(self):
+        self.acquire("--lease", "1h")
+        session, = bed.json("sessions", "--search", self.name)["sessions"]
+        self.assertIn("warning: this was a lease", bed.tool("end-session", session["session_id"]).stderr)
+        self.assertFalse(self.is_held())
+
+    def test_errors_name_options_instead_of_fields(self):
+        for options, expected in {
+            "--at-least 31d": "--at-least must be at most 30d",
+            "--wait 31d": "--wait must be at most 30d",
+            "--wait 2d --tier fast": "--wait must be at most 1d with --tier fast",
+            "--ttl 2h": "--ttl must be between 1s and 1h",
+            "--lease 3h": "--lease must be at most 2 h",
+            "--take 2": "--take needs --limit",
+            "--take 3 --limit 2": "--take must be from 1 to --limit",
+            "--shared --tier fast": "--shared and --limit cannot be combined with --tier fast",
+            "--also b --tier fast": "--also cannot be combined with --tier fast",
+            "--lease 1m --tier fast": "--lease cannot be combined with --tier fast",
+            "--also b --newest-only": "--newest-only cannot be combined with --also",
+            "--also a": "--also has",
+            "--value " + "v" * 1025: "--value is longer",
+            "--client-name " + "c" * 129: "--client-name must be at most 128",
+        }.items():
+            with self.subTest(expected):
+                done = bed.tool("acquire", "a", "--hold-session", self.file, *options.split(), code=64)
+                self.assertIn(expected, done.stderr)
+                if "--lease" not in options:
+                    self.assertIn(expected, bed.tool("run", "a", *options.split(), "--", "true", code=64).stderr)
+
+    def test_json_keeps_the_field(self):
+        error = bed.json("acquire", "a", "--hold-session", self.file, "--at-least", "31d", code=64)["error"]
+        self.assertEqual((error["field"], error["message"].split()[0]), ("min_hold_ms", "min_hold_ms"))
+
+
+class FullDisk(Case):
+    def assert_fails(self, program, *words):
+        with self.subTest(words), open("/dev/full", "w") as full:
+            done = subprocess.run([program, *words], stdin=subprocess.DEVNULL, stdout=full, stderr=subprocess.PIPE,
+                                  text=True, env=bed.environment(), cwd=self.dir, timeout=120)
+            self.assertEqual(done.returncode, 70 if program == TOOL else 1, done.stderr)
+            self.assertIn("No space left on device", done.stderr)
+
+    def test_each_command_fails_if_its_result_is_lost(self):
+        self.acquire("--lease", "1h")
+        for line in ("status", "top", "ls", "describe a", "history a", "holds", "waits", "sessions", "node ls",
+                     f"watch {self.name}", "extend lock", "backup b", "backup -", "credential a"):
+            self.assert_fails(TOOL, *line.split())
+            self.assert_fails(TOOL, *line.split(), "--json")
+        for line in ("--help", "--version", "fence mysql", "placement show --json", "cert a", "test-node",
+                     "dev --nodes 1 --port 0"):
+            self.assert_fails(TOOL, *line.split())
+        for name in re.findall(r"(?m)^  ([a-z-]+)  ", output(TOOL, "--help")):
+            self.assert_fails(TOOL, name, "--help")
+        for line in "--help", "--version", "--check-backup b", "--probe", "--init", "--check-config --gateway":
+            self.assert_fails(DAEMON, *line.split(), *bed.cluster_options())
+
+    def test_a_failed_acquire_holds_nothing(self):
+        for options in [], ["--lease", "1h"]:
+            self.assert_fails(TOOL, "acquire", self.name, "--hold-session", self.file, *options)
+            self.assertFalse(self.is_held() or self.file.exists())
+
+    def test_a_failed_credential_leaves_the_file_as_it_was(self):
+        self.file.write_text("# no newline")
+        self.assert_fails(TOOL, "credential", "ops", "--add", self.file)
+        done = tool("credential", "ops", "--add", self.file, code=70, preexec_fn=limit_files_to(30))
+        self.assertIn("will not work", done.stderr)
+        self.assertEqual(self.file.read_text(), "# no newline")
+
+    def test_a_failed_cert_can_be_repeated(self):
+        for name in "with-the-ca", "second":
+            done = tool("cert", name, "--dir", self.dir, code=70, preexec_fn=limit_files_to(400))
+            self.assertRegex(done.stderr, r"cannot write .*\.crt")
+            tool("cert", name, "--dir", self.dir)
+
+
+class Recovery(Case):
+    def setUp(self):
+        super().setUp()
+        self.backup, self.config, self.data = self.dir / "backup", self.dir / "conf", self.dir / "data"
+        peer = free_address()
+        self.config.write_text(f"node_id = 1\ncluster = copy\ndir = {self.data}\npeer = 1={peer}\n"
+                               f"peer_listen = {peer}\nlisten = 127.0.0.1:0\ndisk_reserve = 4MiB\n")
+        bed.tool("backup", self.backup)
+
+    def restore(self, *words, **more):
+        return tool("restore", "--config", self.config, *words, **more).stderr
+
+    def start_in_vain(self, *options):
+        return run(DAEMON, "--config", self.config, *options, code=1).stderr
+
+    def test_options_may_come_before_the_backup(self):
+        self.restore("--leases-ended", self.backup, "--old-ttl", "0")
+        self.enterContext(Daemon("--config", self.config)).await_ready()
+
+    def test_usage_errors_name_the_command_that_was_typed(self):
+        self.assertIn("fencelock restore: missing argument", self.restore(code=64))
+        self.assertIn("only one backup", self.restore("a", "b", code=64))
+        self.assertIn('unknown option "--typo"', self.restore("--typo", self.backup, code=64))
+        self.assertIn("--node-id is missing", tool("restore", self.backup, "--peer", "1=127.0.0.1:1", code=64).stderr)
+        self.assertIn("Usage: fencelock restore", tool("restore", self.backup, "--help").stdout)
+        self.assertIn("fencelock init: unknown option", tool("init", "--typo", code=64).stderr)
+        self.assertIn(f"fencelock convert: {self.backup} is not a directory",
+                      tool("convert", "--config", self.config, self.backup, code=1).stderr)
+
+    def test_only_a_node_with_peers_is_sent_to_node_replace(self):
+        self.restore(self.backup)
+        (self.data / "vote").unlink()
+        alone = self.start_in_vain()
+        self.assertRegex(alone, "vote is missing.*Keep the damaged directory.*fencelock restore")
+        self.assertNotIn("node replace", alone)
+        self.assertIn("node replace", self.start_in_vain(*(f"--peer={i}={free_address()}" for i in (1, 2, 3))))
+
+    def test_a_wrong_path_is_no_disk_error(self):
+        for path, cause in (self.backup, "not a directory"), (self.dir / "a/b", "parent directory does not exist"):
+            self.assertIn(cause, self.start_in_vain("--dir", path))
+            self.assertIn(cause, self.restore(self.backup, "--dir", path, code=1))
+
+    def test_a_missing_chown_is_named(self):
+        self.restore(self.backup)
+        self.dir.chmod(0o755)
+        self.config.chmod(0o644)
+        self.data.chmod(0)
+        program, user = shutil.copy(DAEMON, self.dir), os.geteuid() or NOBODY  # root may open anything
+        for options in ["--config", self.config], ["--check-backup", self.data]:
+            self.assertRegex(run(program, *options, code=1, user=user).stderr,
+                             f"permission denied.*chown -R {user} {self.data}")
+
+
+if __name__ == "__main__":
+    unittest.main()
