@@ -101,7 +101,7 @@ void cli_warn(struct fl_warnings *warnings);
 
 #define CLI_COMMON_HELP                                                                            \
     "  --endpoints HOST:PORT,...  nodes to connect to (default $FENCELOCK_ENDPOINTS)\n"            \
-    "  --timeout TIME             time to wait for an answer (default 5s)\n"                       \
+    "  --timeout TIME             how long to wait for an answer (default 5s)\n"                   \
     "  --json                     print the result as JSON\n"                                      \
     "  --help                     show this help\n"                                                \
     "\n"                                                                                           \

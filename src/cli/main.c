@@ -7,57 +7,52 @@
 #include "base/process.h"
 #include "cli/cli.h"
 
-static const struct cli_command *const commands[] = {
-    &cli_run,
-    &cli_acquire,
-    &cli_extend,
-    &cli_release,
-    &cli_describe,
-    &cli_history,
-    &cli_ls,
-    &cli_watch,
-    &cli_sessions,
-    &cli_waits,
-    &cli_holds,
-    &cli_status,
-    &cli_top,
-    &cli_bench,
-    &cli_dev,
-    &cli_test_node,
-    &cli_force_release,
-    &cli_end_session,
-    &cli_transfer_leader,
-    &cli_node,
-    &cli_backup,
-    &cli_restore,
-    &cli_convert,
-    &cli_init,
-    &cli_cert,
-    &cli_credential,
-    &cli_placement,
-    &cli_fence,
-    &cli_kubernetes,
+static const struct group {
+    const char *title;
+    const struct cli_command *commands[10]; /* ends with NULL */
+} groups[] = {
+    {"Take locks", {&cli_run, &cli_acquire, &cli_extend, &cli_release}},
+    {"Inspect locks and clients",
+     {&cli_describe, &cli_ls, &cli_history, &cli_watch, &cli_holds, &cli_waits, &cli_sessions}},
+    {"Free a stuck lock", {&cli_force_release, &cli_end_session}},
+    {"Develop and test", {&cli_dev, &cli_test_node, &cli_fence, &cli_bench}},
+    {"Set up a cluster", {&cli_init, &cli_cert, &cli_credential}},
+    {"Operate a cluster",
+     {&cli_status, &cli_top, &cli_node, &cli_transfer_leader, &cli_placement, &cli_kubernetes}},
+    {"Back up and recover", {&cli_backup, &cli_restore, &cli_convert}},
 };
 
 static void print_help(FILE *to)
 {
     fputs("Usage: fencelock COMMAND [OPTIONS]\n"
           "\n"
-          "Distributed locks with fencing tokens.\n"
-          "\n"
-          "Commands:\n",
+          "Distributed locks with fencing tokens.\n",
           to);
-    for (size_t i = 0; i < FL_ARRAY_LEN(commands); i++)
-        fprintf(to, "  %-16s %s\n", commands[i]->name, commands[i]->summary);
+    for (size_t i = 0; i < FL_ARRAY_LEN(groups); i++) {
+        fprintf(to, "\n%s:\n", groups[i].title);
+        for (const struct cli_command *const *c = groups[i].commands; *c != NULL; c++)
+            fprintf(to, "  %-16s %s\n", (*c)->name, (*c)->summary);
+    }
     fputs("\n"
           "See \"fencelock COMMAND --help\" for options and examples. To try Fencelock, run\n"
-          "\"fencelock dev\", and in another terminal:\n"
+          "\"fencelock dev\", and then run this in another terminal:\n"
           "  fencelock run my-lock -- sh -c 'echo my token is $FENCELOCK_TOKEN'\n"
           "\n"
-          "The client ports of the cluster come from --endpoints, FENCELOCK_ENDPOINTS, or\n"
-          "endpoints in client.conf. The default is 127.0.0.1:3362. The credential comes from\n"
-          "FENCELOCK_CREDENTIAL, the file FENCELOCK_CREDENTIAL_FILE, or credential_file in\n"
-          "client.conf. This file is in ~/.config/fencelock or /etc/fencelock.\n"
+          "Environment:\n"
+          "  FENCELOCK_ENDPOINTS        client addresses of the nodes, as HOST:PORT,...\n"
+          "                             (default 127.0.0.1:3362)\n"
+          "  FENCELOCK_CREDENTIAL       your secret, from \"fencelock credential\"\n"
+          "  FENCELOCK_CREDENTIAL_FILE  file that contains your secret\n"
+          "  FENCELOCK_CA               turns on TLS. Set it to a file of CA certificates,\n"
+          "                             or to \"system\" to use the system's CAs\n"
+          "  FENCELOCK_CERT             file with your TLS client certificate\n"
+          "  FENCELOCK_KEY              file with the private key of FENCELOCK_CERT\n"
+          "  FENCELOCK_SERVER_NAME      name to expect in the nodes' certificates, if it\n"
+          "                             differs from their host names\n"
+          "\n"
+          "You can also put the settings endpoints, credential_file, ca, cert, key and\n"
+          "server_name in the file client.conf, in ~/.config/fencelock or /etc/fencelock.\n"
+          "This file is ignored if FENCELOCK_ENDPOINTS is set.\n"
           "\n"
           "Exit codes: 64 usage error, 69 cluster unreachable, 70 other error, 75 lock not\n"
           "granted, 76 lock lost, 77 permission denied.\n",
@@ -66,9 +61,10 @@ static void print_help(FILE *to)
 
 static const struct cli_command *find_command(const char *name)
 {
-    for (size_t i = 0; i < FL_ARRAY_LEN(commands); i++)
-        if (strcmp(commands[i]->name, name) == 0)
-            return commands[i];
+    for (size_t i = 0; i < FL_ARRAY_LEN(groups); i++)
+        for (const struct cli_command *const *c = groups[i].commands; *c != NULL; c++)
+            if (strcmp((*c)->name, name) == 0)
+                return *c;
     return NULL;
 }
 

@@ -181,7 +181,7 @@ int main(int argc, char **argv)
     prober = (struct fl_prober){options->cluster, fl_certificates_peers(&certificates),
                                 options->peers, options->n_peers};
     if (options->help) {
-        fputs(fl_options_usage(), stdout);
+        fl_options_print_help();
     } else if (options->version) {
         printf("fencelockd %s\n", FL_VERSION);
     } else if (options->check_config && options->restore != NULL) {

@@ -6,6 +6,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'option_value.c',
     'options.c',
     'options_check.c',
+    'options_help.c',
     'options_read.c',
     'process.c',
     'reload.c',

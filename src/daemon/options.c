@@ -349,37 +349,45 @@ static const struct row rows[] = {
     {"cluster", set_text, AT(cluster), 0, 64, NAME, "NAME", "fencelock", "1 to 64 bytes of text",
      "name of the cluster, the same on every node"},
     {"zone", set_zone, AT(zone), 0, 0, NAME, "NAME", NULL, "at most 63 bytes of text",
-     "zone of this machine, e.g. eu-1a; `fencelock status` warns if one zone has too many nodes"},
+     "availability zone of this machine, such as eu-1a. `fencelock status` warns if one zone has "
+     "too many nodes"},
     {"listen", set_address, AT(listen), 0, FL_PORT_CLIENT, ENDPOINT, "HOST:PORT", "127.0.0.1:3362",
-     ADDRESS, "address for clients (gRPC)"},
+     ADDRESS, "address on which to accept clients (gRPC)"},
     {"peer-listen", set_address, AT(peer_listen), 0, FL_PORT_PEER, ENDPOINT, "HOST:PORT",
-     "127.0.0.1:3363", ADDRESS, "address for other nodes"},
+     "127.0.0.1:3363", ADDRESS, "address on which to accept other nodes and gateways"},
     {"http-listen", set_address, AT(http_listen), 0, FL_PORT_HTTP, ENDPOINT, "HOST:PORT", NULL,
-     ADDRESS, "address for HTTP (JSON API, metrics, dashboard), e.g. 127.0.0.1:3364"},
+     ADDRESS,
+     "address on which to serve the JSON API, the metrics and the dashboard, such as "
+     "127.0.0.1:3364"},
     {"http-host", add_http_host, AT(http_hosts), 0, 0, LIST | COMMAS | RELOADS, "NAME,...", NULL,
-     HTTP_HOST, "host names under which browsers reach the HTTP port, e.g. of a reverse proxy"},
+     HTTP_HOST,
+     "additional host names that browsers may use to reach the HTTP port, such as the name of a "
+     "reverse proxy"},
     {"metrics-prefix", add_metrics_prefix, 0, 0, 0, PREFIX | LIST, "PREFIX", NULL, PREFIXES,
-     "separate wait and hold metrics for locks with this name prefix"},
+     "report wait and hold times separately for locks whose names begin with PREFIX"},
     {"metrics-prefixes", add_metrics_prefix, 0, 0, 0, PREFIX | LIST | COMMAS, "PREFIX,...", NULL,
-     PREFIXES, "the same as several --metrics-prefix"},
+     PREFIXES, "like --metrics-prefix, but takes a comma-separated list"},
     {"strict-prefix", add_strict_prefix, AT(strict_prefixes), 0, 0, PREFIX | LIST | RELOADS,
      "PREFIX", NULL, STRICT_PREFIXES,
-     "refuse fast locks with this name prefix; setting it on one node is enough"},
+     "refuse fast locks for names that begin with PREFIX. Setting this on one node applies it to "
+     "the whole cluster"},
     {"strict-prefixes", add_strict_prefix, AT(strict_prefixes), 0, 0,
      PREFIX | LIST | COMMAS | RELOADS, "PREFIX,...", NULL, STRICT_PREFIXES,
-     "the same as several --strict-prefix"},
+     "like --strict-prefix, but takes a comma-separated list"},
     {"redis", add_redis, AT(redis), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL, REDIS,
-     "Redis primaries, or nodes of a Redis Cluster, also as URLs; the same on every node. Without "
-     "them all locks are strict"},
+     "addresses or URLs of the Redis primaries, or of the nodes of a Redis Cluster. Use the same "
+     "value on every node. Without Redis, all locks are strict"},
     {"redis-sentinels", add_redis, AT(redis_sentinels), 0, 0, PAIRS | LIST, "HOST:PORT,...", NULL,
-     REDIS, "Redis Sentinels; --redis then lists the names of the primaries"},
+     REDIS,
+     "addresses of Redis Sentinels. If you set this, list the names of the primaries in --redis"},
     {"redis-user", set_text, AT(redis_user), 0, 128, NAME, "NAME", NULL, "1 to 128 bytes of text",
      "user name for Redis"},
     {"redis-password", set_text, AT(redis_password), 0, 512, SECRET, "TEXT", NULL,
      "1 to 512 bytes of text",
-     "password for Redis; safer in the configuration file or the environment than here"},
+     "password for Redis. Prefer the configuration file or the environment, because other users "
+     "can see the command line"},
     {"redis-password-file", set_path, AT(redis_password_file), 0, 0, PATH, "FILE", NULL, A_PATH,
-     "file with the password for Redis; read again for each connection"},
+     "file that contains the password for Redis. It is read again for each new connection"},
     {"redis-sentinel-user", set_text, AT(redis_sentinel_user), 0, 128, NAME, "NAME", NULL,
      "1 to 128 bytes of text", "user name for the Sentinels"},
     {"redis-sentinel-password", set_text, AT(redis_sentinel_password), 0, 512, SECRET, "TEXT", NULL,
@@ -390,113 +398,127 @@ static const struct row rows[] = {
      "number of the Redis database"},
     {"redis-prefix", set_text, AT(redis_prefix), 0, FL_FAST_PREFIX_MAX, 0, "TEXT", NULL,
      "1 to 64 bytes of text",
-     "prefix of all keys in Redis; clusters that share a Redis need different ones"},
+     "prefix for all keys in Redis. Clusters that share a Redis server need different prefixes"},
     {"redis-allow-eviction", set_flag, AT(redis_allow_eviction), 0, 0, FLAG, NULL, "no",
-     "yes or no", "accept a Redis that may evict locks, which can then have two holders"},
+     "yes or no",
+     "use Redis even if it may evict keys. If it evicts a lock, two clients can hold that lock at "
+     "once"},
     {"redis-is-separate", set_flag, AT(redis_is_separate), 0, 0, FLAG, NULL, "no", "yes or no",
-     "after a restore under another --cluster name: you vouch that no other cluster uses these "
-     "keys"},
+     "confirm that no other cluster uses this Redis with the same --redis-prefix. This is required "
+     "after you restore a backup under a different --cluster name"},
     {"redis-ca", set_path, AT(redis_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH ", or system",
-     "CA certificates of Redis and Sentinels; turns on TLS for them"},
+     "connect to Redis and Sentinels with TLS, and trust the CA certificates in FILE"},
     {"redis-cert", set_path, AT(redis_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "client certificate for Redis and Sentinels"},
     {"redis-key", set_path, AT(redis_key), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "private key of --redis-cert"},
     {"redis-server-name", set_text, AT(redis_server_name), 0, 250, 0, "NAME", NULL,
      "1 to 250 bytes of text",
-     "name in the certificates of Redis and Sentinels, if not their host names"},
+     "name to expect in the certificates of Redis and Sentinels, if it differs from their host "
+     "names"},
     {"peer", add_peer, 0, 0, FL_PORT_PEER, ENDPOINT | PAIRS | LIST, "ID=HOST:PORT", NULL, PEERS,
-     "a node of the cluster; give one for every node, including this one"},
+     "ID and peer address of a node. Repeat this option for every node, including this one"},
     {"peers", add_peer, 0, 0, FL_PORT_PEER, ENDPOINT | PAIRS | LIST | COMMAS, "ID=HOST:PORT,...",
-     NULL, PEERS, "the same as several --peer"},
+     NULL, PEERS, "like --peer, but takes a comma-separated list"},
     {"tls-cert", set_path, AT(tls_cert), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
-     "certificate of this node; turns on TLS on all ports, also between nodes"},
+     "certificate of this node. Setting it turns on TLS on all ports, including the port between "
+     "nodes"},
     {"tls-key", set_path, AT(tls_key), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "private key of --tls-cert"},
     {"tls-ca", set_path, AT(tls_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
-     "CA certificates of nodes and clients, and revocation lists"},
+     "CA certificates and revocation lists that are used to verify nodes and clients"},
     {"tls-client-ca", set_path, AT(tls_client_ca), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
      "CA certificates of clients, if they differ from --tls-ca"},
     {"tls-client-certs", set_client_certs, 0, 0, 0, KEYWORD, "WHICH", "ask", "no, ask or require",
-     "request certificates from clients: no, ask (optional) or require"},
+     "whether clients send a certificate: no, ask (optional) or require"},
     {"peer-name", add_peer_name, 0, 0, 0, PAIRS | LIST, "ID=NAME", NULL, PEER_NAME,
-     "name in the certificate of node ID, if it differs from the host in its address"},
+     "name to expect in the certificate of node ID, if it differs from the host in that node's "
+     "address"},
     {"peer-names", add_peer_name, 0, 0, 0, PAIRS | LIST | COMMAS, "ID=NAME,...", NULL, PEER_NAME,
-     "the same as several --peer-name"},
+     "like --peer-name, but takes a comma-separated list"},
     {"gateway-name", add_gateway_name, 0, 0, 0, LIST, "NAME", NULL, GATEWAY_NAME,
-     "accept gateways with this name in their certificate (not needed for nodes)"},
+     "accept connections from standalone gateways whose certificate has this name"},
     {"gateway-names", add_gateway_name, 0, 0, 0, LIST | COMMAS, "NAME,...", NULL, GATEWAY_NAME,
-     "the same as several --gateway-name"},
+     "like --gateway-name, but takes a comma-separated list"},
     {"cluster-id", set_cluster_id, AT(cluster_id), 0, 0, 0, "ID", NULL, "16 hexadecimal digits",
-     "the ID of the existing cluster: form no new one, and refuse the directory of another"},
+     "ID of the cluster that this node belongs to. The node then never creates a new cluster, and "
+     "refuses to start with another cluster's data"},
     {"require-placement", set_flag, AT(require_placement), 0, 0, FLAG, NULL, "no", "yes or no",
-     "this is one of several clusters: grant no strict lock without a placement table"},
+     "grant no strict locks until this cluster has a placement table. Set this if several clusters "
+     "form one service"},
     {"confirm-placement", set_flag, AT(confirm_placement), 0, 0, FLAG, NULL, "no", "yes or no",
-     "after a start, grant no strict lock until another cluster confirms that this one was not "
-     "replaced"},
+     "after starting, grant no strict locks until another cluster of the service confirms that "
+     "this cluster has not been replaced"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
-     "at start, form a new cluster if all peers have empty directories, like `fencelock init`"},
+     "create a new cluster at startup if all peers have empty directories, as `fencelock init` "
+     "does"},
     {"bootstrap-wait", set_small_number, AT(bootstrap_wait_ms), 0, 60000, TIME, "TIME", "1500",
      "a time up to 1m",
-     "with --bootstrap and no other peer: first listen this long for members of an existing "
-     "cluster"},
+     "how long a single node with --bootstrap waits to be contacted by an existing cluster before "
+     "it creates a new one"},
     {"init", set_flag, AT(init), 0, 0, FLAG, NULL, "no", "yes or no",
-     "form a new cluster of the peers (start them first, with empty directories); exit when it has "
-     "a leader"},
+     "create a new cluster from the peers, and exit when it has a leader. The peers must already "
+     "be running with empty directories"},
     {"probe", set_flag, AT(probe), 0, 0, FLAG, NULL, "no", "yes or no",
      "print which cluster each peer belongs to, and exit"},
     {"restore", set_path, AT(restore), 0, 0, PATH, "FILE", NULL, A_PATH,
-     "start a new cluster from a backup: create its first node's data directory, and exit"},
+     "restore the backup FILE into --dir as the first node of a new cluster, and exit"},
     {"min-token", set_min_token, AT(min_token), 0, INT64_MAX, 0, "T", NULL, "a number, or clock",
-     "for a new or restored cluster: start tokens above T, the highest one in use. With `clock`, "
-     "--bootstrap starts them at the current time"},
+     "start the fencing tokens of a new or restored cluster above T. With --bootstrap, the value "
+     "\"clock\" derives the first token from the current time"},
     {"old-cluster-stopped", set_flag, AT(old_cluster_stopped), 0, 0, FLAG | VOUCHES, NULL, "no",
      "yes or no",
-     "with --restore: you vouch that what answers at an old address grants none of these locks"},
+     "with --restore: confirm that all old nodes are stopped, even though some program answers at "
+     "an old node's address"},
     {"old-ttl", set_old_ttl, AT(old_ttl.ms), 0, FL_TERMS_LEASE_MS_MAX, TIME | SECONDS | VOUCHES,
      "TIME", NULL, "a time up to 30d",
-     "with --restore: wait this long for old locks, or for a longer TTL in the backup; 0: all have "
-     "expired. A bare number counts seconds"},
+     "with --restore: how long to wait for the old cluster's locks to expire. If the backup "
+     "records a longer TTL, the wait is that long. 0 skips the wait. A number without a unit means "
+     "seconds"},
     {"leases-ended", set_flag, AT(old_ttl.have_leases_ended), 0, 0, FLAG | VOUCHES, NULL, "no",
      "yes or no",
-     "with --restore: you vouch that no holder trusts a lease of the old cluster any more"},
+     "with --restore: confirm that no client still relies on a lease from the old cluster"},
     {"check-backup", set_path, AT(check_backup), 0, 0, PATH, "FILE", NULL, A_PATH,
      "check whether a backup is valid, and exit"},
     {"gateway", set_flag, AT(gateway), 0, 0, FLAG, NULL, "no", "yes or no",
-     "run only a gateway: no data, forwards client requests to the nodes"},
+     "run only a gateway, which stores no data and forwards client requests to the nodes"},
     {"election-timeout", set_small_number, AT(election_timeout_ms), 100, 60000, TIME, "TIME", "500",
      "a time from 100ms to 1m",
-     "time without a heartbeat from the leader before an election; must be equal on all nodes"},
+     "start an election after this long without a heartbeat from the leader. Use the same value on "
+     "every node"},
     {"auto-replace", set_small_number, AT(auto_replace_ms), 0, INT32_MAX, TIME, "TIME", "0",
      "a time up to 24d, such as 10m; 0 for never",
-     "replace a node that was unreachable for this long and returns with an empty directory; 0: "
-     "never"},
+     "automatically rebuild a node that returns with an empty directory after being unreachable "
+     "for this long. 0 turns this off"},
     {"commit-interval", set_small_number, AT(commit_interval_ms), 0, 100, TIME | RELOADS, "TIME",
      "0", "a time from 0 to 100ms",
      "minimum time between disk writes under load; higher values save writes but add latency"},
     {"snapshot-every", set_number, AT(snapshot_every), 16, INT64_MAX, 0, "N", "65536",
-     "a number from 16 up", "log entries between snapshots"},
+     "a number from 16 up", "take a snapshot after this many log entries"},
     {"snapshot-bytes", set_number, AT(snapshot_bytes), 65536, INT64_MAX, SIZE, "SIZE", "67108864",
-     "a size from 64KiB up", "log bytes between snapshots; the log stays in memory until then"},
+     "a size from 64KiB up",
+     "take a snapshot when the log has grown by this much. The log is kept in memory until then"},
     {"disk-reserve", set_number, AT(disk_reserve), 4194304, 1073741824, SIZE, "SIZE", "67108864",
-     "a size from 4MiB to 1GiB", "space for releases and expiries on a full disk"},
+     "a size from 4MiB to 1GiB",
+     "disk space to set aside, so that locks can still be released or expire when the disk is "
+     "full"},
     {"client-acquires", set_small_number, AT(client_acquires_per_s), 0, 1000000000, RELOADS, "N",
-     "0", PER_SECOND, "maximum acquire requests per second from one client; 0: no limit"},
+     "0", PER_SECOND, "maximum acquire requests per second from one client, or 0 for no limit"},
     {"name-acquires", set_small_number, AT(name_acquires_per_s), 0, 1000000000, RELOADS, "N", "0",
-     PER_SECOND, "maximum acquire requests per second for one lock; 0: no limit"},
+     PER_SECOND, "maximum acquire requests per second for one lock, or 0 for no limit"},
     {"client-queries", set_small_number, AT(client_queries_per_s), 0, 1000000000, RELOADS, "N", "0",
-     PER_SECOND, "maximum queries and new sessions per second from one client; 0: no limit"},
+     PER_SECOND, "maximum queries and new sessions per second from one client, or 0 for no limit"},
     {"client-sessions", set_small_number, AT(quotas.client_sessions), 0, UINT32_MAX, RELOADS, "N",
-     "0", QUOTA, "maximum sessions per client; 0: no limit"},
+     "0", QUOTA, "maximum sessions per client, or 0 for no limit"},
     {"client-holds", set_small_number, AT(quotas.client_holds), 0, UINT32_MAX, RELOADS, "N", "0",
-     QUOTA, "maximum locks that one client holds or waits for; 0: no limit"},
+     QUOTA, "maximum locks that one client holds or waits for, or 0 for no limit"},
     {"client-waits", set_small_number, AT(quotas.client_waits), 0, UINT32_MAX, RELOADS, "N", "0",
-     QUOTA, "maximum locks that one client waits for; 0: no limit"},
+     QUOTA, "maximum locks that one client waits for, or 0 for no limit"},
     {"name-waits", set_small_number, AT(quotas.name_waits), 0, UINT32_MAX, RELOADS, "N", "0", QUOTA,
-     "maximum waiters per lock; 0: no limit"},
+     "maximum waiters per lock, or 0 for no limit"},
     {"lease-max", set_small_number, AT(quotas.lease_max_ms), FL_TERMS_LEASE_MS_MIN,
      FL_TERMS_LEASE_MS_MAX, TIME | RELOADS, "TIME", "2592000000", "a time from 1s to 30d",
-     "longest lease without heartbeats; the leader's value applies"},
+     "longest lease that a client may request. The leader's setting applies to the whole cluster"},
     {"prefix-holds", set_prefix_quota, offsetof(struct fl_quota_prefix, holds), 0, 0,
      PREFIX | PAIRS | LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
      "maximum total of holders and waiters for all locks under a prefix"},
@@ -504,20 +526,24 @@ static const struct row rows[] = {
      PREFIX | PAIRS | LIST | COMMAS | RELOADS, "PREFIX=N,...", NULL, PREFIX_QUOTA,
      "maximum waiters for all locks under a prefix"},
     {"credentials", set_path, AT(credentials), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
-     "file with bearer tokens of clients, made with `fencelock credential`"},
+     "file with the hashes of the clients' secrets, as created by `fencelock credential`"},
     {"rules", set_path, AT(rules), 0, 0, PATH | RELOADS, "FILE", NULL, A_PATH,
-     "file with access rules; if the nodes' files differ, the one with the highest serial applies"},
+     "file with the access rules. If nodes have different files, the one with the highest serial "
+     "number applies"},
     {"audit-log", set_path, AT(audit_log), 0, 0, PATH, "FILE", "log", A_PATH ", log or none",
-     "file for admin operations and refused requests; log: among the other log lines"},
+     "file in which to record admin operations and refused requests. Use \"log\" for the normal "
+     "log, or \"none\" to turn this off"},
     {"log-level", set_log_level, 0, 0, 0, KEYWORD | RELOADS, "LEVEL", "info",
-     "debug, info, warn, error or none", "lowest level that is logged"},
+     "debug, info, warn, error or none",
+     "lowest level that is logged: debug, info, warn, error or none"},
     {"log-format", set_log_format, 0, 0, 0, KEYWORD | RELOADS, "FORMAT", "text", "text or json",
-     "log as text, or as one JSON object per line"},
+     "text, or json for one JSON object per line"},
     /* Names of earlier releases. */
     {"join", set_flag, AT(join), 0, 0, FLAG, NULL, "no", "yes or no",
-     "not needed: without --bootstrap, a node with an empty directory waits to be added"},
+     "no longer needed. A node with an empty directory waits to be added to a cluster, unless "
+     "--bootstrap is set"},
     {"peer-questions", set_small_number, AT(client_queries_per_s), 0, 1000000000, RELOADS, "N",
-     NULL, PER_SECOND, "the same as --client-queries"},
+     NULL, PER_SECOND, "an earlier name for --client-queries"},
 };
 _Static_assert(FL_ARRAY_LEN(rows) <= FL_OPTIONS_MAX, "each row keeps its text");
 
@@ -669,37 +695,4 @@ void fl_options_print(const struct fl_options *o)
                (row->traits & TIME) != 0 ? "ms" : "",
                o->origins[i] != NULL ? o->origins[i] : "default");
     }
-}
-
-const char *fl_options_usage(void)
-{
-    static char text[16384];
-    int used = snprintf(text, sizeof text,
-                        "Usage: fencelockd [--config FILE] [OPTION]...\n"
-                        "\n"
-                        "Runs a node of a Fencelock cluster with its gateway, or only a gateway.\n"
-                        "\n");
-
-    for (size_t i = 0; i < FL_ARRAY_LEN(rows); i++) {
-        const struct row *row = &rows[i];
-        bool has_preset = row->preset != NULL && row->argument != NULL;
-        char name[64];
-
-        snprintf(name, sizeof name, "--%s%s%s", row->name, row->argument != NULL ? " " : "",
-                 row->argument != NULL ? row->argument : "");
-        used += snprintf(text + used, sizeof text - (size_t)used, "  %-30s  %s%s%s%s\n", name,
-                         row->help, has_preset ? " (default " : "", has_preset ? row->preset : "",
-                         has_preset ? ")" : "");
-    }
-    snprintf(
-        text + used, sizeof text - (size_t)used,
-        "  %-30s  %s\n  %-30s  %s\n"
-        "\n"
-        "TIME is 500ms, 1.5m or 1h30m; a bare number counts milliseconds. SIZE is 2GiB, or bytes.\n"
-        "\n"
-        "FILE has lines such as node_id = 1. The environment overrides FILE:\n"
-        "FENCELOCK_NODE_ID=1. The command line overrides both. SIGHUP reloads all of them.\n",
-        "--check-config", "check the configuration, print each setting with its source, and exit",
-        "--version", "print the version, and exit");
-    return text;
 }

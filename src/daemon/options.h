@@ -107,6 +107,6 @@ unsigned fl_options_compare(const struct fl_options *before, const struct fl_opt
 
 /* Prints each setting with its source, without secrets. */
 void fl_options_print(const struct fl_options *options);
-const char *fl_options_usage(void);
+void fl_options_print_help(void);
 
 #endif

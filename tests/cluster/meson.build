@@ -56,6 +56,7 @@ cluster_tests = {
     'cli/causes': [15],
     'cli/completion': [5],
     'cli/containment': [25, hard_to_kill],
+    'cli/help_texts': [2],
     'cli/oncall': [15],
     'cli/systemd': [15],
     'cli/terminal': [15],

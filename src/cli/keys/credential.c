@@ -147,28 +147,30 @@ static int credential(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_credential = {
     .name = "credential",
     .summary = "create a credential for a client",
-    .help =
-        "Usage: fencelock credential IDENTITY [OPTIONS]\n"
-        "\n"
-        "Creates a credential: a secret with which a client proves that it is IDENTITY.\n"
-        "Prints the secret, and a line with its hash for the credentials file of every\n"
-        "node and gateway.\n"
-        "\n"
-        "The secret is shown only once. IDENTITY can have several credentials: to replace\n"
-        "one, add the new line, change the clients, then delete the old line.\n"
-        "\n"
-        "Options:\n"
-        "  --days N                   expire after N days (default: never)\n"
-        "  --add FILE                 add the new credential to FILE, and print only its secret\n"
-        "  --json                     print the result as JSON\n"
-        "  --help                     show this help\n"
-        "\n"
-        "Clients read the secret from FENCELOCK_CREDENTIAL, or from the file that\n"
-        "FENCELOCK_CREDENTIAL_FILE or credential_file in client.conf names.\n"
-        "\n"
-        "Examples:\n"
-        "  fencelock credential payments --days 90\n"
-        "  fencelock credential payments --add /etc/fencelock/credentials > payments.secret\n",
+    .help = "Usage: fencelock credential IDENTITY [OPTIONS]\n"
+            "\n"
+            "Creates a credential, which is a secret that a client uses to authenticate as\n"
+            "IDENTITY. The command prints the secret, and a line that contains its hash. Add\n"
+            "that line to the credentials file of every node and gateway.\n"
+            "\n"
+            "The secret is shown only once. Give it to the client in FENCELOCK_CREDENTIAL. Or\n"
+            "save it in a file, and put the path in FENCELOCK_CREDENTIAL_FILE or in the\n"
+            "setting credential_file of client.conf.\n"
+            "\n"
+            "An identity can have several credentials. To rotate one, add the new line, give\n"
+            "the clients the new secret, and then delete the old line.\n"
+            "\n"
+            "Options:\n"
+            "  --days N                   let the credential expire after N days (default:\n"
+            "                             never)\n"
+            "  --add FILE                 append the line to the credentials file FILE, and\n"
+            "                             print only the secret\n"
+            "  --json                     print the result as JSON\n"
+            "  --help                     show this help\n"
+            "\n"
+            "Examples:\n"
+            "  fencelock credential payments --days 90\n"
+            "  fencelock credential payments --add /etc/fencelock/credentials > payments.secret\n",
     .run = credential,
     .is_local = true,
 };

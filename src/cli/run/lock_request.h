@@ -38,22 +38,33 @@ struct lock_request {
     }
 cli_parse_value cli_also, cli_also_shared, cli_also_limit, cli_superseded_exit;
 #define CLI_LOCK_HELP                                                                              \
-    "  --wait TIME                wait up to TIME, at most 30d (default: do not wait)\n"           \
+    "  --wait TIME                if the lock is busy, wait up to TIME, at most 30d\n"             \
+    "                             (default: do not wait)\n"                                        \
     "  --shared                   share the lock with other --shared holders\n"                    \
-    "  --limit N                  acquire one of N permits\n"                                      \
-    "  --take K                   with --limit: K of these permits, all or none\n"                 \
-    "  --also NAME                lock this name too, exclusively: all names or none\n"            \
-    "  --also-shared NAME         the same, shared\n"                                              \
-    "  --also-limit NAME=N        the same, one of N permits\n"                                    \
-    "  --value TEXT               up to 1 KiB that others see while the lock is held\n"            \
-    "  --newest-only              take the place of an earlier waiter with this option\n"          \
-    "  --superseded-exit-code N   exit code of that waiter (default: as after a timeout)\n"        \
-    "  --at-least TIME            minimum hold: keep others out for TIME, even after a\n"          \
-    "                             crash (at most 30d). For a cron job on several hosts,\n"         \
-    "                             add a --wait that is far shorter\n"                              \
-    "  --tier strict|fast         fast: a lock in Redis, for work where a rare second\n"           \
-    "                             holder does no harm (default strict)\n"                          \
-    "  --ttl TIME                 lock expires TIME after a host crash (default 10s)\n"            \
+    "  --limit N                  treat the lock as a pool of N permits, and acquire\n"            \
+    "                             one of them\n"                                                   \
+    "  --take K                   with --limit: acquire K permits at once\n"                       \
+    "  --also NAME                also acquire the lock NAME, exclusively. You get\n"              \
+    "                             either all of the locks or none\n"                               \
+    "  --also-shared NAME         like --also, but acquire NAME as a shared lock\n"                \
+    "  --also-limit NAME=N        like --also, but acquire one permit from a pool of\n"            \
+    "                             N\n"                                                             \
+    "  --value TEXT               attach a note of up to 1 KiB, which others can see\n"            \
+    "                             while you hold the lock\n"                                       \
+    "  --newest-only              if an earlier --newest-only job is still waiting\n"              \
+    "                             for the lock, cancel its wait and take its place\n"              \
+    "  --superseded-exit-code N   exit code if a newer job takes this job's place\n"               \
+    "                             (default: the same code as when --wait runs out)\n"              \
+    "  --at-least TIME            keep others from getting the lock for at least\n"                \
+    "                             TIME, even if this job finishes early or crashes (a\n"           \
+    "                             \"minimum hold\", at most 30d). To run a cron job on\n"          \
+    "                             only one of several hosts, combine this with a much\n"           \
+    "                             shorter --wait\n"                                                \
+    "  --tier strict|fast         strict (default) keeps the lock in the cluster.\n"               \
+    "                             fast keeps it in Redis, where on rare occasions two\n"           \
+    "                             clients can hold it at once\n"                                   \
+    "  --ttl TIME                 if this host crashes, the lock expires after TIME\n"             \
+    "                             (default 10s)\n"                                                 \
     "  --client-name TEXT         client name that others see (default HOST/PID)\n"
 
 /* Warns of options that have no effect. */

@@ -95,12 +95,12 @@ const struct cli_command cli_holds = {
     .summary = "show the oldest holds, or the locks of a session",
     .help = "Usage: fencelock holds [SESSION] [OPTIONS]\n"
             "\n"
-            "Shows the oldest holds of strict locks. With the ID of a SESSION, shows what it\n"
-            "holds, then what it waits for.\n"
+            "Lists the strict locks that have been held the longest. If you pass the ID of a\n"
+            "SESSION, lists the locks that this session holds or is waiting for.\n"
             "\n"
             "Options:\n"
-            "  --max N                    show at most N (default 20; with SESSION "
-            "1000)\n" CLI_COMMON_HELP "\n"
+            "  --max N                    show at most N locks (default 20, or 1000 with\n"
+            "                             SESSION)\n" CLI_COMMON_HELP "\n"
             "Examples:\n"
             "  fencelock holds\n"
             "  fencelock holds s_74be5d0aefa1e78b0f245bc324e6d201\n",

@@ -114,12 +114,14 @@ const struct cli_command cli_ls = {
     .summary = "list locks that are held or waited for",
     .help = "Usage: fencelock ls [PREFIX] [OPTIONS]\n"
             "\n"
-            "Lists the locks whose names begin with PREFIX and that have holders or waiters,\n"
-            "or that a minimum hold, a lock delay or a waiting set blocks (KIND).\n"
+            "Lists the locks that are in use and whose names begin with PREFIX. This includes\n"
+            "locks that have no holder but are still blocked, for example by --at-least. The\n"
+            "column KIND shows what blocks them.\n"
             "\n"
             "Options:\n"
             "  --max N                    show at most N locks (default 1000)\n"
-            "  --tier strict|fast         tier of the locks (default strict)\n" CLI_COMMON_HELP "\n"
+            "  --tier strict|fast         list strict locks (default), or fast locks in "
+            "Redis\n" CLI_COMMON_HELP "\n"
             "Examples:\n"
             "  fencelock ls payout/\n"
             "  fencelock ls --json --max 100000 | jq -r .names[].name\n",

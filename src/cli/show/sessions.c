@@ -94,17 +94,20 @@ static int sessions(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_sessions = {
     .name = "sessions",
     .summary = "list client sessions",
-    .help = "Usage: fencelock sessions [OPTIONS]\n"
-            "\n"
-            "Lists client sessions with the number of their locks and the time since their\n"
-            "last heartbeat. Without the right admin, lists only those of your identity.\n"
-            "`fencelock holds SESSION` shows the locks.\n"
-            "\n"
-            "Options:\n"
-            "  --search TEXT              a part of the client name or identity, or the start\n"
-            "                             of the session ID\n" CLI_COMMON_HELP "\n"
-            "Examples:\n"
-            "  fencelock sessions\n"
-            "  fencelock sessions --json | jq '.sessions[] | select(.silent_ms > 5000)'\n",
+    .help =
+        "Usage: fencelock sessions [OPTIONS]\n"
+        "\n"
+        "Lists the client sessions, with the number of locks that each holds and the time\n"
+        "since its last heartbeat. Unless you have the \"admin\" right, you see only the\n"
+        "sessions of your own identity. To see the locks of a session, run \"fencelock\n"
+        "holds SESSION\".\n"
+        "\n"
+        "Options:\n"
+        "  --search TEXT              show only sessions whose client name or identity\n"
+        "                             contains TEXT, or whose ID begins with TEXT\n" CLI_COMMON_HELP
+        "\n"
+        "Examples:\n"
+        "  fencelock sessions\n"
+        "  fencelock sessions --json | jq '.sessions[] | select(.silent_ms > 5000)'\n",
     .run = sessions,
 };

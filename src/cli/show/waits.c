@@ -117,18 +117,18 @@ static int waits(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_waits = {
     .name = "waits",
     .summary = "show who waits for whom, and deadlocks",
-    .help =
-        "Usage: fencelock waits [OPTIONS]\n"
-        "\n"
-        "Shows deadlocks, then each strict lock that has waiters: its holders and its\n"
-        "queue. If a lock has no holder, `fencelock describe` says what blocks it.\n"
-        "\"waits for itself\": the same client also holds the lock.\n"
-        "\n"
-        "Options:\n"
-        "  --max N                    examine N waits, up to 1000 (default 1000)\n" CLI_COMMON_HELP
-        "\n"
-        "Examples:\n"
-        "  fencelock waits\n"
-        "  fencelock waits --json | jq .deadlocks\n",
+    .help = "Usage: fencelock waits [OPTIONS]\n"
+            "\n"
+            "Shows possible deadlocks, followed by the holders and the queue of each strict\n"
+            "lock that has waiters. A client that waits for a lock which it already holds is\n"
+            "marked \"waits for itself\". If a lock has waiters but no holder, run \"fencelock\n"
+            "describe\" to see what blocks it.\n"
+            "\n"
+            "Options:\n"
+            "  --max N                    examine at most N waiting requests, up to 1000\n"
+            "                             (default 1000)\n" CLI_COMMON_HELP "\n"
+            "Examples:\n"
+            "  fencelock waits\n"
+            "  fencelock waits --json | jq .deadlocks\n",
     .run = waits,
 };

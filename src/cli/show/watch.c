@@ -67,8 +67,8 @@ const struct cli_command cli_watch = {
     .help =
         "Usage: fencelock watch NAME [--prefix] [OPTIONS]\n"
         "\n"
-        "Prints the current holders of the lock NAME, then each grant and release, until\n"
-        "^C.\n"
+        "Prints the current holders of the lock NAME, and then each grant and release as\n"
+        "it happens, until you press Ctrl-C.\n"
         "\n"
         "Options:\n"
         "  --prefix                   watch all locks whose names begin with NAME\n" CLI_COMMON_HELP
