@@ -46,7 +46,7 @@ func (l *Lock) LeaseID() string { return l.grant.LeaseID }
 // Extend makes a lease last for at least length from now. A length of 0 only checks that the lease still exists.
 func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 	if l == nil || l.LeaseID() == "" {
-		return invalidArgument("lock", "lock is not a lease: heartbeats extend it")
+		return invalidArgument("lock", "lock is not a lease, so it cannot be extended: heartbeats renew it automatically")
 	}
 	err := checkContext(ctx)
 	if err == nil && length != 0 {

@@ -8,7 +8,7 @@
 #include "base/file.h"
 #include "base/value.h"
 
-#define CONTINUES      "continues the list above: if it is a setting, write KEY = VALUE"
+#define CONTINUES      "continues the list above: if you meant it as a new setting, write KEY = VALUE"
 #define DIGITS         "0123456789"
 #define KEY_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-" DIGITS
 
@@ -66,9 +66,11 @@ static const char *find_hash(const char *literal)
 static const char *secret_doubt(const char *secret)
 {
     if (fl_value_quoted_len(secret) != 0)
-        return "has quotes, which count as a part of the password: remove them if they are not";
+        return "has quotes, which are treated as part of the password: remove them unless the "
+               "password contains them";
     if (find_hash(secret) != NULL)
-        return "has a #, which counts as a part of the password: begin a comment with ; here";
+        return "has a #, which is treated as part of the password: to add a comment on this line, "
+               "use ; instead";
     return fl_value_lookalike_fault(fl_str_from(secret));
 }
 
@@ -169,7 +171,7 @@ static void read_line(struct conf_reader *reader)
     } else if (reader->kind == FL_CONF_SECRET && reader->is_empty &&
                reader->kind_of(word) == FL_CONF_UNKNOWN) {
         fl_text_refuse(text,
-                       "is no known setting: if it is the password, move it to the line above");
+                       "is not a known setting: if it is the password, move it to the line above");
         return;
     } else if (word.len != 0 && (*sign == '=' || *sign == ':')) {
         reader->key = word;

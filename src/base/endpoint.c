@@ -156,7 +156,7 @@ int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool
     }
     if (is_phrase(text)) {
         snprintf(why, FL_ENDPOINT_WHY_BYTES,
-                 "the endpoints are plain words: if they are hosts, add ports or commas");
+                 "the endpoints are plain words, not addresses: write them as HOST:PORT,HOST:PORT");
         return FL_E_INVALID;
     }
     copy = strdup(text);

@@ -111,7 +111,9 @@ bool fl_text_next_line(struct fl_text *text)
     while (!has_failed(text) && text->next < text->end) {
         cut_line(text);
         if (is_section_header(text->at) && text->indent != 0 && !is_first)
-            fl_text_warn(text, "is read as a section header: quote it if it continues a list");
+            fl_text_warn(
+                text,
+                "is read as a section header: if you meant it as a list item, put it in quotes");
         if (is_section_header(text->at))
             text->section = text->line;
         else if (strncmp(text->at, "//", 2) == 0)

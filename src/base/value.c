@@ -247,16 +247,17 @@ const char *fl_value_prefix(struct fl_str *prefix)
 const char *fl_value_prefix_doubt(struct fl_str prefix)
 {
     if (contains(prefix, "*"))
-        return "has a star that matches only a star: a wildcard is last, and not in quotes";
+        return "has a star that is matched literally: to use * as a wildcard, put it last and "
+               "outside quotes";
     if (contains(prefix, "/;") || contains(prefix, "/#"))
-        return "has # or ; as a part of a prefix: a comment needs a blank before it";
+        return "has # or ; as a part of a prefix: to start a comment, put a space before it";
     if (prefix.len != 0 && prefix.data[0] == '!')
-        return "has a !, which excludes nothing: it is the first byte of the prefix";
+        return "has a !, which is matched literally: a prefix cannot exclude names";
     if (contains(prefix, "${") || contains(prefix, "{{"))
-        return "has a variable that nothing replaces: it is compared byte by byte";
+        return "has a variable, which is not expanded: the text is matched literally";
     if ((prefix.len != 0 && strchr("^[{$`\"'", prefix.data[0]) != NULL) || contains(prefix, "/%") ||
         (ends_in(prefix, '.') && contains(prefix, "/.")))
-        return "has a prefix that looks like a pattern or list: it is compared byte by byte";
+        return "has a prefix that looks like a pattern or list: it is matched literally";
     return NULL;
 }
 

@@ -83,7 +83,8 @@ bool cli_check_arguments(struct cli_common *common, int argc, char **argv, int n
 void cli_warn_about_list(const char *name)
 {
     if (name != NULL && strchr(name, ',') != NULL)
-        cli_error("warning: \"%s\" is one name, not a list: the comma is a part of it", name);
+        cli_error("warning: \"%s\" is one name, not a list: the comma is part of the lock name",
+                  name);
 }
 
 static void warn_about_prefix(struct fl_str prefix)
@@ -139,7 +140,8 @@ void cli_text(struct cli_common *common, const struct cli_option *option, char *
 {
     (void)common;
     if (strncmp(text, "--", 2) == 0) /* as after an empty shell variable */
-        cli_error("warning: the value of --%s looks like an option, but counts as the value",
+        cli_error("warning: the value of --%s looks like an option, but is used as the value. Is "
+                  "the real value missing?",
                   option->name);
     *(const char **)option->value = text;
 }
@@ -405,15 +407,16 @@ static const char *advice_for(const struct fl_error_info *error)
     if (strcmp(error->reason, "NAME_MOVING") == 0)
         return "To complete an interrupted move, run fencelock placement sync.";
     if (strcmp(error->reason, "NODE_STARTING") == 0)
-        return "Ask the other nodes too, with --endpoints. A node without data logs \"is empty: "
-               "waiting for a cluster\". To restore one of several clusters, set "
-               "`require_placement`.";
+        return "Try the other nodes with --endpoints. If this node logs \"is empty: waiting for a "
+               "cluster\", it has no data. If you restore a cluster that is one of several, set "
+               "`require_placement` first.";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
     if (strcmp(error->reason, "WRONG_CLUSTER") == 0)
-        return "To see whether a cluster waits for a replacement, run fencelock status.";
+        return "To see whether a lost cluster still needs to be replaced, run fencelock status.";
     if (strcmp(error->reason, "WRONG_HOME") == 0) /* of a name's own home */
-        return "That cluster refuses the name. To see why, run fencelock status.";
+        return "The cluster that is responsible for this lock refuses to grant it. To see why, run "
+               "fencelock status.";
     switch (error->code) {
     case FL_E_UNREACHABLE:
         return "Check that the cluster is running, and that --endpoints or FENCELOCK_ENDPOINTS "
@@ -429,9 +432,9 @@ static const char *advice_for(const struct fl_error_info *error)
                    : "";
     case FL_E_CONFLICT:
         return strcmp(error->reason, "REQUEST_REUSED") == 0
-                   ? "Repeat the command with its first options."
-                   : "To see the current mode and limit, run fencelock describe NAME. With another "
-                     "mode, --wait does not help.";
+                   ? "Repeat the command with the options that you used the first time."
+                   : "To see the current mode and limit, run fencelock describe NAME. If the mode "
+                     "differs from yours, --wait does not help.";
     case FL_E_CREDENTIAL:
         return strcmp(error->reason, "CREDENTIAL_MISSING") == 0
                    ? "Set FENCELOCK_CREDENTIAL_FILE, or credential_file in client.conf, to the "
@@ -440,8 +443,8 @@ static const char *advice_for(const struct fl_error_info *error)
                    : "Check the credential in FENCELOCK_CREDENTIAL, in the file "
                      "FENCELOCK_CREDENTIAL_FILE, or in credential_file of client.conf.";
     case FL_E_TLS:
-        return "Check the files of FENCELOCK_CA, FENCELOCK_CERT and FENCELOCK_KEY, or of ca, cert "
-               "and key in client.conf.";
+        return "Check the files named by FENCELOCK_CA, FENCELOCK_CERT and FENCELOCK_KEY (in "
+               "client.conf: ca, cert and key).";
     case FL_E_UNSUPPORTED:
         return "The server does not support this request: check its version, and that the endpoint "
                "is its client port.";

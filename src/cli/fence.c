@@ -73,7 +73,7 @@ static int fence(struct cli_common *common, int argc, char **argv)
         !cli_check_arguments(common, argc, argv, 1, "STORE"))
         return common->exit_code;
     if (common->json)
-        return cli_usage_error(common, "--json does not apply: a kit is SQL or Lua");
+        return cli_usage_error(common, "--json does not apply: this command prints SQL or Lua");
     store = find_store(argv[optind]);
     if (store == NULL)
         return cli_usage_error(common, "unknown store \"%s\": use " STORES, argv[optind]);

@@ -177,8 +177,8 @@ static int read_file(struct reader *reader)
         r = conf.entries[i].section == conf.entries[0].section
                 ? take_entry(reader, &conf.entries[i])
                 : refuse_entry(reader, &conf.entries[i],
-                               "a second section: a file describes one cluster; choose other files "
-                               "with FENCELOCK_CLIENT_CONFIG");
+                               "a second section is not allowed: use one file per cluster, and "
+                               "select the file with FENCELOCK_CLIENT_CONFIG");
     }
     fl_conf_deinit(&conf);
     return r;
@@ -245,7 +245,8 @@ static void export_values(const struct reader *reader, const char *endpoints, bo
     }
     if (withheld != NULL)
         fl_warnings_add(reader->warnings,
-                        "%s of %s is not used, because that file does not list these endpoints",
+                        "the setting %s of %s is not used, because you are connecting to endpoints "
+                        "that this file does not list",
                         withheld, FL_PATH_SHOWN(reader->path));
     setenv(INHERITED, reader->path, 1);
 }
@@ -262,7 +263,7 @@ static void warn_about_environment(struct fl_warnings *warnings)
          variable_value("FENCELOCK_SERVER_NAME") != NULL) &&
         variable_value("FENCELOCK_CA") == NULL && variable_value("FENCELOCK_CERT") == NULL)
         fl_warnings_add(warnings, "a key or server name alone does not turn on TLS: set "
-                                  "FENCELOCK_CA to a file, or to system");
+                                  "FENCELOCK_CA to a file, or to \"system\"");
 }
 
 int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why)

@@ -130,13 +130,13 @@ static const char *table_fault(struct fl_str text)
 static const char *placement_fault(const struct fl_command *c, const char **ret_why)
 {
     if (c->placement.len == 0 || c->serial != 0) {
-        *ret_why = "must be 1 to 2^52, and have no table with it";
+        *ret_why = "must be 1 to 2^52, and cannot be combined with a table";
         return c->placement.len == 0 && c->serial != 0 && c->serial <= FL_TOKEN_MAX / 2 + 1
                    ? NULL
                    : "version_min";
     }
-    *ret_why =
-        c->instance == 0 ? "comes before this cluster has its ID" : table_fault(c->placement);
+    *ret_why = c->instance == 0 ? "cannot be set yet, because this cluster has no ID yet"
+                                : table_fault(c->placement);
     return *ret_why != NULL ? "table" : NULL;
 }
 

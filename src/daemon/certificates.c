@@ -117,8 +117,8 @@ static void warn_before_expiry(struct fl_certificates *c, int use, const char *p
         return;
     c->warned_of_s[use] = state.cert_until_s;
     fl_warn("tls",
-            "the certificate %s expires on %s: replace the file; no restart is needed. The "
-            "earliest date in the file counts, also that of an intermediate CA",
+            "the certificate %s expires on %s: replace the file; no restart is needed. This is the "
+            "earliest expiry in the file, and may belong to an intermediate CA",
             path, format_time(state.cert_until_s, text));
 }
 
@@ -134,10 +134,10 @@ static void warn_before_list_expiry(struct fl_certificates *c, int use, const ch
         !expires_soon(state.list_from_s, state.list_until_s))
         return;
     c->warned_of_list_s[use] = state.list_until_s;
-    fl_warn(
-        "tls",
-        "a revocation list in %s expires on %s: replace it, or certificates of its CA are refused",
-        path, format_time(state.list_until_s, text));
+    fl_warn("tls",
+            "a revocation list in %s expires on %s: replace it before then, or all certificates "
+            "from its CA will be refused",
+            path, format_time(state.list_until_s, text));
 }
 
 static size_t read_expiries(const void *ctx, struct fl_expiry ret_expiries[FL_EXPIRIES_MAX])
@@ -196,11 +196,12 @@ static void warn_if_untrusted(const struct fl_certificates *c)
     if (tls_of(c, PEERS) == NULL)
         return;
     if (!fl_tls_trusts_itself(tls_of(c, PEERS), why))
-        fl_warn("tls", "nodes with the same tls_ca will refuse this process: %s", why);
+        fl_warn("tls", "nodes with the same tls_ca will refuse this process's certificate: %s",
+                why);
     if (unproven_address(c) != NULL)
         fl_warn("tls",
-                "other nodes will refuse this node: tls_cert must be for its peer_name or, without "
-                "one, for the host of %s",
+                "other nodes will refuse this node: tls_cert must contain this node's peer_name if "
+                "that is set, and otherwise the host of %s",
                 unproven_address(c));
 }
 

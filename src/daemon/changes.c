@@ -83,8 +83,8 @@ static void log_credentials(const struct fl_credentials *before, const struct fl
             add_name(&locked_out, were_valid[i], "");
     if (locked_out.n != 0)
         fl_warn("daemon",
-                "no valid credential is left for %.*s: these clients are refused, and lose the "
-                "locks of their sessions",
+                "no valid credential is left for %.*s: these clients are refused, and will lose "
+                "their locks",
                 FL_STR_ARGS(fl_buf_str(&locked_out.text)));
     fl_buf_deinit(&locked_out.text);
     free(were_valid);
@@ -131,8 +131,10 @@ static void log_later_rules(const struct fl_rules *before, const struct fl_rules
     fl_info("daemon", "the rules file changed to serial %llu: %zu rules added, %zu removed",
             (unsigned long long)fl_rules_serial(after), added, removed);
     if (losers.n != 0)
-        fl_warn("daemon", "the new rules take rights from %.*s: such requests are refused",
-                FL_STR_ARGS(fl_buf_str(&losers.text)));
+        fl_warn(
+            "daemon",
+            "the new rules take rights from %.*s: requests that need those rights are now refused",
+            FL_STR_ARGS(fl_buf_str(&losers.text)));
     fl_buf_deinit(&losers.text);
 }
 
@@ -140,8 +142,8 @@ static void log_later_rules(const struct fl_rules *before, const struct fl_rules
 static void log_rules(const struct fl_rules *before, const struct fl_rules *after)
 {
     if (before != NULL && after == NULL)
-        fl_warn("daemon", "the cluster keeps its access rules: to turn them off, see "
-                          "docs/operations/security.md");
+        fl_warn("daemon", "the cluster keeps its access rules even without a rules file: to turn "
+                          "them off, see docs/operations/security.md");
     else if (before == NULL && after != NULL && !fl_rules_know(after, FL_STR(""), FL_RIGHTS_ALL))
         fl_warn("daemon",
                 "the new rules file turns on access rules: clients without a credential "

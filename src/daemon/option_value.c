@@ -45,7 +45,7 @@ static const char *put_prefix(struct fl_options *o, const struct fl_option_value
     struct fl_str prefix = {item, equals != NULL ? (size_t)(equals - item) : strlen(item)};
 
     if (fl_str_equal(prefix, FL_STR("*")))
-        return "cannot be * for all names: list their prefixes";
+        return "cannot be * (all names): list the prefixes individually";
     fault = fl_value_prefix(&prefix);
     warn_about(o, value, fl_value_prefix_doubt(prefix));
     if (fl_value_is(prefix, "all any " SWITCHES) && !value->is_quoted)
@@ -63,10 +63,11 @@ static const char *word_doubt(const struct row *row, struct fl_str text)
         return NULL;
     if (strcmp(row->name, "audit-log") == 0 && !fl_value_is(text, "none") &&
         fl_value_is(text, "- stdout stderr console syslog journal journald " SWITCHES))
-        return "is taken literally, as the name of a file: write log for the normal log, or none";
+        return "is taken literally, as the name of a file: write \"log\" to use the normal log, or "
+               "\"none\" to turn the audit log off";
     if (is_path &&
         (text.data[0] == '~' || text.data[0] == '$' || fl_str_contains(text, FL_STR("${"))))
-        return "has ~ or $, which only a shell replaces: it is a part of the path";
+        return "has ~ or $, which is not expanded here: write the full path";
     if (fl_value_is(text, SWITCHES) && !(is_path && fl_value_is(text, "none")))
         return "is taken literally, as a name: to turn the option off, remove it";
     return NULL;
@@ -134,7 +135,7 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
     if (fault == NULL && (row->traits & PAIRS) != 0 &&
         contradicts_list(o->texts[fl_option_row_index(row)], item)) {
         if ((row->traits & PREFIX) != 0)
-            warn_about(o, value, "repeats a prefix: the last number counts");
+            warn_about(o, value, "repeats a prefix: only the last number is used");
         else
             fault = "gives one ID twice, with different values: remove one";
     }
@@ -185,7 +186,9 @@ int fl_option_value_read(struct fl_options *o, const struct fl_option_value *val
     if ((traits & (PREFIX | PAIRS)) == PREFIX && (is_quoted || (traits & COMMAS) == 0) &&
         has_blank_within_prefix(rest)) {
         if (!is_quoted || (traits & COMMAS) != 0)
-            warn_about(o, value, "is one prefix with a blank: put commas between several prefixes");
+            warn_about(o, value,
+                       "is one prefix with a blank in it: if you meant several prefixes, separate "
+                       "them with commas");
         return read_item(o, value, rest, why);
     }
     while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL) {

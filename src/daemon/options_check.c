@@ -54,7 +54,9 @@ static int check_redis(struct fl_options *o, char *why)
     if (o->redis == NULL)
         return FL_OK;
     if (o->redis_sentinels == NULL && strcmp(o->redis, "gateway") == 0)
-        return refuse_option(o, name, "\"gateway\" is for clients: give HOST:PORT", why);
+        return refuse_option(
+            o, name, "\"gateway\" is for clients only: give the HOST:PORT of the Redis server",
+            why);
     if (fl_fast_config_read(&typed, &o->fast, fault) < 0)
         return refuse_option(o, name, fault, why);
     o->fast.needs_tls |= o->redis_ca != NULL || o->redis_cert != NULL;
@@ -174,12 +176,14 @@ int fl_options_check(struct fl_options *o, char *why)
         return refuse_option(o, "strict-prefix", fault, why);
     }
     if (strict_bytes > FL_MESSAGE_STR_MAX && o->redis == NULL)
-        fl_warnings_add(&o->warnings,
-                        "gateways of 0.1.0 learn only a part of so many strict prefixes: set redis "
-                        "here too, so that Redis refuses the others");
+        fl_warnings_add(
+            &o->warnings,
+            "the list of strict prefixes is too long for gateways of 0.1.0, which would enforce "
+            "only part of it: set `redis` on this node too, so that Redis enforces the whole list");
     if (check_combinations(o, why) < 0 || check_tls(o, why) < 0 || check_listeners(o, why) < 0)
         return FL_E_INVALID;
     if (o->check_config && o->node_id != 0 && fl_options_peer(o, o->node_id) == NULL)
-        fl_warnings_add(&o->warnings, "this node cannot start until --peer also has its own ID");
+        fl_warnings_add(&o->warnings,
+                        "this node cannot start until --peer also lists its own ID and address");
     return check_redis(o, why);
 }

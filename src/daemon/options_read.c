@@ -86,7 +86,8 @@ static const char *text_of(struct collector *c, const struct row *row,
     for (const char *at = tail; *at != '\0'; at++)
         is_value = is_value && (!fl_is_blank(*at) || at[1] == '#' || strchr(",/", at[-1]) != NULL);
     fl_warnings_add(&c->options->warnings,
-                    "%s has a # that %s: quote the value, or put a blank after the # of a comment",
+                    "%s has a # that %s: to make your intent clear, quote the value, or start the "
+                    "comment with \"# \"",
                     place, is_value ? "is a part of the value" : "begins a comment");
     return is_value ? entry->literal : entry->value;
 }
@@ -106,9 +107,10 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
         return FL_E_INVALID;
     }
     if ((row->traits & VOUCHES) != 0) {
-        snprintf(c->why, WHY_BYTES,
-                 "%s would apply to every restore: remove it, and give --%s to the command", place,
-                 row->name);
+        snprintf(
+            c->why, WHY_BYTES,
+            "%s would apply to every restore: remove it, and pass --%s on the command line instead",
+            place, row->name);
         return FL_E_INVALID;
     }
     given = add_given(c, FILES, row, text_of(c, row, entry, place), place);
@@ -149,8 +151,8 @@ static void collect_variable(struct collector *c, struct fl_str variable, const 
     for (size_t i = 0; row->name[i] != '\0'; i++)
         meant[strlen(ENV_PREFIX) + i] = (char)(row->name[i] == '-' ? '_' : toupper(row->name[i]));
     if (!fl_str_equal(variable, fl_str_from(meant)))
-        fl_warnings_add(&c->options->warnings, "%s is no option of fencelockd: did you mean %s?",
-                        place, meant);
+        fl_warnings_add(&c->options->warnings,
+                        "%s is not an option of fencelockd: did you mean %s?", place, meant);
     else if (*text != '\0' || (row->traits & COMMAS) == 0) /* templates leave unused lists empty */
         add_given(c, ENVIRONMENT, row, text, place);
 }
@@ -299,8 +301,8 @@ static void keep_literal(struct fl_options *o, const struct given *given)
 {
     if (fl_option_row_set(o, given->value.row, given->literal))
         fl_warnings_add(&o->warnings,
-                        "%s includes its quotes or comment, because stored data has this name: "
-                        "write '%s' on every node and gateway",
+                        "%s includes its quotes or comment in the value, because existing data was "
+                        "stored under that exact name: write '%s' on every node and gateway",
                         given->value.place, given->literal);
 }
 

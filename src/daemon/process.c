@@ -520,14 +520,15 @@ static int check_cluster_id(const struct fl_options *o, uint64_t instance, char 
 {
     if (o->bootstrap && o->cluster_id == 0 && instance != 0 && !fl_address_is_loopback(o->listen))
         fl_warn("daemon",
-                "with bootstrap, a lost or unmounted disk begins a second cluster, which grants "
-                "held locks again: remove bootstrap, or set cluster_id = %016llx",
+                "bootstrap is still set. If this node's disk is ever lost or not mounted, the node "
+                "will create a second cluster and grant locks that are already held: remove "
+                "bootstrap, or set cluster_id = %016llx",
                 (unsigned long long)instance);
     if (o->cluster_id == 0 || instance == 0 || instance == o->cluster_id)
         return FL_OK;
     snprintf(why, WHY_BYTES,
-             "%.300s belongs to cluster %016llx, but cluster_id is %016llx: mount the right disk, "
-             "or after a restore set the new ID",
+             "%.300s belongs to cluster %016llx, but cluster_id is %016llx: mount the right disk. "
+             "If you have restored the cluster, set cluster_id to the new ID",
              o->directory, (unsigned long long)instance, (unsigned long long)o->cluster_id);
     return FL_E_WRONG_PEER;
 }
@@ -537,9 +538,9 @@ static int check_copy(const struct fl_options *o, char *why)
     if (o->redis == NULL || o->redis_is_separate || !fl_restore_made_copy(o->directory))
         return FL_OK;
     snprintf(why, WHY_BYTES,
-             "%.200s was restored from a cluster of another name, whose fast locks may be in this "
-             "Redis: remove `redis`, or vouch with --redis-is-separate that no other cluster uses "
-             "it with this redis_prefix",
+             "%.200s was restored from a cluster with a different name, which may still keep its "
+             "fast locks in this Redis. Remove `redis`, or pass --redis-is-separate to confirm "
+             "that no other cluster uses this Redis with the same redis_prefix",
              o->directory);
     return FL_E_INVALID;
 }

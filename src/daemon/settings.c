@@ -29,11 +29,11 @@ static void warn_of_patterns(struct fl_settings *settings)
     while ((at = fl_credentials_next(settings->credentials, &cursor)) != NULL)
         if (at->identity.data[at->identity.len - 1] == '*' ||
             fl_str_equal(at->identity, FL_STR("anonymous")))
-            fl_warnings_add(&settings->options.warnings,
-                            "%s: the identity \"%.*s\" is taken literally: a credential has one "
-                            "plain name, and only rules know * and anonymous",
-                            FL_PATH_SHOWN(settings->options.credentials),
-                            FL_STR_ARGS(at->identity));
+            fl_warnings_add(
+                &settings->options.warnings,
+                "%s: the identity \"%.*s\" is taken literally: a credential belongs to a single "
+                "name. Lists, * and anonymous have a special meaning only in the rules file",
+                FL_PATH_SHOWN(settings->options.credentials), FL_STR_ARGS(at->identity));
 }
 
 static int parse_credentials(struct fl_settings *settings, struct fl_str text, char *why)
@@ -166,7 +166,8 @@ void fl_settings_warn(const struct fl_settings *settings)
     if (state_of(settings->tls_peers).n_revocation_lists != 0 &&
         state_of(settings->tls_clients).n_revocation_lists == 0)
         fl_warn("daemon",
-                "the revocation lists in %s apply only to nodes: add those for clients to %s",
+                "the revocation lists in %s apply only to nodes: add the revocation lists for "
+                "clients to %s",
                 o->tls_ca, o->tls_client_ca);
     /* The cluster keeps the rules of another process, or of an earlier start. */
     if (o->rules == NULL && (is_served || o->credentials != NULL))

@@ -50,18 +50,17 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
                                     "the Redis Cluster does not serve all slots"},
     [FL_FAST_CAUSE_MIXED_SERVERS] =
         {"mixed_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-         "list either nodes of one Redis Cluster, or independent primaries"},
+         "list either nodes of one Redis Cluster, or independent primaries, but not a mix of both"},
     [FL_FAST_CAUSE_OTHER_SERVERS] =
         {"other_servers", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-         "FENCELOCK_REDIS names other primaries than the gateways, so two clients could hold one "
-         "lock: unset it, or list each of theirs as THEIR_NAME=HOST:PORT"},
+         "FENCELOCK_REDIS names other primaries than the gateways use, so two clients could hold "
+         "one lock: unset it, or list the gateways' primaries as THEIR_NAME=HOST:PORT"},
     [FL_FAST_CAUSE_FOREIGN] =
         {"foreign", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-         "the server lacks the cluster's ID: try again if it has just restarted; otherwise the "
-         "gateways reach another server at this address"},
-    [FL_FAST_CAUSE_PROXY] =
-        {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-         "the server has shards, but hides them: turn on its Redis Cluster API"},
+         "the server lacks the cluster's ID. If it has just restarted, try again. Otherwise, it is "
+         "not the Redis server that the gateways use"},
+    [FL_FAST_CAUSE_PROXY] = {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+                             "the server is sharded behind a proxy: turn on its Redis Cluster API"},
     [FL_FAST_CAUSE_SCRIPT] = {"script", FL_FAST_SEND_TEXT, FL_E_INTERNAL, ""},
     [FL_FAST_CAUSE_OTHER] = {"other", FL_FAST_REFUSE, FL_E_INTERNAL, ""},
 };

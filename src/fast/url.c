@@ -37,10 +37,10 @@ static int set_part(const char **field, const char *name, struct fl_str text, ch
     fl_fast_config__take(field, plain);
     if (!differs)
         return FL_OK;
-    snprintf(
-        why, FL_FAST_WHY_BYTES,
-        "the %s in a URL differs from that of another URL or setting: all servers need the same",
-        name);
+    snprintf(why, FL_FAST_WHY_BYTES,
+             "the %s in a URL differs from the one in another URL or setting: use the same for all "
+             "servers",
+             name);
     return FL_E_INVALID;
 }
 

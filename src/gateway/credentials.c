@@ -93,7 +93,8 @@ static const char *read_credential(struct fl_text *text, struct fl_credential *c
     if (!fl_text_word(text, &who) || !fl_text_word(text, &hash))
         return "must be IDENTITY sha256:HASH [expires=DATE]";
     if (who.has_comma)
-        return "has a comma after the identity: remove the comma, or quote both";
+        return "has a comma after the identity: remove the comma, or put it in quotes if it is "
+               "part of the identity";
     credential->identity = who.text;
     if (who.text.len == 0 || who.text.len > FL_IDENTITY_MAX || !fl_str_is_utf8(who.text) ||
         fl_str_has_control(who.text))

@@ -206,7 +206,7 @@ static bool start_query(struct query *query, struct fl_arena *arena, struct fl_r
         snprintf(query->name, sizeof query->name, "%.*s", FL_STR_ARGS(request->name));
         r = request->type == FL_REQ_DESCRIBE ? describe(query, request) : list(query, request);
         args.field = "page_token";
-        args.why = "is not a token from this list";
+        args.why = "was not returned by an earlier page of this list";
     }
     if (r == FL_E_INVALID)
         answer(query, &(struct fl_reply){.status = FL_REPLY_INVALID,

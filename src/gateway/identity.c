@@ -68,9 +68,9 @@ bool fl_gateway_is_expected(const struct fl_gateway *gateway, struct fl_str expe
                             "expected cluster %016" PRIx64 ", but reached cluster %016" PRIx64 "%s",
                             named.ids[0], gateway->instance,
                             fl_lineage_has(&gateway->lineage, named.ids[0])
-                                ? ", which was restored from it: open a new session there"
-                                : ", whose tokens may be lower: check the endpoints. If you "
-                                  "created a new cluster on purpose, restart this client");
+                                ? ", which was restored from the expected one: open a new session"
+                                : ", whose fencing tokens may be lower: check the endpoints. If "
+                                  "you created a new cluster on purpose, restart this client");
     if (named.n != 0)
         add_answer(gateway, named.ids[0], outcome);
     return false;

@@ -155,8 +155,8 @@ void fl_outcome_set_home(struct fl_outcome *outcome, const struct fl_reply_home 
                             FL_STR_ARGS(home->name), FL_STR_ARGS(home->endpoints));
     else
         fl_outcome_set_text(outcome, FL_REASON_WRONG_HOME,
-                            "this cluster was replaced or removed, so stop its nodes. Send "
-                            "requests to another cluster, such as the one at %.*s",
+                            "this cluster was replaced or removed, and its nodes should be "
+                            "stopped. Send requests to another cluster, such as the one at %.*s",
                             FL_STR_ARGS(home->endpoints));
     snprintf(outcome->home, sizeof outcome->home, "%.*s", FL_STR_ARGS(home->name));
     snprintf(outcome->home_endpoints, sizeof outcome->home_endpoints, "%.*s",
@@ -176,12 +176,12 @@ static void explain_refusal(struct fl_outcome *outcome, const struct fl_reply *r
     case FL_REASON_BAD_ARGUMENT:
         if (fl_str_equal(field, FL_STR("call"))) /* its "this node" is not the endpoint */
             fl_outcome_set_text(outcome, reason,
-                                "the leader's release does not know this call, or one of its "
-                                "options: upgrade all nodes first");
+                                "the leader runs an older release that does not support this call "
+                                "or one of its options: upgrade all nodes first");
         else if (reply->request_type == FL_REQ_RELEASE && fl_str_equal(field, FL_STR("session_id")))
             fl_outcome_set_text(outcome, reason,
-                                "session_id is missing: a release needs it until all nodes are "
-                                "upgraded");
+                                "session_id is missing: it is required to release a lock until all "
+                                "nodes are upgraded");
         else
             fl_outcome_set_text(outcome, reason, "%.*s %.*s", FL_STR_ARGS(field),
                                 FL_STR_ARGS(text));
@@ -228,11 +228,11 @@ static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_
         fl_outcome_set_text(outcome, reason, "%s (%.*s)", fl_reasons[reason].sentence,
                             FL_STR_ARGS(reply->split));
     else if (reason == FL_REASON_MODE_CONFLICT && reply->mode == FL_MODE_COUNTED)
-        fl_outcome_set_text(outcome, reason,
-                            "the name is in use in mode counted with limit %u: use the same "
-                            "mode and limit. A request with another limit must allow a wait, "
-                            "and needs a cluster with format level 4",
-                            reply->limit);
+        fl_outcome_set_text(
+            outcome, reason,
+            "the name is in use in mode counted with limit %u: use the same mode and limit. To use "
+            "a different limit, set a wait time (the cluster must be at format level 4 or later)",
+            reply->limit);
     else if (reason == FL_REASON_MODE_CONFLICT)
         fl_outcome_set_text(outcome, reason,
                             "the name is in use in mode %s: use the same mode, or repeat the "
@@ -249,10 +249,11 @@ static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_
  * current token: a retry with it would release the next holder's lock. */
 static void explain_stale_release(struct fl_outcome *outcome)
 {
-    fl_outcome_set_text(outcome, outcome->reason,
-                        "the token is no longer current, or is not of this lock. If your hold has "
-                        "ended, stop the work, and do not try another token. If not, nothing was "
-                        "released: check the name, and send a fast lock's token as fast_token");
+    fl_outcome_set_text(
+        outcome, outcome->reason,
+        "the token is no longer current, or belongs to a different lock. If your hold has ended, "
+        "stop the work, and do not try another token. If you should still hold the lock, nothing "
+        "was released: check the name, and send a fast lock's token as fast_token");
 }
 
 static void explain_result(struct fl_outcome *outcome, const struct fl_reply *reply)
@@ -278,9 +279,9 @@ static void explain_result(struct fl_outcome *outcome, const struct fl_reply *re
                             fl_reasons[reason].sentence, (unsigned long long)current);
     else if (reason == FL_REASON_LEASE_NOT_FOUND && current != 0)
         fl_outcome_set_text(outcome, reason,
-                            "nothing was released: the lease with this ID is held with token "
-                            "%llu. The given token is wrong, or its lease has ended. Do not try "
-                            "another token: it may be the next holder's",
+                            "nothing was released: the lease with this ID is held with token %llu. "
+                            "The given token is wrong, or its lease has ended. Do not try another "
+                            "token: you could release the next holder's lock",
                             (unsigned long long)current);
     else if (reason == FL_REASON_NAME_MOVING)
         fl_outcome_set_text(outcome, reason,

@@ -13,8 +13,8 @@
 #define FL_REASON_TABLE(X)                                                                         \
     X(BAD_ARGUMENT, INVALID_ARGUMENT, "an argument is invalid")                                    \
     X(BAD_MESSAGE, INVALID_ARGUMENT,                                                               \
-      "the message is not the message of this call: generate the client's stubs from this "        \
-      "release's .proto files")                                                                    \
+      "the request has the wrong message type for this call: generate the client's stubs from "    \
+      "this release's .proto files")                                                               \
     X(SESSION_NOT_FOUND, NOT_FOUND,                                                                \
       "the session does not exist or has ended, so its locks are lost: open a new session")        \
     X(STALE_TOKEN, FAILED_PRECONDITION,                                                            \
@@ -23,7 +23,7 @@
     X(LEASE_NOT_FOUND, NOT_FOUND,                                                                  \
       "the lease has ended or was never granted by this cluster: another client may hold its "     \
       "lock")                                                                                      \
-    X(SET_SPLIT, FAILED_PRECONDITION, "one cluster must grant all names of a set")                 \
+    X(SET_SPLIT, FAILED_PRECONDITION, "all locks of a set must belong to the same cluster")        \
     X(MODE_CONFLICT, FAILED_PRECONDITION, "the name is in use in another mode")                    \
     X(REQUEST_REUSED, FAILED_PRECONDITION,                                                         \
       "this request_id or lease_id was already used with other arguments: use a new one")          \
@@ -45,8 +45,8 @@
       "this gateway cannot reach any node: retry at another endpoint")                             \
     X(NODE_STARTING, UNAVAILABLE, "the node is starting: retry shortly")                           \
     X(CHANGE_RUNNING, UNAVAILABLE,                                                                 \
-      "another change of members or of the leader is in progress, or a node has not received the " \
-      "last one: retry shortly")                                                                   \
+      "an earlier change of members or of the leader is still in progress, or has not reached "    \
+      "every node: retry shortly")                                                                 \
     X(SHUTTING_DOWN, UNAVAILABLE,                                                                  \
       "this gateway is stopping: retry with the same request_id at another endpoint")              \
     X(BUSY, RESOURCE_EXHAUSTED, "too many pending requests: retry later with the same request_id") \
@@ -72,26 +72,27 @@
       "no message arrived for the session's ttl_ms: resume the session or open a new one, and "    \
       "send a heartbeat every third of ttl_ms")                                                    \
     X(BAD_SEQUENCE, FAILED_PRECONDITION,                                                           \
-      "the first message of the stream, and no other, must be open or resume")                     \
+      "a stream must begin with an open or resume message, and must not send either again")        \
     X(WATCH_INTERRUPTED, ABORTED, "the watch missed changes: start it again without from_index")   \
     X(STRICT_ONLY, FAILED_PRECONDITION,                                                            \
       "this cluster allows only strict locks for this name: omit tier")                            \
     X(FAST_TIER_FAILED, UNAVAILABLE, "the fast tier failed: retry with the same request_id")       \
     X(FAST_LOCK_LOST, FAILED_PRECONDITION,                                                         \
-      "a fast lock of this session is lost: stop its work, then release it")                       \
+      "a fast lock of this session is lost: stop the work that it protects, then release the "     \
+      "lock")                                                                                      \
     X(WRONG_HOME, FAILED_PRECONDITION, "another cluster grants this name")                         \
     X(WRONG_CLUSTER, FAILED_PRECONDITION,                                                          \
       "the request expects another cluster: check the endpoints")                                  \
     X(NAME_MOVING, UNAVAILABLE,                                                                    \
       "the name is moving to another cluster: retry shortly with the same request_id")             \
     X(OLD_PLACEMENT, FAILED_PRECONDITION,                                                          \
-      "the placement table has changed since: read the current one, and edit that")                \
+      "the placement table has changed since you read it: read it again, and repeat your edit")    \
     X(OTHER_PLACEMENT, FAILED_PRECONDITION,                                                        \
-      "this cluster is not in the placement table, or has the table of another service; a "        \
-      "restored cluster needs `fencelock placement replace`")                                      \
+      "this cluster is not in the placement table, or has the table of another service. If you "   \
+      "have just restored it, run `fencelock placement replace`")                                  \
     X(UNSAFE_PLACEMENT, FAILED_PRECONDITION,                                                       \
-      "this cluster has locks that belong to another cluster in this table: stop its clients, "    \
-      "then run `fencelock placement sync`")                                                       \
+      "this cluster holds locks that the new table assigns to another cluster: stop the clients "  \
+      "that hold them, then run `fencelock placement sync`")                                       \
     X(OUT_OF_MEMORY, RESOURCE_EXHAUSTED, "the gateway is out of memory: retry later")              \
     X(INTERNAL, INTERNAL, "the cluster sent an invalid reply: please report this bug")
 

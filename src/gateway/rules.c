@@ -57,11 +57,10 @@ bool fl_gateway__check_ready(const struct fl_gateway *gateway, struct fl_outcome
     outcome->status.message =
         fl_router_has_leader(gateway->router)
             ? "the access rules are not loaded yet: retry shortly"
-            : "no leader since this process started, so it has no access rules: most nodes are "
-              "down, cut off or empty. Start those that are down. If most have lost their data, "
-              "run `fencelock restore` with a backup, or with the directory of a node that kept "
-              "its data. Without either, stop all holders of locks, then run `fencelock init` on "
-              "empty nodes";
+            : "no leader since this process started, so it could not load the access rules. Start "
+              "any nodes that are down, and check the network. If most nodes have lost their data, "
+              "run `fencelock restore` with a backup or a surviving node's directory. If you have "
+              "neither, stop all holders of locks, then run `fencelock init` on empty nodes";
     return false;
 }
 

@@ -430,7 +430,8 @@ static void on_more(struct stream *stream, const char *page_token)
     struct fl_outcome outcome;
 
     if (fl_page_parse_place(page_token, &page) < 0) {
-        fl_outcome_set_fault(&outcome, "page_token", "was not returned by `opened`");
+        fl_outcome_set_fault(&outcome, "page_token",
+                             "was not returned by an `opened` message of this stream");
         send_error(stream, 0, &outcome.status);
         return;
     }
@@ -767,7 +768,7 @@ static bool note_fast_holds(struct stream *stream,
         if (fl_fast_name_hold(&stream->named, hold->name, hold->fast_token, hold->request_id))
             continue;
         fl_outcome_set_fault(&outcome, "fast_holds",
-                             "needs the name and the fast_token of each grant");
+                             "needs the name and the fast_token of each lock");
         stream_finish(stream, &outcome.status);
         return false;
     }

@@ -28,22 +28,24 @@ struct kind {
 };
 
 /* An empty node cannot know that its cluster had a placement table. */
-#define ONE_OF_SEVERAL " If it is one of several clusters, set `require_placement` first."
+#define ONE_OF_SEVERAL                                                                             \
+    " If this cluster is one of several in a service, set `require_placement` first."
 
 static const struct kind
     no_node = {"NO_LEADER",
                "Start the nodes that are down, and check the network to their peer ports. If the "
                "cluster is new or was restored, restart this gateway. If most nodes are gone for "
                "good, run `fencelock restore`."},
-    not_formed = {"NOT_FORMED",
-                  "Ask the other nodes too, with --endpoints. If there never was a cluster, run "
-                  "`fencelock init`. To join one, run `fencelock node add` there. If its data is "
-                  "lost, run `fencelock restore` with a backup; without one, stop all holders of "
-                  "locks, then run `fencelock init`." ONE_OF_SEVERAL},
+    not_formed =
+        {"NOT_FORMED",
+         "Check the other nodes too, with --endpoints. To create a new cluster, run `fencelock "
+         "init`. To join an existing cluster, run `fencelock node add` against it. If the "
+         "cluster's data is lost, run `fencelock restore` with a backup. If you have no backup, "
+         "stop all holders of locks, then run `fencelock init`." ONE_OF_SEVERAL},
     majority_lost = {"NO_LEADER",
                      "Check that the right disks are mounted. If the data is gone, stop all nodes, "
                      "and run `fencelock restore` with a backup, or with the directory of a node "
-                     "that kept its data. Without either, stop all holders of locks, then run "
+                     "that kept its data. If you have neither, stop all holders of locks, then run "
                      "`fencelock init` on empty nodes." ONE_OF_SEVERAL},
     node_empty = {"NODE_CUT_OFF", "Check that the right disk is mounted. If the data is gone, run "
                                   "`fencelock node replace` once there is a leader."},
@@ -51,32 +53,33 @@ static const struct kind
         {"NO_LEADER",
          "Start the nodes that are down. If they run, check the network between their peer ports. "
          "If most of them are gone for good, run `fencelock restore`."},
-    leader_cut_off = {"NO_LEADER", "Ask the other nodes, with --endpoints. Check the network "
-                                   "between this process and the leader's peer port."},
-    no_election = {"NO_LEADER", "A majority of the voters runs. If this lasts, check the network "
-                                "between their peer ports, and read their logs."},
+    leader_cut_off = {"NO_LEADER", "Check the status of the other nodes with --endpoints. Check "
+                                   "the network between this process and the leader's peer port."},
+    no_election = {"NO_LEADER",
+                   "A majority of the voters is running. If no leader is elected soon, check the "
+                   "network between their peer ports, and read their logs."},
     no_votes = {"NO_LEADER", "An election needs a majority that can write. Check the disks with "
                              "`iostat -x 1` and `dmesg`, and start the nodes that are down."},
     node_down =
         {"NODE_DOWN",
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
-    two_clusters =
-        {"TWO_CLUSTERS",
-         "Stop all nodes of the older cluster, and empty their directories. It has the lower "
-         "`token` in `fencelock status --json`: ask each node alone with --endpoints."},
+    two_clusters = {"TWO_CLUSTERS",
+                    "Stop all nodes of the older cluster, and empty their directories. To find "
+                    "them, run `fencelock status --json` with one node at a time in --endpoints. "
+                    "The older cluster has the lower `token`."},
     node_needed = {"NODE_DOWN", "Start or restart the node."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
-    node_lags = {"NODE_LAGS", "Stop no other node. If this lasts, check the node's disk, and the "
-                              "bandwidth from the leader to its peer port."},
+    node_lags = {"NODE_LAGS", "Do not stop any other node. If the lag persists, check the node's "
+                              "disk, and the bandwidth from the leader to its peer port."},
     snapshot_fails = {"NODE_LAGS",
-                      "Stop no other node. Check that its disk has room for a snapshot, and the "
-                      "network to its peer port. If the leader cannot read the snapshot, run "
-                      "`fencelock transfer-leader`."},
+                      "Do not stop any other node. Check that the lagging node has disk space for "
+                      "a snapshot, and check the network to its peer port. If the leader cannot "
+                      "read the snapshot, run `fencelock transfer-leader`."},
     disk_full = {"DISK_FULL",
                  "Free space or enlarge the disk. Delete nothing in the data directory."},
     no_snapshot = {"SNAPSHOT_FAILS",
-                   "Its log grows until this is repaired. Check that its disk has room for a "
-                   "snapshot. Delete nothing in the data directory."},
+                   "The node's log keeps growing until this is repaired. Check that its disk has "
+                   "room for a snapshot. Delete nothing in the data directory."},
     disk_hangs = {"DISK_HANGS", "Check the disk with `iostat -x 1` and `dmesg`."},
     memory_full = {"MEMORY_FULL",
                    "Add memory, or find the client with the most locks: `fencelock sessions`."},
@@ -87,33 +90,36 @@ static const struct kind
     versions = {"MIXED_VERSIONS", "Finish the upgrade, one node at a time."},
     move_open = {"MOVE_OPEN",
                  "If this lasts longer than a minute, run `fencelock placement sync`."},
-    unplaced = {"NOT_PLACED",
-                "Run `fencelock placement replace` with the --endpoints of another cluster. For an "
-                "additional cluster, run `fencelock placement apply`."},
+    unplaced = {"NOT_PLACED", "If this cluster replaces a lost one, run `fencelock placement "
+                              "replace` with the --endpoints of a surviving cluster. If it is an "
+                              "additional cluster, run `fencelock placement apply`."},
     unconfirmed = {"UNCONFIRMED",
-                   "Repair or upgrade the other clusters. If you know that this one was not "
+                   "Repair or upgrade the other clusters. If you know that this cluster was not "
                    "replaced, restart its nodes without `confirm_placement`."},
     replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
-    redis_not_shared = {"REDIS_NOT_SHARED",
-                        "Set `redis` to an address at which all hosts reach one server. If a local "
-                        "proxy leads to one shared server, let it pass the command INFO."},
-    redis_differs = {"REDIS_DIFFERS",
-                     "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. "
-                     "If two addresses lead to one server, write NAME=HOST:PORT. After a "
-                     "change of the servers, this ends when the old locks have expired."},
-    invalid_file = {"FILES_NOT_APPLIED", "Correct the error that its log names."},
-    refused_rules = {"FILES_NOT_APPLIED", "Read its log. Raise the serial in the master copy of "
-                                          "the rules, and copy that file to all nodes."},
-    untrusted = {"FILES_NOT_APPLIED",
-                 "Replace the certificate before any node restarts. Its log says what is wrong."},
+    redis_not_shared =
+        {"REDIS_NOT_SHARED",
+         "Set `redis` to an address that leads to the same server from every host. If you use "
+         "local proxies for one shared server, allow the INFO command through them."},
+    redis_differs =
+        {"REDIS_DIFFERS",
+         "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. If they reach "
+         "one server at different addresses, give it a common name with NAME=HOST:PORT. If you "
+         "have just changed servers, this warning clears when the old locks have expired."},
+    invalid_file = {"FILES_NOT_APPLIED", "Find the error in that process's log, and correct it."},
+    refused_rules = {"FILES_NOT_APPLIED",
+                     "Read that process's log. Raise the serial number in the master copy of the "
+                     "rules, and copy that file to all nodes."},
+    untrusted = {"FILES_NOT_APPLIED", "Replace the certificate before any node restarts. The log "
+                                      "of the affected process says what is wrong."},
     no_rules = {"NO_RULES", "Set the option `rules`, unless only trusted clients reach the ports."},
     certificate = {"CERTIFICATE_EXPIRES",
                    "Renew the certificate, or the intermediate CA in its file, and replace the "
                    "file. No restart is needed."},
-    revocation = {
-        "REVOCATION_LIST_EXPIRES",
-        "Put a new list into the file: an expired list refuses all certificates of its CA."};
+    revocation = {"REVOCATION_LIST_EXPIRES",
+                  "Put a new revocation list into the file. Once a list has expired, all "
+                  "certificates from its CA are refused."};
 
 static const struct {
     const struct kind *kind;
@@ -333,7 +339,10 @@ static void review_member(struct review *r, const Member *member, bool is_empty)
         add_problem(r, WARNING, &node_cut_off, text_of(r, "%s does not answer this gateway", who));
     else if (!follows && r->leader != NULL)
         add_problem(r, WARNING, &node_cut_off,
-                    text_of(r, "%s runs without the leader: it is cut off, or lost its data", who));
+                    text_of(r,
+                            "%s runs without the leader: either the network to the leader is down, "
+                            "or the node has lost its data",
+                            who));
     if (follows)
         review_lag(r, who, member);
 }
@@ -349,7 +358,7 @@ static bool review_other_cluster(struct review *r)
         add_problem(r, CRITICAL, &two_clusters,
                     text_of(r,
                             "two clusters may grant the same locks: node %" PRIu64
-                            " has met a node of cluster %s, which has the same name",
+                            " is in contact with a node of cluster %s, which has the same name",
                             node->node_id, node->other_cluster_id));
         return true;
     }
@@ -445,7 +454,7 @@ static void review_voters(struct review *r)
         add_problem(r, CRITICAL, &leader_cut_off,
                     text_of(r,
                             "no leader can be reached from here, but node %" PRIu64
-                            " follows node %" PRIu64,
+                            " follows node %" PRIu64 " as its leader",
                             follower->node_id, follower->leader_id));
         return;
     } else {
@@ -573,9 +582,12 @@ static void review_leader(struct review *r)
     else if (r->facts->is_unplaced || strcmp(leader->refusal, unplaced.name) == 0)
         add_refusal(r, &unplaced, "this cluster is not in the placement table");
     else if (strcmp(leader->refusal, unconfirmed.name) == 0)
-        add_refusal(r, &unconfirmed, "no other cluster has confirmed the place of this one");
+        add_refusal(r, &unconfirmed,
+                    "no other cluster has confirmed that this cluster was not replaced");
     if (r->facts->is_moving)
-        add_problem(r, WARNING, &move_open, "a move is open: its idle names cannot be acquired");
+        add_problem(r, WARNING, &move_open,
+                    "a move between clusters is unfinished: the free locks that it covers cannot "
+                    "be acquired");
     if (leader->zone_warning[0] != '\0')
         add_problem(r, WARNING, &zones, leader->zone_warning);
     for (size_t i = 0; i < leader->n_other_redis; i++)
@@ -585,8 +597,8 @@ static void review_leader(struct review *r)
     if (leader->unshared_redis[0] != '\0')
         add_problem(r, WARNING, &redis_not_shared,
                     text_of(r,
-                            "%s do not find the same Redis server at a loopback address: each can "
-                            "grant the same fast lock",
+                            "%s do not find the same Redis server at their loopback address, so "
+                            "they can grant the same fast lock twice",
                             leader->unshared_redis));
     if (!r->facts->has_rules)
         add_problem(r, NOTICE, &no_rules, "no access rules: any client has full access");

@@ -196,7 +196,7 @@ static void put_redis(struct fl_buf *out, const struct fl_gateway *gateway,
         put_sample(out, "fencelock_fast_server_ready", LABELS("server", server.name),
                    server.is_ready);
     put_family(out, "fencelock_fast_server_fault", "gauge",
-               "1 with the cause, while this Redis server cannot grant fast locks.");
+               "1 while this Redis server cannot grant fast locks. A label gives the cause.");
     for (size_t i = 0; fl_gateway_redis(gateway, i, &server); i++)
         if (server.cause != FL_FAST_CAUSE_NONE)
             put_sample(out, "fencelock_fast_server_fault",
@@ -225,7 +225,8 @@ static void put_redis(struct fl_buf *out, const struct fl_gateway *gateway,
 static void put_unapplied(struct fl_buf *out, const struct fl_unapplied *unapplied)
 {
     put_family(out, "fencelock_files_not_applied", "gauge",
-               "1 while these files of the process are not in force. Its log says why.");
+               "1 while the process has not been able to apply these configuration files. Its log "
+               "says why.");
     for (unsigned kind = 0; kind < FL_UNAPPLIED_KINDS; kind++)
         put_sample(out, "fencelock_files_not_applied", LABELS("of", fl_unapplied_names[kind]),
                    unapplied != NULL && unapplied->has[kind]);
@@ -320,9 +321,10 @@ static void put_certificates(struct fl_buf *out, const struct fl_metrics *metric
                  "fencelock_revocation_list_expiry_timestamp_seconds",
                  "When the first revocation list of a CA file expires, Unix time.");
     put_expiries(out, metrics, false, expiry_warning, "fencelock_certificate_expires_soon",
-                 "1 while the verdict warns of this certificate.");
+                 "1 while `fencelock status` warns that this certificate is about to expire.");
     put_expiries(out, metrics, true, expiry_warning, "fencelock_revocation_list_expires_soon",
-                 "1 while the verdict warns of a revocation list of this CA file.");
+                 "1 while `fencelock status` warns that a revocation list in this CA file is about "
+                 "to expire.");
     if (metrics->tls == NULL)
         return;
     fl_tls_state(metrics->tls, &clients);
@@ -370,10 +372,10 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                (double)s->last_index);
     put_metric(out, "fencelock_node_snapshot_index", "gauge",
                "Index of the last log entry in the newest snapshot.", (double)s->snapshot_index);
-    put_metric(
-        out, "fencelock_last_backup_timestamp_seconds", "gauge",
-        "When a client last stored a complete backup from this node; 0: not since its start.",
-        (double)(f->backup_at_ms / 1000));
+    put_metric(out, "fencelock_last_backup_timestamp_seconds", "gauge",
+               "When a client last stored a complete backup from this node, or 0 if none has since "
+               "the node started.",
+               (double)(f->backup_at_ms / 1000));
     put_metric(out, "fencelock_node_disk_full", "gauge",
                "1 while new locks are refused because the disk is nearly full.", f->is_disk_full);
     put_metric(out, "fencelock_node_disk_hangs", "gauge",
@@ -388,21 +390,21 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                "`fencelock status` says which.",
                s->zone_warning[0] != '\0');
     put_metric(out, "fencelock_node_meets_other_cluster", "gauge",
-               "1 while this node meets nodes of another cluster with the same name.",
+               "1 while this node is in contact with nodes of another cluster with the same name.",
                s->other_cluster_id[0] != '\0');
     put_metric(out, "fencelock_gateways_with_other_redis", "gauge",
-               "Gateways that refuse fast locks because their Redis is not the cluster's. Leader "
-               "only.",
+               "Gateways that refuse fast locks because they use a different Redis than the "
+               "cluster. Leader only.",
                (double)s->n_other_redis);
     put_metric(
         out, "fencelock_redis_not_shared", "gauge",
-        "1 on the leader while a loopback address leads gateways to different Redis servers.",
+        "1 while gateways reach different Redis servers at the same loopback address. Leader only.",
         s->unshared_redis[0] != '\0');
     put_metric(out, "fencelock_placement_version", "gauge",
                "Version of the placement table; 0: this cluster has none.",
                (double)f->placement_version);
     put_metric(out, "fencelock_placement_moving", "gauge",
-               "1 while a move of names between clusters is open.", f->is_placement_moving);
+               "1 while a move of names between clusters is unfinished.", f->is_placement_moving);
     put_metric(out, "fencelock_node_written_bytes_total", "counter", "Bytes written to the log.",
                (double)f->written_bytes);
     put_family(out, "fencelock_node_write_seconds", "histogram",
@@ -418,11 +420,13 @@ static void put_quorum(struct fl_buf *out, const Fencelock__V1__StatusResponse__
     struct fl_quorum quorum = fl_quorum_of(s, NULL);
 
     put_metric(out, "fencelock_voters", "gauge", "Voters of the cluster.", quorum.voters);
-    put_metric(out, "fencelock_voters_up", "gauge",
-               "Voters that this node hears, with itself, that can write and do not lag.",
-               quorum.up);
+    put_metric(
+        out, "fencelock_voters_up", "gauge",
+        "Voters that are reachable from this node, can write and do not lag, including this node.",
+        quorum.up);
     put_metric(out, "fencelock_voters_spare", "gauge",
-               "Voters that may still fail, as this node sees it; negative: no majority.",
+               "How many more voters can fail before the majority is lost, as seen by this node. "
+               "Negative if it is already lost.",
                quorum.spare);
     put_metric(out, "fencelock_node_grants_locks", "gauge",
                "1 on a leader that has a majority and accepts new locks.",
@@ -454,7 +458,8 @@ static void put_peers(struct fl_buf *out, const Fencelock__V1__StatusResponse__N
     const char *const *labels = LABELS("peer", id);
 
     put_family(out, "fencelock_node_peer_reachable", "gauge",
-               "1 while this node is connected to the peer, and a voter is not silent.");
+               "1 while this node is connected to the peer. A peer that is a voter must also be "
+               "responding.");
     for (unsigned i = 0; i < s->n_members; i++) {
         snprintf(id, sizeof id, "%llu", (unsigned long long)s->members[i]->node_id);
         if (s->members[i]->node_id != s->node_id)
@@ -491,7 +496,7 @@ static void put_state(struct fl_buf *out, const Fencelock__V1__StatusResponse__N
     put_metric(out, "fencelock_waits", "gauge", "Requests waiting in lock queues.",
                (double)s->waits);
     put_metric(out, "fencelock_lease_ids", "gauge",
-               "Leases that hold or wait, and IDs that are remembered after their end.",
+               "Leases that are held or waiting, plus ended leases whose IDs are still remembered.",
                (double)s->lease_ids);
     put_metric(out, "fencelock_blocks", "gauge",
                "Minimum holds, lock delays, and names that waiting sets have reserved.",
@@ -591,7 +596,8 @@ static void put_top_names(struct fl_buf *out, const struct fl_figures *f, bool r
               "Acquires per second that found the lock held, for at most 20 names.", f->contended,
               reports ? f->n_contended : 0, false);
     put_names(out, "fencelock_top_waiters",
-              "Waiting requests of at most 20 names: the oldest and the longest queues.",
+              "Number of waiting requests per lock, for at most 20 locks with the oldest or "
+              "longest queues.",
               f->contended, reports ? f->n_contended : 0, true);
 }
 

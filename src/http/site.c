@@ -569,7 +569,7 @@ static const char *why_not_ready(const struct fl_site *site, const struct fl_fig
     if (figures == NULL && site->figures != NULL)
         return "the event loop of this node hangs\n";
     if (figures != NULL && figures->is_renewed)
-        return "this node cannot vote yet: it is new, or replaces a lost directory\n";
+        return "this node cannot vote yet: it is new, or is being rebuilt after losing its data\n";
     if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up))
         return "this node has not caught up with the leader yet: if this lasts, check that it is "
                "still a member (fencelock node ls), and that the leader reaches its peer port\n";
@@ -726,7 +726,7 @@ static bool refuse_foreign_page(const struct fl_site *site, struct fl_http_excha
     fl_str_escape(is_our_name ? request->origin : host_of(request->host), name, sizeof name);
     snprintf(why, sizeof why,
              is_our_name ? "requests from web pages of %s are refused: if that is the address of "
-                           "this dashboard, add it, without https://, to the option http_host"
+                           "this dashboard, add it to the option http_host (without https://)"
                          : "unknown host name %s: use the node's IP address, or add the name to "
                            "the option http_host",
              name);

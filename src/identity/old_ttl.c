@@ -39,20 +39,20 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
 
         if (vouched.ms <= WAIT_MS_MAX)
             ttl_ms = max_of(ttl_ms, vouched.ms);
-        snprintf(
-            text, text_size,
-            "holders of leases may trust them for %.1f hours (lease_max) after the old "
-            "cluster stopped; nothing was changed. Stop these holders, or wait that long. Then "
-            "run this, with the longest TTL that other clients used (at most 1h): " FL_SAME_COMMAND
-            " --leases-ended --old-ttl %us",
-            ms / 3600e3, (ttl_ms + 999) / 1000);
+        snprintf(text, text_size,
+                 "holders of leases may trust them for %.1f hours (lease_max) after the old "
+                 "cluster stopped; nothing was changed. Stop these holders, or wait that long. "
+                 "Then run the following, with --old-ttl set to the longest session TTL in use (at "
+                 "most 1h): " FL_SAME_COMMAND " --leases-ended --old-ttl %us",
+                 ms / 3600e3, (ttl_ms + 999) / 1000);
         return FL_E_INVALID;
     }
     snprintf(text, text_size, "Waiting %g s, until the locks of the old cluster have expired.%s",
              ms / 1e3,
              vouched.is_given && ms == vouched.ms && !vouched.have_leases_ended
                  ? ""
-                 : " This is the longest TTL on record, which may lack some. Interrupt if clients "
-                   "had a longer TTL (give --old-ttl TIME) or leases (stop their holders first).");
+                 : " This is the longest TTL on record, but the record may be incomplete. "
+                   "Interrupt if clients had a longer TTL, and repeat with --old-ttl TIME. If "
+                   "clients held leases, stop those clients first.");
     return (int)ms;
 }

@@ -37,12 +37,13 @@ int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_
     if (wall_ms < YEAR_2025_MS && min_token == 0) {
         snprintf(why, why_size,
                  "new tokens start at the current time, but the clock of this machine is years "
-                 "behind: set it; nothing was changed");
+                 "behind: set the clock; nothing was changed");
     } else if (floor < known) {
         snprintf(why, why_size,
-                 "tokens may have reached %" PRIu64 ", which is ahead of this machine's clock: "
-                 "check the clock, or give --min-token above that and above every token granted "
-                 "since; nothing was changed",
+                 "tokens may have reached %" PRIu64
+                 ", which is ahead of this machine's clock, and new tokens are based on the clock. "
+                 "Check the clock, or give --min-token with a value above every token that the old "
+                 "cluster issued; nothing was changed",
                  known);
     } else if (floor > FL_TOKEN_FLOOR_MAX) {
         snprintf(why, why_size,

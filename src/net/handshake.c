@@ -171,8 +171,8 @@ static const struct {
     const char *name, *text;
 } verdicts[FL_PEER_VERDICTS] = {
     [FL_PEER_LOST_DATA] = {"lost_data",
-                           "its data directory is not that of the member with this ID: if the data "
-                           "is lost, run fencelock node replace"},
+                           "its data directory is not the one that the cluster has on record for "
+                           "this node ID: if the data is lost, run fencelock node replace"},
     [FL_PEER_REMOVED] = {"removed", "it was removed from the cluster"},
     [FL_PEER_UNPROVEN] = {"certificate", "it rejected our certificate: see its log"},
     [FL_PEER_WRONG_CLUSTER] = {"wrong_cluster", "it belongs to another cluster"},

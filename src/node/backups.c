@@ -10,10 +10,10 @@
 #define RETRY_MS    500
 
 #define UNKNOWN                                                                                    \
-    "is unknown: another backup began, the node restarted, or the client paused for a minute. "    \
-    "Start a new backup"
+    "is unknown, because another backup began, the node restarted, or the client paused for a "    \
+    "minute. Start a new backup"
 #define EXPIRED "has expired, because newer snapshots replaced its data: start a new backup"
-#define UNREAD  "has expired, because the node's disk gave no data for a minute: check the disk"
+#define UNREAD  "has expired, because the node's disk could not be read for a minute: check the disk"
 
 /* NULL: no client waits for the start of a backup. */
 static struct pending *waiting_request(const struct fl_node *node)

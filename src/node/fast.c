@@ -44,8 +44,8 @@ static bool may_place_lists(const struct fl_node *node)
 bool fl_node__refuse_for_list(struct fl_node *node, struct link *link, uint64_t tag,
                               enum fl_request_type type, const struct fl_session_info *info)
 {
-    static const char why[] = "this gateway is of release 0.3.0, and cannot find the session's "
-                              "fast locks: use another gateway, and upgrade this one";
+    static const char why[] = "this gateway runs release 0.3.0, and cannot find the session's fast "
+                              "locks: use another gateway, and upgrade this one";
 
     if (!misses_list(link, info))
         return false;
@@ -111,7 +111,8 @@ FL_SERVE(mark_session)
     if (command.type == FL_CMD_MARK_SESSION && info.list_place == 0 && info.mark > command.serial)
         reply.result.token = info.mark;
     if (!fl_feature_is_available(FL_FEATURE_FAST_ROUNDS, fl_node__level(node)))
-        fl_node__refuse_invalid(node, link, request, "call", "needs format level 3");
+        fl_node__refuse_invalid(node, link, request, "call",
+                                "needs format level 3: upgrade all nodes first");
     else if (fl_machine_redis(node->machine).len != 0 && !fl_node__has_counting_redis(node, link))
         fl_node__refuse(node, link, request, FL_REPLY_CHANGING);
     else if (reply.result.token != 0 || (command.list_place != 0 && !may_place_lists(node)))

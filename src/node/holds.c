@@ -190,7 +190,8 @@ FL_SERVE(list_holds)
     struct fl_session_info session;
 
     if (has_place && q->page_token[0] != '\0' && fl_page_parse_place(q->page_token, &place) < 0) {
-        fl_node__refuse_invalid(node, link, request, "page_token", "is not a token from this list");
+        fl_node__refuse_invalid(node, link, request, "page_token",
+                                "was not returned by an earlier page of this list");
         return;
     }
     if (is_of_session && !fl_machine_session(node->machine, request->session, &session)) {

@@ -754,7 +754,8 @@ FL_SERVE(remove_node)
 /* For calls that the gateway answers itself. */
 FL_SERVE(refuse_foreign)
 {
-    fl_node__refuse_invalid(node, link, request, "type", "is a call that only gateways answer");
+    fl_node__refuse_invalid(node, link, request, "type",
+                            "is a call that must be sent to a gateway, not to a node");
 }
 
 /* Reads wait for a confirmation, unless a stale answer is acceptable, and for their time slice. */

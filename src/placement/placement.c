@@ -106,7 +106,7 @@ static const char *read_cluster(const struct parser *parser, const struct fl_wor
 
         if (fl_str_has_prefix(text, FL_STR(ID_PREFIX))) {
             if (!read_id((struct fl_str){text.data + 3, text.len - 3}, &cluster.instance))
-                return "has an invalid cluster ID: omit id=, and it is read from the cluster";
+                return "has an invalid cluster ID: omit id= to have the ID read from the cluster";
         } else if (fl_str_has_prefix(text, FL_STR("http")) && cluster.url.len == 0 &&
                    are_endpoints(text)) {
             cluster.url = text;
@@ -135,10 +135,11 @@ static const char *read_share(struct parser *parser, struct fl_str text, unsigne
     uint64_t n;
 
     if (cluster < 0)
-        return "names an unknown cluster: its `cluster` line must come before";
+        return "names an unknown cluster: its `cluster` line must come earlier in the file";
     if (!fl_str_to_number(digits, FL_PLACEMENT_SLOTS_MAX, &n) || n == 0 ||
         n + *slots > FL_PLACEMENT_SLOTS_MAX)
-        return "has too many slots: all clusters of a prefix have 1 to 64 together, as in eu*3 us";
+        return "has too many slots: the weights of a prefix's clusters (such as the 3 in eu*3) "
+               "must add up to between 1 and 64";
     *slots += (unsigned)n;
     parser->shares[parser->n_shares++] = (struct share){(uint8_t)cluster, (uint8_t)*slots};
     return NULL;
@@ -264,9 +265,10 @@ static const char *settle(struct parser *parser)
             set->lines = &parser->lines[i];
     }
     if (!has_default(&p->now))
-        return "the home of all other names is missing: add a line `prefix * CLUSTER`";
+        return "no cluster is assigned to the names that match no prefix: add a line `prefix * "
+               "CLUSTER`";
     if (!has_default(&p->next) && fl_placement_is_moving(p))
-        return "the future home of all other names is missing";
+        return "after the move, no cluster would be assigned to the names that match no prefix";
     if (p->now.prefixes.n > FL_PLACEMENT_PREFIXES_MAX ||
         p->next.prefixes.n > FL_PLACEMENT_PREFIXES_MAX)
         return "the table has more than 4,000 prefixes";

@@ -184,7 +184,8 @@ static bool read_new_lease(struct fl_arguments *args, const Fencelock__V1__Acqui
     if (message->lease_ms == 0)
         return fault(args, "lease_ms", fl_lease_fault(0));
     if (args->in_stream || message->session_id[0] != '\0')
-        return fault(args, "lease_ms", "is not valid in a session: a lease needs none");
+        return fault(args, "lease_ms",
+                     "cannot be combined with session_id: a lease does not use a session");
     if (message->has_request_id_case != 0)
         return fault(args, "request_id", "is not valid for a lease: use lease_id");
     if (fl_client_name_fault(q->acquire.client) != NULL)
@@ -300,9 +301,13 @@ READER(release_lease)
     const Fencelock__V1__ReleaseLeaseRequest *q = AS(ReleaseLeaseRequest);
 
     if (q->if_abandoned && q->token != 0)
-        return fault(args, "token", "cannot go with if_abandoned: nobody knows that token");
+        return fault(args, "token",
+                     "cannot be combined with if_abandoned, which is for leases whose token was "
+                     "never received");
     if (q->if_abandoned && q->unused)
-        return fault(args, "unused", "cannot go with if_abandoned, which leaves no minimum hold");
+        return fault(
+            args, "unused",
+            "cannot be combined with if_abandoned, which already cancels the minimum hold");
     return read_lease_id(args, q->lease_id) && read_prefix(args, "name", q->name) &&
            (q->token == 0 || check_token(args, "token", q->token));
 }
@@ -386,7 +391,8 @@ READER(list_placed_names)
     for (size_t i = 1; i < q->n_prefixes; i++)
         if (strcmp(q->prefixes[i - 1], q->prefixes[i]) >= 0 ||
             fl_str_has_prefix(fl_str_from(q->prefixes[i]), fl_str_from(q->prefixes[i - 1])))
-            return fault(args, "prefixes", "must be sorted, and none may begin with another one");
+            return fault(args, "prefixes",
+                         "must be sorted, and no prefix may begin with another prefix in the list");
     return fl_page_parse(q->page_token, out, &last) == FL_OK || page_token_fault(args);
 }
 
@@ -620,7 +626,7 @@ bool fl_call_open(struct fl_arena *arena, struct fl_arguments *args)
     if (request->body.message == NULL && field != NULL)
         return fault(args, field, "is not valid UTF-8, or contains a zero byte");
     if (request->body.message == NULL)
-        return fault(args, "message", "is not the message of this call");
+        return fault(args, "message", "has the wrong type for this call");
     return knows_all_fields(args, request->body.message) && call->read(args, request->body.message);
 }
 

@@ -58,9 +58,9 @@ bool fl_formation_end_listening(struct fl_formation *f)
 {
     f->has_listened = true;
     if (f->claim == 0)
-        fl_info("member", "no cluster has greeted this node so far. If its cluster exists, run "
-                          "`fencelock node add` or `replace` there. Only if there never was one, "
-                          "start a new cluster (fencelock init)");
+        fl_info("member", "no cluster has contacted this node so far. To join an existing cluster, "
+                          "run `fencelock node add` or `replace` against that cluster. If you have "
+                          "never had a cluster, create one (fencelock init)");
     return maybe_begin(f);
 }
 
@@ -74,23 +74,23 @@ void fl_formation_claim(struct fl_formation *f, uint64_t now_ms, const struct fl
         return;
     f->claim = theirs->change;
     f->forms = false;
-    fl_warn(
-        "member",
-        "this node lost its data: node %llu knows it as a member of cluster %016llx. Check that "
-        "the right disk is mounted; if so, run `fencelock node replace %llu` at that cluster",
-        (unsigned long long)fl_server_node(theirs->from), (unsigned long long)theirs->instance,
-        (unsigned long long)fl_server_node(theirs->to));
+    fl_warn("member",
+            "this node lost its data: node %llu knows it as a member of cluster %016llx. Check "
+            "that the right disk is mounted. If it is, run `fencelock node replace %llu` against "
+            "that cluster",
+            (unsigned long long)fl_server_node(theirs->from), (unsigned long long)theirs->instance,
+            (unsigned long long)fl_server_node(theirs->to));
 }
 
 void fl_formation_forbid(struct fl_formation *f, uint64_t instance)
 {
     f->claim = 1;
     f->forms = false;
-    fl_warn(
-        "member",
-        "this node forms no cluster, because cluster_id is %016llx. Check that the right disk "
-        "is mounted; if so, run `fencelock node add` or `replace` at that cluster, or restore it",
-        (unsigned long long)instance);
+    fl_warn("member",
+            "this node has no data, and will not create a new cluster because cluster_id is "
+            "%016llx. Check that the right disk is mounted. If it is, run `fencelock node add` or "
+            "`replace` against that cluster, or restore the cluster",
+            (unsigned long long)instance);
 }
 
 uint64_t fl_formation_claimant(const struct fl_formation *f, uint64_t now_ms)

@@ -247,8 +247,8 @@ static void compare_states(struct fl_member *m, const struct fl_member_info *mem
     if (differ != m->states_differ)
         fl_error("member", "%s",
                  differ ? "the voters have different lock states, and no majority agrees: refusing "
-                          "new locks; releases still work. Start the nodes that are down; if "
-                          "none is, replace a voter (fencelock node replace)"
+                          "new locks; releases still work. Start the nodes that are down. If all "
+                          "are running, replace a voter (fencelock node replace)"
                         : "a majority of voters has the same lock state again: granting locks");
     m->states_differ = differ;
 }

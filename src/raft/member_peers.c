@@ -336,8 +336,8 @@ void fl_member_note_other_cluster(struct fl_member *m, uint64_t now_ms,
         return;
     if (fl_member__other_cluster_id(m) == 0)
         fl_error("member",
-                 "node %llu of cluster %016llx runs, but this node belongs to cluster %016llx. "
-                 "Both may grant the same locks: stop one of them",
+                 "node %llu of cluster %016llx is running, but this node belongs to cluster "
+                 "%016llx. Both may grant the same locks: stop one of the two clusters",
                  (ull)fl_server_node(theirs->from), (ull)theirs->instance, (ull)m->instance);
     m->other_cluster_id = theirs->instance;
     m->other_cluster_met_ms = m->now_ms;
@@ -398,8 +398,8 @@ void fl_member_refused(struct fl_member *m, uint64_t by, uint8_t verdict)
 
     if (verdict == FL_PEER_ROLLED_BACK) {
         snprintf(why, sizeof why,
-                 "node %llu has seen newer data of this node, so the directory was restored from "
-                 "an older copy",
+                 "node %llu has seen this node with newer data than it has now, so its directory "
+                 "was restored from an older copy",
                  (ull)fl_server_node(by));
         fl_member__retire(m, why);
     }

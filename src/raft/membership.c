@@ -260,7 +260,7 @@ static int remove_node(struct fl_membership *ms, const struct fl_member_list *li
         return FL_E_INVALID;
     if (!has_majority_without(ms, list, node)) {
         *ret_fault = "is needed for a majority: first repair or remove the voters that are "
-                     "unreachable or lag, or whose disk hangs";
+                     "unreachable or lagging, or whose disk hangs";
         return FL_E_INVALID;
     }
     if (member->id == ms->server) {

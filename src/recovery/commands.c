@@ -58,7 +58,9 @@ static void print_next_steps(const struct fl_restore *node, uint64_t token)
            "  fencelock node add ID=HOST:PORT\n",
            node->directory, node->node_id, token);
     if (token > fl_token_line(node->now_ms))
-        printf("These tokens are ahead of the clock: give --min-token in later restores, too.\n");
+        printf("These tokens are ahead of the clock, from which a restore normally derives them. "
+               "So pass\n"
+               "--min-token to any later restore, too.\n");
 }
 
 static int print_valid_backup(const char *path, struct fl_store_fault *fault)
@@ -190,7 +192,7 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
         printf("The old cluster was not named \"%s\", so this is a separate copy. It has no "
                "placement\n"
                "table, and grants every name: keep the clients of the old cluster away from it.\n"
-               "To succeed that cluster instead, empty the directory, and restore with its "
+               "To replace that cluster instead, empty the directory, and restore with its "
                "--cluster name.\n",
                restore.cluster);
     else if (r == FL_OK && source.members[0] == '\0')
@@ -206,11 +208,14 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
         fl_machine_placement(source.machine) == NULL && !restore.needs_table)
         puts("This backup has no placement table, so the new cluster grants every name. If the\n"
-             "old one joined a table later, start all nodes with --require-placement.");
+             "old cluster was added to a placement table after this backup, start all nodes with "
+             "--require-placement.");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source) && restore.has_redis)
-        fputs("Warning: with the Redis of the old cluster, this copy shares its fast locks.\n"
-              "Before you start it, remove `redis`, or set another `redis_prefix` and\n"
-              "`redis_is_separate`.\n",
+        fputs("Warning: if this copy uses the old cluster's Redis, it shares its fast locks with "
+              "that cluster.\n"
+              "Before you start the copy, either remove `redis`, or set a different `redis_prefix` "
+              "together\n"
+              "with `redis_is_separate`.\n",
               stderr);
     fl_machine_free(source.machine);
     return r < 0 ? fail_with_command(restore.directory, r, &fault, argv) : EXIT_SUCCESS;

@@ -12,14 +12,17 @@
 
 static int refuse_claimed(const struct fl_probed *node)
 {
-    fprintf(stderr,
-            "fencelock init: node %" PRIu64 " at %s lost its data, and members of its cluster have "
-            "greeted it, or it has a cluster_id: a second cluster "
-            "would grant the same locks. Run `fencelock node replace %" PRIu64
-            "` at that cluster, or `fencelock restore` if its majority is lost. If nothing is "
-            "left to restore: stop all its nodes and all holders of its locks, remove cluster_id, "
-            "start the nodes with empty directories, and repeat `fencelock init`\n",
-            node->id, node->address, node->id);
+    fprintf(
+        stderr,
+        "fencelock init: node %" PRIu64
+        " at %s lost its data, but belongs to an existing cluster (its peers or its cluster_id say "
+        "so). A second cluster would grant the same locks.\n"
+        "If the existing cluster still works, run `fencelock node replace %" PRIu64
+        "` against it.\n"
+        "If it has lost its majority, run `fencelock restore`.\n"
+        "If nothing is left to restore, stop all its nodes and all holders of its locks. Then "
+        "remove cluster_id, start the nodes with empty directories, and repeat `fencelock init`.\n",
+        node->id, node->address, node->id);
     return EXIT_FAILURE;
 }
 

@@ -78,10 +78,10 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
         may_be_mistaken(restore, source)) {
         snprintf(why, WHY_BYTES,
-                 "the cluster of this backup was not named \"%.100s\", so this would be a copy "
-                 "that grants the names of all clusters, under a name in use or at the address of "
-                 "an old node: check the backup and --cluster. For a test, give a new name and "
-                 "address; nothing was changed",
+                 "the cluster of this backup was not named \"%.100s\": check the backup and "
+                 "--cluster. Restoring under a different name creates a test copy, which would "
+                 "grant the same locks as your other clusters. If you want a test copy, give it an "
+                 "unused name and address; nothing was changed",
                  restore->cluster);
         return FL_E_INVALID;
     }

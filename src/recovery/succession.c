@@ -44,18 +44,20 @@ static int refuse_restore(const struct fl_restore *restore, const struct fl_prob
                           enum fl_finding finding, struct fl_store_fault *fault)
 {
     if (node->sighting.presence != FL_PRESENCE_NODE)
-        return fl_store__refuse(fault, FL_E_BUSY,
-                                "%s accepts connections, but does not answer: it may be an old "
-                                "node that hangs or needs TLS. Stop it, or give "
-                                "--old-cluster-stopped if it is no node; nothing was changed",
-                                node->address);
+        return fl_store__refuse(
+            fault, FL_E_BUSY,
+            "%s accepts connections, but does not answer: it may be an old node that hangs or "
+            "needs TLS. Stop it, or give --old-cluster-stopped if it is an unrelated program; "
+            "nothing was changed",
+            node->address);
     return fl_store__refuse(
         fault, FL_E_BUSY,
         "the node at %s belongs to cluster \"%s\", %s: both clusters could grant the same "
         "locks. Stop all its nodes first, or %s; nothing was changed",
         node->address, restore->cluster, node->has_leader ? "which has a leader" : "and still runs",
-        finding == FL_FINDING_RUNS ? "give another --cluster for a test"
-                                   : "give --old-cluster-stopped if it is unrelated");
+        finding == FL_FINDING_RUNS
+            ? "use another --cluster name to create a test copy"
+            : "give --old-cluster-stopped if that cluster is unrelated to this backup");
 }
 
 int fl_succession_check(const struct fl_restore *restore, const struct fl_restore_source *source,
@@ -160,7 +162,7 @@ int fl_succession_check_alone(const struct fl_member_peer *peers, unsigned n_pee
         return FL_OK;
     return fl_store__refuse(
         fault, FL_E_BUSY,
-        "this node is a cluster by itself, and its peer %" PRIu64
+        "this node is a single-node cluster, but its peer %" PRIu64
         " at %.100s %s: both could grant the same locks. Restore a backup on one node only. Start "
         "the others with empty directories, and add them with `fencelock node add`. If that peer "
         "is unrelated, remove it from --peer",

@@ -140,10 +140,12 @@ int fl_survivor_read(struct fl_disk *disk, const char *directory, const uint64_t
     memcpy(source->cluster_id, config.identity.cluster_id, sizeof source->cluster_id);
     /* The whole log of a young cluster fits into one damaged block. */
     if (found.snapshot == NULL && found.n == 0 && !found.is_salvaged)
-        r = fl_store__refuse(fault, FL_E_CORRUPT, "%s has no data of a cluster", directory);
+        r = fl_store__refuse(fault, FL_E_CORRUPT, "%s contains no cluster data", directory);
     else if (source->instance == FL_INSTANCE_RETIRED)
         r = fl_store__refuse(fault, FL_E_CORRUPT,
-                             "%s is an older copy, or its lock state was wrong", directory);
+                             "%s cannot be used: the cluster found that it is an older copy, or "
+                             "that its lock state was wrong",
+                             directory);
     else
         r = load_snapshot(store, found.snapshot, hash_key, source, fault->text);
     if (r == FL_OK)

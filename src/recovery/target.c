@@ -41,11 +41,11 @@ static int check_no_data(const struct fl_store_files *files, struct fl_store_fau
     if (r < 0 && r != FL_E_NOT_FOUND)
         return fl_store__refuse_io(files, fault, r, "listing", "");
     if (has_data)
-        return fl_store__refuse(fault, FL_E_EXISTS,
-                                "%s already contains the data of a node: keep it, and give a new "
-                                "directory with --dir, or move it away with `mv -T` first; "
-                                "nothing was changed",
-                                files->directory);
+        return fl_store__refuse(
+            fault, FL_E_EXISTS,
+            "%s already contains the data of a node: do not delete it. Give a new directory with "
+            "--dir, or first move this one away with `mv -T`; nothing was changed",
+            files->directory);
     return FL_OK;
 }
 

@@ -465,7 +465,8 @@ static void refuse_stranger(struct fl_rpc_client_call *call)
 {
     char text[448];
 
-    snprintf(text, sizeof text, "%s belongs to another cluster than this client has used",
+    snprintf(text, sizeof text,
+             "%s belongs to a different cluster than the one this client used before",
              call->on->endpoint);
     call_done(call, FL_RPC_UNAVAILABLE, text);
 }

@@ -111,7 +111,7 @@ struct fl_rpc_status fl_rpc_response_status(const struct fl_rpc_response *respon
         snprintf(text, text_size, "%s answered HTTP %d: %s", endpoint, response->http_status,
                  status.code == FL_RPC_UNAVAILABLE
                      ? "check the proxy there, and the node behind it"
-                     : "is this a gRPC port, and does its proxy allow the call?");
+                     : "is this a gRPC port? If there is a proxy, check that it allows the call");
     } else {
         status.code = code_of_reset(reset_code);
         snprintf(text, text_size, "%s ended the call without a status (%s)", endpoint,

@@ -113,7 +113,8 @@ static int read_head(struct fl_backup *b, char *why)
     if (r < 0)
         return r;
     if (memcmp(data, magic, sizeof magic) != 0)
-        return damaged(b, why, "not a Fencelock backup, or one that is compressed or encrypted");
+        return damaged(
+            b, why, "not a Fencelock backup (if it is compressed or encrypted, unpack it first)");
     if (fl_backup_seed(data) != fl_crc32c(0, data, sizeof data - 4))
         return damaged(b, why, "damaged header (wrong checksum)");
     if (fl_format_load_u32(data + AT_VERSION) > FL_BACKUP_VERSION) {

@@ -208,7 +208,7 @@ __attribute__((noreturn)) static void real_fail(struct fl_disk *disk, const char
     (void)disk;
     fl_error("store",
              "%s; stopping this node, because its last writes may not be on disk. Start it again "
-             "to check them",
+             "so that it verifies its data",
              why);
     abort();
 }

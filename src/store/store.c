@@ -648,11 +648,11 @@ static int refuse_gap(struct opening *o)
     const char *directory = o->store->files.directory;
 
     if (o->n_damaged != 0)
-        return fl_store__refuse(o->fault, FL_E_CORRUPT,
-                                "%.250s; the log (entries %" PRIu64 " to %" PRIu64
-                                ") and the snapshot before it cannot replace it; %s",
-                                o->damage.text, o->content.start_index, last_index(o),
-                                FL_STORE_REMEDY);
+        return fl_store__refuse(
+            o->fault, FL_E_CORRUPT,
+            "%.250s; this snapshot cannot be rebuilt from the log (entries %" PRIu64 " to %" PRIu64
+            ") and an older snapshot; %s",
+            o->damage.text, o->content.start_index, last_index(o), FL_STORE_REMEDY);
     return fl_store__refuse(o->fault, FL_E_CORRUPT,
                             "%s: the newest snapshot ends at entry %" PRIu64
                             ", but the log starts at entry %" PRIu64

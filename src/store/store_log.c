@@ -626,7 +626,7 @@ static int read_segment(struct recovery *rec, uint64_t number, size_t size_max)
     image->is_header_damaged = fault != NULL;
     image->seed = fl_format_record_seed(files->seed, number);
     if (fault == NULL && image->header.number != number)
-        fault = "the file holds another part of the log than its name says";
+        fault = "the file's content does not match the log number in its name";
     if (fault != NULL)
         return refuse_segment(rec, 0, fault);
     return number == rec->last_number ? 0 : check_size(rec); /* see finish_last() */
@@ -727,15 +727,15 @@ static int check_tail(struct recovery *rec, const struct fl_tail *tail)
     size_t proof = fl_tail__find_later_write(tail);
 
     if (rec->image.header.number == rec->vote->log_segment && tail->start < rec->vote->log_end)
-        return refuse_segment(
-            rec, tail->start,
-            "damaged record (wrong checksum); the vote file proves that the write was complete");
+        return refuse_segment(rec, tail->start,
+                              "damaged record (wrong checksum); this is not an interrupted write, "
+                              "as the vote file shows");
     if (proof != 0) {
         char what[160];
 
         snprintf(what, sizeof what,
-                 "damaged record (wrong checksum); the record at offset %zu proves that the write "
-                 "was complete",
+                 "damaged record (wrong checksum); this is not an interrupted write, as the record "
+                 "at offset %zu shows",
                  proof);
         return refuse_segment(rec, tail->start, what);
     }
@@ -801,11 +801,12 @@ static int check_place(struct recovery *rec, unsigned place, size_t previous_end
     if (header->number != rec->log->segments[place - 1].number + 1)
         return refuse_segment(rec, 0, "the previous log file is missing");
     if (header->previous_end != previous_end)
-        return fl_store__refuse(
-            rec->fault, FL_E_CORRUPT,
-            "%s/" FL_SEGMENT_PREFIX "%020" PRIu64 ", offset %zu: damaged record (wrong checksum); "
-            "the next log file proves that the write was complete; %s",
-            rec->log->files->directory, header->number - 1, previous_end, FL_STORE_REMEDY);
+        return fl_store__refuse(rec->fault, FL_E_CORRUPT,
+                                "%s/" FL_SEGMENT_PREFIX "%020" PRIu64
+                                ", offset %zu: damaged record (wrong checksum); this is not an "
+                                "interrupted write, as the next log file shows; %s",
+                                rec->log->files->directory, header->number - 1, previous_end,
+                                FL_STORE_REMEDY);
     if (header->next_index != rec->next_index)
         return refuse_segment(rec, 0, "this log file does not continue the previous one");
     return 0;

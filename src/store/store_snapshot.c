@@ -613,10 +613,10 @@ int fl_snapshot__load_newest(const struct fl_store_files *files, struct fl_snaps
         if (r == 0 && (*ret_meta)->index != snapshots->indexes[n - 1]) {
             fl_snapshot_unref(*ret_meta);
             *ret_meta = NULL;
-            r = fl_store__refuse(
-                &fault, FL_E_CORRUPT,
-                "%s/%s, offset 0: the file holds another snapshot than its name says",
-                files->directory, name);
+            r = fl_store__refuse(&fault, FL_E_CORRUPT,
+                                 "%s/%s, offset 0: the file's content does not match the snapshot "
+                                 "number in its name",
+                                 files->directory, name);
         }
         if (r == 0)
             return 0;

@@ -191,10 +191,10 @@ class Outages(Rig):
         for bed in self.bed, other:
             bed.lock(1).SetPlacement(table=moving)
         self.open(1, "sessions")
-        self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync", (SURVIVES, "a move is open"),
+        self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync", (SURVIVES, "a move between clusters is unfinished"),
                     main="lacks other clusters: us")
         for command in "sessions", "waits", "holds":
-            self.assertIn("lacks cluster us", self.bed.tool(command).stderr)
+            self.assertIn("does not include cluster us", self.bed.tool(command).stderr)
             self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
         self.bed.tool("placement", "sync")
         self.bed.lock(1).SetPlacement(table=self.next_table() + "next prefix * us\n")

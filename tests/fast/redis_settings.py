@@ -125,7 +125,7 @@ class Settings(Case):
         url = f"redis://:hunter2@{address}"
         for servers, more, words in ((url + "/x", {}, "must be a number"), (url + "?pasword=hunter2", {}, "parameter"),
                                      ("redis://user:hunter2", {}, "URL is not"), (url + "?prefix={a}", {}, "braces"),
-                                     (url, {"password": "x"}, "differs"), (address, {"prefix": "a"}, "other keys"),
+                                     (url, {"password": "x"}, "differs"), (address, {"prefix": "a"}, "different keys"),
                                      (address, {"password_file": os.devnull}, "empty")):
             message = " ".join(self.actor(servers, **more).hear("client", "refused"))
             self.assertIn(words, message)

@@ -239,7 +239,7 @@ class OneRedis(Holders):
         self.enterContext(self.bed)
 
         def warns():
-            return "same Redis server at a loopback address" in self.bed.tool("status", check=False).stdout
+            return "same Redis server at their loopback address" in self.bed.tool("status", check=False).stdout
 
         for server, is_split in (self.enterContext(Redis()), True), (self.redis, False):
             ways[3].target = server.address

@@ -29,7 +29,7 @@ class OldKernel(Case):
     def test_run_warns_before_the_command_if_it_cannot_see_orphans(self):
         done = run(OLD_KERNEL, "--no-subreaper", TOOL, "run", "L", "--", "sh", "-c", "echo ran >&2", env=self.env)
         self.assertEqual(done.returncode, 0)
-        self.assertRegex(done.stderr, "warning: .* may run without the lock L.*\nran\n")
+        self.assertRegex(done.stderr, "warning: .* may keep running without the lock L.*\nran\n")
 
     def test_while_pid_sees_the_end_of_a_process(self):
         for name in "reaped", "zombie":

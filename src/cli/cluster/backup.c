@@ -202,7 +202,8 @@ static int receive_backup(struct writing *w)
     if (w->has_line)
         fputs("\r\033[K", stderr);
     if (w->is_stored && r < 0)
-        cli_error("warning: the backup is complete, but the cluster's metric misses it: %s",
+        cli_error("warning: the backup is complete, but it could not be recorded in the cluster's "
+                  "backup metric: %s",
                   error.message);
     if (w->is_stored)
         return print_done(w, w->path != NULL ? w->path : "-");
@@ -222,7 +223,7 @@ static int write_to_output(struct writing *w)
 {
     if (isatty(STDOUT_FILENO))
         return cli_error("a backup is binary: redirect the output to a file or a program. With "
-                         "`kubectl exec` or `docker run`, do not give -t");
+                         "`kubectl exec` or `docker run`, omit -t");
     w->file = dup(STDOUT_FILENO);
     if (w->file < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
         return cli_error("cannot use the standard output: %s", strerror(errno));
@@ -299,8 +300,8 @@ static int write_with_room(const struct writing *settings, const char *directory
         if (!lacks_room_in_series(&w))
             return code;
         if (!make_room(&w, directory)) {
-            cli_error("cannot make room without deleting the last good backup, or files that are "
-                      "not of this cluster: enlarge %s, or delete files there",
+            cli_error("cannot make room for the new backup without deleting the last good backup "
+                      "or another cluster's files: enlarge %s, or delete files there",
                       directory);
             return report_write_error(&w, path);
         }

@@ -151,11 +151,10 @@ static bool check_no_successor(const char *directory, struct dirent **newer, int
 
         free(other);
         if (is_of_successor) {
-            cli_error(
-                "refused: %s is the newest backup of restore.cluster, but %s is newer, and of "
-                "another cluster. Is restore.cluster left over from an earlier restore? Name "
-                "the backup that you want in restore.file; no node was stopped",
-                strrchr(path, '/') + 1, newer[i]->d_name);
+            cli_error("refused: restore.cluster selects the backup %s, but %s is newer and comes "
+                      "from a different cluster. restore.cluster may be left over from an earlier "
+                      "restore. Set restore.file to the backup that you want; no node was stopped",
+                      strrchr(path, '/') + 1, newer[i]->d_name);
             return false;
         }
     }
@@ -180,8 +179,8 @@ char *cli_series_newest(const char *directory, const char *cluster_id)
         cli_error("found no backup in %s: %s", directory,
                   n < 0 ? strerror(errno) : "no file is named fencelock-TIME.flb");
     else if (path == NULL)
-        cli_error("found no backup of cluster %s in %s. If the newest other one is right, add "
-                  "--set restore.file=%s",
+        cli_error("found no backup of cluster %s in %s. To restore the newest backup there, which "
+                  "is from a different cluster, add --set restore.file=%s",
                   cluster_id, directory, entries[0]->d_name);
     if (path != NULL && !check_no_successor(directory, entries, newer, path)) {
         free(path);
@@ -217,8 +216,8 @@ int cli_series_prune(const char *directory, const char *path, uint32_t keep)
     }
     free_entries(entries, n);
     if (n_foreign != 0)
-        cli_error("note: %u backups in %s are of another cluster, or from before a restore: they "
-                  "are kept",
+        cli_error("note: %u backups in %s were not deleted, because they come from another cluster "
+                  "or from before a restore",
                   (unsigned)n_foreign, directory);
     return code;
 }

@@ -227,8 +227,8 @@ static int request_next_step(struct node_command *o, const struct cluster_view *
     o->is_new = o->is_new || node->directories == 0;
     if (!o->is_new && !o->votes && !node->is_reachable)
         return fail_for_node(o, FL_E_INVALID, o->node_id,
-                             "is unreachable, and a leader of release 0.1.0 would rebuild it as a "
-                             "voter: remove it, then add it with --standby");
+                             "is unreachable. The leader runs release 0.1.0, which cannot rebuild "
+                             "a standby: remove it, then add it with --standby");
     if (!node->is_reachable || strcmp(node->address, o->address) != 0 ||
         (o->stays_standby && node->is_voter))
         return fl_add_node(client, o->node_id, o->address, &o->error);
@@ -258,9 +258,10 @@ static const char *left_of_addition(const struct node_command *o, const struct c
     const struct member_view *node = &view->node;
 
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
-        return "is not reachable, and no node with an empty directory answers at its address with "
-               "this ID, or a node of an old cluster still claims it (see its log), or another "
-               "membership change is still running";
+        return "is not reachable, or cannot join yet. Check that it runs at the given address, "
+               "with this ID and an empty directory. If it does, check its log: a node of an old "
+               "cluster may still be contacting it. Another membership change may also be in "
+               "progress";
     if (o->stays_standby && node->is_voter)
         return "is a voter";
     if (node->directories > 1 || (o->votes && !node->is_voter))
@@ -338,9 +339,9 @@ static int run_remove(struct node_command *o)
     if (r == FL_E_NOT_FOUND && o->may_be_gone)
         return print_result(o, 0, "is not a member: nothing to remove");
     if (r == FL_E_NOT_FOUND)
-        r = fail_for_node(
-            o, r, o->node_id,
-            "is not a member: see fencelock node ls. To repeat a removal, give --if-member");
+        r = fail_for_node(o, r, o->node_id,
+                          "is not a member: see fencelock node ls. To succeed if it was already "
+                          "removed, add --if-member");
     return print_result(o, r == 0 ? apply_change(o, &removal) : r, "was removed: you can stop it");
 }
 

@@ -48,10 +48,12 @@ static int force_release(struct cli_common *common, int argc, char **argv)
         return common->exit_code;
     cli_warn_about_list(argv[optind]);
     if (token == 0)
-        return cli_usage_error(common, "missing --token: fencelock describe %s shows it",
-                               argv[optind]);
+        return cli_usage_error(
+            common, "missing --token: to find the holder's token, run fencelock describe %s",
+            argv[optind]);
     if (reason[0] == '\0')
-        return cli_usage_error(common, "missing --reason: it is shown to the holder");
+        return cli_usage_error(
+            common, "missing --reason: give a reason, which will be shown to the holder");
     if (!cli_connect(common, NULL))
         return common->exit_code;
     r = fl_force_release_hold(common->client, argv[optind], token, by, reason, &was_lease, &error);
@@ -59,9 +61,9 @@ static int force_release(struct cli_common *common, int argc, char **argv)
         cli_explain_unknown_token(common->client, argv[optind], token, &error);
     if (was_lease)
         warn_of_lease("this was a lease. Its");
-    return print_result(
-        common, r, &error,
-        "Released. The former holder may still be writing: only fencing tokens stop it.");
+    return print_result(common, r, &error,
+                        "Released. The former holder may still be writing: only a database that "
+                        "checks fencing tokens rejects its writes.");
 }
 
 const struct cli_command cli_force_release = {

@@ -411,8 +411,8 @@ static void print_text(const struct bench *bench, const char *cpu)
     if (bench->not_granted > 0)
         printf("not granted within 10 s: %" PRIu64 "\n", bench->not_granted);
     if (bench->skipped > 0)
-        printf("not sent, since %d requests were unanswered: %" PRIu64 "\n", OUTSTANDING_MAX,
-               bench->skipped);
+        printf("requests skipped because %d were already unanswered: %" PRIu64 "\n",
+               OUTSTANDING_MAX, bench->skipped);
     if (bench->errors > 0)
         printf("errors   %" PRIu64 ", first: %s\n", bench->errors,
                fl_str_escape(fl_str_from(bench->first_error.message), error, sizeof error));

@@ -266,18 +266,19 @@ static struct kube_step refuse_less_security(const struct kube_state *s)
     if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
         return step_of(
             KUBE_REFUSE, 0,
-            "this change removes accessSecret. The cluster would keep its rules, but know no "
-            "credentials: are your values missing?" UNCHANGED);
-    return step_of(KUBE_REFUSE, 0,
-                   "this change turns off TLS, which stops all locks: are your values missing? To "
-                   "turn it off, delete the StatefulSet first" UNCHANGED);
+            "this change removes accessSecret. The cluster would keep its access rules, but reject "
+            "every credential. Did you forget to pass your Helm values?" UNCHANGED);
+    return step_of(
+        KUBE_REFUSE, 0,
+        "this change turns off TLS, which would cause an outage. Did you forget to pass your Helm "
+        "values? If you do want to turn TLS off, delete the StatefulSet first" UNCHANGED);
 }
 
 static struct kube_step refuse_without_rights(const struct kube_state *s)
 {
     return step_of(KUBE_REFUSE, 0,
-                   "cannot add or remove nodes: %s. Give the nodes' certificate the right admin, "
-                   "or set adminKey",
+                   "cannot add or remove nodes: %s. Give the nodes' certificate the \"admin\" "
+                   "right, or set adminKey",
                    s->members_why);
 }
 
@@ -285,8 +286,8 @@ static struct kube_step refuse_beside_stranded(unsigned node)
 {
     return step_of(KUBE_REFUSE, 0,
                    "this change restarts nodes, but the machine of node %u does not answer: "
-                   "another stopped node could end the majority. Repair or delete that machine "
-                   "first" UNCHANGED,
+                   "stopping another node could leave the cluster without a majority. Repair or "
+                   "delete that machine first" UNCHANGED,
                    node);
 }
 
@@ -333,9 +334,9 @@ static struct kube_step remove_surplus(const struct kube_state *s)
                        s->nodes, down, trouble_of(s, down));
     if (has_spare_voter(s, KUBE_NODES_MAX) && !has_spare_voter(s, s->nodes))
         return step_of(KUBE_REFUSE, 0,
-                       "with only nodes 1 to %u, the next failure would stop locks: node %u is "
-                       "down (%s). Repair it first. To accept that risk, run \"fencelock node "
-                       "remove %u\", and repeat this change" UNCHANGED,
+                       "with only nodes 1 to %u, one more failure would cause an outage, because "
+                       "node %u is down (%s). Repair it first. To accept that risk, run "
+                       "\"fencelock node remove %u\", and repeat this change" UNCHANGED,
                        s->nodes, down, trouble_of(s, down), highest(surplus & working));
     return step_of(KUBE_REMOVE, KUBE_BIT(node), "removing node %u from the cluster", node);
 }
@@ -367,10 +368,11 @@ struct kube_step kube_plan_before(const struct kube_state *s)
     if (is_resizing && is_switching)
         return step_of(KUBE_REFUSE, 0, "change TLS and the number of nodes separately" UNCHANGED);
     if ((those(s, switches_tls) & those(s, is_ready)) != 0 && pending != 0)
-        return step_of(KUBE_REFUSE, 0,
-                       "turning on TLS restarts all nodes at once, but node %u has no machine "
-                       "(%s), and could take the place of another. Repair it first" UNCHANGED,
-                       pending, trouble_of(s, pending));
+        return step_of(
+            KUBE_REFUSE, 0,
+            "turning on TLS restarts all nodes at once, but node %u has no machine (%s). Its pod "
+            "could take the machine of a restarting node, so make room for it first" UNCHANGED,
+            pending, trouble_of(s, pending));
     if (is_serving && !is_switching && s->members == KUBE_NO_LEADER)
         return step_of(KUBE_REFUSE, 0,
                        "with the new CA, certificate or cluster name, a node would find no leader: "
@@ -388,7 +390,7 @@ struct kube_step kube_plan_before(const struct kube_state *s)
 struct kube_step kube_plan_orphaning(const struct kube_state *s)
 {
     return s->stateful_set == KUBE_DELETING
-               ? step_of(KUBE_WAIT, 0, "the StatefulSet is being replaced; its pods continue")
+               ? step_of(KUBE_WAIT, 0, "the StatefulSet is being replaced; its pods keep running")
                : done;
 }
 
@@ -419,8 +421,10 @@ struct kube_step kube_plan_identifying(const struct kube_state *s)
 
     if (s->cluster_id[0] != '\0' || node == 0)
         return done;
-    return step_of(KUBE_WAIT, 0, "node %u may have the data of a cluster, but does not answer (%s)",
-                   node, s->pods[node].why);
+    return step_of(
+        KUBE_WAIT, 0,
+        "node %u may still have the data of an existing cluster, but does not answer (%s)", node,
+        s->pods[node].why);
 }
 
 /* New pods are not ready until they have joined, and until then the budget allows no eviction. So
@@ -483,15 +487,17 @@ static unsigned those_in_zone_of(const struct kube_state *s, unsigned node)
 static struct kube_step refuse_uneven_zones(const struct kube_state *s, unsigned crowded,
                                             unsigned fewest)
 {
-    return step_of(KUBE_REFUSE, 0,
-                   "zone \"%s\" has %u of the %u nodes, and another zone has %u. That zone needs "
-                   "one more machine with room for a node. Delete the StatefulSet, whose pods "
-                   "block drains, and then its empty volume claims. Add the machine, and repeat "
-                   "the command. For other choices, see \"Zones and machines\" on the Kubernetes "
-                   "page of the manual%s%s",
-                   s->pods[crowded].zone, count(those_in_zone_of(s, crowded)), s->nodes, fewest,
-                   s->scout_why[0] != '\0' ? ". The scheduler says of the scout's pod: " : "",
-                   s->scout_why);
+    return step_of(
+        KUBE_REFUSE, 0,
+        "zone \"%s\" has %u of the %u nodes, and another zone has %u. The zone with fewer nodes "
+        "needs one more machine with room for a node. First delete the StatefulSet (its pods would "
+        "block drains) and its empty volume claims. Then add the machine, and repeat the command. "
+        "For other choices, see \"Zones and machines\" on the Kubernetes page of the manual%s%s",
+        s->pods[crowded].zone, count(those_in_zone_of(s, crowded)), s->nodes, fewest,
+        s->scout_why[0] != '\0'
+            ? ". For the scout pod, which tests for unused zones, the scheduler reports: "
+            : "",
+        s->scout_why);
 }
 
 /* KP9. Afterwards the volumes tie the nodes to their zones. */
@@ -518,10 +524,11 @@ static struct kube_step form_cluster(const struct kube_state *s)
     if (s->unused_zone == KUBE_UNUSED_ZONE_FOUND)
         return refuse_uneven_zones(s, crowded, 0);
     if (s->scout_why[0] != '\0')
-        return step_of(KUBE_SCOUT, KUBE_BIT(crowded), "the scout's pod finds no machine (%s)",
+        return step_of(KUBE_SCOUT, KUBE_BIT(crowded),
+                       "the scout pod, which tests for unused zones, cannot be scheduled (%s)",
                        s->scout_why);
     return step_of(KUBE_SCOUT, KUBE_BIT(crowded),
-                   "the scout's pod looks for a zone without a node");
+                   "the scout pod is checking whether there is a zone without a node");
 }
 
 static struct kube_step refuse_second_cluster(const struct kube_state *s)
@@ -554,7 +561,7 @@ static struct kube_step complete_members(const struct kube_state *s)
         return refuse_without_rights(s);
     if (node != 0)
         return step_of(KUBE_SET_ASIDE, KUBE_BIT(node),
-                       "node %u is no member: setting its old directory aside", node);
+                       "node %u is not a member: moving its old data directory aside", node);
     node = highest(those(s, may_be_added));
     if (node != 0)
         return step_of(KUBE_ADD, KUBE_BIT(node), "adding node %u to the cluster", node);
@@ -615,7 +622,7 @@ static struct kube_step await_successor(const struct kube_state *s, const char *
         return done;
     return step_of(KUBE_WAIT, 0,
                    "an interrupted restore has started cluster %s, which has no leader. To replace "
-                   "that one too, use --set-string restore.cluster=%s",
+                   "this new cluster too, use --set-string restore.cluster=%s",
                    id, id);
 }
 

@@ -166,7 +166,7 @@ static void explain_pod(struct kube_pod *view, const json_t *pod, const char *re
                  "its pod does not exist: see the events in kubectl describe statefulset %s",
                  release);
     else if (view->phase == KUBE_ABSENT)
-        SET_TEXT(view->why, "its pod is ending");
+        SET_TEXT(view->why, "its pod is terminating");
     else if (view->phase == KUBE_STRANDED)
         SET_TEXT(view->why, "the machine %s does not answer", kube_text(pod, "spec/nodeName"));
     else if (unscheduled[0] != '\0')
@@ -253,9 +253,10 @@ static int check_object(struct kube_release *r, const char *version, const char 
     json_decref(object);
     if (!is_replaced)
         return 0;
-    return cli_error("another chart has replaced Fencelock's %s: it has another label "
-                     "app.kubernetes.io/name. Rename that chart's object, and repeat the command",
-                     path);
+    return cli_error(
+        "another chart has replaced Fencelock's %s with an object of the same name (its label "
+        "app.kubernetes.io/name differs). Rename that chart's object, and repeat the command",
+        path);
 }
 
 int kube_release_check_objects(struct kube_release *r)

@@ -351,14 +351,17 @@ static int restore_file(struct job *job, const char *file)
     struct own_node own;
     int code;
 
-    printf("%s %s\n", is_resumed(job) ? "continuing a restore, if necessary from" : "restoring",
+    printf("%s %s\n",
+           is_resumed(job) ? "continuing a restore that was interrupted; the backup is"
+                           : "restoring",
            file);
     if (ip == NULL)
         return cli_error("POD_IP is not set");
     own = own_node_at(ip);
     if (!run_restore(job, file, &own, true))
-        return cli_error("refused: correct restore.file, or put the options that the restore needs "
-                         "into restore.options; no node was stopped");
+        return cli_error(
+            "refused: the restore would fail for the reason above. Correct restore.file, or put "
+            "the options that the restore needs into restore.options; no node was stopped");
     code = empty_old_cluster(job);
     if (code != 0)
         return code;
@@ -515,10 +518,10 @@ static void add_restore_option(struct cli_common *common, const struct cli_optio
  * upgrade, and to delete Helm's entry itself it would need rights on all Secrets. */
 static void advise_on_rollback(const struct job *job)
 {
-    printf(
-        "If this was helm rollback or --atomic, Helm refuses each upgrade until you run: kubectl "
-        "delete secret -n %s -l owner=helm,name=%s,status=pending-rollback\n",
-        job->release.api.namespace, job->release.name);
+    printf("If this failure happened during a helm rollback (or --atomic), Helm will refuse "
+           "further upgrades until you run: kubectl delete secret -n %s -l "
+           "owner=helm,name=%s,status=pending-rollback\n",
+           job->release.api.namespace, job->release.name);
 }
 
 static int run_job(struct job *job, int (*run)(struct job *job))
@@ -575,7 +578,7 @@ static int kubernetes(struct cli_common *common, int argc, char **argv)
 
 const struct cli_command cli_kubernetes = {
     .name = "kubernetes",
-    .summary = "carry out a change of the Helm chart, from within its pods",
+    .summary = "apply a change of the Helm chart (used only by the chart)",
     .help = "Usage: fencelock kubernetes check|apply OPTIONS -- NODE_OPTIONS\n"
             "       fencelock kubernetes prepare\n"
             "\n"

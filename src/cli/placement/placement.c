@@ -171,7 +171,7 @@ void cli_print_clusters(const json_t *clusters)
         else if (version != newest)
             printf(" (outdated: version %" JSON_INTEGER_FORMAT ")", version);
         else if (json_is_true(json_object_get(cluster, "moving")))
-            printf(" (a move is open: run `fencelock placement sync`)");
+            printf(" (a move is unfinished: run `fencelock placement sync`)");
     }
     putchar('\n');
 }
@@ -269,7 +269,7 @@ static int read_endpoints(const struct cli_common *common, const char *text, cha
                       "a cluster has more than 512 bytes of endpoints: list fewer");
     if (needs_tls && !has_tls())
         return report(common, FL_E_INVALID,
-                      "these endpoints need TLS: set FENCELOCK_CA to a file, or to system");
+                      "these endpoints need TLS: set FENCELOCK_CA to a file, or to \"system\"");
     return 0;
 }
 
@@ -281,8 +281,8 @@ static int replace(struct cli_common *common, struct fl_placement_task *task, ch
     int code = 0;
 
     if (n_args % 2 != 0)
-        return cli_usage_error(common,
-                               "each CLUSTER needs its ENDPOINTS, with commas between them");
+        return cli_usage_error(
+            common, "each CLUSTER needs its ENDPOINTS: write CLUSTER HOST:PORT,HOST:PORT");
     task->replacements = clusters;
     task->n_replacements = (unsigned)n_args / 2;
     for (size_t i = 0; i < task->n_replacements && code == 0; i++) {
@@ -450,7 +450,7 @@ static int placement(struct cli_common *common, int argc, char **argv)
 
 const struct cli_command cli_placement = {
     .name = "placement",
-    .summary = "show or change which cluster grants which names",
+    .summary = "show or change which cluster grants which locks",
     .help = "Usage: fencelock placement show\n"
             "       fencelock placement apply FILE\n"
             "       fencelock placement move PREFIX CLUSTER...\n"

@@ -56,7 +56,7 @@ static void add_endpoints(struct translation *t, struct fl_str word, struct fl_b
         if (needs_tls && !t->has_tls)
             fl_text_refuse(
                 &t->text,
-                "has an endpoint that needs TLS: set FENCELOCK_CA to a file, or to system");
+                "has an endpoint that needs TLS: set FENCELOCK_CA to a file, or to \"system\"");
         fl_buf_printf(endpoints, "%s%s", endpoints->len != 0 ? "," : "", endpoint);
     }
 }

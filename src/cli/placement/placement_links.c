@@ -176,9 +176,10 @@ int cli_check_one_cluster(struct cli_common *common)
         if (site->greetings[i].sighting.presence == FL_PRESENCE_UNREACHABLE)
             greet_site(site, common->timeout_ms);
     if (fl_greetings_differ(site->greetings, site->n, pair))
-        code = cli_usage_error(
-            common, "%.*s and %.*s belong to different clusters: give the --endpoints of one",
-            FL_STR_ARGS(pair[0]), FL_STR_ARGS(pair[1]));
+        code = cli_usage_error(common,
+                               "%.*s and %.*s belong to different clusters: list only one "
+                               "cluster's nodes in --endpoints",
+                               FL_STR_ARGS(pair[0]), FL_STR_ARGS(pair[1]));
     cli_links_deinit(&links);
     return code;
 }
@@ -186,13 +187,14 @@ int cli_check_one_cluster(struct cli_common *common)
 /* No endpoint answered as the expected cluster. */
 static void explain_absence(const struct cli_site *site, struct fl_error_info *error)
 {
-    *error = (struct fl_error_info){
-        .code = FL_E_WRONG_PEER,
-        .message = "another cluster than before: run `fencelock placement replace`"};
+    *error = (struct fl_error_info){.code = FL_E_WRONG_PEER,
+                                    .message =
+                                        "a different cluster now answers at these endpoints: if it "
+                                        "replaces a lost one, run `fencelock placement replace`"};
     if (count_endpoints(site, 0) != site->n)
         return;
     *error = (struct fl_error_info){.code = FL_E_UNREACHABLE,
-                                    .message = "its nodes belong to no cluster yet"};
+                                    .message = "its nodes have not joined a cluster yet"};
     for (size_t i = 0; i < site->n; i++)
         if (site->probes[i].error.code < 0)
             *error = site->probes[i].error;

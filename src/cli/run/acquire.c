@@ -118,10 +118,11 @@ static void exit_if_job_has_ended(struct keeper *k)
 
     if (keeper_is_deleted(k->file))
         snprintf(report.error.message, sizeof report.error.message,
-                 "the wait for %.300s has ended: its file was released or deleted", k->name);
+                 "the wait for %.300s has ended: its --hold-session file was released or deleted",
+                 k->name);
     else if (exit_watch_has_ended(&k->process))
         snprintf(report.error.message, sizeof report.error.message,
-                 "the wait for %.300s has ended: process %ld of --while-pid has exited", k->name,
+                 "the wait for %.300s has ended: process %ld (--while-pid) has exited", k->name,
                  (long)k->while_pid);
     else
         return;
@@ -313,7 +314,7 @@ static int start_lease(struct keeper *k)
     if (k->while_pid != 0 || k->client_options.ttl_ms != 0)
         return cli_usage_error(
             k->common,
-            "--lease cannot be combined with --while-pid or --ttl: no process renews a lease");
+            "--lease cannot be combined with --while-pid or --ttl: a lease lasts for a fixed time");
     if (k->request.options.newest_only)
         k->request.arrived_ns = keeper_now_ns();
     exit_code = open_file(k);
@@ -399,9 +400,10 @@ static int acquire(struct cli_common *common, int argc, char **argv)
         !cli_check_arguments(common, argc, argv, 1, "NAME"))
         return common->exit_code;
     if (keeper.path == NULL)
-        return cli_usage_error(common, "missing --hold-session FILE: a new file, which \"fencelock "
-                                       "release\" needs later. To hold "
-                                       "a lock while a command runs, use \"fencelock run\"");
+        return cli_usage_error(
+            common,
+            "missing --hold-session FILE: name a new file in which to record the lock for "
+            "\"fencelock release\". To hold a lock while a command runs, use \"fencelock run\"");
     if (keeper.path[0] != '/') { /* the keeper changes its directory */
         if (getcwd(directory, sizeof directory) == NULL)
             return cli_error("cannot find the current directory: %s", strerror(errno));

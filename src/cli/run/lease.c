@@ -34,8 +34,8 @@ static int find_lease(struct fl_client *client, const char *name, const char *id
 
     if (r == FL_E_LOST && token == 0)
         snprintf(error->message, sizeof error->message,
-                 "the lease on %.200s is not held: it still waits, has ended, or was never granted "
-                 "by this cluster",
+                 "the lease on %.200s is not held: either its request is still waiting, or the "
+                 "lease has ended, or this cluster never granted it",
                  name);
     if (r < 0 || token == 0 || fl_lock_token(*ret_lock) == token)
         return r;
@@ -43,7 +43,8 @@ static int find_lease(struct fl_client *client, const char *name, const char *id
     *ret_lock = NULL;
     *error = (struct fl_error_info){.code = FL_E_LOST,
                                     .reason = "LEASE_NOT_FOUND",
-                                    .message = "the lease has ended: a later lease has its ID"};
+                                    .message =
+                                        "the lease has ended, and a later lease has reused its ID"};
     return FL_E_LOST;
 }
 
@@ -88,9 +89,10 @@ static int check_cluster(struct cli_common *common, const char *path,
         return cli_request_error(common, &error);
     if (strcmp(info->cluster_id, record->cluster) != 0 &&
         strstr(info->table, record->cluster) == NULL)
-        exit_code = cli_error("the file %s stores a lease of cluster %s, but the endpoints reach "
-                              "%s: correct them, or delete the file if that cluster is gone",
-                              path, record->cluster, info->cluster_id);
+        exit_code = cli_error(
+            "the file %s stores a lease of cluster %s, but the endpoints reach %s: correct the "
+            "endpoints, or delete the file if the lease's cluster no longer exists",
+            path, record->cluster, info->cluster_id);
     fl_placement_info_free(info);
     return exit_code;
 }
@@ -181,9 +183,9 @@ static int check_remainder(struct cli_common *common, const char *path, int file
             is_held |= described->holders[j].token == record->token;
         fl_description_free(described);
         if (is_held)
-            return cli_error(
-                "the file %s stores a lost lease that still holds %s: release it first", path,
-                set.names[i]);
+            return cli_error("the file %s stores a lease that lost one of its locks but still "
+                             "holds %s: release it first",
+                             path, set.names[i]);
     }
     return 0;
 }
@@ -209,9 +211,9 @@ static int check_ended(struct cli_common *common, const struct lock_request *req
     if (*ret_is_held)
         return 0;
     return cli_error("the file %s already stores a lease on %s: %s", path, record->name,
-                     record->is_original
-                         ? "extend or release that lease"
-                         : "it is a copy, so release that lease only if no other job uses it");
+                     record->is_original ? "extend or release that lease"
+                                         : "it is a copy of the original file, so check that no "
+                                           "other job uses the lease before you release it");
 }
 
 int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
@@ -310,7 +312,8 @@ static void exit_if_file_is_deleted(const struct lease_wait *wait)
     if (has_ended) {
         error = (struct fl_error_info){.code = FL_E_HELD, .reason = "CANCELLED"};
         snprintf(error.message, sizeof error.message,
-                 "the wait for %.300s has ended: its file was deleted", wait->record.name);
+                 "the wait for %.300s has ended: its --hold-session file was deleted",
+                 wait->record.name);
     }
     exit_code = cli_request_error(wait->common, &error);
     if (!has_ended)
@@ -558,7 +561,9 @@ static int extend(struct cli_common *common, int argc, char **argv)
     if (keeper_open(argv[optind], &record) < 0)
         return CLI_EXIT_USAGE;
     if (record.lease_id[0] == '\0')
-        return cli_usage_error(common, "%s stores no lease: a background process renews its lock",
+        return cli_usage_error(common,
+                               "%s stores no lease: its lock is renewed automatically, and does "
+                               "not need to be extended",
                                argv[optind]);
     exit_code = extend_lease(common, record.name, record.lease_id, record.token, lease_ms);
     if (exit_code == CLI_EXIT_LOST && !common->json)

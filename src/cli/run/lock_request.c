@@ -65,7 +65,7 @@ void cli_warn_about_request(const struct lock_request *request)
 {
     if (request->options.newest_only && request->options.wait_ms == 0)
         cli_error("warning: --newest-only has no effect without --wait: if the lock is busy, this "
-                  "job fails, and an older one keeps its place");
+                  "job fails, and does not replace an older job in the queue");
 }
 
 const char *cli_default_client_name(void)
@@ -136,7 +136,7 @@ static void add_state_of_pool(const struct fl_acquire_options *own,
     bool do_limits_differ = cli_pool_limits_differ(pool, own->limit, limits);
 
     if (pool->n_waiters != 0)
-        snprintf(queue, sizeof queue, ", and %s is first in the queue, for %" PRIu32,
+        snprintf(queue, sizeof queue, ", and %s is first in the queue, waiting for %" PRIu32,
                  pool->waiters[0].client, pool->waiters[0].take);
     if (own->limit < pool->limit && taken + take > own->limit)
         snprintf(error->message + len, room,
@@ -156,12 +156,13 @@ static void advise_on_conflict(const struct lock_request *request, uint32_t pool
 
     if (own->limit == 0)
         snprintf(error->message, sizeof error->message,
-                 "%.200s is in use in mode counted with limit %" PRIu32 ": add --limit %" PRIu32,
+                 "%.200s is in use as a pool of permits with limit %" PRIu32
+                 ": add --limit %" PRIu32,
                  request->members[0].name, pool_limit, pool_limit);
     else if (own->limit != pool_limit && own->wait_ms == 0)
         snprintf(error->message, sizeof error->message,
                  "%.200s is in use with limit %" PRIu32 ", and this job has --limit %" PRIu32
-                 ": add --wait to change the size of the pool, or use --limit %" PRIu32,
+                 ": either add --wait, which allows a different limit, or use --limit %" PRIu32,
                  request->members[0].name, pool_limit, own->limit, pool_limit);
 }
 

@@ -97,8 +97,8 @@ static int release_fast(struct cli_common *common, const char *path, int file,
 
     unlink(path);
     if (!is_kept)
-        return cli_error("the background process that renews %s was killed: the lock expires after "
-                         "its TTL. Acquire it again",
+        return cli_error("the background process that renews %s was killed: the lock cannot be "
+                         "released, but expires after its TTL",
                          record->name);
     return report_keeper_end(common, file, record);
 }
@@ -129,7 +129,9 @@ static int end_wait(const struct cli_common *common, const char *path, int file)
     if (unlink(path) < 0 && errno != ENOENT)
         return cli_error("cannot delete %s: %s", path, strerror(errno));
     if (!wait_for_keeper(file, 3 * (uint64_t)common->timeout_ms, &record))
-        return cli_error("the \"fencelock acquire\" that uses %s still waits: kill it", path);
+        return cli_error(
+            "the \"fencelock acquire\" process that uses %s has not stopped waiting: kill it",
+            path);
     return 0;
 }
 
@@ -200,7 +202,7 @@ static int release(struct cli_common *common, int argc, char **argv)
 
 const struct cli_command cli_release = {
     .name = "release",
-    .summary = "release a lock from \"fencelock acquire\"",
+    .summary = "release a lock that was taken with \"fencelock acquire\"",
     .help = "Usage: fencelock release FILE [OPTIONS]\n"
             "       fencelock release --name NAME --token TOKEN [--session ID] [OPTIONS]\n"
             "       fencelock release --session ID [OPTIONS]\n"

@@ -182,8 +182,8 @@ static int run_main_process(struct run_options *options)
     pid_t pid;
 
     if (!descendants_can_be_listed())
-        return cli_error("cannot list child processes, so the command could not be stopped if the "
-                         "lock is lost: mount /proc");
+        return cli_error("cannot list child processes, which is necessary to stop the command if "
+                         "the lock is lost: mount /proc");
     process.signals = open_signalfd(&options->command_mask);
     process.is_subreaper = become_subreaper();
     if (process.signals < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0 ||
@@ -282,18 +282,19 @@ static int read_lease(struct run_options *run)
 
     if (memcmp(&run->request.options, &none, sizeof none) != 0 || run->request.n_also != 0 ||
         run->client.ttl_ms != TTL_MS_DEFAULT)
-        return cli_usage_error(run->common, "--under acquires nothing: remove the options of a "
-                                            "lock, such as --wait, --limit, --also or --ttl");
+        return cli_usage_error(run->common,
+                               "--under acquires nothing, because it uses an existing lease: "
+                               "remove options such as --wait, --limit, --also and --ttl");
     file = keeper_open(run->under, &run->lease);
     if (file < 0)
         return run->common->exit_code = CLI_EXIT_USAGE;
     keeper_read_names(file, &run->lease, &set);
     close(file);
     if (run->lease.lease_id[0] == '\0')
-        return cli_usage_error(run->common,
-                               "%s stores no lease: --under needs a file of \"fencelock acquire "
-                               "--lease\"",
-                               run->under);
+        return cli_usage_error(
+            run->common,
+            "%s stores no lease: --under needs a file written by \"fencelock acquire --lease\"",
+            run->under);
     run->name = set.names[0];
     run->request.n_also = set.n - 1;
     for (size_t i = 1; i < set.n; i++)

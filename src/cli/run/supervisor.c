@@ -481,8 +481,8 @@ static void exit_if_lease_is_too_short(const struct supervisor *s)
 
     if (left_ms > (uint64_t)s->ttl_ms / 10 + s->grace_ms)
         return;
-    cli_error("the lease on %s ends in %s, too soon to stop the command within --grace: it did "
-              "not run. Extend the lease",
+    cli_error("the command did not run, because the lease on %s ends in %s, which leaves too "
+              "little time for --grace. Extend the lease",
               s->options->name, cli_format_duration(left_ms, left));
     exit_with(s, EXIT_STATUS(s->options->lost_exit));
 }
@@ -697,8 +697,8 @@ noreturn void supervisor_run(const struct run_options *options, int main_process
     else
         acquire(&s);
     if (!s.is_subreaper)
-        cli_error("warning: this system refuses PR_SET_CHILD_SUBREAPER, so a process that outlives "
-                  "its parent is neither awaited nor stopped, and may run without the lock %s. Run "
+        cli_error("warning: this system refuses PR_SET_CHILD_SUBREAPER, so fencelock cannot track "
+                  "orphaned child processes. They may keep running without the lock %s. Run "
                   "fencelock outside the emulator or sandbox",
                   options->name);
     await_go(&s);

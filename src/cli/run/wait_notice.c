@@ -83,7 +83,8 @@ static void print_blocker(FILE *to, const struct fl_holder *blocker)
     char time[32];
 
     if (blocker->kind == FL_HOLD_RESERVED)
-        fprintf(to, "reserved by %s, whose set waits for another name", blocker->client);
+        fprintf(to, "reserved by %s, which is waiting for the other locks of its set",
+                blocker->client);
     else
         fprintf(to, "blocked for another %s by the %s of %s",
                 cli_format_duration(blocker->lease_left_ms, time),

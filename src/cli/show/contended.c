@@ -97,7 +97,8 @@ static void add_answer(const struct survey *survey, size_t max, json_t *document
                          contended_json(&waits->items[i], longest_wait_ms(waits, i)),
                          "longest_wait_ms", true, max);
     if (waits->more)
-        add_gap(document, survey->cluster.name, "too many requests wait to examine all");
+        add_gap(document, survey->cluster.name,
+                "there are too many waiting requests to examine them all");
     if (!json_is_true(json_object_get(document, "has_deadlock")))
         json_object_set_new(document, "has_deadlock", json_boolean(waits->n_steps != 0));
 }

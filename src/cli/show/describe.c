@@ -211,8 +211,9 @@ static void add_other_tier(const struct cli_common *common, const char *name,
     else if (strcmp(state, "held") == 0)
         cli_error("the %s lock of this name is held: see it with --tier %s", other, other);
     else
-        cli_error("no answer about the %s lock of this name, which may be held: try --tier %s",
-                  other, other);
+        cli_error(
+            "no answer about the %s lock of this name, so it may be held: check with --tier %s",
+            other, other);
 }
 
 static int describe(struct cli_common *common, int argc, char **argv)

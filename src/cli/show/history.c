@@ -63,8 +63,8 @@ static void print_late_starts(const json_t *holds)
         const json_t *hold = json_array_get(holds, i);
 
         if (json_is_true(json_object_get(hold, "may_be_longer")))
-            printf("Token %" JSON_INTEGER_FORMAT " may be older than FROM says: "
-                   "time without a leader can be missing.\n",
+            printf("Token %" JSON_INTEGER_FORMAT " may be older than FROM says: time during which "
+                                                 "the cluster had no leader may not be counted.\n",
                    json_integer_value(json_object_get(hold, "token")));
     }
 }
@@ -80,7 +80,8 @@ static void print_text(const json_t *json)
     print_late_starts(holds);
     if (json_is_true(json_object_get(json, "more")))
         puts("There are more holders: use --max or --ago.");
-    printf("Complete for strict locks that were released since %s, or lost since %s.\n",
+    printf("This history is complete for strict locks that were released since %s, or lost since "
+           "%s.\n",
            json_string_value(json_object_get(json, "complete_since")),
            json_string_value(json_object_get(json, "losses_complete_since")));
 }

@@ -75,7 +75,8 @@ static int holds(struct cli_common *common, int argc, char **argv)
         return common->exit_code;
     session = optind < argc ? argv[optind++] : NULL;
     if (session == NULL && max > OLDEST_MAX)
-        return cli_usage_error(common, "--max: at most %d without a SESSION", OLDEST_MAX);
+        return cli_usage_error(common, "--max can be at most %d unless you give a SESSION",
+                               OLDEST_MAX);
     if (!cli_check_arguments(common, argc, argv, 0, NULL) || !cli_connect(common, NULL))
         return common->exit_code;
     if (max == 0)
@@ -92,7 +93,7 @@ static int holds(struct cli_common *common, int argc, char **argv)
 
 const struct cli_command cli_holds = {
     .name = "holds",
-    .summary = "show the oldest holds, or the locks of a session",
+    .summary = "show the longest-held locks, or the locks of a session",
     .help = "Usage: fencelock holds [SESSION] [OPTIONS]\n"
             "\n"
             "Lists the strict locks that have been held the longest. If you pass the ID of a\n"

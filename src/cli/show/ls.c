@@ -78,7 +78,9 @@ static void print_names(const struct cli_common *common, enum fl_lock_tier tier,
         cli_note_fast_locks(document);
     }
     if (has_more)
-        cli_error("there are more than these %" PRIu64 " locks: use --max or a longer prefix", max);
+        cli_error("there are more than these %" PRIu64
+                  " locks: raise --max, or use a longer prefix",
+                  max);
     json_decref(document);
 }
 

@@ -138,7 +138,8 @@ void cli_note_other_homes(const json_t *document)
 
     fl_output_flush();
     for (size_t i = 0; i < json_array_size(homes); i++)
-        cli_error("this list lacks cluster %s: ask it with --endpoints",
+        cli_error("this list does not include cluster %s: to query that cluster, pass its "
+                  "addresses in --endpoints",
                   json_string_value(json_array_get(homes, i)));
 }
 

@@ -85,7 +85,8 @@ static int sessions(struct cli_common *common, int argc, char **argv)
         cli_note_other_homes(document);
         cli_note_fast_locks(document);
         if (json_is_true(json_object_get(document, "only_own")))
-            cli_error("without the right admin, only the sessions of your identity are shown");
+            cli_error("only the sessions of your identity are shown, because you do not have the "
+                      "\"admin\" right");
     }
     json_decref(document);
     return r < 0 ? cli_request_error(common, &error) : 0;

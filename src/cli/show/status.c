@@ -103,8 +103,9 @@ static void advise_on_others(const json_t *clusters)
         const json_t *cluster = json_array_get(clusters, i);
 
         if (json_string_length(json_object_get(cluster, "error")) != 0)
-            cli_error("cluster %s needs an operator: ask it with --endpoints. If it is lost, "
-                      "restore it with `require_placement`, then run `fencelock placement replace`",
+            cli_error("cluster %s needs attention: run `fencelock status` with its --endpoints. If "
+                      "it is lost, restore it with `require_placement` set, and then run "
+                      "`fencelock placement replace`",
                       json_string_value(json_object_get(cluster, "name")));
     }
 }
@@ -163,8 +164,9 @@ static void warn_of_outdated_pod(void)
     if (file == NULL)
         return;
     if (fgets(wanted, sizeof wanted, file) != NULL && strcmp(wanted, own) != 0)
-        cli_error("warning: this pod runs an old revision of the chart's settings. Unless a change "
-                  "is in progress, repeat the helm command, or sync the whole application");
+        cli_error(
+            "warning: this pod runs an old revision of the chart's settings. Unless a change is in "
+            "progress, repeat the helm command, or sync the whole application in your GitOps tool");
     (void)fclose(file);
 }
 

@@ -95,7 +95,7 @@ static void add_busiest(struct screen *screen, json_t *look)
     if (!screen->is_counting)
         cli_add_gap(look, "busiest",
                     screen->watch_error.code != 0 ? screen->watch_error.message
-                                                  : "the count is starting");
+                                                  : "counting has only just started");
     json_object_set_new(look, "busiest_for_ms",
                         json_integer((json_int_t)(now_ms - screen->counted_since_ms)));
     fl_top_fade(screen->busiest, 0, 0); /* each update counts from zero */
@@ -282,7 +282,7 @@ static json_t *look_at(struct screen *screen, const struct fl_node_status *leade
         cli_add_contended(screen->common, NAMES_SHOWN, look);
         add_busiest(screen, look);
     } else {
-        cli_add_gap(look, "all", "only a leader knows the names and counts");
+        cli_add_gap(look, "all", "lock names and counts are not available without a leader");
     }
     return look;
 }

@@ -78,8 +78,8 @@ static void print_waits(const json_t *document)
 
     for (size_t i = 0; i < json_array_size(deadlocks); i++) {
         puts("Possible deadlock: each client waits for a lock of the next.\n"
-             "It is harmless if the waits are on different threads and are moving.\n"
-             "If they stand still, stop one client, or end its session.");
+             "This can be harmless if the clients use several threads.\n"
+             "If the same waits persist, stop one client, or end its session.");
         CLI_PRINT_TABLE(json_array_get(deadlocks, i), step_columns);
         putchar('\n');
     }
@@ -87,8 +87,8 @@ static void print_waits(const json_t *document)
     cli_note_other_homes(document);
     cli_note_fast_locks(document);
     if (json_is_true(json_object_get(document, "more")))
-        cli_error("more requests wait than are shown, and deadlocks may be missing: for one lock, "
-                  "run fencelock describe NAME");
+        cli_error("not all waiting requests are shown, and deadlocks may be missing. To see the "
+                  "queue of one lock, run fencelock describe NAME");
 }
 
 static int waits(struct cli_common *common, int argc, char **argv)

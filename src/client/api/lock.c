@@ -649,7 +649,9 @@ static int extend(struct fl_lock *lock, uint32_t lease_ms, fl_done_callback done
         {.start = start_extension, .done = done, .ctx = ctx, .lock = lock}, lease_ms};
 
     if (lock == NULL || !lock->hold.backend->has_deadline)
-        return fl_error_set_invalid(error, "lock", "is not a lease: heartbeats extend it");
+        return fl_error_set_invalid(
+            error, "lock",
+            "is not a lease, so it cannot be extended: heartbeats renew it automatically");
     if (why != NULL)
         return fl_error_set_invalid(error, "lease_ms", why);
     return done != NULL ? fl_op__start(lock->client, fl_op__copy(&extension.op, sizeof extension),

@@ -246,8 +246,8 @@ static void start(struct fl_cluster *cluster, struct fl_direct_hold *wait)
 
     if (unequal_setting != NULL) {
         fl_error_set(&error, FL_E_UNSUPPORTED, reason_of(FL_E_UNSUPPORTED),
-                     "%s: FENCELOCK_REDIS would lock other keys than the gateways: use their %s in "
-                     "its URL, or unset it",
+                     "%s: FENCELOCK_REDIS would use different Redis keys than the gateways: put "
+                     "the gateways' %s in the URL, or unset FENCELOCK_REDIS",
                      wait->hold->request.name, unequal_setting);
         fl_hold__refuse(wait->hold, &error);
     } else if (cluster->direct->uses_redis) {
@@ -340,8 +340,9 @@ static void warn_of_servers(struct fl_direct *direct, const char *variable, cons
 {
     if (!direct->has_warned_of_servers)
         fprintf(stderr,
-                "libfencelock: the gateways use %s but %s is %s: two clients can hold one lock, "
-                "unless these are the same servers (then write THEIR_NAME=HOST:PORT)\n",
+                "libfencelock: the gateways use %s but %s is %s: two clients can hold one lock if "
+                "these are different servers. If they are the same, list each as "
+                "THEIR_NAME=HOST:PORT, using the gateways' name for it\n",
                 announced, variable, own);
     direct->has_warned_of_servers = true;
 }

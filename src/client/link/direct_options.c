@@ -40,9 +40,10 @@ static int read_config(struct fl_fast_config *typed, struct fl_fast_config *conf
     /* Clients of 0.1.0 refuse URLs. */
     if (typed->servers != NULL && (config->database != NULL || config->prefix != NULL) &&
         strstr(typed->sentinels != NULL ? typed->sentinels : typed->servers, "://") == NULL)
-        return refuse_settings("with a database or a prefix, write addresses as redis://HOST:PORT: "
-                               "else clients of 0.1.0 would lock other keys",
-                               error);
+        return refuse_settings(
+            "if you set a database or a prefix, write addresses as redis://HOST:PORT. Otherwise, "
+            "clients of release 0.1.0 would ignore that setting and use different keys",
+            error);
     return FL_OK;
 }
 

@@ -202,12 +202,12 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
             continue;
         if (!lease_of(hold)->takes_any_mode &&
             (wanted->mode != parts[n].mode || wanted->limit != held->limit))
-            return fl_error_set_invalid(
-                error, "lease_id",
-                "belongs to a lease with another mode or limit: give those of its acquire");
+            return fl_error_set_invalid(error, "lease_id",
+                                        "belongs to a lease with another mode or limit: use the "
+                                        "mode and limit with which it was acquired");
         if (wanted->take > 1 && wanted->take != held->take)
-            return fl_error_set_invalid(error, "take",
-                                        "differs from the permits of the lease: omit it");
+            return fl_error_set_invalid(
+                error, "take", "differs from the number of permits that the lease holds: omit it");
         n_matched++;
     }
     if (n_matched < request->n_members)

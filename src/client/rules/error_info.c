@@ -85,8 +85,9 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
 
     fl_str_escape(fl_str_from(holder->value), value, sizeof value);
     if (holder->kind == FL_HOLD_RESERVED)
-        fl_error_set(error, code, reason, "%s is reserved by %s, whose set waits for another name",
-                     name, client);
+        fl_error_set(error, code, reason,
+                     "%s is reserved by %s, which is waiting for the other locks of its set", name,
+                     client);
     else if (holder->kind == FL_HOLD_MIN_HOLD || holder->kind == FL_HOLD_LOCK_DELAY)
         fl_error_set(error, code, reason, "%s is blocked for another %" PRIu64 " s by the %s of %s",
                      name, (holder->lease_left_ms + 999) / 1000,

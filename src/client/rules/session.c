@@ -284,8 +284,8 @@ void fl_request_refusal(const struct fl_client_request *request,
 void fl_request_unused_grant(const struct fl_client_request *request, struct fl_error_info *error)
 {
     fl_error_set(error, FL_E_UNREACHABLE, "UNUSED_GRANT",
-                 "%.300s may have been granted while the cluster did not answer, and no work has "
-                 "run under that grant%s",
+                 "%.300s may have been granted while the cluster did not answer. The grant was not "
+                 "used, so no work has run%s",
                  request->name,
                  request->terms.min_hold_ms != 0
                      ? ": its minimum hold may keep all clients out; check with fencelock describe"

@@ -13,7 +13,7 @@
 
 #define NO_ANSWER "Redis did not answer in time"
 #define LIST_IS_LOST                                                                               \
-    "Redis has lost the session's list: release all its fast locks, or open a new session"
+    "Redis has lost the session's list of fast locks: release them all, or open a new session"
 
 uint32_t fl_fast__patience_ms(const struct fast_session *session)
 {

@@ -17,7 +17,7 @@
 #define ANOTHER_OWNER "the session belongs to another identity: use the credential of that identity"
 /* How long after its wait a call repeats steps that were too slow. */
 #define REPEAT_MS 2000
-#define TOO_SLOW  "Redis or the leader answers too slowly for the session's TTL"
+#define TOO_SLOW  "Redis or the leader answers too slowly to renew the lock within the session's TTL"
 /* An entry this recent serves as the probe, so a busy session needs no further script. */
 #define WRITABLE_MS 100
 
@@ -732,8 +732,8 @@ static struct fl_reply pass_on(const struct call *call, const struct fl_reply *f
     if (failure->status == FL_REPLY_FAST_FAILED)
         return *failure;
     if (call->state == CALL_MARKING && failure->status == FL_REPLY_CHANGING)
-        return refusal_of(FL_REPLY_FAST_FAILED,
-                          "this gateway's Redis is not the cluster's: see `fencelock status`");
+        return refusal_of(FL_REPLY_FAST_FAILED, "this gateway uses a different Redis than the rest "
+                                                "of the cluster: see `fencelock status`");
     if (call->state == CALL_MARKING && fl_reply_kind(failure) == FL_REPLY_HAS_REFUSAL)
         return refusal_of(FL_REPLY_FAST_FAILED,
                           "the leader cannot record the session's first fast lock: retry");

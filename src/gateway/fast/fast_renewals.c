@@ -12,7 +12,7 @@ static void send_renewal(struct hold *hold);
 const char *fl_fast__text_of_loss(int code)
 {
     if (code == FL_E_CONFLICT)
-        return "the name is on the strict tier only";
+        return "fast locks are not allowed for this name";
     return code == FL_E_HELD ? "another client has the lock: for a while there were two holders"
                              : "Redis no longer has the lock";
 }

@@ -292,7 +292,8 @@ static void on_idle(struct fast_session *session)
         struct hold *hold = FL_CONTAINER_OF(at, struct hold, in_session);
 
         if (hold->state != HOLD_UNCONFIRMED)
-            fl_fast__lose_hold(hold, HOLD_UNCONFIRMED, "no heartbeat has renewed the lock here");
+            fl_fast__lose_hold(hold, HOLD_UNCONFIRMED,
+                               "no heartbeat has renewed the lock at this gateway");
         hold->is_listed = false;
         fl_fast__tidy_hold(hold);
     }

@@ -20,7 +20,7 @@ function client(of, act) {
 // --- What needs an operator ---
 
 const DEADLOCKS_SHOWN = 3;
-const HARMLESS = "It is harmless if the waits are on different threads and are moving.";
+const HARMLESS = "This can be harmless if the clients use several threads.";
 
 export function problem({ level, text, next_step }) {
   return h("p", { class: { critical: "notice bad", notice: "notice quiet" }[level] || "notice" },

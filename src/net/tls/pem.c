@@ -77,7 +77,7 @@ static int check_remark(struct pem_reader *reader, struct fl_str line)
 {
     for (size_t i = 0; i < line.len; i++) {
         if ((uint8_t)line.data[i] < ' ' && !fl_is_blank(line.data[i]))
-            return refuse_line(reader, "is UTF-16, or binary data that is no certificate, "
+            return refuse_line(reader, "is UTF-16, or binary data that is not a certificate, "
                                        "revocation list or key: convert it to PEM");
     }
     if (line.len == 0 || line.data[0] == '#' || line.data[0] == ';')
@@ -177,7 +177,7 @@ static int decode_block(struct pem_reader *reader, struct fl_str begin, BIO *blo
     if (contains(begin, " KEY-") || contains(begin, " PARAMETERS-") || contains(begin, " REQUEST-"))
         return FL_OK; /* cannot hide a certificate or revocation list */
     return refuse_line(
-        reader, "begins a PEM block that is no certificate, revocation list or key: remove it");
+        reader, "begins a PEM block that is not a certificate, revocation list or key: remove it");
 }
 
 static int copy_block(struct pem_reader *reader, struct fl_str line, BIO *block)
@@ -266,7 +266,7 @@ static int read_base64(struct pem_reader *reader, struct fl_str line)
     }
     if (r == FL_E_INVALID) {
         reader->line = first_line;
-        refuse_line(reader, "has Base64 that is no certificate, revocation list or key");
+        refuse_line(reader, "has Base64 that is not a certificate, revocation list or key");
     }
     if (data != NULL)
         OPENSSL_cleanse(data, text.len);

@@ -1037,8 +1037,8 @@ static void warn_about_skipped_name(const char *identity)
 
     if (atomic_exchange(&warned_minute, minute) != minute)
         fl_warn("tls",
-                "a certificate counts as \"%s\", because its first name is no identity: use 1 to "
-                "%d ASCII characters without blanks",
+                "a client certificate is treated as \"%s\", because the first name in it is not a "
+                "valid identity: use 1 to %d ASCII characters without spaces",
                 identity != NULL ? identity : "anonymous", FL_TLS_IDENTITY_MAX);
 }
 

@@ -119,11 +119,13 @@ static int cancel_move(struct driver *d, int reason)
     have_all = fl_driver__read_table(d) == FL_OK && d->table != NULL &&
                fl_driver__copy(d, UINT32_MAX) == FL_OK;
     if (r < 0)
-        return fl_driver__fail(
-            d, r, "%.300s. Idle names wait until `fencelock placement sync` succeeds", why);
+        return fl_driver__fail(d, r,
+                               "%.300s. Free locks that are being moved cannot be acquired until "
+                               "`fencelock placement sync` succeeds",
+                               why);
     return fl_driver__fail(d, reason,
                            "%.300s. The move was cancelled, and no name has moved: %stry again, "
-                           "with the present table (fencelock placement show)",
+                           "with the current table (fencelock placement show)",
                            why, have_all ? "" : "run `fencelock placement sync`, then ");
 }
 
@@ -201,16 +203,17 @@ static int finish_move(struct driver *d)
         fl_placement_write_prefixes(d->table, &d->table->next, false, &text);
         n_stayed = write_stayed(d->table, &used, &text);
         if (text.len > FL_PLACEMENT_BYTES_MAX / 2)
-            r = fl_driver__fail(
-                d, FL_E_TOO_BIG,
-                "%zu names are in use, too many to stay where they are: move a longer prefix",
-                n_stayed);
+            r = fl_driver__fail(d, FL_E_TOO_BIG,
+                                "%zu names are in use under this prefix, which is too many for one "
+                                "move: move a longer prefix, which covers fewer names",
+                                n_stayed);
     }
     if (r == FL_OK) {
         r = propose(d, &text);
         if (r == FL_OK && n_stayed != 0)
-            fl_driver__say(d, "%zu names are in use and stay at their cluster until they are idle",
-                           n_stayed);
+            fl_driver__say(
+                d, "%zu names are in use and stay at their current cluster until they are released",
+                n_stayed);
         if (r == FL_OK)
             r = fl_driver__read_table(d);
         if (r == FL_OK && d->table != NULL) /* before all other requests: idle names wait for it */
@@ -332,7 +335,7 @@ static int check_base(const struct driver *d, bool is_move)
         return FL_OK;
     return fl_driver__fail(d, FL_E_STALE,
                            "the placement table has version %" PRIu64
-                           " now: edit that one (fencelock placement show)",
+                           " now: repeat your edit on the current table (fencelock placement show)",
                            d->table->version);
 }
 
@@ -450,7 +453,7 @@ static void name_kept_clusters(const struct driver *d)
         if (fl_placement_find_name(d->task->wanted, d->table->clusters[i].name) < 0)
             fl_driver__say(d,
                            "Cluster %.*s stays in the table, because names are in use there: keep "
-                           "it running, and remove it after their release.",
+                           "it running, and remove it once those locks are released.",
                            FL_STR_ARGS(d->table->clusters[i].name));
 }
 

@@ -13,7 +13,7 @@ static int read_usage(const struct driver *d, const struct fl_placed_cluster *cl
                       const struct fl_placement *table)
 {
     struct fl_buf used = FL_BUF_INIT, idle = FL_BUF_INIT;
-    char why[256] = "it does not answer, or has just got a table";
+    char why[256] = "it does not answer, or has just received a placement table";
     uint64_t token;
     int r = d->ops->list(d->ctx, cluster, 0, &FL_STR(""), 1, &used, &idle, &token, why);
     struct fl_reader names = fl_reader_from(used.data, used.len);
@@ -33,9 +33,9 @@ static int fail_in_use(const struct driver *d, const struct fl_placed_cluster *c
 {
     return fl_driver__fail(
         d, FL_E_CONFLICT,
-        "cluster %.*s has no table yet, and has names in use that another cluster may grant: check "
-        "its endpoints, or stop its clients and force-release what `ls` still shows there; nothing "
-        "was changed",
+        "cluster %.*s has no table yet, and has names in use that another cluster could grant too. "
+        "Check its endpoints. If they are right, stop its clients, and force-release any locks "
+        "that `fencelock ls` still shows there; nothing was changed",
         FL_STR_ARGS(cluster->name));
 }
 
@@ -97,8 +97,9 @@ static int check_one_cluster(const struct driver *d, const struct fl_placed_clus
     for (size_t i = 0; i < n && d->wanted != NULL; i++)
         if (greetings[i].sighting.cluster_id == 0)
             fl_driver__say(d,
-                           "Warning: cluster %.*s does not answer at %.*s. Correct a mistyped "
-                           "endpoint: `placement replace` would overlook that node.",
+                           "Warning: cluster %.*s does not answer at %.*s. If this endpoint is "
+                           "mistyped, correct it. Otherwise a later `placement replace` cannot "
+                           "check that the node has stopped.",
                            FL_STR_ARGS(cluster->name), FL_STR_ARGS(greetings[i].endpoint));
     if (!fl_greetings_differ(greetings, n, pair))
         return FL_OK;
@@ -117,13 +118,14 @@ static int check_state(const struct driver *d, struct fl_placed_cluster cluster,
         state->table->id != (d->table != NULL ? d->table->id : d->task->random))
         return fl_driver__fail(d, FL_E_EXISTS,
                                "cluster %.*s belongs to the placement table of another service, or "
-                               "another operator has just created one",
+                               "another operator has just created a table",
                                FL_STR_ARGS(cluster.name));
     if (known >= 0 && !fl_str_equal(d->table->clusters[known].name, cluster.name))
-        return fl_driver__fail(
-            d, FL_E_INVALID,
-            "%.*s is the cluster %.*s: clusters cannot be renamed, so check the endpoints",
-            FL_STR_ARGS(cluster.endpoints), FL_STR_ARGS(d->table->clusters[known].name));
+        return fl_driver__fail(d, FL_E_INVALID,
+                               "%.*s is the cluster %.*s under a new name: clusters cannot be "
+                               "renamed, so check the endpoints",
+                               FL_STR_ARGS(cluster.endpoints),
+                               FL_STR_ARGS(d->table->clusters[known].name));
     if (cluster.instance != 0 && cluster.instance != state->instance)
         return fl_driver__result(d, &cluster, FL_E_WRONG_PEER, "");
     if (d->table == NULL || state->table != NULL || state->grants == 0)
@@ -252,16 +254,16 @@ int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster
         if (find_lost(d, lost, &greetings[i]) == FL_FINDING_RUNS)
             return fl_driver__fail(
                 d, FL_E_EXISTS,
-                "the cluster %.*s still answers at %.*s: repair it, or stop all its nodes for "
-                "good. To change its endpoints, use `fencelock placement apply`",
+                "the cluster %.*s still answers at %.*s: repair it, or stop all its nodes "
+                "permanently. To change its endpoints, use `fencelock placement apply`",
                 FL_STR_ARGS(lost->name), FL_STR_ARGS(greetings[i].endpoint));
     for (size_t i = 0; i < n; i++)
         if (may_be_successor(d, lost, greetings, n, i))
-            return fl_driver__fail(
-                d, FL_E_EXISTS,
-                "the cluster at %.*s may have replaced %.*s already: give that address in "
-                "--endpoints. If it cannot answer, stop it, or give --old-is-stopped",
-                FL_STR_ARGS(greetings[i].endpoint), FL_STR_ARGS(lost->name));
+            return fl_driver__fail(d, FL_E_EXISTS,
+                                   "the cluster at %.*s may have replaced %.*s already: give that "
+                                   "address in --endpoints. If that cluster is not working, stop "
+                                   "its nodes, or give --old-is-stopped",
+                                   FL_STR_ARGS(greetings[i].endpoint), FL_STR_ARGS(lost->name));
     for (size_t i = 0; i < n; i++)
         if (find_lost(d, lost, &greetings[i]) == FL_FINDING_MAY_RUN)
             return fl_driver__fail(
@@ -306,7 +308,7 @@ static int fail_unprotected(const struct protection_check *c, const char *what,
 {
     return fl_driver__fail(c->d, FL_E_CONFLICT,
                            "cluster %.*s lacks the %s that %.*s has for %.*s*: configure both "
-                           "alike, or give --protection-may-differ; nothing was changed",
+                           "clusters alike, or give --protection-may-differ; nothing was changed",
                            FL_STR_ARGS(c->found->clusters[c->new_home].name), what,
                            FL_STR_ARGS(c->from->clusters[c->old_home].name), FL_STR_ARGS(prefix));
 }
@@ -321,8 +323,8 @@ static int compare_protection(const struct protection_check *c, const struct fl_
     if (strcmp(before->rules, "none") != 0) {
         if (before->rules[0] == '\0' || after->rules[0] == '\0')
             fl_driver__say(c->d,
-                           "A cluster of release 0.1.0 cannot report its access rules: compare "
-                           "those for %.*s* yourself.",
+                           "A cluster of release 0.1.0 cannot report its access rules: check "
+                           "yourself that both clusters have the same rules for %.*s*.",
                            FL_STR_ARGS(c->prefix));
         else if (are_new ? strcmp(after->rules, "none") == 0
                          : strcmp(before->rules, after->rules) != 0)

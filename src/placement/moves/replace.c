@@ -58,12 +58,11 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
         fl_placement_find(state->table, state->instance) < 0 ||
         fl_placement_find(d->table, state->instance) >= 0 || d->task->is_old_stopped)
         return FL_OK;
-    return fl_driver__fail(
-        d, FL_E_EXISTS,
-        "an old cluster, which was replaced, is back at %.*s: stop it, and point "
-        "the endpoints at its successor. If that is lost for good, give "
-        "--old-is-stopped; nothing was changed",
-        FL_STR_ARGS(successor->endpoints));
+    return fl_driver__fail(d, FL_E_EXISTS,
+                           "an old cluster, which was replaced, is running again at %.*s: stop it, "
+                           "and point the endpoints at its successor. If the successor is lost for "
+                           "good, give --old-is-stopped; nothing was changed",
+                           FL_STR_ARGS(successor->endpoints));
 }
 
 /* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.
@@ -78,12 +77,13 @@ static int check_origin(const struct driver *d, const struct fl_placed_cluster *
     if (state->restored_from == 0 || origin < 0 ||
         fl_str_equal(table->clusters[origin].name, heir->name) || d->task->may_protection_differ)
         return FL_OK;
-    return fl_driver__fail(d, FL_E_CONFLICT,
-                           "the new cluster %.*s was restored from a backup of %.*s, so it lacks "
-                           "the leases and access rules of the lost %.*s: check the endpoints and "
-                           "the backup, or give --protection-may-differ; nothing was changed",
-                           FL_STR_ARGS(heir->name), FL_STR_ARGS(table->clusters[origin].name),
-                           FL_STR_ARGS(heir->name));
+    return fl_driver__fail(
+        d, FL_E_CONFLICT,
+        "the new cluster %.*s was restored from a backup of %.*s, so it lacks the leases and "
+        "access rules of the lost cluster %.*s. Check the endpoints and the backup, or give "
+        "--protection-may-differ; nothing was changed",
+        FL_STR_ARGS(heir->name), FL_STR_ARGS(table->clusters[origin].name),
+        FL_STR_ARGS(heir->name));
 }
 
 static int read_cluster(const struct driver *d, struct replacement *rep, unsigned i,
@@ -247,8 +247,10 @@ static int prepare_heirs(struct driver *d, struct replacement *rep)
     if (r < 0 || n_heirs == 0)
         return r;
     if (n_heirs == d->table->n_clusters)
-        fl_driver__say(d, "Warning: only a backup has this table. If a cluster was added since, "
-                          "this would take its names: interrupt, and give its --endpoints.");
+        fl_driver__say(d,
+                       "Warning: this placement table comes from a backup, and may be outdated. If "
+                       "a cluster was added after the backup, interrupt now, and repeat with that "
+                       "cluster's --endpoints. Otherwise two clusters would grant its locks.");
     r = find_floor(d, rep);
     return r < 0 ? r : outwait_holders(d, rep);
 }
@@ -415,7 +417,7 @@ int fl_driver__replace(struct driver *d, const struct fl_placed_cluster *cluster
     if (d->table == NULL)
         return fl_driver__fail(
             d, FL_E_NOT_FOUND,
-            "this cluster has no placement table: give another one in --endpoints");
+            "this cluster has no placement table: point --endpoints at a cluster that has one");
     r = survey(d, &rep);
     if (r == FL_OK)
         r = prepare_heirs(d, &rep);

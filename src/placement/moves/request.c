@@ -38,7 +38,7 @@ int fl_driver__result(const struct driver *d, const struct fl_placed_cluster *cl
     if (code == FL_E_WRONG_PEER)
         return fl_driver__fail(
             d, code,
-            "%.*s is another cluster than before, not %.*s with the ID %016" PRIx64
+            "a different cluster now answers at %.*s, instead of %.*s with the ID %016" PRIx64
             ". Correct the endpoints, or run `fencelock placement replace` if the cluster was "
             "restored",
             FL_STR_ARGS(cluster->endpoints), FL_STR_ARGS(cluster->name), cluster->instance);

@@ -42,8 +42,8 @@ static int check_sources(const struct fl_old_cluster *cluster, const struct fl_r
                 old->path);
         if (!is_named(old->files.identity.cluster_id, node->cluster))
             return fl_store__refuse(fault, FL_E_WRONG_PEER,
-                                    "%s belongs to another cluster than \"%s\": give the name of "
-                                    "the old cluster with --cluster",
+                                    "%s does not belong to a cluster named \"%s\": give the name "
+                                    "of the old cluster with --cluster",
                                     old->path, node->cluster);
     }
     return FL_OK;

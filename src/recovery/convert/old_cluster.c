@@ -98,10 +98,11 @@ static int check_majority(const struct fl_old_cluster *cluster, struct fl_store_
     }
     fl_buf_put_u8(&missing, 0);
     if (n_votes <= n_voters / 2)
-        r = fl_store__refuse(fault, FL_E_INVALID,
-                             "the directories of %u of %u voters are not a majority, so they may "
-                             "lack granted locks. Give more, or restore a backup. Missing:%s",
-                             n_votes, n_voters, (const char *)missing.data);
+        r = fl_store__refuse(
+            fault, FL_E_INVALID,
+            "the directories of %u of %u voters are not a majority, so they may lack granted "
+            "locks. Give more directories, or restore a backup. Missing:%s",
+            n_votes, n_voters, (const char *)missing.data);
     fl_buf_deinit(&missing);
     return r;
 }

@@ -38,7 +38,7 @@ class Processes(Case):
     def test_a_misspelt_variable_is_named_once(self):
         first = "import os; os.dup2(1, 2); os.environ['FENCELOCK_CA_FILE'] = 'x'"
         said = self.output("fencelock.Client().close()", first)
-        self.assertEqual(said.count("FENCELOCK_CA_FILE is no setting of clients: did you mean FENCELOCK_CA?"), 1)
+        self.assertEqual(said.count("FENCELOCK_CA_FILE is not a client setting: did you mean FENCELOCK_CA?"), 1)
 
     def test_an_interrupt_cancels_the_wait(self):
         self.node.hold(self.name)

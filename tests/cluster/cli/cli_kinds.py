@@ -120,7 +120,7 @@ class Kinds(unittest.TestCase):
     def test_a_repeated_acquire_gives_the_whole_time(self):
         first = self.json("acquire", self.name, "--lease", "10m", "--hold-session", self.file)
         self.file.write_text(self.file.read_text().partition("FENCELOCK_TOKEN")[0])
-        self.lease("--shared", code=70, saying="first options")
+        self.lease("--shared", code=70, saying="used the first time")
         self.assertEqual(self.lease()["token"], first["token"])
         self.assertGreater(self.json("extend", self.file)["lease_left_ms"], 3_000_000)
 
@@ -291,7 +291,7 @@ class Kinds(unittest.TestCase):
         self.tool(*pool, "--take", "7", "--", "true", code=75, saying="; 6 of 8 permits are free\n")
         self.start(*pool, "--take", "8", "--wait", "1h", "--ttl", "2m", "--client-name", "big", "--", "true")
         self.await_waiters(1)
-        self.tool(*pool, "--", "true", code=75, saying="6 of 8 permits are free, and big is first in the queue, for 8")
+        self.tool(*pool, "--", "true", code=75, saying="6 of 8 permits are free, and big is first in the queue, waiting for 8")
         self.tool("run", self.name, "--wait", "1h", "--", "true", code=70, saying="--wait does not help")
 
     def test_describe_shows_limits_where_they_differ(self):
@@ -341,7 +341,7 @@ class Kinds(unittest.TestCase):
                   self.enterContext(tempfile.TemporaryDirectory()) + "/file")
         for options, code, text in (
                 ([], 70, "with limit 4: add --limit 4\n"),
-                (["--limit=8", "--take=2"], 70, "this job has --limit 8: add --wait"),
+                (["--limit=8", "--take=2"], 70, "this job has --limit 8: either add --wait"),
                 (["--limit=2", "--wait=1500ms"], 75, "3 of 4 permits are taken, too many for this job's --limit 2"),
                 (["--limit=8", "--take=2", "--wait=1500ms"], 75, "the limit 4 of old applies to all")):
             with self.subTest(options):

@@ -129,8 +129,8 @@ class Under(unittest.TestCase):
 
     def test_a_lease_that_waits_can_only_be_released(self):
         job = self.waiting_lease()
-        self.under("--", "true", code=76, saying="still waits")
-        self.tool("extend", self.file, code=76, saying="still waits")
+        self.under("--", "true", code=76, saying="still waiting")
+        self.tool("extend", self.file, code=76, saying="still waiting")
         self.tool("release", self.file)
         self.assertEqual(job.wait(PATIENCE), 70)
 

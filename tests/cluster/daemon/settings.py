@@ -283,7 +283,7 @@ class Files(unittest.TestCase):
         bed.start(1)
         done = bed.tool("status", "--check", "--timeout", "1s", ids=[1], check=False)
         self.assertEqual((done.returncode, done.stdout), (2, "a node answers, but is not ready\n\n"))
-        self.assertRegex(done.stderr, "no leader since this process started.*most nodes are down, cut off or empty")
+        self.assertRegex(done.stderr, "no leader since this process started.*Start any nodes that are down")
         self.assertRegex(done.stderr, "`fencelock restore`.*stop all holders.*`fencelock init` on empty nodes\n")
         self.assertNotIn("see fencelock status", done.stderr)
 

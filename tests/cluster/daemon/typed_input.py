@@ -125,7 +125,7 @@ class Options(Programs):
         self.call(TOOL, "cert", "node-1", "--host=localhost")
         key = base64.b64encode((self.dir / "certs/node-1.key").read_bytes()).decode()
         said = self.check(NODE + TLS, TLS_KEY=key, code=64).stderr
-        self.assertIn("in place of its path", said)
+        self.assertIn("but a path is expected", said)
         self.assertNotIn(key[-80:-60], said)
 
     def test_a_setting_that_does_not_count_is_reported(self):
@@ -155,7 +155,7 @@ class Options(Programs):
         self.start("", "--dir=data # ssd", '--cluster="eu"', "--bootstrap", f"--peer=1={peer}", peer=peer)
         done = self.check('node_id = 1\npeer = 1=a\ndir = data # ssd\ncluster = "eu"\n')
         self.assertIn('dir = data # ssd  # conf, line 3\ncluster = "eu"  #', done.stdout)
-        self.assertEqual(done.stderr.count("stored data has this name"), 2)
+        self.assertEqual(done.stderr.count("stored under that exact name"), 2)
 
     def test_a_node_joins_with_the_address_of_one_member(self):
         first, second = (f"127.0.0.1:{port}" for port in free_ports(2))
@@ -249,11 +249,11 @@ class Certificates(Programs):
                        "certs/ca.key -addext".split(), "subjectAltName=URI:" + "spiffe://a/".ljust(length, "x"))
             self.call(TOOL, "ls", "--timeout=1m", ENDPOINTS=endpoint, CA="certs/ca.crt", CERT="long",
                       KEY="certs/node-1.key")
-            self.assertEqual("a certificate counts as" in self.nodes[1].log(), length > 128)
-        self.await_log('counts as "ops"')
+            self.assertEqual("certificate is treated as" in self.nodes[1].log(), length > 128)
+        self.await_log('is treated as "ops"')
 
     def test_a_certificate_that_other_nodes_refuse_is_reported(self):
-        self.assertIn("must be for its peer_name", self.check(NODE + TLS, "--peer-name=1=other").stderr)
+        self.assertIn("must contain this node's peer_name", self.check(NODE + TLS, "--peer-name=1=other").stderr)
         self.assertIn("the host of 127.0.0.2:1", self.check(NODE + TLS, "--peer=1=127.0.0.2:1").stderr)
         self.assertNotIn("refuse", self.check(NODE + TLS, "--peer=1=127.0.0.2:1", "--peer-name=1=localhost").stderr)
         for uses, said in ("serverAuth", "key usage"), ("clientAuth", "key usage"), ("serverAuth,clientAuth", "^$"):
@@ -325,7 +325,7 @@ class Clients(Programs):
         unlisted = self.endpoint.replace("127.0.0.1", "localhost")
         self.write("client.conf", f"endpoints = {self.endpoint}\n credential_file = secret\n")
         self.call(*self.ls, "--endpoints", f"http://{self.endpoint}")
-        self.assertIn("does not list these", self.call(*self.ls, "--endpoints", unlisted, code=77).stderr)
+        self.assertIn("this file does not list", self.call(*self.ls, "--endpoints", unlisted, code=77).stderr)
         self.call(*self.ls, "--endpoints", f"{self.endpoint},{unlisted}", code=77)
         self.call(*self.ls, ENDPOINTS=unlisted, code=77)
         self.call(*self.run_with_lock, *self.ls, "--endpoints", unlisted, code=77)

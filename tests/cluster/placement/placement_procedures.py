@@ -150,7 +150,7 @@ class Procedures(Operator):
         self.do("fencelock placement move us/ eu")
         line, = commands("Names that are never idle")
         sync = self.enterContext(eu.start_tool(*line.split()[1:], stdout=subprocess.PIPE))
-        wait_for(lambda: "us (a move is open" in self.do("fencelock status"), "the move")
+        wait_for(lambda: "us (a move is unfinished" in self.do("fencelock status"), "the move")
         leader.communicate("\n")
         second = int(candidate.stdout.readline())
         self.assertGreater(second, first)
@@ -202,7 +202,7 @@ class Mistakes(Operator):
         table.write_text(table.read_text().replace(us.endpoints(), address.endpoint))
         self.do("fencelock placement apply FILE")
         address.successor = stranger.endpoints()
-        self.refuse("sync", "is another cluster than before", eu, us, stranger)
+        self.refuse("sync", "a different cluster now answers", eu, us, stranger)
 
     def test_a_move_names_a_mistyped_cluster(self):
         eu, us = self.start("eu"), self.start("us")
@@ -284,7 +284,7 @@ class Mistakes(Operator):
         self.create()
         self.lose_and_restore("eu"), self.lose_and_restore("us")
         self.assert_waits("placement replace eu eu-1:3362 us us-1:3362 --endpoints eu-1:3362 --old-ttl 40m",
-                          "only a backup has this table", "Waiting 2400 s")
+                          "table comes from a backup", "Waiting 2400 s")
 
     def test_ended_leases_leave_the_wait_for_other_locks(self):
         eu, us = self.start("eu"), self.start("us")

@@ -55,7 +55,7 @@ class PlacementTest(unittest.TestCase):
             store(self.cluster.nodes[name, 1], table.replace("version 1\n", "version 2\n"))
         self.assertIn("run fencelock status", self.cluster.tool("run", "c3/x", "--", "true").stderr)
         self.assertRegex(self.last_line_of_status(),
-                         r"c3 \(another cluster than before: run `fencelock placement replace`\)$")
+                         r"c3 \(a different cluster now answers .*, run `fencelock placement replace`\)$")
 
     def test_a_wrong_table_is_refused(self):
         c1, c2 = self.cluster.clusters["c1"], self.cluster.clusters["c2"]

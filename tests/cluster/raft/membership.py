@@ -103,7 +103,7 @@ class Members(unittest.TestCase):
             nobody = bed.new_node()
             done = bed.tool("node", "add", address(bed, nobody), "--wait", "2s", *ends, check=False)
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("no node with an empty directory answers", done.stderr)
+            self.assertIn("with this ID and an empty directory", done.stderr)
             self.assertNotIn(nobody, members(bed, [1]))
 
 
@@ -126,7 +126,7 @@ class Formed(unittest.TestCase):
                 bed.wipe(i)
                 bed.start(i)
             for i in bed.nodes:
-                wait_for(lambda: bed.log(i).count("start a new cluster") == 2, f"node {i} to wait")
+                wait_for(lambda: bed.log(i).count("never had a cluster") == 2, f"node {i} to wait")
                 self.assertEqual(bed.log(i).count("belongs to cluster"), 1)
         finally:
             bed.__exit__()
@@ -191,7 +191,7 @@ class Wiped(unittest.TestCase):
             bed.tool("node", "remove", str(victim), *ends)
             wait_for(lambda: "this node was removed from the cluster" in bed.log(victim), "the removed node to be told")
             done = bed.tool("node", "add", address(bed, victim), "--wait", "3s", *ends, check=False)
-            self.assertIn("no node with an empty directory answers", done.stderr)
+            self.assertIn("with this ID and an empty directory", done.stderr)
             bed.kill(victim)
             bed.wipe(victim)
             bed.start(victim)

@@ -246,7 +246,7 @@ class Mistakes(Machines):
         (self.root / "conf").write_text("old_ttl = 0\n")
         self.type(elsewhere + " --config conf", 2, refusal="would apply to every restore")
         self.start_alone()
-        self.type(elsewhere, 2, refusal="if it is unrelated")
+        self.type(elsewhere, 2, refusal="if that cluster is unrelated")
         self.type(elsewhere + " --old-cluster-stopped", 2)
         self.kill(1)
         (self.root / "data2/restoring").write_bytes(b"12345678")
@@ -287,8 +287,8 @@ class Mistakes(Machines):
         (self.root / "table").write_text(self.local(table, 1))
         self.type("fencelock placement apply table")
         self.type("fencelock backup backup.flb")
-        self.type(RESTORE + " --cluster drill", 2, refusal="at the address of an old node")
-        self.type(for_node(RESTORE, 1, 6) + " --cluster eu", 6, refusal="a name in use")
+        self.type(RESTORE + " --cluster drill", 2, refusal="an unused name and address")
+        self.type(for_node(RESTORE, 1, 6) + " --cluster eu", 6, refusal="an unused name and address")
         shared = for_node(RESTORE, 1, 7) + " --cluster drill --redis 10.0.0.7:3362 2>&1"
         self.assertIn("shares its fast locks", self.type(shared, 7))
         with_redis = for_node(START_ALONE, 1, 7) + " --cluster drill --redis 10.0.0.6:3362"

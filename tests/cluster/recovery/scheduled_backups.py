@@ -55,7 +55,7 @@ class Series(unittest.TestCase):
         with Bed(nodes=1) as other:
             other.tool("backup", str(self.directory / "fencelock-20200101T000000Z.flb"))
         self.bed.tool("backup", str(self.directory / "fencelock-20200102T000000Z.flb"))
-        self.assertIn("of another cluster", self.back_up(keep=1).stderr)
+        self.assertIn("from another cluster", self.back_up(keep=1).stderr)
         foreign, own = sorted(os.listdir(self.directory))
         self.assertEqual(foreign, "fencelock-20200101T000000Z.flb")
         self.assertNotEqual(own, "fencelock-20200102T000000Z.flb")

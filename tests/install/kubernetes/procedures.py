@@ -289,7 +289,7 @@ class Changes(Release):
         self.create_secrets()
         self.kubelet.free_cpus[2] = 0.05
         self.delete_pods(2)
-        self.refuse("the next failure would stop locks: node 2 is down .Insufficient cpu", nodes=3)
+        self.refuse("one more failure would cause an outage, because node 2 is down .Insufficient cpu", nodes=3)
         self.refuse("turning on TLS restarts all nodes at once, but node 2 has no machine", tls={"secret": "tls"})
         said = self.change(lambda: self.upgrade(image="fencelock:newer", nodeTimeout="10s", code=1), nodes=4)
         self.assertRegex(said, "without progress: node 2 is down .Insufficient cpu")

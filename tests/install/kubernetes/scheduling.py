@@ -75,7 +75,7 @@ class Zones(Scheduled):
 
     def test_a_scout_without_room_quotes_the_scheduler(self):
         self.add_machines("a1", cpus=0.45)  # for three nodes and the Job
-        self.assertRegex(self.upgrade(nodeTimeout="20s", code=1), "scout's pod finds no machine.*Insufficient cpu")
+        self.assertRegex(self.upgrade(nodeTimeout="20s", code=1), "scout pod.*cannot be scheduled.*Insufficient cpu")
 
     def test_new_zones_strand_no_pod(self):
         self.add_machines("a1", "b1")

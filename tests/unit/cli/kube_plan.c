@@ -252,7 +252,7 @@ TEST(nodes_are_removed_only_if_a_majority_and_a_spare_voter_are_left)
     s.nodes = 3;
     expect(kube_plan_before(&s), KUBE_REMOVE, KUBE_BIT(5));
     fail_node(&s, 1, KUBE_UNSCHEDULED);
-    expect_refusal(kube_plan_before(&s), "the next failure would stop locks: node 1 is down");
+    expect_refusal(kube_plan_before(&s), "would cause an outage, because node 1 is down");
     expect_refusal(kube_plan_before(&s), "fencelock node remove 5");
     s.pods[5].role = KUBE_NO_MEMBER;
     expect(kube_plan_before(&s), KUBE_REMOVE, KUBE_BIT(4));

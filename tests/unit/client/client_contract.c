@@ -291,7 +291,8 @@ TEST(a_wait_that_is_not_shorter_than_its_minimum_hold_warns_once)
     options.wait_ms = 5000;
     expect_warnings(0, options,
                     "fencelock: warning: the wait for L is not shorter than its minimum hold, so "
-                    "clients get the lock in turn. To run a job once, make the wait far shorter "
+                    "each waiting client can get the lock in turn and repeat the job. To run a job "
+                    "once, make the wait far shorter "
                     "(in the CLI: --at-least 5m --wait 1m)\n");
 }
 

@@ -243,7 +243,7 @@ TEST(the_return_of_an_unused_lease_needs_level_5)
     assert_refused(rig, return_unused(rig, false), "needs format level 5: upgrade all nodes first");
     fl_node_set_level(rig->node, 5);
     assert_refused(rig, return_unused(rig, true),
-                   "cannot go with if_abandoned, which leaves no minimum hold");
+                   "cannot be combined with if_abandoned, which already cancels the minimum hold");
     assert_true(has_lease(rig));
     assert_true(rig_has_reply(rig, settled(rig, return_unused(rig, false)), FL_ANS_OK));
     assert_false(has_lease(rig));

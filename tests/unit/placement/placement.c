@@ -125,21 +125,24 @@ TEST(invalid_tables_are_refused_with_their_line)
     } cases[] = {
         {"", "there is no coordinator: add a line `coordinator CLUSTER` with the name of a cluster "
              "in this table"},
-        {HEAD, "the home of all other names is missing: add a line `prefix * CLUSTER`"},
+        {HEAD,
+         "no cluster is assigned to the names that match no prefix: add a line `prefix * CLUSTER`"},
         {HEAD "prefix * eu\nprefix us/ us\nprefix us/* eu\n",
          "a prefix or name has two lines: the second is line 7"},
         {HEAD "prefix * mars\n",
-         "line 5 names an unknown cluster: its `cluster` line must come before"},
-        {HEAD "prefix * eu*0\n", "line 5 has too many slots: all clusters of a prefix have 1 to 64 "
-                                 "together, as in eu*3 us"},
-        {HEAD "prefix * eu*60 us*5\n", "line 5 has too many slots: all clusters of a prefix have 1 "
-                                       "to 64 together, as in eu*3 us"},
+         "line 5 names an unknown cluster: its `cluster` line must come earlier in the file"},
+        {HEAD "prefix * eu*0\n", "line 5 has too many slots: the weights of a prefix's clusters "
+                                 "(such as the 3 in eu*3) must add up to between 1 and 64"},
+        {HEAD "prefix * eu*60 us*5\n",
+         "line 5 has too many slots: the weights of a prefix's clusters (such as the 3 in eu*3) "
+         "must add up to between 1 and 64"},
         {HEAD "cluster us x:1\n", "line 5 repeats the name of a cluster"},
         {HEAD "cluster x x:1 id=00000000000000e1\n", "line 5 repeats the ID of a cluster"},
         {HEAD "cluster x x\n", "line 5 has invalid endpoints: write HOST:PORT,HOST:PORT"},
         {HEAD "cluster x x:1 id=12\n",
-         "line 5 has an invalid cluster ID: omit id=, and it is read from the cluster"},
-        {HEAD "prefix * eu\nnext prefix us/ us\n", "the future home of all other names is missing"},
+         "line 5 has an invalid cluster ID: omit id= to have the ID read from the cluster"},
+        {HEAD "prefix * eu\nnext prefix us/ us\n",
+         "after the move, no cluster would be assigned to the names that match no prefix"},
         {"next\n", "line 1 is unknown: use version, coordinator, cluster or prefix"},
         {"version x\n", "line 1 has an invalid version"},
         {HEAD "prefix\n", "line 5 must be: prefix PREFIX CLUSTER"},

@@ -723,7 +723,7 @@ TEST_WITH(a_directory_with_a_missing_or_foreign_file_is_refused, struct world *w
         {"rm n1/log-*", "all log files are"},
         {"set -- n1/log-* && rm $2", "the previous log file is missing"},
         {"rm n1/snapshot-*", "snapshot"},
-        {"set -- n1/snapshot-* && mv $1 ${1%0}1", "another snapshot than its name says"},
+        {"set -- n1/snapshot-* && mv $1 ${1%0}1", "the snapshot number in its name"},
         {"cp other/log-* n1", "belongs to another node"},
         {"cp other/snapshot-* n1", "belongs to another node"},
     };

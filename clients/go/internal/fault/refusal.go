@@ -34,7 +34,7 @@ func UnusedGrant(request *wire.AcquireRequest) error {
 		result = "its minimum hold may keep all clients out; check with fencelock describe"
 	}
 	return New(Unreachable, "UNUSED_GRANT",
-		"%s may have been granted while the cluster did not answer, and no work has run under that grant: %s", request.Name, result)
+		"%s may have been granted while the cluster did not answer. The grant was not used, so no work has run: %s", request.Name, result)
 }
 
 func obstacle(holder wire.Holder, block *wire.Block) string {
@@ -44,7 +44,7 @@ func obstacle(holder wire.Holder, block *wire.Block) string {
 	case block == nil:
 		return "is not free: the minimum hold or lock delay of its last holder has not ended, or other clients are waiting"
 	case block.Kind == wire.Reserved:
-		return fmt.Sprintf("is reserved by %s, whose set waits for another name", clientName(block.Client))
+		return fmt.Sprintf("is reserved by %s, which is waiting for the other locks of its set", clientName(block.Client))
 	}
 	kind := "lock delay"
 	if block.Kind == wire.MinHold {

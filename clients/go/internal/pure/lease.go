@@ -159,10 +159,10 @@ func (l *lease) find(ctx context.Context) error {
 			return fault.NewInvalid("lease_id", "lease_id belongs to a lease on other names")
 		}
 		if held.Mode != part.Mode || held.Limit != part.Limit {
-			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: give those of its acquire")
+			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: use the mode and limit with which it was acquired")
 		}
 		if part.Take != 0 && held.Take != part.Take {
-			return fault.NewInvalid("take", "take differs from the permits of the lease: omit it")
+			return fault.NewInvalid("take", "take differs from the number of permits that the lease holds: omit it")
 		}
 	}
 	l.found.Token, l.found.Locks, l.until = found.Token, found.Locks, until

@@ -59,7 +59,7 @@ func warnOfLongWait(r *backend.Request) {
 		return
 	}
 	longWaitWarning.Do(func() {
-		log.Printf("fencelock: warning: the wait for %s is not shorter than its minimum hold, so clients get the lock in turn. "+
+		log.Printf("fencelock: warning: the wait for %s is not shorter than its minimum hold, so each waiting client can get the lock in turn and repeat the job. "+
 			"To run a job once, make the wait far shorter", r.Name)
 	})
 }

@@ -116,7 +116,7 @@ func (l *Link) checkHeader(response *http.Response, method string) error {
 	if l.isStranger(response.Header, method) {
 		l.Leave()
 		if fault.Of(err).Reason != fault.WrongCluster && (err != nil || method != GetPlacement) {
-			return fault.New(fault.Unreachable, "", "%s belongs to another cluster than this client has used", l.endpoint)
+			return fault.New(fault.Unreachable, "", "%s belongs to a different cluster than the one this client used before", l.endpoint)
 		}
 	}
 	isGRPC := strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc")

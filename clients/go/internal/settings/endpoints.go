@@ -26,7 +26,7 @@ func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) 
 		return nil, false, errors.New("an endpoint has a user name or password: give these in their own settings")
 	}
 	if strings.Contains(text, " ") && !strings.ContainsAny(text, "0123456789.,:-_") {
-		return nil, false, errors.New("the endpoints are plain words: if they are hosts, add ports or commas")
+		return nil, false, errors.New("the endpoints are plain words, not addresses: write them as HOST:PORT,HOST:PORT")
 	}
 	for _, item := range splitList(text) {
 		address := grpcScheme.ReplaceAllString(strings.TrimRight(trim(item), "/"), "")

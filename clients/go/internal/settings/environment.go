@@ -32,7 +32,7 @@ func warnOfTypos() {
 		for _, entry := range os.Environ() {
 			typed, _, _ := strings.Cut(entry, "=")
 			if meant := meantBy(typed); meant != "" && !isSet(meant) {
-				log.Printf("fencelock: the environment variable %s is no setting of clients: did you mean %s?", typed,
+				log.Printf("fencelock: the environment variable %s is not a client setting: did you mean %s?", typed,
 					prefix+meant)
 			}
 		}
