@@ -64,7 +64,7 @@ static void print_late_starts(const json_t *holds)
 
         if (json_is_true(json_object_get(hold, "may_be_longer")))
             printf("Token %" JSON_INTEGER_FORMAT " may be older than FROM says: time during which "
-                                                 "the cluster had no leader may not be counted.\n",
+                   "the cluster had no leader may not be counted.\n",
                    json_integer_value(json_object_get(hold, "token")));
     }
 }

@@ -86,12 +86,18 @@ static json_t *node_json(const struct fl_node_status *node)
 
 /* The keys are field names of admin.proto. */
 static const struct cli_column columns[] = {
-    {"NODE", "node_id"},          {"ROLE", "role"},
-    {"LEADER", "leader_id"},      {"TERM", "term"},
-    {"APPLIED", "applied_index"}, {"SESSIONS", "sessions"},
-    {"HOLDS", "holds"},           {"WAITS", "waits"},
-    {"BLOCKS", "blocks"},         {"LEASE IDS", "lease_ids"},
-    {"STATE SIZE", "memory_bytes"},   {"STATE HASH", "state_hash"},
+    {"NODE", "node_id"},
+    {"ROLE", "role"},
+    {"LEADER", "leader_id"},
+    {"TERM", "term"},
+    {"APPLIED", "applied_index"},
+    {"SESSIONS", "sessions"},
+    {"HOLDS", "holds"},
+    {"WAITS", "waits"},
+    {"BLOCKS", "blocks"},
+    {"LEASE IDS", "lease_ids"},
+    {"STATE SIZE", "memory_bytes"},
+    {"STATE HASH", "state_hash"},
     {"VERSION", "version"},
 };
 

@@ -214,9 +214,9 @@ static void show_remarks(struct cli_frame *frame, const json_t *look)
 
 static void show_nodes(struct cli_frame *frame, const struct fl_cluster_status *status)
 {
-    static const struct cli_column columns[] = {{"NODE", "node_id"},  {"ROLE", "role"},
-                                                {"TERM", "term"},     {"APPLIED", "applied_index"},
-                                                {"BEHIND", "behind"}, {"STATE SIZE", "memory_bytes"}};
+    static const struct cli_column columns[] = {
+        {"NODE", "node_id"},          {"ROLE", "role"},     {"TERM", "term"},
+        {"APPLIED", "applied_index"}, {"BEHIND", "behind"}, {"STATE SIZE", "memory_bytes"}};
     json_t *rows = json_array();
     uint64_t max_index = 0;
 

@@ -50,7 +50,8 @@ class Help(unittest.TestCase):
         references = re.findall(r"(?m)^\.BR (\S+) \(\d\),?$", tool.partition("SEE ALSO")[2])
         self.assertEqual(references, [f"fencelock-{name}" for name in commands()] + ["fencelockd"])
         self.assertEqual(re.findall(r'\.SS "(.*)"', daemon), list(groups(DAEMON)))
-        self.assertEqual(re.findall(r"\.B (--\S+)", daemon), [name for names in groups(DAEMON).values() for name in names])
+        self.assertEqual(re.findall(r"\.B (--\S+)", daemon),
+                         [name for names in groups(DAEMON).values() for name in names])
 
 
 if __name__ == "__main__":
