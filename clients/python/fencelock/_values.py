@@ -29,6 +29,7 @@ class LostCause(str):
 
 @dataclass(frozen=True)
 class Holder:
+    """A client that holds a lock, or that keeps it unavailable without holding it. Times are in seconds."""
     client: str  # the client's name, as the client chose it
     token: int
     held_for: float
@@ -64,6 +65,7 @@ class Member:
 
 @dataclass(frozen=True)
 class Waiter:
+    """A request in a lock's queue. `waiting_for` is how many seconds it has waited."""
     client: str
     waiting_for: float
     mode: str
@@ -71,16 +73,18 @@ class Waiter:
 
 @dataclass(frozen=True)
 class Description:
+    """The holders and waiters of one lock, as returned by Client.describe()."""
     holders: List[Holder] = field(default_factory=list)
-    waiters: List[Waiter] = field(default_factory=list)  # the first of `waiter_count`
+    waiters: List[Waiter] = field(default_factory=list)  # the front of the queue; `waiter_count` is the total
     waiter_count: int = 0
     limit: int = 0  # permits of a counted lock
-    lock_delay_left: float = 0  # nobody can acquire the name before
+    lock_delay_left: float = 0  # how much longer a lock delay keeps the lock unavailable
     blockers: List[Holder] = field(default_factory=list)  # they exclude others without holding the lock
 
 
 @dataclass(frozen=True)
 class NameInfo:
+    """A lock that is in use, as returned by Client.names(). The fields from `client` on describe its oldest holder."""
     name: str
     mode: str
     holders: int
@@ -94,6 +98,7 @@ class NameInfo:
 
 @dataclass(frozen=True)
 class PastHold:
+    """One period in which a client held a lock. Times are in seconds."""
     client: str
     identity: str  # empty without authentication
     token: int
@@ -108,10 +113,11 @@ class PastHold:
 
 @dataclass(frozen=True)
 class History:
+    """The current and past holders of a lock, as returned by Client.history()."""
     holds: List[PastHold]  # current holds, then past ones, latest end first
     more: bool  # there are more than `limit`
-    complete_for: float  # no hold of this time is missing
-    losses_complete_for: float  # no lost hold of this time is missing
+    complete_for: float  # how far back the history includes every hold
+    losses_complete_for: float  # how far back it includes every hold that was lost
 
 
 @dataclass(frozen=True)
@@ -133,6 +139,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Leader:
+    """The leader of an election, with its fencing token and the `value` that it has published."""
     client: str
     token: int
     value: str = ""

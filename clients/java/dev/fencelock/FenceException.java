@@ -2,8 +2,8 @@ package dev.fencelock;
 
 /**
  * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED,
- * NO_KIT, or CLAIM_FAILED for an SQLException in {@link Fence#claim} or {@link Fence#join}. With JPA, it can also be
- * PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
+ * NO_KIT or CLAIM_FAILED. With JPA, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
+ * docs/reference/losses.md explains each reason.
  */
 public final class FenceException extends FencelockException {
     /** Creates the exception. {@code cause} is the database driver's error, or null. */

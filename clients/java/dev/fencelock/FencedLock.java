@@ -102,7 +102,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         client.entries.remove(owner()).hold.close();
     }
 
-    /** Not supported: a signal would not reach other processes. */
+    /** Throws UnsupportedOperationException, because a condition could not wake threads in other processes. */
     @Override
     public Condition newCondition() {
         throw new UnsupportedOperationException("a distributed lock has no conditions: use Client.watch()");

@@ -18,7 +18,7 @@ import net.javacrumbs.shedlock.support.LockException;
 
 /**
  * A lock provider for ShedLock, with or without Spring. A job fences its writes with {@link #currentLock}.
- * To replace another provider, use {@link #withLeases}.
+ * If you are migrating from another provider, use {@link #withLeases}.
  *
  * <p>The provider never interrupts a job. When a job loses its lock or outlasts {@code lockAtMostFor}, the provider logs a
  * warning to the {@code System.Logger} "dev.fencelock", and the job's next claim or check throws LockLost.
