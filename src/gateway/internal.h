@@ -63,6 +63,7 @@ struct fl_gateway {
     uint64_t n_unknown_credentials;
     uint64_t callers_at_ms;         /* time of the next check of callers */
     struct fl_rules *rules;         /* owned; the newest rules that a node reported; NULL: none */
+    uint64_t rule_changes;          /* how often `rules` was replaced */
     bool waits_for_rules;           /* no rules were received yet */
     struct fl_placement *placement; /* owned; the newest that a node reported; NULL: none */
     uint64_t instance;              /* the ID of this cluster; 0: no node has reported yet */

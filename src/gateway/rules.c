@@ -38,6 +38,7 @@ void fl_gateway__rules_received(void *ctx, uint64_t serial, struct fl_str bytes)
             count_missing(gateway->rules, rules));
     fl_rules_free(gateway->rules);
     gateway->rules = rules;
+    gateway->rule_changes++;
     gateway->waits_for_rules = false;
 }
 

@@ -31,8 +31,9 @@ struct fl_watch {
     unsigned n_received;     /* events of this node since the last WATCH_MORE */
     uint64_t complete_index; /* the client has all changes up to here */
     uint64_t index;          /* of the last entry with sent changes; 0: none yet */
-    unsigned n_sent;         /* number of its changes that were sent */
-    unsigned n_skip;         /* number of changes to skip: sent before the leader changed */
+    unsigned n_sent;         /* number of its changes that the client has */
+    unsigned n_skip;         /* of those: the present node has yet to repeat them */
+    uint64_t rule_changes;   /* the gateway's count at the last request */
 };
 
 static void watch_detach(struct fl_watch *watch)
@@ -86,6 +87,7 @@ static void send_request(struct fl_watch *watch)
 
     watch->is_caught_up = false;
     watch->n_received = 0;
+    watch->rule_changes = watch->gateway->rule_changes;
     if (r == FL_OK)
         return;
     fl_gateway__not_sent(watch->gateway, &request, r, &outcome);
@@ -112,10 +114,11 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     struct fl_outcome outcome;
 
     if (can_continue(watch, how, reply)) {
-        /* After a change of the access rules, the node may omit some changes that the client has:
-         * better send some again than skip one. */
-        watch->n_skip = how == FL_ROUTED_LEADER_CHANGED ? watch->n_sent : 0;
-        watch->n_sent = 0;
+        /* After a change of the access rules, the node may omit some names below a prefix: better
+         * send some changes again than skip one. */
+        if (watch->is_prefix && watch->rule_changes != watch->gateway->rule_changes)
+            watch->n_sent = 0;
+        watch->n_skip = watch->n_sent;
         send_request(watch);
         return;
     }
@@ -134,9 +137,10 @@ static bool is_known(struct fl_watch *watch, const struct fl_push *push)
         watch->index = push->watch.index;
         watch->n_sent = watch->n_skip = 0;
     }
-    watch->n_sent++;
-    if (watch->n_skip == 0)
+    if (watch->n_skip == 0) {
+        watch->n_sent++;
         return false;
+    }
     watch->n_skip--;
     return true;
 }

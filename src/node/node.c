@@ -137,7 +137,6 @@ static void step_down(struct fl_node *node)
             if (p->type != FL_REQ_READ_BACKUP) /* only this node has that backup */
                 fl_node__answer_not_leader(node, p);
         }
-        fl_node__watch_end_all(node, link, "the leader changed: continue at the new leader");
     }
     fl_node__batches_clear(node);
     fl_node__liveness_deinit(node);
@@ -167,8 +166,12 @@ void fl_node_role(struct fl_node *node, uint64_t now_ms, uint64_t term, bool is_
         node->history.known_term = term;
         fl_node__history_begin(node);
     }
-    while (has_changed && (link = fl_map_next(&node->links, &cursor)) != NULL)
-        fl_node__push_leader(node, link);
+    while ((link = fl_map_next(&node->links, &cursor)) != NULL) {
+        if (has_changed) /* first, so that the gateway knows why its watches end */
+            fl_node__push_leader(node, link);
+        if (has_lost_leadership)
+            fl_node__watch_end_all(node, link, "the leader changed: continue at the new leader");
+    }
 }
 
 /* --- The log --- */

@@ -256,6 +256,9 @@
     X(GATEWAY_ASKS_A_FULL_LEADER, "each acquire goes to a leader that refuses them all (G9)")      \
     X(GATEWAY_STAYS_WITHOUT_LEADER, "streams stay where no leader is reached (C24)")               \
     X(GATEWAY_SESSION_ENDS_WITH_STREAM, "a session dies with its gateway's stream (C27)")          \
+    X(GATEWAY_WATCH_REPEATS, "a watch repeats its last entry at a transfer of leadership")         \
+    X(GATEWAY_WATCH_FORGETS_SKIP, "a watch repeats changes after two leaders in a row")            \
+    X(GATEWAY_WATCH_IGNORES_RULES, "a watch skips a change in place of a hidden one")              \
     X(GATEWAY_ZERO_MEANS_ABSENT, "a ttl of zero is taken for the default (C29)")                   \
     X(GATEWAY_NAME_ENDS_AT_ZERO_BYTE, "a name is cut at a zero byte (C30)")                        \
     X(GATEWAY_CREDENTIALS_LAST, "a credential that has expired is good for ever (C67)")            \

@@ -1,5 +1,6 @@
 /* The session stream and the watch, between one client and the nodes. */
 #include "../seeded.h"
+#include "gateway/rules_file.h"
 #include "gateway/throttle.h"
 #include "gateway_rig.h"
 
@@ -810,6 +811,69 @@ TEST_WITH(a_watch_continues_at_the_next_leader, struct rig *rig)
     assert_false(call_has_message(call));
 }
 
+/* A watch that has read the first two changes of entry 9. */
+static struct fl_rpc_call *watch_within_entry(struct rig *rig)
+{
+    struct fl_rpc_call *call = watch(rig, 0);
+
+    push_caught_up(rig, rig_last(rig, FL_REQ_WATCH), 4);
+    see(call, KIND(CAUGHT_UP));
+    for (fl_token token = 41; token <= 42; token++) {
+        push_event(rig, rig_last(rig, FL_REQ_WATCH), 9, token, true);
+        see(call, KIND(GRANTED));
+    }
+    return call;
+}
+
+static void repeat_entry(struct rig *rig, fl_token first, fl_token last)
+{
+    rig_reply(rig, rig_last(rig, FL_REQ_WATCH), (struct fl_reply){0});
+    for (fl_token token = first; token <= last; token++)
+        push_event(rig, rig_last(rig, FL_REQ_WATCH), 9, token, true);
+}
+
+/* Up to release 0.5.0, a leader that steps down does it in this order. */
+TEST_WITH(a_watch_repeats_nothing_if_it_ends_before_the_news_of_a_leader, struct rig *rig)
+{
+    struct fl_rpc_call *call = watch_within_entry(rig);
+    struct fl_push end = {.type = FL_PUSH_WATCH_END,
+                          .watch.tag = rig_last(rig, FL_REQ_WATCH)->request.tag};
+
+    rig_push(rig, 1, &end);
+    rig_push_leader(rig, 1, 3, 6);
+    repeat_entry(rig, 41, 43);
+    assert_int_equal(see(call, KIND(GRANTED))->token, 43);
+}
+
+TEST_WITH(a_watch_repeats_nothing_through_two_leaders_in_a_row, struct rig *rig)
+{
+    struct fl_rpc_call *call = watch_within_entry(rig);
+
+    rig_push_leader(rig, 1, 3, 6);
+    repeat_entry(rig, 41, 41);
+    rig_push_leader(rig, 2, 1, 7);
+    repeat_entry(rig, 41, 43);
+    assert_int_equal(see(call, KIND(GRANTED))->token, 43);
+}
+
+/* The new rules hide the names of the first two changes. */
+TEST_WITH(a_watch_misses_nothing_if_rules_and_leader_change_together, struct rig *rig)
+{
+    struct fl_rpc_call *call = watch_within_entry(rig);
+    struct fl_push push = {.type = FL_PUSH_RULES, .rules.serial = 1};
+    struct fl_rules *rules;
+    char why[256];
+
+    assert_int_equal(fl_rules_parse(FL_STR("serial 1\nanonymous watch invoice/1"), &rules, why),
+                     FL_OK);
+    push.rules.bytes = fl_rules_bytes(rules);
+    rig_push(rig, 1, &push);
+    fl_rules_free(rules);
+    rig_push_leader(rig, 1, 3, 6);
+    repeat_entry(rig, 43, 43);
+    assert_int_equal(see(call, KIND(GRANTED))->token, 43);
+}
+
 /* A leader that loses leadership ends its watches, and so does a node that no longer has the
  * changes. */
 TEST_WITH(a_watch_ended_by_its_node_is_tried_once_at_the_next, struct rig *rig)
@@ -847,4 +911,6 @@ TEST_WITH(a_watch_that_missed_changes_ends_with_a_reason, struct rig *rig)
 }
 
 SEEDED_BUGS(FL_BUG_GATEWAY_ACKS_BY_ITSELF, FL_BUG_GATEWAY_ASKS_A_FULL_LEADER,
-            FL_BUG_GATEWAY_STAYS_WITHOUT_LEADER, FL_BUG_GATEWAY_SESSION_ENDS_WITH_STREAM)
+            FL_BUG_GATEWAY_STAYS_WITHOUT_LEADER, FL_BUG_GATEWAY_SESSION_ENDS_WITH_STREAM,
+            FL_BUG_GATEWAY_WATCH_REPEATS, FL_BUG_GATEWAY_WATCH_FORGETS_SKIP,
+            FL_BUG_GATEWAY_WATCH_IGNORES_RULES)

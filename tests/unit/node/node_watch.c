@@ -111,6 +111,20 @@ TEST_WITH(a_watch_continues_from_an_index_without_a_gap, struct rig *rig)
     assert_null(told(rig, tag, 4));
 }
 
+/* Otherwise a gateway takes the end for a change of the rules, or for lost changes. */
+TEST_WITH(a_leader_reports_that_it_stepped_down_before_it_ends_a_watch, struct rig *rig)
+{
+    const struct rig_frame *end;
+
+    watch(rig, 1, "x", false, 0);
+    rig_follow(rig);
+    end = rig_push(rig, FL_PUSH_WATCH_END, 0);
+    assert_non_null(end);
+    assert_int_equal(end[-1].link, end->link);
+    assert_int_equal(end[-1].push.type, FL_PUSH_LEADER);
+    assert_int_equal(end[-1].push.leader.term, rig->term);
+}
+
 TEST_WITH(every_node_keeps_changes_in_case_it_becomes_leader, struct rig *rig)
 {
     uint64_t first = watch(rig, 1, "x", false, 0), from = rig->last, second;
