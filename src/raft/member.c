@@ -336,11 +336,21 @@ static void handle_role_change(struct fl_member *m, const struct event *event)
         fl_member__choose_level(m);
 }
 
+/* Only the leader that wrote the entry says so: a restart applies old entries again. */
+static void tell_raised_level(const struct fl_member *m, uint16_t before)
+{
+    uint16_t level = fl_machine_level(fl_node_machine(m->node));
+
+    if (m->is_ours && level > before)
+        fl_info("member", "all members support format level %u: using it from now on", level);
+}
+
 static void apply(struct fl_member *m, const struct event *event)
 {
     const struct fl_entry *entry = event->entry;
     bool is_command = entry->type == FL_ENTRY_COMMAND;
     uint64_t before_ms = fl_machine_now_ms(fl_node_machine(m->node));
+    uint16_t level_before = fl_machine_level(fl_node_machine(m->node));
     char why[WHY_BYTES];
     int r;
 
@@ -368,6 +378,7 @@ static void apply(struct fl_member *m, const struct event *event)
             "member",
             "request %llu in the replicated log is invalid (%s) and has no effect: report this bug",
             (ull)event->index, fl_error_text(r));
+    tell_raised_level(m, level_before);
     fl_member__note_state(m, before_ms);
 }
 
@@ -675,7 +686,6 @@ int fl_member_new(const struct fl_member_config *user_config, const struct fl_me
     m->log_bytes = config.snapshot_bytes;
     m->disk = config.store.disk;
     memcpy(m->cluster_id, config.store.identity.cluster_id, sizeof m->cluster_id);
-    m->level = 1;
     m->first_tokens = (struct fl_first_tokens){config.bootstrap, config.min_token};
     r = fl_store_open(&config.store, &m->recovered, &m->store, &fault);
     if (r < 0) {

@@ -182,10 +182,7 @@ int fl_member__check_transfer(const struct fl_member *m, const struct fl_member_
 static void use_level(struct fl_member *m, uint16_t level)
 {
     FL_ASSERT(level <= fl_format_level);
-    if (level > m->level)
-        fl_info("member", "all members support format level %u: using it from now on", level);
-    m->level = level;
-    fl_node_set_level(m->node, m->level);
+    fl_node_set_level(m->node, level);
 }
 
 void fl_member__choose_level(struct fl_member *m)

@@ -105,8 +105,7 @@ struct fl_member {
     enum fl_reply_status refusal; /* of new locks, while it leads */
     struct fl_expiry_source expiries;
     const struct fl_unapplied *unapplied;
-    bool is_wrong;  /* the state is wrong: the node retires when it no longer leads */
-    uint16_t level; /* the format level of all members, as last passed to the node */
+    bool is_wrong; /* the state is wrong: the node retires when it no longer leads */
 
     uint64_t successor; /* of the transfer of leadership at the last step; 0: none */
     bool is_stopping, has_stopped;

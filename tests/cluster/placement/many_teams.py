@@ -35,7 +35,7 @@ class Teams(Programs):
         _, first = self.start("dir = a")
         _, second = self.start("dir = b", "--bootstrap", f"--peer=2={peer}", node=2, peer=peer)
         for node in 1, 2:
-            self.await_log("support format level", node)
+            self.await_log("became leader", node)
         self.call(TOOL, "placement", "apply", self.write("table", table_of(first, second)), "--timeout=1m",
                   ENDPOINTS=first)
         for name in TEAMS[0], TEAMS[-1]:

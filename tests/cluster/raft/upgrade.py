@@ -1,13 +1,26 @@
 """Two releases in one cluster: this one, and one that knows a format level more (fencelockd-next). The new level is
 written only when all nodes know it, and an old node that meets it says so and ends."""
 import os
+import re
+import subprocess
 import unittest
+from pathlib import Path
 
-from rig import BIN, BUILD, Bed, wait_for
+from rig import BIN, BUILD, ROOT, Bed, wait_for
 from rig.sessions import Session
 
 OLD = os.path.join(BIN, "fencelockd")
 NEXT = f"{BUILD}/tests/cluster/fencelockd-next"
+
+
+def level_by_runbook(bed):
+    section = Path(ROOT, "docs/runbook.md").read_text().partition("## An upgrade stopped half-way")[2]
+    env = dict(os.environ, PATH=f"{BIN}:{os.environ['PATH']}", FENCELOCK_ENDPOINTS=bed.endpoints())
+    return int(subprocess.check_output(["sh", "-c", re.search(r"\n    (.+)", section)[1]], env=env))
+
+
+def times_announced(bed, level):
+    return sum(bed.log(i).count(f"all members support format level {level}") for i in bed.nodes)
 
 
 class Upgrade(unittest.TestCase):
@@ -33,14 +46,16 @@ class Upgrade(unittest.TestCase):
                 self.assertTrue(session.acquire(f"led/by/{leader}/{bed.statuses(1)[1]['term']}").granted)
             bed.converged()
             self.assertEqual(bed.alive(), [1, 2, 3])
+            self.assertEqual((level_by_runbook(bed), times_announced(bed, 5)), (5, 1))
             self.swap(bed, 2, OLD)  # one may go back
             bed.converged()
             self.swap(bed, 2, NEXT)
             self.swap(bed, 3, NEXT)
-            wait_for(lambda: any("format level 6" in bed.log(i) for i in bed.nodes), "the new level to be written")
+            wait_for(lambda: level_by_runbook(bed) == 6, "the new level")
             self.assertTrue(session.acquire("all/new").granted)
             bed.converged()
             self.assertEqual([h.token for h in bed.lock(1).Describe(name="held").holders], [held])
+            self.assertEqual(times_announced(bed, 6), 1)
             # Now nobody can go back.
             victim = next(i for i in bed.nodes if i != bed.leader())
             self.assertEqual(bed.terminate(victim), 0)
