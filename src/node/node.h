@@ -71,10 +71,10 @@ struct fl_node_ops {
     void (*confirm)(void *ctx, uint64_t round);
     /* Sends one frame (enum fl_link_frame, then the message) to a gateway. */
     void (*send)(void *ctx, uint64_t link, const void *data, size_t len);
-    /* May be NULL. Starts a transfer of leadership to `node_id` (0: the most up-to-date voter); the
+    /* May be NULL. Starts a transfer of leadership to `node_id` (0: the fittest voter); the
      * new role shows the result. 0, or FL_E_NOT_LEADER, FL_E_BUSY, FL_E_NOT_FOUND, FL_E_INVALID.
      * FL_E_TIMEOUT, FL_E_NOSPACE, FL_E_IO: that voter is silent, or its disk is full or hangs.
-     * FL_E_NO_LEADER: no majority could write its votes. */
+     * FL_E_NOMEM: it is short of memory. FL_E_NO_LEADER: no majority could write its votes. */
     int (*transfer)(void *ctx, uint64_t node_id);
     /* May be NULL. Starts a change of members; the status shows when it is done. 0, or
      * FL_E_NOT_LEADER (also if the leader is to be removed, and transfers leadership first),

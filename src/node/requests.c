@@ -663,13 +663,17 @@ static void answer_order(struct fl_node *node, struct link *link, const struct f
         fl_node__refuse_invalid(node, link, request, "node_id", fault);
 }
 
-static const char *transfer_fault(int error)
+static const char *transfer_fault(uint64_t node_id, int error)
 {
+    if (node_id == 0 && error == FL_E_NOT_FOUND)
+        return "cannot be chosen: no other voter is fit to lead. See `fencelock status`";
     switch (error) {
     case FL_E_TIMEOUT:
         return "does not answer the leader: start it, or choose another voter";
     case FL_E_NOSPACE:
         return "has a full disk: free space there, or choose another voter";
+    case FL_E_NOMEM:
+        return "is short of memory: raise its limit, or choose another voter";
     case FL_E_IO:
         return "has a disk that hangs: choose another voter";
     case FL_E_NO_LEADER:
@@ -684,7 +688,7 @@ FL_SERVE(transfer_leader)
     uint64_t node_id = FL_MESSAGE(request, TransferLeaderRequest)->node_id;
     int r = node->ops.transfer != NULL ? node->ops.transfer(node->ctx, node_id) : FL_E_UNSUPPORTED;
 
-    answer_order(node, link, request, r, FL_REPLY_BUSY, transfer_fault(r));
+    answer_order(node, link, request, r, FL_REPLY_BUSY, transfer_fault(node_id, r));
 }
 
 static const char *change_fault(enum fl_request_type type, int error)

@@ -949,28 +949,6 @@ int fl_engine_remove(struct fl_engine *e, uint64_t now_ms, uint64_t id)
     return r;
 }
 
-/* Rule 17b. In an idle cluster the log of a slow or dead voter is as complete as any, so the log
- * decides only between voters whose lag is the same number of ticks. */
-static uint64_t best_successor(struct fl_engine *e)
-{
-    const struct raft_configuration *c = &e->raft.configuration;
-    uint64_t best = 0, best_match = 0, best_lag = 0;
-
-    for (unsigned i = 0; i < c->n; i++) {
-        uint64_t id = c->servers[i].id, match = fl_engine_match_index(e, id);
-        uint64_t lag = fl_engine_lag_ms(e, id) / e->tick_ms;
-
-        if (c->servers[i].role != RAFT_VOTER || id == e->id || is_silent(e, id))
-            continue;
-        if (best == 0 || lag < best_lag || (lag == best_lag && match > best_match)) {
-            best = id;
-            best_match = match;
-            best_lag = lag;
-        }
-    }
-    return best;
-}
-
 int fl_engine_transfer(struct fl_engine *e, uint64_t now_ms, uint64_t id)
 {
     struct fl_entry *barrier;
@@ -981,9 +959,7 @@ int fl_engine_transfer(struct fl_engine *e, uint64_t now_ms, uint64_t id)
     r = may_change(e);
     if (r < 0)
         return r;
-    if (id == 0)
-        id = best_successor(e);
-    if (id == 0 || fl_engine__server(e, id) == NULL)
+    if (fl_engine__server(e, id) == NULL)
         return FL_E_NOT_FOUND;
     if (id == e->id)
         return FL_OK; /* a repeated request: the first answer was lost */

@@ -144,8 +144,8 @@ uint64_t fl_engine_lag_ms(const struct fl_engine *engine, uint64_t id);
 /* Makes a standby a voter: first lets it catch up, then submits the change. */
 int fl_engine_promote(struct fl_engine *engine, uint64_t now_ms, uint64_t id);
 int fl_engine_remove(struct fl_engine *engine, uint64_t now_ms, uint64_t id);
-/* Transfers leadership; `id` 0: to the voter that keeps up best. Waits until the server has the
- * whole log. A transfer to this server does nothing. FL_E_TIMEOUT: the server is silent. */
+/* Transfers leadership, once the server has the whole log. A transfer to this server does nothing.
+ * FL_E_NOT_FOUND: `id` is 0, or no member. FL_E_TIMEOUT: the server is silent. */
 int fl_engine_transfer(struct fl_engine *engine, uint64_t now_ms, uint64_t id);
 /* The target of the running transfer; 0: none. */
 uint64_t fl_engine_successor(const struct fl_engine *engine);

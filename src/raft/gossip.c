@@ -246,8 +246,6 @@ struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t no
         if (news.is_full || news.lacks_memory || (!is_self && now_ms >= heard_ms + NEWS_MAX_MS))
             continue;
         n_spacious++;
-        if (!is_self && !news.hangs)
-            view.successor = members[i].id;
     }
     view.is_short_of_space = n_spacious <= voters / 2;
     return view;

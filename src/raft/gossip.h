@@ -72,7 +72,6 @@ struct fl_gossip_view {
     uint16_t level;         /* the highest format level that all members support */
     bool is_short_of_space; /* no reachable majority of voters has disk space and memory */
     bool lacks_memory;      /* at least one voter is short of memory */
-    uint64_t successor;     /* a voter with disk space, memory and a working disk; 0: none */
 };
 struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t now_ms,
                                      uint64_t leading_since_ms,

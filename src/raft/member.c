@@ -169,7 +169,10 @@ static int node_transfer(void *ctx, uint64_t node_id)
         return FL_E_NOT_FOUND;
     if (r < 0)
         return r;
-    return fl_engine_transfer(m->engine, m->now_ms, to != NULL ? to->id : 0);
+    if (to != NULL)
+        return fl_engine_transfer(m->engine, m->now_ms, to->id);
+    return fl_membership_hand_over(&m->membership, m->now_ms,
+                                   (struct fl_hand_over){.cause = FL_HAND_OVER_REQUESTED});
 }
 
 static int node_change_members(void *ctx, const struct fl_member_order *order,
@@ -589,7 +592,9 @@ void fl_member_stop(struct fl_member *m, uint64_t now_ms)
     m->now_ms = now_ms;
     m->is_stopping = true;
     m->stop_deadline_ms = now_ms + TRANSFER_MAX_MS;
-    if (leads(m) && fl_engine_transfer(m->engine, now_ms, 0) < 0)
+    if (leads(m) && fl_engine_successor(m->engine) == 0 &&
+        fl_membership_hand_over(&m->membership, now_ms,
+                                (struct fl_hand_over){.cause = FL_HAND_OVER_LEAVING}) < 0)
         m->stop_deadline_ms = now_ms;
 }
 

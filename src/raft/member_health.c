@@ -23,16 +23,12 @@ _Static_assert(FL_DISK_STATES_MAX >= FL_MEMBERS_MAX, "the store has a place for 
 #define PROOF_MS 3000
 /* How often the members' disk status is written to the vote file, besides starts and new terms. */
 #define KEEP_EVERY_MS 60000
-/* The time between two attempts to transfer leadership to a node with a working disk. */
+/* The time between two attempts to transfer leadership to a fitter voter. */
 #define HAND_OVER_EVERY_MS 5000
-/* A transfer is an outage of three syncs. It is not worth that unless the successor's disk is this
- * many times faster than one that hangs. */
-#define SUCCESSOR_SPEEDUP 4
 
 /* --- Disks and memory. A leader grants locks only while a majority of voters has memory for the
- * state, and disk space beyond the reserve for releases. If its own disk is full or hangs, it
- * transfers leadership to a voter with a working disk; until then its grants are stored on the
- * others' disks. --- */
+ * state, and disk space beyond the reserve for releases. If it is short of either itself, or its
+ * disk hangs, it transfers leadership to a fitter voter (raft/fitness.h). --- */
 
 /* Whether the disk has had pending writes for a while, and completed none. */
 static bool disk_hangs(const struct fl_member *m)
@@ -121,52 +117,39 @@ static void save_disk_states(struct fl_member *m, const struct fl_member_info *m
     fl_store_set_disk_states(m->store, now);
 }
 
-/* Of the voters with a working disk, the one that keeps up best; 0: none. A leader whose disk only
- * hangs needs one that is much faster. */
-static uint64_t choose_successor(const struct fl_member *m, const struct fl_member_info *members,
-                                 unsigned n)
+static void hand_over_if_unfit(struct fl_member *m)
 {
-    uint64_t best = 0;
+    const struct fl_gossip_news *ours = &m->gossip.ours;
+    struct fl_hand_over hand_over = {.cause = FL_HAND_OVER_UNFIT,
+                                     .hang_ms = m->now_ms - m->writing_since_ms,
+                                     .led_ms = m->now_ms - m->membership.leading_since_ms,
+                                     .is_majority_unfit = m->is_refusing};
 
-    for (unsigned i = 0; i < n; i++) {
-        uint64_t id =
-            fl_gossip_look(&m->gossip, m->now_ms, m->membership.leading_since_ms, &members[i], 1)
-                .successor;
-        bool is_faster =
-            fl_engine_lag_ms(m->engine, id) * SUCCESSOR_SPEEDUP < m->now_ms - m->writing_since_ms;
-
-        if (id == 0 || (!m->gossip.ours.is_full && !is_faster))
-            continue;
-        if (best == 0 || fl_engine_lag_ms(m->engine, id) < fl_engine_lag_ms(m->engine, best))
-            best = id;
-    }
-    return best;
-}
-
-static void transfer_from_bad_disk(struct fl_member *m, uint64_t to, const char *why)
-{
-    FL_ASSERT(leads(m) && to != m->server);
-    if (to == 0 || m->now_ms < m->next_transfer_ms)
+    /* Only at the moment of a proof: each later one gives the other disks time to stop, too. */
+    if (ours->hangs && m->proof.found_ms != m->now_ms)
+        return;
+    if (m->now_ms < m->next_transfer_ms ||
+        fl_membership_hand_over(&m->membership, m->now_ms, hand_over) < 0)
         return;
     m->next_transfer_ms = m->now_ms + HAND_OVER_EVERY_MS;
-    if (fl_engine_transfer(m->engine, m->now_ms, to) == FL_OK)
-        fl_warn("member", "the disk %s: transferring leadership to node %llu", why,
-                (ull)fl_server_node(to));
+    fl_warn("member", "%s: transferring leadership to node %llu",
+            ours->is_full ? "the disk is full"
+            : ours->hangs ? "the disk hangs"
+                          : "memory is short",
+            (ull)fl_server_node(fl_engine_successor(m->engine)));
 }
 
-int fl_member__check_transfer(const struct fl_member *m, const struct fl_member_info *to)
+int fl_member__check_transfer(struct fl_member *m, const struct fl_member_info *to)
 {
     struct fl_member_list members = fl_member_list_of(m->engine);
     unsigned voters = 0, n_writing = 0;
+    int r;
 
     if (!leads(m) || (to != NULL && (to->id == m->server || to->role != FL_MEMBER_VOTER)))
         return FL_OK; /* the engine answers these */
-    if (to != NULL && !fl_member__reaches(m, to))
-        return FL_E_TIMEOUT;
-    if (to != NULL && fl_gossip_news_of(&m->gossip, to->id).is_full)
-        return FL_E_NOSPACE;
-    if (to != NULL && fl_gossip_news_of(&m->gossip, to->id).hangs)
-        return FL_E_IO;
+    r = to != NULL ? fl_membership_check_successor(&m->membership, m->now_ms, to->id) : FL_OK;
+    if (r < 0)
+        return r;
     for (unsigned i = 0; i < members.n; i++) {
         const struct fl_member_info *member = &members.at[i];
 
@@ -212,12 +195,9 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
     fl_node_set_refusal(m->node, m->refusal);
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
     use_level(m, view.level);
-    if (m->is_refusing)
-        return;
-    /* Only at the moment of a proof: each later one gives the other disks time to stop, too. */
-    if (disk_hangs(m) ? m->proof.found_ms == m->now_ms : is_full)
-        transfer_from_bad_disk(m, choose_successor(m, members, n), is_full ? "is full" : "hangs");
-    probe_disks(m, members, n);
+    hand_over_if_unfit(m);
+    if (!m->is_refusing || disk_hangs(m)) /* otherwise the space that is left is for releases */
+        probe_disks(m, members, n);
 }
 
 /* --- Comparing states: the same log must give the same state on each member. A state that differs
@@ -277,11 +257,10 @@ bool fl_member__update_own_status(struct fl_member *m)
     seek_proof(m);
     ours->lacks_memory = m->ops->lacks_memory(m->ctx);
     if (ours->lacks_memory != before.lacks_memory)
-        fl_warn(
-            "member", "%s",
-            ours->lacks_memory
-                ? "this node is short of memory: while it leads, it refuses new sessions and locks"
-                : "this node has enough memory again");
+        fl_warn("member", "%s",
+                ours->lacks_memory ? "this node is short of memory, so it cannot grant new locks "
+                                     "as leader: run `fencelock status` for advice"
+                                   : "this node has enough memory again");
     return ours->is_full != before.is_full || ours->hangs != before.hangs ||
            ours->lacks_memory != before.lacks_memory;
 }

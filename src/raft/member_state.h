@@ -157,7 +157,7 @@ void fl_member__choose_level(struct fl_member *m);
 void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
 bool fl_member__only_others_write(const struct fl_member *m); /* as in struct fl_figures */
 /* Of an operator's transfer; `to` NULL: to any voter. The errors are those of fl_node_ops. */
-int fl_member__check_transfer(const struct fl_member *m, const struct fl_member_info *to);
+int fl_member__check_transfer(struct fl_member *m, const struct fl_member_info *to);
 void fl_member__load_disk_states(struct fl_member *m);
 /* For the status. */
 bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member);

@@ -67,11 +67,63 @@ uint64_t fl_membership_stored_by(const struct fl_membership *ms, uint64_t server
     return match > committed ? match : committed;
 }
 
+static struct fl_voter_health health_of(const struct fl_membership *ms, uint64_t server)
+{
+    struct fl_gossip_news news = fl_gossip_news_of(ms->gossip, server);
+
+    return (struct fl_voter_health){
+        .id = server,
+        .lacks_memory = news.lacks_memory,
+        .is_disk_full = news.is_full,
+        .lags = fl_lag_is_excessive(ms->lag, server, fl_membership_stored_by(ms, server)),
+        .disk_hangs = news.hangs,
+        .is_silent = is_silent_for(ms, server, 2 * ms->election_timeout_ms),
+        .delay_ms = fl_engine_lag_ms(ms->engine, server),
+        .match_index = fl_engine_match_index(ms->engine, server),
+    };
+}
+
 static bool stores_new_entries(const struct fl_membership *ms, uint64_t server)
 {
-    return !is_silent_for(ms, server, 2 * ms->election_timeout_ms) &&
-           !fl_gossip_news_of(ms->gossip, server).hangs &&
-           !fl_lag_is_excessive(ms->lag, server, fl_membership_stored_by(ms, server));
+    struct fl_voter_health health = health_of(ms, server);
+
+    return fl_fitness_of(&health) < FL_UNFIT_LAGS;
+}
+
+/* --- Successors --- */
+
+/* A voter that has just stopped would look fit until its silence is long enough. */
+static struct fl_voter_health health_of_successor(const struct fl_membership *ms, uint64_t server)
+{
+    struct fl_voter_health health = health_of(ms, server);
+
+    health.is_silent = health.is_silent || !ms->ops->is_reachable(ms->ctx, server);
+    return health;
+}
+
+int fl_membership_hand_over(struct fl_membership *ms, uint64_t now_ms,
+                            struct fl_hand_over hand_over)
+{
+    struct fl_member_list list = fl_member_list_of(ms->engine);
+    struct fl_voter_health leader, others[FL_MEMBERS_MAX] = {0};
+    unsigned n = 0;
+
+    ms->now_ms = now_ms;
+    leader = health_of(ms, ms->server);
+    for (unsigned i = 0; i < list.n; i++)
+        if (list.at[i].role == FL_MEMBER_VOTER && list.at[i].id != ms->server)
+            others[n++] = health_of_successor(ms, list.at[i].id);
+    return fl_engine_transfer(ms->engine, now_ms, fl_fitness_choose(hand_over, &leader, others, n));
+}
+
+int fl_membership_check_successor(struct fl_membership *ms, uint64_t now_ms, uint64_t server)
+{
+    struct fl_voter_health leader, named;
+
+    ms->now_ms = now_ms;
+    leader = health_of(ms, ms->server);
+    named = health_of_successor(ms, server);
+    return fl_fitness_check(&leader, &named);
 }
 
 /* --- Newcomers --- */
@@ -227,24 +279,6 @@ static bool has_majority_without(const struct fl_membership *ms, const struct fl
     return 2 * n > count_voters_except(list, node);
 }
 
-/* The engine would also choose a voter with a full disk, which refuses locks and may hand the
- * leadership back. 0: no voter is fit, so the engine chooses. */
-static uint64_t fittest_successor(const struct fl_membership *ms, const struct fl_member_list *list)
-{
-    uint64_t best = 0;
-
-    for (unsigned i = 0; i < list->n; i++) {
-        uint64_t id = list->at[i].id;
-
-        if (list->at[i].role != FL_MEMBER_VOTER || id == ms->server ||
-            !stores_new_entries(ms, id) || fl_gossip_news_of(ms->gossip, id).is_full)
-            continue;
-        if (best == 0 || fl_engine_lag_ms(ms->engine, id) < fl_engine_lag_ms(ms->engine, best))
-            best = id;
-    }
-    return best;
-}
-
 /* Removes the node's newest server. A leader first transfers leadership. */
 static int remove_node(struct fl_membership *ms, const struct fl_member_list *list, uint64_t node,
                        const char **ret_fault)
@@ -264,7 +298,10 @@ static int remove_node(struct fl_membership *ms, const struct fl_member_list *li
         return FL_E_INVALID;
     }
     if (member->id == ms->server) {
-        r = fl_engine_transfer(ms->engine, ms->now_ms, fittest_successor(ms, list));
+        r = fl_membership_hand_over(ms, ms->now_ms,
+                                    (struct fl_hand_over){.cause = FL_HAND_OVER_LEAVING});
+        if (r == FL_E_NOT_FOUND)
+            *ret_fault = "is the leader, and reaches no voter that could take over";
         return r == FL_OK || r == FL_E_BUSY ? FL_E_NOT_LEADER : r;
     }
     r = fl_engine_remove(ms->engine, ms->now_ms, member->id);

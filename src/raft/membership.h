@@ -14,6 +14,7 @@
 #ifndef FL_RAFT_MEMBERSHIP_H
 #define FL_RAFT_MEMBERSHIP_H
 
+#include "raft/fitness.h"
 #include "raft/gossip.h"
 #include "raft/lag.h"
 #include "raft/member.h"
@@ -46,6 +47,14 @@ struct fl_membership {
 /* As `change_members` in node/node.h. A refused order changes nothing. */
 int fl_membership_order(struct fl_membership *membership, uint64_t now_ms,
                         const struct fl_member_order *order, const char **ret_fault);
+
+/* Transfers leadership to the voter that fl_fitness_choose() selects. FL_E_NOT_FOUND: it selects
+ * none. Otherwise as fl_engine_transfer(). */
+int fl_membership_hand_over(struct fl_membership *membership, uint64_t now_ms,
+                            struct fl_hand_over hand_over);
+/* On the leader: fl_fitness_check() of another voter. */
+int fl_membership_check_successor(struct fl_membership *membership, uint64_t now_ms,
+                                  uint64_t server);
 
 /* The last entry that this server is known to have on its disk. */
 uint64_t fl_membership_stored_by(const struct fl_membership *membership, uint64_t server);

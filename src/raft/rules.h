@@ -31,7 +31,7 @@
       "invalid messages, and those of a second leader in our term, are dropped")                   \
     X(CATCH_UP, "16", "a server that is up to date is promoted without a catch-up")                \
     X(TRANSFER_WAIT, "17", "a transfer waits until a majority and its target write an entry")      \
-    X(SUCCESSOR, "17b", "leadership is transferred to a voter that keeps up, never a silent one")  \
+    X(SUCCESSOR, "17b", "leadership is never transferred to a silent voter")                       \
     X(OWN_TICK, "18", "the engine decides when a leader ticks")                                    \
     X(LOST_LEADER, "19", "after a crash of the leader, the voters start elections in turn")        \
     X(VOTE_WRITE, "20", "a vote counts, and is answered, only when it is durable")                 \

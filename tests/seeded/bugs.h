@@ -337,6 +337,10 @@
     X(MEMBER_TRUSTS_IDLE_DISK, "a disk with nothing to write hangs unnoticed")                     \
     X(MEMBER_KEEPS_FIRST_GOAL, "a node is ready with what was committed long ago")                 \
     X(MEMBER_TRANSFERS_TO_BAD_DISK, "an operator's transfer goes to a voter that cannot write")    \
+    X(FITNESS_SHORT_LEADER_STAYS, "a leader that is short of memory refuses all locks (V3)")       \
+    X(FITNESS_CIRCLES, "unfit voters pass the leadership around")                                  \
+    X(FITNESS_ONLY_BY_SPEED, "the fastest voter is the successor, however unfit")                  \
+    X(FITNESS_NO_LAST_RESORT, "a leader that must go accepts only a fit successor")                \
     X(MEMBER_KEEPS_OLD_GOAL, "a node that was cut off is ready without the entries")               \
     X(MEMBER_IGNORES_LAG, "a voter that falls ever further behind counts as a spare")              \
     X(MEMBER_IGNORES_FAILED_SNAPSHOT, "a voter that cannot store a snapshot counts as a spare")    \

@@ -23,7 +23,7 @@ unit_tests = [
     ['net', ['net_loop'], [], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=uv_tcp_init')]],
     ['net', ['net_tls'], ['../../src/cli/keys/certificate.c'], [net_dep, openssl]],
     ['recovery', ['raft_backup'], [], [recovery_dep]],
-    ['raft', ['raft_gossip', 'raft_message'], [], [raft_dep]],
+    ['raft', ['raft_fitness', 'raft_gossip', 'raft_message'], [], [raft_dep]],
     ['store', ['raft_store', 'raft_store_golden'], [], [raft_dep]],
     ['raft', ['raft_driver', 'raft_identity'], ['raft/driver_rig.c'], [raft_dep, threads]],
     ['raft', ['raft_membership'], ['raft/engine_rig.c'], [raft_dep]],

@@ -385,6 +385,27 @@ static void limit_clients(struct region *g)
     timeline_in(g->time, between(g, S, 5 * S), on_limits_off, g, 0);
 }
 
+/* --- Memory --- */
+
+static void on_memory_freed(void *ctx, uint64_t i, const void *data, size_t len)
+{
+    struct region *g = ctx;
+
+    (void)data;
+    (void)len;
+    g->replicas[i].lacks_memory = false;
+}
+
+static void limit_memory(struct region *g)
+{
+    struct replica *r = some_replica(g);
+
+    count(g, FAULT_MEMORY_SHORT);
+    r->lacks_memory = true;
+    timeline_tell(g->time, "%s is short of memory", r->process.name);
+    timeline_in(g->time, between(g, 100 * MS, 10 * S), on_memory_freed, g, r->id);
+}
+
 /* --- Disks --- */
 
 static void on_disk_room(void *ctx, uint64_t i, const void *data, size_t len)
@@ -470,6 +491,8 @@ static void one_fault(struct region *g)
     case 10:
         if (o->has_rot)
             rot_some(g);
+        if (o->has_full_disks) /* the same seeds, so that both faults meet */
+            limit_memory(g);
         break;
     case 11:
         if (o->has_limits)
@@ -613,6 +636,7 @@ void region_heal(struct region *g)
         r->disk_hangs_until_us = 0;
         r->disk_fault_in = 0;
         r->disk->capacity = 0;
+        r->lacks_memory = false;
         r->process.paused_until_us = 0;
         on_restart(g, i, NULL, 0);
         if (r->process.is_up)

@@ -6,7 +6,7 @@ typedef unsigned long long ull;
 #define WATCH_US    (50 * MS)
 /* Members write each other's status once a minute. A run is longer, and so is a pause of disks. */
 #define STATUS_WRITE_US (60 * S)
-/* A leader notices that its disk is bad, and may have to try a second transfer. */
+/* A leader notices that it is unfit, and may have to try a second transfer. */
 #define HAND_OVER_US (8 * S)
 /* Disks that pause together do so within this time: before the first one counts as hanging. */
 #define STAGGER_US (1900 * MS)
@@ -18,6 +18,7 @@ enum fate {
     FATE_SLOW,
     FATE_HANGS,
     FATE_FULL,
+    FATE_LACKS_MEMORY,
     FATE_CUT_OFF,
     FATE_FLAPS,
     FATE_KILLED,
@@ -82,10 +83,15 @@ static void on_flap(void *ctx, uint64_t id, const void *data, size_t len)
 
 static void meet_fate(struct liveness *l, struct replica *r)
 {
-    static const char *const words[FATES] = {
-        "works",           "has a slow disk", "has a disk that hangs",
-        "has a full disk", "is cut off",      "has a link that flaps",
-        "is down",         "keeps restarting"};
+    static const char *const words[FATES] = {"works",
+                                             "has a slow disk",
+                                             "has a disk that hangs",
+                                             "has a full disk",
+                                             "is short of memory",
+                                             "is cut off",
+                                             "has a link that flaps",
+                                             "is down",
+                                             "keeps restarting"};
     struct region *g = l->region;
     enum fate fate = l->fates[r->id];
 
@@ -99,6 +105,8 @@ static void meet_fate(struct liveness *l, struct replica *r)
         r->disk_hangs_until_us = g->time->now_us + 3600 * (uint64_t)S;
     if (fate == FATE_FULL)
         r->disk->capacity = 1;
+    if (fate == FATE_LACKS_MEMORY)
+        r->lacks_memory = true;
     if (fate == FATE_CUT_OFF)
         cut_from_nodes(g, r, true);
     if (fate == FATE_KILLED)

@@ -39,7 +39,7 @@ fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,
 
 # Published failures of other systems, repeated here.
 museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_operator.c', 'museum_queues.c',
-    'museum_voters.c', 'museum_words.c', 'museum_work.c',
+    'museum_leaders.c', 'museum_voters.c', 'museum_words.c', 'museum_work.c',
     dependencies: [region_dep, cmocka])
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 

@@ -42,6 +42,7 @@
     X(DISK_ERROR, "a disk fails")                                                                  \
     X(DISK_SHORT, "a disk writes only half of the data")                                           \
     X(DISK_FULL, "a disk is full")                                                                 \
+    X(MEMORY_SHORT, "a node is short of memory")                                                   \
     X(ROT, "a bit on a disk changes")                                                              \
     X(ADDED, "a node is added")                                                                    \
     X(PROMOTED, "a node is promoted")                                                              \

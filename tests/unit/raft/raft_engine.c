@@ -91,18 +91,6 @@ TEST_WITH(a_new_term_has_no_leader_until_its_election, struct rig *rig)
     assert_int_equal(fl_engine_leader(follower), rig_leader(rig));
 }
 
-/* A stopping leader transfers leadership to the most up-to-date voter. In an idle cluster this may
- * be a dead one: then nothing could be written until the transfer timed out. */
-TEST_WITH(a_stopping_leader_transfers_leadership_to_a_live_voter, struct rig *rig)
-{
-    rig_start_led(rig, 5, 0);
-    rig_crash(rig, 2);
-    rig_beats(rig, 60000 / RIG_TICK_MS);
-    assert_int_equal(fl_engine_transfer(rig_engine(rig, 1), rig->now_ms, 0), FL_OK);
-    rig_run(rig);
-    assert_int_equal(rig_leader(rig), 3);
-}
-
 /* The leader takes no entries while it waits for its successor. */
 TEST_WITH(a_transfer_ends_if_the_successor_does_not_catch_up, struct rig *rig)
 {

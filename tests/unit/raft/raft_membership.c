@@ -1,4 +1,4 @@
-/* When the leader may remove a voter. Node 1 leads. */
+/* When the leader may remove a voter, and who succeeds it. Node 1 leads. */
 #include "../test.h"
 
 #include "base/error.h"
@@ -18,11 +18,21 @@ static struct rig *begin(void)
 }
 FIXTURE(begin, rig_stop)
 
+static bool is_connected(void *ctx, uint64_t peer)
+{
+    (void)ctx;
+    (void)peer;
+    return true;
+}
+
 static struct fl_membership membership_of_leader(struct rig *rig)
 {
+    static const struct fl_member_ops ops = {.is_reachable = is_connected};
+
     return (struct fl_membership){.engine = rig_engine(rig, 1),
                                   .gossip = &gossip,
                                   .lag = &lag,
+                                  .ops = &ops,
                                   .server = 1,
                                   .election_timeout_ms = RIG_ELECTION_MS};
 }
@@ -53,6 +63,37 @@ TEST_WITH(a_voter_stays_if_half_of_the_others_lag, struct rig *rig)
     fl_lag_note_failure(&lag, 5, 100, "no space");
     assert_int_equal(remove_node(rig, 3), FL_E_INVALID);
     assert_int_equal(remove_node(rig, 5), FL_OK);
+}
+
+static uint64_t leader_after_stop(struct rig *rig)
+{
+    const struct fl_hand_over leaving = {.cause = FL_HAND_OVER_LEAVING};
+    struct fl_membership membership = membership_of_leader(rig);
+
+    assert_int_equal(fl_membership_hand_over(&membership, rig->now_ms, leaving), FL_OK);
+    rig_run(rig);
+    return rig_leader(rig);
+}
+
+/* In an idle cluster, the log of a dead voter is as complete as any. */
+TEST_WITH(a_stopping_leader_transfers_leadership_to_a_live_voter, struct rig *rig)
+{
+    rig_start_led(rig, 5, 0);
+    rig_crash(rig, 2);
+    rig_beats(rig, 60000 / RIG_TICK_MS);
+    assert_int_equal(leader_after_stop(rig), 3);
+}
+
+/* Both followers have the whole log, but the first one was slow to write it. */
+TEST_WITH(a_stopping_leader_prefers_the_voter_that_keeps_up, struct rig *rig)
+{
+    rig_start_led(rig, 3, 0);
+    rig->nodes[2].is_slow = true;
+    rig_submit(rig, 1, 1);
+    rig_beats(rig, 6);
+    rig->nodes[2].is_slow = false;
+    rig_beat(rig);
+    assert_int_equal(leader_after_stop(rig), 3);
 }
 
 TEST_WITH(a_leader_that_leaves_does_not_hand_over_to_a_full_disk, struct rig *rig)

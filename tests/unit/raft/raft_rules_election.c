@@ -172,20 +172,6 @@ RULE_STORY(SLOW_VOTE, story_slow_vote)
     return rig_leader(rig) == 2 && fl_engine_term(rig_engine(rig, 2)) == term + 1;
 }
 
-/* Both followers have the whole log, but the first one was slow to write it. */
-RULE_STORY(SUCCESSOR, story_successor_keeps_up)
-{
-    rig_start_led(rig, 3, 0);
-    rig->nodes[2].is_slow = true;
-    rig_submit(rig, 1, 1);
-    rig_beats(rig, 6);
-    rig->nodes[2].is_slow = false;
-    rig_beat(rig);
-    assert_int_equal(fl_engine_transfer(rig_engine(rig, 1), rig->now_ms, 0), FL_OK);
-    rig_run(rig);
-    return rig_leader(rig) == 3;
-}
-
 /* A transfer to a dead voter is refused, and delays no entry. */
 RULE_STORY(SUCCESSOR, story_successor_is_dead)
 {
