@@ -159,6 +159,23 @@ const struct cli_command cli_end_session = {
     .run = end_session,
 };
 
+/* The leader accepts such a voter, because it may still catch up. */
+static void warn_if_lagging(const struct cli_common *common, uint64_t node_id)
+{
+    struct fl_cluster_status *cluster;
+    const struct fl_node_status *leader;
+
+    if (fl_cluster_status(common->client, true, &cluster, NULL) < 0)
+        return;
+    leader = cli_leader(cluster);
+    for (size_t i = 0; leader != NULL && i < leader->n_members; i++)
+        if (leader->members[i].node_id == node_id && leader->members[i].lagging)
+            cli_error("warning: node %" PRIu64 " lags. Acquires and releases wait until it has "
+                      "caught up, or the leader cancels the transfer after four election timeouts",
+                      node_id);
+    fl_cluster_status_free(cluster);
+}
+
 static int transfer_leader(struct cli_common *common, int argc, char **argv)
 {
     uint64_t node_id = 0;
@@ -169,6 +186,8 @@ static int transfer_leader(struct cli_common *common, int argc, char **argv)
     if (!cli_parse_and_connect(common, argc, argv, options, 0, NULL))
         return common->exit_code;
     r = fl_transfer_leader(common->client, node_id, &error);
+    if (r == 0 && node_id != 0)
+        warn_if_lagging(common, node_id);
     return print_result(common, r, &error, "Transfer started: see fencelock status");
 }
 

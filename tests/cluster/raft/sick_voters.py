@@ -94,6 +94,13 @@ class SickVoters(unittest.TestCase):
         bed.control(sick, "no_snapshots").unlink()
         wait_for(lambda: bed.tool("status", "--check", check=False).returncode == 0, "a healthy cluster")
 
+    def test_a_transfer_warns_only_of_a_voter_that_lags(self):
+        bed, sick = self.bed, self.sick
+        bed.refuse_snapshots(sick)
+        wait_for(lambda: bed.lagging() == [sick], "the lag")
+        self.assertEqual(bed.tool("transfer-leader", "--to", str(bed.leader())).stderr, "")
+        self.assertIn(f"warning: node {sick} lags", bed.tool("transfer-leader", "--to", str(sick)).stderr)
+
     def test_a_large_snapshot_outlasts_newer_ones_while_it_is_sent(self):
         """The store removes a file of more than 8 MiB by truncating it, which an open reader would notice."""
         bed, sick = self.bed, self.sick
