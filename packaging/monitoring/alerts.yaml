@@ -237,7 +237,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} has too little memory'
-          description: When the leader or a majority has too little memory, no new locks are granted.
+          description: New locks are granted only while a majority of the voters is up and has enough memory.
           verdict: MEMORY_FULL
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#memory-is-full
 

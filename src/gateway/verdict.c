@@ -83,6 +83,12 @@ static const struct kind
     disk_hangs = {"DISK_HANGS", "Check the disk with `iostat -x 1` and `dmesg`."},
     memory_full = {"MEMORY_FULL",
                    "Add memory, or find the client with the most locks: `fencelock sessions`."},
+    memory_too_small = {"MEMORY_FULL",
+                        "Raise the node's memory limit, or free memory on its machine. Locks use "
+                        "little of it, so releasing them will not help."},
+    memory_of_leases =
+        {"MEMORY_FULL",
+         "Add memory, or take fewer leases: each lease uses memory for ten minutes after its end."},
     states_differ =
         {"STATES_DIFFER",
          "Start the nodes that are down. The node with the wrong state then stops itself."},
@@ -507,6 +513,16 @@ static void review_files(struct review *r, const char *who, char *const *unappli
                             text_of(r, "%s %s", who, unapplied_files[kind].text));
 }
 
+/* A smaller state uses less memory than the log and the history of a busy node. */
+#define LARGE_STATE_BYTES (UINT64_C(32) << 20)
+
+static const struct kind *memory_shortage_of(const Node *node)
+{
+    if (node->memory_bytes < LARGE_STATE_BYTES)
+        return &memory_too_small;
+    return node->lease_ids > 2 * (node->holds + node->waits) ? &memory_of_leases : &memory_full;
+}
+
 static void review_node(struct review *r, const Node *node)
 {
     const char *who = text_of(r, "node %" PRIu64, node->node_id);
@@ -520,7 +536,7 @@ static void review_node(struct review *r, const Node *node)
     if (node->disk_hangs)
         add_problem(r, WARNING, &disk_hangs, text_of(r, "the disk of %s hangs", who));
     if (node->memory_full)
-        add_problem(r, WARNING, &memory_full, text_of(r, "%s is short of memory", who));
+        add_problem(r, WARNING, memory_shortage_of(node), text_of(r, "%s is short of memory", who));
     review_files(r, who, node->unapplied, node->n_unapplied);
     for (size_t i = 0; i < node->n_expiries; i++)
         review_expiry(r, who, node->expiries[i]);
@@ -574,7 +590,8 @@ static void review_leader(struct review *r)
     if (strcmp(leader->refusal, disk_full.name) == 0)
         add_refusal(r, &disk_full, "the leader, or too many voters, have no disk space");
     if (strcmp(leader->refusal, memory_full.name) == 0)
-        add_refusal(r, &memory_full, "the leader, or too many voters, are short of memory");
+        add_refusal(r, memory_shortage_of(leader),
+                    "the leader, or too many voters, are short of memory");
     if (strcmp(leader->refusal, states_differ.name) == 0)
         add_refusal(r, &states_differ, "the voters have different lock states");
     if (strcmp(leader->refusal, replaced.name) == 0)

@@ -384,7 +384,7 @@ static void put_consensus(struct fl_buf *out, const struct fl_figures *f,
                "1 while the node cannot write a snapshot, so that its log grows.",
                fl_snapshot_error_of(s) != NULL);
     put_metric(out, "fencelock_node_memory_full", "gauge",
-               "1 while new locks are refused because memory is nearly full.", f->is_memory_full);
+               "1 while this node has too little memory for new locks.", f->is_memory_full);
     put_metric(out, "fencelock_zone_warning", "gauge",
                "1 on the leader while one zone has too many voters, or a voter has no zone. "
                "`fencelock status` says which.",

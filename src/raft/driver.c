@@ -917,6 +917,8 @@ int fl_driver_new(struct fl_loop *loop, const struct fl_driver_config *user_conf
     fl_list_init(&d->sending);
     fl_wake_open(loop, &d->store_wake, on_store_wake);
     fill_in(d, &config);
+    fl_memory_warn_of_low_limits(config.member.snapshot_bytes != 0 ? config.member.snapshot_bytes
+                                                                   : FL_SNAPSHOT_BYTES_DEFAULT);
     r = fl_member_new(&config.member, &member_ops, d, fl_loop_now_ms(loop), &d->member, why);
     if (r == FL_OK)
         r = start_transport(d, &config, why);

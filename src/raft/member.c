@@ -17,7 +17,6 @@
 
 #define ELECTION_TIMEOUT_MS_DEFAULT 500
 #define SNAPSHOT_EVERY_DEFAULT      65536
-#define SNAPSHOT_BYTES_DEFAULT      (UINT64_C(64) << 20)
 /* How long a clean stop waits until another node leads. */
 #define TRANSFER_MAX_MS 2000
 /* A node has caught up when it is less than this behind the cluster. */
@@ -638,7 +637,7 @@ static void fill_in(struct fl_member_config *config)
     if (config->snapshot_every == 0)
         config->snapshot_every = SNAPSHOT_EVERY_DEFAULT;
     if (config->snapshot_bytes == 0)
-        config->snapshot_bytes = SNAPSHOT_BYTES_DEFAULT;
+        config->snapshot_bytes = FL_SNAPSHOT_BYTES_DEFAULT;
     if (config->zone == NULL)
         config->zone = "";
     config->store.identity.node_id = config->node.node_id = config->node_id;

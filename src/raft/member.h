@@ -26,6 +26,8 @@
 #include "raft/member_list.h"
 #include "store/store.h"
 
+#define FL_SNAPSHOT_BYTES_DEFAULT (UINT64_C(64) << 20)
+
 struct fl_member;
 
 /* Peers are server IDs, or node IDs while a node's server ID is unknown (net/handshake.h). */

@@ -7,9 +7,16 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "base/log.h"
+
 /* Keep free: this part of what the process uses, plus a fixed amount. */
 #define RESERVE_PART  4
 #define RESERVE_BYTES (UINT64_C(16) << 20)
+
+/* The plan in docs/operations/cluster.md, with the reserve. The log in memory reaches 2.4 times
+ * `snapshot_bytes`. The rest is for the history, the changes for watches, and the program. */
+#define PLANNED_LOGS 3
+#define PLANNED_MIB  192
 
 /* The number after `key` at the start of a line; UINT64_MAX: not found. */
 static uint64_t number_in(const char *path, const char *key)
@@ -48,23 +55,36 @@ static uint64_t left_below(uint64_t limit, uint64_t used)
     return limit > used ? limit - used : 0;
 }
 
-static uint64_t left_of_rlimit(uint8_t resource, const char *key)
+static uint64_t rlimit_of(uint8_t resource)
 {
     struct rlimit limit;
 
     if (getrlimit(resource, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
         return UINT64_MAX;
-    return left_below(limit.rlim_cur, kib_in("/proc/self/status", key));
+    return limit.rlim_cur;
+}
+
+static uint64_t left_of_rlimit(uint8_t resource, const char *key)
+{
+    uint64_t limit = rlimit_of(resource);
+
+    return limit == UINT64_MAX ? limit : left_below(limit, kib_in("/proc/self/status", key));
+}
+
+static uint64_t limit_of_group(const char *group)
+{
+    char path[544];
+
+    snprintf(path, sizeof path, "%s/memory.max", group);
+    return number_in(path, "");
 }
 
 /* Does not count the page cache, which the kernel can free. */
 static uint64_t left_of_group(const char *group)
 {
     char path[544];
-    uint64_t limit, used, files;
+    uint64_t limit = limit_of_group(group), used, files;
 
-    snprintf(path, sizeof path, "%s/memory.max", group);
-    limit = number_in(path, "");
     snprintf(path, sizeof path, "%s/memory.current", group);
     used = number_in(path, "");
     snprintf(path, sizeof path, "%s/memory.stat", group);
@@ -73,12 +93,12 @@ static uint64_t left_of_group(const char *group)
 }
 
 /* The limits of all parent groups apply, too. */
-static uint64_t left_of_groups(void)
+static uint64_t least_of_groups(uint64_t (*bytes_of)(const char *group))
 {
     static const char root[] = "/sys/fs/cgroup";
     char group[512] = "", path[400] = "";
     FILE *file = fopen("/proc/self/cgroup", "re");
-    uint64_t left = UINT64_MAX;
+    uint64_t bytes = UINT64_MAX;
 
     if (file == NULL)
         return UINT64_MAX;
@@ -87,10 +107,10 @@ static uint64_t left_of_groups(void)
     fclose(file);
     snprintf(group, sizeof group, "%s%s", root, strcmp(path, "/") == 0 ? "" : path);
     while (strlen(group) >= strlen(root)) {
-        left = least(left, left_of_group(group));
+        bytes = least(bytes, bytes_of(group));
         *strrchr(group, '/') = '\0';
     }
-    return left;
+    return bytes;
 }
 
 static uint64_t reusable_bytes(void)
@@ -108,11 +128,32 @@ bool fl_memory_is_short(void)
 {
     uint64_t used = kib_in("/proc/self/status", "VmRSS:");
     uint64_t reserve = used / RESERVE_PART + RESERVE_BYTES;
-    uint64_t left = least(kib_in("/proc/meminfo", "MemAvailable:"), left_of_groups());
+    uint64_t left = least(kib_in("/proc/meminfo", "MemAvailable:"), least_of_groups(left_of_group));
 
     left = least(left, left_of_rlimit(RLIMIT_DATA, "VmData:"));
     left = least(left, left_of_rlimit(RLIMIT_AS, "VmSize:"));
     /* The allocator can reuse freed memory. Computing that is slow, so it is done only when memory
      * looks short. */
     return used != UINT64_MAX && left < reserve && left + reusable_bytes() < reserve;
+}
+
+static void warn_if_below(uint64_t planned_mib, uint64_t limit, const char *source)
+{
+    if (limit != UINT64_MAX && limit >> 20 < planned_mib)
+        fl_warn("member",
+                "%s limits this node to %" PRIu64 " MiB of memory, but it needs %" PRIu64
+                " MiB under load, plus memory for held locks. It may refuse new locks: give it "
+                "more memory",
+                source, limit >> 20, planned_mib);
+}
+
+void fl_memory_warn_of_low_limits(uint64_t snapshot_bytes)
+{
+    uint64_t planned_mib = PLANNED_LOGS * (snapshot_bytes >> 20) + PLANNED_MIB;
+
+    warn_if_below(planned_mib, kib_in("/proc/meminfo", "MemTotal:"), "the machine");
+    warn_if_below(planned_mib, least_of_groups(limit_of_group),
+                  "the cgroup (a container's limit, or MemoryMax)");
+    warn_if_below(planned_mib, rlimit_of(RLIMIT_DATA), "`ulimit -d` (LimitDATA)");
+    warn_if_below(planned_mib, rlimit_of(RLIMIT_AS), "`ulimit -v` (LimitAS)");
 }

@@ -3,10 +3,14 @@
 #define FL_RAFT_MEMORY_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Whether the state must not grow any more. A restart, or a child process that writes a snapshot,
  * temporarily needs more memory than a running node. Checks the free memory of the machine, and the
  * limits of the process and its control group (v2). Reads a few small files. */
 bool fl_memory_is_short(void);
+
+/* Logs each of those limits that is below what the manual plans for a node without locks. */
+void fl_memory_warn_of_low_limits(uint64_t snapshot_bytes);
 
 #endif

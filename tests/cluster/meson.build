@@ -132,6 +132,8 @@ foreach name, spec : {
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
     'proxies': [files('gateway/proxies.py'), 120, [], 'long'],
     'disk_plan': [files('store/disk_plan.py'), 120, daemon_bugs, 'long'],
+    'memory_limits': [[files('store/memory_plan.py'), 'Limits'], 3, [], []],
+    'memory_plan': [[files('store/memory_plan.py'), 'BusyNode', 'LargeState'], 120, [], 'long'],
     'file_systems': [files('store/file_systems.py'), 60, [], 'long'],
     'grpcurl': [files('gateway/grpcurl.py'), 60, [], 'long'],
     'other_languages': [files('manual/other_languages.py'), 200, fencelock_lib, 'long'],

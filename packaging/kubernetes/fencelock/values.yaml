@@ -44,7 +44,7 @@ networkPolicy:
 resources:
   requests:
     cpu: 100m
-    memory: 256Mi
+    memory: 384Mi # for a node with few locks: see "Disk and memory" in docs/operations/cluster.md
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}

@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from rig import BUILD, ROOT, Daemon, ask_http, call_http, free_address, wait_for
+from rig import BUILD, ROOT, Bed, Daemon, ask_http, call_http, free_address, wait_for
 
 HIGHEST_NODE_ID = 65535
 # The log is longest just before a snapshot. At the third one, its start has been removed once.
@@ -57,6 +57,33 @@ class DiskPlan(unittest.TestCase):
         peak = self.peak_mib(program=Path(BUILD, "tests/cluster/fencelockd_bugs"),
                              env=dict(os.environ, FENCELOCK_BUG="STORE_KEEPS_OLD_SEGMENTS"))
         self.assertGreater(peak, planned_mib())
+
+
+class SnapshotPlan(unittest.TestCase):
+    def test_locks_and_leases_take_no_more_than_planned(self):
+        manual = Path(ROOT, "docs/operations/cluster.md").read_text()
+        held, ended = (int(re.search(rf"(\d+)\sbytes\sfor\seach\s{what}", manual)[1]) for what in ("held", "lease"))
+        bed = self.enterContext(Bed(nodes=1))
+        stub, names, files = bed.lock(bed.leader()), [f"{k:020}" for k in range(1000)], itertools.count()
+
+        def bytes_each():
+            path = Path(bed.dir, f"backup-{next(files)}")
+            bed.tool("backup", str(path))
+            return path.stat().st_size / len(names)
+
+        session, client = stub.create_session(600_000), "worker-7f9c6d5b8-x2x4q:4711"
+        empty = bytes_each()
+        for name in names:
+            stub.Acquire(session_id=session, name="a" + name[1:])
+        locks = bytes_each()
+        leases = [stub.Acquire(name=name, lease_ms=600_000, client=client).lease_id for name in names]
+        live = bytes_each() - locks
+        for lease in leases:
+            stub.ReleaseLease(lease_id=lease)
+        found = locks - empty - len(names[0]), live - len(names[0]) - len(client), bytes_each() - locks - len(client)
+        print("a lock takes {:.0f} bytes, a lease {:.0f}, an ended lease {:.0f}".format(*found))
+        for size, planned in zip(found, (held, held, ended), strict=True):
+            self.assertLessEqual(size, planned)
 
 
 if __name__ == "__main__":

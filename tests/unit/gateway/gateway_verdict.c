@@ -187,6 +187,28 @@ TEST_WITH(the_worst_problem_is_first_and_sets_the_level, struct rig *rig)
                         "MEMORY_FULL; MIXED_VERSIONS; NO_RULES");
 }
 
+static void expect_advice(struct rig *rig, const char *words)
+{
+    Fencelock__V1__StatusResponse status = {.nodes = rig->nodes, .n_nodes = NODES};
+    const Fencelock__V1__Verdict *verdict = fl_verdict_of(&rig->arena, &status, &rig->facts);
+
+    assert_int_not_equal(verdict->n_problems, 0);
+    for (size_t i = 0; i < verdict->n_problems; i++)
+        assert_non_null(strstr(verdict->problems[i]->next_step, words));
+}
+
+TEST_WITH(the_advice_for_a_full_memory_depends_on_what_fills_it, struct rig *rig)
+{
+    rig->nodes[0]->memory_full = true;
+    rig->nodes[0]->refusal = "MEMORY_FULL";
+    expect_advice(rig, "releasing them will not help");
+    rig->nodes[0]->memory_bytes = 500u << 20;
+    rig->nodes[0]->lease_ids = 1000000;
+    expect_advice(rig, "take fewer leases");
+    rig->nodes[0]->holds = 1000000;
+    expect_advice(rig, "the client with the most locks");
+}
+
 TEST_WITH(a_short_lived_certificate_is_a_warning_only_near_its_end, struct rig *rig)
 {
     FL_WIRE_NEW(&rig->arena, expiry, StatusResponse__Expiry, STATUS_RESPONSE__EXPIRY);
