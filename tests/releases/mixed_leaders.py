@@ -1,0 +1,62 @@
+"""Transfers of leadership during an upgrade from 0.5.0."""
+import re
+import resource
+import unittest
+from pathlib import Path
+
+from releases import released
+from rig import TOOL, Bed, Server, wait_for
+
+OLD, OTHER_OLD, NEW = 1, 2, 3
+
+
+class MixedLeaders(unittest.TestCase):
+    def setUp(self):
+        self.bed = Bed(nodes=3)
+        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build('ee478d10')}/bin/fencelockd")
+        self.enterContext(self.bed)
+
+    def make_leader(self, node):
+        """A transfer is refused until the leader reaches the node."""
+        wait_for(lambda: self.bed.tool("transfer-leader", "--to", str(node), check=False) and self.bed.leader() == node,
+                 f"node {node} to lead")
+
+    def starve(self, node):
+        pid = self.bed.nodes[node].process.pid
+        limit = (int(re.search(r"VmData:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) + 512) << 10
+        resource.prlimit(pid, resource.RLIMIT_DATA, (limit, limit))
+        wait_for(lambda: "short of memory" in self.bed.log(node), "the shortage")
+
+    def take(self, name):
+        self.bed.tool("run", name, "--wait", "1m", "--", "true")
+
+    def test_a_new_leader_that_is_short_of_memory_hands_over_to_an_old_voter(self):
+        self.make_leader(NEW)
+        self.starve(NEW)
+        self.take("job")
+        self.assertIn("memory is short: transferring leadership", self.bed.log(NEW))
+
+    def test_a_new_leader_avoids_an_old_voter_that_is_short_of_memory(self):
+        self.make_leader(NEW)
+        self.starve(OLD)
+        self.take("job")
+        self.bed.converged()
+        self.assertIn("is short of memory", self.bed.tool("transfer-leader", "--to", str(OLD), check=False).stderr)
+        self.bed.tool("transfer-leader")
+        wait_for(lambda: self.bed.leader() == OTHER_OLD, "the fit voter to lead")
+
+    def test_a_watch_repeats_nothing_if_its_gateway_or_the_leader_is_new(self):
+        for gateway, leader in (NEW, OLD), (OLD, NEW), (NEW, NEW):
+            self.make_leader(leader)
+            with Server(TOOL, "watch", "job/", "--prefix", "--json", env=self.bed.environment([gateway])) as watch:
+                watch.await_log("caught")
+                self.take("job/before")
+                wait_for(lambda: watch.log().count("job/before") == 2, "the grant and the release")
+                self.make_leader(OTHER_OLD)
+                self.take("job/after")
+                watch.await_log("job/after")
+                self.assertEqual(watch.log().count("job/before"), 2)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
