@@ -35,6 +35,7 @@ static const struct wording subjects[] = {
     {"reason ", "--reason "},
     {"search ", "--search "},
     {"session_id ", "the session ID "},
+    {"node_id cannot be chosen", "a new leader cannot be chosen"},
     {"node_id ", "the node "},
 };
 

@@ -464,7 +464,7 @@ static const char *address_fault(const char *address)
     if (text.len > ADDRESS_MAX || fl_str_has_control(text) || strpbrk(address, ", =") != NULL)
         return "is not HOST:PORT";
     if (colon == NULL || colon == address || colon[1] < '0' || colon[1] > '9')
-        return "must be HOST:PORT, at which other nodes reach it";
+        return "must be the HOST:PORT at which other nodes reach the new node";
     return fl_str_to_number(fl_str_from(colon + 1), 65535, &port) && port != 0
                ? NULL
                : "must have a port from 1 to 65535";

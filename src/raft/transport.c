@@ -421,7 +421,7 @@ static const char *certificate_fault(const struct fl_transport *t, const struct 
            fl_handshake_next_member(&at, &server, listed))
         address = fl_server_node(server) == fl_server_node(theirs->from) ? listed : NULL;
     if (address == NULL)
-        return "this node does not know a member with that ID yet";
+        return "this node does not yet know of a member with that ID";
     return fl_peer_tls_is_node(t->config.tls, c, fl_server_node(theirs->from), address)
                ? NULL
                : "its certificate does not match: it must name the host in the node's address, or "

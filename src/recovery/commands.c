@@ -203,7 +203,7 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
     else if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
         warn_of_old_members(prober, &source);
     if (r == FL_OK && fl_machine_placement(source.machine) != NULL)
-        puts("The new cluster grants nothing until you enter it into the placement table: run\n"
+        puts("The new cluster grants no locks until you add it to the placement table: run\n"
              "`fencelock placement replace` with the --endpoints of another cluster.");
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
         fl_machine_placement(source.machine) == NULL && !restore.needs_table)

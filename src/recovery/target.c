@@ -43,8 +43,8 @@ static int check_no_data(const struct fl_store_files *files, struct fl_store_fau
     if (has_data)
         return fl_store__refuse(
             fault, FL_E_EXISTS,
-            "%s already contains the data of a node: do not delete it. Give a new directory with "
-            "--dir, or first move this one away with `mv -T`; nothing was changed",
+            "%s already contains the data of a node: keep it. Give a new directory with --dir, or "
+            "first move this one away with `mv -T`; nothing was changed",
             files->directory);
     return FL_OK;
 }

@@ -758,7 +758,8 @@ static bool salvage_before(const struct recovery *rec, size_t start)
         return false;
     fl_warn("store",
             "%s/%s, offset %zu: the end of the log is damaged; a restore uses only the records "
-            "before it. The latest leases may be missing: stop their holders",
+            "before it. The restored cluster may not know the most recently granted leases, so "
+            "stop their holders",
             rec->log->files->directory, rec->image.name, start);
     rec->log->is_salvaged = true;
     return true;

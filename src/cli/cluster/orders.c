@@ -200,8 +200,8 @@ const struct cli_command cli_transfer_leader = {
             "leader. Sessions and locks are kept.\n"
             "\n"
             "Options:\n"
-            "  --to ID                    node ID of the new leader (default: the voter that\n"
-            "                             keeps up best)\n" CLI_COMMON_HELP "\n"
+            "  --to ID                    node ID of the new leader (default: a healthy voter\n"
+            "                             that is up to date)\n" CLI_COMMON_HELP "\n"
             "Example:\n"
             "  fencelock transfer-leader --to 3\n",
     .run = transfer_leader,
