@@ -2,6 +2,7 @@
 client_pure = files(
     'rules/error_info.c',
     'rules/hold.c',
+    'rules/index.c',
     'rules/routing.c',
     'rules/session.c',
     'rules/session_stream.c',

@@ -38,7 +38,7 @@ unit_tests = [
     ['fast', ['fast_shards', 'fast_tier'], [], [fast_dep]],
     ['fast', ['fast_sentinels'], [], [fast_dep]],
     ['fast', ['fast_replies'], [], [fast_dep, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
-    ['client', ['client_codes', 'client_hold', 'client_routing', 'client_session'], [], [client_pure_dep]],
+    ['client', ['client_codes', 'client_hold', 'client_index', 'client_routing', 'client_session'], [], [client_pure_dep]],
     ['client', ['client_contract', 'client_election', 'client_homes'], ['client/fake_channel.c'], [client_threads_dep]],
     ['client', ['client_threads'], ['client/fake_channel.c'], [client_threads_dep, client_wrapped]],
     ['cli', ['cli_values'], ['client/fake_channel.c'], [cli_dep, client_threads_dep, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],

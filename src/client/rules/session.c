@@ -19,8 +19,6 @@ void fl_session_init(struct fl_session *s, uint32_t ttl_ms, uint32_t timeout_ms,
                              .next_give_up_ms = UINT64_MAX};
     fl_list_init(&s->unanswered);
     fl_list_init(&s->held);
-    for (size_t i = 0; i < FL_REQUEST_BUCKETS; i++)
-        fl_list_init(&s->buckets[i]);
     fl_random_init(&s->random, seed);
     s->last_request_id = fl_random_u64(&s->random) >> 2; /* below 2^62, for signed integers */
     s->first_request_id = s->last_request_id;
@@ -35,14 +33,9 @@ static struct fl_client_request *request_of(struct fl_list *link)
 
 static struct fl_client_request *find(const struct fl_session *s, uint64_t id)
 {
-    FL_LIST_EACH(link, &s->buckets[id % FL_REQUEST_BUCKETS])
-    {
-        struct fl_client_request *request = FL_CONTAINER_OF(link, struct fl_client_request, bucket);
+    struct fl_index_node *node = fl_index_find(&s->by_id, id);
 
-        if (request->id == id)
-            return request;
-    }
-    return NULL;
+    return node != NULL ? FL_CONTAINER_OF(node, struct fl_client_request, by_id) : NULL;
 }
 
 bool fl_request__is_new(const struct fl_client_request *request)
@@ -76,7 +69,8 @@ static void finish(struct fl_session *s, struct fl_client_request *request)
     FL_ASSERT(request->state != FL_REQUEST_DONE);
     request->state = FL_REQUEST_DONE;
     fl_list_remove(&request->link);
-    fl_list_remove(&request->bucket);
+    fl_index_remove(&s->by_id, &request->by_id);
+    fl_index_remove(&s->by_token, &request->by_token);
     emit_request_effect(s, FL_SESSION_FX_DONE, request, NULL);
 }
 
@@ -209,7 +203,7 @@ static void acquire(struct fl_session *s, struct fl_client_request *request, uin
     request->state = FL_REQUEST_WAITING;
     request->wait_until_ms = now_ms + request->wait_ms;
     fl_list_append(&s->unanswered, &request->link);
-    fl_list_append(&s->buckets[request->id % FL_REQUEST_BUCKETS], &request->bucket);
+    fl_index_add(&s->by_id, &request->by_id, request->id);
     set_give_up(s, request, request->wait_until_ms + s->timeout_ms);
     if (now_ms < s->full_until_ms)
         refuse_while_full(s, request, now_ms);
@@ -221,6 +215,7 @@ static void begin_release(struct fl_session *s, struct fl_client_request *reques
 {
     FL_ASSERT(request->state != FL_REQUEST_RELEASING && request->state != FL_REQUEST_DONE);
     move_to(&s->unanswered, request, FL_REQUEST_RELEASING);
+    fl_index_remove(&s->by_token, &request->by_token);
     set_give_up(s, request, now_ms + s->timeout_ms);
     request->was_sent = false;
     send_if_up(s, request, now_ms);
@@ -339,6 +334,8 @@ static void hand_over(struct fl_session *s, struct fl_client_request *request)
 {
     request->n_seen = request->n_members;
     move_to(&s->held, request, FL_REQUEST_HELD);
+    if (request->tier == FL_STRICT)
+        fl_index_add(&s->by_token, &request->by_token, request->token);
     request->seen_in_round = s->resume_round; /* its page may have arrived before the grant */
     emit_request_effect(s, FL_SESSION_FX_GRANTED, request, NULL);
     if (request->is_contended)
@@ -430,12 +427,12 @@ static void released(struct fl_session *s, uint64_t request_id)
 
 static void contended(struct fl_session *s, uint64_t token, uint64_t now_ms)
 {
-    /* The newest first: most notices follow a grant. */
-    for (struct fl_list *link = s->held.prev; link != &s->held; link = link->prev) {
-        if (request_of(link)->token == token && request_of(link)->tier == FL_STRICT) {
-            emit_request_effect(s, FL_SESSION_FX_CONTENDED, request_of(link), NULL);
-            return;
-        }
+    struct fl_index_node *held = fl_index_find(&s->by_token, token);
+
+    if (held != NULL) {
+        emit_request_effect(s, FL_SESSION_FX_CONTENDED,
+                            FL_CONTAINER_OF(held, struct fl_client_request, by_token), NULL);
+        return;
     }
     if (!fl_session__is_overdue(s, now_ms))
         return;

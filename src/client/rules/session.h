@@ -35,6 +35,7 @@
 #include "base/list.h"
 #include "base/random.h"
 #include "base/terms.h"
+#include "client/rules/index.h"
 #include "client/rules/silence.h"
 
 #include <fencelock/fencelock.h>
@@ -83,7 +84,7 @@ struct fl_client_request {
     bool is_contended;      /* while its grant was held back */
     bool needs_withdrawal;  /* its owner has left, and a grant would leave a minimum hold (S8) */
     struct fl_list link;    /* in unanswered or held */
-    struct fl_list bucket;  /* by id */
+    struct fl_index_node by_id, by_token;
 };
 
 enum fl_session_event_type {
@@ -188,8 +189,6 @@ struct fl_session_effect {
 /* Must not call back into the session. */
 typedef void (*fl_session_emit)(void *ctx, const struct fl_session_effect *effect);
 
-#define FL_REQUEST_BUCKETS 256 /* a fixed size, so that adding a request cannot fail */
-
 struct fl_session {
     /* Fixed. */
     uint32_t timeout_ms;
@@ -221,7 +220,7 @@ struct fl_session {
     uint64_t first_request_id,
         last_request_id;             /* this client uses IDs above the first, up to the last */
     struct fl_list unanswered, held; /* of fl_client_request.link, oldest first */
-    struct fl_list buckets[FL_REQUEST_BUCKETS];
+    struct fl_index by_id, by_token; /* all requests; the held strict locks */
     uint64_t next_give_up_ms;        /* at most the earliest give_up_ms of the unanswered */
     struct fl_error_info last_error; /* of the stream, for requests that time out */
     uint64_t full_until_ms; /* the cluster is overloaded until then: fail with `full_error` */
