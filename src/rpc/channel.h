@@ -66,6 +66,9 @@ struct fl_rpc_call_handler {
     /* While the call is open, probes the server after this idle time, and waits for its answer only
      * as long as for a connection. 0: leaves a silent server after 15 s. */
     unsigned probe_ms;
+    /* The caller repeats the call if its connection ends. If all calls do, a quick connection to
+     * the only endpoint is replaced after less than a second of silence. */
+    bool is_repeatable;
 };
 
 /* Starts a call. `deadline_ms` is relative; 0: none. If no endpoint can be reached, the call fails

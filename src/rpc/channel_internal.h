@@ -50,6 +50,8 @@ struct link {
     struct link *probes_for;           /* it exists only to send the probe of that link; NULL: no */
     struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
     uint64_t probe_at_ms;
+    uint64_t asked_ms;    /* of the call or probe that awaits an answer, if is_probe_early */
+    unsigned patience_ms; /* before an early probe */
     struct fl_timer alive;
     char endpoint[];
 };

@@ -8,11 +8,17 @@
 /* While calls are open: probe the server after this idle time, and close if it does not respond. */
 #define KEEPALIVE_MS         10000
 #define KEEPALIVE_TIMEOUT_MS 5000
-/* If there are other endpoints: probe this soon after a new call, and wait only as long as for a
- * connection. The call then has time left for the next endpoint. */
-#define EARLY_PROBE_MS 1000
-#define PROBE_PATH     "/grpc.health.v1.Health/Check"
-#define SILENT         "the server does not answer"
+/* After a new call: probe after this many round trips, so that the call has time left for another
+ * connection. That helps even with one endpoint, because a network can forget an idle connection.
+ * A new connection starts with the longest time, so a slow server cannot cause endless retries.
+ * With several endpoints it keeps that time: a server that only hangs would still run the first
+ * attempt, perhaps after another server has finished the second. */
+#define PATIENCE_ROUND_TRIPS 4
+#define PATIENCE_MS_MIN      250
+#define PATIENCE_MS_MAX      1000
+
+#define PROBE_PATH "/grpc.health.v1.Health/Check"
+#define SILENT     "the server does not answer"
 
 static void send_ping(struct link *link)
 {
@@ -28,6 +34,15 @@ static void end_probe_for_other(struct link *link)
     link->probes_for = NULL;
 }
 
+static void measure_round_trip(struct link *link)
+{
+    uint64_t ms = PATIENCE_ROUND_TRIPS * (fl_loop_now_ms(link->channel->loop) - link->asked_ms);
+
+    if (ms < PATIENCE_MS_MIN)
+        ms = PATIENCE_MS_MIN;
+    link->patience_ms = ms < PATIENCE_MS_MAX ? (unsigned)ms : PATIENCE_MS_MAX;
+}
+
 /* The server itself has sent something, not only a proxy. */
 void fl_rpc_probe__note_alive(struct link *link)
 {
@@ -38,6 +53,8 @@ void fl_rpc_probe__note_alive(struct link *link)
         prober->handler->on_alive(prober, prober->ctx);
     if (link->is_ready)
         end_probe_for_other(link);
+    if (link->is_probe_early && link->channel->endpoints.n == 1)
+        measure_round_trip(link);
     link->probe = PROBE_NONE;
     link->is_probe_early = false;
     link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + link->idle_ms;
@@ -66,15 +83,43 @@ static unsigned shorter_idle_ms(unsigned idle_ms, const struct fl_rpc_call_handl
     return handler->probe_ms != 0 && handler->probe_ms < idle_ms ? handler->probe_ms : idle_ms;
 }
 
+static bool are_calls_repeatable(const struct link *link)
+{
+    FL_LIST_EACH(at, &link->calls)
+    {
+        if (!FL_CONTAINER_OF(at, struct fl_rpc_client_call, link)->handler->is_repeatable)
+            return false;
+    }
+    return true;
+}
+
+static unsigned probe_timeout_ms(const struct link *link)
+{
+    unsigned connect_ms = link->channel->config.connect_timeout_ms;
+
+    if (!link->is_probe_early)
+        return link->idle_ms < KEEPALIVE_MS ? connect_ms : KEEPALIVE_TIMEOUT_MS;
+    if (are_calls_repeatable(link))
+        return 2 * link->patience_ms;
+    return PATIENCE_MS_MAX - link->patience_ms + connect_ms; /* as on a new connection */
+}
+
 void fl_rpc_probe__expect_answer(struct link *link, const struct fl_rpc_call_handler *handler)
 {
     link->idle_ms = shorter_idle_ms(link->idle_ms, handler);
-    if ((link->channel->endpoints.n == 1 && handler->probe_ms == 0) || link->probe != PROBE_NONE ||
-        link->is_probe_early)
+    if (link->probe == PROBE_OVERDUE || link->is_probe_early)
         return;
     link->is_probe_early = true;
-    link->probe_at_ms = fl_loop_now_ms(link->channel->loop) + EARLY_PROBE_MS;
-    fl_rpc_probe__watch(link, link->probe_at_ms);
+    link->asked_ms = fl_loop_now_ms(link->channel->loop);
+    link->probe_at_ms = link->asked_ms + link->patience_ms;
+    if (link->probe == PROBE_NONE) {
+        fl_rpc_probe__watch(link, link->probe_at_ms);
+    } else { /* a routine probe is open, whose timeout may be too long for this call */
+        uint64_t until_ms = link->probe_at_ms + probe_timeout_ms(link);
+
+        if (until_ms < link->alive.node.key)
+            fl_rpc_probe__watch(link, until_ms);
+    }
 }
 
 static ssize_t read_empty_message(nghttp2_session *session, int32_t stream_id, uint8_t *buf,
@@ -148,19 +193,16 @@ static void replace_silent_link(struct link *link, uint64_t now_ms)
 
 static void begin_probe(struct link *link, uint64_t now_ms)
 {
-    bool is_urgent;
-
     link->idle_ms = KEEPALIVE_MS;
     FL_LIST_EACH(at, &link->calls)
     {
         link->idle_ms = shorter_idle_ms(
             link->idle_ms, FL_CONTAINER_OF(at, struct fl_rpc_client_call, link)->handler);
     }
-    is_urgent = link->is_probe_early || link->idle_ms < KEEPALIVE_MS;
+    link->asked_ms = now_ms;
     link->probe = PROBE_OPEN;
     fl_rpc_probe__send(link);
-    fl_rpc_probe__watch(link, now_ms + (is_urgent ? link->channel->config.connect_timeout_ms
-                                                  : KEEPALIVE_TIMEOUT_MS));
+    fl_rpc_probe__watch(link, now_ms + probe_timeout_ms(link));
 }
 
 static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
@@ -201,5 +243,6 @@ void fl_rpc_probe__link_closed(struct link *link, const char *why)
 void fl_rpc_probe__init(struct link *link)
 {
     link->alive = FL_TIMER_INIT(on_alive_timer);
+    link->patience_ms = PATIENCE_MS_MAX;
     link->idle_ms = KEEPALIVE_MS;
 }

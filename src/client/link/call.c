@@ -199,14 +199,17 @@ void fl_call__start(struct fl_service *service, struct fl_client_call *call)
 int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
 {
     uint32_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : service->timeout_ms;
+    bool is_admin = !find_method(call, &fencelock__v1__lock_service__descriptor);
     int r;
 
-    if (!find_method(call, &fencelock__v1__lock_service__descriptor) &&
-        !find_method(call, &fencelock__v1__admin_service__descriptor))
+    if (is_admin && !find_method(call, &fencelock__v1__admin_service__descriptor))
         FL_UNREACHABLE();
     call->service = service;
     call->handler = (struct fl_rpc_call_handler){
-        .on_message = on_message, .on_done = on_done, .reads_table = call->reads_table};
+        .on_message = on_message,
+        .on_done = on_done,
+        .reads_table = call->reads_table,
+        .is_repeatable = !is_admin && !call->is_sent_once && !call->has_one_attempt};
     call->last_error = fl_error_none;
     call->route = (struct fl_client_route){.kind = kind_of(call),
                                            .name = text_in(call->request, "name"),

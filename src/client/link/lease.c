@@ -269,6 +269,7 @@ static void prepare_acquire(struct fl_client_call *call)
     c->acquire.message.resume = call->may_have_arrived && fl_hold_queues_once(c->hold);
     c->breach = call->last_error;
     call->handler.probe_ms = c->acquire.message.wait_ms != 0 ? WAIT_PROBE_MS : 0;
+    call->handler.is_repeatable = !fl_hold_queues_once(c->hold);
     call->route.name = NULL; /* the hold follows the name */
 }
 

@@ -46,6 +46,28 @@ class Frozen(Case):
         self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
         client("close").ok()
 
+    def test_with_one_address_each_call_replaces_a_connection_that_the_network_has_forgotten(self):
+        path = self.enterContext(Proxy(Site(self).create().grpc))
+        client = self.client(path.endpoint, timeout=BEFORE_IDLE_PROBE_MS)
+        client("acquire", name="first", lease=HOUR_MS, wait=HOUR_MS).ok()
+        path.freeze()
+        lease = client("acquire", name="second", lease=HOUR_MS, wait=0).ok()
+        path.freeze()
+        client("describe", name="second").ok()
+        path.freeze()
+        lease("release").ok()
+
+    def test_a_slow_connection_is_not_replaced_for_each_call(self):
+        site = Site(self).create()
+        acquire(self.client(site.grpc), "first").ok()("release").ok()
+        path = self.enterContext(Proxy(site.grpc, delay_s=0.8))
+        client = self.client(path.endpoint)
+        client("describe", name="job").ok()
+        before = path.connections
+        for _ in range(4):
+            client("describe", name="job").ok()
+        self.assertLess(path.connections - before, 3)
+
     def test_a_close_takes_a_background_release_past_a_frozen_gateway(self):
         site = Site(self).create()
         paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]

@@ -45,7 +45,8 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		l.acquires.Add(1)
 		defer l.acquires.Add(-1)
 	}
-	silence := time.AfterFunc(probeAfter, l.closeIfSilent)
+	patience := l.patienceFor(request)
+	silence := time.AfterFunc(patience, func() { l.closeIfSilent(2 * patience) })
 	defer silence.Stop()
 	err := l.exchange(ctx, method, request, func(data []byte) error {
 		silence.Stop()

@@ -21,7 +21,11 @@ import (
 
 const (
 	probeInterval = 10 * time.Second // while calls are open
-	probeAfter    = time.Second      // without the first answer to a call
+
+	// A call without a first answer causes a probe after this many round trips. The probe gets twice that time.
+	patienceRoundTrips = 4
+	patienceMin        = 250 * time.Millisecond
+	patienceMax        = time.Second
 
 	// The cluster keeps the place of a waiting lease for 10 s without a call. In that time, the client must notice a silent
 	// gateway, and perhaps a second one, and repeat the call at a third.
@@ -45,6 +49,7 @@ type Link struct {
 
 	calls, reads      atomic.Int32
 	acquires          atomic.Int32 // those of the calls that may wait in a queue
+	roundTrip         atomic.Int64 // of the last probe, as a time.Duration
 	isLeft, isProbing atomic.Bool
 	isSilent          atomic.Bool // its probe is overdue
 	speaksTLS         atomic.Bool
@@ -74,7 +79,7 @@ func (l *Link) keepProbing() {
 	for idle := time.Duration(0); clock.Sleep(l.ctx, waitProbeInterval, nil); {
 		if idle += waitProbeInterval; idle >= probeInterval || l.acquires.Load() != 0 {
 			idle = 0
-			l.closeIfSilent()
+			l.closeIfSilent(connectTimeout)
 		}
 	}
 }
@@ -114,16 +119,31 @@ func (l *Link) addCalls(n int32) {
 
 // Probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
 func (l *Link) Probe(ctx context.Context) error {
+	sent := time.Now()
 	response, err := l.post(ctx, "/grpc.health.v1.Health/Check", http.Header{}, bytes.NewReader(frame(nil, wire.Empty{})))
 	if err != nil {
 		return err
 	}
+	l.roundTrip.Store(int64(time.Since(sent)))
 	_, _ = io.Copy(io.Discard, response.Body) // spares the reset of the stream
 	_ = response.Body.Close()
 	return nil
 }
 
-func (l *Link) closeIfSilent() {
+// patienceFor is short only with one endpoint. Among several, a server that only hangs would still run the first attempt,
+// perhaps after another server has finished the second.
+func (l *Link) patienceFor(request any) time.Duration {
+	_, isSession := request.(*Outbox) // it has its own rules for silence
+	acquire, isAcquire := request.(*wire.AcquireRequest)
+	queuesOnce := isAcquire && acquire.NewestOnly && acquire.Wait != 0
+	if isSession || queuesOnce || len(l.channel.cluster.Endpoints()) > 1 {
+		return patienceMax
+	}
+	return clock.Min(clock.Max(patienceRoundTrips*time.Duration(l.roundTrip.Load()), patienceMin), patienceMax)
+}
+
+// closeIfSilent tries another link if the probe has no answer after `timeout`.
+func (l *Link) closeIfSilent(timeout time.Duration) {
 	if l.calls.Load() == 0 || l.isProbing.Swap(true) {
 		return
 	}
@@ -137,7 +157,7 @@ func (l *Link) closeIfSilent() {
 		endProbe()
 		result <- err
 	}()
-	for clock.Sleep(ctx, connectTimeout, nil) {
+	for ; clock.Sleep(ctx, timeout, nil); timeout = connectTimeout {
 		if l.reads.Load() != reads || l.anotherAnswers(ctx) {
 			endProbe()
 		}
