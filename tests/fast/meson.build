@@ -16,6 +16,7 @@ foreach name, spec : {
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],
     'fast_lists': ['lists.py', 'redis-server'],
+    'fast_strict_prefixes': ['strict_prefixes.py', 'redis-server'],
     'fast_sessions': ['restarts.py', 'redis-server', 'Ends'],
     'fast_one_redis': ['restarts.py', 'redis-server', 'OneRedis'],
     'fast_no_leader': ['restarts.py', 'redis-server', 'NoLeader'],

@@ -47,7 +47,7 @@ class Teams(Programs):
         _, node = self.start(f"dir = data\nredis = {redis.address}\nstrict_prefixes = {','.join(TEAMS)}\n", peer=peer)
         gateway = self.enterContext(Daemon("--gateway", "--peer", f"1={peer}", "--listen", free_address(), "--redis",
                                            redis.address, program=self.gateway, env=self.env)).await_ready().grpc
-        wait_for(lambda: redis("ZCOUNT", "fencelock:strict", "-inf", "(+inf") == 2000, "the prefixes in Redis")
+        wait_for(lambda: redis("ZCOUNT", "fencelock:strict", "(0", "(+inf") == 2000, "the prefixes in Redis")
         self.call(TOOL, "run", "x", "--timeout=1m", "--", "true", ENDPOINTS=gateway)
 
         def check(**variables):
