@@ -138,6 +138,8 @@ extern const struct fl_rpc_handler fl_gateway__unary_handler;
 extern const struct fl_rpc_handler fl_gateway__stream_handler;
 /* For struct fl_router_ops; `gateway` is a struct fl_gateway. */
 void fl_gateway__streams_push(void *gateway, const struct fl_push *push);
+/* Whether the session has a stream here whose client names its fast locks in each resume. */
+bool fl_gateway__stream_names_locks(const struct fl_gateway *gateway, struct fl_session_id id);
 /* Sends `opened` again, if the session has a stream here. */
 void fl_gateway__stream_relist(struct fl_gateway *gateway, struct fl_session_id id);
 /* The leader or its link is new: tell it which sessions have a stream here. */

@@ -919,6 +919,14 @@ uint16_t fl_router_leader_level(struct fl_router *router)
     return link != NULL ? link->level : 0;
 }
 
+bool fl_router_has_node_below(const struct fl_router *router, uint16_t level)
+{
+    for (unsigned i = 0; i < fl_router_links(router); i++)
+        if (router->links[i].is_up && router->links[i].level < level)
+            return true;
+    return false;
+}
+
 uint64_t fl_router_leaderless_ms(const struct fl_router *router, uint64_t now_ms)
 {
     return router->had_leader ? 0 : now_ms - router->leaderless_since_ms;

@@ -159,6 +159,8 @@ uint64_t fl_router_leader(const struct fl_router *router); /* its node ID; 0: un
 bool fl_router_has_leader(const struct fl_router *router); /* known, and its link is up */
 /* The highest format level that the reachable leader supports; 0: none is reachable. */
 uint16_t fl_router_leader_level(struct fl_router *router);
+/* Whether a connected node does not support this format level. */
+bool fl_router_has_node_below(const struct fl_router *router, uint16_t level);
 /* Time without a reachable leader; 0: one is reachable. */
 uint64_t fl_router_leaderless_ms(const struct fl_router *router, uint64_t now_ms);
 /* Whether requests queue on the link to the leader, and so delay the heartbeats behind them. */

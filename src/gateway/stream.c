@@ -69,6 +69,7 @@ struct stream {
     bool is_new;               /* opened, not resumed */
     struct fl_aliases aliases; /* for notices, which do not say what tier was requested */
     bool waits_for_self;       /* for all its acquires */
+    bool resumes_with_fast_holds;
     bool is_listed;
     bool is_half_closed; /* the client sends nothing more */
     bool is_slow_reader; /* the client does not read its messages */
@@ -127,6 +128,13 @@ static bool has_session(const void *value, const void *key)
 static struct stream *find_stream(const struct fl_gateway *gateway, struct fl_session_id id)
 {
     return fl_map_find(&gateway->sessions, fl_gateway__hash_session(id), has_session, &id);
+}
+
+bool fl_gateway__stream_names_locks(const struct fl_gateway *gateway, struct fl_session_id id)
+{
+    const struct stream *stream = find_stream(gateway, id);
+
+    return stream != NULL && stream->resumes_with_fast_holds;
 }
 
 static void unlist(struct stream *stream)
@@ -897,6 +905,7 @@ static void on_first_message(struct stream *stream,
         return;
     }
     stream->waits_for_self = message->wait_for_self;
+    stream->resumes_with_fast_holds = message->resumes_with_fast_holds;
     stream->aliases = fl_aliases_read(stream->gateway, &stream->base.caller, part);
     if (fl_gateway__read(stream->gateway, part, false, &request, &outcome) &&
         fl_gateway__admit(stream->gateway, &stream->base.caller, &request, &outcome))

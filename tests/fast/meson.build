@@ -16,6 +16,8 @@ foreach name, spec : {
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],
     'fast_lists': ['lists.py', 'redis-server'],
+    'fast_list_waits': ['list_waits.py', 'redis-server', 'Announcement'],
+    'fast_list_waits_long': ['list_waits.py', 'redis-server', 'Crash'],
     'fast_strict_prefixes': ['strict_prefixes.py', 'redis-server'],
     'fast_sessions': ['restarts.py', 'redis-server', 'Ends'],
     'fast_one_redis': ['restarts.py', 'redis-server', 'OneRedis'],
@@ -52,6 +54,7 @@ test('fast_released_client', python,
 foreach name, spec : {
     'fast_outages': ['outages.py', 'BesideReleases'],
     'fast_other_server': ['other_server.py', 'BesideReleases'],
+    'fast_list_waits_of_releases': ['list_waits.py', 'Releases'],
     'fast_resumes_of_releases': ['resumes.py', 'Releases'],
     'fast_upgrade_of_shards': ['restarts.py', 'UpgradeOfShards'],
 }

@@ -231,6 +231,7 @@
     X(GATEWAY_FAST_IGNORES_NAMES, "a resume finds only the locks in the list (K11)")               \
     X(GATEWAY_FAST_TRUSTS_NAMES, "a named lock is held without a renewal (K11)")                   \
     X(GATEWAY_FAST_NAMED_NEEDS_ENTRY, "a named lock is lost if the list lacks it (K11)")           \
+    X(GATEWAY_FAST_ALL_SKIP_LIST, "no stream waits for its entries (K13)")                         \
     X(GATEWAY_FAST_NO_PROBE, "each retry of a refused call renews its key (K12)")                  \
     X(GATEWAY_FAST_PROBE_ONLY_READS, "a full server passes the probe (K12)")                       \
     X(GATEWAY_FAST_CALL_RENEWS_CACHE, "heartbeats renew a key whose release failed (K4)")          \

@@ -138,6 +138,7 @@ static uint8_t *pack(unsigned kind, void *part, size_t *ret_len)
     request.open = part; /* any member of the union */
     /* The threads of a program share its session. */
     request.wait_for_self = kind == FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_OPEN;
+    request.resumes_with_fast_holds = kind == FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_OPEN;
     return fl_pack(&request.base, ret_len);
 }
 
@@ -168,6 +169,7 @@ static uint8_t *pack_fast_holds(const struct fl_session_fast_holds *page,
         request.message_case = FENCELOCK__V1__OPEN_SESSION_REQUEST__MESSAGE_RESUME;
         request.resume = resume;
         request.wait_for_self = true;
+        request.resumes_with_fast_holds = true;
     }
     return fl_pack(&request.base, ret_len);
 }

@@ -189,6 +189,7 @@ struct call {
     bool was_held;    /* a release: its key must exist */
     bool leaves_note; /* a release: another gateway has granted the lock */
     bool needs_list;  /* a release: it fails without the list */
+    bool skips_list;  /* it does not wait for its entry (K13) */
     bool has_located, has_probed;
     struct acquire *acquire;
     struct hold *hold;

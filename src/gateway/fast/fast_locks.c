@@ -225,6 +225,19 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
     continue_after_listing(call, call->call_id != 0 || result->code == FL_OK ? result : NULL);
 }
 
+/* K13. A unary heartbeat may have ended the mark, and without a mark no resume finds the lock. The
+ * next round repairs any other failure. */
+static void on_listed_after_grant(void *subject, const struct fl_fast_event *result)
+{
+    struct fast_session *session = subject;
+
+    if (result->code != FL_OK || result->number != LIST_IS_SEALED)
+        return;
+    fl_fast__note_seal(session, result->order->number);
+    if (session->n_own_holds != 0)
+        fl_fast__mark(session, session->list.place);
+}
+
 static void add_entry(struct call *call)
 {
     struct fast_session *session = call->session;
@@ -234,7 +247,9 @@ static void add_entry(struct call *call)
     call->mark = session->mark;
     if (call->call_id == 0)
         order->timeout_ms = fl_fast__patience_ms(session);
-    if (call->call_id == 0 && session->list.is_down) {
+    if (call->skips_list || (call->call_id == 0 && session->list.is_down)) {
+        order->subject = session;
+        order->done = on_listed_after_grant;
         continue_after_listing(call, NULL);
         return;
     }
@@ -538,6 +553,13 @@ static void on_unlisted(void *subject, const struct fl_fast_event *result)
         delete_key_without_list(call);
 }
 
+/* K13. A later round removes an entry that has stayed (K10). */
+static void on_unlisted_with_key(void *subject, const struct fl_fast_event *result)
+{
+    if (result->code != FL_OK)
+        fl_fast__remember_release(subject, fl_str_from(result->order->text), result->order->number);
+}
+
 static void remove_entries(struct call *call)
 {
     struct fast_session *session = call->session;
@@ -548,10 +570,14 @@ static void remove_entries(struct call *call)
         order->timeout_ms = fl_fast__patience_ms(session);
     if (!call->needs_list && session->list.is_down) {
         delete_key_without_list(call);
-        return;
+    } else if (!call->needs_list && call->skips_list) {
+        order->subject = session;
+        order->done = on_unlisted_with_key;
+        delete_key(call);
+    } else {
+        order->subject = call;
+        order->done = on_unlisted;
     }
-    order->subject = call;
-    order->done = on_unlisted;
 }
 
 static void unlist(struct call *call)
@@ -718,8 +744,10 @@ void fl_fast__request(struct fast_session *session, const struct fl_fast_event *
         call->call_id = request->acquire.call_id;
         call->wait_ms = request->acquire.wait_ms;
         call->wait_until_ms = event->now_ms + call->wait_ms;
+        call->skips_list = event->resumes_with_names && call->call_id == 0;
     } else {
         call->token = request->release.token;
+        call->skips_list = event->resumes_with_names && !request->release.is_unary;
     }
     begin(call);
 }

@@ -32,7 +32,10 @@
  *       session and token. It needs no entry and no right, and counts for the quotas. Neither
  *       that resume nor the stream's heartbeats wait for the round that it starts.
  *   K12 A unary acquire sets or extends its key only if the list's server has just accepted a
- *       write. So the retries of a refused call do not keep its name blocked. */
+ *       write. So the retries of a refused call do not keep its name blocked.
+ *   K13 If a stream has announced that each resume will name its locks, its grants and releases do
+ *       not wait for their entries. Any other stream waits, since only the list would tell the next
+ *       gateway of its locks. */
 #ifndef FL_GATEWAY_FAST_FAST_SESSIONS_H
 #define FL_GATEWAY_FAST_FAST_SESSIONS_H
 
@@ -147,6 +150,7 @@ struct fl_fast_event {
     struct fl_session_id session; /* BEAT, STREAM_ENDED, SESSION_ENDED */
 
     const struct fl_request *request;
+    bool resumes_with_names; /* K13 applies to the session's stream */
 
     struct fl_fast_beat *beat;
     uint32_t delay_ms; /* SESSION_ENDED: the rest of its lock delay */

@@ -43,6 +43,18 @@ struct redis *fast_tier_server_of(struct fast_tier *tier, const char *name)
     return &tier->servers[fl_fast_bucket_of(&tier->shards, fl_str_from(name))];
 }
 
+bool __real_fl_gateway__stream_names_locks(const struct fl_gateway *gateway,
+                                           struct fl_session_id id);
+bool __wrap_fl_gateway__stream_names_locks(const struct fl_gateway *gateway,
+                                           struct fl_session_id id);
+
+/* A third of the library's sessions wait for their list, like those of release 0.5.0 (K13). */
+bool __wrap_fl_gateway__stream_names_locks(const struct fl_gateway *gateway,
+                                           struct fl_session_id id)
+{
+    return id.low % 3 != 0 && __real_fl_gateway__stream_names_locks(gateway, id);
+}
+
 /* --- The promise --- */
 
 static size_t collect_beliefs(const struct fast_tier *tier, struct belief *all)

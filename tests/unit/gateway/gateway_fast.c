@@ -13,10 +13,12 @@
 static struct fl_fast_sessions *gateway;
 static uint64_t now_ms;
 static struct fl_rules *rules;
+static bool resumes_with_names;
 
 static void *begin(void)
 {
     now_ms = 1000;
+    resumes_with_names = false;
     return gateway = fl_fast_sessions_new((struct fl_hash_key){0}, 1);
 }
 
@@ -26,6 +28,7 @@ static void step(struct fl_fast_event event)
 {
     event.now_ms = now_ms;
     event.rules = rules;
+    event.resumes_with_names = resumes_with_names;
     fl_fast_sessions_step(gateway, &event);
 }
 
@@ -614,4 +617,77 @@ TEST(a_named_lock_stays_if_the_list_lacks_it)
     assert_int_equal(count_listed_locks(), 2);
 }
 
-SEEDED_BUGS(FL_BUG_GATEWAY_FAST_LATE_RENEWAL, FL_BUG_GATEWAY_FAST_NAMED_NEEDS_ENTRY)
+/* Redis grants "a" again, with token 8. Returns the order for its entry. */
+static struct fl_fast_effect *set_key(uint16_t call_id)
+{
+    hold();
+    send_request(1, (struct fl_request){.type = FL_REQ_ACQUIRE,
+                                        .name = FL_STR("a"),
+                                        .acquire = {.request_id = 9999, .call_id = call_id}});
+    answer(expect(FL_FAST_FX_ACQUIRE), FL_OK, 8);
+    return expect(FL_FAST_FX_ADD);
+}
+
+static struct fl_fast_effect *grant_before_entry(void)
+{
+    struct fl_fast_effect *entry;
+
+    resumes_with_names = true;
+    entry = set_key(0);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.acquire.token, 8);
+    return entry;
+}
+
+TEST(a_stream_without_the_announcement_waits_for_its_entries)
+{
+    struct fl_fast_effect *entry = set_key(0);
+
+    assert_null(fl_fast_sessions_take_effect(gateway));
+    answer(entry, FL_OK, 1);
+    expect(FL_FAST_FX_ANSWER);
+    release(8);
+    expect(FL_FAST_FX_REMOVE);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+}
+
+TEST(a_unary_acquire_waits_for_its_entry_whatever_the_stream_has_announced)
+{
+    resumes_with_names = true;
+    set_key(9999);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+}
+
+TEST(a_unary_release_waits_for_its_entry_whatever_the_stream_has_announced)
+{
+    answer(grant_before_entry(), FL_OK, 1);
+    send_request(1, (struct fl_request){.type = FL_REQ_RELEASE,
+                                        .name = FL_STR("a"),
+                                        .release = {.token = 8, .is_unary = true}});
+    expect(FL_FAST_FX_REMOVE);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+}
+
+TEST(a_removal_that_fails_after_its_release_is_repeated)
+{
+    struct fl_fast_effect *removal;
+
+    answer(grant_before_entry(), FL_OK, 1);
+    release(8);
+    removal = expect(FL_FAST_FX_REMOVE);
+    answer(expect(FL_FAST_FX_DELETE), FL_OK, 0);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.answer, FL_ANS_OK);
+    answer(removal, FL_E_UNREACHABLE, 0);
+    read_list_after(TTL_MS / 2, FL_OK, "8 9999 0 a");
+    assert_int_equal(expect(FL_FAST_FX_REMOVE)->number, 8);
+}
+
+TEST(a_seal_that_is_found_after_the_grant_gets_a_new_mark_at_once)
+{
+    answer(grant_before_entry(), FL_OK, 2);
+    tell_mark(1);
+    answer(expect(FL_FAST_FX_OPEN), FL_OK, 0);
+    assert_int_equal(expect(FL_FAST_FX_MARK)->number, 1);
+}
+
+SEEDED_BUGS(FL_BUG_GATEWAY_FAST_LATE_RENEWAL, FL_BUG_GATEWAY_FAST_NAMED_NEEDS_ENTRY,
+            FL_BUG_GATEWAY_FAST_ALL_SKIP_LIST)

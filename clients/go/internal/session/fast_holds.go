@@ -25,7 +25,8 @@ func (s *Session) fastHolds() []*wire.FastHolds {
 }
 
 func (s *Session) sendResume() {
-	s.stream.Send(wire.SessionRequest{Resume: &wire.Resume{SessionID: s.id}, WaitForSelf: true, FastHolds: s.fastHolds()[0]})
+	s.stream.Send(wire.SessionRequest{Resume: &wire.Resume{SessionID: s.id}, WaitForSelf: true, FastHolds: s.fastHolds()[0],
+		ResumesWithFastHolds: true})
 }
 
 // sendFastHolds starts again from the first page, because the locks may have changed since the resume. The gateway has

@@ -37,6 +37,18 @@ func TestAResumeNamesAllFastLocksInPagesThatFitAMessage(t *testing.T) {
 	}
 }
 
+func TestEachStreamAnnouncesThatResumesNameTheFastLocks(t *testing.T) {
+	s, _ := newWaiter(t)
+	s.at(600, broken, "drop")
+	if s.at(700, nil, "Resume"); !s.last.ResumesWithFastHolds {
+		t.Fatal("the resume lacks the announcement")
+	}
+	s.Abandon()
+	if s.at(800, func() { s.Acquire(&Request{Owner: s}) }, "Open"); !s.last.ResumesWithFastHolds {
+		t.Fatal("the opening lacks the announcement")
+	}
+}
+
 func TestAGatewayThatAsksForFastLocksIsNotSilent(t *testing.T) {
 	s, r := newWaiter(t)
 	s.at(600, grant(r), "granted")

@@ -309,7 +309,7 @@ func (s *Session) connect() {
 	if s.stream.Connect(); s.IsLive() {
 		s.sendResume()
 	} else {
-		s.stream.Send(wire.SessionRequest{Open: &wire.Open{Options: s.options}, WaitForSelf: true})
+		s.stream.Send(wire.SessionRequest{Open: &wire.Open{Options: s.options}, WaitForSelf: true, ResumesWithFastHolds: true})
 	}
 }
 

@@ -67,7 +67,8 @@ type SessionRequest struct {
 
 	WaitForSelf bool `pb:"9"` // with Open and Resume: the goroutines of a program share its session
 
-	FastHolds *FastHolds `pb:"10"`
+	FastHolds            *FastHolds `pb:"10"`
+	ResumesWithFastHolds bool       `pb:"11"` // with Open and Resume
 }
 
 // FastHolds is a page of the fast locks that a resuming client has.
