@@ -12,6 +12,7 @@
  *                         an acquire and its release in microseconds
  *     idle CLIENTS LOCKS  prints a line when the clients hold this many locks together, and keeps
  *                         them until its input ends
+ *     beside LOCKS MS     `idle 1 LOCKS`, and then `paced 0 MS` with the same client
  *     contend CLIENTS MS  the hand-overs of `make compare` (bench/compare/queue.c)
  *
  * Exit code 1: a request failed, or a lock was lost. */
@@ -120,7 +121,8 @@ static void measure_paced(const char *servers, unsigned rate, uint64_t duration_
     char name[32];
 
     snprintf(name, sizeof name, "paced-%d", (int)getpid());
-    new_client(servers, TTL_MS);
+    if (client == NULL)
+        new_client(servers, TTL_MS);
     acquire_or_exit(&lock, name);
     release(&lock, name);
     puts("started");
@@ -204,9 +206,13 @@ int main(int argc, char **argv)
         measure_paced(argv[2], first, second);
     } else if (argc == 6 && strcmp(load, "idle") == 0) {
         hold_idle(argv[2], first, second);
+    } else if (argc == 6 && strcmp(load, "beside") == 0) {
+        hold_idle(argv[2], 1, first);
+        measure_paced(argv[2], 0, second);
     } else {
         fprintf(stderr, "usage: library strict|background|fast|gateway SERVERS "
-                        "{alone MS | paced RATE MS | idle CLIENTS LOCKS | contend CLIENTS MS}\n");
+                        "{alone MS | paced RATE MS | idle CLIENTS LOCKS | beside LOCKS MS | "
+                        "contend CLIENTS MS}\n");
         return 64;
     }
     fflush(stdout);
